@@ -189,19 +189,33 @@ static enum walrus_code serve_copy(struct caller *caller, const struct peer_call
     return code;
 }
 
+/*
+ * --recover changes the group during the start, when peers may already be connected. They would take the new group's
+ * status for their own, and stop because it does not list them.
+ */
+static enum walrus_code check_group(const struct caller *caller, struct walrus_error *error)
+{
+    if (caller->greeting.group_id == 0 || caller->greeting.group_id == caller->replica->group_id)
+        return WALRUS_OK;
+    return refuse_stranger(caller->replica, &caller->greeting, error);
+}
+
 static enum walrus_code execute(struct caller *caller, const struct peer_call *call, struct walrus_error *error)
 {
     if (call->operation == CALL_STATUS) {
         struct status status;
         status_gather(caller->replica, caller->greeting.from_id, realtime_ns(), &status);
         status_encode(&status, &caller->reply);
-        return WALRUS_OK;
+        return check_group(caller, error); /* afterwards, because the group can change meanwhile */
     }
     if (!replica_is_running(caller->replica))
         return service_fail(error, WALRUS_E_WOULD_BLOCK, EAGAIN, "%s is starting", caller->replica->config.address);
+    enum walrus_code code = check_group(caller, error);
+    if (code != WALRUS_OK)
+        return code;
     if (call->operation == CALL_RECOVERY && caller->guests->recover != NULL && caller->greeting.group_id != 0)
         return caller->guests->recover(caller->guests->context, call, &caller->reply, error);
-    enum walrus_code code = check_generation(caller->replica, &caller->greeting, error);
+    code = check_generation(caller->replica, &caller->greeting, error);
     if (code != WALRUS_OK)
         return code;
     switch (call->operation) {

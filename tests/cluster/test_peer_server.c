@@ -1,0 +1,81 @@
+/* A peer's calls on a connection that is older than the replica's Raft group. */
+#include <errno.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include <cmocka.h>
+#include <jansson.h>
+
+#include "service/cluster/raft/peer_server.h"
+#include "service/cluster/replica/peer.h"
+
+#define OLD_GROUP 7
+#define NEW_GROUP 8
+
+static struct replica replica = {.mutex = PTHREAD_MUTEX_INITIALIZER, .identity.replaced_id = OLD_GROUP};
+static uint64_t group_after_status;
+
+/* NOLINTNEXTLINE(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
+json_t *__wrap_status_describe(struct replica *described, uint64_t asker);
+/* NOLINTNEXTLINE(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
+json_t *__wrap_status_describe(struct replica *described, uint64_t asker)
+{
+    (void)asker;
+    described->group_id = group_after_status;
+    return json_object();
+}
+
+/* Makes one call after a greeting that was accepted. Returns the reply's errno. */
+static int call(uint64_t greeted_group, uint64_t operation)
+{
+    const struct greeting greeting = {.purpose = PURPOSE_CALLS, .group_id = greeted_group, .from_id = 2};
+    struct walrus_error error = {0};
+    struct walrus_slice result;
+    struct buffer bytes = {0};
+    int fds[2];
+    assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM, 0, fds), 0);
+    struct link client = {fds[0]};
+    struct link server = {fds[1]};
+    peer_call_encode(&(struct peer_call){.operation = operation}, &bytes);
+    assert_int_equal(link_write_frame(&client, bytes.bytes, bytes.length, LINK_NEVER), 0);
+    assert_int_equal(shutdown(client.fd, SHUT_WR), 0);
+    (void)peer_server_serve(&(struct raft_transport){.replica = &replica}, &(struct peer_guests){0}, &server,
+                            &greeting);
+    assert_int_equal(link_read_frame(&client, &bytes, PEER_READ_MAX, LINK_NEVER), 0);
+    enum walrus_code code = peer_reply_decode(&bytes, &result, &error);
+    buffer_free(&bytes);
+    link_close(&client);
+    link_close(&server);
+    return code == WALRUS_OK ? 0 : error.system_errno;
+}
+
+static void the_old_group_gets_no_status_of_the_new_one(void **state)
+{
+    (void)state;
+    replica.group_id = group_after_status = OLD_GROUP;
+    assert_int_equal(call(OLD_GROUP, CALL_STATUS), 0);
+    group_after_status = NEW_GROUP;
+    assert_int_equal(call(OLD_GROUP, CALL_STATUS), PEER_REPLACED);
+    assert_int_equal(call(NEW_GROUP, CALL_STATUS), 0);
+    assert_int_equal(call(0, CALL_STATUS), 0);
+}
+
+static void the_old_group_makes_no_other_call(void **state)
+{
+    (void)state;
+    replica.group_id = NEW_GROUP;
+    replica.is_running = true;
+    assert_int_equal(call(NEW_GROUP, CALL_SUSPECT), 0);
+    assert_int_equal(call(OLD_GROUP, CALL_SUSPECT), PEER_REPLACED);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(the_old_group_gets_no_status_of_the_new_one),
+        cmocka_unit_test(the_old_group_makes_no_other_call),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
