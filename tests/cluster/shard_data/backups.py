@@ -12,7 +12,7 @@ import unittest
 import remote_rig
 from letters import FLAGS, TRANSIT, reject, size_of
 from nodes import WALRUS, Client, Cluster, numbered, run, run_tests, wait_until
-from sharded import await_balanced, await_sound, await_status, convert, fill, insist, name_on_each_shard
+from sharded import await_balanced, await_sound, await_status, convert, fill, insist, name_on_each_shard, shard_in
 
 EXIT_DAMAGED = 65
 
@@ -198,7 +198,7 @@ class Backups(unittest.TestCase):
                     run(WALRUS, "cluster", "restore", root / "whole", "--shards", shards, "-D", new.nodes[-1].data)
                 new.nodes[-1].start()
                 if number == 11:
-                    await_status(new.nodes[0], lambda now: now["shards"][2]["health"] == "missing", "3 is missing")
+                    await_status(new.nodes[0], lambda now: shard_in(now, 3)["health"] == "missing", "3 is missing")
                     self.assertIn("not been restored", new.nodes[0].attempt("backup", root / "early").stderr)
             await_balanced(new)
             last = new.nodes[-1]

@@ -159,7 +159,9 @@ class Abandoning(ThreeShards):
         self.assertIn("walrus cluster abandon 2", node.attempt("cluster", "status").stdout)
         insist(self.holder, "cluster", "abandon", 2)
         await_balanced(self.cluster)
-        self.assertNotIn("lost", os.listdir(node.mount))
+        # A listing keeps the names of a shard that this node cannot reach yet.
+        wait_until(lambda: "lost" not in os.listdir(node.mount), "the name is gone")
+        self.assertFalse((node.mount / "lost").exists())
         insist(node, "produce", "lost", input="new\n")
         self.assertEqual(self.holder.walrus("cat", "lost"), "new\n")
         self.assertEqual(len(node.walrus("cat", spread).splitlines()), 2)

@@ -237,6 +237,7 @@ timeout 100 python3 - "$count" <<'PY' || fail "a crowd of readers"
 import os, sys, threading, time
 count = int(sys.argv[1])
 threading.stack_size(1 << 16)
+sys.setswitchinterval(100)  # or each thread that waits for the interpreter's lock wakes every 5 ms
 files = [os.open(f'.consume/crowd{i % 2}', os.O_RDONLY) for i in range(count)]
 got = [None] * count
 started = [False] * count
