@@ -33,7 +33,9 @@ NOT_QUICK_TESTS = {"mount waiting", "mount writers", "tools locked", "tools rand
 # A sample has this share of each family of twins and controls, and at least one test of it.
 SHARE = 1 / 4
 # Of the tests that both sanitizers would run in the same form, TSan repeats this share.
-REPEATED_SHARE = 1 / 2
+REPEATED_SHARE = 1 / 3
+# Of the tests of these suites, ASan runs this share. The release build runs the others, in less than half the time.
+ASAN_SHARES = {"cluster": 1 / 3, "asan": 1 / 2, "tools": 1 / 2, "unit+on-fd": 1 / 2}
 TWIN = re.compile(r" on (fd-no-uring|mmap)$")
 CONTROL = re.compile(r"^(.*), control, ")
 VARIANT = re.compile(r" (on (fd|fd-no-uring|mmap|memory)|through io_uring)$")
@@ -72,6 +74,20 @@ def repeats(tests, seed):
                              lambda test: "cluster" if test["name"].startswith("cluster ") else "other", seed)
 
 
+def suite_with_share(test):
+    """None for a test that TSan may run too, since the two sanitizers share those out."""
+    suites = suites_of(test)
+    fits = [name for name in ASAN_SHARES if suites.issuperset(name.split("+"))]
+    return fits[0] if fits and suites.isdisjoint(SUITES["tsan"]) else None
+
+
+def unsanitized(tests, seed):
+    """The names that a sample moves from the asan build to the release build."""
+    shares = {test["name"]: ASAN_SHARES.get(suite_with_share(test)) for test in tests}
+    return {name for family in shuffled_families(tests, suite_with_share, seed)
+            for name in family[math.ceil(len(family) * shares[family[0]]):]}
+
+
 def left_out(tests, build, seed):
     """The names that a sample does not run in this build."""
     names = set()
@@ -97,9 +113,15 @@ def place_in_order(test):
 
 
 def choose(tests, build, seed=None):
-    tests = [test for test in tests if suites_of(test) & SUITES[build]]
-    spared = set() if seed is None else left_out(tests, build, seed)
-    return sorted((test for test in tests if test["name"] not in spared), key=place_in_order)
+    own = [test for test in tests if suites_of(test) & SUITES[build]]
+    names = {test["name"] for test in own}
+    if seed is not None:
+        names -= left_out(own, build, seed)
+        if build == "asan":
+            names -= unsanitized(tests, seed)
+        elif build == "release":
+            names |= unsanitized(tests, seed)
+    return sorted((test for test in tests if test["name"] in names), key=place_in_order)
 
 
 def main(what, build, seed=None):

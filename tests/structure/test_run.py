@@ -88,14 +88,14 @@ class Sample(unittest.TestCase):
     def names(self, build, seed=None):
         return {test["name"] for test in self.choose.choose(self.tests, build, seed)}
 
-    def test_each_variant_runs_and_each_test_meets_asan(self):
-        def bodies(build, seed=None):
-            return {self.choose.VARIANT.sub("", name) for name in self.names(build, seed)}
-
+    def test_each_test_of_the_sanitizers_runs_in_some_build(self):
+        sanitized = self.names("asan") | self.names("tsan")
         for seed in range(10):
-            self.assertEqual(self.names("asan", seed) | self.names("tsan", seed),
-                             self.names("asan") | self.names("tsan"))
-            self.assertEqual(bodies("asan", seed), bodies("asan"))
+            moved = self.names("release", seed) - self.names("release")
+            self.assertEqual(self.names("asan", seed) | self.names("tsan", seed), sanitized - moved)
+
+    def test_each_test_has_its_turn_under_asan(self):
+        self.assertEqual(set().union(*(self.names("asan", seed) for seed in range(40))), self.names("asan"))
 
     def test_each_test_has_its_turn_under_tsan(self):
         samples = [self.names("tsan", seed) for seed in range(100)]
@@ -109,7 +109,7 @@ class Sample(unittest.TestCase):
             return {self.choose.twin_or_control({"name": name}) or name for name in names}
 
         everything = self.names("release")
-        samples = [self.names("release", seed) for seed in range(100)]
+        samples = [self.names("release", seed) & everything for seed in range(100)]
         for sample in samples:
             self.assertLess(sample, everything)
             self.assertEqual(families(sample), families(everything))
