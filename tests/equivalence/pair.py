@@ -179,7 +179,8 @@ class Pair:
                      for topic in LETTER_TOPICS if step.kind == "fail_job"}
         if moves_letters:
             self.letters = self.letter_counts(self.reference)
-        source = self.private_source(step, file) if moves_letters and all(may_write.values()) else None
+        may_move = moves_letters and (not may_write or may_write[step.arguments[0][-2]])  # the word after --dead-letter
+        source = self.private_source(step, file) if may_move else None
         moved = self.moved_from(source)
         users = [side.user(step.user) for side in self.sides]
         may_cross = self.tested.shards and (step.kind == "batch" or step.kind == "undo" and "--as" in step.arguments[0])
@@ -343,6 +344,8 @@ class Pair:
         return "EBADF"
 
     def full_disk(self, step):
+        # On a full disk, the default retention does not keep consumed entries for undo.
+        events.log_setting(self, "retention=all")
         with events.full_disk(self.tested.front):
             for inner in step.arguments[0]:
                 self.perform(Step(*inner)._replace(kind=f"{inner[0]} on a full disk"))
