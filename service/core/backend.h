@@ -11,6 +11,7 @@
 struct service_topic {
     struct service *service;
     uint64_t id;
+    uint64_t created_ns; /* 0 if the back end does not know it */
     const char *name;
     struct walrus_topic *engine; /* where the log is in this process */
     uint64_t number;             /* for a back end without one */

@@ -32,8 +32,11 @@ enum walrus_code local_wrap_topic(struct service *service, struct walrus_topic *
         return service_fail_memory(error, "open a topic");
     }
     (void)walrus_topic_info(engine, &info, NULL);
-    *made = (struct service_topic){
-        .service = service, .id = info.id, .name = memcpy(made + 1, name, name_bytes), .engine = engine};
+    *made = (struct service_topic){.service = service,
+                                   .id = info.id,
+                                   .created_ns = info.created_ns,
+                                   .name = memcpy(made + 1, name, name_bytes),
+                                   .engine = engine};
     if (service->backend->topic_opened != NULL)
         service->backend->topic_opened(made);
     *topic = made;

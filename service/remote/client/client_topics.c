@@ -358,6 +358,7 @@ static struct service_topic *add_handle_locked(struct client *client, struct kno
         return NULL;
     use_locked(client, known);
     made->known = known;
+    made->face.created_ns = known->created_ns;
     return &made->face;
 }
 
@@ -401,6 +402,7 @@ static enum walrus_code adopt_locked(const struct exchange *exchange, struct cli
         set_unconfirmed_locked(client, topic->known, true);
     if (topic->known->created_ns == 0) /* it was deleted when it became known, and has been restored */
         topic->known->created_ns = info->created_ns;
+    topic->face.created_ns = info->created_ns;
     note_locked(topic->known, info, exchange->answered_by, exchange->asked_ns);
     if (topic->known->needs_watch)
         watch_locked(client, topic->known);

@@ -1,4 +1,4 @@
-/* routed_topics.c - the router's topic handles. Each is opened again on a new route, by its name and id. */
+/* routed_topics.c - the router's topic handles. Each is opened again on a new route, by its name. */
 #include "service/remote/router/router_state.h"
 
 #include <errno.h>
@@ -20,9 +20,11 @@ static struct service_topic *add_topic(struct routed_shard *shard, const struct 
     struct routed_topic *made = malloc(sizeof *made + name_bytes);
     if (made == NULL)
         return NULL;
-    *made = (struct routed_topic){
-        .face = {.service = shard->router->service, .id = model->id, .name = memcpy(made + 1, model->name, name_bytes)},
-        .shard = shard};
+    *made = (struct routed_topic){.face = {.service = shard->router->service,
+                                           .id = model->id,
+                                           .created_ns = model->created_ns,
+                                           .name = memcpy(made + 1, model->name, name_bytes)},
+                                  .shard = shard};
     made->inner[side] = inner;
     pthread_mutex_lock(&shard->mutex);
     DL_APPEND(shard->topics, &made->face);
@@ -85,6 +87,12 @@ void routed_topics_leave_route(struct route *route)
     pthread_mutex_unlock(&shard->mutex);
 }
 
+/* A recovered shard can give the id of a lost topic to a new one. */
+static bool is_same_topic(const struct service_topic *topic, const struct service_topic *opened)
+{
+    return opened->id == topic->id && (topic->created_ns == 0 || opened->created_ns == topic->created_ns);
+}
+
 enum walrus_code routed_topic_on_route(struct service_topic *topic, struct route *route, struct service_topic **inner,
                                        struct walrus_error *error)
 {
@@ -97,7 +105,7 @@ enum walrus_code routed_topic_on_route(struct service_topic *topic, struct route
                                       BARRIER_NAMES, error);
     if (mutation_failed_locally(code))
         return code;
-    bool is_same = code == WALRUS_OK && opened != NULL && opened->id == topic->id;
+    bool is_same = code == WALRUS_OK && opened != NULL && is_same_topic(topic, opened);
     if (is_same && atomic_compare_exchange_strong(place, inner, opened))
         *inner = opened;
     else if (code == WALRUS_OK)

@@ -553,6 +553,35 @@ static void test_handles_survive_moves(void **state)
     service_topic_close(topic);
 }
 
+/* As after a recovery from a copy that lacked the topic. */
+static void test_a_handle_reaches_no_successor_with_its_id(void **state)
+{
+    struct walrus_options options;
+    struct service *recovered;
+    struct walrus_topic_info info;
+    char path[sizeof directory + 16];
+    (void)state;
+    create_on(2, "t", "a");
+    topic = open_topic("t", 0);
+    (void)snprintf(path, sizeof path, "%s/recovered", directory);
+    OK(walrus_options_init(&options, &error));
+    options.data_dir = path;
+    OK(service_open_local(&options, &recovered, &error));
+    struct service_topic *successor = NULL;
+    struct mutation create = {MUTATION_TOPIC_CREATE, .name = "t", .flags = WALRUS_CREATE,
+                              .stamp = {.time_ns = realtime_ns() + 1, .first_id = topic->id},
+                              .result.topic = &successor};
+    OK(service_submit(recovered, &create, &error));
+    assert_int_equal(successor->id, topic->id);
+    service_topic_close(successor);
+    router_detach(service, 2);
+    OK(router_attach(service, 2, recovered, &error));
+    FAILS(WALRUS_E_DELETED, service_topic_info(topic, &info, &error));
+    service_topic_close(topic);
+    router_detach(service, 2);
+    OK(service_close(recovered, &error));
+}
+
 static void *detach(void *has_ended)
 {
     router_detach(service, 2);
@@ -686,6 +715,7 @@ int main(void)
         SHARDED(test_an_unavailable_shard),
         SHARDED(test_metrics_need_no_other_node),
         SHARDED(test_handles_survive_moves),
+        SHARDED(test_a_handle_reaches_no_successor_with_its_id),
         SHARDED(test_a_move_waits_for_pending_appends),
         SHARDED(test_work_goes_on_during_moves),
         SHARDED(test_clients),
