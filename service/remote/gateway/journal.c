@@ -5,7 +5,7 @@
  *
  * A full disk must not keep clients from reading, consuming and deleting. If a record does not fit, the server takes
  * the write permission off the file, which needs no room, and goes on in memory until a new file fits. Such a file is
- * incomplete, so its sessions have expired too.
+ * incomplete, so its sessions have expired too. The server also erases the file's boot id if it can.
  *
  * Changes share the lock. A command or a new file takes it alone, so no change is between its two records then.
  */
@@ -120,6 +120,35 @@ static enum walrus_code let_go(void *context, uint64_t id, bool keeps_handles, s
     return code;
 }
 
+/* ---- the file ---- */
+
+/* Returns 0 or an errno. */
+static int read_file(int directory_fd, const char *name, struct buffer *bytes)
+{
+    const size_t step = 65536;
+    ssize_t got = 0;
+    int fd = openat(directory_fd, name, O_RDONLY | O_CLOEXEC | O_NOFOLLOW);
+    if (fd < 0)
+        return errno;
+    do {
+        void *room = buffer_reserve(bytes, step);
+        got = room != NULL ? read(fd, room, step) : 0;
+        bytes->length += got > 0 ? (size_t)got : 0;
+    } while (got > 0);
+    int status = got < 0 ? errno : bytes->failed ? ENOMEM : 0;
+    close(fd);
+    return status;
+}
+
+/* False at the end, which may be a record that a crash has cut short. */
+static bool next_record(struct wire_reader *file, struct wire_reader *record)
+{
+    uint64_t size = wire_number(file);
+    uint64_t crc = wire_number(file);
+    *record = (struct wire_reader){.at = wire_take(file, size), .left = size};
+    return !file->failed && size > 0 && crc64_ecma_refl(0, record->at, size) == crc;
+}
+
 /* ---- writing ---- */
 
 static bool is_full(int number)
@@ -170,9 +199,39 @@ static int make_read_only(int fd)
     return fchown(fd, file.st_uid, (gid_t)-1) == 0 ? status : errno;
 }
 
+/*
+ * Version 0.2.2 ignores the mode, and a chmod can undo it. A replay would then repeat appends. The change lies within
+ * the file's first sector, so a power cut keeps all or none of it. It may fail on a file system that copies on write.
+ */
+static void erase_boot_id(struct journal *journal)
+{
+    struct buffer bytes = {0};
+    struct wire_reader table;
+    int fd = journal->fd;
+    if (fd < 0)
+        fd = openat(journal->directory_fd, JOURNAL_NAME, O_WRONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK);
+    if (fd >= 0 && read_file(journal->directory_fd, JOURNAL_NAME, &bytes) == 0 &&
+        next_record(&(struct wire_reader){bytes.bytes, bytes.length}, &table)) {
+        const size_t size = table.left;
+        (void)wire_take(&table, 2 * sizeof(uint64_t)); /* the kind and the version */
+        const char *boot_id = row_get_text(&table);
+        if (!table.failed && boot_id[0] != '\0') {
+            const size_t at = (size_t)((const uint8_t *)boot_id - bytes.bytes);
+            bytes.bytes[at] = '?';
+            wire_store64(bytes.bytes + 8, crc64_ecma_refl(0, bytes.bytes + RECORD_HEADER_BYTES, size));
+            (void)!pwrite(fd, bytes.bytes, at + 1, 0);
+        }
+    }
+    if (fd >= 0 && fd != journal->fd)
+        close(fd);
+    buffer_free(&bytes);
+}
+
 /* Needs the mutex, or the lock alone. Returns 0 or an errno. */
 static int mark_incomplete(struct journal *journal)
 {
+    if (journal->retry_ms == 0)
+        erase_boot_id(journal);
     int fd = openat(journal->directory_fd, JOURNAL_NAME, O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK);
     int status = fd >= 0 ? make_read_only(fd) : errno;
     if (fd >= 0)
@@ -368,15 +427,6 @@ enum walrus_code journal_change(struct journal *journal, struct mutation *change
 
 /* ---- reading ---- */
 
-/* False at the end, which may be a record that a crash has cut short. */
-static bool next_record(struct wire_reader *file, struct wire_reader *record)
-{
-    uint64_t size = wire_number(file);
-    uint64_t crc = wire_number(file);
-    *record = (struct wire_reader){.at = wire_take(file, size), .left = size};
-    return !file->failed && size > 0 && crc64_ecma_refl(0, record->at, size) == crc;
-}
-
 /* A handle that was open when the records ended. Opening a closed one could bring a deleted cursor back. */
 struct open_handle {
     struct holder_id holder;
@@ -494,24 +544,6 @@ static enum walrus_code load(struct journal *journal, struct wire_reader file, s
     /* If this fails, the first command tries again, and no change runs before that. */
     (void)renew_file(journal, NULL);
     return WALRUS_OK;
-}
-
-/* Returns 0 or an errno. */
-static int read_file(int directory_fd, const char *name, struct buffer *bytes)
-{
-    const size_t step = 65536;
-    ssize_t got = 0;
-    int fd = openat(directory_fd, name, O_RDONLY | O_CLOEXEC | O_NOFOLLOW);
-    if (fd < 0)
-        return errno;
-    do {
-        void *room = buffer_reserve(bytes, step);
-        got = room != NULL ? read(fd, room, step) : 0;
-        bytes->length += got > 0 ? (size_t)got : 0;
-    } while (got > 0);
-    int status = got < 0 ? errno : bytes->failed ? ENOMEM : 0;
-    close(fd);
-    return status;
 }
 
 enum walrus_code journal_open(struct service *service, int directory_fd, struct journal **journal,
