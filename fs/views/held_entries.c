@@ -10,6 +10,7 @@
 #include "fs/state/fs_state.h"
 #include "fs/transport/request.h"
 #include "fs/views/consuming.h"
+#include "service/base/outage.h"
 #include "service/core/handover.h"
 #include "service/parse/job_answer.h"
 
@@ -70,6 +71,8 @@ static enum walrus_code job_rules_read(struct service *service, const char *grou
     }
     if (code == WALRUS_OK && settings->max_deliveries > 0 && strcmp(settings->dead_letter, topic) != 0) {
         code = access_may_append(service, caller, settings->dead_letter, &allowed, error);
+        rules->is_target_down = code == WALRUS_E_IO && error_is_outage(error);
+        code = rules->is_target_down ? WALRUS_OK : code;
     }
     if (!allowed) {
         rules->forbidden_limit = settings->max_deliveries;

@@ -107,6 +107,7 @@ struct consumer_rules {
     bool stores_deliveries;   /* store delivery counts even if `settings` has no timeout and no limit */
     uint32_t forbidden_limit; /* if not 0, the delivery limit of a user who may not write the dead-letter topic */
     uid_t uid;                /* that user, for the message */
+    bool is_target_down;      /* that topic's shard is unavailable, so the user only cannot be checked */
     bool has_delay;           /* CONSUMER_REJECT delays entries by `delay_ms`, not by the group's backoff */
     uint32_t delay_ms;
 };

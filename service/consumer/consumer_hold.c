@@ -16,6 +16,7 @@
 #include <inttypes.h>
 
 #include "service/base/clock.h"
+#include "service/base/outage.h"
 #include "service/core/backend.h"
 
 /* ---- taking ------------------------------------------------------------------------------------------------------ */
@@ -43,6 +44,13 @@ static bool release_at_limit_locked(struct consumer *consumer, uint64_t sequence
     return true;
 }
 
+/* A server also fails a take if it cannot check the dead-letter topic, because that one's shard is unavailable. */
+static bool may_concern_letters(enum walrus_code code, const struct walrus_error *error)
+{
+    return (code == WALRUS_E_PERMISSION && error->system_errno == EACCES) ||
+           (code == WALRUS_E_IO && error_is_outage(error));
+}
+
 /* A server has refused the dead-letter topic with `error`. The worker goes on until an entry has to move there. */
 static enum walrus_code take_without_letters_locked(struct consumer *consumer,
                                                     const struct walrus_queue_settings *settings,
@@ -64,6 +72,9 @@ static enum walrus_code check_forbidden_limit_locked(struct consumer *consumer, 
 {
     if (!release_at_limit_locked(consumer, sequence, rules->forbidden_limit))
         return WALRUS_OK;
+    if (rules->is_target_down)
+        return service_fail(error, WALRUS_E_IO, EIO, "the dead-letter topic '%.200s' " OUTAGE_OF_SHARD,
+                            rules->settings.dead_letter);
     return service_fail(error, WALRUS_E_INVALID, EACCES,
                         "%s: entry %" PRIu64
                         " has reached the delivery limit, but uid %u may not write the dead-letter "
@@ -85,7 +96,7 @@ static enum walrus_code take_locked(struct consumer *consumer, const struct cons
     tally->dead_letters += moved;
     if (code == WALRUS_E_VERSION && settings->max_deliveries == 0) /* a daemon of 0.2.0 has only leases */
         return service_cursor_take(consumer->cursor, &one, 0, settings->job_timeout_ms, entries, error);
-    if (code == WALRUS_E_PERMISSION && settings->max_deliveries > 0 && error != NULL && error->system_errno == EACCES)
+    if (settings->max_deliveries > 0 && error != NULL && may_concern_letters(code, error))
         return take_without_letters_locked(consumer, settings, entries, error);
     if (code == WALRUS_OK && entries->count > 0 && rules->forbidden_limit > 0)
         code = check_forbidden_limit_locked(consumer, rules, entries->items[0].sequence, error);

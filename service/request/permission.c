@@ -5,6 +5,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "service/base/outage.h"
 #include "service/core/holders.h"
 #include "service/core/points.h"
 
@@ -84,7 +85,13 @@ enum walrus_code permission_may_append(struct permission_scope scope, const stru
                                        bool *is_allowed, struct walrus_error *error)
 {
     struct found_name found;
+    *is_allowed = user->uid == 0;
+    if (*is_allowed)
+        return WALRUS_OK;
     enum walrus_code code = permission_find(scope, user, name, &found, error);
+    /* The caller's own shard may work, and a timeout would have a client repeat the request without end. */
+    if (code != WALRUS_OK && error_is_outage(error) && error->system_errno != EINTR)
+        return service_fail(error, WALRUS_E_IO, EIO, "the topic '%.200s' " OUTAGE_OF_SHARD, name);
     *is_allowed = code == WALRUS_OK && found.is_reachable &&
                   permission_grants(user, found.exists ? &found.node.attributes : &found.parent, W_OK);
     return code;
@@ -230,12 +237,15 @@ static enum walrus_code check_letters(const struct check *check, const char *sou
     const char *target = code == WALRUS_OK ? permission_letter_target(change, &groups, source) : NULL;
     if (target != NULL)
         code = permission_may_append(check->scope, check->user, target, &is_allowed, check->error);
-    if (code != WALRUS_OK || is_allowed)
+    if (is_allowed)
         return code;
-    if (change->kind == MUTATION_REJECT || change->kind == MUTATION_DELAY) {
+    if ((change->kind == MUTATION_REJECT || change->kind == MUTATION_DELAY) &&
+        (code == WALRUS_OK || error_is_outage(check->error))) {
         (void)permission_stop_letters(change, &groups);
         return WALRUS_OK;
     }
+    if (code != WALRUS_OK)
+        return code;
     return service_fail(check->error, WALRUS_E_PERMISSION, EACCES,
                         "cannot move dead letters to '%s': permission denied for user %u", target,
                         (unsigned)check->user->uid);

@@ -45,7 +45,7 @@ unsigned permission_on_topic(enum operation_permission permission);
 enum walrus_code permission_find(struct permission_scope scope, const struct user *user, const char *name,
                                  struct found_name *found, struct walrus_error *error);
 
-/* Whether the user may append to the topic `name` or, if it is missing, create it. */
+/* Whether the user may append to the topic `name` or, if it is missing, create it. An outage is WALRUS_E_IO. */
 enum walrus_code permission_may_append(struct permission_scope scope, const struct user *user, const char *name,
                                        bool *is_allowed, struct walrus_error *error);
 
@@ -59,7 +59,8 @@ uint32_t permission_stop_letters(struct mutation *change, const struct walrus_qu
 
 /*
  * Checks an operation by the names and topics as they are now. A name that does not exist passes, so that the operation
- * itself reports it. A job that the user gives back stays in the queue if the user may not move it.
+ * itself reports it. A job that the user gives back stays in the queue unless the user is known to be allowed to move
+ * it.
  */
 enum walrus_code permission_check(struct permission_scope scope, const struct user *user, unsigned number,
                                   struct mutation *arguments, struct walrus_error *error);

@@ -7,11 +7,12 @@ import subprocess
 from nodes import PATIENCE_SECONDS, WALRUS, expect, run, wait_until
 
 
-def credential(cluster, name="app", rights="read,write,admin"):
+def credential(cluster, name="app", rights="read,write,admin", *options):
     path = cluster.root / f"{name}.credential"
     if not path.exists():
         path.touch(0o600)
-        path.write_text(run(WALRUS, "credential", "create", name, "--cluster-key", cluster.key(), "--rights", rights))
+        path.write_text(run(WALRUS, "credential", "create", name, "--cluster-key", cluster.key(), "--rights", rights,
+                            *options))
     return path
 
 

@@ -4,7 +4,8 @@ import stat
 import time
 import unittest
 
-from nodes import PATIENCE_SECONDS, Cluster, faketime_library, numbered, run_tests, wait_until
+from nodes import PATIENCE_SECONDS, WALRUS, Cluster, faketime_library, numbered, run, run_tests, wait_until
+from remote_mount import credential, url_of
 from sharded import await_sound, convert, holders, insist, name_on_each_shard, node_of, shard_in
 
 FLAGS = ["--election-timeout", "500ms", "--write-timeout", "60s"]
@@ -149,7 +150,9 @@ class OneCopy(Letters):
 
     @classmethod
     def setUpClass(cls):
-        cls.start(cls.enterClassContext(Cluster("--election-timeout", "500ms", "--write-timeout", "3s")))
+        cluster = cls.enterClassContext(Cluster("--election-timeout", "500ms", "--write-timeout", "3s"))
+        cluster.flags += ["--cluster-key", cluster.key()]
+        cls.start(cluster)
 
     def holder_of(self, shard):
         return node_of(self.cluster, min(holders(await_sound(self.cluster), shard)))
@@ -167,6 +170,27 @@ class OneCopy(Letters):
         target.start()
         await_sound(self.cluster)
         self.await_letters(jobs)
+
+    def test_a_user_works_while_the_target_is_down(self):
+        self.prepare("user")
+        source, target = self.holder_of(2), self.holder_of(3)
+        source.walrus("group", "config", self.group, "--max-deliveries", 2)
+        for name in self.source, self.target:
+            (source.mount / name).chmod(0o666)
+        source.mount.chmod(0o755)
+        source.walrus("produce", self.source, input="first\ngood\nbad\n")
+        user = credential(self.cluster, "user", "read,write", "--uid=1234")
+        worker = [WALRUS, "-D", url_of(source.port), "--credential", user, "consume", "-g", self.group,
+                  "--exec", "grep good", self.source]
+        target.kill()
+        with open(source.mount / ".work" / f"@{self.group}" / self.source, "r+b", buffering=0) as queue:
+            self.assertEqual(queue.read(100), b"first\n")
+            queue.write(b"ack\n")
+        self.assertEqual(run(*worker, accepted=[os.EX_IOERR]), "good\n")
+        target.start()
+        await_sound(self.cluster)
+        wait_until(lambda: run(*worker, accepted=range(256)) or size_of(source.mount / self.target) > 0, "it has moved")
+        self.assertEqual(source.walrus("cat", self.target), "bad\n")
 
     def test_kills_on_the_way(self):
         jobs = self.hold_back("killed", 300)
