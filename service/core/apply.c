@@ -266,6 +266,8 @@ static void forget_deleted(struct service *service, const char *topic, const cha
     /* A replica that restarts cannot open these handles again, so no replica keeps them. */
     if (!service->backend->applies_inline)
         holders_close_deleted(service->holders, topic, group);
+    else if (topic != NULL) /* they keep its blocks on the disk */
+        holders_note_obstacles(service->holders, topic, NULL);
 }
 
 struct expiry {
@@ -367,6 +369,11 @@ static enum walrus_code execute(struct service *service, struct mutation *mutati
 static enum walrus_code execute_and_tidy(struct service *service, struct mutation *mutation, uint64_t *affected)
 {
     enum walrus_code code = execute(service, mutation, affected);
+    if (code == WALRUS_E_BUSY && mutation->kind == MUTATION_CURSOR_DELETE)
+        holders_note_obstacles(service->holders, mutation->topic->name, mutation->name);
+    if (code == WALRUS_E_BUSY &&
+        (mutation->kind == MUTATION_GROUP_RESERVE || mutation->kind == MUTATION_OFFSETS_COMMIT))
+        holders_note_obstacles(service->holders, NULL, mutation->name);
     if (code != WALRUS_OK)
         return code;
     if (mutation->kind == MUTATION_TOPIC_DELETE || mutation->kind == MUTATION_TOPIC_UNLINK)

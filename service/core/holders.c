@@ -7,11 +7,14 @@
 #define HASH_NONFATAL_OOM 1
 #include <uthash.h>
 
+#include "service/base/wire.h"
+
 struct cursor_handle {
     struct holder_id id;
     struct walrus_cursor *cursor;
     struct walrus_topic *topic; /* kept open by `cursor` */
     uint64_t topic_id;
+    atomic_bool is_obstacle;
     bool has_consistency;
     struct walrus_consistency consistency;
     struct cursor_handle *next_ended;
@@ -22,6 +25,7 @@ struct cursor_handle {
 struct holder_table {
     pthread_rwlock_t lock; /* never held for writing while a handle is opened or closed: that waits for the disk */
     struct cursor_handle *index;
+    atomic_bool has_obstacles;
 };
 
 struct holder_table *holders_create(void)
@@ -202,6 +206,30 @@ enum walrus_code holders_end_session(struct holder_table *table, uint64_t sessio
 void holders_close_deleted(struct holder_table *table, const char *topic, const char *group)
 {
     (void)close_matching(table, (struct pattern){.topic = topic, .group = group}, NULL, NULL);
+}
+
+void holders_note_obstacles(struct holder_table *table, const char *topic, const char *group)
+{
+    pthread_rwlock_rdlock(&table->lock);
+    for (struct cursor_handle *holder = table->index; holder != NULL; holder = holder->hh.next) {
+        if (matches(holder, (struct pattern){.topic = topic, .group = group})) {
+            holder->is_obstacle = true;
+            table->has_obstacles = true;
+        }
+    }
+    pthread_rwlock_unlock(&table->lock);
+}
+
+void holders_take_obstacles(struct holder_table *table, struct buffer *sessions)
+{
+    if (!atomic_exchange(&table->has_obstacles, false))
+        return;
+    pthread_rwlock_rdlock(&table->lock);
+    for (struct cursor_handle *holder = table->index; holder != NULL; holder = holder->hh.next) {
+        if (atomic_exchange(&holder->is_obstacle, false))
+            wire_put_number(sessions, holder->id.session);
+    }
+    pthread_rwlock_unlock(&table->lock);
 }
 
 enum walrus_code holders_enter(struct holder_table *table, struct holder_id id, struct holder_view *view,

@@ -34,6 +34,15 @@ enum walrus_code holders_end_session(struct holder_table *table, uint64_t sessio
 /* Closes the handles on a topic, or of a group, that has just been deleted. The other name is NULL. */
 void holders_close_deleted(struct holder_table *table, const char *topic, const char *group);
 
+/*
+ * Notes that the handles on a topic, of a group, or with both are in the way of a change. A name may be NULL. The note
+ * is this process's own, and no part of the log's state.
+ */
+void holders_note_obstacles(struct holder_table *table, const char *topic, const char *group);
+
+/* Appends the session of each noted handle as a number, and forgets the notes. */
+void holders_take_obstacles(struct holder_table *table, struct buffer *sessions);
+
 struct holder_view {
     struct walrus_cursor *cursor;
     struct walrus_topic *topic; /* kept open by `cursor` */

@@ -138,7 +138,7 @@ static enum walrus_code greet(struct job *job, struct wire_reader *body)
     if (getrandom(&attach.number, sizeof attach.number, 0) != sizeof attach.number)
         return service_fail(&job->error, WALRUS_E_IO, errno, "the server has no random numbers");
     attach.number = (attach.number | CLIENT_SESSION_BIT) & ~SESSION_COUNT_MASK;
-    if (client->shard->standing == NODE_CUT_OFF)
+    if (client->shard->standing == NODE_CUT_OFF || !served_shard_is_settled(client->shard))
         return service_fail(&job->error, WALRUS_E_TIMED_OUT, ETIMEDOUT, "this node cannot reach a majority");
     enum walrus_code code = served_shard_command(client->shard, &attach, &job->error);
     if (gateway_check(gateway, credential, &job->error) != WALRUS_OK) /* this node may just have caught up */

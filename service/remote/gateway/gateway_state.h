@@ -23,8 +23,9 @@ struct served_shard {
     struct service *service;
     struct gateway_cluster cluster;
     struct client_sessions *sessions;
-    struct journal *journal; /* NULL on a cluster */
-    uint64_t run;            /* random; the history of a single server, which cannot know what it has lost */
+    struct journal *journal;          /* NULL on a cluster */
+    uint64_t run;                     /* random; the history of a single server, which cannot know what it has lost */
+    _Atomic uint64_t settled_history; /* of a cluster; the claims from earlier ones have been given back */
     unsigned user_count;
     pthread_t upkeep;
     atomic_bool stopping;
@@ -141,6 +142,9 @@ void served_shard_free(struct served_shard *shard);
 enum walrus_code served_shard_command(struct served_shard *shard, const struct session_command *command,
                                       struct walrus_error *error);
 struct gateway_names served_shard_names(const struct served_shard *shard);
+
+/* False just after a recovery. A client that came now could lose a job that it has just taken. */
+bool served_shard_is_settled(const struct served_shard *shard);
 void served_shard_put_addresses(struct served_shard *shard, struct buffer *to);
 
 /* ---- connection.c ---- */

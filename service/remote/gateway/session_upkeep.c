@@ -23,21 +23,20 @@ static struct session_action rest(const struct session_upkeep *upkeep, const str
     return (struct session_action){.kind = SESSIONS_WAIT, .wait_ms = MIN(report_interval_ms(upkeep) / 2, most_ms)};
 }
 
-static struct session_action end_silent(struct session_upkeep *upkeep, const struct session_event *event)
+static struct session_action end_silent(struct session_upkeep *upkeep)
 {
     struct session_action action = {.kind = SESSIONS_END_SILENT};
     if (upkeep->standing != NODE_LEADING ||
         !sessions_find_silent(upkeep->sessions, upkeep->claim_timeout_ms, &action.command))
-        return rest(upkeep, event);
+        return (struct session_action){.kind = SESSIONS_END_OBSTACLES};
     return action;
 }
 
 /* The report comes before the search for silent clients, so that a leader does not overlook its own. */
-static struct session_action report_heard(struct session_upkeep *upkeep, const struct session_event *event,
-                                          uint64_t now_ms)
+static struct session_action report_heard(struct session_upkeep *upkeep, uint64_t now_ms)
 {
     if (now_ms < upkeep->reported_ms + report_interval_ms(upkeep))
-        return end_silent(upkeep, event);
+        return end_silent(upkeep);
     upkeep->reported_ms = now_ms;
     return (struct session_action){.kind = SESSIONS_REPORT_HEARD};
 }
@@ -49,15 +48,22 @@ static void clear_if_announced(uint64_t node, const char *address, void *context
         announcement->id = 0;
 }
 
-static struct session_action announce(struct session_upkeep *upkeep, const struct session_event *event, uint64_t now_ms)
+static struct session_action announce(struct session_upkeep *upkeep, uint64_t now_ms)
 {
     struct session_command announcement = {SESSION_ADDRESS, upkeep->node, .text = upkeep->client_address};
     if (upkeep->client_address == NULL)
-        return report_heard(upkeep, event, now_ms);
+        return report_heard(upkeep, now_ms);
     sessions_list_addresses(upkeep->sessions, clear_if_announced, &announcement);
     if (announcement.id == 0)
-        return report_heard(upkeep, event, now_ms);
+        return report_heard(upkeep, now_ms);
     return (struct session_action){.kind = SESSIONS_ANNOUNCE, .command = announcement};
+}
+
+static struct session_action catch_up(struct session_upkeep *upkeep, uint64_t now_ms)
+{
+    if (upkeep->must_catch_up)
+        return (struct session_action){.kind = SESSIONS_CATCH_UP};
+    return announce(upkeep, now_ms);
 }
 
 static struct session_action begin_round(struct session_upkeep *upkeep, const struct session_event *event,
@@ -68,9 +74,11 @@ static struct session_action begin_round(struct session_upkeep *upkeep, const st
         return rest(upkeep, event);
     /* Only the planned wait counts. While this node was suspended or busy, its clients were not silent. */
     sessions_tick(upkeep->sessions, upkeep->last.wait_ms);
-    if (upkeep->must_catch_up)
-        return (struct session_action){.kind = SESSIONS_CATCH_UP};
-    return announce(upkeep, event, now_ms);
+    upkeep->history = event->history;
+    if (upkeep->history != upkeep->settled_history && upkeep->standing == NODE_LEADING)
+        return (struct session_action){.kind = SESSIONS_RELEASE_ALL};
+    upkeep->settled_history = upkeep->history;
+    return catch_up(upkeep, now_ms);
 }
 
 static struct session_action decide(struct session_upkeep *upkeep, const struct session_event *event, uint64_t now_ms)
@@ -78,21 +86,27 @@ static struct session_action decide(struct session_upkeep *upkeep, const struct 
     switch (event->done) {
     case SESSIONS_WAIT:
         return begin_round(upkeep, event, now_ms);
+    case SESSIONS_RELEASE_ALL:
+        if (event->code == WALRUS_OK)
+            upkeep->settled_history = upkeep->history;
+        return catch_up(upkeep, now_ms);
     case SESSIONS_CATCH_UP:
         upkeep->must_catch_up = event->code != WALRUS_OK;
-        return announce(upkeep, event, now_ms);
+        return announce(upkeep, now_ms);
     case SESSIONS_ANNOUNCE:
-        return report_heard(upkeep, event, now_ms);
+        return report_heard(upkeep, now_ms);
     case SESSIONS_REPORT_HEARD:
-        return end_silent(upkeep, event);
+        return end_silent(upkeep);
+    case SESSIONS_END_OBSTACLES:
+        return rest(upkeep, event);
     case SESSIONS_END_SILENT:
         break;
     }
     if (event->code != WALRUS_OK)
-        return rest(upkeep, event);
+        return (struct session_action){.kind = SESSIONS_END_OBSTACLES};
     say(SAY_DEBUG, "a client is silent; %s",
         upkeep->last.command.verb == SESSION_END ? "its session has expired" : "giving back the entries that it holds");
-    return end_silent(upkeep, event);
+    return end_silent(upkeep);
 }
 
 struct session_action session_upkeep_step(struct session_upkeep *upkeep, const struct session_event *event,

@@ -13,10 +13,12 @@
 
 enum session_action_kind {
     SESSIONS_WAIT,         /* for `wait_ms` */
+    SESSIONS_RELEASE_ALL,  /* give back the jobs of all clients, after a recovery */
     SESSIONS_CATCH_UP,     /* wait until this node has every change that was acknowledged */
     SESSIONS_ANNOUNCE,     /* send `command`, which has this node's address */
     SESSIONS_REPORT_HEARD, /* send SESSION_TOUCH for the clients that this node has heard from */
-    SESSIONS_END_SILENT    /* send `command`, which releases or ends a session */
+    SESSIONS_END_SILENT,   /* send `command`, which releases or ends a session */
+    SESSIONS_END_OBSTACLES /* end the silent sessions whose cursor handles have blocked a change */
 };
 
 struct session_action {
@@ -30,18 +32,21 @@ struct session_event {
     enum session_action_kind done;
     enum walrus_code code;
     enum node_standing standing; /* after SESSIONS_WAIT */
+    uint64_t history;            /* likewise; a recovery changes it */
     bool has_clients;            /* some are connected to this node */
 };
 
-/* The caller sets the first five fields, and zeroes the rest. */
+/* The caller sets the first six fields, and zeroes the rest. */
 struct session_upkeep {
     struct client_sessions *sessions;
     uint64_t claim_timeout_ms;
     uint64_t node;
     const char *client_address; /* NULL on a single server */
     bool must_catch_up;         /* once */
+    uint64_t settled_history;   /* no job is held from before it */
     struct session_action last;
     enum node_standing standing; /* at the beginning of this round */
+    uint64_t history;            /* likewise */
     uint64_t reported_ms;
 };
 

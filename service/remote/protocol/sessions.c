@@ -417,6 +417,27 @@ bool sessions_find_largest_silent(struct client_sessions *table, const char *cre
     return most > 0 && total >= needed_bytes;
 }
 
+bool sessions_end_if_silent(struct client_sessions *table, uint64_t id, struct session_command *command)
+{
+    pthread_mutex_lock(&table->mutex);
+    const struct client_session *session = find(table, id);
+    bool is_silent = session != NULL && session->token == 0;
+    if (is_silent)
+        *command = (struct session_command){SESSION_END, id, session->beats};
+    pthread_mutex_unlock(&table->mutex);
+    return is_silent;
+}
+
+void sessions_list_heard(struct client_sessions *table, struct buffer *ids)
+{
+    pthread_mutex_lock(&table->mutex);
+    for (const struct client_session *session = table->by_id; session != NULL; session = session->hh.next) {
+        if (session->token != 0)
+            wire_put_number(ids, session->id);
+    }
+    pthread_mutex_unlock(&table->mutex);
+}
+
 bool sessions_has(struct client_sessions *table, uint64_t id)
 {
     pthread_mutex_lock(&table->mutex);

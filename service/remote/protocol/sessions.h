@@ -96,6 +96,12 @@ uint64_t sessions_kept_bytes(struct client_sessions *table, uint64_t token, uint
 bool sessions_find_largest_silent(struct client_sessions *table, const char *credential, uint64_t needed_bytes,
                                   struct session_command *command);
 
+/* Makes the command that ends a session. False unless it is one whose client is silent. */
+bool sessions_end_if_silent(struct client_sessions *table, uint64_t id, struct session_command *command);
+
+/* Appends the id of each session whose client is not silent, as a number. */
+void sessions_list_heard(struct client_sessions *table, struct buffer *ids);
+
 bool sessions_has(struct client_sessions *table, uint64_t id);
 bool sessions_is_revoked(struct client_sessions *table, const char *credential);
 

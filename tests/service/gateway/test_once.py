@@ -8,6 +8,7 @@ import unittest
 from remote_rig import (BYE, CHANGES, OPERATE, PING, PUSH_END, RETRY, Case, numbers, operation, row, text, until)
 
 CREATE_EXCLUSIVE = 3
+KEPT_BYTES = 4 << 20
 ONE = row(0, 1)
 SETTINGS = row(0o600, 0, 0, 0, 0, 0, 0, 0)
 NO_CLIENT_MAY = {"END_SESSION", "RELOADED"}
@@ -172,6 +173,7 @@ class Cluster(Case):
     def test_a_silent_client_loses_its_claims(self):
         nodes = self.cluster("--claim-timeout=2s")
         check_silence(self, nodes[1], nodes[2])
+        check_obstacles(self, nodes[1])
 
 
 def check_silence(case, server, other):
@@ -193,6 +195,26 @@ def check_silence(case, server, other):
     case.assertEqual(rival.call(BYE).code, "OK")
     case.assertEqual(client.take(cursor), 0)
     case.assertEqual(rival.hello(other).code, "DELETED")
+
+
+def check_obstacles(case, server):
+    """Returns a living client, and a silent one that has a cursor on the topic `kept`."""
+    living, *silent = (case.client(server) for _ in range(4))
+    living.change("GROUP_CREATE", name="kafka")
+    topic, kept = living.create("busy"), living.create("kept")
+    living.append(kept, bytes(KEPT_BYTES))
+    for client, cursor in zip(silent, ((topic, "kafka"), (topic, "default"), (kept, "default"))):
+        client.change("CURSOR_SET", cursor=client.cursor(*cursor), start=0)
+    for client in silent:
+        until(lambda: living.call(PING) and client.link.has_input(), "the client counts as silent")
+    until(lambda: living.attempt("GROUP_RESERVE", name="kafka", start=1 << 50, ms=1000).code == "OK", "Kafka may join")
+    until(lambda: living.attempt("CURSOR_DELETE", topic=topic, name="default").code == "OK", "the cursor is deleted")
+    return living, silent[-1]
+
+
+def disk_bytes(server):
+    done = subprocess.run(["du", "-sB1", server.directory], capture_output=True, text=True)
+    return int(done.stdout.split()[0])
 
 
 class Single(Case):
@@ -312,6 +334,14 @@ class Single(Case):
     def test_a_silent_client_loses_its_claims(self):
         server = self.single("--claim-timeout=2s")
         check_silence(self, server, server)
+
+    def test_the_handles_of_a_silent_client_block_nobody(self):
+        server = self.single("--claim-timeout=2s")
+        living, keeper = check_obstacles(self, server)
+        before = disk_bytes(server)
+        living.change("TOPIC_DELETE", name="kept")
+        until(lambda: living.call(PING) and disk_bytes(server) < before - KEPT_BYTES // 2, "the topic is freed")
+        self.assertEqual(keeper.hello(server).code, "DELETED")
 
 
 if __name__ == "__main__":
