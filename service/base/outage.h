@@ -9,13 +9,15 @@
 /* These have the code and errno of a failed disk, so only their words tell. Released daemons send them: keep them. */
 #define OUTAGE_OF_SHARD "is unavailable; see 'walrus cluster status'"
 #define OUTAGE_OF_COPY "is copying the log from a peer"
+#define OUTAGE_OF_SESSION "a new session has begun"
 
-/* After WALRUS_E_TIMED_OUT a change may still be applied. After the others it was not. */
+/* After WALRUS_E_TIMED_OUT a change may still be applied, and an expired session may have applied it. Otherwise not. */
 static inline bool error_is_outage(const struct walrus_error *error)
 {
     return error->code == WALRUS_E_TIMED_OUT ||
            (error->code == WALRUS_E_IO &&
-            (strstr(error->message, OUTAGE_OF_SHARD) != NULL || strstr(error->message, OUTAGE_OF_COPY) != NULL));
+            (strstr(error->message, OUTAGE_OF_SHARD) != NULL || strstr(error->message, OUTAGE_OF_COPY) != NULL ||
+             strstr(error->message, OUTAGE_OF_SESSION) != NULL));
 }
 
 #endif

@@ -82,7 +82,8 @@ static enum walrus_code check_locked(const struct client *client, const struct c
     if (call->message.length - GATEWAY_HEADER_BYTES > GATEWAY_BODY_MAX)
         return service_fail(error, WALRUS_E_TOO_LARGE, EFBIG, "cannot send more than 1 GiB at once; split the batch");
     if (call->session != 0 && call->session != client->session)
-        return service_fail(error, WALRUS_E_IO, ECONNRESET, "the session has just expired; try again");
+        return service_fail(error, WALRUS_E_IO, ECONNRESET,
+                            "the session has just expired, and " OUTAGE_OF_SESSION "; try again");
     return call->arguments != NULL && client->gone != NULL ? topics_check_locked(call->arguments, error) : WALRUS_OK;
 }
 

@@ -14,6 +14,7 @@
 #include <sys/socket.h>
 
 #include "service/base/clock.h"
+#include "service/base/outage.h"
 #include "service/net/credential.h"
 
 #define PATIENCE_MS 3000U /* doubles while nodes stay silent, because they may only be slow */
@@ -116,7 +117,8 @@ static void note_expiry(struct client *client)
 {
     struct walrus_error error = {0};
     (void)service_fail(&error, WALRUS_E_IO, ECONNRESET,
-                       "the session has expired; changes that had no answer may have been applied");
+                       "the session has expired; changes that had no answer may have been applied%s",
+                       client->config.renews_session ? "; " OUTAGE_OF_SESSION : "");
     if (!client->config.renews_session) {
         end_for_good(client, &error);
         return;
