@@ -66,6 +66,14 @@ static bool are_equal(struct walrus_slice a, struct walrus_slice b)
 }
 
 /* The headers of a dead letter name its topic, group and sequence, so an equal entry is its copy. */
+static bool is_copy(const struct walrus_entry *other, const struct walrus_entry *entry,
+                    const struct walrus_letter *letter)
+{
+    return are_equal(walrus_entry_metadata(other), letter->metadata) &&
+           are_equal((struct walrus_slice){other->data, other->length},
+                     (struct walrus_slice){entry->data, entry->length});
+}
+
 static enum walrus_code find_copy(struct service_topic *target, const struct walrus_entry *entry,
                                   const struct walrus_letter *letter, bool *is_found, struct walrus_error *error)
 {
@@ -76,10 +84,29 @@ static enum walrus_code find_copy(struct service_topic *target, const struct wal
     while (code == WALRUS_OK && !*is_found &&
            (code = service_read_entries(target, &position, &limits, &read, error)) == WALRUS_OK && read.count > 0) {
         for (const struct walrus_entry *other = read.items; other < read.items + read.count; other++)
-            *is_found |= are_equal(walrus_entry_metadata(other), letter->metadata) &&
-                         are_equal((struct walrus_slice){other->data, other->length},
-                                   (struct walrus_slice){entry->data, entry->length});
+            *is_found |= is_copy(other, entry, letter);
     }
+    walrus_entries_free(&read);
+    return code;
+}
+
+/*
+ * The target has taken the letter for a repeat of its entry `sequence`. A shard that a restore or a recovery has set
+ * back gives old numbers to new letters, so the trim would lose this one unless that entry is its copy.
+ */
+static enum walrus_code confirm_repeat(struct service_topic *target, uint64_t sequence,
+                                       const struct walrus_entry *entry, const struct walrus_letter *letter,
+                                       struct walrus_error *error)
+{
+    const struct walrus_read_limits one = {.max_entries = 1};
+    struct walrus_entries read = {0};
+    struct walrus_position position;
+    enum walrus_code code = service_seek_sequence(target, sequence, &position, error);
+    if (code == WALRUS_OK)
+        code = service_read_entries(target, &position, &one, &read, error);
+    if (code == WALRUS_E_RANGE || (code == WALRUS_OK && (read.count == 0 || !is_copy(read.items, entry, letter))))
+        code = service_fail(error, SERVICE_E_OUT_OF_ORDER, ERANGE, "an earlier letter had the number %" PRIu64,
+                            entry->sequence);
     walrus_entries_free(&read);
     return code;
 }
@@ -94,8 +121,9 @@ struct round {
     struct target target;
 };
 
+/* `end` is the target's next sequence before the call. */
 static enum walrus_code append_once(struct round *round, const struct walrus_entry *entry,
-                                    const struct walrus_letter *letter, struct walrus_error *error)
+                                    const struct walrus_letter *letter, uint64_t end, struct walrus_error *error)
 {
     uint8_t identity[24];
     wire_store64(identity, round->info.id);
@@ -110,7 +138,11 @@ static enum walrus_code append_once(struct round *round, const struct walrus_ent
                                   .producer = {.id = crc64_ecma_refl(0, identity, sizeof identity) >> 1,
                                                .first_number = (uint32_t)entry->sequence & NUMBER_MASK}};
     enum walrus_code code = service_batch_start(&batch, error);
-    return code == WALRUS_OK ? service_batch_complete(&batch, error) : code;
+    if (code == WALRUS_OK)
+        code = service_batch_complete(&batch, error);
+    if (code == WALRUS_OK && batch.receipt.sequence < end)
+        code = confirm_repeat(batch.topic, batch.receipt.sequence, entry, letter, error);
+    return code;
 }
 
 static enum walrus_code deliver(struct round *round, const struct walrus_entry *entry, struct walrus_error *error)
@@ -134,12 +166,12 @@ static enum walrus_code deliver(struct round *round, const struct walrus_entry *
     if (code != WALRUS_OK || is_there)
         return code;
     /* A target that had forgotten the producer and lacked this letter lacks the later ones too. */
-    code = append_once(round, entry, &letter, error);
+    code = append_once(round, entry, &letter, info.next_sequence, error);
     round->line->sure_sequence = code == WALRUS_OK && entry->time_ns + OLD_NS < realtime_ns() ? entry->sequence + 1 : 0;
     return code;
 }
 
-/* A refused number means that another node has gone on meanwhile, or else that the target has lost earlier letters. */
+/* A refused number means that another node has gone on meanwhile, or else that one of the shards was set back. */
 static void note_refusal(struct round *round)
 {
     struct walrus_topic_info now;

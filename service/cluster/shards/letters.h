@@ -14,7 +14,7 @@
 /* What one thread knows of one transit topic. Starts zeroed. */
 struct letter_line {
     uint64_t sure_sequence; /* nobody else has sent this letter or a later one, as far as is known; 0: in doubt */
-    uint64_t generation;    /* of the producer; it grows when the target has lost letters in a recovery */
+    uint64_t generation;    /* of the producer; it grows after either shard was restored or recovered */
     char target[WALRUS_NAME_MAX + 1]; /* of the last attempt, for messages */
 };
 

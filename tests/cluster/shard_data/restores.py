@@ -37,9 +37,10 @@ class ThreeShards(unittest.TestCase):
     """Each of three nodes has one shard. `holder` has shard 2."""
 
     flags = FLAGS
+    check_ms = 50
 
     def setUp(self):
-        self.cluster = self.enterContext(Cluster(*self.flags, WALRUS_MONITOR_CHECK_MS="50"))
+        self.cluster = self.enterContext(Cluster(*self.flags, WALRUS_MONITOR_CHECK_MS=str(self.check_ms)))
         self.cluster.flags += ["--cluster-key", self.cluster.key()]
         self.cluster.found()
         status = convert(self.cluster, 3, "--copies", 1)
