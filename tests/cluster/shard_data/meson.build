@@ -8,6 +8,7 @@ foreach each : [
   ['letters.py', 'dead letters with one copy', ['OneCopy'], 'long'],
   ['letters.py', 'dead letters after days', ['LongOutage'], 'long'],
   ['retention.py', 'retention over shards', ['Groups'], 'cluster'],
+  ['retention.py', 'retention in an outage', ['Outage'], 'long'],
   ['jobs.py', 'jobs in a move', ['Moves'], 'cluster'],
   ['jobs.py', 'workers in an outage', ['Outage'], 'long'],
   ['backups.py', 'backups', ['Backups'], 'long'],
@@ -15,6 +16,7 @@ foreach each : [
   ['restores.py', 'names of a restored shard', ['Names'], 'long'],
   ['restores.py', 'restores after losses', ['LostNodes', 'Removal'], 'long'],
   ['restores.py', 'refused parts and abandoning', ['Parts', 'Abandoning'], 'long'],
+  ['setbacks.py', 'that are set back', ['Restore', 'Recovery'], 'long'],
 ]
   test('shards ' + each[1], python, args: files(each[0]) + each[2], env: shard_data_environment,
     depends: node_programs, suite: each[3], timeout: 300)

@@ -6,7 +6,7 @@ import unittest
 
 from group_wire import Wire
 from nodes import Cluster, run_tests, wait_until
-from sharded import FLAGS, convert, fill, name_on_each_shard, places, status_of
+from sharded import FLAGS, await_status, convert, fill, holders, insist, name_on_each_shard, node_of, places, status_of
 
 FILL_BYTES = 3_000_000
 
@@ -78,6 +78,31 @@ class Groups(unittest.TestCase):
         self.assertEqual(self.first_of("events/1"), 0)
         on_coordinator(lambda wire: wire.delete("kafka"), 0)
         self.await_freed("events/1")
+
+
+class Outage(unittest.TestCase):
+    def test_a_group_on_an_unavailable_shard_holds_back_the_other_partitions(self):
+        with Cluster("--election-timeout", "500ms", "--write-timeout", "2s", WALRUS_MONITOR_CHECK_MS="100") as cluster:
+            first, *_ = cluster.found()
+            status = convert(cluster, 2, "--copies", 1)
+            insist(first, "topic", "create", "--partitions", 2, "--retention", "consumed", "t", done="exists")
+            insist(first, "group", "create", "slow", done="exists")
+            shards = places(await_status(first, lambda status: "t/0" in places(status), "both partitions are listed"))
+            # The namespace is placed first, so it shares the shard of the second partition and stays available.
+            kept, down = (node_of(cluster, *holders(status, shards[name])) for name in ("t/1", "t/0"))
+            self.assertIsNot(kept, down)
+            for name in "t/0", *name_on_each_shard(first, "known").values():
+                insist(first, "cursor", "set", "-g", "slow", name, "begin")
+            fill(kept, "t/1", FILL_BYTES)
+            down.kill()
+            insist(kept, "cursor", "set", "t/1", "end")
+
+            def first_sequence():
+                return json.loads(insist(kept, "topic", "info", "--json", "t/1"))["first_sequence"]
+
+            wait_until(lambda: "cannot free the consumed entries of 't'" in kept.messages() or first_sequence() > 0,
+                       "the leader has decided")
+            self.assertEqual(first_sequence(), 0)
 
 
 if __name__ == "__main__":

@@ -306,10 +306,19 @@ class Replaced(Replacing):
         self.assertEqual(self.server.walrus("consume", "-g", "new", "t"), "2\n")
 
     def test_a_mount_waits_for_its_own_log(self):
+        self.check_foreign_log(Server.launch)
+
+    def test_so_it_does_if_a_cluster_takes_the_address(self):
+        self.check_foreign_log(Node.launch)
+
+    def check_foreign_log(self, launch):
         remote = RemoteMount(self.cluster, self.url)
         (remote.mount / "t").write_text("1\n")
         own = self.server.data
-        self.come_back_with(self.cluster.root / "foreign")
+        self.server.stop()
+        self.server.data = self.cluster.root / "foreign"
+        launch(self.server)
+        self.server.await_mount()
         writing = self.pool.submit((remote.mount / "u").write_text, "2\n")
         wait_until(lambda: writing.done() or "another log" in remote.messages(), "the mount meets the other log")
         self.assertEqual(self.server.walrus("topic", "ls", "--json"), "")

@@ -72,6 +72,14 @@ class Single(Commands):
         self.chmod("t", 0o666)
         self.assertEqual(self.user.attempt("FENCE", topic=topic, start=1 << 40).code, "PERMISSION")
 
+    def test_a_sticky_directory_protects_the_topics_of_others(self):
+        self.root.create("t", settings=owned(0o666, 0))
+        self.chmod("", 0o1777)
+        self.assertEqual(self.user.attempt("TOPIC_DELETE", name="t").code, "PERMISSION")
+        self.user.change("TOPIC_DELETE", name=self.user.create("own")[1])
+        self.chmod("", 0o777)
+        self.user.change("TOPIC_DELETE", name="t")
+
     def test_a_directory_passes_its_group_on(self):
         self.root.change("NAMESPACE_CREATE", name="team", settings=owned(0o2777, 0, 77))
         info = self.user.read("TOPIC_INFO", topic=self.user.create("team/t"))
