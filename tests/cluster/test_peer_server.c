@@ -6,8 +6,8 @@
 #include <unistd.h>
 
 #include <cmocka.h>
-#include <jansson.h>
 
+#include "service/cluster/monitor/status.h"
 #include "service/cluster/raft/peer_server.h"
 #include "service/cluster/replica/peer.h"
 
@@ -17,15 +17,16 @@
 static struct replica replica = {.mutex = PTHREAD_MUTEX_INITIALIZER, .identity.replaced_id = OLD_GROUP};
 static uint64_t group_after_status;
 
-/* NOLINTNEXTLINE(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
-json_t *__wrap_status_describe(struct replica *described, uint64_t asker);
-/* NOLINTNEXTLINE(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
-json_t *__wrap_status_describe(struct replica *described, uint64_t asker)
+/* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
+void __wrap_status_gather(struct replica *described, uint64_t asker, uint64_t wall_ns, struct status *status);
+void __wrap_status_gather(struct replica *described, uint64_t asker, uint64_t wall_ns, struct status *status)
 {
     (void)asker;
+    (void)wall_ns;
     described->group_id = group_after_status;
-    return json_object();
+    *status = (struct status){.client_address = ""};
 }
+/* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 
 /* Makes one call after a greeting that was accepted. Returns the reply's errno. */
 static int call(uint64_t greeted_group, uint64_t operation)
@@ -43,11 +44,11 @@ static int call(uint64_t greeted_group, uint64_t operation)
     assert_int_equal(shutdown(client.fd, SHUT_WR), 0);
     (void)peer_server_serve(&(struct raft_transport){.replica = &replica}, &(struct peer_guests){0}, &server,
                             &greeting);
+    link_close(&server);
     assert_int_equal(link_read_frame(&client, &bytes, PEER_READ_MAX, LINK_NEVER), 0);
     enum walrus_code code = peer_reply_decode(&bytes, &result, &error);
     buffer_free(&bytes);
     link_close(&client);
-    link_close(&server);
     return code == WALRUS_OK ? 0 : error.system_errno;
 }
 
@@ -66,7 +67,7 @@ static void the_old_group_makes_no_other_call(void **state)
 {
     (void)state;
     replica.group_id = NEW_GROUP;
-    replica.is_running = true;
+    replica.state.phase = PHASE_RUNNING;
     assert_int_equal(call(NEW_GROUP, CALL_SUSPECT), 0);
     assert_int_equal(call(OLD_GROUP, CALL_SUSPECT), PEER_REPLACED);
 }
