@@ -28,7 +28,7 @@ static void remember_reader(struct fs *fs, struct open_file *file)
 {
     pid_t reader = atomic_load(&file->reader) != 0 ? atomic_exchange(&file->reader, 0) : 0;
     if (reader != 0) {
-        topic_uses_add(&fs->uses, file->topic_id, reader, TOPIC_READ);
+        topic_uses_add(&fs->uses, file->topic_id, file->topic_created_ns, reader, TOPIC_READ);
     }
 }
 

@@ -218,7 +218,8 @@ static void reply_create(struct request *request, const char *name, struct open_
     if (status == 0) {
         entry.ino = node->node_id;
         describe_to_kernel(request, file, node->node_id);
-        topic_uses_add(&fs->uses, file->topic_id, fuse_req_ctx(request->req)->pid, TOPIC_MADE);
+        topic_uses_add(&fs->uses, file->topic_id, file->topic_created_ns, fuse_req_ctx(request->req)->pid,
+                       TOPIC_MADE);
         if (fuse_reply_create(request->req, &entry, &request->file_info) == 0) {
             return;
         }

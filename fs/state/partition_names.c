@@ -15,7 +15,7 @@ void partition_names_listed(struct request *request, const char *directory)
     struct walrus_node node;
     if (service_lookup(request->fs->log, directory, &node, NULL) == WALRUS_OK && node.partitions > 0 &&
         (caller_kinds_of(request->req) & CALLER_REMOVES_TREES) != 0) {
-        topic_uses_add(&request->fs->uses, node.id, fuse_req_ctx(request->req)->pid, TOPIC_READ);
+        topic_uses_add(&request->fs->uses, node.id, node.created_ns, fuse_req_ctx(request->req)->pid, TOPIC_READ);
     }
 }
 
@@ -39,14 +39,14 @@ bool partition_names_unlink(struct request *request, const char *name, int *stat
     if (index >= node.partitions) {
         return false;
     }
-    if (!topic_uses_has(&fs->uses, node.id, caller, TOPIC_READ)) {
+    if (!topic_uses_has(&fs->uses, node.id, node.created_ns, caller, TOPIC_READ)) {
         *status = refusal(request, request->name, EPERM,
                           "cannot remove a single partition; remove the whole topic with rm -r or `walrus topic rm`, "
                           "or free entries with `walrus trim`");
     } else if (service_lookup(fs->log, name, &node, &error) != WALRUS_OK) {
         *status = fs_errno(fs, &error);
     } else {
-        topic_uses_add(&fs->uses, node.id, caller, TOPIC_UNLINKED);
+        topic_uses_add(&fs->uses, node.id, node.created_ns, caller, TOPIC_UNLINKED);
         *status = 0;
     }
     return true;
@@ -61,8 +61,8 @@ static int find_wanted(const struct walrus_node *node, void *context)
 {
     struct children *children = context;
     struct request *request = children->request;
-    children->has_wanted |=
-        !topic_uses_has(&request->fs->uses, node->id, fuse_req_ctx(request->req)->pid, TOPIC_UNLINKED);
+    children->has_wanted |= !topic_uses_has(&request->fs->uses, node->id, node->created_ns,
+                                            fuse_req_ctx(request->req)->pid, TOPIC_UNLINKED);
     return children->has_wanted;
 }
 

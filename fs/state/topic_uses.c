@@ -26,6 +26,7 @@ struct use_key {
 
 struct topic_use {
     struct use_key key;
+    uint64_t created_ns; /* of the topic; 0 if version 0.2.2 has passed the use on */
     uint64_t time_ns; /* of the last one, since the machine started */
     bool stored;
     UT_hash_handle hh;
@@ -61,7 +62,8 @@ static struct topic_use *find_locked(struct topic_uses *uses, const struct use_k
     return use;
 }
 
-static void add_at(struct topic_uses *uses, uint64_t topic_id, pid_t caller, enum topic_use_kind kind, uint64_t time_ns)
+static void add_at(struct topic_uses *uses, uint64_t topic_id, uint64_t created_ns, pid_t caller,
+                   enum topic_use_kind kind, uint64_t time_ns)
 {
     const struct use_key key = {.topic_id = topic_id, .caller = caller, .kind = kind};
     if (topic_id == 0 || caller == 0) { /* no topic's file; of another PID namespace, where nobody is known by name */
@@ -77,7 +79,7 @@ static void add_at(struct topic_uses *uses, uint64_t topic_id, pid_t caller, enu
     }
     use = malloc(sizeof *use);
     if (use != NULL) {
-        *use = (struct topic_use){.key = key, .time_ns = time_ns, .stored = true};
+        *use = (struct topic_use){.key = key, .created_ns = created_ns, .time_ns = time_ns, .stored = true};
         HASH_ADD(hh, uses->uses, key, sizeof key, use);
         if (!use->stored) {
             free(use);
@@ -86,9 +88,10 @@ static void add_at(struct topic_uses *uses, uint64_t topic_id, pid_t caller, enu
     pthread_mutex_unlock(&uses->mutex);
 }
 
-void topic_uses_add(struct topic_uses *uses, uint64_t topic_id, pid_t caller, enum topic_use_kind kind)
+void topic_uses_add(struct topic_uses *uses, uint64_t topic_id, uint64_t created_ns, pid_t caller,
+                    enum topic_use_kind kind)
 {
-    add_at(uses, topic_id, caller, kind, clock_ns(CLOCK_BOOTTIME));
+    add_at(uses, topic_id, created_ns, caller, kind, clock_ns(CLOCK_BOOTTIME));
 }
 
 void topic_uses_save(const struct topic_uses *uses, struct handover *state)
@@ -96,6 +99,7 @@ void topic_uses_save(const struct topic_uses *uses, struct handover *state)
     for (const struct topic_use *use = uses->uses; use != NULL; use = use->hh.next) {
         handover_begin(state, "topic_use");
         handover_put_number(state, "topic_id", use->key.topic_id);
+        handover_put_number(state, "topic_created", use->created_ns);
         handover_put_number(state, "pid", (uint64_t)use->key.caller);
         handover_put_number(state, "made", use->key.kind == TOPIC_MADE);
         handover_put_number(state, "unlinked", use->key.kind == TOPIC_UNLINKED);
@@ -108,8 +112,9 @@ void topic_uses_restore(struct topic_uses *uses, const struct handover *state)
     for (const struct handover_record *saved = handover_first(state, "topic_use"); saved != NULL;
          saved = handover_next(saved)) {
         enum topic_use_kind kind = handover_number(saved, "made") != 0 ? TOPIC_MADE : TOPIC_READ;
-        add_at(uses, handover_number(saved, "topic_id"), (pid_t)handover_number(saved, "pid"),
-               handover_number(saved, "unlinked") != 0 ? TOPIC_UNLINKED : kind, handover_number(saved, "boot_ns"));
+        add_at(uses, handover_number(saved, "topic_id"), handover_number(saved, "topic_created"),
+               (pid_t)handover_number(saved, "pid"), handover_number(saved, "unlinked") != 0 ? TOPIC_UNLINKED : kind,
+               handover_number(saved, "boot_ns"));
     }
 }
 
@@ -177,13 +182,14 @@ static uint64_t start_of_ns(pid_t process)
     return ticks * (NS_PER_SECOND / (uint64_t)sysconf(_SC_CLK_TCK));
 }
 
-bool topic_uses_has(struct topic_uses *uses, uint64_t topic_id, pid_t caller, enum topic_use_kind kind)
+bool topic_uses_has(struct topic_uses *uses, uint64_t topic_id, uint64_t created_ns, pid_t caller,
+                    enum topic_use_kind kind)
 {
     uint64_t start_ns = start_of_ns(caller);
     const struct use_key key = {.topic_id = topic_id, .caller = caller, .kind = kind};
     pthread_mutex_lock(&uses->mutex);
     const struct topic_use *use = find_locked(uses, &key);
-    bool has = use != NULL && use->time_ns >= start_ns;
+    bool has = use != NULL && use->time_ns >= start_ns && (use->created_ns == 0 || use->created_ns == created_ns);
     pthread_mutex_unlock(&uses->mutex);
     return has;
 }

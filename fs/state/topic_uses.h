@@ -28,8 +28,12 @@ struct topic_uses {
 void topic_uses_init(struct topic_uses *uses);
 void topic_uses_fini(struct topic_uses *uses);
 
-/* Remembers a use by the process `caller`. Without memory it is not remembered. */
-void topic_uses_add(struct topic_uses *uses, uint64_t topic_id, pid_t caller, enum topic_use_kind kind);
+/*
+ * Remembers a use by the process `caller`. Without memory it is not remembered. A restored log gives ids out again, so
+ * a topic is known by its id and its time of creation.
+ */
+void topic_uses_add(struct topic_uses *uses, uint64_t topic_id, uint64_t created_ns, pid_t caller,
+                    enum topic_use_kind kind);
 
 /* The process has deleted the topic: its own uses of it go. */
 void topic_uses_forget_topic(struct topic_uses *uses, uint64_t topic_id, pid_t caller);
@@ -41,7 +45,8 @@ void topic_uses_forget_ended(struct topic_uses *uses);
 size_t topic_uses_count(struct topic_uses *uses);
 
 /* Whether this process did so, and not one that had its number before. Reads /proc. */
-bool topic_uses_has(struct topic_uses *uses, uint64_t topic_id, pid_t caller, enum topic_use_kind kind);
+bool topic_uses_has(struct topic_uses *uses, uint64_t topic_id, uint64_t created_ns, pid_t caller,
+                    enum topic_use_kind kind);
 
 /* For a restart, while no other thread runs. */
 void topic_uses_save(const struct topic_uses *uses, struct handover *state);

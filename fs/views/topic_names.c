@@ -202,7 +202,7 @@ static bool never_had_entries(struct fs *fs, const char *name)
  * gone without a word. An append-only file does not let them, and so we don't; but who moves a topic away has read it,
  * and an editor clears up what it made itself. 0 or EPERM.
  */
-static int check_not_replaced(struct request *request, const char *topic, uint64_t topic_id)
+static int check_not_replaced(struct request *request, const char *topic, const struct walrus_node *node)
 {
     struct fs *fs = request->fs;
     pid_t caller = fuse_req_ctx(request->req)->pid;
@@ -210,9 +210,9 @@ static int check_not_replaced(struct request *request, const char *topic, uint64
     if ((kinds & CALLER_REPLACES) == 0) {
         return 0;
     }
-    if (topic_uses_has(&fs->uses, topic_id, caller, TOPIC_MADE) ||
+    if (topic_uses_has(&fs->uses, node->id, node->created_ns, caller, TOPIC_MADE) ||
         ((kinds & CALLER_MOVES) != 0 &&
-         (topic_uses_has(&fs->uses, topic_id, caller, TOPIC_READ) || never_had_entries(fs, topic)))) {
+         (topic_uses_has(&fs->uses, node->id, node->created_ns, caller, TOPIC_READ) || never_had_entries(fs, topic)))) {
         return 0;
     }
     char text[WALRUS_NAME_MAX + 100];
@@ -237,7 +237,7 @@ static int remove_topic(struct request *request, const struct node *parent, cons
         status = fs_errno(fs, &error);
     }
     if (status == 0) {
-        status = check_not_replaced(request, joined, node.id);
+        status = check_not_replaced(request, joined, &node);
     }
     if (status == 0 && service_topic_unlink(fs->log, joined, &restorable, &error) != WALRUS_OK) {
         status = fs_errno(fs, &error);
