@@ -111,6 +111,21 @@ static void test_an_answer_from_an_old_address_does_not_count(void **state)
     assert_string_equal(rig.monitor.peers[0].probe.address, "elsewhere");
 }
 
+static bool gives_way_to(unsigned slot)
+{
+    monitor_step(&rig.monitor, &(struct monitor_event){.kind = MONITOR_REPLACED, .slot = slot}, rig.now, &rig.actions);
+    return rig.actions.gives_up;
+}
+
+static void test_a_replaced_directory_gives_way_after_a_timeout_but_not_in_a_stop(void **state)
+{
+    (void)state;
+    outbox_stall(rig.replica.outbox);
+    assert_true(gives_way_to(0));
+    outbox_stop(rig.replica.outbox);
+    assert_false(gives_way_to(1));
+}
+
 static void test_there_is_no_stamp_until_a_majority_has_reported_its_clocks(void **state)
 {
     struct report report = usual_report();
@@ -213,6 +228,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_a_peer_that_hangs_delays_no_other),
         TEST(test_an_answer_from_an_old_address_does_not_count),
+        TEST(test_a_replaced_directory_gives_way_after_a_timeout_but_not_in_a_stop),
         TEST(test_there_is_no_stamp_until_a_majority_has_reported_its_clocks),
         TEST(test_a_peer_of_level_1_needs_no_clock),
         TEST(test_only_a_current_leaders_committed_roster_removes_the_node),

@@ -42,7 +42,7 @@ struct outbox {
     uint64_t term;
     uint64_t progress_ms;
     uint64_t resend_from_ms;
-    atomic_bool stopped; /* outbox_is_stalled() reads it without the mutex */
+    atomic_bool stopped; /* also read without the mutex */
 };
 
 /* Each chunk that is not applied yet keeps its slot in the window, so that it can be sent again. */
@@ -345,6 +345,12 @@ void outbox_expire(struct outbox *outbox, uint64_t now_ms)
 bool outbox_is_stalled(struct outbox *outbox)
 {
     return atomic_load(&outbox->stalled) || atomic_load(&outbox->stopped);
+}
+
+bool outbox_has_timed_out(struct outbox *outbox)
+{
+    /* In this order, because a stop also stalls the outbox when it fails a waiter. */
+    return atomic_load(&outbox->stalled) && !atomic_load(&outbox->stopped);
 }
 
 void outbox_stall(struct outbox *outbox)

@@ -67,6 +67,9 @@ void outbox_expire(struct outbox *outbox, uint64_t now_ms);
 /* True from a timeout until the next progress, and after outbox_stop(): this node's copy may be out of date. */
 bool outbox_is_stalled(struct outbox *outbox);
 
+/* Likewise, but false after outbox_stop(), which says nothing about the majority. */
+bool outbox_has_timed_out(struct outbox *outbox);
+
 /* For a read that has timed out outside the outbox. */
 void outbox_stall(struct outbox *outbox);
 

@@ -131,7 +131,7 @@ bool generation_must_give_way(struct replica *replica, uint64_t peer)
 {
     bool is_new = !outbox_has_begun(replica->outbox);
     replica->recovery.sees_successor = is_new;
-    if (is_new && outbox_is_stalled(replica->outbox))
+    if (is_new && outbox_has_timed_out(replica->outbox))
         return true;
     replica_complain(replica, "node %" PRIu64 " has replaced this directory with --recover, and is another cluster now",
                      peer);
