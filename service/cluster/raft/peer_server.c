@@ -92,6 +92,12 @@ static enum walrus_code refuse_stranger(struct replica *replica, const struct gr
                         replica->config.address, replica->group_id);
 }
 
+static enum walrus_code refuse_not_running(const struct replica *replica, struct walrus_error *error)
+{
+    return service_fail(error, WALRUS_E_WOULD_BLOCK, EAGAIN, "%s is %s", replica->config.address,
+                        replica_is_stopping(replica) ? "stopping" : "starting");
+}
+
 enum walrus_code peer_server_check(struct replica *replica, const struct greeting *greeting, struct walrus_error *error)
 {
     bool is_new = greeting->group_id == 0 && greeting->purpose == PURPOSE_CALLS;
@@ -103,7 +109,7 @@ enum walrus_code peer_server_check(struct replica *replica, const struct greetin
         return service_fail(error, WALRUS_E_NOT_FOUND, ENOENT, "%s is node %" PRIu64 ", not node %" PRIu64,
                             replica->config.address, replica->config.node_id, greeting->to_id);
     if (!replica_is_running(replica) && greeting->purpose != PURPOSE_CALLS)
-        return service_fail(error, WALRUS_E_WOULD_BLOCK, EAGAIN, "%s is starting", replica->config.address);
+        return refuse_not_running(replica, error);
     if (replica->recovery.frozen_for != 0 && greeting->purpose == PURPOSE_RAFT)
         return service_fail(error, WALRUS_E_WOULD_BLOCK, EAGAIN, "%s is waiting for 'walrus cluster recover' to end",
                             replica->config.address);
@@ -209,7 +215,7 @@ static enum walrus_code execute(struct caller *caller, const struct peer_call *c
         return check_group(caller, error); /* afterwards, because the group can change meanwhile */
     }
     if (!replica_is_running(caller->replica))
-        return service_fail(error, WALRUS_E_WOULD_BLOCK, EAGAIN, "%s is starting", caller->replica->config.address);
+        return refuse_not_running(caller->replica, error);
     enum walrus_code code = check_group(caller, error);
     if (code != WALRUS_OK)
         return code;
