@@ -7,6 +7,7 @@
 
 #include "service/base/clock.h"
 #include "service/base/say.h"
+#include "service/cluster/shards/directory.h"
 #include "service/cluster/shards/letters.h"
 
 #define POLL_MS 50
@@ -65,6 +66,26 @@ static void put_off(struct courier *courier, struct line *line, uint64_t waiting
     line->retry_at_ms = now_ms + line->pause_ms + (now_ms - line->active_ms);
 }
 
+/* `cluster recover` leaves a generation, --recover a former id, and a restore skipped ids. */
+static enum walrus_code was_set_back(void *context, bool *answer, struct walrus_error *error)
+{
+    const struct courier *courier = context;
+    struct service *directory = courier->node->directory->service;
+    struct identity identity;
+    struct layout layout;
+    uint32_t skipped = 0;
+    replica_stored_identity(courier->replica, &identity);
+    enum walrus_code code = service_barrier(directory, BARRIER_STRICT, error); /* a stale "no" could lose a letter */
+    if (code == WALRUS_OK)
+        code = layout_read(directory, false, &layout, error);
+    if (code == WALRUS_OK)
+        code = directory_get_skipped_ids(directory, courier->replica->id, &skipped, error);
+    if (code == WALRUS_OK)
+        *answer = identity.generation.id != 0 || identity.former_id != 0 ||
+                  layout.shards[courier->replica->id].former_id != 0 || skipped != 0;
+    return code;
+}
+
 static void serve_line(struct service_topic *transit, const struct walrus_topic_info *info, void *context)
 {
     struct courier *courier = context;
@@ -83,7 +104,8 @@ static void serve_line(struct service_topic *transit, const struct walrus_topic_
         return;
     }
     line->active_ms = monotonic_ms();
-    if (letters_forward(transit, courier->node->router, &line->state, &error) != WALRUS_OK) {
+    const struct letter_source source = {was_set_back, courier};
+    if (letters_forward(transit, source, courier->node->router, &line->state, &error) != WALRUS_OK) {
         put_off(courier, line, waiting, &error);
         return;
     }

@@ -90,36 +90,42 @@ static enum walrus_code find_copy(struct service_topic *target, const struct wal
     return code;
 }
 
-/*
- * The target has taken the letter for a repeat of its entry `sequence`. A shard that a restore or a recovery has set
- * back gives old numbers to new letters, so the trim would lose this one unless that entry is its copy.
- */
-static enum walrus_code confirm_repeat(struct service_topic *target, uint64_t sequence,
-                                       const struct walrus_entry *entry, const struct walrus_letter *letter,
-                                       struct walrus_error *error)
-{
-    const struct walrus_read_limits one = {.max_entries = 1};
-    struct walrus_entries read = {0};
-    struct walrus_position position;
-    enum walrus_code code = service_seek_sequence(target, sequence, &position, error);
-    if (code == WALRUS_OK)
-        code = service_read_entries(target, &position, &one, &read, error);
-    if (code == WALRUS_E_RANGE || (code == WALRUS_OK && (read.count == 0 || !is_copy(read.items, entry, letter))))
-        code = service_fail(error, SERVICE_E_OUT_OF_ORDER, ERANGE, "an earlier letter had the number %" PRIu64,
-                            entry->sequence);
-    walrus_entries_free(&read);
-    return code;
-}
-
 /* ---- forwarding ---- */
 
 struct round {
     struct service_topic *transit;
+    struct letter_source source;
     struct service *router;
     struct letter_line *line;
     struct walrus_topic_info info; /* of `transit`, at the beginning */
     struct target target;
 };
+
+/*
+ * The target has taken the letter for a repeat of its entry `sequence`. A shard that a restore or a recovery has set
+ * back gives old numbers to new letters, so the trim would lose this one unless that entry is its copy. No other shard
+ * uses a number twice, so there an entry that was freed meanwhile was the copy.
+ */
+static enum walrus_code confirm_repeat(const struct round *round, uint64_t sequence, const struct walrus_entry *entry,
+                                       const struct walrus_letter *letter, struct walrus_error *error)
+{
+    const struct walrus_read_limits one = {.max_entries = 1};
+    struct walrus_entries read = {0};
+    struct walrus_position position;
+    bool may_differ = false;
+    enum walrus_code code = service_seek_sequence(round->target.topic, sequence, &position, error);
+    if (code == WALRUS_OK)
+        code = service_read_entries(round->target.topic, &position, &one, &read, error);
+    if (code == WALRUS_OK && read.count > 0 && read.items->sequence == sequence)
+        may_differ = !is_copy(read.items, entry, letter);
+    else if (code == WALRUS_OK || code == WALRUS_E_RANGE)
+        code = round->source.was_set_back(round->source.context, &may_differ, error);
+    if (code == WALRUS_OK && may_differ)
+        code = service_fail(error, SERVICE_E_OUT_OF_ORDER, ERANGE, "an earlier letter had the number %" PRIu64,
+                            entry->sequence);
+    walrus_entries_free(&read);
+    return code;
+}
 
 /* `end` is the target's next sequence before the call. */
 static enum walrus_code append_once(struct round *round, const struct walrus_entry *entry,
@@ -141,7 +147,7 @@ static enum walrus_code append_once(struct round *round, const struct walrus_ent
     if (code == WALRUS_OK)
         code = service_batch_complete(&batch, error);
     if (code == WALRUS_OK && batch.receipt.sequence < end)
-        code = confirm_repeat(batch.topic, batch.receipt.sequence, entry, letter, error);
+        code = confirm_repeat(round, batch.receipt.sequence, entry, letter, error);
     return code;
 }
 
@@ -180,11 +186,11 @@ static void note_refusal(struct round *round)
         round->line->generation++;
 }
 
-enum walrus_code letters_forward(struct service_topic *transit, struct service *router, struct letter_line *line,
-                                 struct walrus_error *error)
+enum walrus_code letters_forward(struct service_topic *transit, struct letter_source source, struct service *router,
+                                 struct letter_line *line, struct walrus_error *error)
 {
     const struct walrus_read_limits limits = {.max_bytes = READ_BYTES, .max_entries = WINDOW};
-    struct round round = {transit, router, line};
+    struct round round = {transit, source, router, line};
     struct walrus_entries letters = {0};
     struct walrus_position position;
     struct walrus_error trim_error;

@@ -18,9 +18,16 @@ struct letter_line {
     char target[WALRUS_NAME_MAX + 1]; /* of the last attempt, for messages */
 };
 
+/* The shard of a transit topic. */
+struct letter_source {
+    /* Tells whether the shard was ever restored or recovered. It is rarely called, and may wait. */
+    enum walrus_code (*was_set_back)(void *context, bool *answer, struct walrus_error *error);
+    void *context;
+};
+
 /* Forwards the next few letters of `transit` through `router`, and trims them. A failure loses none. */
-enum walrus_code letters_forward(struct service_topic *transit, struct service *router, struct letter_line *line,
-                                 struct walrus_error *error);
+enum walrus_code letters_forward(struct service_topic *transit, struct letter_source source, struct service *router,
+                                 struct letter_line *line, struct walrus_error *error);
 
 /* Visits the transit topics in this node's copy of a shard, without waiting. `visit` may call the service. */
 typedef void transit_visitor(struct service_topic *transit, const struct walrus_topic_info *info, void *context);

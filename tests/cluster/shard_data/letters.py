@@ -203,6 +203,22 @@ class OneCopy(Letters):
         await_sound(self.cluster)
         self.await_letters(jobs)
 
+    def test_letters_are_freed_before_their_repeat(self):
+        jobs = self.hold_back("freed", 300)
+        source, target = self.holder_of(2), self.holder_of(3)
+        self.let_go()
+        freed = 0
+        for _ in range(3):
+            wait_until(lambda: freed == 300 or insist(target, "cat", self.target), "letters arrive")
+            source.kill()
+            arrived = insist(target, "cat", self.target)
+            self.assertEqual(arrived, jobs[:len(arrived)])
+            jobs, freed = jobs[len(arrived):], freed + arrived.count("\n")
+            insist(target, "trim", self.target, freed)
+            source.start()
+        await_sound(self.cluster)
+        self.await_letters(jobs)
+
 
 class LongOutage(Letters):
     """The target has forgotten the producer when the source's shard comes back."""
