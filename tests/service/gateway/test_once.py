@@ -197,19 +197,38 @@ def check_silence(case, server, other):
     case.assertEqual(rival.hello(other).code, "DELETED")
 
 
+def persist(client, server, kind, **fields):
+    """On a slow machine any client can count as silent. It then resumes, and repeats its change."""
+    request = client.numbered(kind, **fields)
+
+    def attempt():
+        try:
+            if (reply := client.call(OPERATE, request)).flags != RETRY:
+                return reply
+        except ConnectionResetError:
+            pass
+        client.connect(server)
+        return None
+    return until(attempt, f"{kind} is answered")
+
+
 def check_obstacles(case, server):
-    """Returns a living client, and a silent one that has a cursor on the topic `kept`."""
+    """Returns a function for a living client's changes, and a silent client that has a cursor on the topic `kept`."""
     living, *silent = (case.client(server) for _ in range(4))
-    living.change("GROUP_CREATE", name="kafka")
-    topic, kept = living.create("busy"), living.create("kept")
-    living.append(kept, bytes(KEPT_BYTES))
-    for client, cursor in zip(silent, ((topic, "kafka"), (topic, "default"), (kept, "default"))):
-        client.change("CURSOR_SET", cursor=client.cursor(*cursor), start=0)
-    for client in silent:
-        until(lambda: living.call(PING) and client.link.has_input(), "the client counts as silent")
-    until(lambda: living.attempt("GROUP_RESERVE", name="kafka", start=1 << 50, ms=1000).code == "OK", "Kafka may join")
-    until(lambda: living.attempt("CURSOR_DELETE", topic=topic, name="default").code == "OK", "the cursor is deleted")
-    return living, silent[-1]
+
+    def change(kind, client=living, **fields):
+        reply = persist(client, server, kind, **fields)
+        case.assertEqual(reply.code, "OK", reply)
+        return reply
+    change("GROUP_CREATE", name="kafka")
+    topic, kept = ((change("TOPIC_CREATE", name=name, flags=1).number(), name) for name in ("busy", "kept"))
+    change("APPEND", topic=kept, flags=0, entries=[bytes(KEPT_BYTES)])
+    for client, (opened, group) in zip(silent, ((topic, "kafka"), (topic, "default"), (kept, "default"))):
+        change("CURSOR_SET", client, cursor=change("CURSOR_OPEN", client, topic=opened, name=group).number(), start=0)
+    for kind, fields in (("GROUP_RESERVE", dict(name="kafka", start=1 << 50, ms=1000)),
+                         ("CURSOR_DELETE", dict(topic=topic, name="default"))):
+        until(lambda: persist(living, server, kind, **fields).code == "OK", f"no handle blocks {kind}")
+    return change, silent[-1]
 
 
 def disk_bytes(server):
@@ -337,10 +356,16 @@ class Single(Case):
 
     def test_the_handles_of_a_silent_client_block_nobody(self):
         server = self.single("--claim-timeout=2s")
-        living, keeper = check_obstacles(self, server)
+        change, keeper = check_obstacles(self, server)
+        # The server releases silent sessions in their order. So the end of a later one shows that the keeper's is.
+        keeper.push(PUSH_END)
+        later, probe = self.client(server), (change("TOPIC_CREATE", name="probe", flags=1).number(), "probe")
+        change("CURSOR_SET", later, cursor=change("CURSOR_OPEN", later, topic=probe, name="default").number(), start=0)
+        rival = self.client(server)
+        until(lambda: persist(rival, server, "CURSOR_DELETE", topic=probe, name="default").code == "OK", "it has ended")
         before = disk_bytes(server)
-        living.change("TOPIC_DELETE", name="kept")
-        until(lambda: living.call(PING) and disk_bytes(server) < before - KEPT_BYTES // 2, "the topic is freed")
+        change("TOPIC_DELETE", name="kept")
+        until(lambda: disk_bytes(server) < before - KEPT_BYTES // 2, "the topic is freed")
         self.assertEqual(keeper.hello(server).code, "DELETED")
 
 
