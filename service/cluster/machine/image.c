@@ -148,6 +148,8 @@ enum walrus_code machine_save(struct machine *machine, uint64_t index, struct im
     code = save_consumers(machine, &to, error);
     if (machine->level >= LEVEL_DIGESTS)
         sessions_save(&machine->clients, &to);
+    if (machine->level >= LEVEL_RECOVERY)
+        sessions_save_histories(&machine->clients, &to);
     if (code == WALRUS_OK)
         code = image_wrap(&to, image, error);
     buffer_free(&to);
@@ -249,7 +251,8 @@ static bool load_state(struct machine *machine, struct loading *loading)
     pthread_mutex_unlock(&machine->mutex);
     loading->opens = wire_block(&from);
     loading->consumers = wire_block(&from);
-    return valid && !from.failed && sessions_load(&machine->clients, &from);
+    return valid && !from.failed && sessions_load(&machine->clients, &from) &&
+           sessions_load_histories(&machine->clients, &from);
 }
 
 static enum walrus_code load(struct machine *machine, struct machine *state, struct image *image,

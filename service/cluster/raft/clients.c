@@ -5,7 +5,13 @@
 
 #include "service/cluster/replica/replica.h"
 
-static enum walrus_code send_command(void *context, const struct buffer *command, struct walrus_error *error)
+static uint64_t get_history(void *context)
+{
+    const struct replica *replica = context;
+    return replica->group_id ^ replica->recovery.generation_id;
+}
+
+static enum walrus_code send_command(void *context, struct buffer *command, struct walrus_error *error)
 {
     struct replica *replica = context;
     enum walrus_code code = WALRUS_OK;
@@ -16,9 +22,13 @@ static enum walrus_code send_command(void *context, const struct buffer *command
                             "cannot serve remote clients or revoke credentials before cluster level %d; run 'walrus "
                             "cluster upgrade' on a node",
                             LEVEL_DIGESTS);
-    return code == WALRUS_OK
-               ? replicated_command(replica->service, COMMAND_CLIENTS, command->bytes, command->length, error)
-               : code;
+    if (code != WALRUS_OK)
+        return code;
+    if (replica->machine.level >= LEVEL_RECOVERY)
+        wire_put_number(command, get_history(replica));
+    return command->failed
+               ? service_fail_memory(error, "send a command")
+               : replicated_command(replica->service, COMMAND_CLIENTS, command->bytes, command->length, error);
 }
 
 static enum node_standing get_standing(void *context)
@@ -43,9 +53,8 @@ static bool is_member(void *context, uint64_t node)
 static struct gateway_names get_names(void *context)
 {
     struct replica *replica = context;
-    return (struct gateway_names){.log = replica_log_id(replica),
-                                  .cluster = replica->group_id,
-                                  .history = replica->group_id ^ replica->recovery.generation_id};
+    return (struct gateway_names){
+        .log = replica_log_id(replica), .cluster = replica->group_id, .history = get_history(replica)};
 }
 
 struct gateway_cluster replica_for_gateway(struct replica *replica)
@@ -57,5 +66,6 @@ struct gateway_cluster replica_for_gateway(struct replica *replica)
                                     .standing = get_standing,
                                     .is_member = is_member,
                                     .names = get_names,
+                                    .history = get_history,
                                     .context = replica};
 }

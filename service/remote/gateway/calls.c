@@ -138,8 +138,9 @@ static enum walrus_code greet(struct job *job, struct wire_reader *body)
     if (getrandom(&attach.number, sizeof attach.number, 0) != sizeof attach.number)
         return service_fail(&job->error, WALRUS_E_IO, errno, "the server has no random numbers");
     attach.number = (attach.number | CLIENT_SESSION_BIT) & ~SESSION_COUNT_MASK;
-    if (client->shard->standing == NODE_CUT_OFF || !served_shard_is_settled(client->shard))
+    if (client->shard->standing == NODE_CUT_OFF)
         return service_fail(&job->error, WALRUS_E_TIMED_OUT, ETIMEDOUT, "this node cannot reach a majority");
+    client->history = served_shard_history(client->shard); /* before the command, which a recovery may overtake */
     enum walrus_code code = served_shard_command(client->shard, &attach, &job->error);
     if (gateway_check(gateway, credential, &job->error) != WALRUS_OK) /* this node may just have caught up */
         return WALRUS_E_PERMISSION;
@@ -297,7 +298,7 @@ static bool make_room_for_entries(struct job *job)
     uint64_t kept_bytes;
     while ((kept_bytes = sessions_kept_bytes(shard->sessions, client->token, job->serial)) > KEPT_BYTES_MAX) {
         if (!sessions_find_largest_silent(shard->sessions, client->credential.name, kept_bytes - KEPT_BYTES_MAX,
-                                          &end) ||
+                                          client->gateway->config.claim_timeout_ms, &end) ||
             served_shard_command(shard, &end, &job->error) != WALRUS_OK)
             return false;
     }

@@ -399,6 +399,8 @@ static void check(struct exchange *exchange)
         end_for_now(exchange, WALRUS_E_TIMED_OUT, ECONNRESET, "the shard is leaving this node");
     else if (client->shard->standing == NODE_CUT_OFF)
         end_for_now(exchange, WALRUS_E_TIMED_OUT, ETIMEDOUT, "this node cannot reach a majority");
+    else if (client->history != served_shard_history(client->shard)) /* the leader will end this token's claims */
+        end_for_now(exchange, WALRUS_E_TIMED_OUT, ECONNRESET, "the shard was recovered");
     else if ((!client->has_left || exchange->job_count == 0) &&
              sessions_recall(client->shard->sessions, client->token, 0, NULL, NULL) == RECALL_CUT_OFF)
         end_for_now(exchange, WALRUS_E_TIMED_OUT, ECONNRESET, "the session has left this connection");

@@ -24,12 +24,13 @@ struct gateway_cluster {
     struct client_sessions *sessions; /* NULL without a cluster */
     uint64_t node;
     const char *client_address;
-    /* Replicates an encoded session command, and waits until it is applied here. */
-    enum walrus_code (*send)(void *context, const struct buffer *command, struct walrus_error *error);
+    /* Replicates an encoded session command, and waits until it is applied here. It may append to the bytes. */
+    enum walrus_code (*send)(void *context, struct buffer *command, struct walrus_error *error);
     enum node_standing (*standing)(void *context);
     bool (*is_member)(void *context, uint64_t node);
     /* As a cluster without shards would name itself. May be NULL. */
     struct gateway_names (*names)(void *context);
+    uint64_t (*history)(void *context); /* that of the names, without a lock. May be NULL */
     void *context;
 };
 

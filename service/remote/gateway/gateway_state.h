@@ -23,9 +23,8 @@ struct served_shard {
     struct service *service;
     struct gateway_cluster cluster;
     struct client_sessions *sessions;
-    struct journal *journal;          /* NULL on a cluster */
-    uint64_t run;                     /* random; the history of a single server, which cannot know what it has lost */
-    _Atomic uint64_t settled_history; /* of a cluster; the claims from earlier ones have been given back */
+    struct journal *journal; /* NULL on a cluster */
+    uint64_t run;            /* random; the history of a single server, which cannot know what it has lost */
     unsigned user_count;
     pthread_t upkeep;
     atomic_bool stopping;
@@ -93,6 +92,7 @@ struct remote_client {
     /* Set by HELLO, before any other thread runs. */
     struct served_shard *shard;
     uint64_t token;
+    uint64_t history;
     _Atomic uint64_t session;
     _Atomic uint64_t heard_kinds;
 
@@ -143,8 +143,8 @@ enum walrus_code served_shard_command(struct served_shard *shard, const struct s
                                       struct walrus_error *error);
 struct gateway_names served_shard_names(const struct served_shard *shard);
 
-/* False just after a recovery. A client that came now could lose a job that it has just taken. */
-bool served_shard_is_settled(const struct served_shard *shard);
+/* Changes with each recovery. 0 on a single server. */
+uint64_t served_shard_history(const struct served_shard *shard);
 void served_shard_put_addresses(struct served_shard *shard, struct buffer *to);
 
 /* ---- connection.c ---- */

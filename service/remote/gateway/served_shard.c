@@ -43,15 +43,9 @@ struct gateway_names served_shard_names(const struct served_shard *shard)
     return names;
 }
 
-/* A single server's never changes. */
-static uint64_t history_of(const struct served_shard *shard)
+uint64_t served_shard_history(const struct served_shard *shard)
 {
-    return shard->cluster.names != NULL ? shard->cluster.names(shard->cluster.context).history : 0;
-}
-
-bool served_shard_is_settled(const struct served_shard *shard)
-{
-    return shard->standing == NODE_OLD_LEVEL || shard->settled_history == history_of(shard);
+    return shard->cluster.history != NULL ? shard->cluster.history(shard->cluster.context) : 0;
 }
 
 /* ---- addresses ---- */
@@ -110,27 +104,10 @@ static void end_obstacles(struct served_shard *shard)
     struct session_command end;
     holders_take_obstacles(shard->service->holders, &ids);
     for (struct wire_reader from = {ids.bytes, ids.length}; from.left > 0 && shard->standing == NODE_LEADING;) {
-        if (sessions_end_if_silent(shard->sessions, wire_number(&from), &end))
+        if (sessions_end_if_silent(shard->sessions, wire_number(&from), shard->gateway->config.claim_timeout_ms, &end))
             (void)served_shard_command(shard, &end, &(struct walrus_error){0});
     }
     buffer_free(&ids);
-}
-
-/*
- * A recovered shard may have missed that a client gave a job back or closed its handle. The client will never do that
- * again, so the job would stay held. False if it must be tried again.
- */
-static bool release_all(struct served_shard *shard)
-{
-    struct buffer ids = {0};
-    sessions_list_heard(shard->sessions, &ids);
-    bool is_done = !ids.failed;
-    for (struct wire_reader from = {ids.bytes, ids.length}; from.left > 0 && is_done;) {
-        const struct session_command release = {SESSION_RELEASE, wire_number(&from)};
-        is_done = !shard->stopping && served_shard_command(shard, &release, &(struct walrus_error){0}) == WALRUS_OK;
-    }
-    buffer_free(&ids);
-    return is_done;
 }
 
 static struct session_event carry_out(struct served_shard *shard, const struct session_action *action)
@@ -142,8 +119,6 @@ static struct session_event carry_out(struct served_shard *shard, const struct s
         shard->was_current = event.code == WALRUS_OK;
     } else if (action->kind == SESSIONS_REPORT_HEARD) {
         report_heard(shard);
-    } else if (action->kind == SESSIONS_RELEASE_ALL) {
-        event.code = release_all(shard) ? WALRUS_OK : WALRUS_E_IO;
     } else if (action->kind == SESSIONS_END_OBSTACLES) {
         end_obstacles(shard);
     } else if (action->kind != SESSIONS_WAIT) {
@@ -154,10 +129,9 @@ static struct session_event carry_out(struct served_shard *shard, const struct s
         wait_ms(&shard->stopped, &shard->mutex, action->wait_ms);
     event.has_clients = shard->clients != NULL;
     pthread_mutex_unlock(&shard->mutex);
-    if (action->kind == SESSIONS_WAIT) {
-        event.history = history_of(shard);
+    if (action->kind == SESSIONS_WAIT)
         event.standing = update_standing(shard);
-    }
+    event.history = served_shard_history(shard);
     return event;
 }
 
@@ -168,8 +142,7 @@ static void *keep_up(void *argument)
                                     .claim_timeout_ms = shard->gateway->config.claim_timeout_ms,
                                     .node = shard->cluster.node,
                                     .client_address = shard->journal == NULL ? shard->cluster.client_address : NULL,
-                                    .must_catch_up = shard->id == GATEWAY_DIRECTORY_SHARD,
-                                    .settled_history = shard->settled_history};
+                                    .must_catch_up = shard->id == GATEWAY_DIRECTORY_SHARD};
     struct session_action action = {.kind = SESSIONS_WAIT};
     (void)pthread_setname_np(pthread_self(), "walrus-sessions");
     for (;;) {
@@ -177,7 +150,6 @@ static void *keep_up(void *argument)
         if (shard->stopping)
             return NULL;
         action = session_upkeep_step(&upkeep, &event, monotonic_ms());
-        shard->settled_history = upkeep.settled_history;
     }
 }
 
@@ -199,7 +171,6 @@ enum walrus_code served_shard_start(struct gateway *gateway, uint64_t id, struct
                                   .standing = NODE_WAITING,
                                   .mutex = PTHREAD_MUTEX_INITIALIZER,
                                   .stopped = PTHREAD_COND_INITIALIZER};
-    made->settled_history = history_of(made);
     enum walrus_code code =
         made->sessions == NULL ? journal_open(service, gateway->config.directory_fd, &made->journal, error) : WALRUS_OK;
     if (made->journal != NULL)

@@ -27,7 +27,7 @@ static struct session_action end_silent(struct session_upkeep *upkeep)
 {
     struct session_action action = {.kind = SESSIONS_END_SILENT};
     if (upkeep->standing != NODE_LEADING ||
-        !sessions_find_silent(upkeep->sessions, upkeep->claim_timeout_ms, &action.command))
+        !sessions_find_due(upkeep->sessions, upkeep->claim_timeout_ms, upkeep->history, &action.command))
         return (struct session_action){.kind = SESSIONS_END_OBSTACLES};
     return action;
 }
@@ -59,13 +59,6 @@ static struct session_action announce(struct session_upkeep *upkeep, uint64_t no
     return (struct session_action){.kind = SESSIONS_ANNOUNCE, .command = announcement};
 }
 
-static struct session_action catch_up(struct session_upkeep *upkeep, uint64_t now_ms)
-{
-    if (upkeep->must_catch_up)
-        return (struct session_action){.kind = SESSIONS_CATCH_UP};
-    return announce(upkeep, now_ms);
-}
-
 static struct session_action begin_round(struct session_upkeep *upkeep, const struct session_event *event,
                                          uint64_t now_ms)
 {
@@ -74,11 +67,9 @@ static struct session_action begin_round(struct session_upkeep *upkeep, const st
         return rest(upkeep, event);
     /* Only the planned wait counts. While this node was suspended or busy, its clients were not silent. */
     sessions_tick(upkeep->sessions, upkeep->last.wait_ms);
-    upkeep->history = event->history;
-    if (upkeep->history != upkeep->settled_history && upkeep->standing == NODE_LEADING)
-        return (struct session_action){.kind = SESSIONS_RELEASE_ALL};
-    upkeep->settled_history = upkeep->history;
-    return catch_up(upkeep, now_ms);
+    if (upkeep->must_catch_up)
+        return (struct session_action){.kind = SESSIONS_CATCH_UP};
+    return announce(upkeep, now_ms);
 }
 
 static struct session_action decide(struct session_upkeep *upkeep, const struct session_event *event, uint64_t now_ms)
@@ -86,10 +77,6 @@ static struct session_action decide(struct session_upkeep *upkeep, const struct 
     switch (event->done) {
     case SESSIONS_WAIT:
         return begin_round(upkeep, event, now_ms);
-    case SESSIONS_RELEASE_ALL:
-        if (event->code == WALRUS_OK)
-            upkeep->settled_history = upkeep->history;
-        return catch_up(upkeep, now_ms);
     case SESSIONS_CATCH_UP:
         upkeep->must_catch_up = event->code != WALRUS_OK;
         return announce(upkeep, now_ms);
@@ -104,7 +91,7 @@ static struct session_action decide(struct session_upkeep *upkeep, const struct 
     }
     if (event->code != WALRUS_OK)
         return (struct session_action){.kind = SESSIONS_END_OBSTACLES};
-    say(SAY_DEBUG, "a client is silent; %s",
+    say(SAY_DEBUG, "a client is silent, or has not come back since a recovery; %s",
         upkeep->last.command.verb == SESSION_END ? "its session has expired" : "giving back the entries that it holds");
     return end_silent(upkeep);
 }
@@ -113,6 +100,7 @@ struct session_action session_upkeep_step(struct session_upkeep *upkeep, const s
                                           uint64_t now_ms)
 {
     INVARIANT(event->done == upkeep->last.kind);
+    upkeep->history = event->history;
     upkeep->last = decide(upkeep, event, now_ms);
     /* Only a leader takes a client's jobs away, and a node that waits a whole timeout lets its clients lose theirs. */
     INVARIANT(upkeep->last.kind != SESSIONS_END_SILENT || upkeep->standing == NODE_LEADING);

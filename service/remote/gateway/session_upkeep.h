@@ -2,7 +2,8 @@
  * session_upkeep.h - keeps the sessions of a shard's clients alive, and ends those of silent clients.
  *
  * A node reports the clients that it has heard from, four times in each claim timeout. The leader ends the claims and
- * then the sessions of the clients that no node has reported. Time without a majority does not count.
+ * then the sessions of the clients that no node has reported. Time without a majority does not count. The
+ * leader also ends the claims from before a recovery, unless their client has done that by resuming.
  *
  * The step asks for one action at a time, and served_shard.c carries it out.
  */
@@ -13,7 +14,6 @@
 
 enum session_action_kind {
     SESSIONS_WAIT,         /* for `wait_ms` */
-    SESSIONS_RELEASE_ALL,  /* give back the jobs of all clients, after a recovery */
     SESSIONS_CATCH_UP,     /* wait until this node has every change that was acknowledged */
     SESSIONS_ANNOUNCE,     /* send `command`, which has this node's address */
     SESSIONS_REPORT_HEARD, /* send SESSION_TOUCH for the clients that this node has heard from */
@@ -32,21 +32,20 @@ struct session_event {
     enum session_action_kind done;
     enum walrus_code code;
     enum node_standing standing; /* after SESSIONS_WAIT */
-    uint64_t history;            /* likewise; a recovery changes it */
+    uint64_t history;            /* of the shard; a recovery changes it */
     bool has_clients;            /* some are connected to this node */
 };
 
-/* The caller sets the first six fields, and zeroes the rest. */
+/* The caller sets the first five fields, and zeroes the rest. */
 struct session_upkeep {
     struct client_sessions *sessions;
     uint64_t claim_timeout_ms;
     uint64_t node;
     const char *client_address; /* NULL on a single server */
     bool must_catch_up;         /* once */
-    uint64_t settled_history;   /* no job is held from before it */
     struct session_action last;
     enum node_standing standing; /* at the beginning of this round */
-    uint64_t history;            /* likewise */
+    uint64_t history;            /* at the last event */
     uint64_t reported_ms;
 };
 

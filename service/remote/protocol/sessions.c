@@ -30,6 +30,7 @@ struct client_session {
     uint64_t count; /* of the token's changes */
     uint64_t beats; /* grows whenever the client is heard from */
     uint64_t heard_ms;
+    uint64_t history; /* of the shard when the client got its claims, or 0 if that is unknown */
     uint64_t kept_bytes;
     char credential[CREDENTIAL_NAME_MAX + 1];
     struct slot slots[GATEWAY_SLOTS];
@@ -60,6 +61,7 @@ bool session_command_decode(const void *bytes, size_t size, struct session_comma
     command->number = wire_number(&from);
     command->text = row_get_text(&from);
     command->ids = wire_block(&from);
+    command->history = from.left > 0 ? wire_number(&from) : 0;
     return !from.failed && from.left == 0;
 }
 
@@ -121,6 +123,22 @@ static void beat(const struct client_sessions *table, struct client_session *ses
 {
     session->beats++;
     session->heard_ms = table->clock_ms;
+}
+
+/*
+ * A recovered shard may have missed that a client gave a job back or closed its handle. The client will never do that
+ * again, so the job would stay held unless all claims of the earlier history end.
+ */
+static bool has_outdated_claims(const struct client_session *session, uint64_t history)
+{
+    return session->token != 0 && session->history != 0 && history != 0 && session->history != history;
+}
+
+/* A recovery releases the sessions of living clients too. */
+static bool is_silent(const struct client_sessions *table, const struct client_session *session,
+                      uint64_t claim_timeout_ms)
+{
+    return session->token == 0 && table->clock_ms - session->heard_ms >= claim_timeout_ms;
 }
 
 static void fill(struct client_session *session, unsigned index, struct slot slot)
@@ -248,13 +266,18 @@ static enum walrus_code attach(struct client_sessions *table, const struct sessi
     if (session == NULL && command->verb == SESSION_RESUME)
         return service_fail(error, WALRUS_E_DELETED, ESTALE,
                             "the session has expired; the outcome of its unanswered changes is unknown");
-    enum walrus_code code = session == NULL ? make_room(table, command->text, effects, error) : WALRUS_OK;
+    enum walrus_code code = WALRUS_OK;
+    if (session == NULL)
+        code = make_room(table, command->text, effects, error);
+    else if (has_outdated_claims(session, command->history))
+        code = let_go(table, session, false, effects, error);
     if (code != WALRUS_OK)
         return code;
     if (session == NULL)
         session = add(table, command->id, command->text);
     if (session == NULL || !set_token(table, session, command->number))
         return service_fail_memory(error, "begin a session");
+    session->history = command->history;
     beat(table, session);
     return WALRUS_OK;
 }
@@ -284,8 +307,11 @@ static enum walrus_code execute(struct client_sessions *table, const struct sess
     case SESSION_TOUCH:
         while (ids.left >= sizeof(uint64_t)) {
             session = find(table, wire_number(&ids));
-            if (session != NULL)
-                beat(table, session);
+            if (session == NULL)
+                continue;
+            beat(table, session);
+            if (session->history == 0) /* it has attached before level 3 */
+                session->history = command->history;
         }
         return WALRUS_OK;
     case SESSION_RELEASE:
@@ -399,13 +425,13 @@ uint64_t sessions_kept_bytes(struct client_sessions *table, uint64_t token, uint
 }
 
 bool sessions_find_largest_silent(struct client_sessions *table, const char *credential, uint64_t needed_bytes,
-                                  struct session_command *command)
+                                  uint64_t claim_timeout_ms, struct session_command *command)
 {
     uint64_t most = 0;
     uint64_t total = 0;
     pthread_mutex_lock(&table->mutex);
     for (const struct client_session *session = table->by_id; session != NULL; session = session->hh.next) {
-        if (session->token != 0 || strcmp(session->credential, credential) != 0)
+        if (!is_silent(table, session, claim_timeout_ms) || strcmp(session->credential, credential) != 0)
             continue;
         total += session->kept_bytes;
         if (session->kept_bytes > most) {
@@ -417,25 +443,16 @@ bool sessions_find_largest_silent(struct client_sessions *table, const char *cre
     return most > 0 && total >= needed_bytes;
 }
 
-bool sessions_end_if_silent(struct client_sessions *table, uint64_t id, struct session_command *command)
+bool sessions_end_if_silent(struct client_sessions *table, uint64_t id, uint64_t claim_timeout_ms,
+                            struct session_command *command)
 {
     pthread_mutex_lock(&table->mutex);
     const struct client_session *session = find(table, id);
-    bool is_silent = session != NULL && session->token == 0;
-    if (is_silent)
+    bool may_end = session != NULL && is_silent(table, session, claim_timeout_ms);
+    if (may_end)
         *command = (struct session_command){SESSION_END, id, session->beats};
     pthread_mutex_unlock(&table->mutex);
-    return is_silent;
-}
-
-void sessions_list_heard(struct client_sessions *table, struct buffer *ids)
-{
-    pthread_mutex_lock(&table->mutex);
-    for (const struct client_session *session = table->by_id; session != NULL; session = session->hh.next) {
-        if (session->token != 0)
-            wire_put_number(ids, session->id);
-    }
-    pthread_mutex_unlock(&table->mutex);
+    return may_end;
 }
 
 bool sessions_has(struct client_sessions *table, uint64_t id)
@@ -479,11 +496,12 @@ void sessions_tick(struct client_sessions *table, uint64_t ms)
     pthread_mutex_unlock(&table->mutex);
 }
 
-bool sessions_find_silent(struct client_sessions *table, uint64_t claim_timeout_ms, struct session_command *command)
+bool sessions_find_due(struct client_sessions *table, uint64_t claim_timeout_ms, uint64_t history,
+                       struct session_command *command)
 {
     pthread_mutex_lock(&table->mutex);
     const struct client_session *session = table->by_id;
-    while (session != NULL &&
+    while (session != NULL && !has_outdated_claims(session, history) &&
            table->clock_ms - session->heard_ms < claim_timeout_ms * (session->token != 0 ? 1 : SESSION_EXPIRY_FACTOR))
         session = session->hh.next;
     if (session != NULL)
@@ -505,7 +523,7 @@ uint64_t sessions_digest(struct client_sessions *table)
     uint64_t sum = 0;
     pthread_mutex_lock(&table->mutex);
     for (const struct client_session *session = table->by_id; session != NULL; session = session->hh.next) {
-        sum = mix(mix(mix(sum, session->id), session->token + session->count), session->beats);
+        sum = mix(mix(mix(sum, session->id), session->token + session->count), session->beats + session->history);
         for (const struct slot *slot = session->slots; slot < session->slots + GATEWAY_SLOTS; slot++)
             sum = mix(mix(mix(sum, slot->serial), slot->code), slot->code == WALRUS_OK ? slot->reply.length : 0);
     }
@@ -592,6 +610,25 @@ bool sessions_load(struct client_sessions *table, struct wire_reader *from)
         if (!load_session(table, from))
             from->failed = true;
     }
+    pthread_mutex_unlock(&table->mutex);
+    return !from->failed;
+}
+
+void sessions_save_histories(struct client_sessions *table, struct buffer *to)
+{
+    pthread_mutex_lock(&table->mutex);
+    for (const struct client_session *session = table->by_id; session != NULL; session = session->hh.next)
+        wire_put_number(to, session->history);
+    pthread_mutex_unlock(&table->mutex);
+}
+
+bool sessions_load_histories(struct client_sessions *table, struct wire_reader *from)
+{
+    if (from->left == 0)
+        return true;
+    pthread_mutex_lock(&table->mutex);
+    for (struct client_session *session = table->by_id; session != NULL; session = session->hh.next)
+        session->history = wire_number(from);
     pthread_mutex_unlock(&table->mutex);
     return !from->failed;
 }

@@ -36,8 +36,10 @@ struct session_command {
     uint64_t number;
     const char *text;        /* may be NULL */
     struct walrus_slice ids; /* as numbers */
+    uint64_t history;        /* of the sender's shard, or 0; only decoding sets it */
 };
 
+/* From level 3 on, a node appends its history to these bytes as a number. */
 void session_command_encode(const struct session_command *command, struct buffer *bytes);
 
 /* The command points into the bytes. False if they are malformed. */
@@ -94,13 +96,11 @@ uint64_t sessions_kept_bytes(struct client_sessions *table, uint64_t token, uint
  * sessions together have less than `needed_bytes`.
  */
 bool sessions_find_largest_silent(struct client_sessions *table, const char *credential, uint64_t needed_bytes,
-                                  struct session_command *command);
+                                  uint64_t claim_timeout_ms, struct session_command *command);
 
-/* Makes the command that ends a session. False unless it is one whose client is silent. */
-bool sessions_end_if_silent(struct client_sessions *table, uint64_t id, struct session_command *command);
-
-/* Appends the id of each session whose client is not silent, as a number. */
-void sessions_list_heard(struct client_sessions *table, struct buffer *ids);
+/* Makes the command that ends a session. False unless it is released and its client is silent. */
+bool sessions_end_if_silent(struct client_sessions *table, uint64_t id, uint64_t claim_timeout_ms,
+                            struct session_command *command);
 
 bool sessions_has(struct client_sessions *table, uint64_t id);
 bool sessions_is_revoked(struct client_sessions *table, const char *credential);
@@ -116,14 +116,19 @@ void sessions_list_revoked(struct client_sessions *table, void (*visit)(const ch
 /* Lets time pass for all clients. */
 void sessions_tick(struct client_sessions *table, uint64_t ms);
 
-/* Finds the command that is due for a silent client, if there is one. */
-bool sessions_find_silent(struct client_sessions *table, uint64_t claim_timeout_ms, struct session_command *command);
+/* Finds the command that is due for a silent client, or for one whose claims are of another history. */
+bool sessions_find_due(struct client_sessions *table, uint64_t claim_timeout_ms, uint64_t history,
+                       struct session_command *command);
 
 uint64_t sessions_digest(struct client_sessions *table);
 void sessions_save(struct client_sessions *table, struct buffer *to);
 
 /* Replaces the table. False for malformed bytes, or without memory. No bytes give an empty table. */
 bool sessions_load(struct client_sessions *table, struct wire_reader *from);
+
+/* What level 3 adds to the saved table. Loading follows sessions_load(), and accepts no bytes too. */
+void sessions_save_histories(struct client_sessions *table, struct buffer *to);
+bool sessions_load_histories(struct client_sessions *table, struct wire_reader *from);
 
 /* Forgets the sessions, and keeps the rest. */
 void sessions_drop_all(struct client_sessions *table);

@@ -36,6 +36,17 @@ class Restore(ThreeShards):
         jobs += self.fail_jobs("new") + (last := self.fail_jobs("last"))
         self.assertEqual(self.await_letters(last), jobs)
 
+    def test_nor_for_one_that_the_target_has_freed(self):
+        self.node.walrus("group", "create", "g", "--max-deliveries", 1, "--dead-letter", self.anchors[3])
+        self.await_letters(self.fail_jobs("saved"))
+        backup = self.back_up()
+        self.await_letters(self.fail_jobs("forgotten"))
+        self.lose_shard(backup / "shard-2")
+        await_balanced(self.cluster)
+        insist(self.node, "trim", self.anchors[3], "end")
+        jobs = self.fail_jobs("new") + (last := self.fail_jobs("last"))
+        self.assertTrue(self.await_letters(last).endswith(jobs))
+
     def test_workers_outlast_it(self):
         topic, go = self.anchors[2], self.node.disk / "go"
         self.node.walrus("group", "create", "idle", "busy")
@@ -75,7 +86,16 @@ class Restore(ThreeShards):
 
 class Recovery(unittest.TestCase):
     def test_a_job_returns_if_the_survivor_missed_its_return(self):
-        with Cluster(*FLAGS) as cluster:
+        def recover(survivor, _):
+            survivor.start()
+            insist(survivor, "cluster", "recover", "--yes")
+        self.check_missed_return(recover)
+
+    def test_so_it_does_after_a_start_with_the_flag(self):
+        self.check_missed_return(lambda survivor, cluster_id: survivor.start("--recover", cluster_id))
+
+    def check_missed_return(self, recover):
+        with Cluster(*FLAGS, "--claim-timeout", "10m") as cluster:
             cluster.flags += ["--cluster-key", cluster.key()]
             *lost, survivor = cluster.found()
             remote = RemoteMount(cluster, url_of(*(node.port for node in cluster.nodes)))
@@ -83,12 +103,12 @@ class Recovery(unittest.TestCase):
             queue = cluster.enter_context(open(remote.mount / ".work" / "jobs", "r+b", buffering=0))
             self.assertEqual(queue.readline(), b"job\n")
             wait_until(lambda: (survivor.mount / ".peek" / "jobs").read_text() == "", "the survivor knows the holder")
+            cluster_id = survivor.status()["cluster"]
             survivor.kill()
             queue.write(b"nack\n")
             for node in lost:
                 node.kill()
-            survivor.start()
-            insist(survivor, "cluster", "recover", "--yes")
+            recover(survivor, cluster_id)
             self.assertEqual((remote.mount / "jobs").read_text(), "job\n")
             self.assertEqual(insist(survivor, "consume", "jobs"), "job\n")
 

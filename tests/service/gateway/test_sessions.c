@@ -93,17 +93,17 @@ static void a_silent_session_is_released_and_then_expires(void **state)
     struct session_command due;
     (void)state;
     sessions_tick(&table, TIMEOUT_MS - 1);
-    assert_false(sessions_find_silent(&table, TIMEOUT_MS, &due));
+    assert_false(sessions_find_due(&table, TIMEOUT_MS, 0, &due));
     sessions_tick(&table, 1);
-    assert_true(sessions_find_silent(&table, TIMEOUT_MS, &due));
+    assert_true(sessions_find_due(&table, TIMEOUT_MS, 0, &due));
     change(TOKEN(1), 1);
     assert_int_equal(sessions_command(&table, &due, &effects, &failure), WALRUS_E_BUSY);
     sessions_tick(&table, TIMEOUT_MS);
-    assert_true(sessions_find_silent(&table, TIMEOUT_MS, &due));
+    assert_true(sessions_find_due(&table, TIMEOUT_MS, 0, &due));
     assert_int_equal(sessions_command(&table, &due, &effects, &failure), WALRUS_OK);
-    assert_true(released == 1 && ended == 0 && !sessions_find_silent(&table, TIMEOUT_MS, &due));
+    assert_true(released == 1 && ended == 0 && !sessions_find_due(&table, TIMEOUT_MS, 0, &due));
     sessions_tick(&table, TIMEOUT_MS * SESSION_EXPIRY_FACTOR);
-    assert_true(sessions_find_silent(&table, TIMEOUT_MS, &due));
+    assert_true(sessions_find_due(&table, TIMEOUT_MS, 0, &due));
     assert_int_equal(sessions_command(&table, &due, &effects, &failure), WALRUS_OK);
     assert_int_equal(ended, 1);
     assert_int_equal(command(SESSION_RESUME, 1, TOKEN(2)), WALRUS_E_DELETED);
@@ -129,12 +129,67 @@ static void a_silent_session_ends_only_if_that_makes_enough_room(void **state)
     change(TOKEN(1), 1); /* each result has 8 bytes */
     change(TOKEN(2), 1);
     change(TOKEN(2) + 1, 2);
+    sessions_tick(&table, TIMEOUT_MS);
     assert_int_equal(command(SESSION_RELEASE, 1, 0), WALRUS_OK);
-    assert_false(sessions_find_largest_silent(&table, "app", 9, &end));
-    assert_true(sessions_find_largest_silent(&table, "app", 8, &end) && end.id == 1);
+    assert_false(sessions_find_largest_silent(&table, "app", 9, TIMEOUT_MS, &end));
+    assert_true(sessions_find_largest_silent(&table, "app", 8, TIMEOUT_MS, &end) && end.id == 1);
     assert_int_equal(command(SESSION_RELEASE, 2, 0), WALRUS_OK);
-    assert_true(sessions_find_largest_silent(&table, "app", 24, &end) && end.id == 2);
-    assert_false(sessions_find_largest_silent(&table, "other", 1, &end));
+    assert_true(sessions_find_largest_silent(&table, "app", 24, TIMEOUT_MS, &end) && end.id == 2);
+    assert_false(sessions_find_largest_silent(&table, "other", 1, TIMEOUT_MS, &end));
+}
+
+static void a_released_session_is_not_silent_at_once(void **state)
+{
+    struct session_command end;
+    (void)state;
+    change(TOKEN(1), 1);
+    assert_int_equal(command(SESSION_RELEASE, 1, 0), WALRUS_OK);
+    sessions_tick(&table, TIMEOUT_MS - 1);
+    assert_false(sessions_end_if_silent(&table, 1, TIMEOUT_MS, &end));
+    assert_false(sessions_find_largest_silent(&table, "app", 8, TIMEOUT_MS, &end));
+    sessions_tick(&table, 1);
+    assert_true(sessions_end_if_silent(&table, 1, TIMEOUT_MS, &end));
+}
+
+static void resume_in(uint64_t history, uint64_t token)
+{
+    const struct session_command resume = {SESSION_RESUME, 1, token, "app", .history = history};
+    assert_int_equal(sessions_command(&table, &resume, &effects, &failure), WALRUS_OK);
+}
+
+static void claims_end_once_in_a_new_history(void **state)
+{
+    struct session_command due;
+    (void)state;
+    resume_in(5, TOKEN(2));
+    assert_false(sessions_find_due(&table, TIMEOUT_MS, 5, &due));
+    assert_true(sessions_find_due(&table, TIMEOUT_MS, 6, &due) && due.verb == SESSION_RELEASE);
+    assert_int_equal(released, 0);
+    resume_in(6, TOKEN(3)); /* the client is faster than the leader */
+    assert_int_equal(released, 1);
+    assert_int_equal(sessions_command(&table, &due, &effects, &failure), WALRUS_E_BUSY);
+    assert_false(sessions_find_due(&table, TIMEOUT_MS, 6, &due));
+    resume_in(6, TOKEN(4));
+    assert_int_equal(released, 1);
+}
+
+static void a_session_from_level_2_gets_a_history_and_keeps_it_in_an_image(void **state)
+{
+    struct session_command due;
+    struct buffer saved = {0};
+    uint8_t id[8];
+    (void)state;
+    wire_store64(id, 1);
+    assert_false(sessions_find_due(&table, TIMEOUT_MS, 6, &due));
+    const struct session_command touch = {SESSION_TOUCH, .ids = {id, sizeof id}, .history = 5};
+    assert_int_equal(sessions_command(&table, &touch, &effects, &failure), WALRUS_OK);
+    sessions_save(&table, &saved);
+    sessions_save_histories(&table, &saved);
+    struct wire_reader from = {.at = saved.bytes, .left = saved.length};
+    assert_true(sessions_load(&table, &from) && sessions_load_histories(&table, &from));
+    assert_false(sessions_find_due(&table, TIMEOUT_MS, 5, &due));
+    assert_true(sessions_find_due(&table, TIMEOUT_MS, 6, &due));
+    buffer_free(&saved);
 }
 
 static void a_loaded_table_goes_on_as_the_saved_one(void **state)
@@ -168,6 +223,10 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_silent_session_is_released_and_then_expires, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_credential_has_a_limit_on_sessions, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_silent_session_ends_only_if_that_makes_enough_room, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_released_session_is_not_silent_at_once, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(claims_end_once_in_a_new_history, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_session_from_level_2_gets_a_history_and_keeps_it_in_an_image, set_up,
+                                        tear_down),
         cmocka_unit_test_setup_teardown(a_loaded_table_goes_on_as_the_saved_one, set_up, tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
