@@ -175,6 +175,22 @@ static void test_only_a_current_leaders_committed_roster_removes_the_node(void *
     assert_true(rig.has_left);
 }
 
+static void test_a_removed_candidate_leaves_whatever_its_term(void **state)
+{
+    struct roster roster = {.index = MEMBERS_INDEX, .count = 2, .members = {{2, true, "node2"}, {3, true, "node3"}}};
+    struct report proof = usual_report();
+    (void)state;
+    proof.is_leader = proof.is_settled = true;
+    proof.term = TERM - 1;
+    rig.replica.view.role = ROLE_CANDIDATE;
+    answer(0, proof, &roster);
+    assert_false(rig.has_left);
+    wake_after(HEARTBEAT_MS);
+    roster.index++;
+    answer(0, proof, &roster);
+    assert_true(rig.has_left);
+}
+
 static void test_a_survivor_stores_a_generation_before_it_counts_the_peer(void **state)
 {
     struct report report = usual_report();
@@ -232,6 +248,7 @@ int main(void)
         TEST(test_there_is_no_stamp_until_a_majority_has_reported_its_clocks),
         TEST(test_a_peer_of_level_1_needs_no_clock),
         TEST(test_only_a_current_leaders_committed_roster_removes_the_node),
+        TEST(test_a_removed_candidate_leaves_whatever_its_term),
         TEST(test_a_survivor_stores_a_generation_before_it_counts_the_peer),
         cmocka_unit_test(test_answers_may_arrive_byte_by_byte),
     };

@@ -27,8 +27,15 @@ static void check_membership(struct replica *replica, const struct report *repor
     const struct roster_member *self = roster_find(roster, replica->config.node_id);
     struct walrus_error error;
     pthread_mutex_lock(&replica->mutex);
-    bool counts = replica->identity.joined && report->is_leader && report->is_settled &&
-                  report->term >= replica->term && roster->count > 0 && roster->index >= replica->identity.roster.index;
+    /*
+     * An earlier term's leader may not know that this node has joined again. But a removed node can raise its term in
+     * elections that nobody answers. Without a doubt, its own log has its last join, so a later roster is proof.
+     */
+    bool is_current =
+        report->term >= replica->term || (replica->view.role == ROLE_CANDIDATE && !replica_in_doubt(replica) &&
+                                          roster->index > replica->view.members_index);
+    bool counts = replica->identity.joined && report->is_leader && report->is_settled && is_current &&
+                  roster->count > 0 && roster->index >= replica->identity.roster.index;
     if (replica_in_doubt(replica) && roster->index > replica->identity.roster.index)
         replica->identity.roster = *roster;
     pthread_mutex_unlock(&replica->mutex);
