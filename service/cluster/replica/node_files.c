@@ -180,7 +180,11 @@ enum walrus_code node_files_read_identity(const struct node_files *files, struct
     struct identity copy;
     enum walrus_code code = read_identity(files, "identity", identity, error);
     bool has_copy = read_identity(files, "identity.copy", &copy, NULL) == WALRUS_OK;
-    *damaged = is_lost(code) ? has_copy || code == WALRUS_E_DAMAGED : identity->has_witness && !has_copy;
+    /* The copy is written first, and a crash in a node's very first store leaves only that. */
+    if (code == WALRUS_E_NOT_FOUND)
+        *damaged = has_copy && copy.has_witness;
+    else
+        *damaged = code == WALRUS_E_DAMAGED || (identity->has_witness && !has_copy);
     if (is_lost(code) && has_copy)
         *identity = copy;
     return is_lost(code) ? WALRUS_OK : code;
