@@ -29,6 +29,9 @@ struct group {
     struct table terms;   /* of the committed entries */
     struct table members; /* a sum of each committed change of members */
     struct table states;  /* a sum of the state machine after each chunk */
+    uint64_t commit_index;
+    /* By node, while it is in doubt: one more than the commit index at which that began. */
+    uint64_t doubted_at[SIM_NODES_MAX + 1];
 };
 
 static struct group *groups;
@@ -115,6 +118,7 @@ static void check_commits(struct sim_replica *own, struct group *group)
         sim_trace(sum);
     }
     own->checked_commit = commit;
+    group->commit_index = commit > group->commit_index ? commit : group->commit_index;
 }
 
 /* The members are those of the last change in the log, whether it is committed or not. */
@@ -138,6 +142,20 @@ static void check_members(struct sim_replica *own)
     SIM_CHECK(sum_of(&used) == sum_of(logged), "the members of shard %" PRIu64 " are not those of its Raft log",
               own->replica->id);
     raft_free(used.base);
+}
+
+/* A doubt outlasts restarts, until the node has all that it may have acknowledged before it lost its files. */
+static void check_doubt(struct sim_replica *own, struct group *group)
+{
+    uint64_t *doubted_at = &group->doubted_at[own->node->id];
+    if (replica_in_doubt(own->replica)) {
+        *doubted_at = *doubted_at != 0 ? *doubted_at : group->commit_index + 1;
+        return;
+    }
+    SIM_CHECK(own->raft->raft.last_stored + 1 >= *doubted_at,
+              "node %" PRIu64 " votes in shard %" PRIu64 " again, but has not stored entry %" PRIu64, own->node->id,
+              own->replica->id, *doubted_at - 1);
+    *doubted_at = 0;
 }
 
 /* A start that finds a mistaken leader fails before the replica runs, and before any peer has heard of it. */
@@ -274,8 +292,11 @@ void check_event(struct sim_node *node)
         SIM_CHECK(own->replica->repair.damages == 0 || !sim.settings.expects_no_damage || node->may_refuse_start,
                   "node %" PRIu64 " finds damage in shard %" PRIu64 " that no fault has caused", node->id,
                   own->replica->id);
-        if (own->runs_raft && raft_state(&own->raft->raft) == RAFT_LEADER && replica_is_running(own->replica))
-            check_leader(own, group_of(own->replica));
+        if (own->runs_raft && replica_is_running(own->replica)) {
+            struct group *group = group_of(own->replica);
+            check_leader(own, group);
+            check_doubt(own, group);
+        }
     }
     if (sim.scenario->check != NULL)
         sim.scenario->check();

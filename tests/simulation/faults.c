@@ -314,10 +314,11 @@ static void damage_raft_log(struct sim_node *node)
 {
     char path[PATH_MAX] = "";
     for (const struct sim_replica *own = sim.replicas; own != NULL; own = own->next) {
-        if (own->node == node && (path[0] == '\0' || sim_percent(50)))
+        if (own->node == node && replica_is_running(own->replica) && (path[0] == '\0' || sim_percent(50)))
             memcpy(path, own->replica->files.raft_path, sizeof path);
     }
     node_crash(node);
+    power_sync_all(node); /* if a power cut took the witness back too, nothing would show the loss */
     sim_note("'%s' loses its end", path);
     if (path[0] != '\0')
         raft_disk_lose_tail(path, 1 + (unsigned)sim_below(30));

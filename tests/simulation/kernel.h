@@ -88,4 +88,7 @@ void files_remove_tree(const char *path);
 void power_note_write(int fd, off_t offset, size_t size);
 void power_note_sync(int fd, uint64_t began_ns);
 
+/* Makes all writes of the node durable. */
+void power_sync_all(const struct sim_node *node);
+
 #endif

@@ -2,6 +2,7 @@
 #include <getopt.h>
 #include <inttypes.h>
 #include <malloc.h>
+#include <signal.h>
 #include <stdio.h>
 #include <sys/mman.h>
 #include <sys/resource.h>
@@ -84,6 +85,15 @@ static const struct scenario *choose_scenario(uint64_t seed)
     return scenarios[i];
 }
 
+static volatile sig_atomic_t is_interrupted;
+
+/* The present seed ends first, so that its directory is removed. */
+static void on_interrupt(int number)
+{
+    (void)number;
+    is_interrupted = true;
+}
+
 /* Every run has a directory of the same length in memory, because messages between nodes contain paths. */
 static enum run_outcome run_child(uint64_t seed, const struct scenario *scenario)
 {
@@ -132,7 +142,7 @@ static int run_seeds(uint64_t first)
     uint64_t count = 0;
     uint64_t failure_count = 0;
     (void)printf("WALRUS_TEST_SEED=%" PRIu64 "\n", first);
-    for (; count < options.seed_count && failure_count < options.failures_max; count++) {
+    for (; !is_interrupted && count < options.seed_count && failure_count < options.failures_max; count++) {
         uint64_t seed = first + count;
         const struct scenario *scenario = options.scenario != NULL ? options.scenario : choose_scenario(seed);
         enum run_outcome outcome = run_once_or_twice(seed, scenario);
@@ -148,7 +158,7 @@ static int run_seeds(uint64_t first)
     print_summary(count, failure_count);
     if (sim.lacks_members_guard)
         (void)printf("FAILED: no seed has found the split\n");
-    return failure_count > 0 || sim.lacks_members_guard;
+    return failure_count > 0 || sim.lacks_members_guard || is_interrupted;
 }
 
 static bool find_scenario(const char *name)
@@ -208,6 +218,8 @@ int main(int argc, char **argv)
     if (getrlimit(RLIMIT_NOFILE, &files) == 0)
         (void)setrlimit(RLIMIT_NOFILE, &(struct rlimit){files.rlim_max, files.rlim_max});
     avoid_page_faults();
+    (void)signal(SIGINT, on_interrupt);
+    (void)signal(SIGTERM, on_interrupt);
     shared = mmap(NULL, sizeof *shared, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
     SIM_CHECK(shared != MAP_FAILED, "out of memory");
     return run_seeds(seed);

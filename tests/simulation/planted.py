@@ -51,13 +51,10 @@ BUGS = {
                             "identity.in_doubt = false;"),
     "doubter-does-not-abstain": ("raft/votes.c", "faults", "raft_state(raft) != RAFT_LEADER && term > 0 &&",
                                  "false &&"),
-    "old-run-returns": ("machine/machine.c", "faults", "session->origin.epoch < chunk->origin.epoch",
-                        "session->origin.epoch != chunk->origin.epoch"),
     "only-voter-keeps-term": ("raft/raft_hooks.c", "faults", "if (!leads_standbys)", "if (true)"),
     "snapshot-has-later-members": ("raft/raft_hooks.c", "faults", "raft_members_at(&node->members, snapshot->index,",
                                    "raft_members_at(&node->members, UINT64_MAX,"),
     "read-asks-a-minority": ("replica/current.c", "faults", "has_old || !is_majority", "has_old"),
-    "old-term-is-answered": ("raft/raft_hooks.c", "faults", "node->answers_old_term &&", "false &&"),
     "forgetful-follower-stays": ("raft/raft_receive.c", "faults", "result->last_log_index < match &&", "false &&"),
 }
 

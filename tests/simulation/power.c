@@ -1,5 +1,6 @@
 /* power.c - remembers what each write has replaced until its file is synced, so that a power cut can put that back. */
 #include <fcntl.h>
+#include <inttypes.h>
 #include <stdio.h>
 #include <sys/stat.h>
 #include <sys/uio.h>
@@ -114,18 +115,26 @@ static void take_back(const struct dirty_file *file)
     }
 }
 
-void node_cut_power(struct sim_node *node)
+void power_sync_all(const struct sim_node *node)
 {
     struct dirty_file *next = NULL;
-    node->is_unplugged = node->state != NODE_DOWN;
-    node_crash(node);
     for (struct dirty_file *file = dirty_files; file != NULL; file = next) {
         next = file->next;
-        if (file->node != node)
-            continue;
-        take_back(file);
-        forget(file);
+        if (file->node == node)
+            forget(file);
     }
+}
+
+void node_cut_power(struct sim_node *node)
+{
+    node->is_unplugged = node->state != NODE_DOWN;
+    node_crash(node);
+    sim_note("node %" PRIu64 " loses its power", node->id);
+    for (const struct dirty_file *file = dirty_files; file != NULL; file = file->next) {
+        if (file->node == node)
+            take_back(file);
+    }
+    power_sync_all(node);
 }
 
 REPLACE(ssize_t, pwrite64, int fd, const void *bytes, size_t size, off_t offset)

@@ -161,7 +161,7 @@ static void choose_settings(struct sim_settings *settings)
     choose_config(&settings->config);
     uint64_t election_ms = settings->config.election_timeout_ms;
     settings->changes_members = sim_percent(50);
-    settings->first_node_count = sim_percent(80) ? 3 : 2 + (unsigned)sim_below(4);
+    settings->first_node_count = sim_percent(75) ? 3 : 1 + (unsigned)sim_below(5);
     settings->node_count = settings->changes_members ? 5 : settings->first_node_count;
     settings->has_common_faults = true;
     settings->loses_files = sim_percent(40);
