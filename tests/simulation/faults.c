@@ -275,6 +275,21 @@ static bool is_whole(const struct sim_node *node)
     return true;
 }
 
+/* A shard can keep a voter that is gone, or that has lost its files and gets no new copy. */
+static bool has_empty_voter(const struct sim_replica *leader)
+{
+    const struct raft_configuration *members = &leader->raft->raft.configuration;
+    for (unsigned i = 0; i < members->n; i++) {
+        const struct sim_node *node = &sim.nodes[members->servers[i].id - 1];
+        bool has_copy = !node->may_refuse_start && !node->may_be_removed;
+        for (const struct sim_replica *own = sim.replicas; own != NULL; own = own->next)
+            has_copy |= own->node == node && own->replica->id == leader->replica->id && !replica_in_doubt(own->replica);
+        if (members->servers[i].role == RAFT_VOTER && !has_copy)
+            return true;
+    }
+    return false;
+}
+
 /* One node at a time may lose its files, and only while every Raft group has two other voters. */
 bool node_may_lose_files(const struct sim_node *node)
 {
@@ -287,6 +302,8 @@ bool node_may_lose_files(const struct sim_node *node)
         const struct sim_replica *leader = sim_leader(own->replica->id);
         if (leader == NULL || count_voters(&leader->raft->raft.configuration) < 3 ||
             count_voters(&leader->raft->raft.configuration_committed) < 3)
+            return false;
+        if (replica_has_siblings(own->replica) && has_empty_voter(leader))
             return false;
     }
     return sim.replicas != NULL;

@@ -145,7 +145,8 @@ void history_check_batches(void)
 bool history_is_certain(const struct hold *hold)
 {
     bool has_timeouts = sim.settings.lease_ms != 0 || sim.settings.config.claim_timeout_ms != SIM_LONG_MS;
-    if (has_timeouts || hold->node == NULL || is_suspended || hold->asked_ns < resumed_ns)
+    if (has_timeouts || hold->node == NULL || is_suspended || hold->asked_ns < resumed_ns ||
+        hold->asked_ns < hold->node->unsafe_jobs_ns)
         return false;
     return hold->node->end_count == hold->end_count && hold->node->state == NODE_RUNNING && !hold->node->may_be_removed;
 }

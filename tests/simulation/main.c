@@ -23,7 +23,9 @@ extern const struct scenario damage_scenario;
 extern const struct scenario difference_scenario;
 extern const struct scenario full_disks_scenario;
 extern const struct scenario lost_consumers_scenario;
+extern const struct scenario recovery_scenario;
 extern const struct scenario rollback_scenario;
+extern const struct scenario shards_scenario;
 extern const struct scenario wrong_clocks_scenario;
 
 static void expect_no_damage(void)
@@ -34,8 +36,8 @@ static void expect_no_damage(void)
 static const struct scenario faults_scenario = {.name = "faults", .weight = 20, .configure = expect_no_damage};
 
 static const struct scenario *const scenarios[] = {
-    &faults_scenario,     &members_scenario,        &damage_scenario,   &difference_scenario,
-    &full_disks_scenario, &lost_consumers_scenario, &rollback_scenario, &wrong_clocks_scenario,
+    &faults_scenario,         &members_scenario,  &damage_scenario,       &difference_scenario, &full_disks_scenario,
+    &lost_consumers_scenario, &rollback_scenario, &wrong_clocks_scenario, &shards_scenario,     &recovery_scenario,
 };
 
 #define SCENARIO_COUNT (sizeof scenarios / sizeof scenarios[0])

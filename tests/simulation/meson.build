@@ -19,8 +19,13 @@ simulation_sources = files(
   'scenario_healing.c',
   'scenario_lost_consumers.c',
   'scenario_members.c',
+  'scenario_recovery.c',
   'scenario_rollback.c',
+  'scenario_shards.c',
   'scenario_wrong_clocks.c',
+  'shard_checks.c',
+  'shard_faults.c',
+  'shard_names.c',
   'threads.c',
 )
 
@@ -40,6 +45,9 @@ foreach name : [
   'status_decode', 'status_decode_json', 'status_encode', 'statvfs64', 'syscall', 'usleep', 'uv_check_init',
   'uv_check_start', 'uv_close', 'uv_fileno', 'uv_idle_init', 'uv_loop_close', 'uv_loop_init', 'uv_pipe_init',
   'uv_pipe_open', 'uv_poll_init', 'uv_poll_start', 'uv_run', 'uv_timer_init', 'uv_timer_start', 'uv_walk',
+  # Those of shard_*.c only watch the product, or hold it up.
+  'directory_assign', 'directory_retire', 'replica_files_delete', 'replicated_exchange_holders', 'routed_topic_on_route',
+  'service_cursor_open', 'steward_facts_of_replica', 'steward_step',
 ]
   simulation_wraps += '-Wl,--wrap=' + name
 endforeach
@@ -48,6 +56,10 @@ simulate = executable('simulate', simulation_sources, link_args: simulation_wrap
 
 test('cluster simulation', simulate, args: ['--seed', '1', '--seeds', '60'], suite: 'long', timeout: 600)
 test('cluster simulation repeats', simulate, args: ['--seed', '100', '--seeds', '8', '--twice'], suite: 'long', timeout: 600)
+foreach scenario : ['shards', 'recovery']
+  test('cluster simulation of ' + scenario, simulate, args: ['--scenario', scenario, '--seed', '1', '--seeds', '12'],
+    suite: 'long', timeout: 600)
+endforeach
 # About one seed in fifteen finds the split, and the test ends there.
 test('cluster simulation finds the split', simulate, args: ['--scenario', 'members', '--seeds', '1000', '--control'],
   suite: 'long', timeout: 900)

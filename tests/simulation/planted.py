@@ -56,6 +56,22 @@ BUGS = {
                                    "raft_members_at(&node->members, UINT64_MAX,"),
     "read-asks-a-minority": ("replica/current.c", "faults", "has_old || !is_majority", "has_old"),
     "forgetful-follower-stays": ("raft/raft_receive.c", "faults", "result->last_log_index < match &&", "false &&"),
+    "copy-leaves-for-unfit-one": ("steward/duties.c", "shards", " || health->in_doubt || !health->is_sound", ""),
+    "copy-leaves-for-doubter": ("steward/duties.c", "shards", " || health->in_doubt", ""),
+    "removal-keeps-one-copy": ("steward/duties.c", "shards", "{member, count_copies_to_keep(facts)}", "{member, 1}"),
+    "silent-member-stays": ("steward/duties.c", "shards", "while (leads(facts) && turn", "while (false && turn"),
+    "refused-removal-deletes": ("steward/steward_step.c", "shards",
+                                "ends_turn = true;\n        if (has_succeeded)",
+                                "ends_turn = true;\n        if (true)"),
+    "unwanted-member-deleted": ("steward/steward_step.c", "shards", "    if (identity->joined)\n",
+                                "    if (identity->joined && (!facts->has_place || is_wanted(state, facts)))\n"),
+    "node-leaves-with-copies": ("steward/balancer_step.c", "shards",
+                                " && !placement_uses_node(layout, &state->facts, node->id)", ""),
+    "moves-never-end": ("placement/placement.c", "shards", "- weight - weight / 2)", "- weight / 2)"),
+    "retirement-keeps-floor": ("machine/fence.c", "shards", "if (fence->floor <= mutation->ticket)", "if (false)"),
+    "shorter-log-wins": ("recovery/recovery_plan.c", "recovery", "return a->last_index > b->last_index;",
+                         "return a->last_index < b->last_index;"),
+    "closed-copy-counts-as-lost": ("recovery/survey.c", "recovery", "i < report.stored_count;", "false;"),
 }
 
 

@@ -38,6 +38,7 @@ struct sim_node {
     bool lacks_raft_segment;  /* appends to its Raft logs wait for space */
     bool keeps_seeds;         /* the scenario has set those of `config`, and `must_join` */
     uint64_t restart_at_ms;   /* of a node that is down; SIM_NEVER holds it until the faults end */
+    uint64_t unsafe_jobs_ns;  /* a job that its consumers took before this time may be taken from them */
     uint64_t paused_until_ms; /* none of its threads runs before */
     int64_t wall_offset_ns;
     uint64_t free_bytes;   /* what statvfs() says; with 0, new blocks and images fail */

@@ -1,0 +1,375 @@
+/*
+ * scenario_recovery.c - nodes are lost, operators run `cluster recover` amid other faults, and the lost nodes return.
+ *
+ * A recovery may lose acknowledged entries, so the common clients do not fit. The writers here check what must stay:
+ * all that a survivor had applied at the loss, and all that was appended after it.
+ */
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "service/base/outage.h"
+#include "service/cluster/replica/replica_files.h"
+#include "tests/simulation/kernel.h"
+#include "tests/simulation/nodes.h"
+#include "tests/simulation/shard_checks.h"
+#include "tests/simulation/shard_faults.h"
+#include "tests/simulation/shard_names.h"
+
+#define ENTRIES_MAX 4096
+
+static struct topic {
+    const char *name;
+    uint64_t shard;
+    uint64_t survived_count;       /* of its entries, on the furthest survivor at the loss */
+    uint64_t numbers[ENTRIES_MAX]; /* of the acknowledged appends, by sequence */
+    bool must_stay[ENTRIES_MAX];
+} topics[] = {{"a"}, {"b"}, {"c"}};
+
+/* NOLINTNEXTLINE(bugprone-macro-parentheses): the argument is declared */
+#define FOR_EACH_TOPIC(name) for (struct topic *name = topics; name < topics + sizeof topics / sizeof topics[0]; name++)
+
+static unsigned shard_count; /* 0: the cluster has no shards */
+static enum { BEFORE_LOSS, RECOVERING, RECOVERED } stage;
+static bool is_lost[SIM_NODES_MAX + 1];
+static bool has_survivor[SIM_SHARDS_MAX + 1];
+static uint64_t first_group_ids[SIM_SHARDS_MAX + 1];
+static char lost_ids[4 * SIM_NODES_MAX];
+static unsigned operator_count;
+static uint64_t append_count;
+
+static uint64_t election_ms(void)
+{
+    return sim.settings.config.election_timeout_ms;
+}
+
+/* ---- the writers ---- */
+
+static void append(struct sim_node *node, struct topic *topic)
+{
+    struct service_topic *handle = NULL;
+    struct walrus_receipt receipt;
+    const uint64_t number = ++append_count;
+    const bool must_stay = stage != BEFORE_LOSS;
+    if (service_topic_open(node->service, topic->name, 0, NULL, &handle, NULL) != WALRUS_OK)
+        return;
+    if (service_append(handle, &number, sizeof number, 0, &receipt, NULL) == WALRUS_OK) {
+        uint64_t at = receipt.sequence;
+        SIM_CHECK(at < ENTRIES_MAX, "too many appends");
+        SIM_CHECK(!must_stay || (at >= topic->survived_count && !topic->must_stay[at]),
+                  "a new append replaces entry %" PRIu64 " of topic %s", at, topic->name);
+        if (!topic->must_stay[at]) {
+            topic->numbers[at] = number;
+            topic->must_stay[at] = must_stay;
+        }
+    }
+    service_topic_close(handle);
+}
+
+/* Lost nodes that return may acknowledge writes among themselves, until they hear of the recovery. */
+static void run_writer(void *argument)
+{
+    struct sim_node *node = argument;
+    while (!sim.is_set_up)
+        sim_sleep_ms(election_ms());
+    for (sim_sleep_ms(1); !sim.is_calm && !is_lost[node->id] && node_enter(node);
+         sim_sleep_ms(sim_below(election_ms()))) {
+        append(node, &topics[sim_below(sizeof topics / sizeof topics[0])]);
+        node_leave(node);
+    }
+}
+
+static void on_start(void)
+{
+    sim_spawn(sim_own_node(), "writer", run_writer, sim_own_node());
+    shard_names_run_client();
+}
+
+static void create_topics(struct sim_node *node, void *argument)
+{
+    const struct walrus_topic_settings settings = {.attributes.mode = 0600, .retention.mode = WALRUS_RETAIN_ALL};
+    struct walrus_error error;
+    struct walrus_node found;
+    (void)argument;
+    FOR_EACH_TOPIC(topic)
+    {
+        struct service_topic *handle = NULL;
+        while (service_topic_open(node->service, topic->name, WALRUS_CREATE, &settings, &handle, &error) != WALRUS_OK ||
+               (service_topic_close(handle), service_lookup(node->service, topic->name, &found, &error)) != WALRUS_OK)
+            SIM_CHECK(error_is_outage(&error), "cannot create topic %s: %s", topic->name, error.message);
+        topic->shard = FIRST_SHARD + (found.id >> SHARD_ID_BITS);
+    }
+}
+
+/* Returns false if the topic cannot be read now. */
+static bool read_numbers(struct service *service, const struct topic *topic, uint64_t numbers[ENTRIES_MAX],
+                         uint64_t *count)
+{
+    const struct walrus_read_limits limits = {.max_bytes = 1 << 20};
+    struct service_topic *handle = NULL;
+    struct walrus_position position;
+    struct walrus_entries entries = {0};
+    if (service_topic_open(service, topic->name, 0, NULL, &handle, NULL) != WALRUS_OK)
+        return false;
+    enum walrus_code code = service_seek_sequence(handle, 0, &position, NULL);
+    *count = 0;
+    while (code == WALRUS_OK &&
+           (code = service_read_entries(handle, &position, &limits, &entries, NULL)) == WALRUS_OK &&
+           entries.count > 0) {
+        SIM_CHECK(*count + entries.count <= ENTRIES_MAX, "too many appends");
+        for (size_t i = 0; i < entries.count; i++)
+            memcpy(&numbers[(*count)++], entries.items[i].data, sizeof *numbers);
+    }
+    walrus_entries_free(&entries);
+    service_topic_close(handle);
+    return code == WALRUS_OK;
+}
+
+static void check_topics(struct sim_node *node, void *argument)
+{
+    static uint64_t numbers[ENTRIES_MAX];
+    const uint64_t deadline_ms = sim_now_ms() + sim.settings.settle_ms;
+    (void)argument;
+    FOR_EACH_TOPIC(topic)
+    {
+        uint64_t count = 0;
+        if (!has_survivor[topic->shard])
+            continue;
+        while (!read_numbers(node->service, topic, numbers, &count)) {
+            SIM_CHECK(sim_now_ms() < deadline_ms, "node %" PRIu64 " cannot read topic %s", node->id, topic->name);
+            sim_sleep_ms(election_ms());
+        }
+        SIM_CHECK(count >= topic->survived_count, "the recovery has lost entries of topic %s that a survivor had",
+                  topic->name);
+        for (uint64_t at = 0; at < ENTRIES_MAX; at++) {
+            if (topic->must_stay[at] || (at < topic->survived_count && topic->numbers[at] != 0))
+                SIM_CHECK(at < count && numbers[at] == topic->numbers[at], "entry %" PRIu64 " of topic %s is lost", at,
+                          topic->name);
+        }
+    }
+}
+
+/* ---- the loss ---- */
+
+/* Only an entry that the replica has stored outlasts its next crash. */
+static void note_survived(struct sim_replica *own)
+{
+    struct replica *replica = own->replica;
+    if (!own->runs_raft || !replica_is_loaded(replica) || replica_is_repairing(replica) ||
+        replica->machine.applied_index > own->raft->raft.last_stored)
+        return;
+    FOR_EACH_TOPIC(topic)
+    {
+        struct walrus_topic *handle = NULL;
+        struct walrus_topic_info info = {0};
+        if (walrus_topic_open(replica->service->log, topic->name, 0, NULL, &handle, NULL) != WALRUS_OK)
+            continue;
+        (void)walrus_topic_info(handle, &info, NULL);
+        walrus_topic_close(handle);
+        if (info.next_sequence > topic->survived_count)
+            topic->survived_count = info.next_sequence;
+    }
+}
+
+static const char *note_survivors(void)
+{
+    for (struct sim_replica *own = sim.replicas; own != NULL; own = own->next)
+        note_survived(own);
+    FOR_EACH_NODE(node)
+    {
+        for (uint64_t shard = FIRST_SHARD; !is_lost[node->id] && shard <= SIM_SHARDS_MAX; shard++)
+            has_survivor[shard] |= shard_count == 0 || layout_wants(&shard_checks_layout()->shards[shard], node->id);
+    }
+    return NULL;
+}
+
+static void lose_nodes(void)
+{
+    const unsigned node_count = sim.settings.node_count;
+    for (uint64_t left = node_count / 2 + sim_below((node_count + 1) / 2); left > 0;) {
+        struct sim_node *node = &sim.nodes[sim_below(node_count)];
+        if (is_lost[node->id])
+            continue;
+        left--;
+        is_lost[node->id] = true;
+        node->is_unplugged = node->state != NODE_DOWN && sim_percent(50);
+        node_crash(node);
+        node->is_retired = true;
+        (void)snprintf(lost_ids + strlen(lost_ids), sizeof lost_ids - strlen(lost_ids), " %" PRIu64, node->id);
+    }
+    sim_note("the nodes%s are lost", lost_ids);
+    (void)fiber_observe(note_survivors);
+    stage = RECOVERING;
+}
+
+/* The pause before the replica opens again grows with each failure, so a survey may find only its files. */
+static void fail_copy(void)
+{
+    struct sim_node *node = node_pick_running();
+    uint64_t shard = FIRST_SHARD + sim_below(2);
+    for (uint64_t left = 1 + sim_below(12); node != NULL && left > 0 && !sim.is_calm; left--) {
+        shard_faults_fail(node, shard);
+        sim_sleep_ms(election_ms() / 2);
+    }
+}
+
+/* ---- the operators ---- */
+
+static bool ask_survivor(const char *name, const char *argument)
+{
+    struct sim_node *node = node_pick_running();
+    return node != NULL && node_request(node, name, argument, NULL, NULL) == WALRUS_OK;
+}
+
+/* As the manual says: whatever interrupts the command, it is run again. */
+static void insist(const char *name, const char *argument)
+{
+    while (!ask_survivor(name, argument))
+        sim_sleep_ms(election_ms());
+}
+
+static void run_operator(void *argument)
+{
+    (void)argument;
+    sim_sleep_ms(sim_spread(4 * election_ms()));
+    insist(CLUSTER_RECOVER_REQUEST, lost_ids);
+    operator_count--;
+    sim_wake(&operator_count);
+}
+
+static bool is_founded_anew(uint64_t shard)
+{
+    uint64_t group_id = shard_checks_layout()->shards[shard].group_id;
+    return group_id != 0 && group_id != first_group_ids[shard];
+}
+
+static void abandon_missing_shards(void)
+{
+    for (uint64_t shard = FIRST_SHARD; shard <= shard_count; shard++) {
+        char text[24];
+        (void)snprintf(text, sizeof text, "%" PRIu64, shard);
+        if (has_survivor[shard])
+            continue;
+        /* A request that has timed out may have taken effect. */
+        while (!ask_survivor(CLUSTER_ABANDON_REQUEST, text) && !is_founded_anew(shard))
+            sim_sleep_ms(election_ms());
+        sim_count("shards abandoned");
+    }
+}
+
+/* The command gives no node up while every Raft group has a majority. */
+static bool is_given_up(const struct sim_node *node)
+{
+    FOR_EACH_NODE(survivor)
+    {
+        struct replica_files files;
+        replica_files_examine(survivor->dir, shard_count > 0 ? DIRECTORY_SHARD : FIRST_SHARD, &files);
+        if (files.identity.generation.number != 0 && !generation_lists(&files.identity.generation, node->id))
+            return true;
+    }
+    return false;
+}
+
+/* An empty node joins through the survivors. Through another lost node, it would learn the history that was given up.
+ */
+static void bring_back(struct sim_node *node)
+{
+    node->keeps_seeds = node->config.must_join = true;
+    node->config.seed_count = 0;
+    FOR_EACH_NODE(other)
+    {
+        if (!is_lost[other->id])
+            node->config.seeds[node->config.seed_count++] = other->config.address;
+    }
+    node->may_refuse_start = is_given_up(node);
+    if (node->may_refuse_start && sim_percent(30))
+        return;
+    if (node->may_refuse_start && sim_percent(30))
+        node_wipe(node);
+    node_start(node);
+}
+
+static void run_disaster(void *argument)
+{
+    (void)argument;
+    sim_sleep_ms(sim_below(sim.settings.fault_ms / 2));
+    lose_nodes();
+    operator_count = sim_percent(30) ? 2 : 1;
+    for (unsigned i = 0; i < operator_count; i++)
+        sim_spawn(NULL, "operator", run_operator, NULL);
+    while (operator_count > 0)
+        (void)sim_wait(&operator_count, SIM_NEVER);
+    sim_count("recoveries");
+    abandon_missing_shards();
+    FOR_EACH_NODE(node)
+    {
+        if (is_lost[node->id])
+            bring_back(node);
+    }
+    stage = RECOVERED;
+}
+
+/* ---- the scenario ---- */
+
+static void configure(void)
+{
+    struct sim_settings *settings = &sim.settings;
+    shard_count = sim_percent(35) ? 0 : 2;
+    settings->changes_members = false;
+    settings->loses_files = false;
+    settings->node_count = settings->first_node_count = 3 + (unsigned)sim_below(3);
+    settings->config.retention_interval_ms = election_ms();
+    settings->config.segment_entries = 0;
+    settings->fault_ms = 30 * election_ms();
+    settings->fault_gap_ms = election_ms() * (1 + sim_below(4));
+    settings->topic_count = 0;
+    settings->remote_client_count = 0;
+}
+
+static void set_up(void)
+{
+    char text[24];
+    (void)snprintf(text, sizeof text, "%u %u", shard_count, 2 + (unsigned)sim_below(2));
+    if (shard_count > 0) {
+        insist(CLUSTER_SHARDS_REQUEST, text);
+        shard_checks_await_balance();
+    }
+    for (uint64_t shard = FIRST_SHARD; shard <= shard_count; shard++)
+        first_group_ids[shard] = shard_checks_layout()->shards[shard].group_id;
+    SIM_CHECK(node_run(node_pick_running(), create_topics, NULL), "a node has ended");
+    sim_spawn(NULL, "disaster", run_disaster, NULL);
+}
+
+static void check(void)
+{
+    shard_checks_follow();
+    shard_names_follow();
+    for (uint64_t shard = FIRST_SHARD; shard <= shard_count; shard++)
+        SIM_CHECK(!has_survivor[shard] || !shard_checks_layout()->shards[shard].awaits_restore,
+                  "shard %" PRIu64 " is given up, though a survivor has a copy", shard);
+}
+
+/* A shard that was behind may bring a name back that another shard has by now. Its janitor then sets it aside. */
+static const char *find_unsettled(void)
+{
+    if (stage != RECOVERED)
+        return "the recovery has not ended";
+    const char *reason = shard_count > 0 ? shard_checks_find_unbalanced() : NULL;
+    return reason != NULL ? reason : shard_names_find_double();
+}
+
+static void finish(void)
+{
+    FOR_EACH_NODE(node)
+    (void)node_run(node, check_topics, NULL);
+    shard_names_check_lookups();
+}
+
+const struct scenario recovery_scenario = {.name = "recovery",
+                                           .weight = 2,
+                                           .configure = configure,
+                                           .set_up = set_up,
+                                           .on_start = on_start,
+                                           .faults = (const struct fault[]){{"failed copy", 12, fail_copy}, {0}},
+                                           .check = check,
+                                           .unsettled = find_unsettled,
+                                           .finish = finish};

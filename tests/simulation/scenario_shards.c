@@ -1,0 +1,333 @@
+/* scenario_shards.c - shards that move while nodes come, drain, fail and go. */
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "service/cluster/placement/placement.h"
+#include "tests/simulation/nodes.h"
+#include "tests/simulation/raft_io.h"
+#include "tests/simulation/shard_checks.h"
+#include "tests/simulation/shard_faults.h"
+#include "tests/simulation/shard_names.h"
+
+#define SHARD_COUNT_MAX 4
+
+static unsigned first_shard_count;
+static unsigned first_copies;
+static bool has_zones;
+static bool converts_late; /* during the faults */
+
+static uint64_t election_ms(void)
+{
+    return sim.settings.config.election_timeout_ms;
+}
+
+/* ---- the operator ---- */
+
+static enum walrus_code request(const char *name, const char *argument)
+{
+    struct sim_node *asked = node_pick_running();
+    return asked != NULL ? node_request(asked, name, argument, NULL, NULL) : WALRUS_E_TIMED_OUT;
+}
+
+static enum walrus_code request_for(const char *name, uint64_t id)
+{
+    char text[24];
+    (void)snprintf(text, sizeof text, "%" PRIu64, id);
+    return request(name, text);
+}
+
+static enum walrus_code request_shards(unsigned count, unsigned copies)
+{
+    char text[24];
+    (void)snprintf(text, sizeof text, "%u %u", count, copies);
+    return request(CLUSTER_SHARDS_REQUEST, text);
+}
+
+static struct sim_node *pick_member(void)
+{
+    struct sim_node *chosen = &sim.nodes[0];
+    unsigned count = 0;
+    FOR_EACH_NODE(node)
+    {
+        if (!node->is_retired && sim_below(++count) == 0)
+            chosen = node;
+    }
+    return chosen;
+}
+
+static void convert(void *argument)
+{
+    (void)argument;
+    sim_sleep_ms(converts_late ? sim_below(sim.settings.fault_ms / 2) : 0);
+    while (!shard_checks_layout()->is_ready) {
+        /* 0 asks for three copies, however many nodes are left. */
+        (void)request_shards(first_shard_count, first_copies == COPIES_DEFAULT ? 0 : first_copies);
+        sim_sleep_ms(5 * election_ms());
+    }
+}
+
+static void drain(void)
+{
+    (void)request_for(CLUSTER_DRAIN_REQUEST, pick_member()->id);
+}
+
+static void refill(void)
+{
+    (void)request_for(CLUSTER_REFILL_REQUEST, pick_member()->id);
+}
+
+/* The moves back begin before the moves away have ended. */
+static void drain_and_refill(void)
+{
+    uint64_t id = pick_member()->id;
+    (void)request_for(CLUSTER_DRAIN_REQUEST, id);
+    sim_sleep_ms(sim_below(6 * election_ms()));
+    (void)request_for(CLUSTER_REFILL_REQUEST, id);
+}
+
+static void add_shard(void)
+{
+    const struct layout *layout = shard_checks_layout();
+    if (layout->is_ready && layout->shard_count < SHARD_COUNT_MAX)
+        (void)request_shards(layout->shard_count + 1, 0);
+}
+
+/* A node may lose its files only while every shard has three copies. */
+static void change_copies(void)
+{
+    const struct layout *layout = shard_checks_layout();
+    unsigned least = sim.settings.loses_files ? 3 : 1;
+    if (layout->is_ready)
+        (void)request_shards(layout->shard_count, least + (unsigned)sim_below(5 - least));
+}
+
+/* ---- lost nodes ---- */
+
+/* If the faults end before the operator has removed the node, it starts empty. */
+static void lose_node(void)
+{
+    struct sim_node *node = pick_member();
+    char text[32];
+    if (!sim.settings.loses_files || !shard_checks_layout()->is_ready || !node_may_lose_files(node))
+        return;
+    node_note_loss(node);
+    node_wipe(node);
+    node->restart_at_ms = SIM_NEVER;
+    node->may_be_removed = true;
+    sim_count("nodes lost");
+    (void)snprintf(text, sizeof text, "%" PRIu64 "%s", node->id, sim_percent(50) ? CLUSTER_BY_FORCE : "");
+    while (!sim.is_calm && request(CLUSTER_REMOVE_REQUEST, text) != WALRUS_OK)
+        sim_sleep_ms(election_ms());
+    node->is_retired |= !sim.is_calm;
+}
+
+/* ---- faults of one copy ---- */
+
+static void fail_copy(void)
+{
+    struct sim_node *node = pick_member();
+    shard_faults_fail(node, FIRST_SHARD + sim_below(SHARD_COUNT_MAX));
+}
+
+/* A shard whose members differ from the wanted nodes, or 0. */
+static uint64_t find_moving_shard(void)
+{
+    const struct layout *layout = shard_checks_layout();
+    for (const struct sim_replica *own = sim.replicas; layout->is_ready && own != NULL; own = own->next) {
+        const struct layout_shard *place = &layout->shards[own->replica->id];
+        if (place->wanted_count > 0 && !layout_wants(place, own->node->id))
+            return own->replica->id;
+    }
+    return 0;
+}
+
+/* Begins a move unless one is under way, and returns one of the nodes that should stay or come. NULL if none begins. */
+static struct sim_node *await_move(uint64_t *shard)
+{
+    if (find_moving_shard() == 0)
+        drain();
+    for (uint64_t end_ms = sim_now_ms() + 10 * election_ms(); (*shard = find_moving_shard()) == 0; sim_sleep_ms(5)) {
+        if (sim.is_calm || sim_now_ms() >= end_ms)
+            return NULL;
+    }
+    const struct layout_shard *place = &shard_checks_layout()->shards[*shard];
+    return &sim.nodes[place->wanted[sim_below(place->wanted_count)] - 1];
+}
+
+/* A slow disk keeps the copy unsound or in doubt while the node that should leave looks at it. */
+static void slow_repair(void *argument)
+{
+    struct sim_node *node = argument;
+    node->sync_ns = election_ms() * MS_NS / 3;
+    node->extra_lag_ns = election_ms() * MS_NS / 6;
+    sim_sleep_ms(8 * election_ms());
+    node->sync_ns = sim.settings.sync_ns;
+    node->extra_lag_ns = 0;
+}
+
+static void damage_in_move(void)
+{
+    uint64_t shard = 0;
+    struct sim_node *node = await_move(&shard);
+    if (node == NULL)
+        return;
+    sim_spawn_fault(slow_repair, node);
+    for (unsigned i = 0; i < 6 && !sim.is_calm; i++) {
+        shard_faults_damage(node, shard);
+        sim_sleep_ms(election_ms());
+    }
+}
+
+static void doubt_in_move(void)
+{
+    uint64_t shard = 0;
+    char path[PATH_MAX];
+    struct sim_node *node = sim.settings.loses_files ? await_move(&shard) : NULL;
+    const struct sim_replica *own = node != NULL ? shard_checks_replica(node, shard) : NULL;
+    if (own == NULL || !node_may_lose_files(node))
+        return;
+    memcpy(path, own->replica->files.raft_path, sizeof path);
+    node_note_loss(node);
+    node_crash(node);
+    node->restart_at_ms = 0;
+    sim_note("%s loses its end", path);
+    raft_disk_lose_tail(path, 1 + (unsigned)sim_below(30));
+    slow_repair(node);
+}
+
+/* A copy that is not wanted any more still votes until its successor does. */
+static void fail_leaving_copy(void)
+{
+    uint64_t shard = 0;
+    if (await_move(&shard) == NULL)
+        return;
+    FOR_EACH_NODE(node)
+    {
+        if (!layout_wants(&shard_checks_layout()->shards[shard], node->id))
+            shard_faults_fail(node, shard);
+    }
+}
+
+/* The node ends, or its connections do, at one of the changes of members that a move consists of. */
+static void interrupt_move(void)
+{
+    uint64_t shard = 0;
+    struct sim_node *node = await_move(&shard);
+    for (uint64_t left = sim_below(4); node != NULL && left > 0; left--)
+        (void)sim_wait(&sim.changed_members, sim_now_ms() + 2 * election_ms());
+    if (node == NULL || sim.is_calm)
+        return;
+    if (sim_percent(50))
+        node_crash(node);
+    else
+        network_reset(node, pick_member());
+    if (sim_percent(50))
+        (void)request_for(CLUSTER_DRAIN_REQUEST, node->id);
+}
+
+/* ---- the scenario ---- */
+
+static void configure(void)
+{
+    struct sim_settings *settings = &sim.settings;
+    settings->changes_members = sim_percent(60);
+    settings->first_node_count = settings->changes_members ? 3 + (unsigned)sim_below(2) : 4;
+    settings->node_count = settings->changes_members ? 5 : 4;
+    settings->config.retention_interval_ms = election_ms(); /* the janitors check the names more often */
+    settings->config.segment_entries = 0;
+    settings->fault_ms = 30 * election_ms();
+    settings->fault_gap_ms = election_ms() * (1 + sim_below(3));
+    settings->client_gap_ms = 2 * election_ms();
+    settings->has_batches = false;
+    settings->large_per_mille = 0;
+    first_shard_count = 2 + (unsigned)sim_below(2);
+    first_copies = settings->loses_files ? 3 : 1 + (unsigned)sim_below(3);
+    has_zones = sim_percent(25);
+    converts_late = !settings->loses_files && sim_percent(25);
+}
+
+static void found(void)
+{
+    FOR_EACH_NODE(node)
+    node->config.zone[0] = has_zones ? (char)('a' + sim_below(3)) : '\0';
+    for (unsigned i = 0; i < sim.settings.first_node_count; i++) {
+        node_start(&sim.nodes[i]);
+        while (sim.nodes[0].state != NODE_RUNNING)
+            (void)sim_wait(sim.nodes, SIM_NEVER);
+    }
+}
+
+static void set_up(void)
+{
+    sim_spawn(NULL, "conversion", convert, NULL);
+    if (!converts_late)
+        shard_checks_await_balance();
+}
+
+static void check(void)
+{
+    shard_checks_follow();
+    shard_names_follow();
+    const char *doubled = shard_names_find_double();
+    SIM_CHECK(doubled == NULL, "%s", doubled);
+}
+
+/* A removal may leave too few nodes for the copies. */
+static void refill_if_short(void)
+{
+    const struct layout *layout = shard_checks_layout();
+    for (unsigned i = 0; i < layout->node_count && placement_count_serving(layout) < layout->copies; i++) {
+        if (layout->nodes[i].duty != DUTY_SERVING)
+            (void)request_for(CLUSTER_REFILL_REQUEST, layout->nodes[i].id);
+    }
+}
+
+/* A removal during the conversion takes the node out of the first shard only. */
+static void repeat_removals(void)
+{
+    FOR_EACH_NODE(node)
+    {
+        const struct sim_replica *leader = sim_leader(DIRECTORY_SHARD);
+        if (node->is_retired && leader != NULL && view_member(&leader->replica->view, node->id) != NULL)
+            (void)request_for(CLUSTER_REMOVE_REQUEST, node->id);
+    }
+}
+
+/* What the cluster leaves to an operator. */
+static void tidy_up(void *argument)
+{
+    (void)argument;
+    for (;; sim_sleep_ms(5 * election_ms())) {
+        refill_if_short();
+        repeat_removals();
+    }
+}
+
+static void calm(void)
+{
+    sim_spawn(NULL, "operator", tidy_up, NULL);
+}
+
+const struct scenario shards_scenario = {.name = "shards",
+                                         .weight = 3,
+                                         .configure = configure,
+                                         .found = found,
+                                         .set_up = set_up,
+                                         .on_start = shard_names_run_client,
+                                         .faults =
+                                             (const struct fault[]){{"drain", 6, drain},
+                                                                    {"refill", 4, refill},
+                                                                    {"short drain", 6, drain_and_refill},
+                                                                    {"new shard", 2, add_shard},
+                                                                    {"other number of copies", 4, change_copies},
+                                                                    {"lost node", 4, lose_node},
+                                                                    {"failed copy", 3, fail_copy},
+                                                                    {"failed copy in a move", 3, fail_leaving_copy},
+                                                                    {"damage in a move", 6, damage_in_move},
+                                                                    {"doubt in a move", 6, doubt_in_move},
+                                                                    {"interrupted move", 6, interrupt_move},
+                                                                    {0}},
+                                         .check = check,
+                                         .calm = calm,
+                                         .unsettled = shard_checks_find_unbalanced,
+                                         .finish = shard_names_check_lookups};

@@ -1,0 +1,321 @@
+#include "tests/simulation/shard_checks.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "service/cluster/steward/steward_facts.h"
+#include "service/cluster/steward/steward_step.h"
+#include "service/remote/router/router_state.h"
+#include "tests/simulation/kernel.h"
+
+/* The newest committed members of a shard's Raft group. Bit N of `voters` stands for node N. */
+struct members {
+    uint64_t group_id;
+    uint64_t generation;
+    uint64_t index;
+    uint64_t voters;
+};
+
+static struct layout layout;
+static uint64_t layout_generation;         /* of the directory; a recovery can take the version back */
+static unsigned least_copies = COPIES_MAX; /* that any layout has asked for */
+static struct members committed[SIM_SHARDS_MAX + 1];
+
+static uint64_t bit_of(uint64_t node_id)
+{
+    return (uint64_t)1 << node_id;
+}
+
+static unsigned count_bits(uint64_t mask)
+{
+    return (unsigned)__builtin_popcountll(mask);
+}
+
+static unsigned smaller(unsigned a, unsigned b)
+{
+    return a < b ? a : b;
+}
+
+const struct layout *shard_checks_layout(void)
+{
+    return &layout;
+}
+
+struct sim_replica *shard_checks_replica(const struct sim_node *node, uint64_t shard)
+{
+    struct sim_replica *own = sim.replicas;
+    while (own != NULL && (own->node != node || own->replica->id != shard))
+        own = own->next;
+    return own;
+}
+
+/* ---- following the cluster ---- */
+
+static void follow_layout(const struct sim_replica *directory)
+{
+    const struct cluster_node *node = directory->node->node;
+    uint64_t generation = directory->replica->stored_identity.generation.number;
+    if (!node->layout_is_current || generation < layout_generation ||
+        (generation == layout_generation && node->layout.version <= layout.version))
+        return;
+    layout = node->layout;
+    layout_generation = generation;
+    if (layout.node_count > 0)
+        least_copies = smaller(least_copies, smaller(layout.copies, layout.node_count));
+}
+
+static void follow_members(const struct replica *replica)
+{
+    const struct replica_view *view = &replica->view;
+    struct members *known = &committed[replica->id];
+    struct members seen = {replica->group_id, replica->stored_identity.generation.number, view->members_index};
+    bool is_same_history = seen.group_id == known->group_id && seen.generation == known->generation;
+    if (view->role != ROLE_LEADER || !view->membership_settled || seen.group_id != layout.shards[replica->id].group_id)
+        return;
+    if (is_same_history ? seen.index <= known->index
+                        : seen.group_id == known->group_id && seen.generation < known->generation)
+        return;
+    for (unsigned i = 0; i < view->member_count; i++)
+        seen.voters |= view->members[i].is_voter ? bit_of(view->members[i].id) : 0;
+    if (is_same_history && count_bits(seen.voters) < count_bits(known->voters)) {
+        SIM_CHECK(count_bits(seen.voters) >= least_copies,
+                  "a removal leaves shard %" PRIu64 " with %u of its %u copies", replica->id, count_bits(seen.voters),
+                  least_copies);
+        sim_count("voters removed from a shard");
+    }
+    *known = seen;
+}
+
+void shard_checks_follow(void)
+{
+    for (const struct sim_replica *own = sim.replicas; own != NULL; own = own->next) {
+        if (own->replica->id == DIRECTORY_SHARD)
+            follow_layout(own);
+        else if (layout.version != 0)
+            follow_members(own->replica);
+    }
+}
+
+/* ---- jobs keep their holder in a move, unless a fault disturbs the switch of routes ---- */
+
+void shard_checks_excuse_jobs(struct sim_node *node)
+{
+    /* A request that has timed out may still take effect for a while. */
+    node->unsafe_jobs_ns = sim.now_ns + 2 * sim.settings.config.write_timeout_ms * MS_NS;
+}
+
+static enum walrus_code watch_switch(enum walrus_code code)
+{
+    if (code != WALRUS_OK && layout.version != 0 && sim_own_node() != NULL)
+        shard_checks_excuse_jobs(sim_own_node());
+    return code;
+}
+
+REPLACE(enum walrus_code, routed_topic_on_route, struct service_topic *topic, struct route *route,
+        struct service_topic **inner, struct walrus_error *error)
+{
+    return watch_switch(REAL(routed_topic_on_route)(topic, route, inner, error));
+}
+
+REPLACE(enum walrus_code, service_cursor_open, struct service_topic *topic, const char *group,
+        const struct walrus_consistency *consistency, struct service_cursor **cursor, struct walrus_error *error)
+{
+    return watch_switch(REAL(service_cursor_open)(topic, group, consistency, cursor, error));
+}
+
+REPLACE(enum walrus_code, replicated_exchange_holders, struct service *service, const struct holder_id *one,
+        const struct holder_id *other, struct walrus_error *error)
+{
+    return watch_switch(REAL(replicated_exchange_holders)(service, one, other, error));
+}
+
+/* ---- no copy goes while it is needed ---- */
+
+REPLACE(enum walrus_code, replica_files_delete, const char *dir, uint64_t id, struct walrus_error *error)
+{
+    const struct sim_node *node = sim_own_node();
+    struct replica_files files;
+    replica_files_examine(dir, id, &files);
+    if (id != DIRECTORY_SHARD && files.identity.group_id != 0 && files.identity.group_id == committed[id].group_id) {
+        /* A voter that has lost its files, and has not got them back yet, has nothing left to delete. */
+        bool is_lost = node->may_refuse_start && !files.identity.joined;
+        SIM_CHECK(is_lost || (committed[id].voters & bit_of(node->id)) == 0,
+                  "node %" PRIu64 " deletes its copy of shard %" PRIu64 ", in which it still votes", node->id, id);
+        sim_count(files.identity.joined ? "copies deleted" : "unfinished copies deleted");
+    }
+    return REAL(replica_files_delete)(dir, id, error);
+}
+
+/* The members that the replica knows to be silent, in doubt or unsound. */
+static uint64_t find_unfit(const struct replica *replica)
+{
+    uint64_t unfit = 0;
+    for (const struct report *report = replica->reports; report < replica->reports + MEMBERS_MAX; report++) {
+        if (report->id != 0 && (!report->answers || report->in_doubt || !report->is_sound))
+            unfit |= bit_of(report->id);
+    }
+    return unfit;
+}
+
+static uint64_t unfit_before_facts[SIM_NODES_MAX + 1][SIM_SHARDS_MAX + 1];
+
+REPLACE(void, steward_facts_of_replica, struct replica *replica, struct replica_facts *facts)
+{
+    unfit_before_facts[replica->config.node_id][replica->id] = find_unfit(replica);
+    REAL(steward_facts_of_replica)(replica, facts);
+}
+
+/* A report can arrive while the steward gathers its facts, so only a member that was unfit before and after counts. */
+REPLACE(const struct steward_action *, steward_step, struct steward_state *state, const struct steward_event *event,
+        uint64_t now_ms)
+{
+    const struct steward_action *action = REAL(steward_step)(state, event, now_ms);
+    const struct sim_node *node = sim_own_node();
+    const struct layout_shard *place = &event->facts.place;
+    if (action->call.operation != CALL_REMOVE)
+        return action;
+    if (action->verb == STEWARD_CHANGE_MEMBER)
+        shard_checks_excuse_jobs(&sim.nodes[action->call.arguments[0] - 1]);
+    uint64_t unfit =
+        unfit_before_facts[node->id][state->shard] & find_unfit(shard_checks_replica(node, state->shard)->replica);
+    for (unsigned i = 0; i < place->wanted_count; i++)
+        SIM_CHECK((unfit & bit_of(place->wanted[i])) == 0,
+                  "node %" PRIu64 " is to leave shard %" PRIu64 ", though the copy on node %" PRIu64 " is unfit",
+                  action->call.arguments[0], state->shard, place->wanted[i]);
+    return action;
+}
+
+/* ---- balance ---- */
+
+static const char *explain(const char *subject, uint64_t id, const char *trouble)
+{
+    static char reason[120];
+    (void)snprintf(reason, sizeof reason, "%s %" PRIu64 " %s", subject, id, trouble);
+    return reason;
+}
+
+static uint64_t wanted_of(uint64_t shard)
+{
+    uint64_t nodes = 0;
+    for (unsigned i = 0; i < layout.shards[shard].wanted_count; i++)
+        nodes |= bit_of(layout.shards[shard].wanted[i]);
+    return nodes;
+}
+
+static uint64_t holders_of(uint64_t shard)
+{
+    uint64_t nodes = 0;
+    for (const struct sim_replica *own = sim.replicas; own != NULL; own = own->next)
+        nodes |= own->replica->id == shard ? bit_of(own->node->id) : 0;
+    return nodes;
+}
+
+/* A zone's name is one letter. */
+static unsigned count_zones(uint64_t nodes)
+{
+    uint64_t zones = 0;
+    FOR_EACH_NODE(node)
+    {
+        if ((nodes & bit_of(node->id)) != 0 && node->config.zone[0] != '\0')
+            zones |= bit_of((uint64_t)(node->config.zone[0] - 'a'));
+    }
+    return count_bits(zones);
+}
+
+static const char *find_misplaced(uint64_t shard, uint64_t serving)
+{
+    const struct layout_shard *place = &layout.shards[shard];
+    uint64_t wanted = wanted_of(shard);
+    if (!place->takes_names || place->awaits_restore)
+        return "takes no names";
+    if (wanted != holders_of(shard) || wanted != committed[shard].voters ||
+        committed[shard].group_id != place->group_id)
+        return "is not on the wanted nodes";
+    if ((wanted & serving) != serving && count_bits(wanted & serving) != layout.copies)
+        return "has too few or too many copies";
+    if ((wanted & ~serving) != 0)
+        return "is on a node that drains";
+    if (count_zones(wanted) < smaller(count_zones(serving), layout.copies))
+        return "is in too few zones";
+    return NULL;
+}
+
+/* The shards are small, so they weigh the same. Zones go before the load. */
+static const char *find_overloaded(uint64_t serving)
+{
+    unsigned loads[SIM_NODES_MAX + 1] = {0};
+    FOR_EACH_NODE(node)
+    {
+        for (uint64_t shard = FIRST_SHARD; shard <= layout.shard_count; shard++)
+            loads[node->id] += count_bits(wanted_of(shard) & bit_of(node->id));
+    }
+    FOR_EACH_NODE(node)
+    {
+        FOR_EACH_NODE(other)
+        {
+            if ((serving & bit_of(other->id)) != 0 && strcmp(node->config.zone, other->config.zone) == 0 &&
+                loads[node->id] > loads[other->id] + 1)
+                return explain("node", node->id, "has too many copies");
+        }
+    }
+    return NULL;
+}
+
+static const char *find_leftover(void)
+{
+    FOR_EACH_NODE(node)
+    {
+        for (uint64_t shard = FIRST_SHARD; !node->is_retired && shard <= layout.shard_count; shard++) {
+            struct replica_files files;
+            if (layout_wants(&layout.shards[shard], node->id))
+                continue;
+            replica_files_examine(node->dir, shard, &files);
+            if (files.has_folder)
+                return explain("node", node->id, "still has the folder of a copy that it does not need");
+        }
+    }
+    return NULL;
+}
+
+const char *shard_checks_find_unbalanced(void)
+{
+    uint64_t serving = 0;
+    uint64_t leaving = 0;
+    unsigned count = 0;
+    FOR_EACH_NODE(node)
+    {
+        if (node->is_retired)
+            continue;
+        const struct layout_node *known = layout_find_node(&node->node->layout, node->id);
+        if (known == NULL || !node->node->layout_is_current || !node->node->is_ready)
+            return explain("node", node->id, "is not in its layout");
+        /* After a recovery, the newest layout is not the one with the highest version. */
+        if (count++ == 0)
+            layout = node->node->layout;
+        if (node->node->layout.version != layout.version)
+            return explain("node", node->id, "has another layout");
+        serving |= known->duty == DUTY_SERVING ? bit_of(node->id) : 0;
+        leaving |= known->duty == DUTY_LEAVING ? bit_of(node->id) : 0;
+    }
+    if (count != layout.node_count)
+        return "the layout has a node that is gone";
+    if (leaving != 0)
+        return explain("node", (uint64_t)__builtin_ctzll(leaving), "has not left");
+    for (uint64_t shard = FIRST_SHARD; shard <= layout.shard_count; shard++) {
+        const char *trouble = find_misplaced(shard, serving);
+        if (trouble != NULL)
+            return explain("shard", shard, trouble);
+    }
+    const char *reason = find_overloaded(serving);
+    return reason != NULL ? reason : find_leftover();
+}
+
+void shard_checks_await_balance(void)
+{
+    const uint64_t deadline_ms = sim_now_ms() + sim.settings.settle_ms;
+    for (const char *reason; (reason = fiber_observe(shard_checks_find_unbalanced)) != NULL;) {
+        SIM_CHECK(sim_now_ms() < deadline_ms, "the shards do not settle: %s", reason);
+        sim_sleep_ms(sim.settings.config.election_timeout_ms / 2);
+    }
+    sim_settle();
+}
