@@ -9,6 +9,7 @@
 #include <cmocka.h>
 
 #include "service/cluster/monitor/monitor.h"
+#include "service/cluster/monitor/status.h"
 #include "service/cluster/replica/clocks.h"
 #include "service/cluster/replica/peer.h"
 
@@ -206,6 +207,28 @@ static void test_a_survivor_stores_a_generation_before_it_counts_the_peer(void *
     assert_int_equal(rig.actions.given_up_by, 77);
 }
 
+/* A chunk may have several digest commands, and only the last one counts. */
+static void test_a_digest_counts_only_after_its_chunk(void **state)
+{
+    struct status status;
+    struct report report = usual_report();
+    (void)state;
+    rig.replica.machine.applied_index = 19;
+    rig.replica.machine.digests[0] = (struct digest){20, 111};
+    report.digests[0] = (struct digest){20, 222};
+    answer(0, report, &rig.replica.identity.roster);
+    answer(1, report, &rig.replica.identity.roster);
+    wake_after(1);
+    assert_false(rig.replica.repair.has_diverged);
+    status_gather(&rig.replica, 2, 0, &status);
+    assert_int_equal(status.report.digests[0].index, 0);
+    rig.replica.machine.applied_index = 20;
+    wake_after(1);
+    assert_true(rig.replica.repair.has_diverged);
+    status_gather(&rig.replica, 2, 0, &status);
+    assert_int_equal(status.report.digests[0].index, 20);
+}
+
 /* The monitor's one thread must not wait for the rest of an answer. */
 static void test_answers_may_arrive_byte_by_byte(void **state)
 {
@@ -250,6 +273,7 @@ int main(void)
         TEST(test_only_a_current_leaders_committed_roster_removes_the_node),
         TEST(test_a_removed_candidate_leaves_whatever_its_term),
         TEST(test_a_survivor_stores_a_generation_before_it_counts_the_peer),
+        TEST(test_a_digest_counts_only_after_its_chunk),
         cmocka_unit_test(test_answers_may_arrive_byte_by_byte),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -9,16 +9,15 @@
 #define COMPARE_EVERY 256
 
 /* Unused members are left out. All nodes are in one process, so the pointer to the client address stays valid. */
-#define VIEW_BYTES offsetof(struct replica_view, members)
-#define ROSTER_AT (sizeof(struct report) + VIEW_BYTES + sizeof(const char *))
+#define SHOWN_BYTES (offsetof(struct status, view.members) - offsetof(struct status, client_address))
+#define ROSTER_AT (sizeof(struct report) + SHOWN_BYTES)
 
 static void decode(struct walrus_slice answer, struct status *status)
 {
     const uint8_t *bytes = answer.data;
     struct wire_reader from = {.at = bytes + ROSTER_AT, .left = answer.length - ROSTER_AT};
     memcpy(&status->report, bytes, sizeof status->report);
-    memcpy(&status->view, bytes + sizeof status->report, VIEW_BYTES);
-    memcpy(&status->client_address, bytes + sizeof status->report + VIEW_BYTES, sizeof status->client_address);
+    memcpy((char *)status + offsetof(struct status, client_address), bytes + sizeof status->report, SHOWN_BYTES);
     roster_load(&status->roster, &from);
 }
 
@@ -52,8 +51,7 @@ REPLACE(void, status_encode, const struct status *status, struct buffer *to)
     if (++count % COMPARE_EVERY == 0)
         compare_with_json(status);
     buffer_append(to, &status->report, sizeof status->report);
-    buffer_append(to, &status->view, VIEW_BYTES);
-    buffer_append(to, &status->client_address, sizeof status->client_address);
+    buffer_append(to, (const char *)status + offsetof(struct status, client_address), SHOWN_BYTES);
     roster_save(&status->roster, to);
 }
 

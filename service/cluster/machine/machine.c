@@ -446,6 +446,20 @@ static enum walrus_code note_digest(struct step *step)
     return WALRUS_OK;
 }
 
+/* Until its chunk ends, a later command of that chunk can replace a digest by another with the same index. */
+void machine_final_digests(struct machine *machine, struct digest digests[DIGESTS_KEPT])
+{
+    unsigned count = 0;
+    memset(digests, 0, DIGESTS_KEPT * sizeof *digests);
+    pthread_mutex_lock(&machine->mutex);
+    uint64_t applied_index = machine->applied_index;
+    for (unsigned i = 0; i < DIGESTS_KEPT; i++) {
+        if (machine->digests[i].index <= applied_index)
+            digests[count++] = machine->digests[i];
+    }
+    pthread_mutex_unlock(&machine->mutex);
+}
+
 static enum walrus_code execute(struct step *step, uint32_t type, const uint8_t *body, size_t size)
 {
     uint64_t number = size >= 8 ? wire_load64(body) : 0;

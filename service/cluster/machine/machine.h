@@ -72,6 +72,9 @@ void machine_fini(struct machine *machine);
 enum walrus_code machine_apply(struct machine *machine, uint64_t index, const uint8_t *bytes, size_t size,
                                uint64_t now_ms, struct walrus_error *error);
 
+/* The digests that may be compared with another node's, the newest first. For any thread. */
+void machine_final_digests(struct machine *machine, struct digest digests[DIGESTS_KEPT]);
+
 /* Appends a block for each open cursor handle of a session (0: of all), with the mutation that opens it again. */
 void machine_save_handles(struct machine *machine, uint64_t session, struct buffer *opens);
 

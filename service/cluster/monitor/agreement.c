@@ -81,9 +81,7 @@ void agreement_check(struct replica *replica)
 {
     struct repair_state *repair = &replica->repair;
     struct digest own[DIGESTS_KEPT];
-    pthread_mutex_lock(&replica->machine.mutex);
-    memcpy(own, replica->machine.digests, sizeof own);
-    pthread_mutex_unlock(&replica->machine.mutex);
+    machine_final_digests(&replica->machine, own);
     /* Both searches take the first digest for the newest. */
     for (unsigned i = 1; i < DIGESTS_KEPT; i++)
         INVARIANT(own[i].index <= own[i - 1].index);

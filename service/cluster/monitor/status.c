@@ -6,11 +6,13 @@
 #include "service/base/invariant.h"
 #include "service/cluster/replica/health.h"
 
-static void report_machine(struct replica *replica, uint64_t asker, struct report *report)
+static void report_machine(struct replica *replica, uint64_t asker, struct status *status)
 {
     struct machine *machine = &replica->machine;
+    struct report *report = &status->report;
+    machine_final_digests(machine, report->digests);
     pthread_mutex_lock(&machine->mutex);
-    memcpy(report->digests, machine->digests, sizeof report->digests);
+    status->newest_digest = machine->digests[0];
     for (size_t i = 0; i < machine->session_count; i++) {
         if (machine->sessions[i].origin.node == asker)
             report->our_epoch = machine->sessions[i].origin.epoch;
@@ -73,7 +75,7 @@ void status_gather(struct replica *replica, uint64_t asker, uint64_t wall_ns, st
                               .room_bytes = view->room_bytes,
                               .is_stale = view->stale};
     report_members(replica, view, report, &status->roster);
-    report_machine(replica, asker, report);
+    report_machine(replica, asker, status);
     report_recovery(replica, report);
     /* A peer that is missing from a leader's roster deletes its copy. */
     INVARIANT(!report->is_leader || status->roster.index == view->members_index);

@@ -14,9 +14,10 @@
 struct status {
     struct report report;
     struct roster roster;
-    /* These two are only shown. */
-    struct replica_view view;
+    /* The rest is only shown. */
     const char *client_address;
+    struct digest newest_digest; /* it is there as soon as the command that asked for it has returned */
+    struct replica_view view;
 };
 
 /* This node's status as the node `asker` gets it. */

@@ -90,12 +90,12 @@ json_t *status_print(const struct status *own)
         {"scrub_total_bytes", view->scrub_total_bytes},
         {"room_bytes", report->room_bytes},
         {"clock_offset_ms", (uint64_t)(view->clock_offset_ns / 1000000)},
-        {"digest_index", report->digests[0].index},
+        {"digest_index", own->newest_digest.index},
     };
     for (size_t i = 0; i < sizeof numbers / sizeof numbers[0]; i++)
         set_number(status, numbers[i].name, numbers[i].value);
-    (void)snprintf(sum, sizeof sum, "%016" PRIx64, report->digests[0].sum);
-    (void)json_object_set_new(status, "digest", report->digests[0].index != 0 ? json_string(sum) : json_null());
+    (void)snprintf(sum, sizeof sum, "%016" PRIx64, own->newest_digest.sum);
+    (void)json_object_set_new(status, "digest", own->newest_digest.index != 0 ? json_string(sum) : json_null());
     (void)json_object_set_new(status, "peer", print_for_peers(report, &own->roster));
     return status;
 }
