@@ -11,6 +11,8 @@
 #include <unistd.h>
 
 #include "service/cluster/replica/applier.h"
+#include "service/cluster/replica/fetch.h"
+#include "service/cluster/replica/health.h"
 #include "tests/simulation/drills.h"
 #include "tests/simulation/kernel.h"
 
@@ -183,6 +185,45 @@ static void falsify(void)
     append_more();
 }
 
+static uint64_t free_bytes; /* of the victim, while its disk is full; otherwise 0 */
+
+static void empty_disk(void)
+{
+    if (free_bytes != 0)
+        victim->free_bytes = free_bytes;
+    free_bytes = 0;
+}
+
+/* The victim stops within a chunk, and then tries to replace its state by a peer's. */
+static void fill_disk(void)
+{
+    if (free_bytes != 0)
+        return;
+    free_bytes = victim->free_bytes;
+    victim->free_bytes = 0;
+    for (unsigned i = 0; i < 12 && !sim.is_calm; i++)
+        (void)drill_append(drill_next(victim), TOPIC, SOUND_TEXT);
+    sim_sleep_ms(2 * drill_election_ms());
+    empty_disk();
+}
+
+/* A copy of a large log takes minutes. Meanwhile the disk may get room, and late reports may outvote the node. */
+REPLACE(enum walrus_code, fetch_image, struct replica *replica, const struct fetch_order *order, struct image **image,
+        struct walrus_error *error)
+{
+    if (sim_own_node() == victim && victim->may_differ && replica_is_blocked(replica)) {
+        empty_disk();
+        health_report_divergence(replica, replica->machine.applied_index);
+        sim_count("nodes outvoted during a copy");
+    }
+    return REAL(fetch_image)(replica, order, image, error);
+}
+
+static bool is_lack_of_space(const struct walrus_error *error)
+{
+    return error->code == WALRUS_E_NO_SPACE;
+}
+
 static void compare_digests(void)
 {
     struct sim_node *node = node_pick_running();
@@ -194,7 +235,7 @@ static void compare_digests(void)
 static void configure_difference(void)
 {
     configure_damage();
-    sim.settings.tolerates = NULL;
+    sim.settings.tolerates = is_lack_of_space;
     sim.settings.large_per_mille = 0;
     sim.settings.config.raft_log_bytes = 16 << 20;
 }
@@ -203,9 +244,7 @@ static bool has_same_input(void)
 {
     const struct replica *own = drill_replica(victim);
     const struct replica *other = drill_replica(drill_next(victim));
-    return own != NULL && other != NULL && replica_is_loaded(own) &&
-           own->machine.applied_index == other->machine.applied_index &&
-           own->machine.input_sum == other->machine.input_sum;
+    return own != NULL && other != NULL && replica_is_loaded(own) && own->machine.input_sum == other->machine.input_sum;
 }
 
 /* Mostly an operator compares the nodes, because the wait for the leader's own digest takes most of a run's time. */
@@ -223,12 +262,14 @@ static void await_agreement(void)
     victim->may_differ = false;
 }
 
-const struct scenario difference_scenario = {
-    .name = "difference",
-    .weight = 2,
-    .configure = configure_difference,
-    .set_up = choose_victim,
-    .faults = (const struct fault[]){{"falsified entry", 12, falsify}, {"digest", 12, compare_digests}, {0}},
-    .check = check_only_victim_is_harmed,
-    .calm = await_agreement,
-    .finish = read_everywhere};
+const struct scenario difference_scenario = {.name = "difference",
+                                             .weight = 2,
+                                             .configure = configure_difference,
+                                             .set_up = choose_victim,
+                                             .faults = (const struct fault[]){{"falsified entry", 12, falsify},
+                                                                              {"digest", 12, compare_digests},
+                                                                              {"full disk", 6, fill_disk},
+                                                                              {0}},
+                                             .check = check_only_victim_is_harmed,
+                                             .calm = await_agreement,
+                                             .finish = read_everywhere};

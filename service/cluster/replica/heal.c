@@ -220,9 +220,14 @@ static struct fetch_order order_replacement(struct healer *healer, uint64_t inde
 static bool replace(struct healer *healer, uint64_t index)
 {
     const struct fetch_order order = order_replacement(healer, index);
-    struct image *image = healer->staged != NULL ? healer->staged : fetch_from_any(healer, order);
+    struct image *image = healer->staged;
     healer->staged = NULL;
-    return install(healer, image, LOAD_ALL, &order);
+    /* The node was outvoted after it had begun that copy, so the copy includes blocks that may be wrong. */
+    if (order.keeps_nothing && !healer->staged_keeps_nothing) {
+        image_release(image);
+        image = NULL;
+    }
+    return install(healer, image != NULL ? image : fetch_from_any(healer, order), LOAD_ALL, &order);
 }
 
 /* The node's own image may be the newest that any running node has. */
@@ -339,7 +344,9 @@ static enum mend_outcome mend(void *context, const struct walrus_error *error, u
     if (monotonic_ms() >= healer->fetch_at_ms) {
         if (!lacks_space && attempt < REPAIRS_PER_MUTATION && repair(healer, LOAD_LOG_IN_CHUNK))
             return MEND_AGAIN;
-        healer->staged = fetch_from_any(healer, order_replacement(healer, healer->applying_index));
+        const struct fetch_order order = order_replacement(healer, healer->applying_index);
+        healer->staged = fetch_from_any(healer, order);
+        healer->staged_keeps_nothing = order.keeps_nothing;
         healer->fetch_at_ms = monotonic_ms() + next_pause_ms(healer);
     }
     if (healer->staged != NULL || !replica_is_loaded(replica) || !replica_wait(replica, PAUSE_MIN_MS))

@@ -18,8 +18,9 @@
 struct healer {
     struct replica *replica;
     struct saver saver;
-    struct image *own;    /* the stored image, if its entries were found damaged at the start */
-    struct image *staged; /* a replacement that was fetched within a chunk */
+    struct image *own;         /* the stored image, if its entries were found damaged at the start */
+    struct image *staged;      /* a replacement that was fetched within a chunk */
+    bool staged_keeps_nothing; /* it has none of the blocks of this node */
     uint64_t applying_index;
     uint64_t stuck_since_ms;
     uint64_t fetch_at_ms;
