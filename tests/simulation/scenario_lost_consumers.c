@@ -6,6 +6,9 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include <walrus/walrus_replica.h>
+
+#include "service/cluster/replica/peer.h"
 #include "service/remote/router/remote_router.h"
 #include "tests/simulation/drills.h"
 
@@ -15,6 +18,7 @@
 struct consumer {
     struct service_topic *topic;
     struct service_cursor *cursor;
+    uint32_t lease_ms; /* 0: none */
     bool holds_job;
 };
 
@@ -33,7 +37,8 @@ static void take_from(struct service *service, struct consumer *consumer)
     if (code == WALRUS_OK && consumer->cursor == NULL)
         code = service_cursor_open(consumer->topic, "default", NULL, &consumer->cursor, &error);
     if (code == WALRUS_OK)
-        code = service_cursor_take(consumer->cursor, &(struct walrus_read_limits){0}, 0, 0, &entries, &error);
+        code = service_cursor_take(consumer->cursor, &(struct walrus_read_limits){0}, 0, consumer->lease_ms, &entries,
+                                   &error);
     /* A take that times out may still be applied. The job then stays with this handle, so the handle must go. */
     if (code == WALRUS_E_TIMED_OUT && consumer->cursor != NULL) {
         (void)service_cursor_close(consumer->cursor, NULL);
@@ -94,6 +99,34 @@ static void lose_node(struct sim_node *node, struct consumer *rival)
     else
         drill_isolate(node);
     expect_job_returns(drill_next(node), rival, claim_ms() - drill_election_ms());
+    DRILL_AWAIT(!replica_report_locked(drill_replica(drill_next(node)), node->id)->answers, 2 * PEER_TIMEOUT_MS,
+                "node %" PRIu64 " is silent, but a peer takes it for alive", node->id);
+}
+
+/* No request follows the take, so the leader must end the lease by itself. Waiting consumers wake up only then. */
+static void let_lease_end(struct sim_node *node, struct consumer *rival)
+{
+    struct consumer holder = {.lease_ms = (uint32_t)(3 * drill_election_ms())};
+    await_job(node, &holder, sim.settings.settle_ms, "a consumer gets no job");
+    SIM_CHECK(!gets_job(drill_next(node), rival), "a lease ends too early");
+    DRILL_AWAIT(walrus_consumers_next_deadline(drill_replica(node)->service->log) == UINT64_MAX,
+                holder.lease_ms + 10 * drill_election_ms(), "the leader does not end a lease");
+    await_job(drill_next(node), rival, drill_election_ms(), "a job does not come back after its lease");
+}
+
+/* No node can report its clients meanwhile. */
+static void lose_majority(void)
+{
+    for (const struct sim_node *from = sim.nodes; from < sim.nodes + sim.settings.node_count; from++) {
+        FOR_EACH_NODE(to)
+        {
+            if (to != from)
+                network_cut(from, to);
+        }
+    }
+    sim_sleep_ms(2 * claim_ms());
+    network_heal();
+    sim_settle();
 }
 
 static void lose_client(struct sim_node *node, struct consumer *rival)
@@ -107,6 +140,8 @@ static void lose_client(struct sim_node *node, struct consumer *rival)
     SIM_CHECK(service_open_client(&config, &service, &error) == WALRUS_OK, "cannot connect: %s", error.message);
     take_from(service, &holder);
     SIM_CHECK(holder.holds_job, "a remote consumer gets no job");
+    if (sim_percent(50))
+        lose_majority();
     expect_job_stays(drill_next(node), rival);
     drill_isolate(NULL);
     expect_job_returns(drill_next(node), rival, claim_ms() / 2);
@@ -142,7 +177,8 @@ static void configure(void)
 
 static void finish(void)
 {
-    static void (*const losses[])(struct sim_node *, struct consumer *) = {lose_node, lose_client, remove_node};
+    static void (*const losses[])(struct sim_node *, struct consumer *) = {lose_node, lose_client, remove_node,
+                                                                           let_lease_end};
     struct consumer rival = {0};
     drill_begin();
     drill_create_topic(TOPIC, (struct walrus_retention){WALRUS_RETAIN_ALL});

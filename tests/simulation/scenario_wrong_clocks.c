@@ -6,6 +6,7 @@
 
 #define SECOND_NS INT64_C(1000000000)
 #define SLACK_NS (2 * SECOND_NS)
+#define JUMP_NS (60 * SECOND_NS)
 #define YOUNG_TOPIC "young"
 #define YOUNG_MS 600000 /* no entry gets so old */
 #define AGING_TOPIC "aging"
@@ -91,6 +92,19 @@ static void check(void)
     }
 }
 
+/* As after a suspend of all machines, the reports of the peers are from before the jump. */
+static void move_all_clocks(void)
+{
+    true_offset_ns += JUMP_NS;
+    FOR_EACH_NODE(node)
+    node->wall_offset_ns += JUMP_NS;
+    int64_t before_ns = true_ns();
+    struct sim_node *node = node_pick_running();
+    if (drill_append(node, YOUNG_TOPIC, YOUNG_TOPIC) == WALRUS_OK)
+        SIM_CHECK((int64_t)drill_info(node, YOUNG_TOPIC).appended_ns >= before_ns - SLACK_NS,
+                  "an entry has a time from before all clocks jumped");
+}
+
 static void finish(void)
 {
     uint64_t bound_ms = 20 * drill_election_ms();
@@ -106,6 +120,8 @@ static void finish(void)
     SIM_CHECK(drill_info(victim, YOUNG_TOPIC).first_sequence == 0, "retention has freed young entries");
     correct_clock();
     DRILL_AWAIT(!drill_replica(victim)->has_wrong_clock, bound_ms, "a node does not notice that its clock is right");
+    sim_sleep_ms(drill_election_ms());
+    move_all_clocks();
 }
 
 const struct scenario wrong_clocks_scenario = {
