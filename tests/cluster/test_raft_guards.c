@@ -394,6 +394,21 @@ static void a_repeated_request_does_not_clear_the_vote(void **state)
     assert_true(script.sent.request_vote_result.vote_granted);
 }
 
+/* The node is in term 5 with a worse log, so only the candidate can win, and only in a later term. */
+static void a_refused_pre_vote_tells_the_candidate_the_term(void **state)
+{
+    struct raft_request_vote request = {
+        .term = 5, .candidate_id = 3, .last_log_index = 1, .last_log_term = 1, .disrupt_leader = true};
+    (void)state;
+    begin("123");
+    script_receive((struct raft_message){.type = RAFT_REQUEST_VOTE, .server_id = 3, .request_vote = request});
+    request = (struct raft_request_vote){
+        .term = 2, .candidate_id = 2, .last_log_index = 9, .last_log_term = 1, .pre_vote = true};
+    script_receive((struct raft_message){.type = RAFT_REQUEST_VOTE, .server_id = 2, .request_vote = request});
+    assert_false(script.sent.request_vote_result.vote_granted);
+    assert_int_equal(script.sent.request_vote_result.term, 5);
+}
+
 static void no_log_from_before_a_recovery_gets_a_vote(void **state)
 {
     struct raft_request_vote request = {
@@ -671,6 +686,7 @@ int main(int argc, char **argv)
         TEST(a_standby_votes),
         TEST(a_standby_forgets_a_silent_leader),
         TEST(a_repeated_request_does_not_clear_the_vote),
+        TEST(a_refused_pre_vote_tells_the_candidate_the_term),
         TEST(no_log_from_before_a_recovery_gets_a_vote),
         TEST(a_promotion_continues_after_a_lack_of_space),
         TEST(the_commit_index_never_goes_back),

@@ -250,6 +250,12 @@ static int send_message(struct raft_io *io, struct raft_io_send *request, const 
         result->rejected = 0;
         result->last_log_index = 0;
     }
+    if (message->type == RAFT_REQUEST_VOTE_RESULT && message->request_vote_result.pre_vote) {
+        /* Guard: libraft repeats the candidate's term. A candidate that is refused for it would never learn ours. */
+        struct raft_request_vote_result *result = &((struct raft_message *)message)->request_vote_result;
+        if (!result->vote_granted && result->term < raft_current_term(&node->raft))
+            result->term = raft_current_term(&node->raft);
+    }
     check_message(node, message);
     if (message->server_id == TAKEOVER_SENDER) {
         sent(request, 0);
