@@ -17,6 +17,17 @@ PROGRAM = "tests/simulation/simulate"
 
 # The file in service/cluster/, the scenario, the right text, and the wrong one.
 BUGS = {
+    "rollback-goes-unnoticed": ("monitor/monitor.c", "rollback", "    check_epoch(replica, report);", ""),
+    "any-roster-removes": ("monitor/monitor.c", "members", "report->is_leader && report->is_settled &&", ""),
+    "one-peer-outvotes": ("monitor/agreement.c", "difference", "2 * count_digest_locked(replica, theirs) >",
+                          "4 * count_digest_locked(replica, theirs) >"),
+    "claims-end-early": ("monitor/upkeep.c", "lost-consumers", "member->silent_ms >=", "4 * member->silent_ms >="),
+    "leases-never-end": ("monitor/upkeep.c", "lost-consumers", "if (end_ns <= time_ns)", "if (false)"),
+    "retention-by-own-clock": ("monitor/upkeep.c", "wrong-clocks", "clocks_agreed_ns(upkeep->replica, now)",
+                               "(uint64_t)now.wall_ns"),
+    "room-ignores-majority": ("replica/space.c", "full-disks", "    if (report->level < LEVEL_DIGESTS)\n",
+                              "    if (true)\n"),
+    "outvoted-node-keeps-blocks": ("replica/fetch.c", "difference", ".keeps_nothing = order->keeps_nothing,", ""),
     "snapshot-before-image": ("raft/raft_hooks.c", "faults",
                               "own->request == NULL || node->replica->stored_index < own->snapshot.index",
                               "own->request == NULL"),
