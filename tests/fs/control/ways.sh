@@ -99,6 +99,8 @@ if (ulimit -v 50000 && "$WALRUS" topic ls) >/dev/null 2>&1; then # not with a sa
     (ulimit -v 50000 && exec timeout -k 1 10 "$WALRUS" consume --consistency at-least-once:1 large) >/dev/null 2>message
     expect "without memory" 69 $?
     grep -q "out of memory" message || fail "without memory: $(cat message)"
+    is_back() { [ "$("$WALRUS" cursor get large)" = 1 ]; }
+    until_true is_back # once the daemon has seen the client go
     expect "is still there" 1 "$("$WALRUS" cursor get large)"
 fi
 finish
