@@ -205,26 +205,12 @@ static enum walrus_code answer_refill(struct request *request)
     return change_duty(request, DUTY_SERVING);
 }
 
-/* A node that goes at once must leave each of its shards a majority that answers. */
-static bool needs_node(const struct census *census, const struct layout_shard *place, const struct shard_facts *facts,
-                       uint64_t node)
-{
-    bool is_voter = false;
-    unsigned others = 0;
-    for (unsigned i = 0; i < facts->voter_count; i++) {
-        is_voter |= facts->voters[i] == node;
-        if (facts->voters[i] != node && census_has_answer(census, facts->voters[i]))
-            others++;
-    }
-    /* If no replica answers, any node may have one. */
-    return place->group_id != 0 && (facts->voter_count == 0 || (is_voter && 2 * others <= facts->voter_count));
-}
-
+/* A node that goes at once must leave each of its shards a majority. */
 static enum walrus_code check_majorities(struct request *request, const struct layout *layout,
                                          const struct census *census, bool answers)
 {
     for (unsigned id = FIRST_SHARD; id <= layout->shard_count; id++) {
-        if (needs_node(census, &layout->shards[id], &census->facts.shards[id], request->numbers[0]))
+        if (census_needs_node(census, id, layout->shards[id].group_id, request->numbers[0]))
             return service_fail(request->error, WALRUS_E_INVALID, EINVAL,
                                 "cannot remove node %" PRIu64 ": shard %u would have no majority; %s",
                                 request->numbers[0], id,

@@ -174,6 +174,30 @@ bool census_has_answer(const struct census *census, uint64_t node)
     return member != NULL && census->reports[member - census->roster.members].answer != NULL;
 }
 
+/* A node that has come back empty answers and is still listed as a voter, but has no copy to vote with. */
+static bool can_vote(const struct census *census, uint64_t node, uint64_t shard, uint64_t group_id)
+{
+    const struct roster_member *member = roster_find(&census->roster, node);
+    if (member == NULL)
+        return false;
+    const struct open_copy *copy = node_report_find(&census->reports[member - census->roster.members], shard, group_id);
+    return copy != NULL && copy->report.answers && !copy->report.in_doubt;
+}
+
+bool census_needs_node(const struct census *census, uint64_t shard, uint64_t group_id, uint64_t node)
+{
+    const struct shard_facts *facts = &census->facts.shards[shard];
+    bool is_voter = false;
+    unsigned others = 0;
+    for (unsigned i = 0; i < facts->voter_count; i++) {
+        is_voter |= facts->voters[i] == node;
+        if (facts->voters[i] != node && can_vote(census, facts->voters[i], shard, group_id))
+            others++;
+    }
+    /* If no replica answers, any node may have one. */
+    return group_id != 0 && (facts->voter_count == 0 || (is_voter && 2 * others <= facts->voter_count));
+}
+
 void census_free(struct census *census)
 {
     for (unsigned i = 0; census != NULL && i < census->roster.count; i++)

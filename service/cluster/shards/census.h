@@ -23,4 +23,7 @@ void census_free(struct census *census);
 /* Whether the node is a member and has answered. */
 bool census_has_answer(const struct census *census, uint64_t node);
 
+/* Whether the shard's Raft group would have no majority without the node. */
+bool census_needs_node(const struct census *census, uint64_t shard, uint64_t group_id, uint64_t node);
+
 #endif
