@@ -628,6 +628,101 @@ static void a_snapshot_with_the_term_of_another_is_dropped(void **state)
     assert_int_equal(raft_last_index(raft), 1);
 }
 
+/* The leader commits 100 entries with node 2 and takes a snapshot. They count as four times the budget of its log. */
+static void write_and_take_snapshot(void)
+{
+    static uint32_t entry_bytes[RAFT_ENTRIES_MAX];
+    static struct raft_barrier requests[100];
+    script.node.entry_bytes = entry_bytes;
+    for (size_t i = 0; i < 100; i++) {
+        entry_bytes[script.node.log_entries++] = (uint32_t)script.replica.config.raft_log_bytes / 25;
+        assert_int_equal(raft_barrier(raft, &requests[i], NULL), 0);
+    }
+    script_settle();
+    acknowledge(2);
+    script_want_snapshot();
+    script_tick(0);
+    work_as_leader();
+    assert_int_equal(script.node.snapshot_index, raft_last_index(raft));
+}
+
+/* Node 3 has an empty log, and begins to copy the state. Returns the index of the snapshot that it holds back. */
+static raft_index offer_snapshot(void)
+{
+    begin("123");
+    script.replica.space.own_room_bytes = UINT64_C(1) << 40;
+    script.replica.reports[0] = (struct report){.id = 3, .answers = true};
+    lead();
+    write_and_take_snapshot();
+    script_tick(raft->heartbeat_timeout);
+    receive_result(3, script.node.snapshot_index, 0, UINT16_MAX);
+    while (script.sent.type != RAFT_INSTALL_SNAPSHOT)
+        script_settle();
+    return script.sent.install_snapshot.last_index;
+}
+
+static bool has_entry(raft_index index)
+{
+    return index > raft->trail.offset;
+}
+
+static void the_leader_keeps_the_entries_after_an_offered_snapshot(void **state)
+{
+    (void)state;
+    raft_index offered = offer_snapshot();
+    write_and_take_snapshot();
+    write_and_take_snapshot();
+    receive_result(3, 0, offered, UINT16_MAX);
+    write_and_take_snapshot();
+    assert_true(has_entry(offered + 1));
+    raft_index last = raft_last_index(raft);
+    acknowledge(3);
+    work_as_leader();
+    write_and_take_snapshot();
+    assert_false(has_entry(last));
+}
+
+static void the_entries_for_a_catch_up_are_bounded(void **state)
+{
+    (void)state;
+    raft_index offered = offer_snapshot();
+    for (unsigned i = 0; i < 20; i++)
+        write_and_take_snapshot();
+    assert_false(has_entry(offered + 1));
+    raft_index last = raft_last_index(raft);
+    script.replica.space.reserve_bytes = script.replica.space.own_room_bytes;
+    write_and_take_snapshot();
+    assert_false(has_entry(last));
+}
+
+/* Asks for a rotation late in a long term. */
+static bool rotates(void)
+{
+    script.replica.leader_requests.rotate = true;
+    (void)leader_work(&script.node, monotonic_ms() + UINT64_C(1000) * SCRIPT_ELECTION_MS);
+    return script.node.leadership.state == LEADER_TRANSFERRING;
+}
+
+static void a_rotation_waits_for_the_end_of_a_catch_up(void **state)
+{
+    (void)state;
+    raft_index offered = offer_snapshot();
+    write_and_take_snapshot();
+    assert_false(rotates());
+    receive_result(3, 0, offered, UINT16_MAX);
+    assert_false(rotates());
+    acknowledge(3);
+    assert_true(rotates());
+}
+
+static void a_rotation_does_not_wait_for_a_silent_member(void **state)
+{
+    (void)state;
+    (void)offer_snapshot();
+    script.node.silences[0] = (struct peer_silence){3, UINT64_C(100) * SCRIPT_ELECTION_MS};
+    assert_true(rotates());
+}
+
 /* Installs a snapshot over the entries 1 to 4, and puts their segment back, as after a crash. */
 static void crash_in_install(raft_index index)
 {
@@ -702,6 +797,10 @@ int main(int argc, char **argv)
         TEST(a_new_term_has_no_leader_yet),
         TEST(a_snapshot_is_dropped_while_the_node_takes_its_own),
         TEST(a_snapshot_with_the_term_of_another_is_dropped),
+        TEST(the_leader_keeps_the_entries_after_an_offered_snapshot),
+        TEST(the_entries_for_a_catch_up_are_bounded),
+        TEST(a_rotation_waits_for_the_end_of_a_catch_up),
+        TEST(a_rotation_does_not_wait_for_a_silent_member),
         TEST(a_crash_in_an_install_leaves_no_shorter_log),
         TEST(a_crash_in_an_install_leaves_no_longer_log),
     };

@@ -22,6 +22,7 @@ simulation_sources = files(
   'scenario_recovery.c',
   'scenario_rollback.c',
   'scenario_shards.c',
+  'scenario_slow_copy.c',
   'scenario_wrong_clocks.c',
   'shard_checks.c',
   'shard_faults.c',
@@ -61,6 +62,8 @@ foreach scenario : ['shards', 'recovery']
   test('cluster simulation of ' + scenario, simulate, args: ['--scenario', scenario, '--seed', '1', '--seeds', '12'],
     suite: 'long', timeout: 600)
 endforeach
+test('cluster simulation of a slow copy', simulate, args: ['--scenario', 'slow-copy', '--seed', '1', '--seeds', '4'],
+  suite: 'long', timeout: 600)
 # About one seed in fifteen finds the split, and the test ends there.
 test('cluster simulation finds the split', simulate, args: ['--scenario', 'members', '--seeds', '1000', '--control'],
   suite: 'long', timeout: 900)

@@ -216,7 +216,10 @@ REPLACE(enum walrus_code, fetch_image, struct replica *replica, const struct fet
         health_report_divergence(replica, replica->machine.applied_index);
         sim_count("nodes outvoted during a copy");
     }
-    return REAL(fetch_image)(replica, order, image, error);
+    enum walrus_code code = REAL(fetch_image)(replica, order, image, error);
+    if (code == WALRUS_OK && sim_own_node()->copy_ms > 0)
+        sim_sleep_ms(sim_own_node()->copy_ms);
+    return code;
 }
 
 static bool is_lack_of_space(const struct walrus_error *error)

@@ -43,6 +43,7 @@ struct sim_node {
     int64_t wall_offset_ns;
     uint64_t free_bytes;   /* what statvfs() says; with 0, new blocks and images fail */
     uint64_t sync_ns;      /* the usual time of a sync; sim_wait() on it ends when one begins */
+    uint64_t copy_ms;      /* each copy of a peer's state takes so much longer */
     uint64_t extra_lag_ns; /* of each packet that it sends or receives */
     /* The core's own. */
     bool is_unplugged; /* it has lost power, so its peers hear nothing until it starts */

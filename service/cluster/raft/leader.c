@@ -5,6 +5,7 @@
 
 #include "service/cluster/replica/clocks.h"
 #include "service/cluster/replica/health.h"
+#include "service/cluster/raft/laggards.h"
 #include "service/cluster/raft/raft_hooks.h"
 #include "service/cluster/raft/raft_receive.h"
 #include "service/base/clock.h"
@@ -13,7 +14,7 @@
 /* Busy topics must not cause a storm of elections. */
 #define ROTATION_INTERVAL_MS 300
 #define PROMOTION_LAG_ENTRIES 64
-#define CATCH_UP_ELECTIONS 10 /* timeouts for which a rotation waits for a member */
+#define CATCH_UP_ELECTIONS 10 /* timeouts for which a leader waits for a word from a member that is behind */
 
 /* ---- states ---- */
 
@@ -329,6 +330,19 @@ static void change_members(struct raft_node *node)
 
 /* ---- handing over ---- */
 
+/* A catch-up ends at the newest snapshot, not at the offered one, because only then does the usual log suffice. */
+static void release_laggards(struct raft_node *node)
+{
+    for (unsigned i = 0; i < MEMBERS_MAX; i++) {
+        uint64_t id = node->leadership.laggards[i];
+        if (id == 0)
+            continue;
+        if (find_server(node, id) == NULL || match_index(node, id) >= node->snapshot_index ||
+            leader_silence_ms(node, id) >= CATCH_UP_ELECTIONS * (uint64_t)node->raft.election_timeout)
+            node->leadership.laggards[i] = 0;
+    }
+}
+
 /* The live and fit voter with the next higher id, or else the lowest. 0 if there is none. */
 static uint64_t next_voter(struct raft_node *node)
 {
@@ -345,9 +359,14 @@ static uint64_t next_voter(struct raft_node *node)
     return best;
 }
 
-/* A member that copies a snapshot can use it only in the term of the offer, so a quick rotation would starve it. */
+/*
+ * A member can use a snapshot only in the term of the offer, and only this leader keeps the entries after it. So a
+ * rotation would make it begin again. A member that has acknowledged nothing yet may be about to get an offer.
+ */
 static bool awaits_member(struct raft_node *node, uint64_t now_ms)
 {
+    if (laggards_exist(node))
+        return true;
     if (now_ms >= node->leadership.since_ms + CATCH_UP_ELECTIONS * (uint64_t)node->raft.election_timeout)
         return false;
     for (unsigned i = 0; i < node->raft.configuration.n; i++) {
@@ -418,6 +437,7 @@ static void begin_term(struct raft_node *node, uint64_t term, uint64_t now_ms)
     enter(leadership, term != 0 ? LEADER_SETTLING : LEADER_NONE);
     leadership->successor = 0;
     leadership->forgetful = 0;
+    memset(leadership->laggards, 0, sizeof leadership->laggards);
     leadership->settle_at_ms = 0;
     pthread_mutex_lock(&node->replica->mutex);
     node->replica->leader_requests = (struct leader_requests){0};
@@ -427,6 +447,7 @@ static void begin_term(struct raft_node *node, uint64_t term, uint64_t now_ms)
 static uint64_t lead(struct raft_node *node, uint64_t now_ms)
 {
     struct leadership *leadership = &node->leadership;
+    release_laggards(node);
     if (leadership->state == LEADER_READY)
         choose_successor(node, now_ms);
     if (leadership->state == LEADER_DRAINING)

@@ -5,6 +5,7 @@
 
 #include "service/cluster/replica/clocks.h"
 #include "service/cluster/replica/health.h"
+#include "service/cluster/raft/laggards.h"
 #include "service/cluster/raft/raft_check.h"
 #include "service/cluster/raft/raft_files.h"
 #include "service/cluster/raft/raft_receive.h"
@@ -13,6 +14,7 @@
 #include "service/base/clock.h"
 
 #define TRAILING_SPARE 16U
+#define CATCH_UP_BYTES (UINT64_C(64) << 20)
 /* The space of freed entries returns with the next snapshot, so a quiet node takes one, too. */
 #define SNAPSHOT_INTERVAL_MS 10000
 #define FULL_SNAPSHOT_INTERVAL_MS 300
@@ -61,15 +63,30 @@ static int on_apply(struct raft_fsm *fsm, const struct raft_buffer *buffer, void
     return 0;
 }
 
+/*
+ * A member that copies the state needs all entries that are written meanwhile. Without them it would have to copy
+ * again, and under a steady load for ever. They take only disk space that the node can spare.
+ */
+static uint64_t trailing_budget(const struct raft_node *node)
+{
+    const struct space *space = &node->replica->space;
+    uint64_t room_bytes = space->own_room_bytes;
+    uint64_t spare_bytes = 0;
+    if (laggards_exist(node) && room_bytes > space->reserve_bytes)
+        spare_bytes = room_bytes - space->reserve_bytes;
+    return node->replica->config.raft_log_bytes + (spare_bytes < CATCH_UP_BYTES ? spare_bytes : CATCH_UP_BYTES);
+}
+
 /* So many of the last entries fit into the budget for slow peers. */
 static unsigned trailing_entries(const struct raft_node *node)
 {
+    uint64_t budget = trailing_budget(node);
     uint64_t bytes = 0;
     unsigned count = 0;
-    while (count < node->log_entries && count < RAFT_ENTRIES_MAX && bytes < node->replica->config.raft_log_bytes)
+    while (count < node->log_entries && count < RAFT_ENTRIES_MAX && bytes < budget)
         bytes += node->entry_bytes[(node->log_entries - ++count) % RAFT_ENTRIES_MAX];
     /* libraft also counts the barrier that may follow each entry. */
-    return (bytes < node->replica->config.raft_log_bytes ? 2 * count : count) + TRAILING_SPARE;
+    return (bytes < budget ? 2 * count : count) + TRAILING_SPARE;
 }
 
 static int on_snapshot(struct raft_fsm *fsm, struct raft_buffer *buffers[], unsigned *count)
@@ -257,6 +274,8 @@ static int send_message(struct raft_io *io, struct raft_io_send *request, const 
             result->term = raft_current_term(&node->raft);
     }
     check_message(node, message);
+    if (message->type == RAFT_INSTALL_SNAPSHOT)
+        laggards_add(node, message->server_id);
     if (message->server_id == TAKEOVER_SENDER) {
         sent(request, 0);
         return 0;

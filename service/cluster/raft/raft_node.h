@@ -61,7 +61,8 @@ struct leadership {
     uint64_t announce_index;
     uint64_t forgetful; /* a follower that lacks entries which it has acknowledged */
     uint64_t step_down_ms;
-    uint64_t successor; /* 0 outside LEADER_DRAINING */
+    uint64_t laggards[MEMBERS_MAX]; /* members that catch up from a snapshot of this term; 0: a free place */
+    uint64_t successor;             /* 0 outside LEADER_DRAINING */
     uint64_t drain_until_ms;
     struct raft_transfer transfer;
     struct raft_change change;
