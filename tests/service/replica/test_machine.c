@@ -63,9 +63,10 @@ static void create_service(struct node *node)
 {
     uint64_t id = (uint64_t)(node - nodes) + 1;
     node->epoch++;
-    const struct outbox_config outbox = {.origin = {.node = id, .epoch = node->epoch, .session = 1000 * id + node->epoch},
-                                         .timeout_ms = TIMEOUT_MS,
-                                         .resend_ms = TIMEOUT_MS};
+    const struct outbox_config outbox = {
+        .origin = {.node = id, .epoch = node->epoch, .session = 1000 * id + node->epoch},
+        .timeout_ms = TIMEOUT_MS,
+        .resend_ms = TIMEOUT_MS};
     struct replicated_config config = {.outbox = outbox_create(&outbox), .stop = on_stop, .context = node};
     walrus_options_defaults(&config.options);
     config.options.data_dir = node->directory;
