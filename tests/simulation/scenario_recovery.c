@@ -336,6 +336,7 @@ static void set_up(void)
     for (uint64_t shard = FIRST_SHARD; shard <= shard_count; shard++)
         first_group_ids[shard] = shard_checks_layout()->shards[shard].group_id;
     SIM_CHECK(node_run(node_pick_running(), create_topics, NULL), "a node has ended");
+    sim_settle(); /* a recovery may lose a topic that no survivor has stored */
     sim_spawn(NULL, "disaster", run_disaster, NULL);
 }
 
