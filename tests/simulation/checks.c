@@ -32,6 +32,8 @@ struct group {
     uint64_t commit_index;
     /* By node, while it is in doubt: one more than the commit index at which that began. */
     uint64_t doubted_at[SIM_NODES_MAX + 1];
+    /* By node: its highest term that has a leader. */
+    uint64_t led_terms[SIM_NODES_MAX + 1];
 };
 
 static struct group *groups;
@@ -148,6 +150,10 @@ static void check_members(struct sim_replica *own)
 static void check_doubt(struct sim_replica *own, struct group *group)
 {
     uint64_t *doubted_at = &group->doubted_at[own->node->id];
+    if (own->replica->state.vote == VOTE_CATCHING_UP) {
+        sim.catching_up = own->node;
+        sim_wake(&sim.catching_up);
+    }
     if (replica_in_doubt(own->replica)) {
         *doubted_at = *doubted_at != 0 ? *doubted_at : group->commit_index + 1;
         return;
@@ -156,6 +162,24 @@ static void check_doubt(struct sim_replica *own, struct group *group)
               "node %" PRIu64 " votes in shard %" PRIu64 " again, but has not stored entry %" PRIu64, own->node->id,
               own->replica->id, *doubted_at - 1);
     *doubted_at = 0;
+}
+
+/*
+ * A node that has lost its files must not go back to a term before one that had a leader: it could then help an earlier
+ * leader to commit. It asks a majority of the members that it remembers, so this holds only while those stay the same.
+ */
+static void check_term_after_loss(struct sim_replica *own, struct group *group)
+{
+    uint64_t *led_term = &group->led_terms[own->node->id];
+    raft_term term = raft_current_term(&own->raft->raft);
+    if (!sim.settings.loses_files || sim.settings.changes_members || replica_has_siblings(own->replica) ||
+        own->replica->state.vote == VOTE_IN_DOUBT)
+        return;
+    SIM_CHECK(term >= *led_term,
+              "node %" PRIu64 " takes part in term %llu again, though it has known the leader of term %" PRIu64,
+              own->node->id, term, *led_term);
+    if (value_at(&group->leaders, term) != 0)
+        *led_term = term;
 }
 
 /* A start that finds a mistaken leader fails before the replica runs, and before any peer has heard of it. */
@@ -263,6 +287,10 @@ REPLACE(enum walrus_code, machine_apply, struct machine *machine, uint64_t index
     uint64_t sum = code == WALRUS_OK && is_new ? sum_of_state(machine, index % DIGEST_EVERY == 0) : 0;
     SIM_CHECK(sum == 0 || agrees(&group_of(replica)->states, index, sum),
               "the replicas of shard %" PRIu64 " have different states after entry %" PRIu64, replica->id, index);
+    if (machine->partial_bytes > 0) {
+        sim.applied_part = sim_own_node();
+        sim_wake(&sim.applied_part);
+    }
     return code;
 }
 
@@ -296,6 +324,7 @@ void check_event(struct sim_node *node)
             struct group *group = group_of(own->replica);
             check_leader(own, group);
             check_doubt(own, group);
+            check_term_after_loss(own, group);
         }
     }
     if (sim.scenario->check != NULL)

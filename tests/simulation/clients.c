@@ -82,16 +82,31 @@ static void note_outcome(const struct client *client, enum walrus_code code, uin
         history_refuse(append);
 }
 
-static void append_one(struct client *client, unsigned topic)
+static void append_bytes(struct client *client, unsigned topic, size_t length)
 {
     struct walrus_receipt receipt = {0};
-    bool is_large = sim_below(1000) < sim.settings.large_per_mille;
-    size_t length = is_large ? LARGE_BYTES : PAYLOAD_BYTES_MIN + sim_below(SMALL_BYTES_MAX);
     uint8_t *payload = sim_allocate(length);
     uint64_t append = history_begin_append(topic, payload, length);
     enum walrus_code code = service_append(client->topics[topic], payload, length, 0, &receipt, &client->error);
     note_outcome(client, code, append, receipt.sequence);
     free(payload);
+}
+
+static void append_one(struct client *client, unsigned topic)
+{
+    bool is_large = sim_below(1000) < sim.settings.large_per_mille;
+    append_bytes(client, topic, is_large ? LARGE_BYTES : PAYLOAD_BYTES_MIN + sim_below(SMALL_BYTES_MAX));
+}
+
+void clients_append_on(struct sim_node *node, size_t length)
+{
+    struct client client = {.node = node, .service = node->service, .began_ns = sim.now_ns};
+    if (!node_enter(node))
+        return;
+    if (open_topic(&client, 0))
+        append_bytes(&client, 0, length);
+    close_all(&client);
+    node_leave(node);
 }
 
 static void append_to_two(struct client *client, const unsigned topics[2])
@@ -227,7 +242,7 @@ static void rest(const struct client *client)
 {
     uint64_t gap_ms = sim.settings.client_gap_ms;
     if (client->act == read_currently && sim_percent(50))
-        (void)sim_wait(&sim.settings, sim_now_ms() + 2 * gap_ms);
+        history_await_acknowledgement(sim_now_ms() + 2 * gap_ms);
     else
         fiber_sleep_ns(sim_below(2 * gap_ms * MS_NS));
 }

@@ -8,17 +8,12 @@
 
 #define READ_BYTES (1 << 20)
 
-uint64_t drill_election_ms(void)
-{
-    return sim.settings.config.election_timeout_ms;
-}
-
 void drill_begin(void)
 {
     sim.settings.pause_odds = 0;
     sim.settings.spike_percent = 0;
     sim.settings.mishap_percent = 0;
-    sim_sleep_ms(2 * drill_election_ms());
+    sim_sleep_ms(2 * sim_election_ms());
     sim_settle();
 }
 

@@ -16,8 +16,6 @@
     for (uint64_t drill_end_ms = sim_now_ms() + (bound_ms); !(condition); sim_sleep_ms(5))                             \
     SIM_CHECK(sim_now_ms() < drill_end_ms, __VA_ARGS__)
 
-uint64_t drill_election_ms(void);
-
 /* Ends the delays and losses that go on after the faults, so that a drill can rely on its timeouts. */
 void drill_begin(void);
 

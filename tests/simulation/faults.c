@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <sys/stat.h>
 
+#include "service/cluster/shards/node_state.h"
 #include "service/remote/router/directory_calls.h"
 #include "tests/simulation/nodes.h"
 #include "tests/simulation/raft_io.h"
@@ -15,15 +16,10 @@ static unsigned removal_count;    /* of the requests that have no answer yet */
 static uint64_t removal_ended_ms; /* a removal that has timed out may still happen for a while */
 static struct sim_node *loser;    /* of files, until it has healed */
 
-static uint64_t election_ms(void)
-{
-    return sim.settings.config.election_timeout_ms;
-}
-
 /* Most faults last about as long as an election, where they do most harm. */
 static uint64_t duration_ms(void)
 {
-    return sim_percent(20) ? sim_spread(election_ms()) : election_ms() + sim_below(5 * election_ms());
+    return sim_percent(20) ? sim_spread(sim_election_ms()) : sim_election_ms() + sim_below(5 * sim_election_ms());
 }
 
 /* The leader of the Raft group that has all nodes. */
@@ -80,7 +76,7 @@ static void crash_in_sync(void)
     struct sim_node *node = pick_victim();
     bool is_syncing = true;
     for (uint64_t left = 1 + sim_below(12); is_syncing && left > 0; left--)
-        is_syncing = sim_wait(&node->sync_ns, sim_now_ms() + 8 * election_ms());
+        is_syncing = sim_wait(&node->sync_ns, sim_now_ms() + 8 * sim_election_ms());
     if (!is_syncing || sim.is_calm)
         return;
     if (sim_percent(50))
@@ -106,7 +102,7 @@ static void suspend(void)
 static void slow_disk(void)
 {
     struct sim_node *node = pick_victim();
-    node->sync_ns = sim.settings.sync_ns + sim_spread(election_ms() * MS_NS);
+    node->sync_ns = sim.settings.sync_ns + sim_spread(sim_election_ms() * MS_NS);
     sim_note("a sync of node %" PRIu64 " takes %" PRIu64 " ns", node->id, node->sync_ns);
     sim_sleep_ms(duration_ms());
     node->sync_ns = sim.settings.sync_ns;
@@ -157,7 +153,7 @@ static void reset_connections(void)
 static void slow_network(void)
 {
     struct sim_node *node = pick_victim();
-    node->extra_lag_ns = sim_below(election_ms() * MS_NS / 4);
+    node->extra_lag_ns = sim_below(sim_election_ms() * MS_NS / 4);
     sim_note("the packets of node %" PRIu64 " take %" PRIu64 " ns longer", node->id, node->extra_lag_ns);
     sim_sleep_ms(duration_ms());
     node->extra_lag_ns = 0;
@@ -178,10 +174,9 @@ static void transfer(void)
     (void)request_for(CLUSTER_TRANSFER_REQUEST, pick_victim());
 }
 
-static bool is_removed(const struct sim_node *node)
+static bool has_left(const struct sim_node *node, const struct sim_replica *leader)
 {
-    const struct sim_replica *leader = widest_leader();
-    if (leader == NULL || !node->may_be_removed || node->state != NODE_RUNNING)
+    if (leader == NULL)
         return false;
     const struct raft *raft = &leader->raft->raft;
     for (unsigned i = 0; i < raft->configuration.n; i++) {
@@ -195,6 +190,14 @@ static bool is_removed(const struct sim_node *node)
             return false;
     }
     return raft->configuration_uncommitted_index == 0;
+}
+
+static bool is_removed(const struct sim_node *node)
+{
+    if (!node->may_be_removed || node->state != NODE_RUNNING || !has_left(node, widest_leader()))
+        return false;
+    /* A node that joins during the conversion is in the first shard before it is in the directory. */
+    return node->node->is_marked || has_left(node, sim_leader(FIRST_SHARD));
 }
 
 void faults_retire_removed(void)
@@ -253,7 +256,7 @@ static void interrupt_change(void)
 {
     bool is_changing = true;
     for (uint64_t left = 1 + sim_below(4); is_changing && left > 0; left--)
-        is_changing = sim_wait(&sim.changed_members, sim_now_ms() + 5 * election_ms());
+        is_changing = sim_wait(&sim.changed_members, sim_now_ms() + 5 * sim_election_ms());
     if (!is_changing || sim.is_calm)
         return;
     uint64_t side = NODE_BIT(sim.changed_members);
@@ -371,7 +374,29 @@ static void lose_some_files(void)
         node->restart_at_ms = 0;
 }
 
-/* One node lags, a second forgets, and the leader is cut off. The two must not elect one of themselves. */
+/* Lets the node learn the term from all voters, and kills the others before it has caught up. The laggard stays behind.
+ */
+static void kill_others_in_catch_up(const struct sim_node *node, const struct sim_node *laggard)
+{
+    const uint64_t end_ms = sim_now_ms() + 5 * sim_election_ms();
+    network_heal();
+    FOR_EACH_NODE(other)
+    {
+        if (other != node && other != laggard)
+            network_cut(other, laggard);
+    }
+    while (sim_wait(&sim.catching_up, end_ms) && sim.catching_up != node) {
+    }
+    FOR_EACH_NODE(other)
+    {
+        if (other == node || other == laggard || other->state == NODE_DOWN || sim.is_calm)
+            continue;
+        node_crash(other);
+        other->restart_at_ms = sim_now_ms() + 6 * sim_election_ms();
+    }
+}
+
+/* One node lags, a second forgets, and the leader is cut off or killed. The two must not elect one of themselves. */
 static void lose_files_and_leader(void)
 {
     const struct sim_node *laggard = pick_victim();
@@ -381,14 +406,17 @@ static void lose_files_and_leader(void)
         return;
     bool has_copy = sim_percent(40) && copy_directory(node, copy);
     network_divide(NODE_BIT(laggard), false);
-    sim_sleep_ms(election_ms() + sim_below(3 * election_ms()));
+    sim_sleep_ms(sim_election_ms() + sim_below(3 * sim_election_ms()));
     if (!lose_files(node, has_copy ? copy : NULL)) {
         network_heal();
         return;
     }
     node->restart_at_ms = 0;
-    network_divide(NODE_BIT(laggard) | NODE_BIT(node), false);
-    sim_sleep_ms((3 + sim_below(6)) * election_ms());
+    if (sim_percent(50))
+        kill_others_in_catch_up(node, laggard);
+    else
+        network_divide(NODE_BIT(laggard) | NODE_BIT(node), false);
+    sim_sleep_ms((3 + sim_below(6)) * sim_election_ms());
     network_heal();
 }
 

@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "service/cluster/replica/replica_files.h"
+#include "service/remote/router/directory_calls.h"
 #include "tests/simulation/kernel.h"
 
 #define BLOCK_BYTES 4096
@@ -105,13 +106,18 @@ void files_unlock_all(const struct sim_node *node)
     }
 }
 
-/* Each start looks for the folders of all shards that a cluster can have. */
+/* A start looks for the folders of all shards that a cluster can have, which would take too long here. */
 REPLACE(void, replica_files_examine, const char *dir, uint64_t id, struct replica_files *files)
 {
+    const struct sim_node *node = sim_own_node();
+    *files = (struct replica_files){0};
     if (id <= SIM_SHARDS_MAX)
         REAL(replica_files_examine)(dir, id, files);
-    else
-        *files = (struct replica_files){0};
+    if (node == NULL || node->state != NODE_RUNNING || !files->has_folder || id == DIRECTORY_SHARD ||
+        id != node->hidden_shard)
+        return;
+    *files = (struct replica_files){.has_folder = true, .is_unreadable = true, .was_member = files->was_member};
+    sim_count("folders that cannot be read");
 }
 
 /* ---- what an operator does ---- */

@@ -25,8 +25,6 @@ struct slot {
 
 static struct append appends[APPENDS_MAX];
 static uint64_t append_count;
-static bool is_suspended;
-static uint64_t resumed_ns;
 static struct {
     uint64_t end;
     struct slot slots[APPENDS_MAX];
@@ -60,8 +58,6 @@ static void place(uint64_t number, uint64_t sequence)
     const char *name = sim.settings.topics[append->topic];
     SIM_CHECK(sequence < append_count, "topic %s has more entries than were appended", name);
     struct slot *slot = &topics[append->topic].slots[sequence];
-    if (is_suspended)
-        return;
     SIM_CHECK(!append->is_refused, "append %" PRIu64 " was refused, but topic %s has it", number, name);
     SIM_CHECK(!append->is_seen || append->sequence == sequence,
               "append %" PRIu64 " is doubled or has moved: topic %s has it at %" PRIu64 " and at %" PRIu64, number,
@@ -84,7 +80,12 @@ void history_acknowledge(uint64_t append, uint64_t sequence)
     place(append, sequence);
     *end = sequence >= *end ? sequence + 1 : *end;
     sim_count("appends acknowledged");
-    sim_wake(&sim.settings);
+    sim_wake(topics);
+}
+
+void history_await_acknowledgement(uint64_t deadline_ms)
+{
+    (void)sim_wait(topics, deadline_ms);
 }
 
 void history_refuse(uint64_t append)
@@ -96,7 +97,7 @@ void history_refuse(uint64_t append)
 
 uint64_t history_end(unsigned topic)
 {
-    return is_suspended ? 0 : topics[topic].end;
+    return topics[topic].end;
 }
 
 void history_see(unsigned topic, const struct walrus_entry *entry)
@@ -110,25 +111,6 @@ void history_see(unsigned topic, const struct walrus_entry *entry)
     SIM_CHECK(is_whole, "nobody has appended entry %" PRIu64 " of topic %s", entry->sequence,
               sim.settings.topics[topic]);
     place(number, entry->sequence);
-}
-
-void history_suspend(void)
-{
-    is_suspended = true;
-}
-
-void history_resume(void)
-{
-    is_suspended = false;
-    resumed_ns = sim.now_ns;
-    for (uint64_t number = 1; number <= append_count; number++) {
-        appends[number].is_seen = false;
-        appends[number].least_sequence = 0;
-    }
-    for (unsigned topic = 0; topic < sim.settings.topic_count; topic++) {
-        topics[topic].end = 0;
-        memset(topics[topic].slots, 0, append_count * sizeof *topics[topic].slots);
-    }
 }
 
 void history_check_batches(void)
@@ -145,8 +127,7 @@ void history_check_batches(void)
 bool history_is_certain(const struct hold *hold)
 {
     bool has_timeouts = sim.settings.lease_ms != 0 || sim.settings.config.claim_timeout_ms != SIM_LONG_MS;
-    if (has_timeouts || hold->node == NULL || is_suspended || hold->asked_ns < resumed_ns ||
-        hold->asked_ns < hold->node->unsafe_jobs_ns)
+    if (has_timeouts || hold->node == NULL || hold->asked_ns < hold->node->unsafe_jobs_ns)
         return false;
     return hold->node->end_count == hold->end_count && hold->node->state == NODE_RUNNING && !hold->node->may_be_removed;
 }
@@ -156,8 +137,6 @@ void history_take(struct hold *hold)
     struct slot *slot = &topics[hold->topic].slots[hold->sequence];
     const char *name = sim.settings.topics[hold->topic];
     hold->taken_ns = sim.now_ns;
-    if (is_suspended)
-        return;
     SIM_CHECK(slot->finished_ns == 0 || hold->asked_ns < slot->finished_ns,
               "job %" PRIu64 " of topic %s is delivered after its acknowledgement", hold->sequence, name);
     for (unsigned i = 0; i < slot->hold_count && i < HOLDS_KEPT; i++) {
@@ -174,8 +153,6 @@ void history_finish(const struct hold *hold)
 {
     struct slot *slot = &topics[hold->topic].slots[hold->sequence];
     const char *name = sim.settings.topics[hold->topic];
-    if (is_suspended)
-        return;
     SIM_CHECK(slot->finished_ns == 0, "job %" PRIu64 " of topic %s has two holders, and both have acknowledged it",
               hold->sequence, name);
     slot->finished_ns = sim.now_ns;

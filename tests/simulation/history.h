@@ -20,8 +20,10 @@ void history_join(uint64_t append, uint64_t other);
 void history_acknowledge(uint64_t append, uint64_t sequence);
 void history_refuse(uint64_t append);
 
-/* One past the last entry that was acknowledged. Every read that begins now must reach it. sim_wait() on `sim.settings`
- * ends when it grows. */
+/* Waits for the next acknowledgement of an append, at most until the deadline. */
+void history_await_acknowledgement(uint64_t deadline_ms);
+
+/* One past the last entry that was acknowledged. Every read that begins now must reach it. */
 uint64_t history_end(unsigned topic);
 
 void history_see(unsigned topic, const struct walrus_entry *entry);
@@ -45,11 +47,6 @@ void history_take(struct hold *hold);
 
 /* Its acknowledgement has succeeded. */
 void history_finish(const struct hold *hold);
-
-/* A recovery may lose acknowledged changes. Nothing is compared between these two calls, and all before is forgotten.
- */
-void history_suspend(void);
-void history_resume(void);
 
 /* After all entries of all topics were seen. */
 void history_check_batches(void);

@@ -21,6 +21,7 @@
 extern const struct scenario members_scenario;
 extern const struct scenario damage_scenario;
 extern const struct scenario difference_scenario;
+extern const struct scenario faults_scenario;
 extern const struct scenario full_disks_scenario;
 extern const struct scenario lost_consumers_scenario;
 extern const struct scenario recovery_scenario;
@@ -28,13 +29,6 @@ extern const struct scenario rollback_scenario;
 extern const struct scenario shards_scenario;
 extern const struct scenario slow_copy_scenario;
 extern const struct scenario wrong_clocks_scenario;
-
-static void expect_no_damage(void)
-{
-    sim.settings.expects_no_damage = true;
-}
-
-static const struct scenario faults_scenario = {.name = "faults", .weight = 20, .configure = expect_no_damage};
 
 static const struct scenario *const scenarios[] = {
     &faults_scenario,     &members_scenario,        &damage_scenario,    &difference_scenario,

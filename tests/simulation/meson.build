@@ -15,6 +15,7 @@ simulation_sources = files(
   'raft_disk.c',
   'raft_links.c',
   'run.c',
+  'scenario_faults.c',
   'scenario_full_disks.c',
   'scenario_healing.c',
   'scenario_lost_consumers.c',
@@ -46,7 +47,7 @@ foreach name : [
   'status_decode', 'status_decode_json', 'status_encode', 'statvfs64', 'syscall', 'usleep', 'uv_check_init',
   'uv_check_start', 'uv_close', 'uv_fileno', 'uv_idle_init', 'uv_loop_close', 'uv_loop_init', 'uv_pipe_init',
   'uv_pipe_open', 'uv_poll_init', 'uv_poll_start', 'uv_run', 'uv_timer_init', 'uv_timer_start', 'uv_walk',
-  'fetch_image',
+  'fetch_image', 'session_upkeep_step',
   # Those of shard_*.c only watch the product, or hold it up.
   'directory_assign', 'directory_retire', 'replica_files_delete', 'replicated_exchange_holders', 'routed_topic_on_route',
   'service_cursor_open', 'steward_facts_of_replica', 'steward_step',

@@ -16,11 +16,6 @@
 #define REQUEST_TIMEOUT_MS 10000
 #define FREE_BYTES ((uint64_t)32 << 30)
 
-static uint64_t election_ms(void)
-{
-    return sim.settings.config.election_timeout_ms;
-}
-
 /* ---- the end of a process ---- */
 
 static void end_process(struct sim_node *node)
@@ -40,7 +35,7 @@ static void end_process(struct sim_node *node)
     node->user_count = 0;
     node->end_count++;
     node->paused_until_ms = 0;
-    node->restart_at_ms = sim_now_ms() + sim_spread(8 * election_ms());
+    node->restart_at_ms = sim_now_ms() + sim_spread(8 * sim_election_ms());
     sim_wake(node);
     sim_wake(sim.nodes);
 }
@@ -200,7 +195,7 @@ static void restart_nodes(void *argument)
             if (node->state == NODE_DOWN && !node->is_retired && sim_now_ms() >= node->restart_at_ms)
                 node_start(node);
         }
-        (void)sim_wait(sim.nodes, sim_now_ms() + election_ms() / 4);
+        (void)sim_wait(sim.nodes, sim_now_ms() + sim_election_ms() / 4);
     }
 }
 

@@ -23,6 +23,9 @@ void clients_begin(void);
 /* For a fiber of a node that has begun to run. */
 void clients_start_on(struct sim_node *node);
 
+/* Likewise. Appends one entry of this length to the first topic. */
+void clients_append_on(struct sim_node *node, size_t length);
+
 /* Each client ends after its present request. */
 void clients_end(void);
 bool clients_have_ended(void);

@@ -277,8 +277,10 @@ bool raft_links_work(struct raft_links *links)
 size_t raft_links_list(const struct raft_links *links, struct pollfd fds[RAFT_STREAMS_MAX])
 {
     size_t count = 0;
-    for (const struct stream *stream = links->incoming; stream != NULL; stream = stream->next)
+    for (const struct stream *stream = links->incoming; stream != NULL; stream = stream->next) {
+        SIM_CHECK(count < RAFT_STREAMS_MAX, "too many Raft streams");
         fds[count++] = (struct pollfd){.fd = stream->handle->u.fd, .events = POLLIN};
+    }
     return count;
 }
 

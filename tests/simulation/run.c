@@ -47,6 +47,11 @@ uint64_t sim_now_ms(void)
     return sim.now_ns / MS_NS;
 }
 
+uint64_t sim_election_ms(void)
+{
+    return sim.settings.config.election_timeout_ms;
+}
+
 void sim_trace(uint64_t number)
 {
     sim.trace = (sim.trace ^ number) * UINT64_C(0x9e3779b97f4a7c15) + (sim.trace >> 29);

@@ -30,7 +30,7 @@ static void fill_disk(void)
     struct sim_node *node = &sim.nodes[sim_below(sim.settings.node_count)];
     set_free(node, sim_percent(75) ? 0 : SHORT_BYTES);
     sim_count("full disks");
-    sim_sleep_ms(sim_below(12 * drill_election_ms()));
+    sim_sleep_ms(sim_below(12 * sim_election_ms()));
     set_free(node, PLENTY_BYTES);
 }
 
@@ -63,7 +63,7 @@ static void set_up(void)
 static void change_space(struct sim_node *node, uint64_t bytes)
 {
     set_free(node, bytes);
-    sim_sleep_ms(drill_election_ms());
+    sim_sleep_ms(sim_election_ms());
 }
 
 static void expect_append(struct sim_node *node, enum walrus_code expected, const char *situation)

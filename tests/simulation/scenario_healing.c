@@ -203,7 +203,7 @@ static void fill_disk(void)
     victim->free_bytes = 0;
     for (unsigned i = 0; i < 12 && !sim.is_calm; i++)
         (void)drill_append(drill_next(victim), TOPIC, SOUND_TEXT);
-    sim_sleep_ms(2 * drill_election_ms());
+    sim_sleep_ms(2 * sim_election_ms());
     empty_disk();
 }
 
@@ -260,7 +260,7 @@ static void await_agreement(void)
         SIM_CHECK(sim_now_ms() < end_ms, "node %" PRIu64 " goes on with a state that differs", victim->id);
         if (is_verified)
             compare_digests();
-        sim_sleep_ms(2 * drill_election_ms());
+        sim_sleep_ms(2 * sim_election_ms());
     }
     victim->may_differ = false;
 }

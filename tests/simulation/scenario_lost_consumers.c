@@ -9,8 +9,11 @@
 #include <walrus/walrus_replica.h>
 
 #include "service/cluster/replica/peer.h"
+#include "service/core/holders.h"
+#include "service/remote/gateway/session_upkeep.h"
 #include "service/remote/router/remote_router.h"
 #include "tests/simulation/drills.h"
+#include "tests/simulation/kernel.h"
 
 #define TOPIC "jobs"
 #define CLAIM_ELECTIONS 8
@@ -63,7 +66,7 @@ static bool gets_job(struct sim_node *node, struct consumer *consumer)
 
 static void await_job(struct sim_node *node, struct consumer *consumer, uint64_t bound_ms, const char *failure)
 {
-    for (uint64_t end_ms = sim_now_ms() + bound_ms; !gets_job(node, consumer); sim_sleep_ms(drill_election_ms() / 2))
+    for (uint64_t end_ms = sim_now_ms() + bound_ms; !gets_job(node, consumer); sim_sleep_ms(sim_election_ms() / 2))
         SIM_CHECK(sim_now_ms() < end_ms, "%s", failure);
     sim_count("jobs of lost consumers");
 }
@@ -83,8 +86,7 @@ static void expect_job_stays(struct sim_node *node, struct consumer *rival)
 static void expect_job_returns(struct sim_node *node, struct consumer *rival, uint64_t least_ms)
 {
     uint64_t silent_ms = sim_now_ms();
-    await_job(node, rival, 2 * claim_ms() + 10 * drill_election_ms(),
-              "the job of a silent consumer does not come back");
+    await_job(node, rival, 2 * claim_ms() + 10 * sim_election_ms(), "the job of a silent consumer does not come back");
     SIM_CHECK(sim_now_ms() - silent_ms >= least_ms, "a job comes back after only %" PRIu64 " ms of silence",
               sim_now_ms() - silent_ms);
 }
@@ -98,7 +100,7 @@ static void lose_node(struct sim_node *node, struct consumer *rival)
         drill_hold_down(node);
     else
         drill_isolate(node);
-    expect_job_returns(drill_next(node), rival, claim_ms() - drill_election_ms());
+    expect_job_returns(drill_next(node), rival, claim_ms() - sim_election_ms());
     DRILL_AWAIT(!replica_report_locked(drill_replica(drill_next(node)), node->id)->answers, 2 * PEER_TIMEOUT_MS,
                 "node %" PRIu64 " is silent, but a peer takes it for alive", node->id);
 }
@@ -106,12 +108,12 @@ static void lose_node(struct sim_node *node, struct consumer *rival)
 /* No request follows the take, so the leader must end the lease by itself. Waiting consumers wake up only then. */
 static void let_lease_end(struct sim_node *node, struct consumer *rival)
 {
-    struct consumer holder = {.lease_ms = (uint32_t)(3 * drill_election_ms())};
+    struct consumer holder = {.lease_ms = (uint32_t)(3 * sim_election_ms())};
     await_job(node, &holder, sim.settings.settle_ms, "a consumer gets no job");
     SIM_CHECK(!gets_job(drill_next(node), rival), "a lease ends too early");
     DRILL_AWAIT(walrus_consumers_next_deadline(drill_replica(node)->service->log) == UINT64_MAX,
-                holder.lease_ms + 10 * drill_election_ms(), "the leader does not end a lease");
-    await_job(drill_next(node), rival, drill_election_ms(), "a job does not come back after its lease");
+                holder.lease_ms + 10 * sim_election_ms(), "the leader does not end a lease");
+    await_job(drill_next(node), rival, sim_election_ms(), "a job does not come back after its lease");
 }
 
 /* No node can report its clients meanwhile. */
@@ -129,22 +131,75 @@ static void lose_majority(void)
     sim_settle();
 }
 
-static void lose_client(struct sim_node *node, struct consumer *rival)
+static void take_remotely(const struct sim_node *node, struct consumer *holder)
 {
     char url[ADDRESS_MAX + 16];
-    struct consumer holder = {0};
     struct service *service = NULL;
     struct walrus_error error;
     (void)snprintf(url, sizeof url, "walrus://%s", node->config.client_address);
     const struct client_config config = {.url = url, .timeout_ms = sim.settings.settle_ms, .renews_session = true};
     SIM_CHECK(service_open_client(&config, &service, &error) == WALRUS_OK, "cannot connect: %s", error.message);
-    take_from(service, &holder);
-    SIM_CHECK(holder.holds_job, "a remote consumer gets no job");
+    take_from(service, holder);
+    SIM_CHECK(holder->holds_job, "a remote consumer gets no job");
+}
+
+static void lose_client(struct sim_node *node, struct consumer *rival)
+{
+    struct consumer holder = {0};
+    take_remotely(node, &holder);
     if (sim_percent(50))
         lose_majority();
     expect_job_stays(drill_next(node), rival);
     drill_isolate(NULL);
     expect_job_returns(drill_next(node), rival, claim_ms() / 2);
+}
+
+static uint64_t held_session; /* whose release must wait; 0: none */
+static bool has_held_release;
+
+/* Holds the leader up between its decision that a client is silent and the command that follows from it. */
+REPLACE(struct session_action, session_upkeep_step, struct session_upkeep *upkeep, const struct session_event *event,
+        uint64_t now_ms)
+{
+    const struct session_action action = REAL(session_upkeep_step)(upkeep, event, now_ms);
+    while (action.kind == SESSIONS_END_SILENT && action.command.id == held_session) {
+        has_held_release = true;
+        (void)sim_wait(&held_session, SIM_NEVER);
+    }
+    return action;
+}
+
+static int note_session(const struct mutation *open, struct walrus_cursor *cursor, void *context)
+{
+    (void)cursor, (void)context;
+    if (strcmp(open->topic->name, TOPIC) == 0)
+        held_session = open->holder.session;
+    return 0;
+}
+
+static void find_holder(struct sim_node *node, void *argument)
+{
+    (void)argument;
+    (void)holders_list(drill_replica(node)->service->holders, note_session, NULL);
+}
+
+/* The client is heard again before the release is applied, so it keeps its job. */
+static void bring_client_back(struct sim_node *node, struct consumer *rival)
+{
+    struct consumer holder = {0};
+    take_remotely(node, &holder);
+    DRILL_AWAIT(node_run(node, find_holder, NULL) && held_session != 0, sim.settings.settle_ms,
+                "a remote consumer has no cursor");
+    drill_isolate(NULL);
+    DRILL_AWAIT(has_held_release, 2 * claim_ms() + 10 * sim_election_ms(), "the leader overlooks a silent client");
+    network_heal();
+    /* This take finds no further job, but it is a change, and so a sign of life. */
+    take_from(NULL, &holder);
+    held_session = 0;
+    sim_wake(&held_session);
+    sim_sleep_ms(sim_election_ms());
+    SIM_CHECK(!gets_job(node, rival), "a late release takes the job of a client that has come back");
+    sim_count("late releases");
 }
 
 /* A removed node needs no timeout. It also finds out by itself, even if it has missed its removal. */
@@ -160,7 +215,7 @@ static void remove_node(struct sim_node *node, struct consumer *rival)
     DRILL_AWAIT(node_request(drill_next(node), CLUSTER_REMOVE_REQUEST, id, NULL, NULL) == WALRUS_OK ||
                     view_member(&drill_replica(drill_next(node))->view, node->id) == NULL,
                 sim.settings.settle_ms, "a node cannot be removed");
-    await_job(drill_next(node), rival, 10 * drill_election_ms(), "the job of a removed node does not come back");
+    await_job(drill_next(node), rival, 10 * sim_election_ms(), "the job of a removed node does not come back");
     network_heal();
     DRILL_AWAIT(node->is_retired, sim.settings.settle_ms, "a removed node does not leave");
 }
@@ -177,8 +232,8 @@ static void configure(void)
 
 static void finish(void)
 {
-    static void (*const losses[])(struct sim_node *, struct consumer *) = {lose_node, lose_client, remove_node,
-                                                                           let_lease_end};
+    static void (*const losses[])(struct sim_node *, struct consumer *) = {lose_node, lose_client, bring_client_back,
+                                                                           remove_node, let_lease_end};
     struct consumer rival = {0};
     drill_begin();
     drill_create_topic(TOPIC, (struct walrus_retention){WALRUS_RETAIN_ALL});

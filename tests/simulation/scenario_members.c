@@ -8,14 +8,10 @@
 #include <stdio.h>
 
 #include "service/remote/router/directory_calls.h"
-#include "tests/simulation/simulation.h"
+#include "tests/simulation/drills.h"
 
+#define TOPIC "kept"
 #define VOTERS_MIN 3
-
-static uint64_t election_ms(void)
-{
-    return sim.settings.config.election_timeout_ms;
-}
 
 static struct sim_node *leader_node(void)
 {
@@ -83,10 +79,10 @@ static void change_without(const struct sim_node *absent)
     network_divide(bit_of(absent), false);
     for (uint64_t left = 1 + sim_below(3); left > 0; left--)
         begin_change(bit_of(absent));
-    for (uint64_t wait_ms = 3 * election_ms(); sim_wait(&sim.changed_members, sim_now_ms() + wait_ms);)
-        wait_ms = election_ms();
+    for (uint64_t wait_ms = 3 * sim_election_ms(); sim_wait(&sim.changed_members, sim_now_ms() + wait_ms);)
+        wait_ms = sim_election_ms();
     network_heal();
-    sim_sleep_ms(sim_below(2 * election_ms()));
+    sim_sleep_ms(sim_below(2 * sim_election_ms()));
 }
 
 /* Only the leader and its companion get the next change, and the others elect a leader that lacks it. */
@@ -94,24 +90,24 @@ static void interrupt_change(const struct sim_node *companion)
 {
     const struct sim_node *leader = leader_node();
     begin_change(bit_of(companion) | bit_of(leader));
-    if (!sim_wait(&sim.changed_members, sim_now_ms() + 3 * election_ms()))
+    if (!sim_wait(&sim.changed_members, sim_now_ms() + 3 * sim_election_ms()))
         return;
     network_divide(bit_of(companion) | NODE_BIT(sim.changed_members), false);
-    uint64_t end_ms = sim_now_ms() + 5 * election_ms();
+    uint64_t end_ms = sim_now_ms() + 5 * sim_election_ms();
     while (sim_now_ms() < end_ms && (leader_node() == NULL || leader_node() == leader))
-        sim_sleep_ms(election_ms() / 4);
+        sim_sleep_ms(sim_election_ms() / 4);
     network_heal();
 }
 
 /* A node that has just dropped entries is left with few others. */
 static void cut_off_after_truncation(const struct sim_node *node)
 {
-    uint64_t end_ms = sim_now_ms() + 3 * election_ms();
+    uint64_t end_ms = sim_now_ms() + 3 * sim_election_ms();
     while (sim_wait(&sim.truncated, end_ms) && sim.truncated != node) {
     }
     uint64_t side = bit_of(node) | bit_of(pick(voters() & ~bit_of(node)));
     network_divide(sim_percent(80) ? side : side | bit_of(pick(voters())), false);
-    sim_sleep_ms((3 + sim_below(3)) * election_ms());
+    sim_sleep_ms((3 + sim_below(3)) * sim_election_ms());
     network_heal();
 }
 
@@ -129,17 +125,44 @@ static void disturb_members(void)
     is_running = false;
 }
 
+/* If a bare majority of the voters runs, the removal of one of them could never be committed. So it must not begin. */
+static void remove_needed_voter(void)
+{
+    char id[24];
+    drill_begin();
+    struct sim_node *leader = drill_leader();
+    const uint64_t followers = voters() & ~NODE_BIT(leader);
+    const int count = __builtin_popcountll(followers);
+    uint64_t live = followers;
+    if (count == 0 || count % 2 != 0)
+        return;
+    drill_create_topic(TOPIC, (struct walrus_retention){WALRUS_RETAIN_ALL});
+    while (__builtin_popcountll(live) > count / 2) {
+        struct sim_node *node = pick(live);
+        live &= ~NODE_BIT(node);
+        drill_hold_down(node);
+    }
+    sim_sleep_ms(4 * sim_election_ms());
+    const struct sim_node *needed = pick(live);
+    (void)snprintf(id, sizeof id, "%" PRIu64, needed->id);
+    SIM_CHECK(node_request(leader, CLUSTER_REMOVE_REQUEST, id, NULL, NULL) != WALRUS_OK,
+              "node %" PRIu64 " is removed, though the majority needs it", needed->id);
+    DRILL_AWAIT(drill_append(leader, TOPIC, TOPIC) == WALRUS_OK, 30 * sim_election_ms(),
+                "a removal that has failed leaves the cluster without a majority");
+    sim_count("removals refused");
+}
+
 static void configure(void)
 {
     struct sim_settings *settings = &sim.settings;
     settings->first_node_count = 3;
     settings->node_count = 5;
-    settings->fault_ms = 8 * election_ms();
-    settings->fault_gap_ms = election_ms() / 2;
+    settings->fault_ms = 8 * sim_election_ms();
+    settings->fault_gap_ms = sim_election_ms() / 2;
     settings->has_common_faults = sim_percent(30);
     settings->loses_files = false;
     settings->expects_no_damage = true;
-    settings->client_gap_ms = 2 * election_ms();
+    settings->client_gap_ms = 2 * sim_election_ms();
     settings->remote_client_count = 0;
     settings->config.segment_entries = 0;
 }
@@ -147,4 +170,5 @@ static void configure(void)
 const struct scenario members_scenario = {.name = "members",
                                           .weight = 3,
                                           .configure = configure,
-                                          .faults = (const struct fault[]){{"members", 100, disturb_members}, {0}}};
+                                          .faults = (const struct fault[]){{"members", 100, disturb_members}, {0}},
+                                          .finish = remove_needed_voter};

@@ -16,6 +16,7 @@
 #include "tests/simulation/shard_names.h"
 
 #define ENTRIES_MAX 4096
+#define UNCOMMITTED_APPENDS 4 /* as many chunks as an outbox sends ahead */
 
 static struct topic {
     const char *name;
@@ -36,11 +37,6 @@ static uint64_t first_group_ids[SIM_SHARDS_MAX + 1];
 static char lost_ids[4 * SIM_NODES_MAX];
 static unsigned operator_count;
 static uint64_t append_count;
-
-static uint64_t election_ms(void)
-{
-    return sim.settings.config.election_timeout_ms;
-}
 
 /* ---- the writers ---- */
 
@@ -70,9 +66,9 @@ static void run_writer(void *argument)
 {
     struct sim_node *node = argument;
     while (!sim.is_set_up)
-        sim_sleep_ms(election_ms());
+        sim_sleep_ms(sim_election_ms());
     for (sim_sleep_ms(1); !sim.is_calm && !is_lost[node->id] && node_enter(node);
-         sim_sleep_ms(sim_below(election_ms()))) {
+         sim_sleep_ms(sim_below(sim_election_ms()))) {
         append(node, &topics[sim_below(sizeof topics / sizeof topics[0])]);
         node_leave(node);
     }
@@ -84,17 +80,26 @@ static void on_start(void)
     shard_names_run_client();
 }
 
-static void create_topics(struct sim_node *node, void *argument)
+static enum walrus_code create_topic(struct service *service, const char *name, struct walrus_node *found,
+                                     struct walrus_error *error)
 {
     const struct walrus_topic_settings settings = {.attributes.mode = 0600, .retention.mode = WALRUS_RETAIN_ALL};
+    struct service_topic *handle = NULL;
+    enum walrus_code code = service_topic_open(service, name, WALRUS_CREATE, &settings, &handle, error);
+    if (code != WALRUS_OK)
+        return code;
+    service_topic_close(handle);
+    return service_lookup(service, name, found, error);
+}
+
+static void create_topics(struct sim_node *node, void *argument)
+{
     struct walrus_error error;
     struct walrus_node found;
     (void)argument;
     FOR_EACH_TOPIC(topic)
     {
-        struct service_topic *handle = NULL;
-        while (service_topic_open(node->service, topic->name, WALRUS_CREATE, &settings, &handle, &error) != WALRUS_OK ||
-               (service_topic_close(handle), service_lookup(node->service, topic->name, &found, &error)) != WALRUS_OK)
+        while (create_topic(node->service, topic->name, &found, &error) != WALRUS_OK)
             SIM_CHECK(error_is_outage(&error), "cannot create topic %s: %s", topic->name, error.message);
         topic->shard = FIRST_SHARD + (found.id >> SHARD_ID_BITS);
     }
@@ -136,7 +141,7 @@ static void check_topics(struct sim_node *node, void *argument)
             continue;
         while (!read_numbers(node->service, topic, numbers, &count)) {
             SIM_CHECK(sim_now_ms() < deadline_ms, "node %" PRIu64 " cannot read topic %s", node->id, topic->name);
-            sim_sleep_ms(election_ms());
+            sim_sleep_ms(sim_election_ms());
         }
         SIM_CHECK(count >= topic->survived_count, "the recovery has lost entries of topic %s that a survivor had",
                   topic->name);
@@ -182,12 +187,62 @@ static const char *note_survivors(void)
     return NULL;
 }
 
-static void lose_nodes(void)
+static void append_once(void *argument)
+{
+    struct sim_node *node = argument;
+    if (!node_enter(node))
+        return;
+    append(node, &topics[0]);
+    node_leave(node);
+}
+
+/* A node that has stored an entry of a later term than this one, and does not lead. NULL if there is none. */
+static const struct sim_node *find_later_follower(uint64_t shard, raft_term term)
+{
+    for (const struct sim_replica *own = sim.replicas; own != NULL; own = own->next) {
+        struct raft *raft = &own->raft->raft;
+        if (own->replica->id == shard && own->runs_raft && own->raft->last_term > term &&
+            raft_state(raft) == RAFT_FOLLOWER && raft->last_stored == raft_last_index(raft))
+            return own->node;
+    }
+    return NULL;
+}
+
+/*
+ * The longest log need not be the best. A leader that is cut off goes on appending, while the others begin a later
+ * term. Returns that leader and one of the others as a mask, or 0 if they have elected nobody.
+ */
+static uint64_t make_logs_differ(void)
+{
+    const struct sim_replica *leader = sim_leader(FIRST_SHARD);
+    if (leader == NULL || leader->node->state != NODE_RUNNING)
+        return 0;
+    struct sim_node *old = leader->node;
+    const raft_term term = raft_current_term(&leader->raft->raft);
+    network_divide(NODE_BIT(old), false);
+    for (unsigned i = 0; i < UNCOMMITTED_APPENDS && old->state == NODE_RUNNING; i++) {
+        sim_spawn(old, "writer", append_once, old);
+        sim_sleep_ms(2);
+    }
+    const struct sim_node *later = NULL;
+    for (uint64_t end_ms = sim_now_ms() + 5 * sim_election_ms(); later == NULL && sim_now_ms() < end_ms;) {
+        sim_sleep_ms(1);
+        later = find_later_follower(FIRST_SHARD, term);
+    }
+    network_heal();
+    return later != NULL ? NODE_BIT(old) | NODE_BIT(later) : 0;
+}
+
+/* The nodes of the mask survive. */
+static void lose_nodes(uint64_t spared)
 {
     const unsigned node_count = sim.settings.node_count;
-    for (uint64_t left = node_count / 2 + sim_below((node_count + 1) / 2); left > 0;) {
+    uint64_t left = node_count / 2 + sim_below((node_count + 1) / 2);
+    if (spared != 0)
+        left = node_count - (unsigned)__builtin_popcountll(spared);
+    while (left > 0) {
         struct sim_node *node = &sim.nodes[sim_below(node_count)];
-        if (is_lost[node->id])
+        if (is_lost[node->id] || (spared & NODE_BIT(node)) != 0)
             continue;
         left--;
         is_lost[node->id] = true;
@@ -208,7 +263,7 @@ static void fail_copy(void)
     uint64_t shard = FIRST_SHARD + sim_below(2);
     for (uint64_t left = 1 + sim_below(12); node != NULL && left > 0 && !sim.is_calm; left--) {
         shard_faults_fail(node, shard);
-        sim_sleep_ms(election_ms() / 2);
+        sim_sleep_ms(sim_election_ms() / 2);
     }
 }
 
@@ -224,13 +279,13 @@ static bool ask_survivor(const char *name, const char *argument)
 static void insist(const char *name, const char *argument)
 {
     while (!ask_survivor(name, argument))
-        sim_sleep_ms(election_ms());
+        sim_sleep_ms(sim_election_ms());
 }
 
 static void run_operator(void *argument)
 {
     (void)argument;
-    sim_sleep_ms(sim_spread(4 * election_ms()));
+    sim_sleep_ms(sim_spread(4 * sim_election_ms()));
     insist(CLUSTER_RECOVER_REQUEST, lost_ids);
     operator_count--;
     sim_wake(&operator_count);
@@ -251,7 +306,7 @@ static void abandon_missing_shards(void)
             continue;
         /* A request that has timed out may have taken effect. */
         while (!ask_survivor(CLUSTER_ABANDON_REQUEST, text) && !is_founded_anew(shard))
-            sim_sleep_ms(election_ms());
+            sim_sleep_ms(sim_election_ms());
         sim_count("shards abandoned");
     }
 }
@@ -269,8 +324,7 @@ static bool is_given_up(const struct sim_node *node)
     return false;
 }
 
-/* An empty node joins through the survivors. Through another lost node, it would learn the history that was given up.
- */
+/* An empty node joins through the survivors. Another lost node would give it the history that was given up. */
 static void bring_back(struct sim_node *node)
 {
     node->keeps_seeds = node->config.must_join = true;
@@ -292,7 +346,7 @@ static void run_disaster(void *argument)
 {
     (void)argument;
     sim_sleep_ms(sim_below(sim.settings.fault_ms / 2));
-    lose_nodes();
+    lose_nodes(shard_count == 0 && sim.settings.node_count > 3 && sim_percent(60) ? make_logs_differ() : 0);
     operator_count = sim_percent(30) ? 2 : 1;
     for (unsigned i = 0; i < operator_count; i++)
         sim_spawn(NULL, "operator", run_operator, NULL);
@@ -317,10 +371,10 @@ static void configure(void)
     settings->changes_members = false;
     settings->loses_files = false;
     settings->node_count = settings->first_node_count = 3 + (unsigned)sim_below(3);
-    settings->config.retention_interval_ms = election_ms();
+    settings->config.retention_interval_ms = sim_election_ms();
     settings->config.segment_entries = 0;
-    settings->fault_ms = 30 * election_ms();
-    settings->fault_gap_ms = election_ms() * (1 + sim_below(4));
+    settings->fault_ms = 30 * sim_election_ms();
+    settings->fault_gap_ms = sim_election_ms() * (1 + sim_below(4));
     settings->topic_count = 0;
     settings->remote_client_count = 0;
 }

@@ -62,7 +62,7 @@ static void finish(void)
     network_reset(behind, node);
     network_heal();
     node_start(rolled_back);
-    for (uint64_t end_ms = sim_now_ms() + 10 * drill_election_ms(); sim_now_ms() < end_ms; sim_sleep_ms(5))
+    for (uint64_t end_ms = sim_now_ms() + 10 * sim_election_ms(); sim_now_ms() < end_ms; sim_sleep_ms(5))
         SIM_CHECK(!replica_leads(drill_replica(behind)), "a node that was rolled back has elected one that is behind");
     node_start(keeper);
     sim_settle();

@@ -10,16 +10,12 @@
 #include "tests/simulation/shard_names.h"
 
 #define SHARD_COUNT_MAX 4
+#define HIDDEN_MS 800 /* longer than a steward's first pause */
 
 static unsigned first_shard_count;
 static unsigned first_copies;
 static bool has_zones;
 static bool converts_late; /* during the faults */
-
-static uint64_t election_ms(void)
-{
-    return sim.settings.config.election_timeout_ms;
-}
 
 /* ---- the operator ---- */
 
@@ -62,7 +58,7 @@ static void convert(void *argument)
     while (!shard_checks_layout()->is_ready) {
         /* 0 asks for three copies, however many nodes are left. */
         (void)request_shards(first_shard_count, first_copies == COPIES_DEFAULT ? 0 : first_copies);
-        sim_sleep_ms(5 * election_ms());
+        sim_sleep_ms(5 * sim_election_ms());
     }
 }
 
@@ -81,7 +77,7 @@ static void drain_and_refill(void)
 {
     uint64_t id = pick_member()->id;
     (void)request_for(CLUSTER_DRAIN_REQUEST, id);
-    sim_sleep_ms(sim_below(6 * election_ms()));
+    sim_sleep_ms(sim_below(6 * sim_election_ms()));
     (void)request_for(CLUSTER_REFILL_REQUEST, id);
 }
 
@@ -117,7 +113,7 @@ static void lose_node(void)
     sim_count("nodes lost");
     (void)snprintf(text, sizeof text, "%" PRIu64 "%s", node->id, sim_percent(50) ? CLUSTER_BY_FORCE : "");
     while (!sim.is_calm && request(CLUSTER_REMOVE_REQUEST, text) != WALRUS_OK)
-        sim_sleep_ms(election_ms());
+        sim_sleep_ms(sim_election_ms());
     node->is_retired |= !sim.is_calm;
 }
 
@@ -146,7 +142,8 @@ static struct sim_node *await_move(uint64_t *shard)
 {
     if (find_moving_shard() == 0)
         drain();
-    for (uint64_t end_ms = sim_now_ms() + 10 * election_ms(); (*shard = find_moving_shard()) == 0; sim_sleep_ms(5)) {
+    for (uint64_t end_ms = sim_now_ms() + 10 * sim_election_ms(); (*shard = find_moving_shard()) == 0;
+         sim_sleep_ms(5)) {
         if (sim.is_calm || sim_now_ms() >= end_ms)
             return NULL;
     }
@@ -158,9 +155,9 @@ static struct sim_node *await_move(uint64_t *shard)
 static void slow_repair(void *argument)
 {
     struct sim_node *node = argument;
-    node->sync_ns = election_ms() * MS_NS / 3;
-    node->extra_lag_ns = election_ms() * MS_NS / 6;
-    sim_sleep_ms(8 * election_ms());
+    node->sync_ns = sim_election_ms() * MS_NS / 3;
+    node->extra_lag_ns = sim_election_ms() * MS_NS / 6;
+    sim_sleep_ms(8 * sim_election_ms());
     node->sync_ns = sim.settings.sync_ns;
     node->extra_lag_ns = 0;
 }
@@ -174,7 +171,7 @@ static void damage_in_move(void)
     sim_spawn_fault(slow_repair, node);
     for (unsigned i = 0; i < 6 && !sim.is_calm; i++) {
         shard_faults_damage(node, shard);
-        sim_sleep_ms(election_ms());
+        sim_sleep_ms(sim_election_ms());
     }
 }
 
@@ -189,6 +186,7 @@ static void doubt_in_move(void)
     memcpy(path, own->replica->files.raft_path, sizeof path);
     node_note_loss(node);
     node_crash(node);
+    power_sync_all(node); /* if a power cut took the witness back too, nothing would show the loss */
     node->restart_at_ms = 0;
     sim_note("%s loses its end", path);
     raft_disk_lose_tail(path, 1 + (unsigned)sim_below(30));
@@ -203,9 +201,16 @@ static void fail_leaving_copy(void)
         return;
     FOR_EACH_NODE(node)
     {
-        if (!layout_wants(&shard_checks_layout()->shards[shard], node->id))
-            shard_faults_fail(node, shard);
+        if (layout_wants(&shard_checks_layout()->shards[shard], node->id))
+            continue;
+        /* A lack of descriptors makes a replica fail, and also hides its files. */
+        if (sim_percent(50))
+            node->hidden_shard = shard;
+        shard_faults_fail(node, shard);
     }
+    sim_sleep_ms(HIDDEN_MS);
+    FOR_EACH_NODE(node)
+    node->hidden_shard = 0;
 }
 
 /* The node ends, or its connections do, at one of the changes of members that a move consists of. */
@@ -214,7 +219,7 @@ static void interrupt_move(void)
     uint64_t shard = 0;
     struct sim_node *node = await_move(&shard);
     for (uint64_t left = sim_below(4); node != NULL && left > 0; left--)
-        (void)sim_wait(&sim.changed_members, sim_now_ms() + 2 * election_ms());
+        (void)sim_wait(&sim.changed_members, sim_now_ms() + 2 * sim_election_ms());
     if (node == NULL || sim.is_calm)
         return;
     if (sim_percent(50))
@@ -233,11 +238,11 @@ static void configure(void)
     settings->changes_members = sim_percent(60);
     settings->first_node_count = settings->changes_members ? 3 + (unsigned)sim_below(2) : 4;
     settings->node_count = settings->changes_members ? 5 : 4;
-    settings->config.retention_interval_ms = election_ms(); /* the janitors check the names more often */
+    settings->config.retention_interval_ms = sim_election_ms(); /* the janitors check the names more often */
     settings->config.segment_entries = 0;
-    settings->fault_ms = 30 * election_ms();
-    settings->fault_gap_ms = election_ms() * (1 + sim_below(3));
-    settings->client_gap_ms = 2 * election_ms();
+    settings->fault_ms = 30 * sim_election_ms();
+    settings->fault_gap_ms = sim_election_ms() * (1 + sim_below(3));
+    settings->client_gap_ms = 2 * sim_election_ms();
     settings->has_batches = false;
     settings->large_per_mille = 0;
     first_shard_count = 2 + (unsigned)sim_below(2);
@@ -297,7 +302,7 @@ static void repeat_removals(void)
 static void tidy_up(void *argument)
 {
     (void)argument;
-    for (;; sim_sleep_ms(5 * election_ms())) {
+    for (;; sim_sleep_ms(5 * sim_election_ms())) {
         refill_if_short();
         repeat_removals();
     }

@@ -26,7 +26,7 @@ static void configure(void)
 
 static void keep_writing(void *node)
 {
-    for (; is_writing; sim_sleep_ms(drill_election_ms() / 8))
+    for (; is_writing; sim_sleep_ms(sim_election_ms() / 8))
         (void)drill_append(node, TOPIC, TOPIC);
 }
 
@@ -42,7 +42,7 @@ static void finish(void)
     sim_spawn_fault(keep_writing, writer);
     DRILL_AWAIT(drill_replica(writer)->view.snapshot_index > last_index + 100, sim.settings.settle_ms,
                 "a majority takes no appends");
-    behind->copy_ms = COPY_ELECTIONS * drill_election_ms();
+    behind->copy_ms = COPY_ELECTIONS * sim_election_ms();
     node_start(behind);
     DRILL_AWAIT(drill_append(behind, TOPIC, TOPIC) == WALRUS_OK, COPIES_MAX * behind->copy_ms,
                 "node %" PRIu64 " does not catch up while the others write", behind->id);

@@ -63,8 +63,8 @@ static void restart_with_one_peer(void)
     node_crash(node);
     make_clock_wrong();
     victim->restart_at_ms = now_ms;
-    drill_next(victim)->restart_at_ms = now_ms + sim_below(2 * drill_election_ms());
-    drill_next(drill_next(victim))->restart_at_ms = now_ms + 5 * drill_election_ms();
+    drill_next(victim)->restart_at_ms = now_ms + sim_below(2 * sim_election_ms());
+    drill_next(drill_next(victim))->restart_at_ms = now_ms + 5 * sim_election_ms();
 }
 
 static void configure(void)
@@ -107,7 +107,7 @@ static void move_all_clocks(void)
 
 static void finish(void)
 {
-    uint64_t bound_ms = 20 * drill_election_ms();
+    uint64_t bound_ms = 20 * sim_election_ms();
     drill_begin();
     make_clock_wrong();
     DRILL_AWAIT(drill_replica(victim)->has_wrong_clock, bound_ms, "a node does not notice its wrong clock");
@@ -120,7 +120,7 @@ static void finish(void)
     SIM_CHECK(drill_info(victim, YOUNG_TOPIC).first_sequence == 0, "retention has freed young entries");
     correct_clock();
     DRILL_AWAIT(!drill_replica(victim)->has_wrong_clock, bound_ms, "a node does not notice that its clock is right");
-    sim_sleep_ms(drill_election_ms());
+    sim_sleep_ms(sim_election_ms());
     move_all_clocks();
 }
 

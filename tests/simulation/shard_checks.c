@@ -7,6 +7,7 @@
 #include "service/cluster/steward/steward_step.h"
 #include "service/remote/router/router_state.h"
 #include "tests/simulation/kernel.h"
+#include "tests/simulation/shard_faults.h"
 
 /* The newest committed members of a shard's Raft group. Bit N of `voters` stands for node N. */
 struct members {
@@ -58,6 +59,11 @@ static void follow_layout(const struct sim_replica *directory)
     if (!node->layout_is_current || generation < layout_generation ||
         (generation == layout_generation && node->layout.version <= layout.version))
         return;
+    /* Once a shard takes names, only a recovery may give its Raft group up. */
+    for (uint64_t shard = FIRST_SHARD; generation == 0 && shard <= layout.shard_count; shard++)
+        SIM_CHECK(!layout.shards[shard].takes_names ||
+                      layout.shards[shard].group_id == node->layout.shards[shard].group_id,
+                  "a second Raft group replaces the first one of shard %" PRIu64, shard);
     layout = node->layout;
     layout_generation = generation;
     if (layout.node_count > 0)
@@ -172,6 +178,10 @@ REPLACE(const struct steward_action *, steward_step, struct steward_state *state
     const struct steward_action *action = REAL(steward_step)(state, event, now_ms);
     const struct sim_node *node = sim_own_node();
     const struct layout_shard *place = &event->facts.place;
+    if (event->code != WALRUS_OK)
+        shard_faults_follow_advice(&event->error);
+    if (action->verb == STEWARD_CLAIM && layout_generation == 0)
+        shard_faults_delay_claim();
     if (action->call.operation != CALL_REMOVE)
         return action;
     if (action->verb == STEWARD_CHANGE_MEMBER)

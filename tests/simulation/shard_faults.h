@@ -10,4 +10,11 @@ void shard_faults_damage(struct sim_node *node, uint64_t shard);
 /* A write fails, so the steward closes the replica and opens it again after a pause. */
 void shard_faults_fail(struct sim_node *node, uint64_t shard);
 
+/* For a steward that is about to claim a new shard. Its node may stand still until another one has founded the shard.
+ */
+void shard_faults_delay_claim(void);
+
+/* For a steward whose action has failed. An operator empties a node that has lost files, if the message says so. */
+void shard_faults_follow_advice(const struct walrus_error *error);
+
 #endif

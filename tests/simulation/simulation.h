@@ -40,6 +40,7 @@ struct sim_node {
     uint64_t restart_at_ms;   /* of a node that is down; SIM_NEVER holds it until the faults end */
     uint64_t unsafe_jobs_ns;  /* a job that its consumers took before this time may be taken from them */
     uint64_t paused_until_ms; /* none of its threads runs before */
+    uint64_t hidden_shard;    /* its folder cannot be read, as without free descriptors; 0: none */
     int64_t wall_offset_ns;
     uint64_t free_bytes;   /* what statvfs() says; with 0, new blocks and images fail */
     uint64_t sync_ns;      /* the usual time of a sync; sim_wait() on it ends when one begins */
@@ -135,6 +136,8 @@ struct simulation {
     /* The last node to which that has happened. sim_wait() on the field ends at the next time. */
     struct sim_node *changed_members; /* as a leader */
     struct sim_node *truncated;       /* its Raft log */
+    struct sim_node *catching_up;     /* it is in doubt, and takes Raft messages again */
+    struct sim_node *applied_part;    /* of a command that needs further chunks */
 };
 
 extern struct simulation sim;
@@ -151,6 +154,7 @@ bool sim_percent(unsigned percent);
 uint64_t sim_spread(uint64_t most);
 
 uint64_t sim_now_ms(void);
+uint64_t sim_election_ms(void); /* the run's election timeout */
 void sim_sleep_ms(uint64_t ms);
 
 /* A fiber of a node ends with the node's process. One without a node is a client's or an operator's. */
