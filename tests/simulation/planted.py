@@ -4,16 +4,18 @@
 planted.py [--build DIRECTORY] [--seeds N] [--without-assertions] [NAME...]
 
 The copy is built in DIRECTORY, or in a temporary one. --without-assertions shows what the simulation's own checks find.
-Exit code 1: a bug was not found, or its text is no longer in the sources.
+Exit code 1: a bug was not found, its seed also fails without it, or its text is no longer in the sources.
 """
 import argparse
 import pathlib
+import shutil
 import subprocess
 import sys
 import tempfile
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 PROGRAM = "tests/simulation/simulate"
+SOUND_PROGRAM = "simulate-without-bugs"
 
 # The file in service/cluster/, the scenario, the right text, and the wrong one.
 BUGS = {
@@ -83,6 +85,22 @@ BUGS = {
     "shorter-log-wins": ("recovery/recovery_plan.c", "recovery", "return a->last_index > b->last_index;",
                          "return a->last_index < b->last_index;"),
     "closed-copy-counts-as-lost": ("recovery/survey.c", "recovery", "i < report.stored_count;", "false;"),
+    "doubter-votes-unasked": ("raft/votes.c", "faults", "supports &= !in_doubt && (", "supports &= ("),
+    "term-from-too-few": ("raft/votes.c", "faults", "sound > voters -", "sound >= voters -"),
+    "truncated-change-stays": ("raft/raft_members.c", "members", ".index >= index) {", ".index > index) {"),
+    "half-counts-as-majority": ("raft/member_change.c", "members", "if (2 * live > voters)", "if (2 * live >= voters)"),
+    "image-forgets-partial-command": ("machine/image.c", "faults", "if (partial.length > 0)", "if (false)"),
+    "read-ignores-peers-terms": ("replica/current.c", "faults",
+                                 "highest_term = position.term > highest_term ? position.term : highest_term;", ""),
+    "first-chunk-begins-again": ("machine/machine.c", "faults", "epoch < chunk->origin.epoch",
+                                 "epoch <= chunk->origin.epoch"),
+    "late-release-counts": ("../remote/protocol/sessions.c", "lost-consumers", "command->number != session->beats",
+                            "false"),
+    "replacement-is-too-old": ("replica/heal.c", "difference", "index > replica->repair.required_index ?", "true ?"),
+    "unreadable-folder-deleted": ("steward/steward_step.c", "shards", " && !files->is_unreadable", ""),
+    "second-claim-wins": ("steward/steward_step.c", "shards", "if (!may_claim(place, claim->replica))", "if (false)"),
+    "retired-ticket-stays-valid": ("machine/fence.c", "shards", "mutation->ticket + 1;", "mutation->ticket;"),
+    "longer-log-wins": ("recovery/recovery_plan.c", "recovery", "if (a->last_term != b->last_term)", "if (false)"),
 }
 
 
@@ -109,6 +127,11 @@ def build(where):
     subprocess.run(["ninja", "-C", "build", PROGRAM], cwd=where, capture_output=True, check=True)
 
 
+def simulate(program, scenario, first_seed, seed_count):
+    return subprocess.run([program, "--scenario", scenario, "--seed", str(first_seed), "--seeds", str(seed_count),
+                           "--first-failure"], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)
+
+
 def hunt(where, name, options):
     """Returns whether the bug was found, and a line about it."""
     file, scenario, right, wrong = BUGS[name]
@@ -121,12 +144,13 @@ def hunt(where, name, options):
         build(where)
     finally:
         path.write_text(text)
-    lines = subprocess.run([where / "build" / PROGRAM, "--scenario", scenario, "--seed", "1", "--seeds",
-                            str(options.seeds), "--first-failure"], stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
-                           text=True, check=False).stdout.splitlines()
+    lines = simulate(where / "build" / PROGRAM, scenario, 1, options.seeds).stdout.splitlines()
     if not any(line.startswith("FAILED") for line in lines):
         return False, f"NOT FOUND in {options.seeds} seeds"
-    return True, f"seed {lines[-1].split()[0]}: {lines[1].strip()}"
+    seed = lines[-1].split()[0]  # the number of seeds that have run
+    if simulate(where / SOUND_PROGRAM, scenario, seed, 1).returncode != 0:
+        return False, f"seed {seed} of {scenario} FAILS WITHOUT THE BUG"
+    return True, f"seed {seed}: {lines[1].strip()}"
 
 
 def main():
@@ -140,6 +164,8 @@ def main():
     with tempfile.TemporaryDirectory() as temporary:
         where = (options.build or pathlib.Path(temporary)).resolve()
         copy_sources(where, not options.without_assertions)
+        build(where)
+        shutil.copy(where / "build" / PROGRAM, where / SOUND_PROGRAM)
         for name in options.names or BUGS:
             is_found, line = hunt(where, name, options)
             missed += not is_found
