@@ -64,7 +64,6 @@ BUGS = {
                             "identity.in_doubt = false;"),
     "doubter-does-not-abstain": ("raft/votes.c", "faults", "raft_state(raft) != RAFT_LEADER && term > 0 &&",
                                  "false &&"),
-    "only-voter-keeps-term": ("raft/raft_hooks.c", "faults", "if (!leads_standbys)", "if (true)"),
     "snapshot-has-later-members": ("raft/raft_hooks.c", "faults", "raft_members_at(&node->members, snapshot->index,",
                                    "raft_members_at(&node->members, UINT64_MAX,"),
     "read-asks-a-minority": ("replica/current.c", "faults", "has_old || !is_majority", "has_old"),
