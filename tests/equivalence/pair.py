@@ -32,6 +32,11 @@ class OpenFile:
     is_lost: bool = False  # a restore has taken its topic away
 
 
+def refusal_in(result):
+    """`walrus consume` exits with 1 if it finds no entry, which is no refusal."""
+    return result if has_failed(result) and result != "exit 1" else None
+
+
 class Pair:
     def __init__(self, setup, moment_seconds):
         self.stack = contextlib.ExitStack()
@@ -121,7 +126,7 @@ class Pair:
         if step.call == "kafka" and step.arguments[1] == "commit":
             self.close_files([key for key, file in self.files.items() if file.group == step.arguments[4]])
         result = self.call(step)
-        if step.kind == "consume" and step.topic == "parts" and has_failed(result):
+        if step.kind == "consume" and step.topic == "parts" and refusal_in(result):
             self.consume_singly(step)
         if step.kind.split()[0] in DELETING:
             groups = ["@default", *os.listdir(f"{self.reference.mount}/.consume")]
@@ -137,7 +142,7 @@ class Pair:
             if topic.startswith("parts/"):
                 words = [*step.arguments[0][:-1], topic]
                 results = [side.user(step.user).call("command", words) for side in self.sides]
-                self.compare("the refusal of a partition", *(has_failed(each) and each for each in results), topic)
+                self.compare("the refusal of a partition", *map(refusal_in, results), topic)
 
     def end_consumers_of_deleted(self):
         for (name, slot), file in list(self.files.items()):
