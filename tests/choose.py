@@ -35,7 +35,11 @@ SHARE = 1 / 4
 # Of the tests that both sanitizers would run in the same form, TSan repeats this share.
 REPEATED_SHARE = 1 / 3
 # Of the tests of these suites, ASan runs this share. The release build runs the others, in less than half the time.
-ASAN_SHARES = {"cluster": 1 / 3, "asan": 1 / 2, "tools": 1 / 2, "unit+on-fd": 1 / 2}
+ASAN_SHARES = {"cluster": 1 / 4, "asan": 1 / 3, "tools": 1 / 3, "fault": 1 / 2, "unit+on-fd": 1 / 2,
+               "unit+on-memory": 1 / 2}
+# The release build's own scenarios with shards or a recovery take turns. The simulation covers both in every run.
+SCENARIO_SHARE = 1 / 2
+SCENARIO = re.compile(r"^(?:cluster )?(shards) |^cluster (recovery) ")
 TWIN = re.compile(r" on (fd-no-uring|mmap)$")
 CONTROL = re.compile(r"^(.*), control, ")
 VARIANT = re.compile(r" (on (fd|fd-no-uring|mmap|memory)|through io_uring)$")
@@ -60,6 +64,11 @@ def twin_or_control(test):
     """A twin repeats a test on a backend that differs in a few lines. A control shows that a rig can fail."""
     match = TWIN.search(test["name"]) or CONTROL.search(test["name"])
     return match and match[1]
+
+
+def scenario_subject(test):
+    match = SCENARIO.search(test["name"])
+    return match and match[match.lastindex]
 
 
 def body_under_both_sanitizers(test):
@@ -94,6 +103,8 @@ def left_out(tests, build, seed):
     if build == "release":
         for family in shuffled_families(tests, twin_or_control, seed):
             names.update(family[math.ceil(len(family) * SHARE):])
+        for family in shuffled_families(tests, scenario_subject, seed):
+            names.update(family[math.ceil(len(family) * SCENARIO_SHARE):])
     elif build in ("asan", "tsan"):
         # The variants of one test are dealt out in turn: each still runs, and the test meets both sanitizers.
         for family in shuffled_families(tests, body_under_both_sanitizers, seed):

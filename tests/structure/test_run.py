@@ -95,7 +95,7 @@ class Sample(unittest.TestCase):
             self.assertEqual(self.names("asan", seed) | self.names("tsan", seed), sanitized - moved)
 
     def test_each_test_has_its_turn_under_asan(self):
-        self.assertEqual(set().union(*(self.names("asan", seed) for seed in range(40))), self.names("asan"))
+        self.assertEqual(set().union(*(self.names("asan", seed) for seed in range(100))), self.names("asan"))
 
     def test_each_test_has_its_turn_under_tsan(self):
         samples = [self.names("tsan", seed) for seed in range(100)]
@@ -106,7 +106,9 @@ class Sample(unittest.TestCase):
 
     def test_each_family_stays_and_each_member_has_its_turn(self):
         def families(names):
-            return {self.choose.twin_or_control({"name": name}) or name for name in names}
+            tests = ({"name": name} for name in names)
+            return {self.choose.twin_or_control(test) or self.choose.scenario_subject(test) or test["name"]
+                    for test in tests}
 
         everything = self.names("release")
         samples = [self.names("release", seed) & everything for seed in range(100)]

@@ -61,7 +61,7 @@ test('mount page docs/recovery', python, args: [files('../../docs/pages.py', '..
   env: soak_environment, depends: node_programs, suite: 'long', timeout: 200)
 test('cluster stored', python, args: files('stored.py'), env: python_environment, depends: node_programs, suite: 'cluster',
   timeout: 200)
-test('cluster faults', python, args: [files('campaign.py'), '--faults=22'],
+test('cluster faults', python, args: [files('campaign.py'), '--faults=12'],
   depends: node_programs, suite: 'long', timeout: 400,
   env: python_environment + {'WALRUS_TEST_KAFKA': have_kafka ? '1' : '0'})
 

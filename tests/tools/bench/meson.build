@@ -22,5 +22,5 @@ if have_cluster and get_option('mount')
   test('tools bench cluster', bash, args: files('cluster.sh'), env: tool_environment, depends: [walrus_tool, walrusfs], suite: 'long',
     timeout: 180)
   test('tools bench cluster scale', bash, args: files('cluster_scale.sh'), env: tool_environment, depends: [walrus_tool, walrusfs],
-    suite: 'long', timeout: 300)
+    suite: 'campaign', timeout: 300)
 endif
