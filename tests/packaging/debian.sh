@@ -16,8 +16,8 @@ mkdir "$WORK/source"
 tar -C "$top" -c --anchored --exclude='./build*' --exclude='./obj-*' --exclude=./.git . | tar -C "$WORK/source" -x
 # Symbols for a debugger would only cost time here. With the base directory, ccache recognizes the copy.
 # A sample also leaves out the optimizer, which takes half of the time.
-options="noautodbgsym parallel=$(nproc)${WALRUS_TEST_SAMPLE:+ noopt}"
-(cd "$WORK/source" && CCACHE_BASEDIR=$PWD DEB_BUILD_OPTIONS=$options DEB_CFLAGS_APPEND=-g0 \
+build_options="noautodbgsym parallel=$(nproc)${WALRUS_TEST_SAMPLE:+ noopt}"
+(cd "$WORK/source" && CCACHE_BASEDIR=$PWD DEB_BUILD_OPTIONS=$build_options DEB_CFLAGS_APPEND=-g0 \
     dpkg-buildpackage -us -uc -b -Zgzip) >"$WORK/build.log" 2>&1 ||
     { grep -v " -I" "$WORK/build.log" | tail -n 60; fail dpkg-buildpackage; finish; }
 [ -z "$keep" ] || cp "$WORK"/*.deb "$keep"
