@@ -108,7 +108,7 @@ void generation_save(const struct generation *generation, struct buffer *to)
 
 void generation_load(struct generation *generation, struct wire_reader *from)
 {
-    generation->number = wire_number(from);
+    *generation = (struct generation){.number = wire_number(from)};
     generation->id = wire_number(from);
     generation->term = wire_number(from);
     uint64_t count = wire_number(from);
