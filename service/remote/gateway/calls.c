@@ -166,6 +166,26 @@ static enum walrus_code leave(struct job *job)
 
 /* ---- handles ---- */
 
+/*
+ * The handle of a watch also reaches a deleted topic. But a change names its topic, so that handle is of no use once
+ * the topic has been restored under another name.
+ */
+static enum walrus_code open_listed(struct job *job, struct listed_topic *listed, struct walrus_error *error)
+{
+    const struct service_topic *wanted = &listed->absent;
+    listed->watched = watch_borrow(job->client, wanted->id, &listed->topic);
+    if (listed->watched != NULL && strcmp(listed->topic->name, wanted->name) == 0)
+        return WALRUS_OK;
+    enum walrus_code code = topic_open_exact(service_of(job), wanted->id, wanted->name, &listed->topic, error);
+    if (listed->watched == NULL)
+        return code;
+    if (code == WALRUS_OK) {
+        watch_return(listed->watched);
+        listed->watched = NULL;
+    }
+    return code == WALRUS_E_DELETED ? WALRUS_OK : code;
+}
+
 /* A topic that cannot be opened stands in the list anyway, because a repeat needs none. Returns the last failure. */
 static enum walrus_code open_topics(struct job *job, struct wire_reader *body)
 {
@@ -180,10 +200,7 @@ static enum walrus_code open_topics(struct job *job, struct wire_reader *body)
         listed->absent.id = wire_number(body);
         listed->absent.name = row_get_text(body);
         listed->topic = &listed->absent;
-        listed->watched = watch_borrow(job->client, listed->absent.id, &listed->topic);
-        enum walrus_code code = listed->watched != NULL ? WALRUS_OK
-                                                        : topic_open_exact(service_of(job), listed->absent.id,
-                                                                           listed->absent.name, &listed->topic, &error);
+        enum walrus_code code = open_listed(job, listed, &error);
         if (code != WALRUS_OK) {
             failure = code;
             job->error = error;
