@@ -52,18 +52,20 @@ def before_stop(pair, node):
 def before_kill(pair, node):
     before_stop(pair, node)
     if not pair.tested.node_count:
-        store_cursors(pair)
+        # The death of a daemon starts the backoff of each job that has been delivered. Setting a cursor resets that.
+        groups = map(json.loads, pair.reference.front.walrus("group", "ls", "--json").splitlines())
+        store_cursors(pair, [group["group"] for group in groups if group["backoff_ms"]])
 
 
-def store_cursors(pair):
-    """Sets each cursor whose stored position does not tell all that is consumed, which stores it."""
+def store_cursors(pair, all_of=()):
+    """Stores the cursors of the groups `all_of`, and each whose stored position does not tell all that is consumed."""
     for topic in views.topics(pair.reference):
         both = [views.figures(side, topic) for side in pair.sides]
         for group in views.groups_in(both[0]):
             cursor = both[0][f"group.{group}.cursor"]
             has_gaps = int(cursor) + int(both[0][f"group.{group}.lag"]) != int(both[0]["next_sequence"])
             positions = {each.get(f"group.{group}.{key}") for each in both for key in ("cursor", "durable")}
-            if has_gaps or positions != {cursor}:
+            if has_gaps or positions != {cursor} or group in all_of:
                 pair.accept("stored cursor")
                 for position in ("begin", cursor):
                     pair.call(Step("seek", "root", "write", [view_path("cursor", group, topic), position]))
