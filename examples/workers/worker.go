@@ -3,10 +3,12 @@ package main
 
 import (
 	"bufio"
+	"errors"
 	"fmt"
 	"log"
 	"os"
 	"strconv"
+	"syscall"
 )
 
 func main() {
@@ -19,7 +21,10 @@ func main() {
 			fmt.Println(number * 2)
 			answer = "ack\n"
 		}
-		_, err = queue.WriteString(answer)
+		// ERANGE: the job was given back, for example after a timeout, and will be delivered again.
+		if _, err = queue.WriteString(answer); errors.Is(err, syscall.ERANGE) {
+			err = nil
+		}
 	}
 	if err != nil || jobs.Err() != nil {
 		log.Fatal(err, jobs.Err())

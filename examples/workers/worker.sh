@@ -4,7 +4,10 @@
 exec 5<>"$1"
 while IFS= read -r job <&5; do
     case $job in
-    '' | 0?* | *[!0-9]*) echo 'nack 30s' >&5 ;;
-    *) echo $((job * 2)) && echo ack >&5 ;;
+    '' | 0?* | *[!0-9]*) answer='nack 30s' ;;
+    *) echo $((job * 2)) && answer=ack || exit ;;
     esac
+    # The answer fails if the job was given back, for example after a timeout. The shell cannot tell that from other
+    # errors, so open the queue again. The job will be delivered again in either case.
+    echo "$answer" >&5 || { exec 5>&- && sleep 1 && exec 5<>"$1"; }
 done

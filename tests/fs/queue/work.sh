@@ -89,13 +89,22 @@ os.write(third, b'ack')
 assert poll.poll() and os.read(third, 100) == b'2\n'
 PY
 
-# ---- The examples: each works off its queue, delays the bad job, and exits when the topic is deleted.
+# ---- The examples: each outlives the loss of a job, works off its queue, delays the bad job, and exits when the topic
+# is deleted.
 example() {
     local name=$1 worker
     shift
     printf '1\n5\r6\n2\n3\n' >>"$name"
-    "$@" ".work/$name" >"$WORK/$name.out" 2>"$WORK/$name.err" &
+    # Its output is a full pipe, so the worker waits while it holds the first job.
+    mkfifo "$WORK/$name.pipe" && exec 7<>"$WORK/$name.pipe"
+    dd if=/dev/zero of="$WORK/$name.pipe" oflag=nonblock bs=4096 2>/dev/null
+    "$@" ".work/$name" >"$WORK/$name.pipe" 2>"$WORK/$name.err" 7>&- &
     worker=$!
+    eventually has "$name" "in_flight 1"
+    echo begin >".cursor/$name"
+    exec 8<"$WORK/$name.pipe" 7>&-
+    stdbuf -o0 tr -d '\0' <&8 >"$WORK/$name.out" &
+    exec 8<&-
     eventually has "$name" "lag 1" || cat "$WORK/$name.err" >&2
     echo 4 >>"$name"
     eventually grep -q 8 "$WORK/$name.out"
@@ -103,7 +112,7 @@ example() {
     has "$name" "delayed 1" || fail "$name: the bad job is not delayed"
     rm "$name"
     wait "$worker" || fail "$name: the worker failed: $(cat "$WORK/$name.err")"
-    expect "$name: results" "2 4 6 8" "$(xargs <"$WORK/$name.out")"
+    expect "$name: results" "2 2 4 6 8" "$(xargs <"$WORK/$name.out")"
 }
 is_installed() { command -v "$1" >/dev/null || { echo "no $1: its worker is not tested" >&2 && false; }; }
 example shell sh "$examples/worker.sh"
