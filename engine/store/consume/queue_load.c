@@ -1,5 +1,7 @@
 #include "store/consume/queue_load.h"
 
+#include <string.h>
+
 #include "store/consume/acknowledged_file.h"
 #include "store/consume/backoff.h"
 #include "store/consume/dead_letter.h"
@@ -39,6 +41,7 @@ struct schedule {
     uint64_t clock_offset_ns;
     uint64_t now_ns;
     uint32_t backoff_ms; /* for entries that were delivered and have no delay on record */
+    uint32_t max_deliveries; /* entries with so many deliveries only have to move; 0: no limit */
 };
 
 static uint64_t due_after_load(const struct outstanding_range *range, const void *context)
@@ -48,7 +51,17 @@ static uint64_t due_after_load(const struct outstanding_range *range, const void
         return group_cursor_local_time(range->lease_end_ns, schedule->clock_offset_ns);
     if (schedule->backoff_ms == 0 || range->deliveries == 0)
         return NO_LEASE;
+    if (schedule->max_deliveries > 0 && range->deliveries >= schedule->max_deliveries)
+        return NO_LEASE;
     return backoff_due_ns(schedule->backoff_ms, range->deliveries, schedule->now_ns + range->first % NS_PER_MS);
+}
+
+/* The limit does not apply to consumers of the dead-letter topic itself. */
+static uint32_t delivery_limit(const struct group_cursor *cursor)
+{
+    struct walrus_queue_settings settings;
+    group_queue_settings(log_groups(cursor->topic->log), cursor->group, &settings);
+    return strcmp(settings.dead_letter, cursor->topic->name) != 0 ? settings.max_deliveries : 0;
 }
 
 /* A replica gets its claims from an import. */
@@ -56,7 +69,8 @@ static void schedule_delays(struct group_cursor *cursor, bool crashed)
 {
     const struct walrus_log *log = cursor->topic->log;
     const struct schedule schedule = {group_cursor_clock_offset_ns(log), group_cursor_clock_ns(log),
-                                      crashed && !log->is_replica ? atomic_load(&cursor->group->backoff_ms) : 0};
+                                      crashed && !log->is_replica ? atomic_load(&cursor->group->backoff_ms) : 0,
+                                      delivery_limit(cursor)};
     outstanding_reschedule(&cursor->claims.outstanding, due_after_load, &schedule);
     cursor->queue.claims_changed |= schedule.backoff_ms != 0;
 }

@@ -112,6 +112,50 @@ static void delays_survive_a_kill_and_a_close(void **state)
     }
 }
 
+/* Entry 0 has reached the limit and entry 1 has not, in the topic "jobs" and in the dead-letter topic. */
+static void hold_a_last_delivery_and_die(struct temp_log *temp, void *context)
+{
+    static const char *const names[] = {"jobs", "dead"};
+    struct walrus_entries entries = {0};
+    (void)context;
+    for (size_t i = 0; i < 2; i++) {
+        struct walrus_topic *topic = NULL;
+        struct walrus_cursor *cursor = NULL;
+        REQUIRE(walrus_topic_open(temp->log, names[i], WALRUS_CREATE, NULL, &topic, NULL) == WALRUS_OK);
+        for (unsigned appends = 0; appends < 2; appends++)
+            REQUIRE(walrus_append(topic, "job", 3, WALRUS_DURABLE, NULL, NULL) == WALRUS_OK);
+        REQUIRE(walrus_cursor_open(topic, NULL, NULL, &cursor, NULL) == WALRUS_OK);
+        REQUIRE(walrus_cursor_take_jobs(cursor, &one, 0, NULL, &entries, NULL, NULL) == WALRUS_OK);
+        REQUIRE(walrus_cursor_delay(cursor, 0, 1, 0, NULL, NULL, NULL) == WALRUS_OK);
+        for (unsigned takes = 0; takes < 2; takes++)
+            REQUIRE(walrus_cursor_take_jobs(cursor, &one, 0, NULL, &entries, NULL, NULL) == WALRUS_OK);
+    }
+    walrus_entries_free(&entries);
+}
+
+static void a_kill_does_not_delay_a_job_that_only_has_to_move(void **state)
+{
+    struct temp_log *temp = *state;
+    struct walrus_topic *dead = NULL;
+    struct walrus_entries entries = {0};
+    uint64_t moved = 0;
+    struct jobs jobs = open_jobs(temp, 0);
+    OK(walrus_group_set_backoff(temp->log, NULL, HOUR_MS, &failure));
+    OK(walrus_group_set_queue(temp->log, NULL, &twice, &failure));
+    close_jobs(temp, jobs);
+    in_child(temp, hold_a_last_delivery_and_die, NULL);
+    jobs = open_jobs(temp, 0);
+    OK(walrus_cursor_take_jobs(jobs.cursor, &one, 0, NULL, &entries, &moved, &failure));
+    assert_int_equal(moved, 1);
+    assert_int_equal(entries.count, 0);
+    assert_int_equal(backlog_of(jobs.topic).delayed_entries, 1);
+    OK(walrus_topic_open(temp->log, "dead", 0, NULL, &dead, &failure));
+    assert_int_equal(backlog_of(dead).delayed_entries, 2); /* the limit does not apply there */
+    walrus_topic_close(dead);
+    walrus_entries_free(&entries);
+    close_jobs(temp, jobs);
+}
+
 static void the_last_delivery_and_a_release_get_no_delay(void **state)
 {
     struct temp_log *temp = *state;
@@ -218,6 +262,7 @@ int main(void)
         cmocka_unit_test(the_backoff_doubles_up_to_a_limit),
         LOG_TEST(a_delay_outlasts_its_handle_and_wakes_the_next),
         LOG_TEST(delays_survive_a_kill_and_a_close),
+        LOG_TEST(a_kill_does_not_delay_a_job_that_only_has_to_move),
         LOG_TEST(the_last_delivery_and_a_release_get_no_delay),
         LOG_TEST(the_lag_is_the_age_of_the_oldest_unacknowledged_entry),
         LOG_TEST(many_delays_cost_the_other_jobs_nothing),
