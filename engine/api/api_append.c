@@ -9,6 +9,7 @@
 #include "api/api_room.h"
 #include "base/error.h"
 #include "base/probes.h"
+#include "base/stamp.h"
 #include "store/write/append.h"
 #include "store/write/batch.h"
 #include "store/log/log.h"
@@ -54,10 +55,14 @@ static enum walrus_code check_entry(const void *data, size_t length, struct walr
 }
 
 /* Adds the metadata's length to *bytes. */
-static enum walrus_code check_metadata(struct walrus_slice metadata, size_t payload_bytes, uint64_t *bytes,
-                                       struct walrus_error *error)
+static enum walrus_code check_metadata(const struct walrus_log *log, struct walrus_slice metadata, size_t payload_bytes,
+                                       uint64_t *bytes, struct walrus_error *error)
 {
+    struct walrus_slice value;
+    uint64_t due_ns = 0;
     enum walrus_code code = walrus_metadata_check(metadata, payload_bytes, error);
+    if (code == WALRUS_OK && log_schedules_jobs(log) && metadata_find_not_before(metadata, &value))
+        code = walrus_metadata_not_before(metadata, stamp_time_ns(), &due_ns, error);
     *bytes += metadata.length;
     return code == WALRUS_OK ? check_entry("", payload_bytes + metadata.length, error) : code;
 }
@@ -100,7 +105,7 @@ static enum walrus_code check_entries(const struct walrus_log *log, const struct
             bytes += metadata[i].length;
             code = check_entry("", entries[i].length + metadata[i].length, error);
         } else {
-            code = check_metadata(metadata[i], entries[i].length, &bytes, error);
+            code = check_metadata(log, metadata[i], entries[i].length, &bytes, error);
         }
     }
     *total = bytes;
@@ -296,7 +301,7 @@ enum walrus_code walrus_append_topics_with_metadata(struct walrus_log *log, cons
         bytes += entries[i].length;
     }
     for (size_t i = 0; metadata && code == WALRUS_OK && i < entry_count; i++)
-        code = check_metadata(metadata[i], entries[i].length, &bytes, error);
+        code = check_metadata(log, metadata[i], entries[i].length, &bytes, error);
     if (code == WALRUS_OK)
         code = check_bytes(bytes, error);
     if (code != WALRUS_OK || entry_count == 0)

@@ -462,7 +462,20 @@ enum walrus_code walrus_cursor_backlog(struct walrus_topic *topic, const char *g
     return cursors_backlog(topic, api_group_name(group), backlog, error);
 }
 
+enum walrus_code walrus_cursor_schedule(struct walrus_topic *topic, const char *group,
+                                        struct walrus_schedule_info *schedule, struct walrus_error *error)
+{
+    if (!schedule)
+        return error_set(error, WALRUS_E_INVALID, 0, "'schedule' must not be NULL");
+    return cursors_schedule(topic, api_group_name(group), schedule, error);
+}
+
 /* ---- consumers of a replica ---- */
+
+bool walrus_cursor_is_searching(const struct walrus_cursor *cursor)
+{
+    return atomic_load(&cursor->is_searching);
+}
 
 uint64_t walrus_consumers_next_deadline(struct walrus_log *log)
 {

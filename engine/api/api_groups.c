@@ -8,6 +8,7 @@
 #include "base/error.h"
 #include "store/consume/backoff.h"
 #include "store/consume/cursor_table.h"
+#include "store/consume/schedule.h"
 #include "store/state/log_state.h"
 
 enum walrus_code api_check_group_name(const char *group, struct walrus_error *error)
@@ -95,6 +96,41 @@ enum walrus_code walrus_group_get_backoff(struct walrus_log *log, const char *gr
     if (!found)
         return group_not_found(api_group_name(group), error);
     *backoff_ms = atomic_load(&found->backoff_ms);
+    group_release(found);
+    return WALRUS_OK;
+}
+
+enum walrus_code walrus_group_set_ordered(struct walrus_log *log, const char *group, bool is_ordered,
+                                          struct walrus_error *error)
+{
+    enum walrus_code code = api_check_group_name(api_group_name(group), error);
+    if (code == WALRUS_OK)
+        code = log_check_writable(log, error);
+    if (code == WALRUS_OK && is_ordered && !log_schedules_jobs(log))
+        code = error_set(error, WALRUS_E_VERSION, 0, "this replica cannot order a group yet; upgrade the cluster");
+    if (code != WALRUS_OK)
+        return code;
+    code = groups_set_ordered(log, api_group_name(group), is_ordered, error);
+    /* The setting is in force even if its sync has failed. */
+    struct group *found = group_table_find(log_groups(log), api_group_name(group));
+    if (found && !group_is_ordered(found)) {
+        enum walrus_code ended = schedule_end_order(log, found, code == WALRUS_OK ? error : NULL);
+        code = code == WALRUS_OK ? ended : code;
+    }
+    if (found)
+        group_release(found);
+    return code;
+}
+
+enum walrus_code walrus_group_get_ordered(struct walrus_log *log, const char *group, bool *is_ordered,
+                                          struct walrus_error *error)
+{
+    if (!is_ordered)
+        return error_set(error, WALRUS_E_INVALID, 0, "'is_ordered' must not be NULL");
+    struct group *found = group_table_find(log_groups(log), api_group_name(group));
+    if (!found)
+        return group_not_found(api_group_name(group), error);
+    *is_ordered = group_is_ordered(found);
     group_release(found);
     return WALRUS_OK;
 }

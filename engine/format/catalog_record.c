@@ -42,6 +42,7 @@ enum {
     FIELD_DROPS_UNFINISHED = 23,
     FIELD_PARTITIONS = 24,
     FIELD_TEMPORARY = 25,
+    FIELD_ORDERED = 26,
 };
 
 static uint32_t checksum(const uint8_t *bytes, size_t size, uint64_t log_id)
@@ -115,6 +116,8 @@ size_t catalog_record_encode(const struct catalog_record *record, uint64_t log_i
             p = put_u32(p, FIELD_MAX_DELIVERIES, record->max_deliveries);
         if (record->backoff_ms)
             p = put_u32(p, FIELD_BACKOFF_MS, record->backoff_ms);
+        if (record->is_ordered)
+            p = put(p, FIELD_ORDERED, &record->is_ordered, 1);
     }
     if (record->type == CATALOG_ENTRIES_GONE) {
         p = put_u64(p, FIELD_GAP_FIRST_SEQUENCE, record->gap.first_sequence);
@@ -220,6 +223,9 @@ static void take(struct catalog_record *record, uint16_t tag, const uint8_t *val
         break;
     case FIELD_TEMPORARY:
         record->is_temporary = size == 1 ? value[0] : record->is_temporary;
+        break;
+    case FIELD_ORDERED:
+        record->is_ordered = size == 1 ? value[0] : record->is_ordered;
         break;
     case FIELD_HAS_STOOD:
         record->has_stood = size == 1 ? value[0] : record->has_stood;

@@ -153,11 +153,32 @@ size_t metadata_hide_producer(uint8_t *payload)
     return metadata.length - METADATA_PRODUCER_BYTES;
 }
 
+static inline bool is_named(const struct walrus_field *field, const char *name)
+{
+    return field->name.length == strlen(name) && memcmp(field->name.data, name, strlen(name)) == 0;
+}
+
+bool metadata_find_not_before(struct walrus_slice metadata, struct walrus_slice *value)
+{
+    bool is_found = false;
+    for (struct walrus_slice bytes = take_field(&metadata); bytes.length > 0; bytes = take_field(&metadata)) {
+        struct walrus_field field;
+        if (!decode_field(bytes, &field) || field.kind != WALRUS_FIELD_HEADER)
+            continue;
+        if (is_named(&field, WALRUS_NOT_BEFORE)) {
+            is_found = true;
+            *value = field.value;
+        } else if (is_named(&field, "walrus.reason")) {
+            is_found = false;
+        }
+    }
+    return is_found;
+}
+
 static bool is_dead_letter_header(const struct walrus_field *field)
 {
     for (size_t i = 0; field->kind == WALRUS_FIELD_HEADER && i < DEAD_LETTER_HEADERS; i++) {
-        if (field->name.length == strlen(dead_letter_names[i]) &&
-            memcmp(field->name.data, dead_letter_names[i], field->name.length) == 0)
+        if (is_named(field, dead_letter_names[i]))
             return true;
     }
     return false;

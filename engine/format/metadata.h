@@ -23,6 +23,12 @@ bool metadata_add(uint8_t *buffer, size_t size, size_t *length, const struct wal
 /* As walrus_metadata_next(). Malformed bytes end the fields. */
 bool metadata_next(struct walrus_slice *rest, struct walrus_field *field);
 
+/*
+ * Finds the value of the last header WALRUS_NOT_BEFORE. One that is followed by the reason of a dead letter was meant
+ * for the original job, and does not count.
+ */
+bool metadata_find_not_before(struct walrus_slice metadata, struct walrus_slice *value);
+
 /* Returns why an append must refuse the metadata, or NULL. Sets *counted to the bytes that count for the limit. */
 const char *metadata_problem(struct walrus_slice metadata, size_t payload_bytes, size_t *counted);
 

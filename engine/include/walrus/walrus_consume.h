@@ -5,6 +5,9 @@
  * exists. A group has a cursor, a stored position, on each topic that it consumes. The first read, take or set creates
  * the cursor at the first retained entry, or just after the entries that retention is freeing at that moment.
  * WALRUS_RETAIN_CONSUMED keeps every entry that a cursor has not passed. An open handle without a cursor keeps all.
+ *
+ * Reads and takes pass over an entry that is due later (WALRUS_NOT_BEFORE) or waits for its key
+ * (walrus_group_set_ordered()). Such an entry then counts as given back, and watches are woken when it is ready.
  */
 #ifndef WALRUS_CONSUME_H
 #define WALRUS_CONSUME_H
@@ -176,7 +179,7 @@ enum walrus_code walrus_cursor_give_back(struct walrus_cursor *cursor, uint64_t 
                                          struct walrus_error *error);
 
 enum walrus_run_kind {
-    WALRUS_RUN_NEXT = 0, /* entries that the group gets next: those that were given back, then all new ones */
+    WALRUS_RUN_NEXT = 0, /* those that were given back or wait for their key, then all new ones, due or not */
     WALRUS_RUN_HELD = 1  /* entries that this handle holds */
 };
 
@@ -225,6 +228,19 @@ enum walrus_code walrus_group_set_backoff(struct walrus_log *log, const char *gr
 
 /* Gets the backoff of a group (NULL: "default"). Does no I/O. */
 enum walrus_code walrus_group_get_backoff(struct walrus_log *log, const char *group, uint32_t *backoff_ms,
+                                          struct walrus_error *error);
+
+/*
+ * Stores whether a group (NULL: "default") is ordered; durable on return. An ordered group gets an entry only when
+ * every earlier entry of the topic with the same key is finished: acknowledged, read, moved to a dead-letter topic, or
+ * trimmed and not held. Entries without a key are not ordered. One take returns at most 128 entries, and no two of one
+ * key. Acknowledgements are strict, whatever the consistency is.
+ */
+enum walrus_code walrus_group_set_ordered(struct walrus_log *log, const char *group, bool is_ordered,
+                                          struct walrus_error *error);
+
+/* Gets whether a group (NULL: "default") is ordered. Does no I/O. */
+enum walrus_code walrus_group_get_ordered(struct walrus_log *log, const char *group, bool *is_ordered,
                                           struct walrus_error *error);
 
 /*
@@ -351,7 +367,7 @@ enum walrus_code walrus_cursor_find(struct walrus_topic *topic, const char *grou
 /* How long the entries of one cursor wait. */
 struct walrus_backlog_info {
     uint64_t lag_ns;          /* age of the oldest entry that is not acknowledged; 0: none, or it cannot be read */
-    uint64_t delayed_entries; /* given back, and not due yet */
+    uint64_t delayed_entries; /* given back or passed over, and not due yet */
     uint64_t next_due_in_ns;  /* none of them is due before this time has passed */
 };
 
@@ -359,7 +375,30 @@ struct walrus_backlog_info {
 enum walrus_code walrus_cursor_backlog(struct walrus_topic *topic, const char *group,
                                        struct walrus_backlog_info *backlog, struct walrus_error *error);
 
+/*
+ * A cursor with so many runs of unfinished entries passes over no more until some are finished. A run takes about 150
+ * bytes. It has consecutive entries of one key, or up to 64 small ones that are due later.
+ */
+#define WALRUS_PASSED_RUNS_MAX 1500000U
+
+/* The entries that the reads and takes of one cursor have passed over. Those that none has reached do not count. */
+struct walrus_schedule_info {
+    uint64_t waiting_for_key; /* an earlier entry of their key is unfinished */
+    uint64_t due_later;       /* by their header; they are among the delayed entries of walrus_backlog_info */
+    bool is_at_limit;         /* WALRUS_PASSED_RUNS_MAX is reached */
+};
+
+/* Describes those of one group (NULL: "default"). Does no I/O. Fails as walrus_cursor_find() does. */
+enum walrus_code walrus_cursor_schedule(struct walrus_topic *topic, const char *group,
+                                        struct walrus_schedule_info *schedule, struct walrus_error *error);
+
 /* ---- consumers of a replica -------------------------------------------------------------------------------------- */
+
+/*
+ * On a replica, one read or take passes over only a few thousand entries. It then succeeds with none, and wakes the
+ * watches. Returns whether the handle's last one has ended so, and has to be repeated. A peek does not count.
+ */
+bool walrus_cursor_is_searching(const struct walrus_cursor *cursor);
 
 /*
  * Returns the earliest end of a lease, job timeout or delay in nanoseconds since the epoch, or UINT64_MAX if there is

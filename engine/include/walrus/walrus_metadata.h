@@ -66,8 +66,22 @@ bool walrus_metadata_find(struct walrus_slice metadata, enum walrus_field_kind k
                           struct walrus_field *field);
 
 /*
+ * The header that says when an entry is due. No group gets the entry for the first time before then. The value is an
+ * RFC 3339 time such as 2026-01-31T12:00:00Z, or seconds since the epoch such as @1769860800.5.
+ */
+#define WALRUS_NOT_BEFORE "walrus.not-before"
+
+/*
+ * Gets the time in the last such header, or 0. A header that is followed by walrus.reason does not count, so a dead
+ * letter is not delayed again. WALRUS_E_INVALID, and 0, if the value is malformed or more than 3660 days after
+ * `appended_ns`. An append refuses such an entry, and one that an earlier version has stored is due at once.
+ */
+enum walrus_code walrus_metadata_not_before(struct walrus_slice metadata, uint64_t appended_ns, uint64_t *due_ns,
+                                            struct walrus_error *error);
+
+/*
  * Returns the metadata of an entry that a read has handed out, or of a copy of that struct. It is valid as long as the
- * payload, and an append accepts it as it is.
+ * payload, and an append accepts it as it is, unless walrus_metadata_not_before() refuses it.
  */
 struct walrus_slice walrus_entry_metadata(const struct walrus_entry *entry);
 

@@ -46,6 +46,12 @@ enum walrus_code walrus_open_replica(const struct walrus_options *options, struc
  */
 void walrus_replica_label_dead_letters(struct walrus_log *log);
 
+/*
+ * Makes a replica allow ordered groups, and check and obey the header WALRUS_NOT_BEFORE, as other logs always do.
+ * Version 0.2.2 does not, so all replicas must call this at the same change, and again after each open.
+ */
+void walrus_replica_schedule_jobs(struct walrus_log *log);
+
 /* The namespace in which dead letters wait for another log. */
 #define WALRUS_TRANSIT_NAMESPACE "walrus-transit-5d1c7e40"
 

@@ -8,6 +8,7 @@
 #include "store/consume/checkpoint.h"
 #include "store/consume/kept.h"
 #include "store/consume/queue_state.h"
+#include "store/consume/schedule.h"
 #include "store/state/log_state.h"
 #include "store/read/read.h"
 
@@ -75,11 +76,14 @@ static enum walrus_code deliver_locked(struct walrus_cursor *handle, const struc
     claim.backoff_ms = is_last ? 0 : backoff_ms;
     if (code == WALRUS_OK && !hold_run_locked(handle, run, entries, &claim))
         code = group_cursor_no_memory(cursor->topic, error);
-    if (code != WALRUS_OK)
+    if (code != WALRUS_OK) {
         cursor->queue.redeliveries -= repeated;
-    else if (terms->lease_ms != 0)
+        return code;
+    }
+    schedule_note_taken_locked(cursor, entries);
+    if (terms->lease_ms != 0)
         cursor_worker_note_leases(cursor);
-    return code;
+    return WALRUS_OK;
 }
 
 static enum walrus_code would_block(const struct group_cursor *cursor, struct walrus_error *error)
@@ -90,8 +94,7 @@ static enum walrus_code would_block(const struct group_cursor *cursor, struct wa
 /* The first time the cursor comes into being where it stands. */
 static enum walrus_code create_locked(struct group_cursor *cursor, struct walrus_error *error)
 {
-    struct cursor_place here = {cursor->claims.position.sequence, cursor->claims.position.offset};
-    return checkpoint_locked(cursor, here, error);
+    return checkpoint_locked(cursor, group_cursor_low_locked(cursor), error);
 }
 
 /* Under a limit, a job that kills its worker must not use up the deliveries of its neighbors. So entries that come
@@ -115,16 +118,19 @@ static enum walrus_code take_locked(struct walrus_cursor *handle, const struct w
                                     uint64_t *exhausted, struct walrus_error *error)
 {
     struct group_cursor *cursor = handle->shared;
-    struct cursor_run run = {0};
+    struct cursor_run run = {.purpose = RUN_TAKE};
     bool nonblock = (flags & WALRUS_NONBLOCK) != 0, limited = terms->max_deliveries > 0;
     uint32_t backoff_ms = atomic_load_explicit(&cursor->group->backoff_ms, memory_order_relaxed);
     bool stores_counts = terms->as_jobs || backoff_ms != 0;
-    while (stores_counts && !nonblock && !queue_state_ready_locked(cursor))
-        ;
-    if (cursor->topic->log->is_replica)
-        group_cursor_expire_locked(cursor);
-    enum walrus_code code = limited ? fetch_limited_locked(cursor, limits, entries, &run, error)
-                                    : cursor_fetch_locked(cursor, limits, entries, &run, error);
+    enum walrus_code code;
+    do {
+        while (stores_counts && !nonblock && !queue_state_ready_locked(cursor))
+            ;
+        if (cursor->topic->log->is_replica)
+            group_cursor_expire_locked(cursor);
+        code = limited ? fetch_limited_locked(cursor, limits, entries, &run, error)
+                       : cursor_fetch_locked(cursor, limits, entries, &run, error);
+    } while (code == WALRUS_OK && cursor_search_goes_on_locked(handle, &run, flags, &code, error));
     if (code == WALRUS_OK && !atomic_load(&cursor->exists))
         code = nonblock ? would_block(cursor, error) : create_locked(cursor, error);
     if (code != WALRUS_OK || entries->count == 0)
@@ -242,7 +248,7 @@ static const struct outstanding_range *first_of_kind_locked(const struct walrus_
     /* Most handles hold one range or none, and most groups have no entry that waits. Neither needs a walk. */
     if (kind == WALRUS_RUN_HELD && (!range || !range->next))
         return range && range->end > from ? range : NULL;
-    if (kind == WALRUS_RUN_NEXT && !outstanding_first_available(set))
+    if (kind == WALRUS_RUN_NEXT && !outstanding_first_available(set) && outstanding_waiting_for_key(set) == 0)
         return NULL;
     range = outstanding_from(set, from);
     while (range && !is_of_kind(range, handle, kind))
@@ -318,7 +324,7 @@ static enum walrus_code acknowledge_locked(struct walrus_cursor *handle, uint64_
         code = group_cursor_no_memory(cursor->topic, error);
     if (code != WALRUS_OK)
         return code;
-    struct checkpoint_step step = {.consistency = cursor_consistency(handle)};
+    struct checkpoint_step step = {.consistency = cursor_ack_consistency(handle)};
     step.before = step.after = group_cursor_low_without_locked(cursor, first, first + count);
     if (step.after.sequence <= first || step.after.sequence < cursor->queue.unsaved_end)
         code = persist_unordered_locked(cursor, &step, first, first + count, again, error);

@@ -16,7 +16,10 @@
 /* The snapshot is a sequence of 64-bit words. These are their indexes in a cursor, a range and a keeper. */
 enum { TOPIC, GROUP, POSITION, OVERTAKEN, REDELIVERIES, DEAD_LETTERS, MISSED, RANGES, KEEPERS, CURSOR_WORDS };
 enum { FIRST, END, HOLDER, KEEPER_WORDS, LEASE_END = KEEPER_WORDS, TAKEN, DELIVERIES, FLAGS, RANGE_WORDS };
-enum { FLAG_AVAILABLE = 1, FLAG_REVOCABLE = 2, FLAG_DELAYED = 4, BACKOFF_SHIFT = 32 };
+enum { FLAG_AVAILABLE = 1, FLAG_REVOCABLE = 2, FLAG_DELAYED = 4, FLAG_LATER = 8, FLAG_KEY = 16, BACKOFF_SHIFT = 32 };
+
+/* In a cursor's count of ranges: one more word follows the cursor, which says how far the keys are known. */
+#define HAS_KEYED_END (UINT64_C(1) << 63)
 
 #define MAGIC UINT64_C(0x31437375726c6177) /* "walrusC1" */
 #define WORD_BYTES sizeof(uint64_t)
@@ -125,15 +128,18 @@ static void put_range(struct outstanding_range *range, void *context)
                        (uint64_t)range->backoff_ms << BACKOFF_SHIFT;
     } else if (outstanding_is_delayed(range)) {
         words[LEASE_END] = range->lease_end_ns + writer->clock_offset_ns;
-        words[FLAGS] = FLAG_DELAYED;
+        words[FLAGS] = FLAG_DELAYED | (range->is_later ? FLAG_LATER : 0);
     }
+    words[FLAGS] |= range->key != NO_KEY ? FLAG_KEY : 0;
     put_words(writer, words, RANGE_WORDS);
+    put_words(writer, &range->key, range->key != NO_KEY);
 }
 
 static void put_cursor_locked(struct writer *writer, struct group_cursor *cursor)
 {
     const struct walrus_cursor *keeper;
     group_cursor_settle_locked(cursor);
+    uint64_t keyed_end = cursor->claims.outstanding.keyed_end;
     uint64_t words[CURSOR_WORDS] = {
         [TOPIC] = cursor->topic->id,
         [GROUP] = cursor->group->id,
@@ -142,10 +148,11 @@ static void put_cursor_locked(struct writer *writer, struct group_cursor *cursor
         [REDELIVERIES] = cursor->queue.redeliveries,
         [DEAD_LETTERS] = cursor->queue.dead_letters,
         [MISSED] = cursor->queue.missed,
-        [RANGES] = cursor->claims.outstanding.range_count,
+        [RANGES] = cursor->claims.outstanding.range_count | (keyed_end != 0 ? HAS_KEYED_END : 0),
     };
     DL_COUNT2(cursor->keepers, keeper, words[KEEPERS], kept_next);
     put_words(writer, words, CURSOR_WORDS);
+    put_words(writer, &keyed_end, keyed_end != 0);
     outstanding_each(&cursor->claims.outstanding, put_range, writer);
     for (keeper = cursor->keepers; keeper; keeper = keeper->kept_next)
         put_words(writer, (uint64_t[]){keeper->kept_first, keeper->kept_end, keeper->holder_id}, KEEPER_WORDS);
@@ -212,10 +219,13 @@ static bool get_words(struct reader *reader, uint64_t *words, size_t count)
 /* Reads past the ranges and keepers of a cursor. False: they are invalid. */
 static bool skip_cursor(struct reader *reader, const uint64_t cursor[CURSOR_WORDS])
 {
-    uint64_t words[RANGE_WORDS], previous_end = 0;
-    for (uint64_t i = 0; i < cursor[RANGES]; i++) {
+    uint64_t words[RANGE_WORDS], previous_end = 0, extra = 0;
+    if (!get_words(reader, &extra, (cursor[RANGES] & HAS_KEYED_END) != 0) || extra > cursor[POSITION])
+        return false;
+    for (uint64_t i = 0; i < (cursor[RANGES] & ~HAS_KEYED_END); i++) {
         if (!get_words(reader, words, RANGE_WORDS) || words[FIRST] < previous_end || words[FIRST] >= words[END] ||
-            words[END] > cursor[POSITION] || words[DELIVERIES] > UINT32_MAX)
+            words[END] > cursor[POSITION] || words[DELIVERIES] > UINT32_MAX ||
+            !get_words(reader, &extra, (words[FLAGS] & FLAG_KEY) != 0))
             return false;
         previous_end = words[END];
     }
@@ -255,6 +265,7 @@ static bool get_range_locked(struct reader *reader, struct group_cursor *cursor,
                                       .deliveries = (uint32_t)words[DELIVERIES],
                                       .lease_end_ns = NO_LEASE,
                                       .available = true};
+    (void)get_words(reader, &range.key, (words[FLAGS] & FLAG_KEY) != 0);
     struct walrus_cursor *handle = find_handle_locked(cursor, words[HOLDER]);
     if (handle) {
         range.holder = &handle->holder;
@@ -266,6 +277,7 @@ static bool get_range_locked(struct reader *reader, struct group_cursor *cursor,
     } else if (words[FLAGS] & FLAG_DELAYED) {
         range.lease_end_ns = group_cursor_local_time(min_u64(words[LEASE_END], INT64_MAX), offset_ns);
         range.available = false;
+        range.is_later = (words[FLAGS] & FLAG_LATER) != 0;
     }
     return outstanding_restore(into, &range);
 }
@@ -281,7 +293,8 @@ static enum walrus_code get_cursor_locked(struct reader reader, const uint64_t w
         return error_set(error, WALRUS_E_RANGE, 0,
                          "restore group '%s' on '%s': it stands at %" PRIu64 ", but the topic ends at %" PRIu64,
                          cursor->group->name, cursor->topic->name, words[POSITION], view.end_sequence);
-    for (uint64_t i = 0; i < words[RANGES]; i++) {
+    (void)get_words(&reader, &claims.outstanding.keyed_end, (words[RANGES] & HAS_KEYED_END) != 0);
+    for (uint64_t i = 0; i < (words[RANGES] & ~HAS_KEYED_END); i++) {
         if (!get_range_locked(&reader, cursor, &claims.outstanding)) {
             outstanding_clear(&claims.outstanding);
             return no_memory(error);

@@ -1,18 +1,21 @@
 #include "store/consume/cursor.h"
 
 #include <inttypes.h>
+#include <sched.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "base/error.h"
+#include "format/not_before.h"
 #include "store/consume/checkpoint.h"
 #include "store/consume/cursor_table.h"
 #include "store/consume/delay.h"
 #include "store/consume/kept.h"
 #include "store/consume/queue_state.h"
 #include "store/consume/read_ahead.h"
+#include "store/consume/schedule.h"
 #include "store/state/log_state.h"
 #include "store/read/read.h"
 #include "store/read/seek.h"
@@ -31,6 +34,13 @@ struct walrus_consistency cursor_consistency(const struct walrus_cursor *handle)
     if (!group_own_consistency(handle->shared->group, &consistency))
         consistency = handle->shared->topic->log->options.consistency;
     return consistency;
+}
+
+struct walrus_consistency cursor_ack_consistency(const struct walrus_cursor *handle)
+{
+    if (group_is_ordered(handle->shared->group))
+        return (struct walrus_consistency){.mode = WALRUS_STRICTLY_AT_ONCE};
+    return cursor_consistency(handle);
 }
 
 enum walrus_code cursor_lock(struct walrus_cursor *handle, unsigned flags, struct walrus_error *error)
@@ -160,6 +170,9 @@ enum walrus_code cursor_fetch_locked(struct group_cursor *cursor, const struct w
                                      struct walrus_entries *entries, struct cursor_run *run, struct walrus_error *error)
 {
     enum walrus_code code;
+    run->is_unfinished = false;
+    if (schedule_needs_search_locked(cursor))
+        return schedule_search_locked(cursor, limits, entries, run, error);
     do {
         const struct outstanding_range *range = group_cursor_again_locked(cursor);
         if (!range && run->fetched && !run->again && run->first == cursor->claims.position.sequence)
@@ -175,7 +188,34 @@ enum walrus_code cursor_fetch_locked(struct group_cursor *cursor, const struct w
         /* Retention may overtake the cursor at any moment. */
     } while (code == WALRUS_E_RANGE && atomic_load(&cursor->topic->first.sequence) != cursor->settled_first);
     run->fetched = code == WALRUS_OK && entries->count > 0;
+    if (run->fetched && !schedule_cut_run_locked(cursor, entries, run))
+        return schedule_search_locked(cursor, limits, entries, run, error);
     return code;
+}
+
+bool cursor_search_goes_on_locked(struct walrus_cursor *handle, const struct cursor_run *run, unsigned flags,
+                                  enum walrus_code *code, struct walrus_error *error)
+{
+    struct group_cursor *cursor = handle->shared;
+    if (run->purpose == RUN_PEEK)
+        return false;
+    if (cursor->topic->log->is_replica) {
+        atomic_store(&handle->is_searching, run->is_unfinished);
+        cursor->wake_due |= run->is_unfinished;
+        return false;
+    }
+    if (!run->is_unfinished)
+        return false;
+    if (flags & WALRUS_NONBLOCK) {
+        *code = error_set(error, WALRUS_E_WOULD_BLOCK, 0, "many entries of '%s' are not ready; try again",
+                          cursor->topic->name);
+        return false;
+    }
+    group_cursor_unlock(cursor);
+    sched_yield();
+    pthread_mutex_lock(&cursor->lock);
+    *code = group_cursor_check_locked(cursor, error);
+    return *code == WALRUS_OK;
 }
 
 void cursor_advance_locked(struct group_cursor *cursor, const struct walrus_position *after)
@@ -232,6 +272,46 @@ static void ask_for_next(struct group_cursor *cursor, const struct walrus_read_l
         read_ahead_ask(log_read_ahead(cursor->topic->log), cursor->piece, cursor->topic, &run->after, limits);
 }
 
+/* Makes durable what earlier reads have finished, and first .. end - 1 with it. */
+static enum walrus_code save_read_locked(struct group_cursor *cursor, const struct checkpoint_step *step,
+                                         uint64_t first, uint64_t end, bool *again, struct walrus_error *error)
+{
+    const struct checkpoint_step low = {{.mode = WALRUS_STRICTLY_AT_ONCE}, false, step->before, step->before};
+    if (step->nonblock)
+        return error_set(error, WALRUS_E_WOULD_BLOCK, 0, "reading '%s' would wait for its cursor to be saved",
+                         cursor->topic->name);
+    enum walrus_code code = checkpoint_step_locked(cursor, &low, again, error);
+    if (code != WALRUS_OK || *again)
+        return code;
+    *again = !queue_state_ready_locked(cursor);
+    return *again ? WALRUS_OK : queue_state_save_done_locked(cursor, first, end, error);
+}
+
+/*
+ * The slot cannot pass a job that was passed over, perhaps for years. So reads beyond it go to the queue file, as
+ * acknowledgements out of order do. These and the slot's lag share one interval.
+ */
+static enum walrus_code persist_read_locked(struct group_cursor *cursor, const struct cursor_run *run,
+                                            const struct checkpoint_step *step, bool *again, struct walrus_error *error)
+{
+    uint64_t end = run->after.sequence;
+    bool is_strict = step->consistency.mode == WALRUS_STRICTLY_AT_ONCE;
+    uint64_t records_end = is_strict ? end : max_u64(end, cursor->queue.unsaved_end);
+    if (step->after.sequence >= records_end || !run->fetched || !atomic_load(&cursor->schedule.is_used))
+        return checkpoint_step_locked(cursor, step, again, error);
+    if (is_strict)
+        return save_read_locked(cursor, step, run->first, end, again, error);
+    checkpoint_notice_locked(cursor);
+    uint64_t lag = step->before.sequence - min_u64(step->before.sequence, atomic_load(&cursor->durable_sequence));
+    enum walrus_code code = WALRUS_OK;
+    if (!atomic_load(&cursor->exists) ||
+        lag + cursor->queue.unsaved + (end - run->first) > step->consistency.interval_entries)
+        code = save_read_locked(cursor, step, 0, 0, again, error);
+    if (code == WALRUS_OK && !*again)
+        queue_state_note_done_locked(cursor, run->first, end);
+    return code;
+}
+
 static enum walrus_code read_locked(struct walrus_cursor *handle, const struct walrus_read_limits *limits,
                                     const struct walrus_consistency *consistency, unsigned flags,
                                     struct walrus_entries *entries, struct cursor_run *run, bool *again,
@@ -246,7 +326,8 @@ static enum walrus_code read_locked(struct walrus_cursor *handle, const struct w
     if (!(flags & WALRUS_PEEK) && !fetched)
         checkpoint_early_locked(cursor, consistency);
     enum walrus_code code = cursor_fetch_locked(cursor, limits, entries, run, error);
-    if (code != WALRUS_OK || (flags & WALRUS_PEEK))
+    *again = code == WALRUS_OK && cursor_search_goes_on_locked(handle, run, flags, &code, error);
+    if (code != WALRUS_OK || *again || (flags & WALRUS_PEEK))
         return code;
     if (entries->count == 0 && atomic_load_explicit(&cursor->exists, memory_order_relaxed))
         return WALRUS_OK;
@@ -261,9 +342,10 @@ static enum walrus_code read_locked(struct walrus_cursor *handle, const struct w
         step_of_run(cursor, run, &step);
         /* How much the thread reads depends on when it runs. */
         if (waits_each_time(run, consistency) && !step.nonblock && !cursor->topic->log->is_replica &&
+            !schedule_needs_search_locked(cursor) &&
             !is_small(cursor, limits) && limits->max_bytes <= NEXT_BYTES_MAX)
             ask_for_next(cursor, limits, run);
-        code = checkpoint_step_locked(cursor, &step, again, error);
+        code = persist_read_locked(cursor, run, &step, again, error);
     }
     if (code != WALRUS_OK)
         entries_reset(entries);
@@ -298,7 +380,7 @@ static bool read_one_ahead(struct group_cursor *cursor, const struct walrus_read
     uint64_t lag = next->sequence + 1 - atomic_load_explicit(&cursor->durable_sequence, memory_order_relaxed);
     bool under_way = atomic_load_explicit(&cursor->checkpoint.ahead_state, memory_order_relaxed) == AHEAD_UNDER_WAY;
     if (next->sequence != cursor->claims.position.sequence ||
-        !fits(limits, next->length, cursor->topic->delimiter_bytes) ||
+        !fits(limits, next->length, cursor->topic->delimiter_bytes) || not_before_of(next) != 0 ||
         lag > (under_way ? consistency->interval_entries : consistency->interval_entries / 2))
         return false;
     entries_reset(entries);
@@ -342,7 +424,9 @@ enum walrus_code cursor_read(struct walrus_cursor *handle, const struct walrus_r
                          handle->shared->topic->name);
         again = false;
     }
-    struct cursor_run run = {0};
+    struct cursor_run run = {.purpose = flags & WALRUS_PEEK ? RUN_PEEK : RUN_READ};
+    if (!(flags & WALRUS_PEEK))
+        atomic_store_explicit(&handle->is_searching, false, memory_order_relaxed);
     while (again)
         code = read_locked(handle, &bounded, &consistency, flags, entries, &run, &again, error);
     if ((flags & WALRUS_PEEK) == 0 && (handle->kept_end != 0 || end_before != 0))

@@ -29,11 +29,18 @@ enum walrus_code cursor_close(struct walrus_cursor *handle, struct walrus_error 
 
 struct walrus_consistency cursor_consistency(const struct walrus_cursor *handle);
 
+/* In an ordered group it is strict: a crash must not repeat a job whose successor is finished. */
+struct walrus_consistency cursor_ack_consistency(const struct walrus_cursor *handle);
+
 /* With WALRUS_NONBLOCK: or WALRUS_E_WOULD_BLOCK. Fails, without the lock, when the group was deleted. */
 enum walrus_code cursor_lock(struct walrus_cursor *handle, unsigned flags, struct walrus_error *error);
 
+enum run_purpose { RUN_READ, RUN_PEEK, RUN_TAKE };
+
 /* What a call hands out. */
 struct cursor_run {
+    enum run_purpose purpose;
+    bool is_unfinished;           /* there is none yet, and the search has to go on (schedule.h) */
     bool fetched;                 /* there is one, in the entries that it came with */
     bool again;                   /* it was given back before */
     uint64_t first;               /* its first entry */
@@ -41,12 +48,20 @@ struct cursor_run {
 };
 
 /*
- * Reads the next entries: of those given back, else new ones. For a call that had given up the lock, with the entries
- * and the run as they were then: nothing is read if new ones are still the next. Needs the lock.
+ * Reads the next entries that are ready: of those given back or passed over, else new ones. For a call that had given
+ * up the lock, with the entries and the run as they were then: nothing is read if new ones are still the next. Needs
+ * the lock.
  */
 enum walrus_code cursor_fetch_locked(struct group_cursor *cursor, const struct walrus_read_limits *limits,
                                      struct walrus_entries *entries, struct cursor_run *run,
                                      struct walrus_error *error);
+
+/*
+ * After a fetch that succeeded. True: its search is unfinished, so the call must start again; others have had the lock
+ * meanwhile. A replica ends the call instead, and a call that may not wait fails. Needs the lock.
+ */
+bool cursor_search_goes_on_locked(struct walrus_cursor *handle, const struct cursor_run *run, unsigned flags,
+                                  enum walrus_code *code, struct walrus_error *error);
 
 /* New entries were handed out. Needs the lock. */
 void cursor_advance_locked(struct group_cursor *cursor, const struct walrus_position *after);

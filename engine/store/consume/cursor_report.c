@@ -8,9 +8,13 @@
 #include "base/error.h"
 #include "store/consume/checkpoint.h"
 #include "store/consume/cursor_table.h"
+#include "store/consume/schedule.h"
 #include "store/state/log_state.h"
 #include "store/read/read.h"
 #include "store/read/seek.h"
+
+/* One report looks up the offsets of so many ranges. After an open there can be a million, under the cursor's lock. */
+#define LOOKUPS_MAX 1024U
 
 static uint64_t offset_of(struct walrus_topic *topic, uint64_t sequence, uint64_t otherwise)
 {
@@ -24,6 +28,8 @@ struct measure {
     const struct topic_view *view;
     uint64_t entries, bytes;
     uint64_t oldest_taken_ns;
+    uint64_t lookups;
+    uint64_t unmeasured_entries;
 };
 
 /* Where a range was cut nobody has read the offset since: it is looked up once. */
@@ -35,12 +41,18 @@ static void measure_range(struct outstanding_range *range, void *context)
         measure->oldest_taken_ns = min_u64(measure->oldest_taken_ns, range->taken_ns);
     if (range->end <= view->first_sequence)
         return;
+    uint64_t entries = range->end - max_u64(range->first, view->first_sequence);
+    measure->entries += entries;
+    if ((range->first_offset == OFFSET_UNKNOWN || range->end_offset == OFFSET_UNKNOWN) &&
+        measure->lookups++ >= LOOKUPS_MAX) {
+        measure->unmeasured_entries += entries;
+        return;
+    }
     if (range->first_offset == OFFSET_UNKNOWN)
         range->first_offset = offset_of(measure->topic, range->first, view->first_offset);
     if (range->end_offset == OFFSET_UNKNOWN)
         range->end_offset = offset_of(measure->topic, range->end, range->first_offset);
     uint64_t from = max_u64(range->first_offset, view->first_offset);
-    measure->entries += range->end - max_u64(range->first, view->first_sequence);
     measure->bytes += range->end_offset > from ? range->end_offset - from : 0;
 }
 
@@ -58,6 +70,9 @@ static void describe(struct group_cursor *cursor, struct walrus_cursor_info *inf
         cursor->claims.position.offset = offset_of(topic, cursor->claims.position.sequence, view.first_offset);
     struct measure measure = {.topic = topic, .view = &view, .oldest_taken_ns = UINT64_MAX};
     outstanding_each(&cursor->claims.outstanding, measure_range, &measure);
+    if (measure.unmeasured_entries > 0) /* they count with the topic's average size */
+        measure.bytes += measure.unmeasured_entries *
+                         ((view.end_offset - view.first_offset) / (view.end_sequence - view.first_sequence));
     info->group = cursor->group->name;
     info->durable_sequence = max_u64(atomic_load(&cursor->durable_sequence), view.first_sequence);
     info->lag_entries = view.end_sequence - min_u64(position, view.end_sequence) -
@@ -71,11 +86,12 @@ static void describe(struct group_cursor *cursor, struct walrus_cursor_info *inf
     if (!group_own_consistency(cursor->group, &info->consistency))
         info->consistency = topic->log->options.consistency;
     uint64_t now_ns = group_cursor_clock_ns(topic->log);
+    const struct outstanding *set = &cursor->claims.outstanding;
+    uint64_t not_ready = outstanding_delayed_at(set, now_ns) + outstanding_waiting_for_key(set);
     *queue = (struct walrus_queue_info){
         .in_flight = cursor->claims.outstanding.held_entries,
         .oldest_age_ns = now_ns - min_u64(measure.oldest_taken_ns, now_ns),
-        .waiting_again =
-            cursor->claims.outstanding.given_back_entries - outstanding_delayed_at(&cursor->claims.outstanding, now_ns),
+        .waiting_again = set->given_back_entries - min_u64(set->given_back_entries, not_ready),
         .redeliveries = cursor->queue.redeliveries,
         .dead_letters = cursor->queue.dead_letters,
         .missed_entries = cursor->queue.missed,
@@ -179,6 +195,20 @@ enum walrus_code cursors_backlog(struct walrus_topic *topic, const char *name, s
     enum walrus_code code = find_existing(topic, name, &cursor, error);
     if (code == WALRUS_OK) {
         describe_backlog(cursor, backlog);
+        group_cursor_release(cursor);
+    }
+    return code;
+}
+
+enum walrus_code cursors_schedule(struct walrus_topic *topic, const char *name, struct walrus_schedule_info *schedule,
+                                  struct walrus_error *error)
+{
+    struct group_cursor *cursor = NULL;
+    enum walrus_code code = find_existing(topic, name, &cursor, error);
+    if (code == WALRUS_OK) {
+        pthread_mutex_lock(&cursor->lock);
+        *schedule = schedule_describe_locked(cursor);
+        group_cursor_unlock(cursor);
         group_cursor_release(cursor);
     }
     return code;

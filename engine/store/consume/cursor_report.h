@@ -6,12 +6,14 @@
 
 typedef int cursor_visit(const struct walrus_cursor_info *cursor, const struct walrus_queue_info *queue, void *context);
 
-/* walrus_cursor_list_queues(), walrus_cursor_find() and walrus_cursor_backlog(), arguments checked. */
+/* walrus_cursor_list_queues(), _find(), _backlog() and _schedule(), arguments checked. */
 enum walrus_code cursors_list(struct walrus_topic *topic, cursor_visit *visit, void *context,
                               struct walrus_error *error);
 enum walrus_code cursors_describe(struct walrus_topic *topic, const char *group, struct walrus_cursor_info *info,
                                   struct walrus_queue_info *queue, struct walrus_error *error);
 enum walrus_code cursors_backlog(struct walrus_topic *topic, const char *group, struct walrus_backlog_info *backlog,
                                  struct walrus_error *error);
+enum walrus_code cursors_schedule(struct walrus_topic *topic, const char *group, struct walrus_schedule_info *schedule,
+                                  struct walrus_error *error);
 
 #endif

@@ -180,6 +180,8 @@ void group_cursor_leave(struct walrus_cursor *handle)
     if (last) {
         walrus_entries_free(&cursor->ahead);
         cursor->ahead_next = 0;
+        entry_window_free(&cursor->schedule.of_new);
+        entry_window_free(&cursor->schedule.of_old);
         read_ahead_drop(log_read_ahead(topic->log), cursor->piece);
         cursor->piece = NULL;
         /* With no handle nobody holds anything. A lease that ended, and whose entries went to others, may still be

@@ -93,6 +93,9 @@ static enum walrus_code move_locked(struct walrus_cursor *handle, uint64_t seque
         code = checkpoint_ready_data(cursor, sequence + 1, error);
     if (code == WALRUS_OK)
         code = queue_state_begin_locked(cursor, error);
+    /* A full disk may have left the acknowledgement of an earlier job of the key in memory. */
+    if (code == WALRUS_OK && group_is_ordered(cursor->group))
+        code = queue_state_save_pending_locked(cursor, error);
     if (code == WALRUS_OK && !outstanding_cut(set, sequence, sequence + 1))
         code = group_cursor_no_memory(cursor->topic, error);
     if (code == WALRUS_OK) {

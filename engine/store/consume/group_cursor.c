@@ -28,6 +28,8 @@ struct group_cursor *group_cursor_create(struct walrus_topic *topic, struct grou
     group_acquire(group);
     atomic_init(&cursor->references, 1);
     atomic_init(&cursor->kept_from, NOTHING_KEPT);
+    cursor->schedule.runs_max = WALRUS_PASSED_RUNS_MAX;
+    cursor->schedule.clock_offset_ns = group_cursor_clock_offset_ns(topic->log);
     pthread_mutex_init(&cursor->lock, NULL);
     pthread_cond_init(&cursor->checkpoint.ended, NULL);
     return cursor;
@@ -45,6 +47,8 @@ void group_cursor_release(struct group_cursor *cursor)
     outstanding_clear(&cursor->claims.outstanding);
     queue_stream_close(&log_groups(cursor->topic->log)->queue, cursor->checkpoint.stream);
     walrus_entries_free(&cursor->ahead);
+    entry_window_free(&cursor->schedule.of_new);
+    entry_window_free(&cursor->schedule.of_old);
     queue_records_free(&cursor->queue.unsaved_runs);
     pthread_cond_destroy(&cursor->checkpoint.ended);
     pthread_mutex_destroy(&cursor->lock);
@@ -140,7 +144,7 @@ void group_cursor_settle_locked(struct group_cursor *cursor)
     bool exists = atomic_load_explicit(&cursor->exists, memory_order_relaxed);
     if (exists && first == atomic_load_explicit(&cursor->settled_first, memory_order_relaxed)) {
         pass_gap_locked(cursor);
-        const struct outstanding_range *range = outstanding_first_available(&cursor->claims.outstanding);
+        const struct outstanding_range *range = outstanding_first_forgettable(&cursor->claims.outstanding);
         if (!range || range->first >= first)
             return;
     }
@@ -184,6 +188,17 @@ bool topic_consumed_locked(const struct walrus_topic *topic, uint64_t *sequence)
     return any;
 }
 
+void topic_wake_passed(struct walrus_topic *topic)
+{
+    bool has_passed = false;
+    pthread_mutex_lock(&topic->lock);
+    for (const struct group_cursor *cursor = topic->cursors; cursor && !has_passed; cursor = cursor->next)
+        has_passed = atomic_load(&cursor->schedule.is_used);
+    pthread_mutex_unlock(&topic->lock);
+    if (has_passed)
+        topic_wake(topic);
+}
+
 /* ---- leases ---- */
 
 uint64_t group_cursor_clock_ns(const struct walrus_log *log)
@@ -216,8 +231,12 @@ const struct outstanding_range *group_cursor_again_locked(struct group_cursor *c
 
 void group_cursor_unlock(struct group_cursor *cursor)
 {
-    bool wake = cursor->wake_due;
-    cursor->wake_due = false;
+    struct outstanding *set = &cursor->claims.outstanding;
+    bool has_room = set->range_count < cursor->schedule.stopped_at_runs;
+    bool wake = cursor->wake_due || set->has_released || has_room;
+    cursor->wake_due = set->has_released = false;
+    if (has_room)
+        cursor->schedule.stopped_at_runs = 0;
     pthread_mutex_unlock(&cursor->lock);
     if (wake)
         topic_wake(cursor->topic);

@@ -21,6 +21,7 @@
 
 #include "format/cursor_slot.h"
 #include "store/consume/claims.h"
+#include "store/consume/entry_window.h"
 #include "store/consume/group_table.h"
 #include "store/consume/queue_file.h"
 #include "store/topic/topic.h"
@@ -74,6 +75,15 @@ struct cursor_queue {
     struct queue_records unsaved_runs;
 };
 
+/* What searches keep beside the claims (schedule.h). No choice of a job depends on it. Guarded by the cursor's lock. */
+struct cursor_schedule {
+    struct entry_window of_new, of_old; /* entries from the position on, and before it */
+    size_t runs_max;                    /* WALRUS_PASSED_RUNS_MAX, except in tests */
+    size_t stopped_at_runs;             /* a search has met that limit with so many ranges; 0: none has */
+    uint64_t clock_offset_ns;           /* at the last search */
+    atomic_bool is_used;                /* there was a search; a trim reads it without the lock */
+};
+
 struct group_cursor {
     struct cursor_link link;    /* first, so that the link converts to the cursor */
     struct walrus_topic *topic; /* owns the cursor; handles hold references to the topic */
@@ -111,6 +121,7 @@ struct group_cursor {
     uint64_t slot;
     struct cursor_checkpoint checkpoint;
     struct cursor_queue queue;
+    struct cursor_schedule schedule;
 
     /* cursor_worker.lock */
     struct group_cursor *queue_next;              /* among those that wait for a checkpoint */
@@ -124,6 +135,7 @@ struct walrus_cursor {
     struct group_cursor *shared;
     bool has_own;
     struct walrus_consistency own;
+    atomic_bool is_searching; /* walrus_cursor_is_searching() */
     /* lock of the shared cursor */
     struct holder holder;
     uint64_t kept_first, kept_end; /* what it keeps (kept.h); kept_end 0: nothing */
@@ -178,8 +190,11 @@ void group_cursor_expire_locked(struct group_cursor *cursor);
 const struct outstanding_range *group_cursor_again_locked(struct group_cursor *cursor);
 /* The entry that comes next. Likewise. */
 uint64_t group_cursor_next_locked(struct group_cursor *cursor);
-/* Ends the lock, and wakes others if leases were found to have ended: the worker does not find them any more. */
+/* Ends the lock, and wakes others if jobs have become ready: leases have ended, a key is free, or there is room. */
 void group_cursor_unlock(struct group_cursor *cursor);
+
+/* After a trim, which may have removed the jobs that held up others. The caller may hold a trim_lock. */
+void topic_wake_passed(struct walrus_topic *topic);
 
 /*
  * What retention by consumption goes by: the lowest durable position of the topic's cursors; 0 where one is damaged, or

@@ -70,8 +70,10 @@ static void record_of_group(const struct group *group, enum catalog_record_type 
     record->is_temporary = group->is_temporary && type == CATALOG_GROUP_CREATED;
     if (type == CATALOG_GROUP_CREATED)
         memcpy(record->name, group->name, strlen(group->name) + 1);
-    if (type == CATALOG_GROUP_CHANGED)
+    if (type == CATALOG_GROUP_CHANGED) {
         record->backoff_ms = atomic_load(&group->backoff_ms);
+        record->is_ordered = group_is_ordered(group);
+    }
     if (type == CATALOG_GROUP_CHANGED && group->queue) {
         record->job_timeout_ms = group->queue->job_timeout_ms;
         record->max_deliveries = group->queue->max_deliveries;
@@ -99,7 +101,7 @@ static bool copy_queue_settings(uint32_t job_timeout_ms, uint32_t max_deliveries
 
 static bool has_queue_rules(const struct group *group)
 {
-    return group->queue || atomic_load(&group->backoff_ms) != 0;
+    return group->queue || atomic_load(&group->backoff_ms) != 0 || group_is_ordered(group);
 }
 
 void group_queue_settings(struct group_table *table, const struct group *group, struct walrus_queue_settings *settings)
@@ -348,7 +350,8 @@ static enum walrus_code take_changed(struct group_table *table, struct group *gr
     if (!copy_queue_settings(record->job_timeout_ms, record->max_deliveries, dead_letter, &queue))
         return no_memory(error);
     /* A rewritten catalog needs one such record for the queue settings too. */
-    *dead += has_queue_rules(group) || (!queue && record->backoff_ms == 0);
+    *dead += has_queue_rules(group) || (!queue && record->backoff_ms == 0 && !record->is_ordered);
+    atomic_store(&group->is_ordered, record->is_ordered != 0);
     atomic_store(&group->backoff_ms, record->backoff_ms);
     free(group->queue);
     group->queue = queue;
@@ -505,8 +508,9 @@ enum walrus_code groups_set_queue(struct walrus_log *log, const char *name,
     return error_prefix(error, code, "configure group '%s'", name);
 }
 
-enum walrus_code groups_set_backoff(struct walrus_log *log, const char *name, uint32_t backoff_ms,
-                                    struct walrus_error *error)
+/* NULL leaves a setting as it is. */
+static enum walrus_code set_job_rules(struct walrus_log *log, const char *name, const uint32_t *backoff_ms,
+                                      const bool *is_ordered, struct walrus_error *error)
 {
     struct group_table *table = log_groups(log);
     struct catalog_record record;
@@ -516,15 +520,30 @@ enum walrus_code groups_set_backoff(struct walrus_log *log, const char *name, ui
     enum walrus_code code = find_for_change_locked(table, name, &group, error);
     if (code == WALRUS_OK) {
         record_of_group(group, CATALOG_GROUP_CHANGED, &record);
-        record.backoff_ms = backoff_ms;
+        record.backoff_ms = backoff_ms ? *backoff_ms : record.backoff_ms;
+        record.is_ordered = is_ordered ? *is_ordered : record.is_ordered;
         code = catalog_append(&log->catalog, &record, &ticket, error);
     }
-    if (code == WALRUS_OK)
-        atomic_store(&group->backoff_ms, backoff_ms);
+    if (code == WALRUS_OK) {
+        atomic_store(&group->backoff_ms, record.backoff_ms);
+        atomic_store(&group->is_ordered, record.is_ordered != 0);
+    }
     pthread_mutex_unlock(&table->lock);
     if (code == WALRUS_OK)
         code = catalog_wait(&log->catalog, ticket, error);
     return error_prefix(error, code, "configure group '%s'", name);
+}
+
+enum walrus_code groups_set_backoff(struct walrus_log *log, const char *name, uint32_t backoff_ms,
+                                    struct walrus_error *error)
+{
+    return set_job_rules(log, name, &backoff_ms, NULL, error);
+}
+
+enum walrus_code groups_set_ordered(struct walrus_log *log, const char *name, bool is_ordered,
+                                    struct walrus_error *error)
+{
+    return set_job_rules(log, name, NULL, &is_ordered, error);
 }
 
 enum walrus_code groups_delete(struct walrus_log *log, const char *name, struct group **deleted,

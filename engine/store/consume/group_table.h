@@ -32,6 +32,7 @@ struct group {
     _Atomic uint32_t references;  /* the table's, and one for each cursor */
     _Atomic uint64_t consistency; /* of its own: group_own_consistency(); changed under the table's lock */
     _Atomic uint32_t backoff_ms;  /* 0: none; changed under the table's lock */
+    _Atomic bool is_ordered;      /* changed under the table's lock */
     _Atomic bool deleted;
     bool is_temporary;             /* constant: a commit made it */
     _Atomic uint32_t handle_count; /* on all topics, with those that are being opened; a commit's do not count */
@@ -48,6 +49,11 @@ struct group {
     bool pending; /* its record is being made durable: it is not there yet, or not any more */
     char name[];
 };
+
+static inline bool group_is_ordered(const struct group *group)
+{
+    return atomic_load_explicit(&group->is_ordered, memory_order_relaxed);
+}
 
 struct cursor_key {
     uint64_t topic_id, group_id;
@@ -127,6 +133,9 @@ enum walrus_code groups_configure(struct walrus_log *log, const char *name,
 enum walrus_code groups_set_queue(struct walrus_log *log, const char *name,
                                   const struct walrus_queue_settings *settings, struct walrus_error *error);
 enum walrus_code groups_set_backoff(struct walrus_log *log, const char *name, uint32_t backoff_ms,
+                                    struct walrus_error *error);
+/* The caller must then end the order of the group's cursors, if it is off. */
+enum walrus_code groups_set_ordered(struct walrus_log *log, const char *name, bool is_ordered,
                                     struct walrus_error *error);
 /* Hands out a reference to the deleted group, whose cursors the caller must end. */
 enum walrus_code groups_delete(struct walrus_log *log, const char *name, struct group **deleted,

@@ -10,9 +10,11 @@ store_sources += files(
   'cursor_worker.c',
   'dead_letter.c',
   'delay.c',
+  'entry_window.c',
   'group_cursor.c',
   'group_table.c',
   'kept.c',
+  'key_order.c',
   'leases.c',
   'letter_readers.c',
   'offset_notes.c',
@@ -22,4 +24,5 @@ store_sources += files(
   'queue_load.c',
   'queue_state.c',
   'read_ahead.c',
+  'schedule.c',
 )

@@ -5,12 +5,26 @@
 #include "base/bytes.h"
 #include "base/random.h"
 #include "store/consume/backoff.h"
+#include "store/consume/key_order.h"
+
+/* A range that is due later is read again whenever one of its entries is due. */
+#define LATER_RANGE_MAX 64U
 
 /* ---- the tree ---- */
 
-static bool is_available(const struct outstanding_range *node)
+static bool has_ready(const struct outstanding_range *node)
 {
-    return node && node->any_available;
+    return node && node->any_ready;
+}
+
+static bool is_forgettable(const struct outstanding_range *range)
+{
+    return range->available || range->is_later || (range->key != NO_KEY && !range->holder);
+}
+
+static bool has_forgettable(const struct outstanding_range *node)
+{
+    return node && node->any_forgettable;
 }
 
 static uint64_t next_lease_end(const struct outstanding_range *node)
@@ -21,7 +35,8 @@ static uint64_t next_lease_end(const struct outstanding_range *node)
 /* What a node knows of its subtree. */
 static void sum_up(struct outstanding_range *node)
 {
-    node->any_available = node->available || is_available(node->left) || is_available(node->right);
+    node->any_ready = outstanding_is_ready(node) || has_ready(node->left) || has_ready(node->right);
+    node->any_forgettable = is_forgettable(node) || has_forgettable(node->left) || has_forgettable(node->right);
     uint64_t below = min_u64(next_lease_end(node->left), next_lease_end(node->right));
     node->next_lease_end_ns = min_u64(node->lease_end_ns, below);
 }
@@ -58,9 +73,47 @@ static struct outstanding_range *join(struct outstanding_range *a, struct outsta
     return b;
 }
 
+/* After a change of a range in the tree. */
+static void sum_up_to(struct outstanding_range *node, const struct outstanding_range *changed)
+{
+    if (node != changed)
+        sum_up_to(changed->first < node->first ? node->left : node->right, changed);
+    sum_up(node);
+}
+
+static void enter_key(struct outstanding *set, struct outstanding_range *node)
+{
+    struct outstanding_range *head = key_order_first(set->by_key, node->key);
+    node->waits = head && head->first < node->first;
+    if (head && !node->waits) {
+        head->waits = true;
+        sum_up_to(set->root, head);
+    }
+    set->key_count += head == NULL;
+    set->keyed_ranges++;
+    key_order_insert(&set->by_key, node);
+}
+
+static void leave_key(struct outstanding *set, struct outstanding_range *node)
+{
+    key_order_remove(&set->by_key, node);
+    set->keyed_ranges--;
+    if (node->waits)
+        return;
+    struct outstanding_range *head = key_order_first(set->by_key, node->key);
+    set->key_count -= head == NULL;
+    if (head) {
+        head->waits = false;
+        sum_up_to(set->root, head);
+    }
+}
+
 static void insert(struct outstanding *set, struct outstanding_range *node)
 {
     struct outstanding_range *before, *from;
+    node->waits = false;
+    if (node->key != NO_KEY)
+        enter_key(set, node);
     node->left = node->right = NULL;
     sum_up(node);
     split(set->root, node->first, &before, &from);
@@ -76,6 +129,8 @@ static struct outstanding_range *extract(struct outstanding *set, uint64_t first
     split(from, first + 1, &node, &behind);
     set->root = join(before, behind);
     set->range_count--;
+    if (node->key != NO_KEY)
+        leave_key(set, node);
     return node;
 }
 
@@ -116,6 +171,19 @@ static void count(struct outstanding *set, const struct outstanding_range *range
         set->given_back_entries += entries;
     if (outstanding_is_delayed(range))
         set->delayed_entries += entries;
+    if (range->is_later)
+        set->later_entries += entries;
+    if (range->key != NO_KEY)
+        set->keyed_entries += entries;
+}
+
+/* Takes a range out of the set, because its entries are finished. */
+static struct outstanding_range *finish(struct outstanding *set, uint64_t first)
+{
+    struct outstanding_range *range = extract(set, first);
+    count(set, range, -1);
+    set->has_released |= !range->waits && outstanding_has_key_before(set, range->key, UINT64_MAX);
+    return range;
 }
 
 static struct outstanding_range *make(struct outstanding *set, const struct outstanding_span *span)
@@ -142,6 +210,8 @@ static void copy_terms(struct outstanding_range *to, const struct outstanding_ra
     to->deliveries = from->deliveries;
     to->revocable = from->revocable;
     to->backoff_ms = from->backoff_ms;
+    to->key = from->key;
+    to->is_later = from->is_later;
     link_holder(to, from->holder);
 }
 
@@ -149,6 +219,7 @@ static void copy_terms(struct outstanding_range *to, const struct outstanding_ra
 static void hand_over(struct outstanding *set, struct outstanding_range *range, const struct claim_terms *claim)
 {
     range->available = !claim->holder && claim->lease_end_ns == NO_LEASE;
+    range->is_later = false;
     range->backoff_ms = claim->backoff_ms;
     range->lease_end_ns = claim->lease_end_ns;
     range->taken_ns = claim->taken_ns;
@@ -168,7 +239,8 @@ static bool same_kind(const struct outstanding_range *a, const struct outstandin
 {
     return a->end == b->first && a->holder == b->holder && a->available == b->available &&
            a->lease_end_ns == b->lease_end_ns && a->deliveries == b->deliveries && a->revocable == b->revocable &&
-           a->backoff_ms == b->backoff_ms && same_second(a->taken_ns, b->taken_ns);
+           a->backoff_ms == b->backoff_ms && same_second(a->taken_ns, b->taken_ns) && a->key == b->key &&
+           !a->is_later && !b->is_later;
 }
 
 /* Joins the range that ends at `sequence` with the one that begins there, if they are of a kind. */
@@ -217,15 +289,52 @@ struct outstanding_range *outstanding_from(const struct outstanding *set, uint64
 struct outstanding_range *outstanding_first_available(const struct outstanding *set)
 {
     struct outstanding_range *node = set->root;
-    while (is_available(node)) {
-        if (is_available(node->left))
+    while (has_ready(node)) {
+        if (has_ready(node->left))
             node = node->left;
-        else if (node->available)
+        else if (outstanding_is_ready(node))
             return node;
         else
             node = node->right;
     }
     return NULL;
+}
+
+static struct outstanding_range *ready_from(struct outstanding_range *node, uint64_t sequence)
+{
+    if (!has_ready(node))
+        return NULL;
+    if (node->end <= sequence)
+        return ready_from(node->right, sequence);
+    struct outstanding_range *found = ready_from(node->left, sequence);
+    if (found)
+        return found;
+    return outstanding_is_ready(node) ? node : ready_from(node->right, sequence);
+}
+
+struct outstanding_range *outstanding_ready_from(const struct outstanding *set, uint64_t sequence)
+{
+    return ready_from(set->root, sequence);
+}
+
+struct outstanding_range *outstanding_first_forgettable(const struct outstanding *set)
+{
+    struct outstanding_range *node = set->root;
+    while (has_forgettable(node)) {
+        if (has_forgettable(node->left))
+            node = node->left;
+        else if (is_forgettable(node))
+            return node;
+        else
+            node = node->right;
+    }
+    return NULL;
+}
+
+bool outstanding_has_key_before(const struct outstanding *set, uint64_t key, uint64_t sequence)
+{
+    const struct outstanding_range *head = key != NO_KEY ? key_order_first(set->by_key, key) : NULL;
+    return head && head->first < sequence;
 }
 
 uint64_t outstanding_available_end(const struct outstanding *set, uint64_t first, uint64_t limit)
@@ -278,8 +387,9 @@ void outstanding_clear(struct outstanding *set)
 {
     clear(set->root);
     free(set->spare);
-    set->root = set->spare = NULL;
-    set->held_entries = set->given_back_entries = set->range_count = 0;
+    set->root = set->spare = set->by_key = NULL;
+    set->held_entries = set->given_back_entries = set->later_entries = set->range_count = 0;
+    set->keyed_entries = set->key_count = set->keyed_end = set->keyed_ranges = 0;
     set->delayed_entries = 0; /* by an atomic store, which assigning the struct is not */
 }
 
@@ -287,7 +397,8 @@ bool outstanding_add(struct outstanding *set, const struct outstanding_span *spa
 {
     struct outstanding_range *before = span->first > 0 ? outstanding_from(set, span->first - 1) : NULL;
     uint32_t deliveries = deliveries_changed(0, claim->deliveries);
-    if (before && before->end == span->first && before->holder == claim->holder &&
+    set->keyed_end = min_u64(set->keyed_end, span->first);
+    if (before && before->end == span->first && before->key == NO_KEY && before->holder == claim->holder &&
         before->lease_end_ns == claim->lease_end_ns && before->available == !claim->holder &&
         before->deliveries == deliveries && before->revocable == claim->revocable &&
         before->backoff_ms == claim->backoff_ms && same_second(before->taken_ns, claim->taken_ns)) {
@@ -385,8 +496,7 @@ void outstanding_remove(struct outstanding *set, uint64_t first, uint64_t end)
 {
     struct outstanding_range *range;
     while ((range = outstanding_from(set, first)) && range->first < end) {
-        range = extract(set, range->first);
-        count(set, range, -1);
+        range = finish(set, range->first);
         unlink_holder(range);
         if (set->spare)
             free(range);
@@ -407,9 +517,8 @@ uint64_t outstanding_forget_before(struct outstanding *set, uint64_t sequence)
 {
     uint64_t forgotten = 0;
     struct outstanding_range *range;
-    while ((range = outstanding_first_available(set)) && range->first < sequence) {
-        range = extract(set, range->first);
-        count(set, range, -1);
+    while ((range = outstanding_first_forgettable(set)) && range->first < sequence) {
+        range = finish(set, range->first);
         forgotten += min_u64(range->end, sequence) - range->first;
         if (range->end <= sequence) {
             unlink_holder(range);
@@ -440,6 +549,7 @@ static void expire(struct outstanding *set, struct outstanding_range *node, uint
             node->taken_ns = node->backoff_ms = 0;
         }
         node->available = node->lease_end_ns <= now_ns;
+        node->is_later = false;
         if (node->available)
             node->lease_end_ns = NO_LEASE;
         count(set, node, 1);
@@ -473,25 +583,36 @@ uint64_t outstanding_delayed_at(const struct outstanding *set, uint64_t now_ns)
     return set->delayed_entries - due_entries(set->root, now_ns);
 }
 
-static void reschedule(struct outstanding *set, struct outstanding_range *node,
-                       uint64_t (*due)(const struct outstanding_range *range, const void *context), const void *context)
+static void change_all(struct outstanding *set, struct outstanding_range *node,
+                       void (*change)(struct outstanding_range *range, const void *context), const void *context)
 {
     if (!node)
         return;
-    reschedule(set, node->left, due, context);
-    reschedule(set, node->right, due, context);
+    change_all(set, node->left, change, context);
+    change_all(set, node->right, change, context);
     count(set, node, -1);
-    node->lease_end_ns = due(node, context);
-    node->available = node->lease_end_ns == NO_LEASE;
+    change(node, context);
     count(set, node, 1);
     sum_up(node);
+}
+
+struct rescheduling {
+    uint64_t (*due)(const struct outstanding_range *range, const void *context);
+    const void *context;
+};
+
+static void reschedule(struct outstanding_range *range, const void *context)
+{
+    const struct rescheduling *rescheduling = context;
+    range->lease_end_ns = rescheduling->due(range, rescheduling->context);
+    range->available = range->lease_end_ns == NO_LEASE;
 }
 
 void outstanding_reschedule(struct outstanding *set,
                             uint64_t (*due)(const struct outstanding_range *range, const void *context),
                             const void *context)
 {
-    reschedule(set, set->root, due, context);
+    change_all(set, set->root, reschedule, &(struct rescheduling){due, context});
 }
 
 static void each(struct outstanding_range *node, void (*visit)(struct outstanding_range *range, void *context),
@@ -508,4 +629,101 @@ void outstanding_each(const struct outstanding *set, void (*visit)(struct outsta
                       void *context)
 {
     each(set->root, visit, context);
+}
+
+/* ---- jobs that are passed over ---- */
+
+static bool takes_in(const struct outstanding_range *before, uint64_t key, uint64_t due_ns, bool may_join)
+{
+    if (before->key != key || before->holder || before->deliveries > 0)
+        return false;
+    if (due_ns == NO_LEASE)
+        return before->available;
+    return may_join && key == NO_KEY && before->is_later && before->end - before->first < LATER_RANGE_MAX;
+}
+
+bool outstanding_pass_over(struct outstanding *set, const struct outstanding_span *span, uint64_t key, uint64_t due_ns,
+                           bool may_join)
+{
+    if (!outstanding_cut(set, span->first, span->end))
+        return false;
+    outstanding_remove(set, span->first, span->end); /* if it was there, its node is the spare one now */
+    struct outstanding_range *range = span->first > 0 ? outstanding_from(set, span->first - 1) : NULL;
+    if (range && range->end == span->first && takes_in(range, key, due_ns, may_join)) {
+        count(set, range, -1);
+        range->end = span->end;
+        range->end_offset = span->end_offset;
+        range->lease_end_ns = min_u64(range->lease_end_ns, due_ns);
+        count(set, range, 1);
+        sum_up_to(set->root, range);
+        return true;
+    }
+    range = make(set, span);
+    if (!range)
+        return false;
+    range->key = key;
+    range->lease_end_ns = due_ns;
+    range->is_later = due_ns != NO_LEASE;
+    range->available = !range->is_later;
+    count(set, range, 1);
+    insert(set, range);
+    return true;
+}
+
+bool outstanding_set_key(struct outstanding *set, const struct outstanding_span *span, uint64_t key)
+{
+    if (!outstanding_cut(set, span->first, span->end))
+        return false;
+    struct outstanding_range *range = extract(set, span->first);
+    count(set, range, -1);
+    range->key = key;
+    range->first_offset = span->first_offset;
+    range->end_offset = span->end_offset;
+    count(set, range, 1);
+    insert(set, range);
+    join_at(set, span->first);
+    return true;
+}
+
+static void drop_key(struct outstanding_range *range, const void *context)
+{
+    (void)context;
+    range->key = NO_KEY;
+    range->waits = false;
+}
+
+void outstanding_drop_keys(struct outstanding *set)
+{
+    if (set->by_key)
+        change_all(set, set->root, drop_key, NULL);
+    set->by_key = NULL;
+    set->key_count = set->keyed_end = set->keyed_ranges = 0;
+}
+
+static void mark_later(struct outstanding_range *range, const void *context)
+{
+    (void)context;
+    range->is_later = outstanding_is_delayed(range) && range->deliveries == 0;
+}
+
+void outstanding_mark_later(struct outstanding *set)
+{
+    if (set->delayed_entries > 0)
+        change_all(set, set->root, mark_later, NULL);
+}
+
+static void recall_later(struct outstanding_range *range, const void *context)
+{
+    (void)context;
+    if (range->is_later) {
+        range->is_later = false;
+        range->available = true;
+        range->lease_end_ns = NO_LEASE;
+    }
+}
+
+void outstanding_recall_later(struct outstanding *set)
+{
+    if (set->later_entries > 0)
+        change_all(set, set->root, recall_later, NULL);
 }

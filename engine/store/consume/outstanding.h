@@ -4,6 +4,10 @@
  *
  * A range without a holder that has a lease is *delayed*: it becomes available when that lease ends.
  *
+ * In an ordered group a range has the key of its entries. It *waits* while an earlier range has the same key, whatever
+ * the state of that one is, so only a removal lets the next job of a key go. A range is *ready* if it is available and
+ * does not wait.
+ *
  * A set of disjoint ranges, neighbours of the same kind joined, so that memory is bounded by what is outstanding and
  * not by how many entries were ever taken: a consumer that acknowledges in the order of taking has one range. The
  * ranges are nodes of a treap (a search tree by sequence, a heap by random priority), so each operation is
@@ -21,6 +25,7 @@
 
 #define OFFSET_UNKNOWN UINT64_MAX
 #define NO_LEASE UINT64_MAX
+#define NO_KEY UINT64_C(0)
 
 struct outstanding_range;
 
@@ -36,16 +41,21 @@ struct outstanding_range {
     struct holder *holder;             /* NULL: given back */
     uint64_t lease_end_ns;             /* NO_LEASE: none, or it has ended */
     uint64_t taken_ns;                 /* when the holder took the oldest of them; all within one second */
+    uint64_t key;                      /* a hash; NO_KEY: they have none, or it is not known */
     uint32_t deliveries;               /* how often each of them was taken */
     uint32_t backoff_ms;               /* of the group, when they were taken; 0: none */
     bool revocable;                    /* the end of the lease takes them from the holder */
     bool available;                    /* may be handed out: given back, or the lease has ended */
+    bool is_later;                     /* delayed by their own headers, until the first of them is due */
     /* private */
-    bool any_available;         /* in this subtree */
+    bool waits;                 /* for an earlier range of its key */
+    bool any_ready;             /* in this subtree */
+    bool any_forgettable;       /* likewise */
     uint64_t next_lease_end_ns; /* of this subtree */
     uint64_t priority;
     struct outstanding_range *left, *right;
-    struct outstanding_range *next, *prev; /* of the holder */
+    struct outstanding_range *next, *prev;          /* of the holder */
+    struct outstanding_range *key_left, *key_right; /* key_order.h */
 };
 
 /* Zero-initialised it is empty. */
@@ -54,7 +64,14 @@ struct outstanding {
     uint64_t held_entries; /* by somebody, lease ended or not */
     uint64_t given_back_entries;
     _Atomic uint64_t delayed_entries; /* of those; an open reads it without the lock */
+    uint64_t later_entries;           /* of the delayed ones */
     size_t range_count;
+    struct outstanding_range *by_key;
+    size_t keyed_ranges;
+    uint64_t keyed_entries;
+    uint64_t key_count;
+    uint64_t keyed_end; /* the keys of the entries before it are known */
+    bool has_released;  /* a removal has ended a wait for a key; the owner resets it */
     uint64_t random;
     struct outstanding_range *spare; /* saves an allocation for each take */
 };
@@ -64,6 +81,17 @@ static inline bool outstanding_is_delayed(const struct outstanding_range *range)
     return !range->holder && !range->available;
 }
 
+static inline bool outstanding_is_ready(const struct outstanding_range *range)
+{
+    return range->available && !range->waits;
+}
+
+/* The entries that are not the first of their key. */
+static inline uint64_t outstanding_waiting_for_key(const struct outstanding *set)
+{
+    return set->keyed_entries - set->key_count;
+}
+
 /* Empties the set and frees its memory; nobody holds anything any more. */
 void outstanding_clear(struct outstanding *set);
 
@@ -71,7 +99,15 @@ void outstanding_clear(struct outstanding *set);
 struct outstanding_range *outstanding_first(const struct outstanding *set);
 /* The lowest range that ends behind `sequence`: it holds it, or else lies behind it. */
 struct outstanding_range *outstanding_from(const struct outstanding *set, uint64_t sequence);
+/* The lowest range that is ready. */
 struct outstanding_range *outstanding_first_available(const struct outstanding *set);
+/* The same among those that end after `sequence`. */
+struct outstanding_range *outstanding_ready_from(const struct outstanding *set, uint64_t sequence);
+/* The lowest range that outstanding_forget_before() would take. */
+struct outstanding_range *outstanding_first_forgettable(const struct outstanding *set);
+
+/* Whether an entry before `sequence` has the key. False for NO_KEY. */
+bool outstanding_has_key_before(const struct outstanding *set, uint64_t key, uint64_t sequence);
 
 /* The end of what is available without a gap from `first` on, at most `limit`. */
 uint64_t outstanding_available_end(const struct outstanding *set, uint64_t first, uint64_t limit);
@@ -109,6 +145,25 @@ static inline uint32_t deliveries_changed(uint32_t deliveries, int change)
 /* Entries that were not outstanding become the holder's. False when out of memory. */
 bool outstanding_add(struct outstanding *set, const struct outstanding_span *span, const struct claim_terms *claim);
 
+/*
+ * Makes one entry that was never delivered outstanding, or replaces its state. With a `due_ns` other than NO_LEASE it
+ * is due later, and with `may_join` it can then share a range with the entries before it. False when out of memory.
+ */
+bool outstanding_pass_over(struct outstanding *set, const struct outstanding_span *span, uint64_t key, uint64_t due_ns,
+                           bool may_join);
+
+/* Gives one outstanding entry its key. False when out of memory. */
+bool outstanding_set_key(struct outstanding *set, const struct outstanding_span *span, uint64_t key);
+
+/* Forgets all keys, so that nothing waits. */
+void outstanding_drop_keys(struct outstanding *set);
+
+/* After a load: the delayed entries that were never delivered count as due later. */
+void outstanding_mark_later(struct outstanding *set);
+
+/* The entries that are due later become available, so that their headers are read again. */
+void outstanding_recall_later(struct outstanding *set);
+
 /* Adds a copy of a range, from its public fields, without joining it to a neighbour. False when out of memory. */
 bool outstanding_restore(struct outstanding *set, const struct outstanding_range *range);
 
@@ -131,7 +186,10 @@ void outstanding_remove(struct outstanding *set, uint64_t first, uint64_t end);
 /* Gives back all that the holder has, without a delay. False: he had nothing. */
 bool outstanding_release(struct outstanding *set, struct holder *holder);
 
-/* What is available and lies before `sequence` is outstanding no more; returns how many entries. */
+/*
+ * What is available and lies before `sequence` is outstanding no more; returns how many entries. The same holds for
+ * delayed entries that are due later or have a key, because these would hold up others.
+ */
 uint64_t outstanding_forget_before(struct outstanding *set, uint64_t sequence);
 
 /* Leases that end by `now_ns` have ended: their entries are available, though still their holder's until somebody else

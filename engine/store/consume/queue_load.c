@@ -72,6 +72,8 @@ static void schedule_delays(struct group_cursor *cursor, bool crashed)
                                       crashed && !log->is_replica ? atomic_load(&cursor->group->backoff_ms) : 0,
                                       delivery_limit(cursor)};
     outstanding_reschedule(&cursor->claims.outstanding, due_after_load, &schedule);
+    if (!log->is_replica)
+        outstanding_mark_later(&cursor->claims.outstanding);
     cursor->queue.claims_changed |= schedule.backoff_ms != 0;
 }
 

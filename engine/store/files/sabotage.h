@@ -21,6 +21,7 @@ struct store_sabotage {
     bool gaps_unsynced;        /* out-of-order acknowledgements are not synced */
     bool move_unannounced;     /* a dead letter is appended without its intent */
     bool counts_unwritten;     /* delivery counts are not written */
+    bool keys_forgotten;       /* an ordered group does not read the keys of its unfinished jobs again */
     bool group_unsynced;       /* a group is made and deleted without making that durable */
     bool taken_is_done;        /* a cursor is persisted behind what was taken and not acknowledged */
     bool mark_before_sync;     /* a clean mark names what was not synced */

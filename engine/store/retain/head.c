@@ -6,6 +6,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "format/cursor_slot.h"
+#include "store/consume/group_cursor.h"
 #include "store/state/log_state.h"
 #include "store/files/sabotage.h"
 #include "store/read/seek.h"
@@ -193,5 +194,6 @@ enum walrus_code topic_trim(struct walrus_topic *topic, uint64_t sequence, struc
             *error = move.error;
     }
     pthread_mutex_unlock(&topic->trim_lock);
+    topic_wake_passed(topic);
     return error_prefix(error, code, "trim '%s'", topic->name);
 }

@@ -9,6 +9,7 @@
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "store/retain/head.h"
+#include "store/consume/group_cursor.h"
 #include "store/state/log_state.h"
 #include "store/retain/partition_hold.h"
 #include "store/retain/retention.h"
@@ -195,8 +196,10 @@ static bool look_at_topics(struct janitor *janitor, uint64_t now_ns, uint64_t ho
             finish(janitor, topic, moves[count].code != WALRUS_OK);
     }
     head_move_up(janitor->log, moves, count);
-    for (size_t i = 0; i < count; i++)
+    for (size_t i = 0; i < count; i++) {
+        topic_wake_passed(moves[i].topic);
         finish(janitor, moves[i].topic, moves[i].code != WALRUS_OK);
+    }
     free(moves);
     return count > 0 || topic;
 }

@@ -105,6 +105,7 @@ struct walrus_log {
     atomic_bool replica_keeps_dead_letters_private;
     atomic_bool replica_labels_dead_letters; /* likewise for the headers that a move adds */
     atomic_bool replica_forwards_dead_letters;
+    atomic_bool replica_schedules_jobs;
     uint64_t log_id;
     _Atomic uint64_t salts; /* of the blocks that are made: random at the open, then moved on for each */
     struct catalog catalog;
@@ -170,6 +171,12 @@ bool log_retention_is_default(struct walrus_log *log);
 static inline bool log_undo_is_on(const struct walrus_log *log)
 {
     return atomic_load(&log->undo.time_ms) > 0 && atomic_load(&log->undo.bytes_max) > 0;
+}
+
+/* Whether groups can be ordered, and the header WALRUS_NOT_BEFORE counts. */
+static inline bool log_schedules_jobs(const struct walrus_log *log)
+{
+    return !log->is_replica || atomic_load(&log->replica_schedules_jobs);
 }
 
 /* What undo keeps and could free. */

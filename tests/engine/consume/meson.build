@@ -16,7 +16,9 @@ on_backends += {
   'kept': [files('test_kept.c'), ['unit', 'threads']],
 }
 on_memory += {
+  'due_later': files('test_due_later.c'),
   'offsets': files('test_offsets.c'),
+  'ordered': files('test_ordered.c'),
   'queue_file': files('test_queue_file.c'),
   'replica_consumers': files('test_replica_consumers.c'),
 }

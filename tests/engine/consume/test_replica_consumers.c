@@ -4,10 +4,9 @@
  * The second replica has other block sizes, is asked for statistics and peeks at other times, and is now and then
  * replaced by a copy of its files and an exported state.
  */
-#include "queueing.h"
+#include "scheduling.h"
 
-#include <walrus/walrus_replica.h>
-
+#include "base/stamp.h"
 #include "store/consume/consumer_snapshot.h"
 
 #define HANDLES 4u
@@ -22,6 +21,7 @@ struct replica {
     struct walrus_cursor *handles[HANDLES];
     uint64_t last_first[HANDLES], last_count[HANDLES]; /* what each handle got last */
     struct walrus_entries entries;
+    bool schedules; /* its entries have keys and due times */
 };
 
 /* Everything that a caller sees of one call. */
@@ -44,6 +44,10 @@ static void open_replica(struct replica *replica)
     OK(walrus_topic_open(replica->log, "jobs", WALRUS_CREATE, NULL, &replica->topic, &failure));
     for (size_t i = 0; i < HANDLES; i++)
         open_handle(replica, i);
+    if (replica->schedules) {
+        walrus_replica_schedule_jobs(replica->log);
+        replica->handles[0]->shared->schedule.runs_max = 60;
+    }
 }
 
 static void close_replica(struct replica *replica)
@@ -75,6 +79,8 @@ static enum walrus_code rare_call(struct replica *replica, size_t index, uint64_
     struct walrus_topic_info info = info_of(replica->topic);
     uint64_t somewhere = info.first_sequence + random_next(&random) % (info.next_sequence - info.first_sequence + 1);
     uint64_t kind = random_next(&random) % 22;
+    if (kind == 21 && replica->schedules)
+        return walrus_group_set_ordered(replica->log, NULL, random_next(&random) % 4 != 0, NULL);
     if (kind >= 20)
         return walrus_group_set_backoff(replica->log, NULL, random_next(&random) % 3 * 4, NULL);
     if (kind < 1)
@@ -92,6 +98,19 @@ static enum walrus_code rare_call(struct replica *replica, size_t index, uint64_
     return WALRUS_OK;
 }
 
+static void append_some(struct replica *replica, uint64_t random)
+{
+    static const char *const keys[] = {NULL, "a", "a", "b", "c", "d", "e"};
+    size_t length = 500 + random % 3000;
+    size_t count = random % 50 == 0 ? 150 : 4;
+    if (!replica->schedules)
+        append_keyed(replica->topic, length, count);
+    for (size_t i = 0; replica->schedules && i < count; i++) {
+        uint64_t due_ns = random_next(&random) % 3 == 0 ? stamp_time_ns() + random_next(&random) % (90 * MS) : 0;
+        OK(append_with(replica->topic, metadata_of(keys[random_next(&random) % 7], due_ns), length, &failure));
+    }
+}
+
 static struct result apply(struct replica *replica, uint64_t random)
 {
     static const struct walrus_queue_settings settings = {.job_timeout_ms = 20, .max_deliveries = 3, "dead"};
@@ -105,7 +124,7 @@ static struct result apply(struct replica *replica, uint64_t random)
     entries->count = 0;
     switch (random_next(&random) % CALLS) {
     case APPEND:
-        append_keyed(replica->topic, 500 + choice % 3000, choice % 50 == 0 ? 150 : 4);
+        append_some(replica, choice);
         break;
     case READ:
         result.code = walrus_cursor_read(handle, &limits, choice % 2 ? WALRUS_KEEP : 0, entries, NULL);
@@ -170,15 +189,14 @@ static void assert_same_state(struct replica replicas[2])
     free(bytes[1]);
 }
 
-static void replicas_agree(void **state)
+static void compare_replicas(struct temp_log *temp, bool schedules)
 {
-    struct temp_log *temp = *state;
     struct replica replicas[2];
     struct walrus_stamp stamp = {.time_ns = 1000 * MS};
     uint64_t random = random_seed("replicas_agree");
     walrus_stamp_use(&stamp);
     for (size_t i = 0; i < 2; i++) {
-        replicas[i] = (struct replica){.options = temp->options, .disk = memory_disk_create()};
+        replicas[i] = (struct replica){.options = temp->options, .disk = memory_disk_create(), .schedules = schedules};
         replicas[i].options.block_bytes_max = i == 0 ? 1u << 20 : 4096;
         open_replica(&replicas[i]);
     }
@@ -200,6 +218,16 @@ static void replicas_agree(void **state)
         walrus_entries_free(&replicas[i].entries);
     }
     walrus_stamp_use(NULL);
+}
+
+static void replicas_agree(void **state)
+{
+    compare_replicas(*state, false);
+}
+
+static void replicas_agree_on_keys_and_due_times(void **state)
+{
+    compare_replicas(*state, true);
 }
 
 static void only_a_stamp_ends_a_job(void **state)
@@ -317,7 +345,8 @@ static void a_local_failure_is_never_hidden(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        LOG_TEST(replicas_agree), LOG_TEST(only_a_stamp_ends_a_job), LOG_TEST(delays_follow_the_stamps),
+        LOG_TEST(replicas_agree), LOG_TEST(replicas_agree_on_keys_and_due_times),
+        LOG_TEST(only_a_stamp_ends_a_job), LOG_TEST(delays_follow_the_stamps),
         LOG_TEST(a_clock_that_was_ahead_lengthens_no_stored_delay), LOG_TEST(a_local_failure_is_never_hidden)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,0 +1,28 @@
+/*
+ * not_before.h - the header that says when an entry is due. docs/internals/format.md, "Metadata".
+ *
+ * Replicas must agree on every result, so the rules never change.
+ */
+#ifndef WALRUS_FORMAT_NOT_BEFORE_H
+#define WALRUS_FORMAT_NOT_BEFORE_H
+
+#include "format/metadata.h"
+
+#define NOT_BEFORE_DAYS_MAX 3660U
+
+enum not_before_verdict { NOT_BEFORE_OK, NOT_BEFORE_MALFORMED, NOT_BEFORE_TOO_LATE };
+
+/* Sets *due_ns, which is 0 without a header that counts, and for a bad one. */
+enum not_before_verdict not_before_read(struct walrus_slice metadata, uint64_t appended_ns, uint64_t *due_ns);
+
+/* When an entry of a read is due; 0: at once. */
+static inline uint64_t not_before_of(const struct walrus_entry *entry)
+{
+    struct walrus_slice metadata = metadata_before(entry->data);
+    uint64_t due_ns = 0;
+    if (metadata.length > sizeof WALRUS_NOT_BEFORE)
+        (void)not_before_read(metadata, entry->time_ns, &due_ns);
+    return due_ns;
+}
+
+#endif

@@ -1,0 +1,47 @@
+/*
+ * schedule.h - choosing the next job where some are not ready. See docs/internals/format-queue.md.
+ *
+ * A job is not ready while it is due later, or while an earlier job of its key is unfinished in an ordered group. A
+ * search looks at the jobs in the order of their sequences, and *passes over* each one that is not ready. That job
+ * becomes outstanding (outstanding.h), with its key or its due time, and no search looks at it again until it is
+ * available. Keys and due times are in the entries, so nothing here has to be durable: after an open, the search reads
+ * them again for the entries that are unfinished.
+ *
+ * A search decides entry by entry, from the claims and the time of the call, and counts its work in entries. So
+ * replicas with the same claims reach the same result, whatever they have in memory.
+ *
+ * All calls need the cursor's lock.
+ */
+#ifndef WALRUS_STORE_SCHEDULE_H
+#define WALRUS_STORE_SCHEDULE_H
+
+#include "store/consume/cursor.h"
+
+/* One search passes over no more than this, so that it holds the lock and a replica's applier only briefly. */
+#define SEARCH_ENTRIES_MAX 16384U
+#define SEARCH_BYTES_MAX (16U << 20)
+
+/* Whether the next entries have to be found by a search. Otherwise they come from a plain read, which is faster. */
+static inline bool schedule_needs_search_locked(const struct group_cursor *cursor)
+{
+    return cursor->claims.outstanding.later_entries > 0 || group_is_ordered(cursor->group);
+}
+
+/* Ends the run of such a plain read before its first entry that is due later. False: that leaves nothing. */
+bool schedule_cut_run_locked(const struct group_cursor *cursor, struct walrus_entries *entries, struct cursor_run *run);
+
+/* As cursor_fetch_locked(). Sets run->is_unfinished, with no entries, if the search has to be repeated. */
+enum walrus_code schedule_search_locked(struct group_cursor *cursor, const struct walrus_read_limits *limits,
+                                        struct walrus_entries *entries, struct cursor_run *run,
+                                        struct walrus_error *error);
+
+/* Notes the keys of entries that were just taken. Without memory, the next search does that. */
+void schedule_note_taken_locked(struct group_cursor *cursor, const struct walrus_entries *entries);
+
+/* As walrus_cursor_schedule(). */
+struct walrus_schedule_info schedule_describe_locked(struct group_cursor *cursor);
+
+/* Releases the jobs that wait for their key, after the group has stopped being ordered. Needs no lock. */
+enum walrus_code schedule_end_order(struct walrus_log *log, struct group *group, struct walrus_error *error);
+
+#endif
