@@ -15,7 +15,6 @@
 #include <unistd.h>
 
 #include "fs/ops/fs_interim.h"
-#include "fs/process/workers.h"
 #include "fs/reclaim.h"
 #include "fs/revive/ledger.h"
 #include "fs/transport/requester.h"
@@ -68,6 +67,7 @@ static int check_options(const struct fs_options *options)
         return EX_USAGE;
     }
     remote.timeout_ms = timeout_ns / 1000000 + (timeout_ns % 1000000 != 0);
+    requester_set_timeout(remote.timeout_ms);
     return 0;
 }
 
@@ -98,19 +98,19 @@ static int prepare(struct server *server, struct sandbox_rules *rules)
     return 0;
 }
 
+/* A request has its own limits. The daemon's chores, which have no scope, wait only briefly. */
 static int gives_up(void *context, uint64_t waited_ms, bool is_connected)
 {
+    bool is_hopeless = !is_connected && waited_ms > GRACE_MS;
     if (server_is_stopping(context)) {
         uint64_t now = monotonic_ms();
         uint64_t since = 0;
-        if (!atomic_compare_exchange_strong(&remote.stopped_ms, &since, now) && now > since + GRACE_MS) {
+        bool is_first = atomic_compare_exchange_strong(&remote.stopped_ms, &since, now);
+        if (is_hopeless || (!is_first && now > since + GRACE_MS)) {
             return ENOTCONN;
         }
     }
-    if (!workers_relieve()) {
-        return !is_connected && waited_ms > GRACE_MS ? ETIMEDOUT : 0;
-    }
-    return requester_interruption();
+    return is_hopeless && wait_scope_current() == NULL ? ETIMEDOUT : 0;
 }
 
 static void tell(void *context, const char *text)

@@ -63,11 +63,10 @@ static int reason_to_fail(const struct interim *interim, const struct waiter *wa
     if (interim->timeout_ms != 0 && now_ms - waiter->since_ms >= interim->timeout_ms && !has_no_deadline(waiter)) {
         return ETIMEDOUT;
     }
-    requester_set_current(
-        (struct requester){.thread_id = (pid_t)request->header.pid,
-                           .unique = request->header.unique,
-                           .cannot_repeat = request->starts > 0 || opcode == FUSE_WRITE || opcode == FUSE_FLUSH});
-    return requester_interruption();
+    return requester_interruption(
+        &(struct requester){.thread_id = (pid_t)request->header.pid,
+                            .unique = request->header.unique,
+                            .cannot_repeat = request->starts > 0 || opcode == FUSE_WRITE || opcode == FUSE_FLUSH});
 }
 
 static void fail_those_who_give_up(struct interim *interim, uint64_t now_ms)

@@ -87,10 +87,11 @@ static void serve_reads(struct waiting *waiting)
     struct waiting_read *read;
     bool waits_on = false;
     while (!waits_on && (read = take_first(waiting, &waiting->reads)) != NULL) {
-        requester_set_current(read->requester);
+        struct requester_scope scope;
+        requester_enter(&scope, read->requester);
         waits_on = !waiting->serve(read) && put_back(waiting, &waiting->reads, read);
+        requester_leave();
     }
-    requester_set_current((struct requester){0});
 }
 
 static void arm_poll_locked(struct waiting *waiting, struct waiting_poll *poll)

@@ -2,7 +2,7 @@
 
 #include <linux/fuse.h>
 
-#include "service/remote/client/client.h"
+#include "service/base/clock.h"
 
 static _Thread_local struct request *current;
 
@@ -28,18 +28,21 @@ struct request *request_begin(fuse_req_t req)
                                 .req = req,
                                 .requester = {(pid_t)in->pid, in->unique},
                                 .workers = request->source->host->workers};
+    if (request->source->host->lookups_wait) {
+        request->requester.arrived_ms = monotonic_ms();
+    }
     return request;
 }
 
 static void run_on_worker(struct work *work)
 {
     struct request *request = (struct request *)((char *)work - offsetof(struct request, work));
+    struct requester_scope scope;
     request_set_current(request);
-    requester_set_current(request->requester);
-    client_thread_answers(true);
+    requester_enter(&scope, request->requester);
+    scope.waits.fresh_ns = monotonic_ns();
     request->handler(request, true);
-    client_thread_answers(false);
-    requester_set_current((struct requester){0});
+    requester_leave();
     if (current != NULL) {
         request_set_current(NULL);
         request_release(request);

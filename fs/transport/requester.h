@@ -1,4 +1,4 @@
-/* requester.h - the thread that waits for a request, and whether a signal asks it to end. */
+/* requester.h - the thread that waits for a request, and when its wait must end. */
 #ifndef WALRUSFS_REQUESTER_H
 #define WALRUSFS_REQUESTER_H
 
@@ -6,23 +6,36 @@
 #include <stdint.h>
 #include <sys/types.h>
 
+#include "service/base/wait_scope.h"
+
 struct requester {
-    pid_t thread_id;    /* 0: the kernel itself, or a process outside the daemon's PID namespace */
-    uint64_t unique;    /* of the request */
-    bool cannot_repeat; /* a failed attempt has an effect, and programs repeat a call after EINTR */
+    pid_t thread_id;     /* 0: the kernel itself, or a process outside the daemon's PID namespace */
+    uint64_t unique;     /* of the request */
+    uint64_t arrived_ms; /* 0: the log is in this process, so no wait has a limit */
+    bool cannot_repeat;  /* a failed attempt has an effect, and programs repeat a call after EINTR */
 };
 
-/* Says whom this thread works for. A zeroed value means nobody. */
-void requester_set_current(struct requester requester);
+/* The waits of a worker for one request. */
+struct requester_scope {
+    struct wait_scope waits; /* first */
+    struct requester requester;
+};
+
+/* Sets the timeout of all later scopes; 0: none. Call it before any thread starts. */
+void requester_set_timeout(uint64_t timeout_ms);
+
+/* This thread works for `requester` until requester_leave(). */
+void requester_enter(struct requester_scope *scope, struct requester requester);
+void requester_leave(void);
 
 /* Call it for each FUSE_INTERRUPT. */
 void requester_note_interrupt(uint64_t unique);
 
 /*
- * EINTR, or with `cannot_repeat` ETIMEDOUT, if the current caller has a signal such as SIGINT or SIGKILL. Otherwise 0.
- * Routine signals such as SIGCHLD do not
- * count, because programs do not expect them to fail a call on a file. If /proc does not show the caller, all count.
+ * EINTR, or with `cannot_repeat` ETIMEDOUT, if the caller has a signal such as SIGINT or SIGKILL. Otherwise 0. Routine
+ * signals such as SIGCHLD do not count, because programs do not expect them to fail a call on a file. If /proc does not
+ * show the caller, all count.
  */
-int requester_interruption(void);
+int requester_interruption(const struct requester *requester);
 
 #endif

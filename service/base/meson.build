@@ -3,5 +3,6 @@ service_sources += files(
   'escape.c',
   'invariant.c',
   'say.c',
+  'wait_scope.c',
   'wire.c',
 )

@@ -4,6 +4,7 @@
 #include <netdb.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
+#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -135,20 +136,40 @@ bool address_is_bound(int fd, const char *address)
 }
 
 /* Returns 0 or an errno. On Linux the send timeout also limits connect(). */
-static int connect_one(const struct addrinfo *to, uint32_t timeout_ms, int *fd)
+static int connect_blocking(int fd, const struct addrinfo *to, uint32_t timeout_ms)
 {
     struct timeval limit = {.tv_sec = timeout_ms / 1000, .tv_usec = (long)(timeout_ms % 1000) * 1000};
-    *fd = socket(to->ai_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    (void)setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &limit, sizeof limit);
+    if (connect(fd, to->ai_addr, to->ai_addrlen) == 0)
+        return 0;
+    return errno == EINPROGRESS ? ETIMEDOUT : errno;
+}
+
+static int connect_polling(int fd, const struct addrinfo *to, uint32_t timeout_ms, int stop_fd)
+{
+    struct pollfd wanted[] = {{.fd = fd, .events = POLLOUT}, {.fd = stop_fd, .events = POLLIN}};
+    int status = 0;
+    if (connect(fd, to->ai_addr, to->ai_addrlen) != 0 && errno != EINPROGRESS)
+        return errno;
+    if (poll(wanted, 2, (int)timeout_ms) < 0)
+        return errno;
+    if (wanted[0].revents == 0)
+        return wanted[1].revents != 0 ? ECANCELED : ETIMEDOUT;
+    return getsockopt(fd, SOL_SOCKET, SO_ERROR, &status, &(socklen_t){sizeof status}) == 0 ? status : errno;
+}
+
+static int connect_one(const struct addrinfo *to, uint32_t timeout_ms, int stop_fd, int *fd)
+{
+    *fd = socket(to->ai_family, SOCK_STREAM | SOCK_CLOEXEC | (stop_fd >= 0 ? SOCK_NONBLOCK : 0), 0);
     if (*fd < 0)
         return errno;
-    (void)setsockopt(*fd, SOL_SOCKET, SO_SNDTIMEO, &limit, sizeof limit);
     /* A connection that lingers on this port must not keep a server from listening there. */
     set_option(*fd, SOL_SOCKET, SO_REUSEADDR, 1);
-    if (connect(*fd, to->ai_addr, to->ai_addrlen) == 0) {
+    int status = stop_fd >= 0 ? connect_polling(*fd, to, timeout_ms, stop_fd) : connect_blocking(*fd, to, timeout_ms);
+    if (status == 0) {
         address_tune(*fd);
         return 0;
     }
-    int status = errno == EINPROGRESS ? ETIMEDOUT : errno;
     close(*fd);
     *fd = -1;
     return status;
@@ -156,13 +177,19 @@ static int connect_one(const struct addrinfo *to, uint32_t timeout_ms, int *fd)
 
 enum walrus_code address_connect(const char *address, uint32_t timeout_ms, int *fd, struct walrus_error *error)
 {
+    return address_connect_unless(address, timeout_ms, -1, fd, error);
+}
+
+enum walrus_code address_connect_unless(const char *address, uint32_t timeout_ms, int stop_fd, int *fd,
+                                        struct walrus_error *error)
+{
     enum walrus_code code = WALRUS_OK;
     struct addrinfo *found = resolve(address, &code, error);
     int status = EHOSTUNREACH;
     if (found == NULL)
         return code;
     for (const struct addrinfo *to = found; to != NULL && status != 0; to = to->ai_next)
-        status = connect_one(to, timeout_ms, fd);
+        status = connect_one(to, timeout_ms, stop_fd, fd);
     freeaddrinfo(found);
     return status == 0
                ? WALRUS_OK

@@ -26,6 +26,10 @@ bool address_is_bound(int fd, const char *address);
 /* Connects to the first address of the name that answers within `timeout_ms`. */
 enum walrus_code address_connect(const char *address, uint32_t timeout_ms, int *fd, struct walrus_error *error);
 
+/* As address_connect(), but it gives up once `stop_fd` is readable. The socket is non-blocking unless that is -1. */
+enum walrus_code address_connect_unless(const char *address, uint32_t timeout_ms, int stop_fd, int *fd,
+                                        struct walrus_error *error);
+
 /* Turns off Nagle's algorithm, and makes the kernel notice a peer that has vanished. */
 void address_tune(int fd);
 

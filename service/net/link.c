@@ -99,24 +99,26 @@ static int try_plain(int fd, enum tls_step step, void *buffer, size_t size, size
 static int run(struct link *link, enum tls_step step, void *buffer, size_t size, size_t *done, uint64_t deadline_ms)
 {
     for (;;) {
-        struct pollfd wanted = {.fd = link->fd};
-        int status = link->tls != NULL ? tls_try(link->tls, step, buffer, size, done, &wanted.events)
-                                       : try_plain(link->fd, step, buffer, size, done, &wanted.events);
+        struct pollfd wanted[] = {{.fd = link->fd}, {.fd = link->stop_fd != NULL ? *link->stop_fd : -1, POLLIN}};
+        int status = link->tls != NULL ? tls_try(link->tls, step, buffer, size, done, &wanted[0].events)
+                                       : try_plain(link->fd, step, buffer, size, done, &wanted[0].events);
         if (status != EAGAIN)
             return status;
         uint64_t now = monotonic_ms();
         if (now >= deadline_ms)
             return ETIMEDOUT;
-        (void)poll(&wanted, 1, deadline_ms - now > INT32_MAX ? -1 : (int)(deadline_ms - now));
+        (void)poll(wanted, link->stop_fd != NULL ? 2 : 1, deadline_ms - now > INT32_MAX ? -1 : (int)(deadline_ms - now));
+        if (wanted[1].revents != 0)
+            return ECANCELED;
     }
 }
 
 enum side { SIDE_CLIENT, SIDE_SERVER, SIDE_SERVER_WITH_CREDENTIALS };
 
-static int begin(struct link *link, int fd, const struct link_key *key, enum side side, uint64_t deadline_ms)
+static int begin(struct link *link, const struct link_key *key, enum side side, uint64_t deadline_ms)
 {
     size_t done = 0;
-    *link = (struct link){.fd = fd};
+    int fd = link->fd;
     if (fcntl(fd, F_SETFL, O_NONBLOCK) != 0)
         return errno;
     if (key == NULL)
@@ -130,23 +132,22 @@ static int begin(struct link *link, int fd, const struct link_key *key, enum sid
 
 int link_begin(struct link *link, int fd, const struct link_key *key, bool is_server, uint64_t deadline_ms)
 {
-    return begin(link, fd, key, is_server ? SIDE_SERVER : SIDE_CLIENT, deadline_ms);
+    *link = (struct link){.fd = fd};
+    return begin(link, key, is_server ? SIDE_SERVER : SIDE_CLIENT, deadline_ms);
 }
 
 int link_admit(struct link *link, int fd, const struct link_key *key, uint64_t deadline_ms)
 {
-    return begin(link, fd, key, SIDE_SERVER_WITH_CREDENTIALS, deadline_ms);
+    *link = (struct link){.fd = fd};
+    return begin(link, key, SIDE_SERVER_WITH_CREDENTIALS, deadline_ms);
 }
 
-enum walrus_code link_connect(struct link *link, const char *address, const struct link_key *key, uint32_t timeout_ms,
-                              struct walrus_error *error)
+static enum walrus_code begin_as_client(struct link *link, const char *address, const struct link_key *key,
+                                        uint32_t timeout_ms, struct walrus_error *error)
 {
-    int fd = -1;
-    *link = (struct link){.fd = -1};
-    enum walrus_code code = address_connect(address, timeout_ms, &fd, error);
-    int status = code == WALRUS_OK ? link_begin(link, fd, key, false, monotonic_ms() + timeout_ms) : 0;
+    int status = begin(link, key, SIDE_CLIENT, monotonic_ms() + timeout_ms);
     if (status == 0)
-        return code;
+        return WALRUS_OK;
     link_close(link);
     if (status == EKEYREJECTED && tls_key_is_credential(key))
         return service_fail(error, WALRUS_E_PERMISSION, EACCES,
@@ -155,6 +156,22 @@ enum walrus_code link_connect(struct link *link, const char *address, const stru
         return service_fail(error, WALRUS_E_PERMISSION, EACCES,
                             "%s refused the cluster key: it has a different key or none", address);
     return service_fail(error, WALRUS_E_IO, status, "cannot connect to %s: %s", address, strerror(status));
+}
+
+enum walrus_code link_connect(struct link *link, const char *address, const struct link_key *key, uint32_t timeout_ms,
+                              struct walrus_error *error)
+{
+    *link = (struct link){.fd = -1};
+    enum walrus_code code = address_connect(address, timeout_ms, &link->fd, error);
+    return code == WALRUS_OK ? begin_as_client(link, address, key, timeout_ms, error) : code;
+}
+
+enum walrus_code link_connect_unless(struct link *link, const char *address, const struct link_key *key,
+                                     uint32_t timeout_ms, const int *stop_fd, struct walrus_error *error)
+{
+    *link = (struct link){.fd = -1, .stop_fd = stop_fd};
+    enum walrus_code code = address_connect_unless(address, timeout_ms, *stop_fd, &link->fd, error);
+    return code == WALRUS_OK ? begin_as_client(link, address, key, timeout_ms, error) : code;
 }
 
 void link_end(struct link *link)

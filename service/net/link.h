@@ -24,6 +24,7 @@ struct link_key;
 struct link {
     int fd;
     struct ssl_st *tls; /* NULL: plain */
+    const int *stop_fd; /* a wait ends with ECANCELED once this descriptor is readable; or NULL */
 };
 
 /* Reads a key file. WALRUS_E_PERMISSION if other users can read it, WALRUS_E_INVALID if the key is too short. */
@@ -45,6 +46,10 @@ int link_admit(struct link *link, int fd, const struct link_key *key, uint64_t d
 /* Connects to "HOST:PORT". WALRUS_E_PERMISSION if the handshake fails. End the link with link_close(). */
 enum walrus_code link_connect(struct link *link, const char *address, const struct link_key *key, uint32_t timeout_ms,
                               struct walrus_error *error);
+
+/* As link_connect(), and sets the link's `stop_fd`, which also ends this call. Only resolving a name cannot be ended. */
+enum walrus_code link_connect_unless(struct link *link, const char *address, const struct link_key *key,
+                                     uint32_t timeout_ms, const int *stop_fd, struct walrus_error *error);
 
 /* link_end() leaves the descriptor open. Both accept a link that has ended. */
 void link_end(struct link *link);

@@ -47,7 +47,7 @@ foreach name : [
   'status_decode', 'status_decode_json', 'status_encode', 'statvfs64', 'syscall', 'usleep', 'uv_check_init',
   'uv_check_start', 'uv_close', 'uv_fileno', 'uv_idle_init', 'uv_loop_close', 'uv_loop_init', 'uv_pipe_init',
   'uv_pipe_open', 'uv_poll_init', 'uv_poll_start', 'uv_run', 'uv_timer_init', 'uv_timer_start', 'uv_walk',
-  'fetch_image', 'session_upkeep_step',
+  'fetch_image', 'link_connect_unless', 'session_upkeep_step',
   # Those of shard_*.c only watch the product, or hold it up.
   'directory_assign', 'directory_retire', 'replica_files_delete', 'replicated_exchange_holders', 'routed_topic_on_route',
   'service_cursor_open', 'steward_facts_of_replica', 'steward_step',

@@ -337,6 +337,15 @@ REPLACE(enum walrus_code, link_connect, struct link *link, const char *address, 
     return REAL(link_connect)(link, address, NULL, timeout_ms, error);
 }
 
+REPLACE(enum walrus_code, link_connect_unless, struct link *link, const char *address, const struct link_key *key,
+        uint32_t timeout_ms, const int *stop_fd, struct walrus_error *error)
+{
+    (void)key;
+    enum walrus_code code = REAL(link_connect)(link, address, NULL, timeout_ms, error);
+    link->stop_fd = stop_fd;
+    return code;
+}
+
 REPLACE(int, link_begin, struct link *link, int fd, const struct link_key *key, bool is_server, uint64_t deadline_ms)
 {
     (void)key;

@@ -36,14 +36,21 @@ struct client_family {
 struct client_config {
     const char *url;            /* walrus://HOST:PORT[,HOST:PORT...] */
     const struct link_key *key; /* of a credential; must outlive the service */
-    uint64_t timeout_ms;        /* a call without an answer fails with ETIMEDOUT after this time; 0: never */
+    /*
+     * A call without an answer fails with ETIMEDOUT after this time; 0: never. While the node is silent, the time
+     * counts from the start of the thread's scope (service/base/wait_scope.h).
+     */
+    uint64_t timeout_ms;
     /*
      * A thread that waits for an answer calls this ten times a second. An errno other than 0 ends the wait with
-     * WALRUS_E_TIMED_OUT. A change that a node may have received gets ETIMEDOUT instead. May be NULL.
+     * WALRUS_E_TIMED_OUT. A change that a node may have received gets ETIMEDOUT instead. `waited_ms` includes the
+     * node's silence before the call. May be NULL.
      */
     int (*gives_up)(void *context, uint64_t waited_ms, bool is_connected);
     /* Hears that a node was lost or found, on the client's own thread. May be NULL. */
     void (*tell)(void *context, const char *text);
+    /* Hears that all addresses have failed, since `since_ns` of the real-time clock; with 0, that one answers again. */
+    void (*tell_outage)(void *context, uint64_t shard, uint64_t since_ns, const char *reason);
     /*
      * If set, it replaces `url` and `key`: it makes a link on which the peer calls gateway_serve(). `attempt` counts
      * the calls, so that it can try the shard's nodes in turn. It runs on the client's own thread.
@@ -97,12 +104,6 @@ enum walrus_code client_connect(const struct client_config *config, struct servi
 enum walrus_code client_create(const struct client_config *config, struct service **service,
                                struct walrus_error *error);
 
-/*
- * Says that this thread has begun to answer a new request, or with false that it has ended. Meanwhile,
- * service_topic_info() may repeat what a node has said about the topic since that moment. Otherwise it always asks.
- */
-void client_thread_answers(bool has_begun);
-
 /* The id under which the shard knows a cursor handle of a client. */
 struct holder_id client_cursor_holder(const struct service_cursor *cursor);
 
@@ -110,6 +111,7 @@ struct client_status {
     char node[ADDRESS_MAX]; /* empty while no node is connected */
     uint64_t requests;      /* that callers have waited for */
     uint64_t connections;   /* made so far */
+    uint64_t silent_ms;     /* for how long an answer has been due */
 };
 
 /* `service` must come from client_connect() or client_create(). */

@@ -166,6 +166,7 @@ static enum walrus_code close_client(struct service *service, struct walrus_erro
     pthread_mutex_unlock(&client->mutex);
     if (client->has_link_thread) {
         (void)eventfd_write(client->wake_fd, 1);
+        (void)shutdown(client->face.fd, SHUT_RDWR); /* ends an attempt to connect */
         pthread_join(client->link_thread, NULL);
     }
     if (client->has_event_thread)
@@ -282,5 +283,6 @@ void client_status(struct service *service, struct client_status *status)
     struct client *client = service->own;
     pthread_mutex_lock(&client->mutex);
     *status = client->status;
+    status->silent_ms = client_silent_ms(client);
     pthread_mutex_unlock(&client->mutex);
 }

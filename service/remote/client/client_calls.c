@@ -9,14 +9,33 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <sys/eventfd.h>
+#include <sys/param.h>
 
 #include <utlist.h>
 
 #include "service/base/clock.h"
 #include "service/base/outage.h"
 
-#define LOOK_MS 100
 #define UNAVAILABLE_MS 15000U /* longer than any election */
+
+const struct walrus_error *client_failure_locked(const struct client *client)
+{
+    if (client->end.code != WALRUS_OK)
+        return &client->end;
+    return client->refusal.code != WALRUS_OK ? &client->refusal : NULL;
+}
+
+void client_expect_answer(struct client *client)
+{
+    uint64_t none = 0;
+    (void)atomic_compare_exchange_strong(&client->silent_since_ms, &none, monotonic_ms());
+}
+
+uint64_t client_silent_ms(const struct client *client)
+{
+    uint64_t since_ms = client->silent_since_ms;
+    return since_ms != 0 ? monotonic_ms() - since_ms : 0;
+}
 
 struct call *call_create(enum gateway_call kind)
 {
@@ -104,6 +123,7 @@ void call_start_locked(struct client *client, struct call *call)
         call->message.bytes,
         (struct gateway_header){(uint32_t)(call->message.length - GATEWAY_HEADER_BYTES), call->kind, 0, call->number});
     DL_APPEND(client->queue, call);
+    client_expect_answer(client);
     (void)eventfd_write(client->wake_fd, 1);
 }
 
@@ -132,44 +152,78 @@ void call_abandon_locked(struct client *client, struct call *call)
     }
 }
 
+/* A request may need many calls, and may have waited for a lock. Only the time without a node counts against it. */
+static bool has_timed_out(const struct client *client, const struct wait_scope *scope, uint64_t waited_ms)
+{
+    uint64_t timeout_ms = client->config.timeout_ms;
+    if (scope != NULL)
+        waited_ms = MAX(waited_ms, MIN(monotonic_ms() - scope->began_ms, client_silent_ms(client)));
+    return timeout_ms != 0 && waited_ms >= timeout_ms;
+}
+
+static bool is_spared_locked(const struct client *client, const struct wait_scope *scope)
+{
+    bool has_lost_node = client->status.node[0] == '\0' && client->status.connections > 0;
+    return scope != NULL && scope->is_optional && (has_lost_node || client_silent_ms(client) >= WAIT_SPARE_MS);
+}
+
 /* Returns 0, or the errno with which the wait ends. Unlocks the mutex for a moment. */
 static int reason_to_stop_locked(struct client *client, const struct call *call, uint64_t waited_ms)
 {
     const struct client_config *config = &client->config;
+    struct wait_scope *scope = wait_scope_current();
     bool is_connected = client->status.node[0] != '\0';
-    if (config->timeout_ms != 0 && waited_ms >= config->timeout_ms)
+    if (has_timed_out(client, scope, waited_ms) || is_spared_locked(client, scope))
         return ETIMEDOUT;
     if (call->connect_ms != 0 && !is_connected && waited_ms >= call->connect_ms)
         return ETIMEDOUT;
     /* The thread of the events does not wait while no node is connected, and serves no request that could give up. */
     if (pthread_equal(pthread_self(), client->event_thread))
         return is_connected && !client->is_closing ? 0 : EINTR;
+    uint64_t silent_ms = client_silent_ms(client);
+    int reason = 0;
     pthread_mutex_unlock(&client->mutex);
-    int reason = config->gives_up != NULL ? config->gives_up(config->context, waited_ms, is_connected) : 0;
+    if (config->gives_up != NULL)
+        reason = config->gives_up(config->context, MAX(waited_ms, silent_ms), is_connected);
+    if (reason == 0 && scope != NULL && scope->gives_up != NULL)
+        reason = scope->gives_up(scope, silent_ms);
     pthread_mutex_lock(&client->mutex);
     return reason;
 }
 
+static enum walrus_code give_up_locked(struct client *client, struct call *call, int reason, struct walrus_error *error)
+{
+    const struct walrus_error *refusal = &client->refusal;
+    bool is_unknown = call->serial != 0;
+    call_abandon_locked(client, call);
+    /* Programs repeat a call after EINTR, which could apply a change twice. */
+    if (is_unknown)
+        return service_fail(error, WALRUS_E_TIMED_OUT, ETIMEDOUT,
+                            "no node has answered; the change may have been applied%s%s",
+                            refusal->code != WALRUS_OK ? "; " : "", refusal->message);
+    if (refusal->code != WALRUS_OK)
+        return service_fail(error, refusal->code, refusal->system_errno, "%s", refusal->message);
+    if (reason == 0 || (reason == ETIMEDOUT && client->doubted_ms != 0))
+        return service_fail(error, WALRUS_E_IO, EIO, "shard %u " OUTAGE_OF_SHARD, (unsigned)client->config.shard);
+    return service_fail(error, WALRUS_E_TIMED_OUT, reason, "no node has answered");
+}
+
 static enum walrus_code await_locked(struct client *client, struct call *call, struct walrus_error *error)
 {
+    const struct wait_scope *scope = wait_scope_current();
     uint64_t began_ms = monotonic_ms();
-    int reason = 0;
+    /* The mutex is still held, so a new call that fails here is not sent. */
+    int reason = has_timed_out(client, scope, 0) || is_spared_locked(client, scope) ? ETIMEDOUT : 0;
+    if (reason == 0 && !call->is_done && client_silent_ms(client) >= WAIT_SPARE_MS)
+        reason = reason_to_stop_locked(client, call, 0);
     client->status.requests++;
     if (client->config.family != NULL)
         client->config.family->requests++;
-    while (!call->is_done && reason == 0 && !is_unavailable_locked(client, call)) {
-        if (wait_until_ms(&call->done, &client->mutex, monotonic_ms() + LOOK_MS) != 0 && !call->is_done)
+    while (!call->is_done && reason == 0 && !is_unavailable_locked(client, call) && client->refusal.code == WALRUS_OK) {
+        if (wait_until_ms(&call->done, &client->mutex, monotonic_ms() + WAIT_LOOK_MS) != 0 && !call->is_done)
             reason = reason_to_stop_locked(client, call, monotonic_ms() - began_ms);
     }
-    if (call->is_done)
-        return WALRUS_OK;
-    bool is_unknown = call->serial != 0;
-    call_abandon_locked(client, call);
-    if (!is_unknown && (reason == 0 || (reason == ETIMEDOUT && client->doubted_ms != 0)))
-        return service_fail(error, WALRUS_E_IO, EIO, "shard %u " OUTAGE_OF_SHARD, (unsigned)client->config.shard);
-    /* Programs repeat a call after EINTR, which could apply a change twice. */
-    return service_fail(error, WALRUS_E_TIMED_OUT, is_unknown ? ETIMEDOUT : reason, "no node has answered%s",
-                        is_unknown ? "; the change may have been applied" : "");
+    return call->is_done ? WALRUS_OK : give_up_locked(client, call, reason, error);
 }
 
 enum walrus_code call_await(struct client *client, struct call *call, struct walrus_error *error)

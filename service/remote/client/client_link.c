@@ -2,7 +2,8 @@
  * client_link.c - the link thread: connects to a node, and moves on when the node fails.
  *
  * A node has failed if the connection ends, if it says that it cannot answer, or if it stays silent despite pings. The
- * thread then resumes the session on the next node. It goes on until the client closes or the credential is refused.
+ * thread then resumes the session on the next node. It goes on until the client closes or the credential is revoked.
+ * While the nodes have another key or protocol, calls fail, and the thread keeps trying in case that is a mistake.
  */
 #include "service/remote/client/client_state.h"
 
@@ -25,6 +26,7 @@
 #define ROUND_PAUSE_MS_MAX 500U /* for a shard that stays unavailable */
 #define DIALS_PER_ROUND 3U
 #define FIRST_CONTACT_MS 15000U /* for nodes that accept connections and are still electing a leader */
+#define REFUSED_MS 1000U /* one failed handshake may be an accident */
 #define HELLO_REPLY_BYTES_MAX 65536U
 
 static void tell(const struct client *client, const char *first, const char *second, const char *third)
@@ -33,6 +35,12 @@ static void tell(const struct client *client, const char *first, const char *sec
     (void)snprintf(text, sizeof text, "%s%s%s", first, second, third);
     if (client->config.tell != NULL)
         client->config.tell(client->config.context, text);
+}
+
+static void tell_outage(const struct client *client, uint64_t since_ns, const char *reason)
+{
+    if (client->config.tell_outage != NULL)
+        client->config.tell_outage(client->config.context, client->config.shard, since_ns, reason);
 }
 
 static bool is_closing(struct client *client)
@@ -102,6 +110,7 @@ void client_learn_nodes(struct client *client, const uint8_t *list, size_t lengt
 static void end_for_good(struct client *client, const struct walrus_error *error)
 {
     tell(client, error->message, "", "");
+    tell_outage(client, realtime_ns(), error->message);
     pthread_mutex_lock(&client->mutex);
     client->end = *error;
     client->face.broken = true;
@@ -271,7 +280,8 @@ static enum contact greet(struct client *client, const char *address, struct wal
     const struct client_config *config = &client->config;
     enum walrus_code code =
         config->dial != NULL ? config->dial(config->context, config->shard, client->dial_count++, &client->link, error)
-                             : link_connect(&client->link, address, config->key, (uint32_t)client->patience_ms, error);
+                             : link_connect_unless(&client->link, address, config->key, (uint32_t)client->patience_ms,
+                                                   &client->face.fd, error);
     if (code != WALRUS_OK)
         return code == WALRUS_E_PERMISSION ? CONTACT_WRONG_KEY : CONTACT_NONE;
     int status = say_hello(client, &header, &body);
@@ -331,7 +341,8 @@ static enum contact contact_next(struct client *client, struct walrus_error *err
     if (contact != CONTACT_MADE)
         return contact;
     pthread_mutex_lock(&client->mutex);
-    client->doubted_ms = 0;
+    client->doubted_ms = client->silent_since_ms = 0;
+    client->refusal = (struct walrus_error){0};
     if (config->family != NULL)
         config->family->connections++;
     memcpy(client->status.node, address, sizeof address);
@@ -351,21 +362,32 @@ void client_grow_patience(struct client *client)
     client->patience_ms = MIN(2 * client->patience_ms, PATIENCE_MS_MAX);
 }
 
-/* Tries each address once. Returns the most telling outcome, with its error. */
-static enum contact contact_any(struct client *client, struct walrus_error *error)
+static bool is_lasting_refusal(enum contact contact, const struct walrus_error *error)
+{
+    return contact == CONTACT_WRONG_KEY || (contact == CONTACT_REFUSED && error->code == WALRUS_E_VERSION);
+}
+
+/*
+ * Tries each address once. Returns the most telling outcome, with its error. `*is_refused` says that waiting will not
+ * help: no node has accepted the key, and at least half of the addresses have refused it. Fewer may be strangers.
+ */
+static enum contact contact_any(struct client *client, bool *is_refused, struct walrus_error *error)
 {
     enum contact best = CONTACT_NONE;
+    unsigned refusal_count = 0;
     bool was_slow = false;
     const bool was_sharded = client->is_sharded;
     const bool dials = client->config.dial != NULL;
     if (dials)
         set_doubt(client, true);
     share_nodes(client, false);
+    *is_refused = false;
     for (unsigned tried = 0; tried < (dials ? DIALS_PER_ROUND : client->nodes.count) && !is_closing(client); tried++) {
         struct walrus_error own = {0};
         enum contact contact = contact_next(client, &own);
         bool is_final = contact == CONTACT_MADE || contact == CONTACT_EXPIRED || client->is_sharded != was_sharded ||
                         (contact == CONTACT_REFUSED && own.code == WALRUS_E_PERMISSION);
+        refusal_count += is_lasting_refusal(contact, &own);
         was_slow = was_slow || own.system_errno == ETIMEDOUT;
         if (is_final || best == CONTACT_NONE || contact == CONTACT_NOT_READY) {
             best = contact;
@@ -378,6 +400,7 @@ static enum contact contact_any(struct client *client, struct walrus_error *erro
         client_grow_patience(client);
     if (best == CONTACT_NONE && !dials) /* the network is to blame, so calls wait */
         set_doubt(client, false);
+    *is_refused = !dials && is_lasting_refusal(best, error) && 2 * refusal_count >= client->nodes.count;
     return best;
 }
 
@@ -386,12 +409,13 @@ enum walrus_code client_link_open(struct client *client, struct walrus_error *er
     const struct client_config *config = &client->config;
     const uint64_t began_ms = monotonic_ms();
     enum contact contact;
+    bool is_refused;
     client->patience_ms = PATIENCE_MS;
     begin_identity(client);
     client->nodes.redirect_count = (unsigned)client->session; /* spreads the clients over a shard's nodes */
     if (client->is_lazy)
         return WALRUS_OK;
-    while ((contact = contact_any(client, error)) == CONTACT_NOT_READY) {
+    while ((contact = contact_any(client, &is_refused, error)) == CONTACT_NOT_READY) {
         if (client->is_sharded) {
             client->is_lazy = true;
             client->doubted_ms = 0;
@@ -407,29 +431,69 @@ enum walrus_code client_link_open(struct client *client, struct walrus_error *er
     return contact == CONTACT_MADE ? WALRUS_OK : error->code;
 }
 
+/* What reconnect() has found and told so far. */
+struct outage {
+    uint64_t since_ns;   /* on the real-time clock; 0 until all addresses have failed */
+    uint64_t refused_ms; /* since when every round has been refused; or 0 */
+    bool has_told_reason;
+};
+
+/* `error` NULL: the round was not refused. Returns true if that changes what calls do. */
+static bool update_refusal(struct client *client, struct outage *outage, const struct walrus_error *error)
+{
+    if (error == NULL)
+        outage->refused_ms = 0;
+    else if (outage->refused_ms == 0)
+        outage->refused_ms = monotonic_ms();
+    bool fails_calls = error != NULL && monotonic_ms() >= outage->refused_ms + REFUSED_MS;
+    pthread_mutex_lock(&client->mutex);
+    bool changes = fails_calls != (client->refusal.code != WALRUS_OK);
+    client->refusal = fails_calls ? *error : (struct walrus_error){0};
+    if (changes && fails_calls)
+        topics_wake_all_locked(client);
+    pthread_mutex_unlock(&client->mutex);
+    return changes;
+}
+
+static void note_failed_round(struct client *client, struct outage *outage, enum contact contact, bool is_refused,
+                              const struct walrus_error *error)
+{
+    bool has_news = update_refusal(client, outage, is_refused ? error : NULL) || outage->since_ns == 0;
+    if (outage->since_ns == 0)
+        outage->since_ns = realtime_ns() - client_silent_ms(client) * 1000000;
+    if (has_news)
+        tell_outage(client, outage->since_ns, error->message);
+    if (!outage->has_told_reason && contact != CONTACT_NONE) {
+        tell(client, "still waiting for a node: ", error->message, "");
+        outage->has_told_reason = true;
+    }
+}
+
 /* False if the client has ended. */
 static bool reconnect(struct client *client)
 {
     struct walrus_error error = {0};
-    bool has_told = false;
+    struct outage outage = {0};
     uint64_t pause_ms = ROUND_PAUSE_MS;
     while (!is_closing(client) && client->end.code == WALRUS_OK) {
-        enum contact contact = contact_any(client, &error);
+        bool is_refused;
+        enum contact contact = contact_any(client, &is_refused, &error);
         if (contact == CONTACT_MADE) {
-            if (has_told || client->status.connections > 1)
+            if (outage.has_told_reason || client->status.connections > 1)
                 tell(client, "connected to ", client->status.node, "");
+            if (outage.since_ns != 0)
+                tell_outage(client, 0, "");
             return true;
         }
         if (contact == CONTACT_EXPIRED) {
             note_expiry(client);
         } else if (contact == CONTACT_REFUSED && error.code == WALRUS_E_PERMISSION) {
             end_for_good(client, &error);
-        } else {
-            if (!has_told && contact != CONTACT_NONE)
-                tell(client, "still waiting for a node: ", error.message, "");
-            has_told = has_told || contact != CONTACT_NONE;
+        } else if (!is_closing(client)) {
+            note_failed_round(client, &outage, contact, is_refused, &error);
             sleep_ms(pause_ms);
-            pause_ms += client->is_sharded && pause_ms < ROUND_PAUSE_MS_MAX ? ROUND_PAUSE_MS / 10 : 0;
+            if ((client->is_sharded || is_refused) && pause_ms < ROUND_PAUSE_MS_MAX)
+                pause_ms += ROUND_PAUSE_MS / 10;
         }
     }
     return false;
@@ -453,6 +517,7 @@ void *client_link_main(void *argument)
         (void)snprintf(node, sizeof node, "lost %s", client->status.node);
         pthread_mutex_lock(&client->mutex);
         client->status.node[0] = '\0';
+        client_expect_answer(client);
         calls_rewind_locked(client);
         pthread_mutex_unlock(&client->mutex);
         if (is_closing(client))

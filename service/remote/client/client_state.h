@@ -8,6 +8,7 @@
 #ifndef WALRUS_CLIENT_CLIENT_STATE_H
 #define WALRUS_CLIENT_CLIENT_STATE_H
 
+#include "service/base/wait_scope.h"
 #include "service/remote/client/client.h"
 #include "service/remote/client/client_nodes.h"
 #include "service/control/client_connection.h"
@@ -70,6 +71,8 @@ struct client {
     bool is_closing;
     uint64_t doubted_ms;     /* since when the shard has been unavailable; or 0 */
     struct walrus_error end; /* why no call can succeed any more; WALRUS_OK until then */
+    struct walrus_error refusal; /* why the nodes refuse the client at present; or WALRUS_OK */
+    _Atomic uint64_t silent_since_ms; /* since when an answer has been due, with no byte from a node; or 0 */
     struct client_status status;
 
     struct known_topic *topics; /* by id */
@@ -102,6 +105,13 @@ struct client {
 };
 
 /* ---- client_calls.c ---- */
+
+/* Why calls fail without being sent, or NULL. */
+const struct walrus_error *client_failure_locked(const struct client *client);
+
+/* An answer is due from now on, unless one is already. */
+void client_expect_answer(struct client *client);
+uint64_t client_silent_ms(const struct client *client);
 
 /* NULL without memory. The caller adds the body to `message`. */
 struct call *call_create(enum gateway_call kind);

@@ -58,17 +58,17 @@ struct known_topic {
     UT_hash_handle by_name;
 };
 
-/* Answers that were asked for after this time are good enough for this thread. 0: none is. */
-static _Thread_local uint64_t thread_began_ns;
-
-void client_thread_answers(bool has_begun)
-{
-    thread_began_ns = has_begun ? monotonic_ns() : 0;
-}
-
 void topics_outdate_for_thread(void)
 {
-    client_thread_answers(thread_began_ns != 0);
+    struct wait_scope *scope = wait_scope_current();
+    if (scope != NULL && scope->fresh_ns != 0)
+        scope->fresh_ns = monotonic_ns();
+}
+
+static bool is_fresh_for_thread(uint64_t asked_ns)
+{
+    const struct wait_scope *scope = wait_scope_current();
+    return scope != NULL && scope->fresh_ns != 0 && asked_ns >= scope->fresh_ns;
 }
 
 /* ---- the tables -------------------------------------------------------------------------------------------------- */
@@ -440,7 +440,7 @@ bool topics_open_known(struct client *client, const char *name, struct service_t
     pthread_mutex_lock(&client->mutex);
     struct known_topic *known = find_name_locked(client, name);
     bool is_usable = known != NULL && !known->info.deleted && !known->needs_watch && !known->is_unconfirmed &&
-                     client->end.code == WALRUS_OK;
+                     client_failure_locked(client) == NULL;
     struct service_topic *made = is_usable ? add_handle_locked(client, known, name) : NULL;
     pthread_mutex_unlock(&client->mutex);
     if (made != NULL)
@@ -494,8 +494,7 @@ enum walrus_code topics_info(struct service_topic *topic, bool is_fresh, struct 
     struct client *client = topic->service->own;
     pthread_mutex_lock(&client->mutex);
     const struct known_topic *known = known_locked(topic);
-    bool is_known =
-        client->end.code == WALRUS_OK && (!is_fresh || (thread_began_ns != 0 && known->asked_ns >= thread_began_ns));
+    bool is_known = client_failure_locked(client) == NULL && (!is_fresh || is_fresh_for_thread(known->asked_ns));
     *info = known->info;
     pthread_mutex_unlock(&client->mutex);
     return is_known ? WALRUS_OK : ask_info(topic, info, error);
@@ -523,13 +522,14 @@ enum walrus_code topics_wait(const struct query *query, struct walrus_error *err
         return code;
     pthread_mutex_lock(&client->mutex);
     const struct walrus_topic_info *known = &known_locked(query->topic)->info;
-    while (known->next_sequence <= query->start && !known->deleted && client->end.code == WALRUS_OK &&
+    while (known->next_sequence <= query->start && !known->deleted && client_failure_locked(client) == NULL &&
            wait_until_ms(&client->topic_changed, &client->mutex, end_ms) == 0) {
     }
+    const struct walrus_error *failure = client_failure_locked(client);
     if (known->next_sequence > query->start)
         code = WALRUS_OK;
-    else if (client->end.code != WALRUS_OK)
-        code = service_fail(error, client->end.code, client->end.system_errno, "%s", client->end.message);
+    else if (failure != NULL)
+        code = service_fail(error, failure->code, failure->system_errno, "%s", failure->message);
     else if (known->deleted)
         code = service_fail(error, WALRUS_E_DELETED, ESTALE, "topic '%s' was deleted", query->topic->name);
     else

@@ -35,6 +35,12 @@ static bool fail(struct traffic *traffic, int status)
     return false;
 }
 
+static void hear(struct client *client, struct traffic *traffic)
+{
+    traffic->heard_ms = monotonic_ms();
+    client->silent_since_ms = 0;
+}
+
 /* These return false when the connection is over. */
 
 static bool send_some(struct client *client, struct traffic *traffic)
@@ -59,7 +65,7 @@ static bool send_some(struct client *client, struct traffic *traffic)
             traffic->writing = NULL;
             messages++;
         } else {
-            traffic->heard_ms = monotonic_ms(); /* a ping cannot pass a long request */
+            hear(client, traffic); /* a ping cannot pass a long request */
         }
     }
     traffic->has_more = true;
@@ -130,7 +136,7 @@ static bool receive_some(struct client *client, struct traffic *traffic)
         int status = receive_part(client, traffic);
         if (status != 0)
             return status == ETIMEDOUT || fail(traffic, status);
-        traffic->heard_ms = monotonic_ms();
+        hear(client, traffic);
         if (traffic->head_bytes < GATEWAY_HEADER_BYTES)
             continue;
         struct gateway_header header = gateway_header_load(traffic->head);
@@ -172,7 +178,8 @@ static bool do_chores(struct client *client, struct traffic *traffic, uint64_t n
         traffic->tidied_ms = now;
     }
     pthread_mutex_unlock(&client->mutex);
-    return traffic->farewell_ms == 0 || (!is_quiet && now < traffic->farewell_ms + FAREWELL_MS);
+    return traffic->farewell_ms == 0 ||
+           (!is_quiet && now < traffic->farewell_ms + FAREWELL_MS && client_silent_ms(client) < FAREWELL_MS);
 }
 
 static void carry(struct client *client, struct traffic *traffic)
@@ -183,7 +190,7 @@ static void carry(struct client *client, struct traffic *traffic)
     while (receive_some(client, traffic)) {
         uint64_t now = monotonic_ms();
         if (now > turn_ms + 2 * CLIENT_PING_MS_MAX) /* this process was stopped, and has sent no ping */
-            traffic->heard_ms = now;
+            hear(client, traffic);
         turn_ms = now;
         if (now > traffic->heard_ms + client->patience_ms) {
             client_grow_patience(client);

@@ -3,6 +3,8 @@
 
 #include <stdlib.h>
 
+#include "service/base/wait_scope.h"
+
 #define HASTE_MS 3000U
 
 static _Thread_local bool stays_local;
@@ -80,6 +82,7 @@ static enum walrus_code change(struct shard_answer *answer)
 static void *get_answer(void *argument)
 {
     struct shard_answer *answer = argument;
+    (void)wait_scope_enter(answer->gathering->scope);
     answer->code = answer->gathering->query != NULL ? ask(answer) : change(answer);
     return NULL;
 }
@@ -96,6 +99,7 @@ enum walrus_code gather(struct gathering *gathering, struct walrus_error *error)
 {
     size_t count = 0;
     gather_free(gathering);
+    gathering->scope = wait_scope_current();
     for (size_t shard = 0; shard <= SHARDS_MAX; shard++)
         count += gathering->wanted[shard];
     struct shard_answer *answers = gathering->answers = calloc(count + 1, sizeof *answers);
@@ -111,9 +115,7 @@ enum walrus_code gather(struct gathering *gathering, struct walrus_error *error)
     for (size_t i = 0; i < count; i++) {
         if (answers[i].has_thread)
             pthread_join(answers[i].thread, NULL);
-        /* A remote mount lets only the threads of its requests wait for a node as long as it takes. */
-        if (!answers[i].has_thread || (answers[i].code == WALRUS_E_TIMED_OUT && gathering->router->config.is_remote &&
-                                       gathering->query != NULL && !gathering->is_hasty))
+        else
             (void)get_answer(&answers[i]);
     }
     return WALRUS_OK;

@@ -2,6 +2,7 @@
 #include "service/remote/router/remote_router.h"
 
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "service/remote/router/router_state.h"
 
@@ -28,6 +29,13 @@ static void tell(void *context, const char *text)
     const struct client_config *given = &((struct remote_router *)context)->given;
     if (given->tell != NULL)
         given->tell(given->context, text);
+}
+
+static void tell_outage(void *context, uint64_t shard, uint64_t since_ns, const char *reason)
+{
+    const struct client_config *given = &((struct remote_router *)context)->given;
+    if (given->tell_outage != NULL)
+        given->tell_outage(given->context, shard, since_ns, reason);
 }
 
 static void found_shards(void *context)
@@ -107,6 +115,7 @@ enum walrus_code service_open_client(const struct client_config *config, struct 
     remote->own.url = memcpy(remote->url, config->url, url_bytes);
     remote->own.gives_up = gives_up;
     remote->own.tell = tell;
+    remote->own.tell_outage = tell_outage;
     remote->own.found_shards = found_shards;
     remote->own.ended = ended;
     remote->own.context = remote;
@@ -136,6 +145,17 @@ enum walrus_code service_open_client(const struct client_config *config, struct 
     return code;
 }
 
+/* 0 if the shard has no client. */
+static uint64_t silence_of(struct routed_shard *shard)
+{
+    struct client_status status = {0};
+    pthread_mutex_lock(&shard->mutex);
+    if (shard->routes[shard->side].service != NULL)
+        client_status(shard->routes[shard->side].service, &status);
+    pthread_mutex_unlock(&shard->mutex);
+    return status.silent_ms;
+}
+
 void remote_router_status(struct service *service, struct client_status *status)
 {
     struct router *router = service->own;
@@ -145,6 +165,10 @@ void remote_router_status(struct service *service, struct client_status *status)
                     NULL) == WALRUS_OK) {
         client_status(route->service, status);
         route_leave(route, USE_READ);
+    }
+    for (size_t shard = 0; shard <= SHARDS_MAX; shard++) {
+        uint64_t silent_ms = silence_of(&router->shards[shard]);
+        status->silent_ms = MAX(status->silent_ms, silent_ms);
     }
     const struct remote_router *remote = router->config.context;
     status->requests = remote->family.requests;

@@ -214,6 +214,7 @@ struct gathering {
     bool is_hasty; /* the caller can do without a shard, so it waits only briefly for an unreachable one */
     bool wanted[SHARDS_MAX + 1];
 
+    struct wait_scope *scope;     /* of the caller, for the threads */
     struct shard_answer *answers; /* in the order of the shards */
     size_t count;
 };

@@ -1,0 +1,86 @@
+#include "service/base/wait_scope.h"
+
+#include <errno.h>
+
+#include "service/base/clock.h"
+#include "service/base/invariant.h"
+
+static _Thread_local struct wait_scope *thread_scope;
+
+struct wait_scope *wait_scope_enter(struct wait_scope *scope)
+{
+    struct wait_scope *before = thread_scope;
+    thread_scope = scope;
+    return before;
+}
+
+struct wait_scope *wait_scope_current(void)
+{
+    return thread_scope;
+}
+
+/* ThreadSanitizer does not know the lock calls that take the monotonic clock. */
+static struct timespec next_look(void)
+{
+    return timespec_of(realtime_ns() + (uint64_t)WAIT_LOOK_MS * 1000000);
+}
+
+static int reason_to_stop(struct wait_scope *scope)
+{
+    if (scope->timeout_ms != 0 && monotonic_ms() >= scope->began_ms + scope->timeout_ms)
+        return ETIMEDOUT;
+    return scope->gives_up != NULL ? scope->gives_up(scope, 0) : 0;
+}
+
+static int lock_mutex(void *mutex, const struct timespec *until)
+{
+    return until != NULL ? pthread_mutex_timedlock(mutex, until) : pthread_mutex_lock(mutex);
+}
+
+static int lock_to_read(void *lock, const struct timespec *until)
+{
+    return until != NULL ? pthread_rwlock_timedrdlock(lock, until) : pthread_rwlock_rdlock(lock);
+}
+
+static int await_lock(int (*take)(void *lock, const struct timespec *until), void *lock)
+{
+    struct wait_scope *scope = thread_scope;
+    int status = scope != NULL ? ETIMEDOUT : take(lock, NULL);
+    while (scope != NULL) {
+        const struct timespec until = next_look();
+        status = take(lock, &until);
+        if (status != ETIMEDOUT)
+            break;
+        int reason = reason_to_stop(scope);
+        if (reason != 0)
+            return reason;
+    }
+    INVARIANT(status == 0); /* the thread did not hold the lock already */
+    return 0;
+}
+
+int wait_scope_lock(pthread_mutex_t *mutex)
+{
+    return await_lock(lock_mutex, mutex);
+}
+
+int wait_scope_lock_to_read(pthread_rwlock_t *lock)
+{
+    return await_lock(lock_to_read, lock);
+}
+
+void wait_optional_begin(struct wait_optional *optional)
+{
+    *optional = (struct wait_optional){.own.began_ms = monotonic_ms()};
+    if (thread_scope == NULL)
+        thread_scope = &optional->own;
+    optional->was_optional = thread_scope->is_optional;
+    thread_scope->is_optional = true;
+}
+
+void wait_optional_end(struct wait_optional *optional)
+{
+    thread_scope->is_optional = optional->was_optional;
+    if (thread_scope == &optional->own)
+        thread_scope = NULL;
+}

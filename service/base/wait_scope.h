@@ -1,0 +1,46 @@
+/*
+ * wait_scope.h - the limits on all waits that a thread makes for one request of a caller.
+ *
+ * The calls of service.h take no deadline. A front end enters a scope instead, and each wait for another machine, or
+ * for a lock that is held during such a wait, obeys it. Threads that help with the request enter the same scope.
+ */
+#ifndef WALRUS_BASE_WAIT_SCOPE_H
+#define WALRUS_BASE_WAIT_SCOPE_H
+
+#include <pthread.h>
+#include <stdatomic.h>
+#include <stdbool.h>
+#include <stdint.h>
+
+#define WAIT_LOOK_MS 100U    /* a wait asks this often whether it must end */
+#define WAIT_SPARE_MS 1000U  /* a node that owes an answer for this long is not worth an optional wait */
+
+struct wait_scope {
+    uint64_t began_ms;   /* timeouts count from here, on the monotonic clock */
+    uint64_t timeout_ms; /* for locks; 0: none. A client has its own */
+    /* Returns 0, or the errno that ends the wait. `silent_ms` is how long the node has owed an answer. May be NULL. */
+    int (*gives_up)(struct wait_scope *scope, uint64_t silent_ms);
+    bool is_optional;          /* the caller can do without an answer, so it waits only while the node answers */
+    _Atomic uint64_t fresh_ns; /* what a node has said since this time is fresh enough; 0: nothing is */
+};
+
+/* NULL leaves the scope. Returns the previous one. */
+struct wait_scope *wait_scope_enter(struct wait_scope *scope);
+
+/* NULL if the thread's waits have no limits. */
+struct wait_scope *wait_scope_current(void);
+
+/* These return 0 with the lock, or the errno with which the thread's scope has ended the wait. */
+int wait_scope_lock(pthread_mutex_t *mutex);
+int wait_scope_lock_to_read(pthread_rwlock_t *lock);
+
+/* Until wait_optional_end(), the thread's waits are optional. It need not be in a scope. */
+struct wait_optional {
+    struct wait_scope own;
+    bool was_optional;
+};
+
+void wait_optional_begin(struct wait_optional *optional);
+void wait_optional_end(struct wait_optional *optional);
+
+#endif
