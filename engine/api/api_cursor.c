@@ -11,6 +11,7 @@
 #include "base/checksum.h"
 #include "base/error.h"
 #include "base/probes.h"
+#include "store/consume/ack_commit.h"
 #include "store/consume/acknowledge.h"
 #include "store/consume/consumer_snapshot.h"
 #include "store/consume/cursor.h"
@@ -45,6 +46,7 @@ enum walrus_code walrus_cursor_close(struct walrus_cursor *cursor, struct walrus
         return WALRUS_OK;
     struct walrus_topic *topic = cursor->shared->topic;
     struct walrus_error own;
+    ack_commit_close(cursor);
     enum walrus_code code = topic_note_fault(topic, cursor_close(cursor, &own), &own, error);
     topic_release(topic);
     return code;
@@ -138,7 +140,8 @@ enum walrus_code walrus_cursor_take(struct walrus_cursor *cursor, const struct w
     if (!limits || !entries)
         return entries_outcome(entries,
                                error_set(error, WALRUS_E_INVALID, 0, "'limits' and 'entries' must not be NULL"));
-    if (api_check_flags(flags, WALRUS_NONBLOCK, error) != WALRUS_OK)
+    unsigned at_hand = cursor->shared->topic->log->is_replica ? 0 : WALRUS_AT_HAND;
+    if (api_check_flags(flags, WALRUS_NONBLOCK | at_hand, error) != WALRUS_OK)
         return entries_outcome(entries, WALRUS_E_INVALID);
     struct walrus_error own;
     struct walrus_topic *topic = cursor->shared->topic;
@@ -159,7 +162,16 @@ enum walrus_code walrus_cursor_acknowledge(struct walrus_cursor *cursor, uint64_
     enum walrus_code code = log_check_writable(cursor->shared->topic->log, error);
     if (code != WALRUS_OK || count == 0)
         return code;
-    return topic_note_fault(cursor->shared->topic, cursor_acknowledge(cursor, sequence, count, &own), &own, error);
+    return topic_note_fault(cursor->shared->topic, ack_commit(cursor, sequence, count, &own), &own, error);
+}
+
+enum walrus_code walrus_cursor_acknowledge_start(struct walrus_cursor *cursor, uint64_t sequence, uint64_t count,
+                                                 struct walrus_error *error)
+{
+    /* A log that is read-only until its first change would have to wait for that here. */
+    if (count == 0 || cursor->shared->topic->log->read_only_errno != 0)
+        return WALRUS_OK;
+    return ack_commit_start(cursor, sequence, count, error);
 }
 
 static enum walrus_code give_back(struct walrus_cursor *cursor, uint64_t sequence, uint64_t count,

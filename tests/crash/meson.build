@@ -25,6 +25,10 @@ foreach script : [['11101590402538462470', '4'], ['15720711698008698097', '1']]
     args: ['--queue', '--faults', '30', '--script', script[0], '--crashes', script[1]], suite: 'crash', timeout: 60)
 endforeach
 
+test('crash states of concurrent workers', executable('crash_workers', 'crash_workers.c', include_directories: test_includes,
+  link_with: temp_log, dependencies: [walrus_dep, cmocka]), env: {'WALRUS_TEST_BACKEND': 'memory'}, suite: ['crash', 'threads'],
+  timeout: 120)
+
 sabotaged_store = static_library('walrus-store-sabotaged', store_sources, c_args: ['-DWALRUS_SABOTAGE'],
   include_directories: test_includes, dependencies: [threads])
 sabotaged_explorer = executable('crash_explorer_sabotaged', crash_sources, support_sources, api_sources,

@@ -159,6 +159,8 @@ enum walrus_code walrus_cursors_forget_damaged(struct walrus_log *log, uint64_t 
  *
  * With lease_ms > 0, other consumers can take the entries after that time. Once one has, acknowledging them through
  * this handle is WALRUS_E_RANGE.
+ *
+ * `flags` may have WALRUS_NONBLOCK or, except on a replica, WALRUS_AT_HAND.
  */
 enum walrus_code walrus_cursor_take(struct walrus_cursor *cursor, const struct walrus_read_limits *limits,
                                     unsigned flags, uint32_t lease_ms, struct walrus_entries *entries,
@@ -167,12 +169,21 @@ enum walrus_code walrus_cursor_take(struct walrus_cursor *cursor, const struct w
 /*
  * Acknowledges `count` entries from `sequence` on. WALRUS_E_RANGE, with nothing done, unless the handle holds them all.
  * Acknowledgements become durable in any order: at once (strict), or every n acknowledgements and at close
- * (at-least-once). If that fails, the handle still holds the entries.
+ * (at-least-once). If that fails, the handle still holds the entries. Concurrent calls of a group share their syncs.
  *
  * On a full disk an acknowledgement out of order succeeds, and becomes durable with a later one or at close.
  */
 enum walrus_code walrus_cursor_acknowledge(struct walrus_cursor *cursor, uint64_t sequence, uint64_t count,
                                            struct walrus_error *error);
+
+/*
+ * For a thread that serves many consumers: announces the handle's next walrus_cursor_acknowledge(), and never waits.
+ * Start several, and then make each call with the same arguments; the first sync covers them all. The acknowledgement
+ * can take effect at any time after the start, at the latest when the handle is closed, but only that call says whether
+ * it did. WALRUS_E_BUSY if the handle has started another.
+ */
+enum walrus_code walrus_cursor_acknowledge_start(struct walrus_cursor *cursor, uint64_t sequence, uint64_t count,
+                                                 struct walrus_error *error);
 
 /* Gives back `count` entries from `sequence` on, to be delivered again. WALRUS_E_RANGE unless the handle holds them. */
 enum walrus_code walrus_cursor_give_back(struct walrus_cursor *cursor, uint64_t sequence, uint64_t count,

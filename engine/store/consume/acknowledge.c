@@ -5,6 +5,7 @@
 
 #include "base/bytes.h"
 #include "base/error.h"
+#include "format/not_before.h"
 #include "store/consume/checkpoint.h"
 #include "store/consume/kept.h"
 #include "store/consume/queue_state.h"
@@ -67,7 +68,7 @@ static enum walrus_code deliver_locked(struct walrus_cursor *handle, const struc
     cursor->queue.totals_changed |= repeated > 0;
     cursor->queue.claims_changed = true;
     if (terms->as_jobs || backoff_ms != 0)
-        code = queue_state_save_deliveries_locked(cursor, first, end, 1, terms->max_deliveries > 0, error);
+        code = queue_state_save_deliveries_locked(cursor, first, end, 1, error);
     struct claim_terms claim = claim_of(handle, terms->lease_ms, terms->as_jobs, 1);
     /* After its last delivery an entry only moves, so it need not wait. Under a limit, repeated ones come alone. */
     bool is_last = backoff_ms != 0 && terms->max_deliveries > 0 &&
@@ -146,6 +147,32 @@ static enum walrus_code take_locked(struct walrus_cursor *handle, const struct w
     return deliver_locked(handle, &run, terms, entries, backoff_ms, error);
 }
 
+/* Whether a take needs no I/O: its one entry was read ahead and is ready, and no count has to be stored. */
+static bool is_at_hand_locked(struct group_cursor *cursor, const struct walrus_read_limits *limits)
+{
+    if (limits->max_entries != 1 || group_cursor_again_locked(cursor) || schedule_needs_search_locked(cursor) ||
+        atomic_load(&cursor->group->backoff_ms) != 0 || cursor->ahead_next >= cursor->ahead.count)
+        return false;
+    const struct walrus_entry *next = &cursor->ahead.items[cursor->ahead_next];
+    /* A caller that cannot wait cannot ask for the missed entries either. */
+    return next->sequence == cursor->claims.position.sequence && not_before_of(next) == 0 &&
+           atomic_load(&cursor->queue.missed) == 0;
+}
+
+/*
+ * Under a limit, a job is handed out only when its count is durable. The caller has given up the lock, so that takes
+ * share this sync with each other and with acknowledgements.
+ */
+static enum walrus_code sync_counts(struct walrus_cursor *handle, const struct walrus_entries *entries,
+                                    struct walrus_error *error)
+{
+    const struct return_terms undelivered = {.is_uncounted = true};
+    enum walrus_code code = queue_state_sync(handle->shared, error);
+    if (code != WALRUS_OK)
+        (void)cursor_give_back(handle, entries->items[0].sequence, entries->count, &undelivered, NULL);
+    return code;
+}
+
 enum walrus_code cursor_take(struct walrus_cursor *handle, const struct walrus_read_limits *limits, unsigned flags,
                              const struct take_terms *terms, struct walrus_entries *entries, uint64_t *exhausted,
                              struct walrus_error *error)
@@ -153,11 +180,19 @@ enum walrus_code cursor_take(struct walrus_cursor *handle, const struct walrus_r
     struct walrus_read_limits bounded = *limits;
     if (bounded.max_bytes == 0)
         bounded.max_entries = 1;
+    bool at_hand = (flags & WALRUS_AT_HAND) != 0;
+    if (at_hand)
+        flags |= WALRUS_NONBLOCK;
     enum walrus_code code = cursor_lock(handle, flags, error);
     if (code != WALRUS_OK)
         return code;
-    code = take_locked(handle, &bounded, flags, terms, entries, exhausted, error);
+    if (at_hand && !is_at_hand_locked(handle->shared, &bounded))
+        code = would_block(handle->shared, error);
+    else
+        code = take_locked(handle, &bounded, flags, terms, entries, exhausted, error);
     group_cursor_unlock(handle->shared);
+    if (code == WALRUS_OK && entries->count > 0 && terms->max_deliveries > 0)
+        code = sync_counts(handle, entries, error);
     return code;
 }
 
@@ -310,6 +345,11 @@ static enum walrus_code persist_unordered_locked(struct group_cursor *cursor, st
     return WALRUS_OK;
 }
 
+void cursor_finish_locked(struct group_cursor *cursor, uint64_t first, uint64_t end)
+{
+    outstanding_remove(&cursor->claims.outstanding, first, end);
+}
+
 /* *again: look anew. */
 static enum walrus_code acknowledge_locked(struct walrus_cursor *handle, uint64_t first, uint64_t count, bool *again,
                                            struct walrus_error *error)
@@ -332,22 +372,26 @@ static enum walrus_code acknowledge_locked(struct walrus_cursor *handle, uint64_
         code = checkpoint_step_locked(cursor, &step, again, error);
     if (code != WALRUS_OK || *again)
         return code;
-    outstanding_remove(&cursor->claims.outstanding, first, first + count);
+    cursor_finish_locked(cursor, first, first + count);
     if (leased)
         cursor_worker_note_leases(cursor);
     return WALRUS_OK;
 }
 
+enum walrus_code cursor_acknowledge_locked(struct walrus_cursor *handle, uint64_t sequence, uint64_t count,
+                                           struct walrus_error *error)
+{
+    enum walrus_code code = group_cursor_check_locked(handle->shared, error);
+    for (bool again = code == WALRUS_OK; again;)
+        code = acknowledge_locked(handle, sequence, count, &again, error);
+    return code;
+}
+
 enum walrus_code cursor_acknowledge(struct walrus_cursor *handle, uint64_t sequence, uint64_t count,
                                     struct walrus_error *error)
 {
-    bool again;
-    enum walrus_code code = cursor_lock(handle, 0, error);
-    if (code != WALRUS_OK)
-        return code;
-    do
-        code = acknowledge_locked(handle, sequence, count, &again, error);
-    while (again);
+    pthread_mutex_lock(&handle->shared->lock);
+    enum walrus_code code = cursor_acknowledge_locked(handle, sequence, count, error);
     group_cursor_unlock(handle->shared);
     return code;
 }
@@ -375,7 +419,7 @@ enum walrus_code cursor_give_back(struct walrus_cursor *handle, uint64_t sequenc
         struct claim_terms back = {.lease_end_ns = NO_LEASE, .deliveries = counted ? 0 : -1};
         /* If this fails, a crash leaves the counts one too high. */
         if (!counted && cursor->checkpoint.stream)
-            (void)queue_state_save_deliveries_locked(cursor, sequence, sequence + count, -1, false, NULL);
+            (void)queue_state_save_deliveries_locked(cursor, sequence, sequence + count, -1, NULL);
         if (may_delay)
             delay_run_locked(cursor, sequence, sequence + count, terms);
         else

@@ -31,9 +31,16 @@ enum walrus_code cursor_take(struct walrus_cursor *handle, const struct walrus_r
 enum walrus_code cursor_check_held_locked(const struct walrus_cursor *handle, uint64_t first, uint64_t count,
                                           struct walrus_error *error);
 
-/* The calls of walrus_consume.h, arguments checked. */
+/* The acknowledgement of first .. end - 1, which are cut, is as durable as it has to be. Needs the lock. */
+void cursor_finish_locked(struct group_cursor *cursor, uint64_t first, uint64_t end);
+
+/* Acknowledges by itself, and keeps the lock during a sync. ack_commit.h lets several share one. */
 enum walrus_code cursor_acknowledge(struct walrus_cursor *handle, uint64_t sequence, uint64_t count,
                                     struct walrus_error *error);
+enum walrus_code cursor_acknowledge_locked(struct walrus_cursor *handle, uint64_t sequence, uint64_t count,
+                                           struct walrus_error *error);
+
+/* The calls of walrus_consume.h, arguments checked. */
 enum walrus_code cursor_give_back(struct walrus_cursor *handle, uint64_t sequence, uint64_t count,
                                   const struct return_terms *terms, struct walrus_error *error);
 enum walrus_code cursor_extend(struct walrus_cursor *handle, uint64_t sequence, uint64_t count, uint32_t job_timeout_ms,

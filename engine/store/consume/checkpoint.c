@@ -118,6 +118,7 @@ static enum walrus_code claim_locked(struct group_cursor *cursor, uint64_t seque
 {
     struct walrus_topic *topic = cursor->topic;
     enum walrus_code code = WALRUS_OK;
+    cursor->checkpoint.due_place = (struct cursor_place){0}; /* this checkpoint replaces it, and may move back */
     pthread_mutex_lock(&topic->lock);
     if (!atomic_load(&cursor->exists)) {
         atomic_store(&cursor->durable_sequence, min_u64(cursor->claims.position.sequence, sequence));
@@ -217,6 +218,23 @@ void checkpoint_end_locked(struct group_cursor *cursor, const struct checkpoint_
     pthread_cond_broadcast(&cursor->checkpoint.ended);
 }
 
+enum walrus_code checkpoint_shared_locked(struct group_cursor *cursor, struct cursor_place place,
+                                          struct walrus_error *error)
+{
+    struct checkpoint_write write;
+    PROBE4(checkpoint_begin, cursor->topic->id, cursor->topic->name, cursor->group->id, place.sequence);
+    enum walrus_code code = checkpoint_begin_locked(cursor, place, &write, error);
+    if (code == WALRUS_OK) {
+        group_cursor_unlock(cursor);
+        code = cursor_file_wait(&log_of(cursor)->cursors, write.ticket, error);
+        pthread_mutex_lock(&cursor->lock);
+        checkpoint_end_locked(cursor, &write, code == WALRUS_OK);
+        code = error_prefix(error, code, "save the cursor of '%s' at %" PRIu64, cursor->topic->name, place.sequence);
+    }
+    PROBE4(checkpoint_end, cursor->topic->id, cursor->group->id, place.sequence, code);
+    return code;
+}
+
 enum walrus_code checkpoint_low_locked(struct group_cursor *cursor, struct walrus_error *error)
 {
     checkpoint_notice_locked(cursor);
@@ -288,15 +306,34 @@ static bool look_again_locked(const struct group_cursor *cursor)
     return true;
 }
 
-void checkpoint_await_locked(struct group_cursor *cursor)
+static void await_locked(struct group_cursor *cursor, bool awaits_moves)
 {
     /* Either the worker finds that it is awaited, or we find that it has ended. Counted: when we go on, and perhaps ask
      * for the next one, others may not have woken yet, and then wait for that. */
     atomic_fetch_add(&cursor->checkpoint.ahead_awaited, 1);
-    while (atomic_load(&cursor->checkpoint.ahead_state) == AHEAD_UNDER_WAY || cursor->checkpoint.moves > 0)
+    while (atomic_load(&cursor->checkpoint.ahead_state) == AHEAD_UNDER_WAY ||
+           (awaits_moves && cursor->checkpoint.moves > 0))
         pthread_cond_wait(&cursor->checkpoint.ended, &cursor->lock);
     atomic_fetch_sub(&cursor->checkpoint.ahead_awaited, 1);
+    pthread_cond_broadcast(&cursor->checkpoint.ended); /* for checkpoint_give_way_locked() */
     checkpoint_notice_locked(cursor);
+}
+
+void checkpoint_await_locked(struct group_cursor *cursor)
+{
+    await_locked(cursor, true);
+}
+
+void checkpoint_await_slot_locked(struct group_cursor *cursor)
+{
+    await_locked(cursor, false);
+}
+
+/* Only once, so that a steady stream of such threads cannot stop the caller either. */
+void checkpoint_give_way_locked(struct group_cursor *cursor)
+{
+    if (atomic_load(&cursor->checkpoint.ahead_awaited) > 0)
+        pthread_cond_wait(&cursor->checkpoint.ended, &cursor->lock);
 }
 
 static void ask_locked(struct group_cursor *cursor, struct cursor_place place)
@@ -350,6 +387,40 @@ void checkpoint_many(struct group_cursor **cursors, size_t count)
 }
 
 /* ---- when ---- */
+
+static void catch_up(struct group_cursor *cursor);
+
+static bool lags_locked(const struct group_cursor *cursor)
+{
+    return atomic_load(&cursor->exists) && !atomic_load(&cursor->topic->deleted) &&
+           !atomic_load(&cursor->group->deleted) &&
+           cursor->checkpoint.due_place.sequence > atomic_load(&cursor->durable_sequence);
+}
+
+static void ask_later_locked(struct group_cursor *cursor)
+{
+    if (!cursor->checkpoint.is_lagging && lags_locked(cursor))
+        cursor->checkpoint.is_lagging = cursor_worker_ask_later(cursor, catch_up);
+}
+
+/* On the worker's thread. The cursor may be further by now, but what a reader has just got may still be on its way. */
+static void catch_up(struct group_cursor *cursor)
+{
+    pthread_mutex_lock(&cursor->lock);
+    cursor->checkpoint.is_lagging = false;
+    checkpoint_notice_locked(cursor);
+    if (atomic_load(&cursor->checkpoint.ahead_state) != AHEAD_IDLE)
+        ask_later_locked(cursor);
+    else if (lags_locked(cursor))
+        ask_locked(cursor, cursor->checkpoint.due_place);
+    pthread_mutex_unlock(&cursor->lock);
+}
+
+void checkpoint_soon_locked(struct group_cursor *cursor)
+{
+    cursor->checkpoint.due_place = group_cursor_low_locked(cursor);
+    ask_later_locked(cursor);
+}
 
 void checkpoint_early_locked(struct group_cursor *cursor, const struct walrus_consistency *consistency)
 {

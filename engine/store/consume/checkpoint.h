@@ -67,6 +67,16 @@ enum walrus_code checkpoint_begin_locked(struct group_cursor *cursor, struct cur
                                          struct checkpoint_write *write, struct walrus_error *error);
 void checkpoint_end_locked(struct group_cursor *cursor, const struct checkpoint_write *write, bool is_durable);
 
+/* Both steps with the sync between them, for which it gives up the lock. */
+enum walrus_code checkpoint_shared_locked(struct group_cursor *cursor, struct cursor_place place,
+                                          struct walrus_error *error);
+
+/*
+ * The queue file has acknowledgements that the slot could pass. Has the worker write the slot in a moment, so that
+ * retention follows without a second sync for each round. Needs the lock.
+ */
+void checkpoint_soon_locked(struct group_cursor *cursor);
+
 /* Makes the topic's entries below `sequence` durable: nothing may record them as finished before that. */
 enum walrus_code checkpoint_ready_data(struct group_cursor *cursor, uint64_t sequence, struct walrus_error *error);
 
@@ -75,6 +85,10 @@ enum walrus_code checkpoint_low_locked(struct group_cursor *cursor, struct walru
 
 /* Waits until the worker is not at it and no move is in progress, and takes note; gives the lock up meanwhile. */
 void checkpoint_await_locked(struct group_cursor *cursor);
+/* The same for a caller that counts as a move itself: waits only until nobody writes the slot. */
+void checkpoint_await_slot_locked(struct group_cursor *cursor);
+/* Lets a thread go first that waits in one of these. Otherwise one round after the other could keep it waiting. */
+void checkpoint_give_way_locked(struct group_cursor *cursor);
 
 /* Frees the slot durably: the cursor exists no more. The worker must not be at it. Needs the lock. */
 enum walrus_code checkpoint_erase_locked(struct group_cursor *cursor, struct walrus_error *error);

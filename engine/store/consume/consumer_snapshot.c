@@ -169,6 +169,7 @@ static enum walrus_code export_with(struct walrus_log *log, uint64_t clock_offse
     for (size_t i = 0; i < list.count; i++) {
         struct group_cursor *cursor = list.items[i];
         pthread_mutex_lock(&cursor->lock);
+        checkpoint_await_locked(cursor); /* until every holder is a handle again */
         if (atomic_load(&cursor->exists))
             put_cursor_locked(&writer, cursor);
         pthread_mutex_unlock(&cursor->lock);

@@ -12,6 +12,7 @@
 
 /* A reader looks for the end of his checkpoint without pause, so he is back sooner than that. */
 #define LOOK_AGAIN_NS 10000u
+#define LATER_NS 50000000u
 
 /* ---- leases ---- */
 
@@ -109,16 +110,38 @@ static bool work_locked(struct cursor_worker *worker, uint64_t *next_ns)
     return true;
 }
 
+/* Visits the cursors that asked for later, with the lock given up. False: there are none, or it is too early. */
+static bool visit_later_locked(struct cursor_worker *worker)
+{
+    struct group_cursor *cursor = worker->later;
+    if (!cursor || (!worker->thread.ending && clock_monotonic_ns() < worker->later_ns))
+        return false;
+    cursor_worker_visit *visit = worker->visit;
+    worker->later = NULL;
+    pthread_mutex_unlock(&worker->thread.lock);
+    while (cursor) {
+        struct group_cursor *next = cursor->later_next; /* the visit lets the cursor join the list again */
+        visit(cursor);
+        let_go(cursor);
+        cursor = next;
+    }
+    pthread_mutex_lock(&worker->thread.lock);
+    return true;
+}
+
 static void *run(void *argument)
 {
     struct cursor_worker *worker = argument;
     uint64_t next_ns;
     pthread_mutex_lock(&worker->thread.lock);
     for (;;) {
-        if (work_locked(worker, &next_ns))
+        bool has_visited = visit_later_locked(worker);
+        if (work_locked(worker, &next_ns) || has_visited)
             continue;
         if (worker->thread.ending)
             break;
+        if (worker->later && worker->later_ns < next_ns)
+            next_ns = worker->later_ns;
         worker->wake_ns = next_ns;
         worker_thread_sleep_locked(&worker->thread, next_ns);
     }
@@ -155,6 +178,24 @@ bool cursor_worker_ask_checkpoint(struct group_cursor *cursor, cursor_worker_tas
         LL_APPEND2(worker->queue, cursor, queue_next);
         atomic_store(&worker->asked, true);
         pthread_cond_signal(&worker->thread.wake);
+    }
+    pthread_mutex_unlock(&worker->thread.lock);
+    return asked;
+}
+
+bool cursor_worker_ask_later(struct group_cursor *cursor, cursor_worker_visit *visit)
+{
+    struct cursor_worker *worker = log_cursor_worker(cursor->topic->log);
+    pthread_mutex_lock(&worker->thread.lock);
+    bool asked = worker_thread_ready_locked(&worker->thread, run, worker);
+    if (asked && !worker->later) {
+        worker->later_ns = clock_monotonic_ns() + LATER_NS;
+        pthread_cond_signal(&worker->thread.wake);
+    }
+    if (asked) {
+        hold(cursor);
+        worker->visit = visit;
+        LL_PREPEND2(worker->later, cursor, later_next);
     }
     pthread_mutex_unlock(&worker->thread.lock);
     return asked;

@@ -22,12 +22,16 @@ struct walrus_log;
 
 /* Writes the checkpoints that at most CHECKPOINTS_AT_ONCE cursors have asked for. */
 typedef void cursor_worker_task(struct group_cursor **cursors, size_t count);
+typedef void cursor_worker_visit(struct group_cursor *cursor);
 
 struct cursor_worker {
     struct worker_thread thread; /* a cursor's lock may be held when its lock is taken, not the other way round */
     /* its lock */
     struct group_cursor *queue; /* wait for a checkpoint; each with a reference, and one to its topic */
     cursor_worker_task *task;   /* for the cursors in the queue */
+    struct group_cursor *later; /* wait for `visit` until `later_ns`; with references as in the queue */
+    cursor_worker_visit *visit;
+    uint64_t later_ns;
     struct group_cursor *leases;
     _Atomic bool asked; /* something was put into the queue since the worker looked; read without the lock */
     uint64_t wake_ns;   /* when it means to look at the leases again */
@@ -40,6 +44,9 @@ void cursor_worker_fini(struct cursor_worker *worker);
 
 /* Has `task` called for the cursor soon, once. False: nobody is there to do it. Needs the cursor's lock. */
 bool cursor_worker_ask_checkpoint(struct group_cursor *cursor, cursor_worker_task *task);
+
+/* Has `visit` called for the cursor within 50 ms. Ask again only after that call has begun. Otherwise as above. */
+bool cursor_worker_ask_later(struct group_cursor *cursor, cursor_worker_visit *visit);
 
 /* When the cursor's next lease ends (NO_LEASE: it has none). Needs the cursor's lock. */
 void cursor_worker_note_lease(struct group_cursor *cursor, uint64_t lease_end_ns);

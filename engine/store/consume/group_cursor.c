@@ -32,6 +32,8 @@ struct group_cursor *group_cursor_create(struct walrus_topic *topic, struct grou
     cursor->schedule.clock_offset_ns = group_cursor_clock_offset_ns(topic->log);
     pthread_mutex_init(&cursor->lock, NULL);
     pthread_cond_init(&cursor->checkpoint.ended, NULL);
+    pthread_mutex_init(&cursor->acks.lock, NULL);
+    pthread_cond_init(&cursor->acks.round_ended, NULL);
     return cursor;
 }
 
@@ -50,6 +52,8 @@ void group_cursor_release(struct group_cursor *cursor)
     entry_window_free(&cursor->schedule.of_new);
     entry_window_free(&cursor->schedule.of_old);
     queue_records_free(&cursor->queue.unsaved_runs);
+    pthread_cond_destroy(&cursor->acks.round_ended);
+    pthread_mutex_destroy(&cursor->acks.lock);
     pthread_cond_destroy(&cursor->checkpoint.ended);
     pthread_mutex_destroy(&cursor->lock);
     group_release(cursor->group);

@@ -50,8 +50,10 @@ struct cursor_checkpoint {
     uint64_t checkpointed_ns;
     uint64_t durable_block; /* first sequence of the block that holds durable_sequence, when somebody last looked */
     struct queue_stream *stream; /* the records of the slot's epoch; NULL: it has none */
-    uint32_t moves;              /* dead-letter moves in progress, which write to `stream` without the lock */
-    pthread_cond_t ended;        /* signals the end of a move, or of the worker's checkpoint */
+    uint32_t moves;              /* dead-letter moves and rounds of acknowledgements, which write without the lock */
+    pthread_cond_t ended;        /* signals the end of a move, of a checkpoint, or of a wait for them */
+    struct cursor_place due_place; /* where checkpoint_soon_locked() wants the slot */
+    bool is_lagging;               /* the worker will look at that */
     /* The checkpoint that the worker has been asked for; the lock is free meanwhile. */
     _Atomic enum checkpoint_ahead ahead_state; /* idle and under way: the lock; ended: the worker */
     _Atomic uint32_t ahead_awaited;            /* so many sleep until it has ended */
@@ -84,6 +86,15 @@ struct cursor_schedule {
     atomic_bool is_used;                /* there was a search; a trim reads it without the lock */
 };
 
+/* The acknowledgements that wait for a round (ack_commit.h). */
+struct ack_queue {
+    pthread_mutex_t lock; /* a leaf; guards the rest */
+    pthread_cond_t round_ended;
+    struct queued_ack *first;
+    unsigned count;
+    bool is_committing; /* a thread runs a round */
+};
+
 struct group_cursor {
     struct cursor_link link;    /* first, so that the link converts to the cursor */
     struct walrus_topic *topic; /* owns the cursor; handles hold references to the topic */
@@ -102,6 +113,8 @@ struct group_cursor {
     _Atomic uint64_t kept_from; /* what handles keep begins there (kept.h): guarded by lock */
 
     bool counted; /* by its group, as one of its cursors: guarded by lock */
+
+    struct ack_queue acks;
 
     pthread_mutex_t lock;
     /* lock */
@@ -125,6 +138,7 @@ struct group_cursor {
 
     /* cursor_worker.lock */
     struct group_cursor *queue_next;              /* among those that wait for a checkpoint */
+    struct group_cursor *later_next;              /* among those whose slot lags */
     struct group_cursor *lease_next, *lease_prev; /* among those with leases */
     bool has_lease;
     uint64_t lease_end_ns;
@@ -136,6 +150,9 @@ struct walrus_cursor {
     bool has_own;
     struct walrus_consistency own;
     atomic_bool is_searching; /* walrus_cursor_is_searching() */
+    /* lock of the shared cursor's `acks` */
+    struct queued_ack *ack_room;  /* for walrus_cursor_acknowledge_start(); NULL until its first call */
+    _Atomic bool has_started_ack; /* no call has asked for its outcome yet; also read without the lock */
     /* lock of the shared cursor */
     struct holder holder;
     uint64_t kept_first, kept_end; /* what it keeps (kept.h); kept_end 0: nothing */

@@ -1,4 +1,5 @@
 store_sources += files(
+  'ack_commit.c',
   'acknowledge.c',
   'acknowledged_file.c',
   'checkpoint.c',

@@ -179,8 +179,38 @@ enum walrus_code queue_state_save_done_locked(struct group_cursor *cursor, uint6
     return store_done(cursor, &records, error);
 }
 
+/* The changed totals go first and under the lock, because the order of such records matters. */
+static enum walrus_code store_unlocked(struct group_cursor *cursor, const struct queue_records *records,
+                                       struct walrus_error *error)
+{
+    const struct queue_stream *stream = cursor->checkpoint.stream;
+    enum walrus_code code = store(cursor, &(struct queue_records){0}, false, error);
+    if (code != WALRUS_OK)
+        return code;
+    group_cursor_unlock(cursor);
+    code = ready_data(cursor, records, error);
+    if (code == WALRUS_OK)
+        code = queue_file_append(file_of(cursor), stream, records, !SABOTAGED(gaps_unsynced), error);
+    pthread_mutex_lock(&cursor->lock);
+    return error_prefix(error, code, "save the work queue of group '%s' on '%s'", cursor->group->name,
+                        cursor->topic->name);
+}
+
+enum walrus_code queue_state_save_shared_locked(struct group_cursor *cursor, struct queue_records *records,
+                                                bool *is_full, struct walrus_error *error)
+{
+    enum walrus_code code;
+    if (cursor->checkpoint.stream)
+        code = store_unlocked(cursor, records, error);
+    else if ((code = ready_data(cursor, records, error)) == WALRUS_OK)
+        code = store(cursor, records, true, error);
+    queue_records_free(records);
+    *is_full = code != WALRUS_OK && unless_full(cursor, code) == WALRUS_OK;
+    return code;
+}
+
 enum walrus_code queue_state_save_deliveries_locked(struct group_cursor *cursor, uint64_t first, uint64_t end,
-                                                    int change, bool sync, struct walrus_error *error)
+                                                    int change, struct walrus_error *error)
 {
     struct queue_records records = {0};
     if (SABOTAGED(counts_unwritten))
@@ -189,7 +219,14 @@ enum walrus_code queue_state_save_deliveries_locked(struct group_cursor *cursor,
         queue_records_add_range(&records, QUEUE_DELIVERIES, first, end, deliveries_changed(0, change));
     else
         claims_list_deliveries(&cursor->claims, first, end, change, 0, &records);
-    return unless_full(cursor, store(cursor, &records, sync, error));
+    return unless_full(cursor, store(cursor, &records, false, error));
+}
+
+enum walrus_code queue_state_sync(struct group_cursor *cursor, struct walrus_error *error)
+{
+    enum walrus_code code = cursor->topic->log->is_replica ? WALRUS_OK : queue_file_sync(file_of(cursor), error);
+    return error_prefix(error, code, "save the work queue of group '%s' on '%s'", cursor->group->name,
+                        cursor->topic->name);
 }
 
 void queue_state_save_delays_locked(struct group_cursor *cursor, uint64_t first, uint64_t end)

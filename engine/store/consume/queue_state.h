@@ -31,9 +31,19 @@ uint64_t queue_state_unsaved_locked(struct group_cursor *cursor, uint64_t low, u
 enum walrus_code queue_state_save_done_locked(struct group_cursor *cursor, uint64_t first, uint64_t end,
                                               struct walrus_error *error);
 
+/*
+ * Makes QUEUE_DONE records durable and frees them. It gives up the lock for the sync, so the caller must count as a
+ * move. `*is_full`: the call has failed only because there is no space.
+ */
+enum walrus_code queue_state_save_shared_locked(struct group_cursor *cursor, struct queue_records *records,
+                                                bool *is_full, struct walrus_error *error);
+
 /* Writes the delivery counts that first .. end - 1 will have after `change`. They are held, available or all new. */
 enum walrus_code queue_state_save_deliveries_locked(struct group_cursor *cursor, uint64_t first, uint64_t end,
-                                                    int change, bool sync, struct walrus_error *error);
+                                                    int change, struct walrus_error *error);
+
+/* Makes the counts durable that were written so far. This call alone does not need the lock. */
+enum walrus_code queue_state_sync(struct group_cursor *cursor, struct walrus_error *error);
 
 /* Writes the delays of first .. end - 1, without a sync. If that fails, a crash delivers the entries early. */
 void queue_state_save_delays_locked(struct group_cursor *cursor, uint64_t first, uint64_t end);

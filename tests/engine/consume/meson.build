@@ -16,6 +16,7 @@ on_backends += {
   'kept': [files('test_kept.c'), ['unit', 'threads']],
 }
 on_memory += {
+  'ack_commit': files('test_ack_commit.c'),
   'due_later': files('test_due_later.c'),
   'offsets': files('test_offsets.c'),
   'ordered': files('test_ordered.c'),

@@ -1,0 +1,289 @@
+#include "store/consume/ack_commit.h"
+
+#include <stdlib.h>
+
+#include <utlist.h>
+
+#include "base/bytes.h"
+#include "base/error.h"
+#include "store/consume/acknowledge.h"
+#include "store/consume/checkpoint.h"
+#include "store/consume/queue_state.h"
+#include "store/state/log_state.h"
+
+enum ack_state { ACK_UNUSED, ACK_WAITING, ACK_ENDED };
+
+struct queued_ack {
+    enum ack_state state;           /* lock of the queue */
+    struct queued_ack *prev, *next; /* in the queue, and then in a list of the round */
+    struct walrus_cursor *handle;
+    uint64_t first, count;
+    /* The round writes the rest. */
+    struct holder holder;      /* holds the entries during the sync */
+    struct claim_terms before; /* how the handle held them */
+    enum walrus_code code;
+    struct walrus_error error;
+};
+
+static uint64_t end_of(const struct queued_ack *ack)
+{
+    return ack->first + ack->count;
+}
+
+/* Only these wait for a sync each. */
+static bool is_synced(const struct walrus_cursor *handle)
+{
+    return !handle->shared->topic->log->is_replica &&
+           cursor_ack_consistency(handle).mode == WALRUS_STRICTLY_AT_ONCE;
+}
+
+/* ---- a round ---- */
+
+/* The entries must be one range, so that one set of terms can restore them. */
+static bool can_share_locked(const struct group_cursor *cursor, const struct queued_ack *ack)
+{
+    const struct outstanding_range *range = outstanding_from(&cursor->claims.outstanding, ack->first);
+    bool has_unsaved = cursor->queue.unsaved_end > atomic_load(&cursor->durable_sequence);
+    return is_synced(ack->handle) && !has_unsaved && range && range->first <= ack->first &&
+           ack->count <= range->end - ack->first;
+}
+
+/* Passes the entries from the handle to the round. False: the acknowledgement has failed. */
+static bool hold_locked(struct group_cursor *cursor, struct queued_ack *ack)
+{
+    struct outstanding *set = &cursor->claims.outstanding;
+    ack->code = group_cursor_check_locked(cursor, &ack->error);
+    if (ack->code == WALRUS_OK)
+        ack->code = cursor_check_held_locked(ack->handle, ack->first, ack->count, &ack->error);
+    if (ack->code == WALRUS_OK && !outstanding_cut(set, ack->first, end_of(ack)))
+        ack->code = group_cursor_no_memory(cursor->topic, &ack->error);
+    if (ack->code != WALRUS_OK)
+        return false;
+    const struct outstanding_range *range = outstanding_from(set, ack->first);
+    ack->before = (struct claim_terms){.holder = &ack->handle->holder,
+                                       .lease_end_ns = range->available ? 1 : range->lease_end_ns, /* 1: long over */
+                                       .taken_ns = range->taken_ns,
+                                       .revocable = range->revocable,
+                                       .backoff_ms = range->backoff_ms};
+    ack->holder = (struct holder){0};
+    const struct claim_terms held = {.holder = &ack->holder, .lease_end_ns = NO_LEASE, .taken_ns = range->taken_ns};
+    outstanding_pass(set, ack->first, end_of(ack), &held);
+    return true;
+}
+
+static int compare_acks(const struct queued_ack *a, const struct queued_ack *b)
+{
+    return (a->first > b->first) - (a->first < b->first);
+}
+
+/* Where the cursor may be durable once the acknowledgements, which are sorted, are finished. */
+static struct cursor_place low_after_locked(const struct group_cursor *cursor, const struct queued_ack *acks)
+{
+    struct cursor_place low = group_cursor_low_locked(cursor);
+    for (const struct queued_ack *ack = acks; ack && ack->first <= low.sequence; ack = ack->next) {
+        if (low.sequence < end_of(ack))
+            low = group_cursor_low_without_locked(cursor, 0, end_of(ack));
+    }
+    return low;
+}
+
+/* The first record says what the slot would say at `low`. */
+static enum walrus_code save_records_locked(struct group_cursor *cursor, const struct queued_ack *acks, uint64_t low,
+                                            bool *is_full, struct walrus_error *error)
+{
+    struct queue_records records = {0};
+    uint64_t first = min_u64(atomic_load(&cursor->durable_sequence), low), end = low;
+    for (const struct queued_ack *ack = acks; ack; ack = ack->next) {
+        if (ack->first > end) {
+            queue_records_add_range(&records, QUEUE_DONE, first, end, 0);
+            first = ack->first;
+        }
+        end = max_u64(end, end_of(ack));
+    }
+    queue_records_add_range(&records, QUEUE_DONE, first, end, 0);
+    return queue_state_save_shared_locked(cursor, &records, is_full, error);
+}
+
+static enum walrus_code save_slot_locked(struct group_cursor *cursor, const struct queued_ack *acks,
+                                         struct walrus_error *error)
+{
+    checkpoint_await_slot_locked(cursor);
+    struct cursor_place low = low_after_locked(cursor, acks);
+    if (low.sequence == atomic_load(&cursor->durable_sequence))
+        return WALRUS_OK;
+    return checkpoint_shared_locked(cursor, low, error);
+}
+
+/* Makes the acknowledgements durable, as far as there is space. Gives up the lock for the sync. */
+static enum walrus_code save_locked(struct group_cursor *cursor, const struct queued_ack *acks,
+                                    struct walrus_error *error)
+{
+    uint64_t low = low_after_locked(cursor, acks).sequence;
+    bool is_full = false;
+    /* The list is circular backwards, so acks->prev is the last one. */
+    if (end_of(acks->prev) <= low && atomic_load(&cursor->checkpoint.ahead_state) == AHEAD_IDLE)
+        return save_slot_locked(cursor, acks, error);
+    enum walrus_code code = save_records_locked(cursor, acks, low, &is_full, error);
+    if (!is_full)
+        return code;
+    code = save_slot_locked(cursor, acks, error);
+    for (const struct queued_ack *ack = acks; code == WALRUS_OK && ack; ack = ack->next) {
+        if (end_of(ack) > atomic_load(&cursor->durable_sequence))
+            queue_state_note_done_locked(cursor, ack->first, end_of(ack));
+    }
+    return code;
+}
+
+/* The round holds the entries of `acks`. */
+static void commit_held_locked(struct group_cursor *cursor, struct queued_ack *acks)
+{
+    struct walrus_error error;
+    /* As for a dead letter, whatever moves or deletes the cursor waits until the entries are settled. */
+    cursor->checkpoint.moves++;
+    enum walrus_code code = save_locked(cursor, acks, &error);
+    for (struct queued_ack *ack = acks; ack; ack = ack->next) {
+        ack->code = code;
+        if (code == WALRUS_OK) {
+            cursor_finish_locked(cursor, ack->first, end_of(ack));
+        } else {
+            outstanding_pass(&cursor->claims.outstanding, ack->first, end_of(ack), &ack->before);
+            ack->error = error;
+        }
+    }
+    cursor->checkpoint.moves--;
+    pthread_cond_broadcast(&cursor->checkpoint.ended);
+    cursor_worker_note_leases(cursor);
+    if (code == WALRUS_OK)
+        checkpoint_soon_locked(cursor);
+}
+
+/* Ends all of `queued`, and returns them as a list. */
+static struct queued_ack *commit_locked(struct group_cursor *cursor, struct queued_ack *queued)
+{
+    struct queued_ack *ended = NULL, *held = NULL, *ack, *next;
+    /* These come first, because they can wait for the end of a round. */
+    DL_FOREACH_SAFE(queued, ack, next)
+    {
+        if (can_share_locked(cursor, ack))
+            continue;
+        ack->code = cursor_acknowledge_locked(ack->handle, ack->first, ack->count, &ack->error);
+        DL_DELETE(queued, ack);
+        DL_APPEND(ended, ack);
+    }
+    while (queued && !queue_state_ready_locked(cursor))
+        ;
+    checkpoint_notice_locked(cursor);
+    group_cursor_expire_locked(cursor);
+    DL_FOREACH_SAFE(queued, ack, next)
+    {
+        if (hold_locked(cursor, ack))
+            DL_APPEND(held, ack);
+        else
+            DL_APPEND(ended, ack);
+    }
+    if (held) {
+        DL_SORT(held, compare_acks);
+        commit_held_locked(cursor, held);
+        DL_CONCAT(ended, held);
+    }
+    return ended;
+}
+
+/* Returns the acknowledgements that the round has ended. */
+static struct queued_ack *run_round(struct group_cursor *cursor)
+{
+    struct ack_queue *queue = &cursor->acks;
+    pthread_mutex_lock(&cursor->lock);
+    checkpoint_give_way_locked(cursor);
+    pthread_mutex_lock(&queue->lock);
+    struct queued_ack *queued = queue->first;
+    queue->first = NULL;
+    queue->count = 0;
+    pthread_mutex_unlock(&queue->lock);
+    struct queued_ack *ended = commit_locked(cursor, queued);
+    group_cursor_unlock(cursor);
+    return ended;
+}
+
+/* ---- the queue; these need its lock, and not the cursor's ---- */
+
+static void join_locked(struct queued_ack *ack, struct walrus_cursor *handle, uint64_t first, uint64_t count)
+{
+    ack->state = ACK_WAITING;
+    ack->handle = handle;
+    ack->first = first;
+    ack->count = count;
+    DL_APPEND(handle->shared->acks.first, ack);
+    handle->shared->acks.count++;
+}
+
+static enum walrus_code await_locked(struct group_cursor *cursor, struct queued_ack *ack, struct walrus_error *error)
+{
+    struct ack_queue *queue = &cursor->acks;
+    while (ack->state == ACK_WAITING) {
+        if (queue->is_committing) {
+            pthread_cond_wait(&queue->round_ended, &queue->lock);
+            continue;
+        }
+        queue->is_committing = true;
+        pthread_mutex_unlock(&queue->lock);
+        struct queued_ack *ended = run_round(cursor);
+        pthread_mutex_lock(&queue->lock);
+        for (; ended; ended = ended->next)
+            ended->state = ACK_ENDED;
+        queue->is_committing = false;
+        pthread_cond_broadcast(&queue->round_ended);
+    }
+    ack->state = ACK_UNUSED;
+    if (ack->code != WALRUS_OK && error)
+        *error = ack->error;
+    return ack->code;
+}
+
+enum walrus_code ack_commit_start(struct walrus_cursor *handle, uint64_t first, uint64_t count,
+                                  struct walrus_error *error)
+{
+    struct group_cursor *cursor = handle->shared;
+    enum walrus_code code = WALRUS_OK;
+    pthread_mutex_lock(&cursor->acks.lock);
+    if (!handle->ack_room)
+        handle->ack_room = calloc(1, sizeof(*handle->ack_room));
+    if (!handle->ack_room) {
+        code = group_cursor_no_memory(cursor->topic, error);
+    } else if (handle->ack_room->state != ACK_UNUSED) {
+        code = error_set(error, WALRUS_E_BUSY, 0,
+                         "an acknowledgement on '%s' was started before; complete it with walrus_cursor_acknowledge()",
+                         cursor->topic->name);
+    } else {
+        join_locked(handle->ack_room, handle, first, count);
+        atomic_store(&handle->has_started_ack, true);
+    }
+    pthread_mutex_unlock(&cursor->acks.lock);
+    return code;
+}
+
+enum walrus_code ack_commit(struct walrus_cursor *handle, uint64_t first, uint64_t count, struct walrus_error *error)
+{
+    struct group_cursor *cursor = handle->shared;
+    struct queued_ack own, *ack = &own;
+    if (!atomic_load(&handle->has_started_ack) && !is_synced(handle))
+        return cursor_acknowledge(handle, first, count, error);
+    pthread_mutex_lock(&cursor->acks.lock);
+    if (atomic_load(&handle->has_started_ack) && handle->ack_room->first == first && handle->ack_room->count == count) {
+        atomic_store(&handle->has_started_ack, false);
+        ack = handle->ack_room;
+    } else {
+        join_locked(ack, handle, first, count);
+    }
+    enum walrus_code code = await_locked(cursor, ack, error);
+    pthread_mutex_unlock(&cursor->acks.lock);
+    return code;
+}
+
+void ack_commit_close(struct walrus_cursor *handle)
+{
+    if (atomic_load(&handle->has_started_ack))
+        (void)ack_commit(handle, handle->ack_room->first, handle->ack_room->count, NULL);
+    free(handle->ack_room);
+    handle->ack_room = NULL;
+}

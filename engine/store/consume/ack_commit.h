@@ -1,0 +1,27 @@
+/*
+ * ack_commit.h - group commit for the strict acknowledgements of one cursor.
+ *
+ * An acknowledgement joins the cursor's queue, which changes nothing yet. The first thread that waits for one runs a
+ * *round* for all that are queued, with one write and one sync. The write is the slot if the cursor can pass them all,
+ * and otherwise records in the queue file. The slot then follows a moment later (checkpoint_soon_locked()).
+ *
+ * The cursor's lock is free during the sync, so other consumers go on taking. Meanwhile the round holds the entries,
+ * without a lease: nobody else gets them, and they count as unfinished. They are finished only after the sync. If it
+ * fails, all acknowledgements of the round fail, and their handles hold the entries as before.
+ *
+ * tests/model/ack_commit.pml is a model of this.
+ */
+#ifndef WALRUS_STORE_ACK_COMMIT_H
+#define WALRUS_STORE_ACK_COMMIT_H
+
+#include "store/consume/group_cursor.h"
+
+/* walrus_cursor_acknowledge_start() and walrus_cursor_acknowledge(), arguments checked. */
+enum walrus_code ack_commit_start(struct walrus_cursor *handle, uint64_t first, uint64_t count,
+                                  struct walrus_error *error);
+enum walrus_code ack_commit(struct walrus_cursor *handle, uint64_t first, uint64_t count, struct walrus_error *error);
+
+/* Before the handle is closed: completes an acknowledgement that was only started, and frees its memory. */
+void ack_commit_close(struct walrus_cursor *handle);
+
+#endif
