@@ -5,6 +5,7 @@
 #include "service/base/clock.h"
 #include "service/base/outage.h"
 #include "tools/cli/remote_log.h"
+#include "tools/queue/consume_idle.h"
 #include "tools/report/replay.h"
 
 #define IDLE_POLL_MS 50             /* and a millisecond for each further partition */
@@ -69,7 +70,7 @@ static int wait_for_more(struct consume *consume)
         return CLI_TIMEOUT;
     consume->due_ns = 0;
     for (struct consume_lane *lane = consume->lanes; lane < consume->lanes + consume->set.found.count; lane++) {
-        if (lane->consumer == NULL)
+        if (lane->consumer == NULL || lane->is_quiet)
             continue;
         if (service_topic_info(lane->topic, &info, &error) != WALRUS_OK)
             return fail(consume, &error);
@@ -83,6 +84,11 @@ static int wait_for_more(struct consume *consume)
         return ALONE;
     out_idle(&std_out, idle_ms(consume));
     consume->round++;
+    consume_find_quiet_lanes(consume);
+    for (struct consume_lane *lane = consume->lanes; lane < consume->lanes + consume->set.found.count; lane++) {
+        if (lane->is_quiet)
+            lane->empty_round = consume->round;
+    }
     return CLI_OK;
 }
 
@@ -120,9 +126,12 @@ static int open_cursor(struct consume *consume, const struct topic_part *part)
     if (consumer_open(&config, &consume->lane->consumer, &error) != WALRUS_OK)
         return error_is_outage(&error) && consume_is_outage(consume, &error) ? ALONE
                                                                              : cli_fail_group(consume->cli, &error);
+    if (consume->lane->topic_id != info.id)
+        consume->lane->has_position = false;
+    consume->lane->topic_id = info.id;
     if (!consume->peek)
         return CLI_OK;
-    if (!consume->lane->has_position || consume->lane->topic_id != info.id) {
+    if (!consume->lane->has_position) {
         /* In this order, so that nothing before the cursor is newer. */
         if (consumer_peek_begin(consume->lane->consumer, &consume->lane->place, &error) != WALRUS_OK ||
             service_topic_info(consume->lane->topic, &info, &error) != WALRUS_OK)
@@ -136,7 +145,6 @@ static int open_cursor(struct consume *consume, const struct topic_part *part)
         consume->lane->place = (struct consumer_peek){.position = {.sequence = sequence}, .run = {0, UINT64_MAX}};
     }
     consume->lane->has_position = true;
-    consume->lane->topic_id = info.id;
     return CLI_OK;
 }
 
@@ -147,6 +155,7 @@ static int enter_lane(struct consume *consume, uint32_t index)
     int status = CLI_OK;
 
     consume->lane = &consume->lanes[index];
+    consume->lane->is_quiet = false;
     if (topic_set_read(&consume->set, index, &error) != WALRUS_OK)
         return fail(consume, &error);
     const struct topic_part part = topic_set_part(&consume->set, index);

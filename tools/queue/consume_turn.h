@@ -17,11 +17,12 @@ struct consume_lane {
     struct entry_printer printer;
     struct consumer_peek place; /* --peek: the next entry */
     bool has_position;
-    uint64_t topic_id; /* of the topic that the position is in */
+    uint64_t topic_id; /* of the topic that was opened last */
     uint64_t seen_ns;  /* no entry before the position is newer */
     uint64_t missed_checked_ns;
     uint64_t empty_round; /* consume.round when the lane was last found empty */
     uint64_t empty_ns;
+    bool is_quiet; /* the last report showed nothing to do, and it has had no turn since (consume_idle.h) */
 };
 
 struct consume {
@@ -46,6 +47,7 @@ struct consume {
     bool on_cluster;   /* with --follow --served, a cluster node serves the log */
     bool acknowledges; /* takes each batch, and acknowledges it once it is written */
     bool in_outage;    /* the user knows that it has no majority */
+    bool lacks_reports; /* the server does not report on topics, or not to this user */
     struct topic_set set;
     struct consume_lane lanes[PARTITIONS_MAX];
     struct consume_lane *lane; /* whose turn it is */

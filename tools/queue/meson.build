@@ -4,6 +4,7 @@ tool_sources += files(
   'cmd_cursor.c',
   'cmd_group.c',
   'cmd_group_describe.c',
+  'consume_idle.c',
   'consume_loop.c',
   'consume_turn.c',
   'job_source.c',

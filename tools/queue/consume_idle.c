@@ -1,0 +1,75 @@
+#include "tools/queue/consume_idle.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+
+#include "service/base/outage.h"
+
+#define INDEX_BYTES sizeof("/4294967295")
+
+struct survey {
+    struct consume *consume;
+    struct consume_lane *lane; /* whose cursors are being reported; NULL: they do not matter */
+};
+
+static void note_topic(const char *name, const struct walrus_topic_info *info, void *context)
+{
+    struct survey *survey = context;
+    struct consume *consume = survey->consume;
+    const char *slash = strrchr(name, '/');
+    uint64_t index = 0;
+
+    survey->lane = NULL;
+    if (slash == NULL || !cli_parse_u64(slash + 1, &index) || index >= consume->set.found.count)
+        return;
+    struct consume_lane *lane = &consume->lanes[index];
+    lane->is_quiet = false;
+    if (lane->consumer == NULL || info->id != lane->topic_id)
+        return;
+    if (consume->peek)
+        lane->is_quiet = lane->place.position.sequence == info->next_sequence;
+    else
+        survey->lane = lane;
+}
+
+static int note_cursor(const struct service_cursor_report *report, void *context)
+{
+    const struct survey *survey = context;
+
+    if (survey->lane != NULL && strcmp(report->cursor.group, survey->consume->group) == 0)
+        survey->lane->is_quiet = report->cursor.sequence >= report->next_sequence && report->queue.missed_entries == 0;
+    return 0;
+}
+
+static enum walrus_code survey_lanes(struct consume *consume, struct walrus_error *error)
+{
+    const struct partitions *found = &consume->set.found;
+    struct survey survey = {.consume = consume};
+    const struct service_report_reader reader = {.topic = note_topic, .report = note_cursor, .context = &survey};
+    size_t name_bytes = strlen(found->name) + INDEX_BYTES;
+    char **names = malloc(found->count * (sizeof(*names) + name_bytes));
+
+    if (names == NULL)
+        return service_fail_memory(error, "look at the partitions");
+    for (uint32_t i = 0; i < found->count; i++) {
+        names[i] = (char *)(names + found->count) + i * name_bytes;
+        (void)snprintf(names[i], name_bytes, "%s/%" PRIu32, found->name, i);
+        consume->lanes[i].is_quiet = consume->lanes[i].consumer == NULL; /* unless it has been created since */
+    }
+    enum walrus_code code = service_topic_reports(found->service, names, found->count, &reader, error);
+    free(names);
+    return code;
+}
+
+void consume_find_quiet_lanes(struct consume *consume)
+{
+    struct walrus_error error;
+
+    if (consume->follow && consume->set.found.count > 1 && !consume->lacks_reports) {
+        if (survey_lanes(consume, &error) == WALRUS_OK)
+            return;
+        consume->lacks_reports = !error_is_outage(&error);
+    }
+    for (uint32_t i = 0; i < consume->set.found.count; i++)
+        consume->lanes[i].is_quiet = false;
+}
