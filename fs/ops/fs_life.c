@@ -25,6 +25,7 @@ int fs_init(struct fs *fs)
     topic_uses_init(&fs->uses);
     waiting_list_init(&fs->waitings);
     durable_writes_init(&fs->durable_writes, &fs->changers);
+    durable_writes_init(&fs->durable_acks, &fs->changers);
     file_lock_table_init(&fs->locks);
     error_list_init(fs->errors);
     return node_table_init(&fs->nodes);
@@ -94,6 +95,7 @@ void fs_fini(struct fs *fs)
     node_table_fini(&fs->nodes);
     waiting_list_fini(&fs->waitings);
     durable_writes_fini(&fs->durable_writes);
+    durable_writes_fini(&fs->durable_acks);
     file_lock_table_fini(&fs->locks);
     file_table_fini(&fs->files);
     budget_fini(&fs->budget);

@@ -62,7 +62,7 @@ void durable_writes_fini(struct durable_writes *writes)
 void durable_writes_add(struct durable_writes *writes, uint64_t topic_id, struct request *request)
 {
     struct durable_queue *queue = &writes->queues[topic_id % DURABLE_QUEUES];
-    assert(request->pending.waits && request->complete != NULL);
+    assert(request->complete != NULL);
     request_leave();
     request->next = NULL;
     pthread_mutex_lock(&queue->mutex);

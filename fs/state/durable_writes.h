@@ -2,7 +2,7 @@
  * durable_writes.h - writes that are answered when they are durable. They are written where their requests came in
  * (service_append_start()) and wait here; one worker for each topic completes them, one after another. The first waits
  * for a sync, the others that were written before it began find that they are durable: so one thread wakes up for a
- * sync, and not one for each writer.
+ * sync, and not one for each writer. The `ack` of a job takes the same way (held_entries.c).
  */
 #ifndef WALRUSFS_DURABLE_WRITES_H
 #define WALRUSFS_DURABLE_WRITES_H

@@ -46,6 +46,7 @@ struct fs {
     struct sandbox sandbox;  /* constant from start to end */
     struct workers changers; /* run what may wait for a sync */
     struct durable_writes durable_writes;
+    struct durable_writes durable_acks; /* of .work; they wait for the syncs of other files */
     struct workers readers;   /* run what reads, which a disk busy with syncs must not hold up */
     struct workers appenders; /* run appends that wait for a lock, or for the clean mark: not in line with the syncs,
                                  nor in their way */

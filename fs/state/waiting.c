@@ -8,6 +8,9 @@
 #include "fs/transport/request.h"
 #include "fs/process/workers.h"
 
+/* Less than the threads of a pool, so that the answers to the jobs find some too. */
+#define SERVERS_MAX 24U
+
 struct waiting {
     struct waiting_list *list;
     struct fs *fs;
@@ -21,9 +24,11 @@ struct waiting {
     struct waiting_read *reads;
     struct waiting_read *aside;
     struct waiting_poll *polls; /* that are to be told */
-    bool scheduled;          /* a worker has it, or will */
-    bool again;              /* something came meanwhile */
-    int cancel_status;       /* 0: not cancelled */
+    unsigned server_count;      /* workers that serve it, with the one that `work` is queued for */
+    unsigned width;             /* so many may serve at a time, and at least one */
+    bool is_queued;             /* `work` waits for a worker */
+    uint64_t change_count;      /* goes up whenever there may be something new */
+    int cancel_status;          /* 0: not cancelled */
     struct work work;
 };
 
@@ -82,18 +87,6 @@ static bool put_back(struct waiting *waiting, struct waiting_read **queue, struc
     return status == 0;
 }
 
-static void serve_reads(struct waiting *waiting)
-{
-    struct waiting_read *read;
-    bool waits_on = false;
-    while (!waits_on && (read = take_first(waiting, &waiting->reads)) != NULL) {
-        struct requester_scope scope;
-        requester_enter(&scope, read->requester);
-        waits_on = !waiting->serve(read) && put_back(waiting, &waiting->reads, read);
-        requester_leave();
-    }
-}
-
 static void arm_poll_locked(struct waiting *waiting, struct waiting_poll *poll)
 {
     if (poll->handle != NULL && !poll->armed) {
@@ -119,42 +112,76 @@ static void notify_polls_locked(struct waiting *waiting)
     }
 }
 
-static void notify_polls(struct waiting *waiting)
+static void add_server_locked(struct waiting *waiting)
 {
-    pthread_mutex_lock(&waiting->mutex);
-    if (waiting->reads == NULL) {
-        notify_polls_locked(waiting);
+    if (!waiting->is_queued && (waiting->server_count == 0 || waiting->server_count < waiting->width)) {
+        waiting->is_queued = true;
+        waiting->server_count++;
+        waiting->reference_count++;
+        workers_submit(waiting->workers, &waiting->work);
     }
-    pthread_mutex_unlock(&waiting->mutex);
 }
 
+/* Serves the first read, with the mutex given up. False: it has found nothing, and waits on. */
+static bool serve_first_locked(struct waiting *waiting)
+{
+    struct waiting_read *read = waiting->reads;
+    DL_DELETE(waiting->reads, read);
+    read->queue = NULL;
+    if (waiting->reads != NULL) {
+        add_server_locked(waiting);
+    }
+    pthread_mutex_unlock(&waiting->mutex);
+    struct requester_scope scope;
+    requester_enter(&scope, read->requester);
+    bool waits_on = !waiting->serve(read) && put_back(waiting, &waiting->reads, read);
+    requester_leave();
+    pthread_mutex_lock(&waiting->mutex);
+    return !waits_on;
+}
+
+/*
+ * A worker that finds nothing leaves, unless it is the last one and something has changed since it looked. Each of the
+ * others makes the same check before it leaves, so no change is missed.
+ */
 static void run(struct work *work)
 {
     struct waiting *waiting = (struct waiting *)((char *)work - offsetof(struct waiting, work));
-    bool more;
-    do {
-        pthread_mutex_lock(&waiting->mutex);
-        waiting->again = false;
-        pthread_mutex_unlock(&waiting->mutex);
-        serve_reads(waiting);
-        notify_polls(waiting);
-        pthread_mutex_lock(&waiting->mutex);
-        more = waiting->again;
-        waiting->scheduled = more;
-        pthread_mutex_unlock(&waiting->mutex);
-    } while (more);
+    pthread_mutex_lock(&waiting->mutex);
+    waiting->is_queued = false;
+    while (waiting->reads != NULL) {
+        uint64_t change_count = waiting->change_count;
+        if (serve_first_locked(waiting)) {
+            continue;
+        }
+        waiting->width = 0;
+        if (waiting->change_count == change_count || waiting->server_count > 1) {
+            break;
+        }
+    }
+    if (waiting->reads == NULL) {
+        notify_polls_locked(waiting);
+    }
+    waiting->server_count--;
+    pthread_mutex_unlock(&waiting->mutex);
     release(waiting);
 }
 
 static void schedule_locked(struct waiting *waiting)
 {
-    if (waiting->scheduled) {
-        waiting->again = true;
-    } else if (waiting->reads != NULL || waiting->polls != NULL) {
-        waiting->scheduled = true;
-        waiting->reference_count++;
-        workers_submit(waiting->workers, &waiting->work);
+    waiting->change_count++;
+    if (waiting->reads != NULL || waiting->polls != NULL) {
+        add_server_locked(waiting);
     }
+}
+
+void waiting_widen(struct waiting *waiting)
+{
+    pthread_mutex_lock(&waiting->mutex);
+    if (waiting->width < SERVERS_MAX) {
+        waiting->width++;
+    }
+    pthread_mutex_unlock(&waiting->mutex);
 }
 
 void waiting_wake(struct waiting *waiting)
@@ -290,7 +317,7 @@ void waiting_resume(struct waiting *waiting, const struct open_file *file)
 bool waiting_is_idle(struct waiting *waiting)
 {
     pthread_mutex_lock(&waiting->mutex);
-    bool idle = waiting->reads == NULL && !waiting->scheduled;
+    bool idle = waiting->reads == NULL && waiting->server_count == 0;
     pthread_mutex_unlock(&waiting->mutex);
     return idle;
 }

@@ -8,6 +8,9 @@
  * told to ask again. No wake-up is lost: a read is put into the list first, and served as if the topic had changed
  * then.
  *
+ * Where a take waits for a commit or a sync, several workers serve at once, so that the takes share it. Their number
+ * grows with each job that is found (waiting_widen()), and falls back to one when a read finds nothing.
+ *
  * A read that cannot use an entry for now is set aside, so that those after it get their turn.
  *
  * A read ends without being served when it is interrupted (EINTR) and when the session ends (waiting_cancel_all()).
@@ -76,8 +79,9 @@ bool waiting_is_cancelled(struct waiting *waiting);
 
 /*
  * `serve` answers a read (waiting_answer()) and returns true, or finds nothing for it, has done nothing and returns
- * false. It runs on one of `workers`, one at a time; NULL if only polls wait. What waits for no sync belongs on
- * fs->readers, or it stands in line behind the syncs of other topics. NULL without memory. Ended by waiting_close().
+ * false. It runs on one of `workers`, one at a time until waiting_widen(); NULL if only polls wait. What waits for no
+ * sync belongs on fs->readers, or it stands in line behind the syncs of other topics. NULL without memory. Ended by
+ * waiting_close().
  */
 struct waiting *waiting_open(struct waiting_list *list, struct fs *fs, struct service_topic *topic,
                              struct workers *workers, bool (*serve)(struct waiting_read *read));
@@ -101,6 +105,9 @@ void waiting_park_read(struct waiting *waiting, struct request *request, struct 
  * file's mutex for both calls, so no resume is missed.
  */
 void waiting_set_aside(struct waiting_read *read);
+
+/* For `serve`, before it answers: the read had to wait for its entry, so one more may be served at a time. */
+void waiting_widen(struct waiting *waiting);
 
 /* Puts the file's reads that were set aside at the end of the queue. */
 void waiting_resume(struct waiting *waiting, const struct open_file *file);

@@ -27,6 +27,8 @@ struct consuming {
     uint64_t last_start;                 /* the file position of the last entry */
     uint64_t last_end;
 
+    bool take_waited; /* the last job came after a commit or a sync */
+
     struct consumer_peek peek; /* .peek, and O_NONBLOCK with -o nonblock=peek */
 
     /* O_NONBLOCK */

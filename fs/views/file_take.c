@@ -68,6 +68,9 @@ static bool awaits_answer(const struct open_file *file)
 static enum walrus_code take_one(struct fs *fs, struct open_file *file, size_t size, bool may_wait,
                                  struct walrus_entries *entries, struct walrus_error *error)
 {
+    if (holds_entries(file) && !may_wait) {
+        return consumer_take_at_hand(file->consuming->consumer, entries) ? WALRUS_OK : WALRUS_E_WOULD_BLOCK;
+    }
     if (holds_entries(file)) {
         return held_entries_take(fs, file, entries, error);
     }
@@ -164,6 +167,9 @@ static bool serve(struct waiting_read *read)
         return true;
     }
     int status = find_part(waiting_fs(file->waiting), file, read->offset, read->size, true, &part);
+    if (status == 0 && file->consuming->take_waited) {
+        waiting_widen(file->waiting);
+    }
     if (status != NOTHING_THERE) {
         waiting_answer(read, status, part.parts, part.count);
     }
@@ -193,7 +199,7 @@ static bool read_now(struct request *request, struct open_file *file, bool may_w
 /* Whether a read that takes an entry may be answered here and now, if the entry is at hand. */
 static bool overtakes_nobody(const struct open_file *file)
 {
-    return !holds_entries(file) && (file->waiting == NULL || waiting_is_idle(file->waiting));
+    return !awaits_answer(file) && (file->waiting == NULL || waiting_is_idle(file->waiting));
 }
 
 static bool handle_read(struct request *request, bool may_wait)

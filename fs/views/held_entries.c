@@ -109,6 +109,7 @@ enum walrus_code held_entries_take(struct fs *fs, struct open_file *file, struct
         return code;
     }
     code = consumer_take(file->consuming->consumer, &rules, entries, &tally, error);
+    file->consuming->take_waited = service_lookups_wait(fs->log) || rules.settings.max_deliveries > 0;
     note_moved(fs, file, &rules, tally.dead_letters);
     if (code == WALRUS_E_NOT_TOPIC || code == WALRUS_E_NOT_NAMESPACE) {
         consuming_note(fs, file, error->system_errno, "%s: cannot move an entry to the dead-letter topic: %s",
@@ -199,13 +200,9 @@ static int take_word(struct request *request, struct open_file *file)
     return 0;
 }
 
-bool held_entries_write(struct request *request, bool may_wait)
+/* Unlocks the file. */
+static void answer_write_locked(struct request *request, struct open_file *file)
 {
-    struct open_file *file = open_file_of(request);
-    if (!may_wait) {
-        return false;
-    }
-    open_file_lock(file, true);
     int status = take_word(request, file);
     kept_file_note_write(&file->kept, request->requester.unique, status);
     open_file_unlock(file);
@@ -214,5 +211,57 @@ bool held_entries_write(struct request *request, bool may_wait)
     } else {
         fuse_reply_err(request->req, status);
     }
+}
+
+static void complete_write(struct request *request)
+{
+    struct open_file *file = open_file_of(request);
+    open_file_lock(file, true);
+    answer_write_locked(request, file);
+}
+
+/*
+ * Nothing may use the consumer until complete_write(). The kernel sends one write of a file at a time, and on .work no
+ * read takes another job before the answer.
+ */
+static bool start_ack_locked(const struct request *request, struct open_file *file)
+{
+    struct job_answer answer;
+    if (!file->kind->is_stream || file->consuming->owes_nack ||
+        job_answer_parse(request->data, request->size, &answer) != NULL || answer.verb != JOB_ACK ||
+        !consumer_start_acknowledging(file->consuming->consumer)) {
+        return false;
+    }
+    kept_file_note_write(&file->kept, request->requester.unique, EINPROGRESS);
     return true;
+}
+
+/* The workers of a group on a topic use one queue. Other groups mostly use others. */
+static uint64_t ack_queue_of(const struct open_file *file)
+{
+    uint64_t queue = file->topic_id;
+    for (const char *at = consumer_group(file->consuming->consumer); *at != '\0'; at++) {
+        queue = queue * 31 + (unsigned char)*at;
+    }
+    return queue;
+}
+
+bool held_entries_write(struct request *request, bool may_wait)
+{
+    struct open_file *file = open_file_of(request);
+    if (!open_file_lock(file, may_wait)) {
+        return false;
+    }
+    if (start_ack_locked(request, file)) {
+        open_file_unlock(file);
+        request->complete = complete_write;
+        durable_writes_add(&request->fs->durable_acks, ack_queue_of(file), request);
+        return true;
+    }
+    if (may_wait) {
+        answer_write_locked(request, file);
+    } else {
+        open_file_unlock(file);
+    }
+    return may_wait;
 }

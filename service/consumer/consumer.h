@@ -134,6 +134,9 @@ enum walrus_code consumer_take(struct consumer *consumer, const struct consumer_
                                struct walrus_entries *entries, struct consumer_tally *tally,
                                struct walrus_error *error);
 
+/* The same for a thread that must not wait. False, with nothing taken, unless a job without rules is in memory. */
+bool consumer_take_at_hand(struct consumer *consumer, struct walrus_entries *entries);
+
 /* True if entries were taken and not settled, even if the consumer has lost them since. */
 bool consumer_has_unsettled(const struct consumer *consumer);
 
@@ -144,6 +147,12 @@ bool consumer_has_unsettled(const struct consumer *consumer);
 enum walrus_code consumer_settle(struct consumer *consumer, enum consumer_outcome outcome,
                                  const struct consumer_rules *rules, struct consumer_tally *tally,
                                  struct walrus_error *error);
+
+/*
+ * Lets the acknowledgement of the unsettled entries share a sync with others, and never waits. After true, the
+ * consumer's next call must be consumer_settle() with CONSUMER_ACKNOWLEDGE, which gives the outcome.
+ */
+bool consumer_start_acknowledging(struct consumer *consumer);
 
 /* Sets the job timeout of all unsettled entries to `timeout_ms` from now (0: none). Lost ones stay unsettled. */
 enum walrus_code consumer_extend(struct consumer *consumer, uint32_t timeout_ms, struct consumer_tally *tally,

@@ -103,6 +103,15 @@ static enum walrus_code take_locked(struct consumer *consumer, const struct cons
     return code;
 }
 
+static void note_job(struct consumer *consumer, uint64_t sequence, uint32_t job_timeout_ms)
+{
+    /* A consumer can take an entry again that it lost to the job timeout. */
+    if (sequence >= consumer->taken_end || !sequence_runs_contain(&consumer->unsettled, sequence))
+        sequence_runs_add(&consumer->unsettled, (struct sequence_run){sequence, 1});
+    note_taken(consumer, sequence + 1);
+    consumer->deadline_ms = job_timeout_ms > 0 ? monotonic_ms() + job_timeout_ms : 0;
+}
+
 enum walrus_code consumer_take(struct consumer *consumer, const struct consumer_rules *rules,
                                struct walrus_entries *entries, struct consumer_tally *tally, struct walrus_error *error)
 {
@@ -116,15 +125,29 @@ enum walrus_code consumer_take(struct consumer *consumer, const struct consumer_
     if (!consumer_is_blocked_locked(consumer))
         code = take_locked(consumer, rules, entries, tally, error);
     consumer_unlock(consumer);
-    if (code != WALRUS_OK || entries->count == 0)
-        return code;
-    /* A consumer can take an entry again that it lost to the job timeout. */
-    uint64_t sequence = entries->items[0].sequence;
-    if (sequence >= consumer->taken_end || !sequence_runs_contain(&consumer->unsettled, sequence))
-        sequence_runs_add(&consumer->unsettled, (struct sequence_run){sequence, 1});
-    note_taken(consumer, sequence + 1);
-    consumer->deadline_ms = rules->settings.job_timeout_ms > 0 ? monotonic_ms() + rules->settings.job_timeout_ms : 0;
+    if (code == WALRUS_OK && entries->count > 0)
+        note_job(consumer, entries->items[0].sequence, rules->settings.job_timeout_ms);
     return code;
+}
+
+/* Beside plain readers, a take has to wait for their replies. */
+bool consumer_take_at_hand(struct consumer *consumer, struct walrus_entries *entries)
+{
+    const struct walrus_read_limits one = {.max_entries = 1};
+    struct group_share *shared = consumer->shared;
+    struct walrus_queue_settings settings;
+    assert(consumer->style == CONSUMER_HOLDS);
+    if (service_lookups_wait(consumer->service) || reserve_run(consumer, NULL) != WALRUS_OK ||
+        service_group_get_queue(consumer->service, consumer->group, &settings, NULL) != WALRUS_OK ||
+        settings.job_timeout_ms > 0 || settings.max_deliveries > 0 || pthread_rwlock_tryrdlock(&shared->gate) != 0)
+        return false;
+    bool has_taken = shared->cursor == NULL &&
+                     service_cursor_take(consumer->cursor, &one, WALRUS_AT_HAND, 0, entries, NULL) == WALRUS_OK &&
+                     entries->count > 0;
+    pthread_rwlock_unlock(&shared->gate);
+    if (has_taken)
+        note_job(consumer, entries->items[0].sequence, 0);
+    return has_taken;
 }
 
 /* ---- settling ---------------------------------------------------------------------------------------------------- */
@@ -204,6 +227,14 @@ static enum walrus_code change_unsettled_locked(struct consumer *consumer, const
 bool consumer_has_unsettled(const struct consumer *consumer)
 {
     return consumer->unsettled.count > 0 || consumer->lost_count > 0;
+}
+
+bool consumer_start_acknowledging(struct consumer *consumer)
+{
+    const struct sequence_runs *runs = &consumer->unsettled;
+    assert(consumer->style == CONSUMER_HOLDS);
+    return runs->count == 1 &&
+           service_cursor_acknowledge_start(consumer->cursor, runs->items[0].first, runs->items[0].count);
 }
 
 enum walrus_code consumer_settle(struct consumer *consumer, enum consumer_outcome outcome,

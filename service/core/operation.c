@@ -52,7 +52,7 @@ static const struct operation_type operations[READ_OPERATION(QUERY_KIND_END)] = 
     CHANGE(CURSOR_READ) = {"consume", RIGHT_WRITE, TAKE, RESULT_ENTRIES, .haste = WALRUS_NONBLOCK | WALRUS_AT_HAND,
                            RULES(CONSUME, HANDLE, 1, KEEPS_NO_MORE)},
     CHANGE(CURSOR_TAKE) = {"take entries", RIGHT_WRITE, TAKE | FIELD_MILLISECONDS, RESULT_ENTRIES,
-                           .haste = WALRUS_NONBLOCK, RULES(CONSUME, HANDLE, 1, KEEPS_NO_MORE)},
+                           .haste = WALRUS_NONBLOCK | WALRUS_AT_HAND, RULES(CONSUME, HANDLE, 1, KEEPS_NO_MORE)},
     CHANGE(ACKNOWLEDGE) = {"acknowledge entries", RIGHT_WRITE, RUN, RULES(CONSUME, HANDLE, 1, KEEPS_NO_MORE)},
     CHANGE(GIVE_BACK) = {"give entries back", RIGHT_ANY, RUN, RULES(ANYONE, HANDLE, 1, KEEPS_NO_MORE)},
     CHANGE(CURSOR_SET) = {"move a cursor", RIGHT_WRITE, FIELD_CURSOR | FIELD_START,

@@ -4,3 +4,5 @@ test('cluster mount through io_uring', bash, args: files('everything.sh'), env: 
   depends: [walrusfs, walrus_tool], suite: 'long', timeout: 300)
 test('cluster delays', bash, args: files('delays.sh'), env: python_environment + {'WALRUSFS': walrusfs.full_path()},
   depends: node_programs, suite: 'fs', timeout: 300)
+test('cluster workers', bash, args: files('workers.sh'), env: python_environment + {'WALRUSFS': walrusfs.full_path()},
+  depends: node_programs, suite: 'fs', timeout: 300)

@@ -10,6 +10,7 @@ mount_tests += {
   'peek': [files('peek.sh'), 'fs'],
   'queue': [files('queue.sh'), 'fs'],
   'restart consumers': [files('restart.sh'), 'fs'],
+  'shared syncs': [files('shared_syncs.sh'), 'fs'],
   'waiting': [files('waiting.sh'), 'fs', 'fs'],
   'work': [files('work.sh'), 'fs', 'long'],
 }

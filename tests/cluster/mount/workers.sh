@@ -1,0 +1,22 @@
+#!/bin/bash
+# The workers of a group share Raft entries, on the leader and on a follower.
+# shellcheck source=tests/cluster/lib.sh
+. "$(dirname "$0")/../lib.sh"
+setup
+cluster_start 3
+
+committed() { on 1 cluster status --json | grep -o '"commit_index":[0-9]*' | cut -d: -f2 | sort -n | tail -n 1; }
+
+# Takes that go one at a time need an entry each, whatever the acknowledgements share.
+for node in 1 2; do
+    seq 1280 >>"$WORK/m$node/jobs$node"
+    before=$(committed)
+    python3 "$FS_TESTS/queue/workers.py" "$WORK/m$node/.work/jobs$node" 64 20 >"$WORK/done" || fail "the workers of node $node"
+    entries=$(($(committed) - before))
+    expect "the jobs of node $node" "$(seq 1280)" "$(sort -n "$WORK/done")"
+    expect "jobs that are left" "" "$(cat "$WORK/m3/.drain/jobs$node")"
+    echo "node $node: $entries entries"
+    ((entries > 0 && entries < 1280)) || fail "1280 jobs on node $node took $entries Raft entries"
+done
+on 2 cluster verify >"$WORK/verified" || fail "the nodes differ: $(cat "$WORK/verified")"
+cluster_finish
