@@ -4,12 +4,14 @@
 
 #include "tools/bench/cluster/sides.h"
 #include "tools/bench/cluster/spread.h"
+#include "tools/bench/cluster/workers.h"
 #include "tools/bench/common/bars.h"
 #include "tools/bench/common/gnuplot.h"
 #include "tools/bench/compare/peers.h"
 #include "tools/cli/bench_program.h"
 
 #define THREADS 4u
+#define WORKERS 64u
 #define SCALE_SHARDS_MAX 96u
 #define MIB ((double)(1u << 20))
 
@@ -262,6 +264,25 @@ static int run_scale(struct cluster_bench *cluster)
     return status == CLI_OK ? run_footprint(cluster) : status;
 }
 
+/* ---- jobs ---- */
+
+static int run_workers(struct cluster_bench *cluster, int (*run)(struct bench *bench))
+{
+    if (access("/dev/fuse", W_OK) != 0)
+        return cli_error(cluster->bench.cli, CLI_UNAVAILABLE, "the rows jobs and jobs-single need /dev/fuse");
+    return run(&cluster->bench);
+}
+
+static int run_jobs(struct cluster_bench *cluster)
+{
+    return run_workers(cluster, workers_against_writers);
+}
+
+static int run_jobs_single(struct cluster_bench *cluster)
+{
+    return run_workers(cluster, workers_against_redis);
+}
+
 /* ---- the rows ---- */
 
 static const struct row {
@@ -273,9 +294,10 @@ static const struct row {
     {"single", 1, run_single},         {"failover", 1, run_failover},
     {"memory", THREADS, run_memory},   {"listing", 1, run_listing},
     {"remote", 1, run_remote},         {"scale", 1, run_scale},
+    {"jobs", WORKERS, run_jobs},       {"jobs-single", WORKERS, run_jobs_single},
 };
 #define ROW_COUNT (sizeof(rows) / sizeof(rows[0]))
-#define DEFAULT_ROW_COUNT (ROW_COUNT - 1)
+#define DEFAULT_ROW_COUNT (ROW_COUNT - 3)
 
 static const struct row *find_row(const char *name)
 {
@@ -449,6 +471,10 @@ const struct command cmd_bench_cluster = {
         "stored bytes, written bytes and CPU time with the ideal, which is 3/N of the figure for three nodes. It also "
         "compares one shard with none, and measures the memory and the idle CPU of a node with a third more shards "
         "than --shards.\n\n"
+        "The rows jobs and jobs-single also run only when they are named. Each thread is a strict worker that reads "
+        "one job of 100 bytes from .work and acknowledges it. jobs compares 64 workers with 64 writers of single "
+        "lines, on the leader and on a follower. jobs-single compares 1, 8 and 64 workers on a single server with "
+        "XREADGROUP and XACK of Redis with appendfsync always, if redis-server is installed.\n\n"
         "The libraft loop has no client and stores only its Raft log. It packs the payloads into entries of 256 KiB "
         "and "
         "keeps four in flight. walrus and the loop sync before they acknowledge; NATS does not.\n\n"

@@ -8,8 +8,11 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "tools/bench/compare/jobs.h"
 #include "tools/bench/compare/peers.h"
 #include "tools/bench/compare/wire.h"
+
+#define FILL_JOBS 1000U /* in flight while the queue is filled */
 
 static pid_t server;
 
@@ -195,4 +198,88 @@ struct bench_side peer_redis_side(const struct bench *bench, bool many)
                                .prepare = prepare,
                                .work = many ? add_pipelined : add_each,
                                .finish = finish};
+}
+
+/* ---- jobs -------------------------------------------------------------------------------------------------------- */
+
+/* Sends what is queued, and returns the first line of the reply, or why there is none. */
+static const char *ask(struct wire *wire, bool is_queued)
+{
+    const char *line = is_queued && wire_send(wire) ? wire_line(wire) : NULL;
+
+    return line != NULL ? line : strerror(errno);
+}
+
+/* NULL, or what is wrong. */
+static const char *fill_stream(struct bench_load *load, uint64_t count)
+{
+    const char *wrong = NULL;
+
+    memset(load->payload, 'x', JOB_BYTES);
+    for (uint64_t done = 0; wrong == NULL && done < count; done += FILL_JOBS) {
+        uint64_t window = count - done < FILL_JOBS ? count - done : FILL_JOBS;
+        bool is_queued = true;
+
+        for (uint64_t i = 0; is_queued && i < window; i++)
+            is_queued = put_xadd(load, JOB_BYTES);
+        if (!is_queued || !wire_send(load->wire))
+            return strerror(errno);
+        for (uint64_t i = 0; wrong == NULL && i < window; i++)
+            wrong = take_id(load, NULL);
+    }
+    if (wrong != NULL)
+        return wrong;
+    const char *reply = ask(load->wire, wire_queuef(load->wire, "XGROUP CREATE topic-0 workers 0\r\n"));
+    return strcmp(reply, "+OK") == 0 ? NULL : reply;
+}
+
+static int prepare_jobs(struct bench *bench)
+{
+    int status = prepare(bench);
+    const char *wrong = status == CLI_OK ? fill_stream(&bench->loads[0], jobs_queued(bench)) : NULL;
+
+    if (wrong != NULL) {
+        status = cli_error(bench->cli, CLI_IO, "cannot fill the stream of Redis: %s", wrong);
+        clean_up(bench);
+    }
+    return status;
+}
+
+/* The reply with one entry of one field is nested arrays in 13 lines. The eighth is the entry's id. */
+static int take_and_acknowledge(struct bench_load *load)
+{
+    enum { ID_LINE = 8, REPLY_LINES = 13 };
+    struct wire *wire = load->wire;
+    bool is_queued = wire_queuef(wire, "XREADGROUP GROUP workers w%u COUNT 1 STREAMS topic-0 >\r\n", load->index);
+    const char *line = ask(wire, is_queued);
+
+    if (strcmp(line, "*1") != 0)
+        return peer_error(load, "Redis", line);
+    for (unsigned number = 2; number <= REPLY_LINES; number++) {
+        line = wire_line(wire);
+        if (line == NULL)
+            return bench_system_error(load, "cannot take a job from Redis");
+        if (number == ID_LINE)
+            is_queued = wire_queuef(wire, "XACK topic-0 workers %s\r\n", line);
+    }
+    line = ask(wire, is_queued);
+    return strcmp(line, ":1") == 0 ? CLI_OK : peer_error(load, "Redis", line);
+}
+
+static int run_worker(struct bench_load *load)
+{
+    return jobs_work(load, take_and_acknowledge);
+}
+
+/* Each XACK has reported its entry, so nothing is left to count. */
+static int finish_jobs(struct bench *bench)
+{
+    clean_up(bench);
+    return CLI_OK;
+}
+
+struct bench_side jobs_redis_side(void)
+{
+    return (struct bench_side){
+        .name = "Redis XREADGROUP, XACK, always", .prepare = prepare_jobs, .work = run_worker, .finish = finish_jobs};
 }
