@@ -6,7 +6,7 @@
 #include "api/api_check.h"
 #include "api/api_consume.h"
 #include "base/error.h"
-#include "store/consume/backoff.h"
+#include "store/claims/backoff.h"
 #include "store/consume/cursor_table.h"
 #include "store/consume/schedule.h"
 #include "store/state/log_state.h"

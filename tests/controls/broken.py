@@ -73,8 +73,8 @@ BROKEN = [
     {
         "name": "peeks take",
         "file": "engine/store/consume/cursor.c",
-        "old": "    if (code != WALRUS_OK || (flags & WALRUS_PEEK))\n",
-        "new": "    if (code != WALRUS_OK)\n",
+        "old": "    if (code != WALRUS_OK || *again || (flags & WALRUS_PEEK))\n",
+        "new": "    if (code != WALRUS_OK || *again)\n",
         "noticed_by": ["reference_reads.peeks_take_nothing", "reference_reads.a_budget_is_met_exactly",
                        "cursor.reads_move_and_peeks_do_not", "reference_bugs.peeks_free_nothing"],
     },

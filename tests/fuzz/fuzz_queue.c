@@ -3,7 +3,7 @@
  * Five bytes make one record. The claims must agree with a plain array, also after they were listed and applied again.
  */
 #include "fuzz.h"
-#include "store/consume/claims.h"
+#include "store/claims/claims.h"
 
 #define LOG_ID 7U
 #define ENTRIES 300U

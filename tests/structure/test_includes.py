@@ -16,8 +16,8 @@ import sys
 # The folders of each block, lowest first. "" stands for the files directly in the block.
 FOLDERS = {
     "engine": ["include/walrus", "base", "format", "io", "store/files", "store/block", "store/state", "store/topic",
-               "store/read", "store/write", "store/consume", "store/retain", "store/log", "store/check", "store/backup",
-               "api"],
+               "store/read", "store/write", "store/claims", "store/consume", "store/retain", "store/log", "store/check",
+               "store/backup", "api"],
     "service": ["base", "host", "core", "net", "consumer", "request", "parse", "report", "released", "control",
                 "mounted", "remote/protocol", "remote/gateway", "remote/client", "remote/router",
                 "cluster/machine", "cluster/replica", "cluster/monitor", "cluster/raft", "cluster/placement",

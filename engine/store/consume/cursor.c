@@ -218,12 +218,6 @@ bool cursor_search_goes_on_locked(struct walrus_cursor *handle, const struct cur
     return *code == WALRUS_OK;
 }
 
-void cursor_advance_locked(struct group_cursor *cursor, const struct walrus_position *after)
-{
-    cursor->ahead_next += after->sequence - cursor->claims.position.sequence;
-    cursor->claims.position = *after;
-}
-
 /* ---- reading ---- */
 
 /* One call must not hand out more than a crash may repeat. */

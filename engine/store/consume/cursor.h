@@ -12,7 +12,7 @@
 
 #include <walrus/walrus.h>
 
-#include "store/consume/group_cursor.h"
+#include "store/consume/schedule.h"
 
 /* The calls of walrus_consume.h, arguments checked. */
 enum walrus_code cursor_read(struct walrus_cursor *handle, const struct walrus_read_limits *limits, unsigned flags,
@@ -35,18 +35,6 @@ struct walrus_consistency cursor_ack_consistency(const struct walrus_cursor *han
 /* With WALRUS_NONBLOCK: or WALRUS_E_WOULD_BLOCK. Fails, without the lock, when the group was deleted. */
 enum walrus_code cursor_lock(struct walrus_cursor *handle, unsigned flags, struct walrus_error *error);
 
-enum run_purpose { RUN_READ, RUN_PEEK, RUN_TAKE };
-
-/* What a call hands out. */
-struct cursor_run {
-    enum run_purpose purpose;
-    bool is_unfinished;           /* there is none yet, and the search has to go on (schedule.h) */
-    bool fetched;                 /* there is one, in the entries that it came with */
-    bool again;                   /* it was given back before */
-    uint64_t first;               /* its first entry */
-    struct walrus_position after; /* behind its last */
-};
-
 /*
  * Reads the next entries that are ready: of those given back or passed over, else new ones. For a call that had given
  * up the lock, with the entries and the run as they were then: nothing is read if new ones are still the next. Needs
@@ -62,9 +50,6 @@ enum walrus_code cursor_fetch_locked(struct group_cursor *cursor, const struct w
  */
 bool cursor_search_goes_on_locked(struct walrus_cursor *handle, const struct cursor_run *run, unsigned flags,
                                   enum walrus_code *code, struct walrus_error *error);
-
-/* New entries were handed out. Needs the lock. */
-void cursor_advance_locked(struct group_cursor *cursor, const struct walrus_position *after);
 
 /* The last step of a set, once the cursor is durable at `to`. Needs the lock. */
 void cursor_take_position_locked(struct group_cursor *cursor, const struct walrus_position *to);

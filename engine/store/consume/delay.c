@@ -1,7 +1,7 @@
 #include "store/consume/delay.h"
 
 #include "base/bytes.h"
-#include "store/consume/backoff.h"
+#include "store/claims/backoff.h"
 #include "store/consume/checkpoint.h"
 #include "store/consume/queue_state.h"
 #include "store/state/log_state.h"

@@ -20,8 +20,8 @@
 #include <walrus/walrus.h>
 
 #include "format/cursor_slot.h"
-#include "store/consume/claims.h"
-#include "store/consume/entry_window.h"
+#include "store/claims/claims.h"
+#include "store/read/entry_window.h"
 #include "store/consume/group_table.h"
 #include "store/consume/queue_file.h"
 #include "store/topic/topic.h"
@@ -196,6 +196,13 @@ enum walrus_code group_cursor_check_locked(const struct group_cursor *cursor, st
 struct cursor_place group_cursor_low_locked(const struct group_cursor *cursor);
 /* The same, once first .. end - 1 are done with, too. */
 struct cursor_place group_cursor_low_without_locked(const struct group_cursor *cursor, uint64_t first, uint64_t end);
+
+/* New entries were handed out or passed over. Needs the lock. */
+static inline void cursor_advance_locked(struct group_cursor *cursor, const struct walrus_position *after)
+{
+    cursor->ahead_next += after->sequence - cursor->claims.position.sequence;
+    cursor->claims.position = *after;
+}
 
 /* What was retained when the position was set may be gone by now. Needs the lock. */
 void group_cursor_settle_locked(struct group_cursor *cursor);

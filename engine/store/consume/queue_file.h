@@ -18,7 +18,7 @@
 #include <walrus/walrus_error.h>
 
 #include "io/io.h"
-#include "store/consume/claims.h"
+#include "store/claims/claims.h"
 #include "store/files/sync_point.h"
 
 #define QUEUE_FILE_NAME "queue.state"

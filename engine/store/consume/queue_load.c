@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "store/consume/acknowledged_file.h"
-#include "store/consume/backoff.h"
+#include "store/claims/backoff.h"
 #include "store/consume/dead_letter.h"
 #include "store/consume/group_cursor.h"
 #include "store/state/log_state.h"

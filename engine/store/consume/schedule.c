@@ -97,7 +97,7 @@ static struct job examine(const struct search *search, const struct walrus_entry
 
 static bool is_offered(const struct outstanding_range *range)
 {
-    return !range || outstanding_is_ready(range);
+    return !range || range_is_ready(range);
 }
 
 static bool is_ready(const struct job *job)
@@ -122,7 +122,7 @@ static uint64_t next_to_examine(const struct search *search)
     const struct group_cursor *cursor = search->cursor;
     uint64_t from = max_u64(search->from, atomic_load(&cursor->settled_first));
     uint64_t next = max_u64(from, cursor->claims.position.sequence);
-    const struct outstanding_range *range = outstanding_ready_from(search->set, from);
+    const struct outstanding_range *range = range_tree_ready_from(search->set->root, from);
     if (range)
         next = max_u64(range->first, from);
     from = max_u64(from, search->set->keyed_end);

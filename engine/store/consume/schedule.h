@@ -15,11 +15,23 @@
 #ifndef WALRUS_STORE_SCHEDULE_H
 #define WALRUS_STORE_SCHEDULE_H
 
-#include "store/consume/cursor.h"
+#include "store/consume/group_cursor.h"
 
 /* One search passes over no more than this, so that it holds the lock and a replica's applier only briefly. */
 #define SEARCH_ENTRIES_MAX 16384U
 #define SEARCH_BYTES_MAX (16U << 20)
+
+enum run_purpose { RUN_READ, RUN_PEEK, RUN_TAKE };
+
+/* What a call hands out. */
+struct cursor_run {
+    enum run_purpose purpose;
+    bool is_unfinished;           /* there is none yet, and the search has to go on */
+    bool fetched;                 /* there is one, in the entries that it came with */
+    bool again;                   /* it was given back before */
+    uint64_t first;               /* its first entry */
+    struct walrus_position after; /* behind its last */
+};
 
 /* Whether the next entries have to be found by a search. Otherwise they come from a plain read, which is faster. */
 static inline bool schedule_needs_search_locked(const struct group_cursor *cursor)

@@ -1,6 +1,7 @@
 store_sources += files(
   'block_walk.c',
   'entries.c',
+  'entry_window.c',
   'read.c',
   'read_stream.c',
   'seek.c',

@@ -3,7 +3,7 @@
  */
 #include "temp_log.h"
 
-#include "store/consume/outstanding.h"
+#include "store/claims/outstanding.h"
 
 #define ENTRIES 400u
 #define HOLDERS 4u

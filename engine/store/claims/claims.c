@@ -1,4 +1,4 @@
-#include "store/consume/claims.h"
+#include "store/claims/claims.h"
 
 #include <stdlib.h>
 

@@ -1,12 +1,12 @@
 /*
  * key_order.h - the outstanding ranges that have a key, ordered by key and then by sequence.
  *
- * It is a second treap through the nodes of outstanding.h, so it allocates nothing and cannot fail.
+ * It is a second treap through the nodes of range_tree.h, so it allocates nothing and cannot fail.
  */
 #ifndef WALRUS_STORE_KEY_ORDER_H
 #define WALRUS_STORE_KEY_ORDER_H
 
-#include "store/consume/outstanding.h"
+#include "store/claims/range_tree.h"
 
 /* The earliest range of the key, or NULL. */
 struct outstanding_range *key_order_first(struct outstanding_range *root, uint64_t key);

@@ -9,9 +9,7 @@
  * does not wait.
  *
  * A set of disjoint ranges, neighbours of the same kind joined, so that memory is bounded by what is outstanding and
- * not by how many entries were ever taken: a consumer that acknowledges in the order of taking has one range. The
- * ranges are nodes of a treap (a search tree by sequence, a heap by random priority), so each operation is
- * logarithmic; a node knows of its subtree whether anything in it may be handed out, and when the next lease ends.
+ * not by how many entries were ever taken: a consumer that acknowledges in the order of taking has one range.
  *
  * No lock of its own: the cursor's guards it. What can fail: only what adds a node, for want of memory; nothing has
  * changed then.
@@ -23,39 +21,12 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#define OFFSET_UNKNOWN UINT64_MAX
-#define NO_LEASE UINT64_MAX
-#define NO_KEY UINT64_C(0)
-
-struct outstanding_range;
+#include "store/claims/range_tree.h"
 
 /* Who has taken entries: part of a handle. Zero-initialised he has none. */
 struct holder {
     struct outstanding_range *first; /* his ranges, in no order */
     bool backs_off;                  /* one of them has or had a backoff */
-};
-
-struct outstanding_range {
-    uint64_t first, end;               /* sequences */
-    uint64_t first_offset, end_offset; /* of the stream; OFFSET_UNKNOWN where a range was cut */
-    struct holder *holder;             /* NULL: given back */
-    uint64_t lease_end_ns;             /* NO_LEASE: none, or it has ended */
-    uint64_t taken_ns;                 /* when the holder took the oldest of them; all within one second */
-    uint64_t key;                      /* a hash; NO_KEY: they have none, or it is not known */
-    uint32_t deliveries;               /* how often each of them was taken */
-    uint32_t backoff_ms;               /* of the group, when they were taken; 0: none */
-    bool revocable;                    /* the end of the lease takes them from the holder */
-    bool available;                    /* may be handed out: given back, or the lease has ended */
-    bool is_later;                     /* delayed by their own headers, until the first of them is due */
-    /* private */
-    bool waits;                 /* for an earlier range of its key */
-    bool any_ready;             /* in this subtree */
-    bool any_forgettable;       /* likewise */
-    uint64_t next_lease_end_ns; /* of this subtree */
-    uint64_t priority;
-    struct outstanding_range *left, *right;
-    struct outstanding_range *next, *prev;          /* of the holder */
-    struct outstanding_range *key_left, *key_right; /* key_order.h */
 };
 
 /* Zero-initialised it is empty. */
@@ -81,11 +52,6 @@ static inline bool outstanding_is_delayed(const struct outstanding_range *range)
     return !range->holder && !range->available;
 }
 
-static inline bool outstanding_is_ready(const struct outstanding_range *range)
-{
-    return range->available && !range->waits;
-}
-
 /* The entries that are not the first of their key. */
 static inline uint64_t outstanding_waiting_for_key(const struct outstanding *set)
 {
@@ -101,10 +67,6 @@ struct outstanding_range *outstanding_first(const struct outstanding *set);
 struct outstanding_range *outstanding_from(const struct outstanding *set, uint64_t sequence);
 /* The lowest range that is ready. */
 struct outstanding_range *outstanding_first_available(const struct outstanding *set);
-/* The same among those that end after `sequence`. */
-struct outstanding_range *outstanding_ready_from(const struct outstanding *set, uint64_t sequence);
-/* The lowest range that outstanding_forget_before() would take. */
-struct outstanding_range *outstanding_first_forgettable(const struct outstanding *set);
 
 /* Whether an entry before `sequence` has the key. False for NO_KEY. */
 bool outstanding_has_key_before(const struct outstanding *set, uint64_t key, uint64_t sequence);

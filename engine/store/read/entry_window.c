@@ -1,4 +1,4 @@
-#include "store/consume/entry_window.h"
+#include "store/read/entry_window.h"
 
 #include "store/read/read.h"
 

@@ -1,85 +1,16 @@
-#include "store/consume/outstanding.h"
+#include "store/claims/outstanding.h"
 
 #include <stdlib.h>
 
 #include "base/bytes.h"
 #include "base/random.h"
-#include "store/consume/backoff.h"
-#include "store/consume/key_order.h"
+#include "store/claims/backoff.h"
+#include "store/claims/key_order.h"
 
 /* A range that is due later is read again whenever one of its entries is due. */
 #define LATER_RANGE_MAX 64U
 
 /* ---- the tree ---- */
-
-static bool has_ready(const struct outstanding_range *node)
-{
-    return node && node->any_ready;
-}
-
-static bool is_forgettable(const struct outstanding_range *range)
-{
-    return range->available || range->is_later || (range->key != NO_KEY && !range->holder);
-}
-
-static bool has_forgettable(const struct outstanding_range *node)
-{
-    return node && node->any_forgettable;
-}
-
-static uint64_t next_lease_end(const struct outstanding_range *node)
-{
-    return node ? node->next_lease_end_ns : NO_LEASE;
-}
-
-/* What a node knows of its subtree. */
-static void sum_up(struct outstanding_range *node)
-{
-    node->any_ready = outstanding_is_ready(node) || has_ready(node->left) || has_ready(node->right);
-    node->any_forgettable = is_forgettable(node) || has_forgettable(node->left) || has_forgettable(node->right);
-    uint64_t below = min_u64(next_lease_end(node->left), next_lease_end(node->right));
-    node->next_lease_end_ns = min_u64(node->lease_end_ns, below);
-}
-
-/* Nodes before `sequence` and nodes from it on, by their first. */
-static void split(struct outstanding_range *node, uint64_t sequence, struct outstanding_range **before,
-                  struct outstanding_range **from)
-{
-    if (!node) {
-        *before = *from = NULL;
-    } else if (node->first < sequence) {
-        split(node->right, sequence, &node->right, from);
-        sum_up(node);
-        *before = node;
-    } else {
-        split(node->left, sequence, before, &node->left);
-        sum_up(node);
-        *from = node;
-    }
-}
-
-/* All of `a` lies before all of `b`. */
-static struct outstanding_range *join(struct outstanding_range *a, struct outstanding_range *b)
-{
-    if (!a || !b)
-        return a ? a : b;
-    if (a->priority > b->priority) {
-        a->right = join(a->right, b);
-        sum_up(a);
-        return a;
-    }
-    b->left = join(a, b->left);
-    sum_up(b);
-    return b;
-}
-
-/* After a change of a range in the tree. */
-static void sum_up_to(struct outstanding_range *node, const struct outstanding_range *changed)
-{
-    if (node != changed)
-        sum_up_to(changed->first < node->first ? node->left : node->right, changed);
-    sum_up(node);
-}
 
 static void enter_key(struct outstanding *set, struct outstanding_range *node)
 {
@@ -87,7 +18,7 @@ static void enter_key(struct outstanding *set, struct outstanding_range *node)
     node->waits = head && head->first < node->first;
     if (head && !node->waits) {
         head->waits = true;
-        sum_up_to(set->root, head);
+        range_tree_sum_up_to(set->root, head);
     }
     set->key_count += head == NULL;
     set->keyed_ranges++;
@@ -104,30 +35,23 @@ static void leave_key(struct outstanding *set, struct outstanding_range *node)
     set->key_count -= head == NULL;
     if (head) {
         head->waits = false;
-        sum_up_to(set->root, head);
+        range_tree_sum_up_to(set->root, head);
     }
 }
 
 static void insert(struct outstanding *set, struct outstanding_range *node)
 {
-    struct outstanding_range *before, *from;
     node->waits = false;
     if (node->key != NO_KEY)
         enter_key(set, node);
-    node->left = node->right = NULL;
-    sum_up(node);
-    split(set->root, node->first, &before, &from);
-    set->root = join(join(before, node), from);
+    range_tree_insert(&set->root, node);
     set->range_count++;
 }
 
 /* Takes the node that begins at `first` out of the tree. */
 static struct outstanding_range *extract(struct outstanding *set, uint64_t first)
 {
-    struct outstanding_range *before, *from, *node, *behind;
-    split(set->root, first, &before, &from);
-    split(from, first + 1, &node, &behind);
-    set->root = join(before, behind);
+    struct outstanding_range *node = range_tree_extract(&set->root, first);
     set->range_count--;
     if (node->key != NO_KEY)
         leave_key(set, node);
@@ -198,7 +122,7 @@ static struct outstanding_range *make(struct outstanding *set, const struct outs
     range->first_offset = span->first_offset;
     range->end_offset = span->end_offset;
     range->lease_end_ns = NO_LEASE;
-    range->priority = random_mix(set->random += RANDOM_STEP);
+    range->priority = (uint32_t)random_mix(set->random += RANDOM_STEP);
     return range;
 }
 
@@ -288,47 +212,7 @@ struct outstanding_range *outstanding_from(const struct outstanding *set, uint64
 
 struct outstanding_range *outstanding_first_available(const struct outstanding *set)
 {
-    struct outstanding_range *node = set->root;
-    while (has_ready(node)) {
-        if (has_ready(node->left))
-            node = node->left;
-        else if (outstanding_is_ready(node))
-            return node;
-        else
-            node = node->right;
-    }
-    return NULL;
-}
-
-static struct outstanding_range *ready_from(struct outstanding_range *node, uint64_t sequence)
-{
-    if (!has_ready(node))
-        return NULL;
-    if (node->end <= sequence)
-        return ready_from(node->right, sequence);
-    struct outstanding_range *found = ready_from(node->left, sequence);
-    if (found)
-        return found;
-    return outstanding_is_ready(node) ? node : ready_from(node->right, sequence);
-}
-
-struct outstanding_range *outstanding_ready_from(const struct outstanding *set, uint64_t sequence)
-{
-    return ready_from(set->root, sequence);
-}
-
-struct outstanding_range *outstanding_first_forgettable(const struct outstanding *set)
-{
-    struct outstanding_range *node = set->root;
-    while (has_forgettable(node)) {
-        if (has_forgettable(node->left))
-            node = node->left;
-        else if (is_forgettable(node))
-            return node;
-        else
-            node = node->right;
-    }
-    return NULL;
+    return range_tree_ready_from(set->root, 0);
 }
 
 bool outstanding_has_key_before(const struct outstanding *set, uint64_t key, uint64_t sequence)
@@ -517,7 +401,7 @@ uint64_t outstanding_forget_before(struct outstanding *set, uint64_t sequence)
 {
     uint64_t forgotten = 0;
     struct outstanding_range *range;
-    while ((range = outstanding_first_forgettable(set)) && range->first < sequence) {
+    while ((range = range_tree_first_forgettable(set->root)) && range->first < sequence) {
         range = finish(set, range->first);
         forgotten += min_u64(range->end, sequence) - range->first;
         if (range->end <= sequence) {
@@ -535,7 +419,7 @@ uint64_t outstanding_forget_before(struct outstanding *set, uint64_t sequence)
 
 static void expire(struct outstanding *set, struct outstanding_range *node, uint64_t now_ns)
 {
-    if (next_lease_end(node) > now_ns)
+    if (range_tree_next_lease_end(node) > now_ns)
         return;
     expire(set, node->left, now_ns);
     expire(set, node->right, now_ns);
@@ -554,12 +438,12 @@ static void expire(struct outstanding *set, struct outstanding_range *node, uint
             node->lease_end_ns = NO_LEASE;
         count(set, node, 1);
     }
-    sum_up(node);
+    range_tree_sum_up(node);
 }
 
 bool outstanding_expire(struct outstanding *set, uint64_t now_ns)
 {
-    if (next_lease_end(set->root) > now_ns)
+    if (range_tree_next_lease_end(set->root) > now_ns)
         return false;
     expire(set, set->root, now_ns);
     return true;
@@ -567,12 +451,12 @@ bool outstanding_expire(struct outstanding *set, uint64_t now_ns)
 
 uint64_t outstanding_next_lease_end(const struct outstanding *set)
 {
-    return next_lease_end(set->root);
+    return range_tree_next_lease_end(set->root);
 }
 
 static uint64_t due_entries(const struct outstanding_range *node, uint64_t now_ns)
 {
-    if (next_lease_end(node) > now_ns)
+    if (range_tree_next_lease_end(node) > now_ns)
         return 0;
     uint64_t own = outstanding_is_delayed(node) && node->lease_end_ns <= now_ns ? node->end - node->first : 0;
     return own + due_entries(node->left, now_ns) + due_entries(node->right, now_ns);
@@ -593,7 +477,7 @@ static void change_all(struct outstanding *set, struct outstanding_range *node,
     count(set, node, -1);
     change(node, context);
     count(set, node, 1);
-    sum_up(node);
+    range_tree_sum_up(node);
 }
 
 struct rescheduling {
@@ -655,7 +539,7 @@ bool outstanding_pass_over(struct outstanding *set, const struct outstanding_spa
         range->end_offset = span->end_offset;
         range->lease_end_ns = min_u64(range->lease_end_ns, due_ns);
         count(set, range, 1);
-        sum_up_to(set->root, range);
+        range_tree_sum_up_to(set->root, range);
         return true;
     }
     range = make(set, span);

@@ -15,7 +15,7 @@
 
 #include "format/queue_record.h"
 #include "store/block/gaps.h"
-#include "store/consume/outstanding.h"
+#include "store/claims/outstanding.h"
 
 struct claims {
     struct walrus_position position;

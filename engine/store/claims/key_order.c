@@ -1,4 +1,4 @@
-#include "store/consume/key_order.h"
+#include "store/claims/key_order.h"
 
 static bool is_before(const struct outstanding_range *a, const struct outstanding_range *b)
 {
