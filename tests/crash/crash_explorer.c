@@ -5,10 +5,11 @@
  *   crash_explorer [--states N] [--seconds T] [--seed S] [--crashes N] [--faults PERCENT] [--atomic-sectors] [--queue]
  *   crash_explorer --break sync|sync-first|sync-retry|dirsync|reorder|commit-mark|sync-order|cursor-before-data|
  *                          shared-ring|shared-sync|clean-state-kept|mark-before-sync|blocks-before-head|group|taken|
- *                          journal-sync|journal-reused|journal-kept|read-errors|gaps|move|counts [...]
+ *                          journal-sync|journal-reused|journal-kept|read-errors|gaps|move|counts|keys [...]
  *   crash_explorer --script S [--operation K] [--crash C] [--kill]     one script, as a finding names it
  *
  * With --queue most calls take, acknowledge and move jobs. With --metadata half of the entries have a key and headers.
+ * With --jobs the jobs have keys and due times, and the group is mostly ordered; the disk does not fail then.
  * To repeat a finding add the --break, --faults, --queue, --metadata and --atomic-sectors of its run.
  * --keep DIR puts the log of the state
  * that --crash names into an empty directory, for a look with `walrus`.
@@ -62,6 +63,7 @@ static bool break_something(struct script_plan *plan, const char *what)
         {"read-errors", &store_sabotage.errors_are_nothing},
         {"gaps", &store_sabotage.gaps_unsynced},
         {"move", &store_sabotage.move_unannounced},
+        {"keys", &store_sabotage.keys_forgotten},
         {"counts", &store_sabotage.counts_unwritten},
 #endif
     };
@@ -97,7 +99,8 @@ int main(int argc, char **argv)
         {"crash", required_argument, NULL, 'C'},  {"verbose", no_argument, NULL, 'v'},
         {"kill", no_argument, NULL, 'k'},         {"atomic-sectors", no_argument, NULL, 'a'},
         {"keep", required_argument, NULL, 'K'},   {"queue", no_argument, NULL, 'q'},
-        {"metadata", no_argument, NULL, 'm'},     {NULL, 0, NULL, 0},
+        {"metadata", no_argument, NULL, 'm'},     {"jobs", no_argument, NULL, 'j'},
+        {NULL, 0, NULL, 0},
     };
     struct script_plan plan = {.crashes_per_operation = 4, .fault_percent = 15, .states_max = 100000};
     struct crash_visits visits = {0};
@@ -108,6 +111,7 @@ int main(int argc, char **argv)
     uint64_t operations = 0;
     uint64_t calls = 0;
     double seconds = 3600;
+    bool has_jobs = false;
     int option;
     keep_freed_memory();
     while ((option = getopt_long(argc, argv, "", options, NULL)) != -1) {
@@ -151,6 +155,9 @@ int main(int argc, char **argv)
         case 'q':
             plan.queue = true;
             break;
+        case 'j':
+            has_jobs = true;
+            break;
         case 'k':
             plan.only_kill = true;
             break;
@@ -168,7 +175,7 @@ int main(int argc, char **argv)
     plan.deadline_s = start + seconds;
     while (!visits.finding.found && visits.states < plan.states_max && now_s() < plan.deadline_s) {
         plan.seed = only_script ? only_script : random_mix(seed, scripts);
-        script_run(&plan, &visits, &operations, &calls);
+        (has_jobs ? script_run_jobs : script_run)(&plan, &visits, &operations, &calls);
         scripts++;
         if (only_script)
             break;

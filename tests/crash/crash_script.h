@@ -48,6 +48,9 @@ struct script {
 /* Runs one script to its end, the deadline or a finding, which then carries the line that reproduces it. */
 void script_run(const struct script_plan *plan, struct crash_visits *visits, uint64_t *operations, uint64_t *calls);
 
+/* The same for jobs with keys and due times, which have a model of their own (crash_jobs.c). */
+void script_run_jobs(const struct script_plan *plan, struct crash_visits *visits, uint64_t *operations, uint64_t *calls);
+
 /* One random call (crash_calls.c). */
 void script_call(struct script *script);
 /* Closes every handle and the log (crash_calls.c). False: over. */

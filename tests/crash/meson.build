@@ -1,10 +1,12 @@
 # The simulated disk: every crash state of random scripts, and the same against an engine with one guarantee broken, which must
 # be found. The broken engines are the store's own sources with their switches compiled in (store/sabotage.h).
-crash_sources = files('crash_calls.c', 'crash_consume.c', 'crash_explorer.c', 'crash_model.c', 'crash_script.c', 'crash_states.c',
-  'crash_verify.c', 'cut_break.c')
+crash_sources = files('crash_calls.c', 'crash_consume.c', 'crash_explorer.c', 'crash_jobs.c', 'crash_model.c', 'crash_script.c',
+  'crash_states.c', 'crash_verify.c', 'cut_break.c', 'job_model.c')
+# job_model.c lets hours pass.
+job_clock = '-Wl,--wrap=clock_gettime'
 
 crash_explorer = executable('crash_explorer', crash_sources, include_directories: test_includes,
-  link_with: support, dependencies: [walrus_dep])
+  link_with: support, link_args: job_clock, dependencies: [walrus_dep])
 test('crash states', crash_explorer, args: ['--states', '30000', '--seed', '1'], suite: 'crash', timeout: 300)
 # What it once found: a verdict on a batch that rested on a mark which the same recovery cleared; a number of a segment file used twice;
 # what one power cut had left behind the end of a file, and the next one showed; a namespace that no record told of any more;
@@ -15,6 +17,8 @@ foreach script : [['15544375650761950244', '15'], ['13299793395653529934', '15']
 endforeach
 test('crash states, some', crash_explorer, args: ['--states', '4000', '--seed', '2'], suite: 'property', timeout: 120)
 test('crash states of a work queue', crash_explorer, args: ['--queue', '--states', '8000', '--seed', '1'], suite: 'crash', timeout: 300)
+test('crash states of jobs with keys and due times', crash_explorer, args: ['--jobs', '--states', '3000', '--seed', '1'],
+  suite: 'crash', timeout: 300)
 foreach name, more : {'': [], ' in a work queue': ['--queue']}
   test('crash states of metadata' + name, crash_explorer, args: ['--metadata', '--states', '3000', '--seed', '1'] + more,
     suite: 'crash', timeout: 300)
@@ -33,7 +37,7 @@ sabotaged_store = static_library('walrus-store-sabotaged', store_sources, c_args
   include_directories: test_includes, dependencies: [threads])
 sabotaged_explorer = executable('crash_explorer_sabotaged', crash_sources, support_sources, api_sources,
   c_args: ['-DWALRUS_SABOTAGE'], include_directories: test_includes, link_with: [sabotaged_store, format, io, base],
-  dependencies: [threads, uring, isal])
+  link_args: job_clock, dependencies: [threads, uring, isal])
 foreach broken : ['sync', 'sync-first', 'dirsync', 'commit-mark', 'sync-order', 'reorder', 'shared-ring', 'shared-sync', 'clean-state-kept',
     'mark-before-sync', 'group', 'taken', 'read-errors']
   test('crash states, control, broken ' + broken, sabotaged_explorer, args: ['--break', broken], suite: 'crash', timeout: 60)
@@ -41,6 +45,10 @@ endforeach
 foreach broken : ['gaps', 'move', 'counts']
   test('crash states, control, broken ' + broken, sabotaged_explorer, args: ['--queue', '--break', broken, '--seed', '1'], suite: 'crash',
     timeout: 120)
+endforeach
+foreach broken : ['keys', 'gaps']
+  test('crash states of jobs, control, broken ' + broken, sabotaged_explorer, args: ['--jobs', '--break', broken, '--seed', '1'],
+    suite: 'crash', timeout: 120)
 endforeach
 # These show in few scripts: by seeds that come to one soon.
 foreach broken : [['sync-retry', '4'], ['cursor-before-data', '3'], ['blocks-before-head', '9'], ['journal-sync', '1'], ['journal-reused', '1'], ['journal-kept', '13']]

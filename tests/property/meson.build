@@ -1,8 +1,8 @@
 # Random operations against a model in memory, on every backend, with closes, kills and power cuts.
-model_sources = files('model.c', 'model_consume.c', 'model_groups.c', 'model_queue.c', 'model_read.c', 'model_retain.c',
-  'model_session.c', 'model_test.c', 'model_write.c')
+model_sources = files('model.c', 'model_consume.c', 'model_groups.c', 'model_jobs.c', 'model_queue.c', 'model_read.c',
+  'model_retain.c', 'model_session.c', 'model_test.c', 'model_write.c', '../crash/job_model.c')
 model_test = executable('model_test', model_sources, include_directories: test_includes, link_with: support,
-  dependencies: [walrus_dep])
+  link_args: job_clock, dependencies: [walrus_dep])
 foreach backend : ['fd', 'fd-no-uring', 'mmap', 'memory']
   test('model on ' + backend, model_test, args: ['--ops', '5000', '--backend', backend], suite: 'property', timeout: 180)
 endforeach
@@ -10,6 +10,7 @@ foreach backend : ['fd', 'memory']
   test('model with metadata on ' + backend, model_test, args: ['--metadata', '--ops', '3000', '--backend', backend],
     suite: 'property', timeout: 180)
 endforeach
+test('model of jobs with keys and due times', model_test, args: ['--jobs', '--ops', '50000'], suite: 'property', timeout: 180)
 # A sanitizer wants to be the first library that is loaded.
 if get_option('b_sanitize') == 'none'
   test('model with jitter', model_test, args: ['--ops', '10000', '--backend', 'fd'], env: {'LD_PRELOAD': jitter.full_path()},
@@ -18,8 +19,11 @@ endif
 
 # Against an engine with one guarantee broken, the model must find the difference.
 sabotaged_model = executable('model_test_sabotaged', model_sources, support_sources, api_sources, c_args: ['-DWALRUS_SABOTAGE'],
-  include_directories: test_includes, link_with: [sabotaged_store, format, io, base], dependencies: [threads, uring, isal])
+  include_directories: test_includes, link_with: [sabotaged_store, format, io, base], link_args: job_clock,
+  dependencies: [threads, uring, isal])
 foreach broken : [['gaps', 'CAME BACK'], ['counts', 'lost deliveries']]
   test('model, control, broken ' + broken[0], bash, suite: 'crash', timeout: 120,
     args: ['-c', '"$0" --backend memory --ops 200000 --seed 4 --break "$1" | grep "$2"', sabotaged_model] + broken)
 endforeach
+test('model of jobs, control, broken keys', bash, suite: 'crash', timeout: 120,
+  args: ['-c', '"$0" --jobs --ops 50000 --seed 1 --break keys | grep DIFFERENCE', sabotaged_model])

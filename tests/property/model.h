@@ -233,6 +233,11 @@ void recover_cursor(struct run *run, struct model_topic *topic, unsigned group, 
 /* Moves a held entry to some topic. False: it was refused, and rightly. */
 bool move_to_dead_letters(struct run *run, struct model_topic *topic, struct walrus_cursor *handle, uint64_t sequence);
 
+/* ---- keys and due times (model_jobs.c) ---- */
+
+/* False after a difference. */
+bool run_jobs(uint64_t seed, uint64_t ops);
+
 /* ---- sessions (model_session.c) ---- */
 
 /* Opens the log, compares what the ending before has left, makes calls, and ends; on real files in a child. */

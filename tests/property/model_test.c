@@ -2,9 +2,10 @@
  * model_test.c - random calls on a log, each compared with a model in memory, on every backend, with closes, kills and
  * (on the simulated disk) power cuts in between.
  *
- *   model_test [--ops N] [--seed S] [--backend fd|fd-no-uring|mmap|memory] [--dir PARENT] [--break gaps|counts]
- *              [--metadata]
+ *   model_test [--ops N] [--seed S] [--backend fd|fd-no-uring|mmap|memory] [--dir PARENT]
+ *              [--break gaps|counts|keys] [--metadata] [--jobs]
  *
+ * --jobs runs one queue whose jobs have keys and due times instead, on the simulated disk.
  * Without --backend all are run, each with the same seed. Exit status 1: a difference; the seed is printed. On the
  * simulated disk an even seed repeats a run exactly; an odd one leaves a say to the clock and to a thread that makes
  * checkpoints, and on real files all the log's threads have one.
@@ -88,9 +89,10 @@ static bool break_something(const char *what)
 #ifdef WALRUS_SABOTAGE
     store_sabotage.gaps_unsynced = strcmp(what, "gaps") == 0;
     store_sabotage.counts_unwritten = strcmp(what, "counts") == 0;
+    store_sabotage.keys_forgotten = strcmp(what, "keys") == 0;
 #endif
     (void)what;
-    return SABOTAGED(gaps_unsynced) || SABOTAGED(counts_unwritten);
+    return SABOTAGED(gaps_unsynced) || SABOTAGED(counts_unwritten) || SABOTAGED(keys_forgotten);
 }
 
 int main(int argc, char **argv)
@@ -102,6 +104,7 @@ int main(int argc, char **argv)
         {"dir", required_argument, NULL, 'd'},
         {"break", required_argument, NULL, 'B'},
         {"metadata", no_argument, NULL, 'm'},
+        {"jobs", no_argument, NULL, 'j'},
         {NULL, 0, NULL, 0},
     };
     static const char *const backends[] = {"fd", "fd-no-uring", "mmap", "memory"};
@@ -109,6 +112,7 @@ int main(int argc, char **argv)
     uint64_t seed = test_seed();
     const char *only = NULL;
     const char *parent = getenv("TMPDIR") ? getenv("TMPDIR") : "/tmp";
+    bool has_jobs = false;
     int option;
     setvbuf(stdout, NULL, _IOLBF, 0);
     keep_freed_memory();
@@ -129,6 +133,9 @@ int main(int argc, char **argv)
         case 'm':
             sample_metadata_is_on = true;
             break;
+        case 'j':
+            has_jobs = true;
+            break;
         case 'B':
             if (!break_something(optarg))
                 return 2;
@@ -138,6 +145,8 @@ int main(int argc, char **argv)
         }
     }
     printf("seed %" PRIu64 "\n", seed);
+    if (has_jobs)
+        return run_jobs(seed, ops) ? 0 : 1;
     for (size_t i = 0; i < sizeof backends / sizeof *backends; i++) {
         if (!only || strcmp(only, backends[i]) == 0)
             run_backend(backends[i], seed, ops, parent);

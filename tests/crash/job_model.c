@@ -1,0 +1,479 @@
+#include "job_model.h"
+
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+
+#include <walrus/walrus_metadata.h>
+
+#include "base/clock.h"
+#include "cursor_state.h"
+#include "store/log/log.h"
+
+#define KEYS 5U
+#define HOUR_MS 3600000U
+#define HOUR_NS (HOUR_MS * UINT64_C(1000000))
+#define LATEST_HOURS 4U
+#define RUN_MAX 4U
+
+/* ---- time ---- */
+
+static _Thread_local unsigned added_hours;
+
+/* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp): the linker chooses the names */
+int __real_clock_gettime(clockid_t clock, struct timespec *now);
+int __wrap_clock_gettime(clockid_t clock, struct timespec *now);
+
+int __wrap_clock_gettime(clockid_t clock, struct timespec *now)
+{
+    int rc = __real_clock_gettime(clock, now);
+    now->tv_sec += (time_t)added_hours * 3600;
+    return rc;
+}
+/* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
+
+void job_model_use_clock(const struct job_model *model)
+{
+    added_hours = model != NULL ? model->hour : 0;
+}
+
+static void pass_an_hour(struct job_model *model)
+{
+    model->hour++;
+    job_model_use_clock(model);
+}
+
+/* ---- the rules ---- */
+
+__attribute__((format(printf, 2, 3))) static void differ(struct job_model *model, const char *format, ...)
+{
+    va_list arguments;
+    if (model->difference[0] != '\0')
+        return;
+    va_start(arguments, format);
+    (void)vsnprintf(model->difference, sizeof model->difference, format, arguments);
+    va_end(arguments);
+}
+
+static _Thread_local struct walrus_error failure;
+
+static bool succeeds(struct job_model *model, enum walrus_code code)
+{
+    if (code != WALRUS_OK)
+        differ(model, "a call fails: %s", failure.message);
+    return code == WALRUS_OK;
+}
+
+static bool is_due(const struct job_model *model, const struct model_job *job)
+{
+    return job->back_hour <= model->hour && (job->deliveries > 0 || job->due_hour <= model->hour);
+}
+
+static bool is_ready(const struct job_model *model, size_t sequence)
+{
+    const struct model_job *job = &model->jobs[sequence];
+    for (size_t earlier = model->first; model->is_ordered && job->key != 0 && earlier < sequence; earlier++)
+        if (model->jobs[earlier].key == job->key && model->jobs[earlier].state != JOB_FINISHED)
+            return false;
+    return job->state == JOB_WAITING && is_due(model, job);
+}
+
+/* model->count if there is none. */
+static size_t first_ready(const struct job_model *model)
+{
+    size_t sequence = model->first;
+    while (sequence < model->count && !is_ready(model, sequence))
+        sequence++;
+    return sequence;
+}
+
+static size_t first_in_state(const struct job_model *model, size_t from, enum job_state state)
+{
+    while (from < model->count && model->jobs[from].state != state)
+        from++;
+    return from;
+}
+
+static void start_again(struct job_model *model, size_t sequence)
+{
+    for (size_t i = 0; i < model->count; i++) {
+        struct model_job *job = &model->jobs[i];
+        *job = (struct model_job){.key = job->key,
+                                  .due_hour = job->due_hour,
+                                  .state = i < sequence ? JOB_FINISHED : JOB_WAITING,
+                                  .is_promised = i < sequence};
+    }
+}
+
+/* After a call that has found nothing, the group has met every job. */
+static void check_figures(struct job_model *model)
+{
+    struct walrus_schedule_info schedule = {0};
+    uint64_t of_key[KEYS + 1] = {0};
+    uint64_t waiting = 0;
+    uint64_t later = 0;
+    for (size_t i = model->first; i < model->count; i++) {
+        const struct model_job *job = &model->jobs[i];
+        if (job->state == JOB_FINISHED)
+            continue;
+        waiting += model->is_ordered && job->key != 0 && of_key[job->key]++ > 0;
+        later += job->state == JOB_WAITING && job->deliveries == 0 && !is_due(model, job);
+    }
+    if (!succeeds(model, walrus_cursor_schedule(model->topic, NULL, &schedule, &failure)))
+        return;
+    /* A job that waits for its key may not have been asked for its time yet. */
+    if (schedule.waiting_for_key != waiting || schedule.due_later > later || schedule.due_later + waiting < later)
+        differ(model, "%" PRIu64 " jobs wait for their key and %" PRIu64 " are due later, not %" PRIu64 " and %" PRIu64,
+               schedule.waiting_for_key, schedule.due_later, waiting, later);
+}
+
+/* ---- handing out ---- */
+
+enum way { BY_TAKE, BY_TAKE_JOBS, BY_READ, BY_PEEK };
+
+/* A read is durable unless an earlier job was delivered and is unfinished, which only an ordered group allows for. */
+static bool is_read_promised(const struct job_model *model, size_t sequence)
+{
+    for (size_t i = model->first; !model->is_ordered && i < sequence; i++)
+        if (model->jobs[i].state != JOB_FINISHED && (model->jobs[i].state == JOB_HELD || model->jobs[i].due_hour <= model->hour ||
+                                                     model->jobs[i].deliveries > 0))
+            return false;
+    return true;
+}
+
+static enum walrus_code fetch(struct walrus_cursor *handle, enum way way, size_t most, struct walrus_entries *entries)
+{
+    const struct walrus_read_limits limits = {.max_entries = most, .max_bytes = SIZE_MAX};
+    if (way == BY_TAKE)
+        return walrus_cursor_take(handle, &limits, 0, 0, entries, &failure);
+    if (way == BY_TAKE_JOBS)
+        return walrus_cursor_take_jobs(handle, &limits, 0, NULL, entries, NULL, &failure);
+    return walrus_cursor_read(handle, &limits, way == BY_PEEK ? WALRUS_PEEK : 0, entries, &failure);
+}
+
+static void note_handed_out(struct job_model *model, size_t sequence, enum way way, unsigned holder)
+{
+    struct model_job *job = &model->jobs[sequence];
+    uint32_t deliveries = 0;
+    model->handed_out++;
+    if (way == BY_READ) {
+        job->is_promised = is_read_promised(model, sequence);
+        job->state = JOB_FINISHED;
+        return;
+    }
+    job->state = JOB_HELD;
+    job->holder = holder;
+    job->deliveries++;
+    if (succeeds(model, walrus_cursor_deliveries(model->handles[holder], sequence, &deliveries, &failure)) &&
+        deliveries != job->deliveries)
+        differ(model, "job %zu has %u deliveries, not %u", sequence, deliveries, job->deliveries);
+}
+
+/* Returns the number of jobs. A call may end before the last one that is ready, but must begin with the first. */
+static size_t hand_out(struct job_model *model, enum way way, unsigned holder, size_t most)
+{
+    struct walrus_entries entries = {0};
+    size_t first = first_ready(model);
+    model->held_back += first_in_state(model, model->first, JOB_WAITING) < first;
+    for (size_t i = first; way == BY_READ && i < first + most && i < model->count; i++)
+        model->jobs[i].may_finish = model->jobs[i].state == JOB_WAITING;
+    size_t count = succeeds(model, fetch(model->handles[holder], way, most, &entries)) ? entries.count : 0;
+    if (count == 0 && first < model->count)
+        differ(model, "job %zu is ready, but nothing is handed out", first);
+    for (size_t i = 0; i < (way == BY_PEEK ? count > 0 : count) && model->difference[0] == '\0'; i++) {
+        uint64_t sequence = entries.items[i].sequence;
+        if (sequence != first + i || sequence >= model->count || !is_ready(model, sequence))
+            differ(model, "job %" PRIu64 " is handed out OUT OF TURN; the first that was ready is %zu", sequence, first);
+        else if (way != BY_PEEK)
+            note_handed_out(model, sequence, way, holder);
+    }
+    if (count == 0 && way != BY_PEEK)
+        check_figures(model);
+    walrus_entries_free(&entries);
+    return count;
+}
+
+static void take(struct job_model *model)
+{
+    enum way way = random_percent(&model->random, 50) ? BY_TAKE : BY_TAKE_JOBS;
+    unsigned holder = (unsigned)random_below(&model->random, JOB_HANDLES);
+    (void)hand_out(model, way, holder, random_between(&model->random, 1, RUN_MAX));
+}
+
+static void read_or_peek(struct job_model *model)
+{
+    enum way way = random_percent(&model->random, 40) ? BY_READ : BY_PEEK;
+    (void)hand_out(model, way, 0, random_between(&model->random, 1, RUN_MAX));
+}
+
+/* ---- answers ---- */
+
+static void finish(struct job_model *model, size_t sequence, bool moves)
+{
+    struct model_job *job = &model->jobs[sequence];
+    struct walrus_cursor *handle = model->handles[job->holder];
+    job->may_finish = true;
+    (void)succeeds(model, moves ? walrus_cursor_dead_letter(handle, sequence, "dead", &failure)
+                                : walrus_cursor_acknowledge(handle, sequence, 1, &failure));
+    job->state = JOB_FINISHED;
+    job->is_promised = moves || model->is_ordered || job->holder == 0;
+}
+
+static void answer(struct job_model *model)
+{
+    size_t sequence = first_in_state(model, random_between(&model->random, model->first, model->count), JOB_HELD);
+    if (sequence == model->count)
+        sequence = first_in_state(model, model->first, JOB_HELD);
+    if (sequence == model->count)
+        return;
+    struct model_job *job = &model->jobs[sequence];
+    struct walrus_cursor *handle = model->handles[job->holder];
+    uint64_t choice = random_below(&model->random, 10);
+    if (choice < 7) {
+        finish(model, sequence, choice == 0);
+        return;
+    }
+    job->state = JOB_WAITING;
+    if (choice == 7) {
+        (void)succeeds(model, walrus_cursor_give_back(handle, sequence, 1, &failure));
+    } else if (choice == 8) {
+        job->deliveries--;
+        (void)succeeds(model, walrus_cursor_release(handle, sequence, 1, &failure));
+    } else {
+        job->back_hour = model->hour + 2;
+        (void)succeeds(model, walrus_cursor_delay(handle, sequence, 1, HOUR_MS * 3 / 2, NULL, NULL, &failure));
+    }
+}
+
+/* ---- other calls ---- */
+
+static void append_job(struct job_model *model, unsigned key, unsigned due_hour)
+{
+    uint8_t bytes[64];
+    char time[32];
+    struct walrus_slice metadata = {bytes, 0};
+    const struct walrus_field as_key = {.kind = WALRUS_FIELD_KEY, .value = {&key, sizeof key}};
+    struct walrus_field header = {.kind = WALRUS_FIELD_HEADER, .name = {WALRUS_NOT_BEFORE, strlen(WALRUS_NOT_BEFORE)}};
+    uint64_t due_ns = model->start_ns + due_hour * HOUR_NS - HOUR_NS / 2;
+    header.value = (struct walrus_slice){time, (size_t)snprintf(time, sizeof time, "@%" PRIu64, due_ns / 1000000000)};
+    if (key != 0)
+        (void)succeeds(model, walrus_metadata_add(bytes, sizeof bytes, &metadata.length, &as_key, &failure));
+    if (due_hour != 0)
+        (void)succeeds(model, walrus_metadata_add(bytes, sizeof bytes, &metadata.length, &header, &failure));
+    model->jobs[model->count++] = (struct model_job){.key = key, .due_hour = due_hour};
+    (void)succeeds(model, walrus_append_with_metadata(model->topic, &(struct walrus_slice){"job", 3}, &metadata, 1, 0,
+                                                      NULL, NULL, &failure));
+}
+
+/* Neighbors are often alike, so that they share a range. */
+static void append(struct job_model *model)
+{
+    struct random_source *random = &model->random;
+    unsigned key = (unsigned)random_below(random, KEYS + 1);
+    bool is_later = random_percent(random, 30);
+    for (uint64_t left = random_between(random, 1, 3); left > 0 && model->count < JOBS_MAX; left--)
+        append_job(model, key, is_later ? model->hour + (unsigned)random_below(random, LATEST_HOURS + 1) : 0);
+}
+
+static void change_order(struct job_model *model)
+{
+    bool is_ordered = random_percent(&model->random, 70);
+    model->changes_order = true;
+    (void)succeeds(model, walrus_group_set_ordered(model->log, NULL, is_ordered, &failure));
+    model->is_ordered = is_ordered;
+}
+
+static void move_cursor(struct job_model *model)
+{
+    model->moves_to = random_between(&model->random, model->first, model->count);
+    (void)succeeds(model, walrus_cursor_set(model->handles[0], model->moves_to, &failure));
+    start_again(model, model->moves_to);
+}
+
+static void trim(struct job_model *model)
+{
+    model->trims_to = random_between(&model->random, model->first, first_in_state(model, model->first, JOB_HELD));
+    (void)succeeds(model, walrus_topic_trim(model->topic, model->trims_to, &failure));
+    model->first = model->trims_to;
+}
+
+static void sync_log(struct job_model *model)
+{
+    (void)succeeds(model, walrus_sync(model->log, &failure));
+    model->durable_count = model->count;
+}
+
+static void open_handle(struct job_model *model, unsigned holder)
+{
+    const struct walrus_consistency lax = {WALRUS_AT_LEAST_ONCE, holder * 5};
+    (void)succeeds(model,
+                   walrus_cursor_open(model->topic, NULL, holder > 0 ? &lax : NULL, &model->handles[holder], &failure));
+}
+
+static void close_handle(struct job_model *model, unsigned holder)
+{
+    (void)succeeds(model, walrus_cursor_close(model->handles[holder], &failure));
+    model->handles[holder] = NULL;
+    for (size_t i = 0; i < model->count; i++)
+        if (model->jobs[i].state == JOB_HELD && model->jobs[i].holder == holder)
+            model->jobs[i].state = JOB_WAITING;
+}
+
+static void replace_worker(struct job_model *model)
+{
+    unsigned holder = (unsigned)random_below(&model->random, JOB_HANDLES);
+    close_handle(model, holder);
+    open_handle(model, holder);
+}
+
+static void end_call(struct job_model *model)
+{
+    model->changes_order = false;
+    model->moves_to = SIZE_MAX;
+    model->trims_to = model->first;
+    for (size_t i = 0; i < model->count; i++)
+        model->jobs[i].may_finish = false;
+}
+
+void job_model_call(struct job_model *model)
+{
+    static const struct {
+        unsigned share;
+        void (*call)(struct job_model *model);
+        const char *name;
+    } calls[] = {{170, append, "append"},          {270, take, "take"},
+                 {370, answer, "answer"},          {80, read_or_peek, "read or peek"},
+                 {45, pass_an_hour, "wait"},       {15, change_order, "change the order"},
+                 {5, move_cursor, "move"},         {10, trim, "trim"},
+                 {20, replace_worker, "reconnect"}, {15, sync_log, "sync"}};
+    uint64_t drawn = random_below(&model->random, 1000);
+    size_t i = 0;
+    while (drawn >= calls[i].share)
+        drawn -= calls[i++].share;
+    model->call = calls[i].name;
+    calls[i].call(model);
+    end_call(model);
+}
+
+void job_model_drain(struct job_model *model)
+{
+    for (unsigned hours = 0; hours <= LATEST_HOURS; hours++, pass_an_hour(model)) {
+        do {
+            while (model->difference[0] == '\0' && hand_out(model, BY_TAKE, 0, RUN_MAX) > 0)
+                ;
+            size_t held = first_in_state(model, model->first, JOB_HELD);
+            if (held == model->count)
+                break;
+            finish(model, held, false);
+        } while (model->difference[0] == '\0');
+    }
+    if (first_in_state(model, model->first, JOB_WAITING) < model->count)
+        differ(model, "job %zu is never delivered", first_in_state(model, model->first, JOB_WAITING));
+}
+
+/* ---- opening and closing ---- */
+
+static bool open_log(struct job_model *model, struct memory_disk *disk)
+{
+    const struct walrus_options options = {.data_dir = "memory",
+                                           .create = true,
+                                           .sync.mode = WALRUS_SYNC_NONE,
+                                           .consistency.mode = WALRUS_STRICTLY_AT_ONCE,
+                                           .retention.mode = WALRUS_RETAIN_ALL,
+                                           .batch_entries_max = WALRUS_BATCH_ENTRIES_MAX,
+                                           .segment_bytes = 64 << 10,
+                                           .block_bytes_max = 4 << 10};
+    model->log = NULL;
+    model->topic = NULL;
+    memset((void *)model->handles, 0, sizeof model->handles);
+    job_model_use_clock(model);
+    if (!succeeds(model, log_open_on(memory_disk_open(disk), &options, &model->log, &failure)) ||
+        !succeeds(model, walrus_topic_open(model->log, "jobs", WALRUS_CREATE, NULL, &model->topic, &failure)))
+        return false;
+    for (unsigned holder = 0; holder < JOB_HANDLES; holder++)
+        open_handle(model, holder);
+    return model->difference[0] == '\0';
+}
+
+void job_model_begin(struct job_model *model, struct memory_disk *disk, uint64_t seed)
+{
+    job_model_use_clock(NULL);
+    *model = (struct job_model){.random = {seed}, .start_ns = clock_realtime_ns(), .call = "begin"};
+    if (!open_log(model, disk))
+        return;
+    change_order(model);
+    sync_log(model);
+    end_call(model);
+}
+
+/* The hour at which the engine ends the delay of a job. */
+static unsigned back_hour_of(const struct job_model *model, size_t sequence)
+{
+    struct group_cursor *cursor = model->handles[0]->shared;
+    pthread_mutex_lock(&cursor->lock);
+    uint64_t end_ns = outstanding_from(&cursor->claims.outstanding, sequence)->lease_end_ns;
+    pthread_mutex_unlock(&cursor->lock);
+    return model->hour + 1 + (unsigned)((end_ns - clock_monotonic_ns()) / HOUR_NS);
+}
+
+static bool stands_at(const struct job_model *model, size_t sequence)
+{
+    for (size_t i = model->first; i < model->count; i++)
+        if (cursor_state_of(model->handles[0], i).finished != (i < sequence))
+            return false;
+    return true;
+}
+
+static void recover_job(struct job_model *model, size_t sequence)
+{
+    struct model_job *job = &model->jobs[sequence];
+    const struct entry_state found = cursor_state_of(model->handles[0], sequence);
+    if (found.finished && job->state != JOB_FINISHED && !job->may_finish)
+        differ(model, "job %zu is LOST: nobody finished it", sequence);
+    if (!found.finished && job->is_promised)
+        differ(model, "job %zu CAME BACK though it was finished durably", sequence);
+    job->state = found.finished ? JOB_FINISHED : JOB_WAITING;
+    job->is_promised = found.finished;
+    job->deliveries = found.deliveries;
+    job->back_hour = found.delayed && found.deliveries > 0 ? back_hour_of(model, sequence) : 0;
+}
+
+void job_model_recover(struct job_model *model, struct memory_disk *disk)
+{
+    struct walrus_topic_info info = {0};
+    bool is_ordered = false;
+    if (!open_log(model, disk) || !succeeds(model, walrus_topic_info(model->topic, &info, &failure)) ||
+        !succeeds(model, walrus_group_get_ordered(model->log, NULL, &is_ordered, &failure)))
+        return;
+    if (is_ordered != model->is_ordered && !model->changes_order)
+        differ(model, "the group's order has changed");
+    if (info.next_sequence < model->durable_count || info.next_sequence > model->count ||
+        (info.first_sequence != model->first && info.first_sequence != model->trims_to)) {
+        differ(model, "the topic has the jobs %" PRIu64 " to %" PRIu64, info.first_sequence, info.next_sequence);
+        return;
+    }
+    for (size_t i = info.next_sequence; i < model->count; i++)
+        if (model->jobs[i].is_promised)
+            differ(model, "job %zu is gone, though it was finished durably", i);
+    model->is_ordered = is_ordered;
+    model->first = info.first_sequence;
+    model->count = model->durable_count = info.next_sequence;
+    if (model->moves_to != SIZE_MAX && stands_at(model, model->moves_to))
+        start_again(model, model->moves_to);
+    for (size_t i = model->first; i < model->count; i++)
+        recover_job(model, i);
+    end_call(model);
+}
+
+void job_model_close(struct job_model *model)
+{
+    model->call = "close";
+    for (unsigned holder = 0; holder < JOB_HANDLES; holder++)
+        close_handle(model, holder);
+    walrus_topic_close(model->topic);
+    (void)succeeds(model, walrus_close(model->log, &failure));
+    model->durable_count = model->count;
+    for (size_t i = 0; i < model->count; i++)
+        model->jobs[i].is_promised = model->jobs[i].state == JOB_FINISHED;
+}
