@@ -25,6 +25,7 @@ See *walrus*(1) for global options, exit codes and environment variables.
 $ seq 10 | walrus produce orders
 $ walrus group create billing --consistency at-least-once:100
 $ walrus group config billing --job-timeout 5m --max-deliveries 3 --backoff 1s --dead-letter failed
+$ walrus group config billing --ordered
 $ walrus consume -g billing -n 4 orders
 $ walrus cursor get -g billing orders
 $ walrus cursor set -g billing orders -3

@@ -42,11 +42,18 @@ groups:
           summary: "An entry of {{ $labels.topic }} has waited more than an hour for group {{ $labels.group }}."
 
       - alert: WalrusManyJobsDelayed
-        expr: walrus_group_delayed_entries > 1000
+        expr: walrus_group_delayed_entries - walrus_group_due_later_entries > 1000
         for: 15m
         labels: {severity: warning}
         annotations:
           summary: "Group {{ $labels.group }} keeps delaying jobs of {{ $labels.topic }}. Check why they fail."
+
+      - alert: WalrusGroupAtLimit
+        expr: walrus_group_at_limit == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "So many jobs of {{ $labels.topic }} wait that group {{ $labels.group }} starts no later ones."
 
       - alert: WalrusEntriesMissed
         expr: increase(walrus_group_overtaken_entries[1h]) > 0

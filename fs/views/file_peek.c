@@ -2,12 +2,14 @@
  * file_peek.c - .peek: the entries that the group gets next. It consumes nothing.
  *
  * Usually these are all entries from one place on, and the file is a replay from there. If entries were given back,
- * held or acknowledged ones may lie in between. The file then shows one window of whole entries after the other. A read
- * before the window starts again at the group's next entry.
+ * held or acknowledged ones may lie in between, and entries with metadata may be due later. The file then shows one
+ * window of whole entries after the other. A read before the window starts again at the group's next entry.
  */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+
+#include <walrus/walrus_metadata.h>
 
 #include "fs/state/fs_state.h"
 #include "fs/transport/request.h"
@@ -95,6 +97,24 @@ static bool peek_read(struct request *request, bool may_wait)
     return true;
 }
 
+/* Looks at one window only, so that an open costs the same for any lag. */
+static bool begins_with_metadata(struct open_file *file, struct walrus_position position)
+{
+    const struct walrus_read_limits limits = {.max_bytes = WINDOW_BYTES};
+    struct walrus_entries entries = {0};
+    struct walrus_position second;
+    bool found = false;
+    if (service_seek_sequence(file->topic, position.sequence + 1, &second, NULL) == WALRUS_OK &&
+        second.offset - position.offset <= WINDOW_BYTES &&
+        service_read_entries(file->topic, &position, &limits, &entries, NULL) == WALRUS_OK) {
+        for (size_t i = 0; i < entries.count; i++) {
+            found |= walrus_entry_metadata(&entries.items[i]).length > 0;
+        }
+    }
+    walrus_entries_free(&entries);
+    return found;
+}
+
 static int peek_open(struct request *request, struct open_file *file, const struct node *node)
 {
     struct walrus_error error;
@@ -109,7 +129,7 @@ static int peek_open(struct request *request, struct open_file *file, const stru
         return fs_errno(request->fs, &error);
     }
     file->base_offset = position.offset;
-    if (peek->run.end == UINT64_MAX) {
+    if (peek->run.end == UINT64_MAX && !begins_with_metadata(file, position)) {
         return 0;
     }
     file->state = calloc(1, sizeof(struct window));

@@ -1,6 +1,10 @@
 /* consumer_peek.c - reads the entries that a group gets next, without consuming them. */
 #include "service/consumer/consumer_state.h"
 
+#include <walrus/walrus_metadata.h>
+
+#include "service/base/clock.h"
+
 /* A daemon before 0.2.2 cannot list runs. It shows every entry from the group's next one on. */
 static enum walrus_code find_run(struct consumer *consumer, uint64_t from, struct walrus_run *run,
                                  struct walrus_error *error)
@@ -23,7 +27,15 @@ enum walrus_code consumer_peek_begin(struct consumer *consumer, struct consumer_
     return code;
 }
 
-/* Drops the entries that are held or acknowledged. Reading past a short gap costs less than a seek. */
+/* The runs leave out only those entries that a take has already passed over. */
+static bool is_due(const struct walrus_entry *entry)
+{
+    uint64_t due_ns = 0;
+    (void)walrus_metadata_not_before(walrus_entry_metadata(entry), entry->time_ns, &due_ns, NULL);
+    return due_ns == 0 || due_ns <= realtime_ns();
+}
+
+/* Drops the entries that are held, acknowledged or not due. Reading past a short gap costs less than a seek. */
 static enum walrus_code keep_next(struct consumer *consumer, struct walrus_run *run, struct walrus_entries *entries,
                                   struct walrus_error *error)
 {
@@ -33,7 +45,7 @@ static enum walrus_code keep_next(struct consumer *consumer, struct walrus_run *
         uint64_t sequence = entries->items[i].sequence;
         if (sequence >= run->end)
             code = find_run(consumer, sequence, run, error);
-        if (sequence >= run->first)
+        if (sequence >= run->first && is_due(&entries->items[i]))
             entries->items[kept++] = entries->items[i];
     }
     entries->count = kept;

@@ -314,12 +314,29 @@ enum walrus_code consumer_send_claimed(struct consumer *consumer, struct walrus_
     return end_call_locked(consumer, has_claim ? consume_claimed_locked(consumer, error) : WALRUS_OK);
 }
 
+/*
+ * A peek passes over entries that are due later, but only a take notes them and so arranges the wake-up. If there are
+ * such entries, the waiter has to try a read.
+ */
+static bool has_unnoted_entries(const struct consumer *consumer)
+{
+    struct service_topic *topic = consumer->waits ? consumer->shared->waiter_topic : NULL;
+    struct service_cursor_report report;
+    struct walrus_topic_info info;
+    uint64_t sequence = 0;
+    if (topic == NULL || service_topic_info(topic, &info, NULL) != WALRUS_OK ||
+        service_cursor_get(consumer->cursor, &sequence, NULL) != WALRUS_OK || sequence >= info.next_sequence)
+        return false;
+    return service_cursor_find(topic, consumer->group, &report, NULL) != WALRUS_OK || !report.schedule.is_at_limit;
+}
+
 enum walrus_code consumer_has_next(struct consumer *consumer, bool *found, struct walrus_error *error)
 {
     struct walrus_entries next = {0};
     consumer_lock_to_look(consumer);
     enum walrus_code code = peek_locked(consumer, &next, error);
-    *found = code == WALRUS_OK && next.count > 0 && !consumer_is_blocked_locked(consumer);
+    *found =
+        code == WALRUS_OK && !consumer_is_blocked_locked(consumer) && (next.count > 0 || has_unnoted_entries(consumer));
     consumer_unlock(consumer);
     walrus_entries_free(&next);
     return code;

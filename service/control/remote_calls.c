@@ -174,6 +174,19 @@ static enum walrus_code end_reply(struct connection *remote, struct walrus_error
 
 /* ---- mutations --------------------------------------------------------------------------------------------------- */
 
+static enum walrus_code get_taken(struct connection *remote, const struct operation_request *request,
+                                  const struct mutation_result *result)
+{
+    struct wire_reader rest = remote->reply;
+    if (wire_number(&rest) != 0 || wire_number(&rest) != REPLY_SEARCHING || rest.failed)
+        return get_entries(remote, request, result->entries, result->error);
+    remote->reply = rest;
+    result->entries->count = 0;
+    if (result->is_searching != NULL)
+        *result->is_searching = true;
+    return WALRUS_OK;
+}
+
 enum walrus_code remote_change(struct connection *remote, struct service *service, const struct mutation *mutation)
 {
     const struct mutation_result *result = &mutation->result;
@@ -189,7 +202,7 @@ enum walrus_code remote_change(struct connection *remote, struct service *servic
     for (size_t i = 0; i < request_receipt_count(&request); i++)
         row_get(&remote->reply, &row_receipt,
                 result->receipts != NULL ? &result->receipts[i] : &(struct walrus_receipt){0});
-    return (request.results & RESULT_ENTRIES) != 0 ? get_entries(remote, &request, result->entries, result->error)
+    return (request.results & RESULT_ENTRIES) != 0 ? get_taken(remote, &request, result)
                                                    : end_reply(remote, result->error);
 }
 

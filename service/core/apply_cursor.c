@@ -107,6 +107,8 @@ enum walrus_code apply_to_cursor(struct service *service, const struct mutation 
         return code;
     struct walrus_entries unwanted = {0};
     code = change_cursor(mutation, holder.cursor, entries != NULL ? entries : &unwanted, affected);
+    if (code == WALRUS_OK && mutation->result.is_searching != NULL && entries != NULL && entries->count == 0)
+        *mutation->result.is_searching = walrus_cursor_is_searching(holder.cursor);
     holders_leave(service->holders);
     walrus_entries_free(&unwanted);
     return code;

@@ -187,8 +187,11 @@ static int report_cursor(const struct walrus_cursor_info *cursor, const struct w
     walk->report.cursor = *cursor;
     walk->report.queue = *queue;
     walk->report.backlog = (struct walrus_backlog_info){0};
-    if (cursor->lag_entries > 0) /* the call fails only for a cursor that has just been deleted */
+    walk->report.schedule = (struct walrus_schedule_info){0};
+    if (cursor->lag_entries > 0) { /* the calls fail only for a cursor that has just been deleted */
         (void)walrus_cursor_backlog(walk->topic, cursor->group, &walk->report.backlog, NULL);
+        (void)walrus_cursor_schedule(walk->topic, cursor->group, &walk->report.schedule, NULL);
+    }
     walk->report.last_consumer = last_consumers_get(walk->service->last_consumers, walk->report.topic, cursor->group);
     walk->ended = walk->query->visit(&walk->report, walk->query->context) != 0;
     return walk->ended;
@@ -331,6 +334,14 @@ static enum walrus_code get_backoff(struct walrus_log *log, const struct query *
     return code;
 }
 
+static enum walrus_code get_ordered(struct walrus_log *log, const struct query *query, struct walrus_error *error)
+{
+    bool is_ordered = false;
+    enum walrus_code code = walrus_group_get_ordered(log, query->name, &is_ordered, error);
+    *(uint64_t *)query->row = is_ordered;
+    return code;
+}
+
 /* Not inlined, so that the frequent reads of a topic need no stack frame. */
 __attribute__((noinline)) static enum walrus_code ask_log(struct service *service, struct query *query,
                                                           struct walrus_error *error)
@@ -361,6 +372,8 @@ __attribute__((noinline)) static enum walrus_code ask_log(struct service *servic
         return walrus_group_get_queue(log, query->name, query->row, error);
     case QUERY_GROUP_BACKOFF:
         return get_backoff(log, query, error);
+    case QUERY_GROUP_ORDERED:
+        return get_ordered(log, query, error);
     case QUERY_BROKERS:
         return walrus_broker_list(log, pass_broker, query, error);
     case QUERY_OFFSETS:

@@ -63,6 +63,7 @@ enum mutation_kind {
     MUTATION_BROKER_ANNOUNCE = 47, /* id: the node; name: its address; number: its epoch as the coordinator */
     MUTATION_FENCE = 48,           /* sequence: the epoch; the topic only says which log */
     MUTATION_RETIRE = 49, /* ends the assignment of a name to this shard; number: the least ticket from now on */
+    MUTATION_GROUP_SET_ORDERED = 50, /* flags: 1 if the group is ordered, else 0 */
     MUTATION_KIND_END
 };
 
@@ -93,6 +94,7 @@ struct mutation_result {
     struct service_topic **topic;
     uint64_t *number;
     struct dead_letters *dead_letters; /* only for a caller that applies one mutation at a time */
+    bool *is_searching; /* set if a take or read has found nothing only because a replica limits its search */
 };
 
 /* Fields that the kind does not use are zero. A mutation owns nothing that it points to. */

@@ -3,24 +3,26 @@
 #include <errno.h>
 #include <unistd.h>
 
+#include <walrus/walrus_metadata.h>
+
 _Static_assert(MUTATION_KIND_END <= READ_OPERATION(0), "reads follow the changes; listeners name kinds by 64 bits");
 
 #define READ(kind) [READ_OPERATION(QUERY_##kind)]
 #define CHANGE(kind) [MUTATION_##kind]
 #define RUN (FIELD_CURSOR | FIELD_START | FIELD_COUNT)
 #define TAKE (FIELD_CURSOR | FIELD_FLAGS | FIELD_LIMITS)
+#define METADATA (FIELD_METADATA | FIELD_DUE_TIME)
 #define RULES(needs, way, first_level, effect)                                                                         \
     .permission = PERMIT_##needs, .route = ROUTE_##way, .level = (first_level), .retention = RETENTION_##effect
 #define READ_RULES(needs, way) RULES(needs, way, 1, KEEPS_NO_MORE)
 
 /* The columns are name, rights, fields, results and optional fields. The rules come last. */
 static const struct operation_type operations[READ_OPERATION(QUERY_KIND_END)] = {
-    CHANGE(APPEND) = {"append", RIGHT_WRITE,
-                      FIELD_TOPIC | FIELD_FLAGS | FIELD_PRODUCER | FIELD_METADATA | FIELD_ENTRIES, RESULT_RECEIPTS,
-                      FIELD_PRODUCER | FIELD_METADATA, .haste = WALRUS_NONBLOCK,
+    CHANGE(APPEND) = {"append", RIGHT_WRITE, FIELD_TOPIC | FIELD_FLAGS | FIELD_PRODUCER | METADATA | FIELD_ENTRIES,
+                      RESULT_RECEIPTS, FIELD_PRODUCER | METADATA, .haste = WALRUS_NONBLOCK,
                       RULES(WRITE, HANDLE, 1, KEEPS_NO_MORE)},
-    CHANGE(APPEND_TOPICS) = {"append a batch", RIGHT_WRITE, FIELD_FLAGS | FIELD_METADATA | FIELD_BATCH, RESULT_RECEIPTS,
-                             FIELD_METADATA, .haste = WALRUS_NONBLOCK, RULES(WRITE, BATCH, 1, KEEPS_NO_MORE)},
+    CHANGE(APPEND_TOPICS) = {"append a batch", RIGHT_WRITE, FIELD_FLAGS | METADATA | FIELD_BATCH, RESULT_RECEIPTS,
+                             METADATA, .haste = WALRUS_NONBLOCK, RULES(WRITE, BATCH, 1, KEEPS_NO_MORE)},
     CHANGE(SYNC) = {"sync the log", RIGHT_ANY, RULES(SURVEY, AVAILABLE, 1, KEEPS_NO_MORE)},
     CHANGE(LOG_CONFIGURE) = {"configure the log", RIGHT_ADMIN, FIELD_FLAGS | FIELD_DEFAULTS | FIELD_TICKET, 0,
                              FIELD_TICKET, RULES(ROOT, SETTING, 1, MAY_KEEP_MORE)},
@@ -106,6 +108,8 @@ static const struct operation_type operations[READ_OPERATION(QUERY_KIND_END)] = 
                                RESULT_NUMBER, RULES(ROOT, DIRECTORY, 2, KEEPS_NO_MORE)},
     CHANGE(RETIRE) = {"end an assignment", RIGHT_ADMIN, FIELD_NAME | FIELD_TICKET, RESULT_NUMBER,
                       RULES(ROOT, NONE, 2, MAY_KEEP_MORE)},
+    CHANGE(GROUP_SET_ORDERED) = {"order a group's jobs", RIGHT_ADMIN, FIELD_NAME | FIELD_FLAGS | FIELD_TICKET, 0,
+                                 FIELD_TICKET, RULES(ROOT, SETTING, 3, KEEPS_NO_MORE)},
 
     READ(LOOKUP) = {"look a name up", RIGHT_ANY, FIELD_NAME, RESULT_ROW, .barrier = BARRIER_NAMES, &row_node,
                     READ_RULES(REACH, NAME)},
@@ -159,6 +163,8 @@ static const struct operation_type operations[READ_OPERATION(QUERY_KIND_END)] = 
     READ(CURSOR_RUN) = {"find a run of entries", RIGHT_ANY, FIELD_CURSOR | FIELD_FLAGS | FIELD_START, RESULT_ROW,
                         .row = &row_run, READ_RULES(ANYONE, HANDLE)},
     READ(GROUP_BACKOFF) = {"get a group's backoff", RIGHT_ANY, FIELD_NAME, RESULT_ROW, FIELD_NAME,
+                           .barrier = BARRIER_FIGURES, &row_number, READ_RULES(ANYONE, SETTING)},
+    READ(GROUP_ORDERED) = {"ask whether a group is ordered", RIGHT_ANY, FIELD_NAME, RESULT_ROW, FIELD_NAME,
                            .barrier = BARRIER_FIGURES, &row_number, READ_RULES(ANYONE, SETTING)},
     READ(TOPIC_REPORTS) = {"report on topics", RIGHT_READ, FIELD_NAMES, RESULT_REPORTS, .barrier = BARRIER_NAMES,
                            READ_RULES(SURVEY, ALL)},
@@ -225,6 +231,16 @@ uint32_t mutation_haste_flags(const struct mutation *mutation)
 bool mutation_must_not_wait(const struct mutation *mutation)
 {
     return !mutation->deferred && mutation_haste_flags(mutation) != 0;
+}
+
+bool mutation_has_due_time(const struct mutation *mutation)
+{
+    for (uint64_t i = 0; mutation->has_metadata && i < mutation->count; i++) {
+        uint64_t due_ns = 0;
+        if (walrus_metadata_not_before(mutation->metadata[i], 0, &due_ns, NULL) != WALRUS_OK || due_ns != 0)
+            return true;
+    }
+    return false;
 }
 
 static bool has_payloads(const struct mutation *mutation)

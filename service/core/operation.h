@@ -36,6 +36,7 @@ enum operation_field {
     FIELD_DELAY = 1 << 16,
     FIELD_PARTITIONS = 1 << 17,
     FIELD_PRODUCER = 1 << 18,
+    FIELD_DUE_TIME = 1 << 19, /* has no bytes; a daemon that would ignore walrus.not-before refuses the request */
     FIELD_TICKET = 1 << 25,
     FIELD_METADATA = 1 << 26, /* of the entries that follow */
     /* Each of these runs to the end of a request, so it has a higher bit than all other fields. */
@@ -141,6 +142,9 @@ uint32_t mutation_haste_flags(const struct mutation *mutation);
 
 /* True if the submitter must not wait for the outcome. A back end that needs time answers SUBMIT_WOULD_WAIT. */
 bool mutation_must_not_wait(const struct mutation *mutation);
+
+/* True if it appends an entry with the header walrus.not-before, valid or not. */
+bool mutation_has_due_time(const struct mutation *mutation);
 
 /* WALRUS_E_INVALID if the kind is unknown or an argument that it needs is missing. Call this before encoding. */
 enum walrus_code mutation_check(const struct mutation *mutation, struct walrus_error *error);

@@ -41,6 +41,7 @@ enum query_kind {
     QUERY_TOPIC_INFO_CURRENT = 33,
     QUERY_OFFSETS = 34, /* name: the group; without a topic: of all topics */
     QUERY_BROKERS = 35,
+    QUERY_GROUP_ORDERED = 36,
     QUERY_KIND_END
 };
 

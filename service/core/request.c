@@ -65,7 +65,8 @@ struct query request_to_query(const struct operation_request *request)
 
 unsigned request_fields(const struct operation_request *request)
 {
-    return operation_of(request->number)->fields & ~operation_absent_fields(&request->arguments);
+    unsigned fields = operation_of(request->number)->fields & ~operation_absent_fields(&request->arguments);
+    return mutation_has_due_time(&request->arguments) ? fields : fields & ~(unsigned)FIELD_DUE_TIME;
 }
 
 static enum operation_field lowest(uint64_t fields)
@@ -143,6 +144,8 @@ void request_encode_field(struct buffer *wire, const struct operation_request *r
         return row_put_text(wire, arguments->other_name != NULL ? arguments->other_name : "");
     case FIELD_UNDO:
         return row_put(wire, &row_undo, &arguments->undo);
+    case FIELD_DUE_TIME:
+        return;
     case FIELD_METADATA:
         return put_metadata(wire, arguments);
     case FIELD_NAMES:
@@ -304,6 +307,8 @@ void request_decode_field(struct operation_source *source, struct operation_requ
         return;
     case FIELD_UNDO:
         return row_get(reader, &row_undo, &arguments->undo);
+    case FIELD_DUE_TIME:
+        return;
     case FIELD_METADATA:
         return keep_metadata(reader, request);
     case FIELD_NAMES:

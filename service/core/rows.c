@@ -208,8 +208,11 @@ static const struct row_field report_fields[] = {
     NUMBER(backlog.lag_ns),
     NUMBER(backlog.delayed_entries),
     NUMBER(backlog.next_due_in_ns),
+    NUMBER(schedule.waiting_for_key),
+    NUMBER(schedule.due_later),
+    FLAG(schedule.is_at_limit),
 };
-TABLE(report, 256);
+TABLE(report, 280);
 #undef STRUCT
 
 #define STRUCT struct service_space

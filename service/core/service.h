@@ -292,6 +292,13 @@ enum walrus_code service_group_set_backoff(struct service *service, const char *
 enum walrus_code service_group_get_backoff(struct service *service, const char *group, uint32_t *backoff_ms,
                                            struct walrus_error *error);
 
+enum walrus_code service_group_set_ordered(struct service *service, const char *group, bool is_ordered,
+                                           struct walrus_error *error);
+
+/* No group of a daemon before 0.2.3 is ordered. */
+enum walrus_code service_group_get_ordered(struct service *service, const char *group, bool *is_ordered,
+                                           struct walrus_error *error);
+
 /* After a failure, a remote service reports 0 dead letters. Listeners hear of dead letters as a MUTATION_APPEND. */
 enum walrus_code service_cursor_take_jobs(struct service_cursor *cursor, const struct walrus_read_limits *limits,
                                           unsigned flags, const struct walrus_queue_settings *settings,
@@ -352,7 +359,8 @@ struct service_cursor_report {
     struct walrus_cursor_info cursor;
     struct walrus_queue_info queue; /* an older daemon reports only in_flight */
     struct service_last_consumer last_consumer;
-    struct walrus_backlog_info backlog; /* all 0 from a daemon before 0.2.2 */
+    struct walrus_backlog_info backlog;   /* all 0 from a daemon before 0.2.2 */
+    struct walrus_schedule_info schedule; /* all 0 from a daemon before 0.2.3 */
 };
 
 typedef int service_report_visitor(const struct service_cursor_report *report, void *context);

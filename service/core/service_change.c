@@ -82,11 +82,34 @@ enum walrus_code service_submit(struct service *service, struct mutation *mutati
     return mutation_apply(service, mutation);
 }
 
+/* A replica passes over only so many jobs in one mutation. The caller must not take that for the end of the queue. */
+static enum walrus_code search_and_take(struct service *service, const struct mutation *mutation,
+                                        struct walrus_error *error)
+{
+    struct mutation take = *mutation;
+    uint64_t moved_in_all = 0;
+    bool is_searching = true;
+    enum walrus_code code = WALRUS_OK;
+    while (code == WALRUS_OK && is_searching) {
+        uint64_t moved = 0;
+        is_searching = false;
+        take.result.number = &moved;
+        take.result.is_searching = &is_searching;
+        code = submit_and_wait(service, &take, error);
+        moved_in_all += moved;
+    }
+    if (mutation->result.number != NULL)
+        *mutation->result.number = moved_in_all;
+    return code;
+}
+
 enum walrus_code service_submit_held(struct service_cursor *cursor, struct mutation *mutation,
                                      struct walrus_error *error)
 {
     mutation->holder = cursor->holder;
     mutation->cursor = cursor;
+    if (!cursor->service->backend->applies_inline && mutation->result.entries != NULL)
+        return search_and_take(cursor->service, mutation, error);
     return service_submit(cursor->service, mutation, error);
 }
 

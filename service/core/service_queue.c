@@ -44,6 +44,24 @@ enum walrus_code service_group_get_backoff(struct service *service, const char *
     return code == WALRUS_E_VERSION ? WALRUS_OK : code;
 }
 
+enum walrus_code service_group_set_ordered(struct service *service, const char *group, bool is_ordered,
+                                           struct walrus_error *error)
+{
+    struct mutation set = {
+        .kind = MUTATION_GROUP_SET_ORDERED, .name = group != NULL ? group : "default", .flags = is_ordered};
+    return service_submit(service, &set, error);
+}
+
+enum walrus_code service_group_get_ordered(struct service *service, const char *group, bool *is_ordered,
+                                           struct walrus_error *error)
+{
+    uint64_t number = 0;
+    enum walrus_code code =
+        service_query(service, &(struct query){QUERY_GROUP_ORDERED, .name = group, .row = &number}, error);
+    *is_ordered = number != 0;
+    return code == WALRUS_E_VERSION ? WALRUS_OK : code;
+}
+
 /* For the kinds that may move entries to a dead-letter topic. */
 static enum walrus_code submit_moving(struct service_cursor *cursor, struct mutation *mutation,
                                       const struct walrus_queue_settings *settings, uint64_t *dead_letters,

@@ -211,6 +211,7 @@ static enum walrus_code apply(const struct execution *run, struct mutation *chan
 {
     change->result.error = run->error;
     change->result.topic = &run->results->topic;
+    change->result.is_searching = &run->results->is_searching;
     if (change->result.entries != NULL)
         change->result.entries->count = 0;
     run->results->handle = change->holder.number;

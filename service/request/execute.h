@@ -43,6 +43,7 @@ struct request_results {
     struct service_topic *topic; /* a new topic of a caller without `handles` */
     struct walrus_position position;
     uint64_t number;
+    bool is_searching; /* as in struct mutation_result */
     struct walrus_receipt *receipts;
     size_t receipt_count;
     size_t report_count; /* names that were asked for; also set after a failure */

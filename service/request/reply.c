@@ -98,6 +98,8 @@ void reply_finish(struct reply *reply, const struct request_results *results, en
         row_put(reply->bytes, &row_receipt, &results->receipts[i]);
     if ((wanted & RESULT_ENTRIES) != 0)
         put_entries(reply);
+    if (results->is_searching)
+        wire_put_number(reply->bytes, REPLY_SEARCHING);
     if ((wanted & RESULT_ROW) != 0)
         row_put(reply->bytes, operation_of(reply->request->number)->row, &results->row);
 }

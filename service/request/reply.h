@@ -11,6 +11,9 @@
 
 #define REPLY_ENTRY_ROW_BYTES 32U /* what describes one entry */
 
+/* Follows an empty list of entries if the client should ask again at once. Only a cluster from level 3 on sends it. */
+#define REPLY_SEARCHING UINT64_MAX
+
 struct reply {
     struct buffer *bytes;           /* the results are appended */
     struct walrus_entries *entries; /* room for a read; the transport frees it */

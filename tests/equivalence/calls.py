@@ -16,7 +16,8 @@ import kafka_calls
 OPEN_FLAGS = {"append": os.O_WRONLY | os.O_APPEND | os.O_CREAT, "work": os.O_RDWR | os.O_NONBLOCK,
               "consume": os.O_RDWR | os.O_NONBLOCK, "follow": os.O_RDONLY | os.O_NONBLOCK}
 READ_BYTES = 1 << 20
-SHARED_MEMBERS = ("topic", "group", "entries", "bytes", "mode", "uid", "partitions", "end", "delayed")
+SHARED_MEMBERS = ("topic", "group", "entries", "bytes", "mode", "uid", "partitions", "end", "delayed", "due_later",
+                  "waiting_for_key", "ordered")
 
 
 def brief(data):

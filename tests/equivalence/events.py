@@ -73,7 +73,11 @@ def store_cursors(pair, all_of=()):
 
 def after_opening(pair):
     """What each group gets next has not changed, but a cursor may have gone back to the first job that is not done."""
-    pair.look(without=("cursor", "taken"))
+    has_passed = any(key.endswith((".due_later", ".waiting_for_key")) and value != "0"
+                     for topic in views.topics(pair.reference)
+                     for key, value in views.figures(pair.reference, topic).items())
+    # The jobs that a cursor has passed over count again only after the next take.
+    pair.look(without=("cursor", "taken", *(("delayed", "due_later", "waiting_for_key") if has_passed else ())))
     store_cursors(pair)
 
 

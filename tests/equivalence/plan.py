@@ -4,6 +4,7 @@ Each episode uses a few of the names and leaves out some kinds of steps, so that
 """
 import collections
 import random
+import time
 
 from calls import view_path
 
@@ -24,9 +25,12 @@ ADMINISTRATORS = ["root"] * 6 + ["ann", "guest", "app"]
 TOPIC_SETTINGS = {"sync": ["log", "each", "none", "every:50ms"], "retention": ["log", "all", "bytes:1G", "age:7d"],
                   "framing": ["line", "line", "write", "nul"], "unfinished": ["append", "drop", "drop"]}
 GROUP_SETTINGS = {"consistency": ["strict", "at-least-once:3", "log"], "job-timeout": ["1h", "none"],
-                  "max-deliveries": ["1", "2", "none"], "dead-letter": LETTER_TOPICS + [""], "backoff": ["1h", "none"]}
+                  "max-deliveries": ["1", "2", "none"], "dead-letter": LETTER_TOPICS + [""], "backoff": ["1h", "none"],
+                  "ordered": ["yes", "yes", "no"], "unordered": ["yes", "no"]}
 LOG_SETTINGS = {"retention": ["default", "all", "age:30d"], "undo": ["1d", "2d"],
                 "undo_bytes": ["1073741824", "2147483648"]}
+LATER = f"{time.gmtime().tm_year + 5}-01-01T00:00:00Z"
+DUE_TIMES = [LATER, "@1000", "soon"]
 
 KINDS = {}
 # kind: weight, and the set-ups. Weights are per 1,000 steps or so; most of these take a second or more.
@@ -150,6 +154,8 @@ class Plan:
         if self.chance(0.5):
             limit = [f"max-deliveries={self.pick('123')}", f"dead-letter={self.pick(LETTER_TOPICS)}"]
             yield Step("group_config", "root", "command", [["group", "config", self.group(), *limit]])
+        if self.chance(0.5):
+            yield Step("group_config", "root", "command", [["group", "config", self.group(), "--ordered"]])
 
     def steps(self, count):
         steps = list(self.beginning())
@@ -187,7 +193,8 @@ def append(plan):
 @kind(35)
 def batch(plan):
     topics = [plan.file(), plan.file()][:plan.pick([1, 1, 2])]
-    marks = ["", "", "", "@key\tk1\n", "@header\ttrace=1\n", "@time\t@1769860800\n"]
+    marks = ["", "", "@key\tk1\n", "@key\tk1\n", "@key\tk2\n", "@header\ttrace=1\n", "@time\t@1769860800\n"] * 4
+    marks += [f"{key}@header\twalrus.not-before={due}\n" for key in ("", "@key\tk2\n") for due in DUE_TIMES]
     text = "".join(f"{plan.pick(marks)}{topic}\t{plan.line()}\n" for topic in topics * plan.pick([1, 2]))
     return plan.pick(ON_MOUNTS), "write", [".batch", text + "COMMIT\n"], topics[0], "w"
 
@@ -343,7 +350,7 @@ def trim(plan):
 def produce(plan):
     topic = plan.topic()
     key = f"k{plan.random.randrange(9)}"
-    words = ["produce", "--entry-key", key, *plan.pick([[], ["--sync"], ["--header", "a=b"]])]
+    words = ["produce", "--entry-key", key, *plan.pick([[], ["--sync"], ["--header", "a=b"], ["--at", LATER]])]
     return command(plan.pick(WITH_COMMANDS), [*words, topic], topic, "w", plan.lines())
 
 
@@ -387,7 +394,8 @@ def wait(plan):
 
 @kind(3)
 def describe(plan):
-    words = plan.pick([["topic", "ls"], ["topic", "info", plan.topic()], ["group", "describe", plan.group()]])
+    words = plan.pick([["topic", "ls"], ["topic", "info", plan.topic()], ["group", "describe", plan.group()],
+                       ["group", "ls"]])
     return plan.pick(["root", "ann", "reader"]), "describe", [[*words, "--json"]]
 
 

@@ -84,5 +84,6 @@ def check_counts(seen):
             group = f"{topic}: group.{figure.split()[-1]}"
             lag, held, delayed = (int(seen[f"{group}.{name}"]) for name in ("lag", "in_flight", "delayed"))
             # A job that a trim has removed stays in flight, but is no lag.
-            demand(lag > 0 if counted else lag <= held + delayed, "lag in .stat",
+            uncounted = seen[f"{topic}: entries for later"] - int(seen[f"{group}.due_later"])  # until a take meets them
+            demand(lag > 0 if counted else lag <= held + delayed + uncounted, "lag in .stat",
                    f"{group} has lag {lag}, {held} in flight and {delayed} delayed, and gets {counted!r} next")

@@ -5,6 +5,7 @@ import os
 import re
 
 from calls import brief, view_path, without_times
+from plan import LATER
 
 # Times, ids and the place on the disk belong to one log. How much is durable depends on the moment, and the counters of
 # events start again with a daemon.
@@ -69,6 +70,7 @@ def of_topic(side, topic):
     records = without_times(read(f"{side.mount}/.records/{topic}"))
     seen["records"] = brief(json.dumps(records).encode())
     seen["counted entries"] = len(records)
+    seen["entries for later"] = sum(LATER.rstrip("Z") in str(record) for record in records)
     for group in groups_in(stated):
         seen[f"next for {group}"] = brief(peek(side, group, topic))
     return seen

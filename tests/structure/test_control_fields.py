@@ -12,7 +12,7 @@ import sys
 NESTED = {"sync": "sync.mode", "consistency": "consistency.mode", "retention": "retention.mode",
           "settings": "settings.framing", "attributes": "attributes.mode", "undo": "undo.configured",
           "cursor": "cursor.group", "queue": "queue.in_flight", "last_consumer": "last_consumer.pid",
-          "backlog": "backlog.lag_ns"}
+          "backlog": "backlog.lag_ns", "schedule": "schedule.due_later"}
 
 
 def fields_of(headers, struct):

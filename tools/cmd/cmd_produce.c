@@ -572,6 +572,9 @@ static const struct argp_option produce_options[] = {
     {"producer-time", KEY_PRODUCER_TIME, "TIME", 0,
      "give every entry this time beside that of its append, such as 2026-01-31T12:00:00Z or @1769860800", 0},
     {"empty-as-null", KEY_EMPTY_AS_NULL, NULL, 0, "mark entries with an empty payload as null", 0},
+    {"delay", KEY_DELAY, "TIME", 0, "deliver each entry to consumers only TIME after it was read, such as 30s or 10m", 0},
+    {"at", KEY_AT, "TIME", 0,
+     "deliver the entries to consumers only from TIME on, such as 2026-01-31T12:00:00Z; without a zone, TIME is UTC", 0},
     {0},
 };
 
@@ -588,7 +591,8 @@ const struct command cmd_produce = {
            "has unfinished=drop.\n\nIn a partitioned topic, the hash of an entry's key selects its partition, as in "
            "Kafka's Java client. Entries without a key take turns. To choose a partition, name it: TOPIC/3.\n\nAn "
            "entry's key and headers may have 60 KiB together. Versions before 0.2.2 cannot open a log that has "
-           "any.\n\nIf the upstream command holds the log's lock, as in `walrus consume a | walrus produce b` without "
+           "any.\n\n--delay and --at set the header walrus.not-before, at most ten years ahead. The entry is in the topic "
+           "at once, and each group gets it when it is due. A cluster needs level 3.\n\nIf the upstream command holds the log's lock, as in `walrus consume a | walrus produce b` without "
            "a mount, input is buffered until it exits. If produce is stopped during that wait, it saves the input in "
            "a file and prints the file's name. While no input arrives, produce releases the log, so other commands "
            "can use it and a mount can start or stop.\n--json prints one object at the end: topic, entries, bytes, "

@@ -2,8 +2,8 @@
 
 #include <string.h>
 
+#include "service/base/clock.h"
 #include "service/core/failure.h"
-#include "service/parse/time_text.h"
 
 static void add_header(struct produce_metadata *metadata, const char *argument, struct argp_state *state)
 {
@@ -32,13 +32,29 @@ static void set_time(struct produce_metadata *metadata, const char *argument, st
     metadata->has_time = true;
 }
 
+static void set_due_time(struct produce_metadata *metadata, const char *argument, struct argp_state *state)
+{
+    uint64_t due_ns = 0;
+    const char *problem = time_text_parse(argument, &due_ns);
+
+    if (problem != NULL)
+        argp_error(state, "invalid value '%s' for --at: %s", argument, problem);
+    (void)time_text(due_ns, metadata->due_time);
+    metadata->has_due_time = true;
+}
+
 /* Finds what is wrong with the options before anything is created. */
 static void try_options(struct produce_metadata *metadata, struct argp_state *state)
 {
     struct walrus_slice entry = {"", 0};
     struct walrus_error error;
+    uint64_t due_ns = 0;
 
-    if (metadata->is_used && produce_metadata_add(metadata, 0, &entry, &error) != WALRUS_OK)
+    if (metadata->has_delay && metadata->has_due_time)
+        argp_error(state, "--delay and --at exclude each other");
+    if (metadata->is_used &&
+        (produce_metadata_add(metadata, 0, &entry, &error) != WALRUS_OK ||
+         walrus_metadata_not_before(*produce_metadata_list(metadata, 1), realtime_ns(), &due_ns, &error) != WALRUS_OK))
         argp_error(state, "%s", error.message);
 }
 
@@ -64,6 +80,14 @@ error_t produce_metadata_parse(struct produce_metadata *metadata, int key, const
     case KEY_EMPTY_AS_NULL:
         metadata->empty_is_null = true;
         break;
+    case KEY_DELAY:
+        metadata->delay_ns =
+            cli_duration_option(state, "--delay", argument, 0, UINT64_MAX, "a time such as 30s or 10m");
+        metadata->has_delay = true;
+        break;
+    case KEY_AT:
+        set_due_time(metadata, argument, state);
+        break;
     case ARGP_KEY_END:
         try_options(metadata, state);
         return 0;
@@ -88,6 +112,13 @@ static struct walrus_slice take_key(const struct produce_metadata *metadata, str
     return (struct walrus_slice){start, length};
 }
 
+static struct walrus_field due_header(const struct produce_metadata *metadata)
+{
+    return (struct walrus_field){.kind = WALRUS_FIELD_HEADER,
+                                 .name = {WALRUS_NOT_BEFORE, strlen(WALRUS_NOT_BEFORE)},
+                                 .value = {metadata->due_time, strlen(metadata->due_time)}};
+}
+
 enum walrus_code produce_metadata_add(struct produce_metadata *metadata, size_t index, struct walrus_slice *entry,
                                       struct walrus_error *error)
 {
@@ -99,12 +130,20 @@ enum walrus_code produce_metadata_add(struct produce_metadata *metadata, size_t 
 
     if (index == 0)
         buffer_clear(&metadata->bytes);
+    /* The input may last for days, so the delay starts anew with each batch. */
+    if (index == 0 && metadata->has_delay)
+        (void)time_text(realtime_ns() + metadata->delay_ns, metadata->due_time);
     uint8_t *room = buffer_reserve(&metadata->bytes, size);
 
     if (room == NULL)
         return service_fail_memory(error, "add a key and headers");
     memcpy(room, metadata->headers, length);
-    if (key.value.data != NULL)
+    if (metadata->has_delay || metadata->has_due_time) {
+        const struct walrus_field due = due_header(metadata); /* after those of --header, because the last one counts */
+
+        code = walrus_metadata_add(room, size, &length, &due, error);
+    }
+    if (code == WALRUS_OK && key.value.data != NULL)
         code = walrus_metadata_add(room, size, &length, &key, error);
     if (code == WALRUS_OK && metadata->has_time)
         code = walrus_metadata_add(room, size, &length, &time, error);

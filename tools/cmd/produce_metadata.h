@@ -5,6 +5,7 @@
 #include <walrus/walrus_metadata.h>
 
 #include "service/base/buffer.h"
+#include "service/parse/time_text.h"
 #include "tools/cli/cli.h"
 
 /* The keys of the options. */
@@ -14,6 +15,8 @@ enum {
     KEY_KEY_SEPARATOR,
     KEY_PRODUCER_TIME,
     KEY_EMPTY_AS_NULL,
+    KEY_DELAY,
+    KEY_AT,
 };
 
 /* Zero-initialize it, and end it with produce_metadata_free(). */
@@ -25,6 +28,10 @@ struct produce_metadata {
     bool has_time;
     uint64_t time_ns;
     bool empty_is_null;
+    bool has_delay;
+    uint64_t delay_ns;
+    bool has_due_time;
+    char due_time[TIME_TEXT_MAX]; /* of --at, or that of the present batch with --delay */
     uint8_t headers[WALRUS_METADATA_BUFFER_BYTES];
     size_t header_bytes;
 

@@ -25,7 +25,18 @@ struct groups {
     struct queue_options queue;
     bool has_backoff;
     uint32_t backoff_ms;
+    bool has_order;
+    bool is_ordered;
 };
+
+/* What a group has beside its struct walrus_group_info. */
+struct job_settings {
+    struct walrus_queue_settings queue;
+    uint32_t backoff_ms;
+    bool is_ordered;
+};
+
+enum { KEY_ORDERED = KEY_AFTER_QUEUE_OPTIONS, KEY_UNORDERED };
 
 static const struct argp_option group_options[] = {
     CONSISTENCY_OPTION("strict, at-least-once:N, or log to follow the log's setting (the default for a new group)"),
@@ -38,8 +49,21 @@ static const struct argp_option group_options[] = {
      "deliver an entry again only after TIME; the delay doubles with each delivery, up to 64 times TIME; none turns "
      "this off",
      0},
+    {"ordered", KEY_ORDERED, NULL, 0,
+     "start a job only after all earlier jobs with its key in that topic are acknowledged or dead letters", 0},
+    {"unordered", KEY_UNORDERED, NULL, 0, "let jobs with the same key run side by side (the default)", 0},
     {0},
 };
+
+/* `value` is NULL for an option, and the text after the = for an argument such as ordered=yes. */
+static bool parse_switch(const char *value, struct argp_state *state)
+{
+    if (value == NULL || word_is(value, strlen(value), "yes"))
+        return true;
+    if (!word_is(value, strlen(value), "no"))
+        argp_error(state, "invalid value '%s' for the order: expected yes or no", value);
+    return false;
+}
 
 static error_t parse_option(int key, char *argument, struct argp_state *state)
 {
@@ -48,6 +72,11 @@ static error_t parse_option(int key, char *argument, struct argp_state *state)
     if (key == KEY_BACKOFF) {
         groups->has_backoff = true;
         groups->backoff_ms = queue_options_time_ms("--backoff", argument, state);
+        return 0;
+    }
+    if (key == KEY_ORDERED || key == KEY_UNORDERED) {
+        groups->has_order = true;
+        groups->is_ordered = parse_switch(argument, state) == (key == KEY_ORDERED);
         return 0;
     }
     if (key != CLI_KEY_CONSISTENCY)
@@ -91,18 +120,18 @@ static error_t parse(int key, char *argument, struct argp_state *state)
     return 0;
 }
 
-static json_t *group_json(const struct walrus_group_info *group, const struct walrus_queue_settings *queue,
-                          uint32_t backoff_ms)
+static json_t *group_json(const struct walrus_group_info *group, const struct job_settings *jobs)
 {
+    const struct walrus_queue_settings *queue = &jobs->queue;
     char consistency[TIME_TEXT_MAX];
 
-    return json_pack("{s:o, s:o, s:s, s:b, s:o, s:o, s:o, s:o, s:o}", "group", json_name(group->name), "id",
+    return json_pack("{s:o, s:o, s:s, s:b, s:o, s:o, s:o, s:o, s:o, s:b}", "group", json_name(group->name), "id",
                      json_u64(group->id), "consistency", walrus_consistency_text(&group->consistency, consistency),
                      "consistency_inherited", (int)group->consistency_inherited, "created_ns",
                      group->created_ns == 0 ? json_null() : json_u64(group->created_ns), "job_timeout_ms",
                      json_u64(queue->job_timeout_ms), "max_deliveries", json_u64(queue->max_deliveries), "dead_letter",
                      queue->dead_letter[0] == '\0' ? json_null() : json_name(queue->dead_letter), "backoff_ms",
-                     json_u64(backoff_ms));
+                     json_u64(jobs->backoff_ms), "ordered", (int)jobs->is_ordered);
 }
 
 /* Goes on after one that fails. */
@@ -162,9 +191,9 @@ static void print_time(const char *name, uint32_t ms)
     out_printf(&std_out, " %s=%" PRIu32 "%s", name, ms / units[i].ms, units[i].name);
 }
 
-static void print_group(const struct walrus_group_info *group, const struct walrus_queue_settings *queue,
-                        uint32_t backoff_ms)
+static void print_group(const struct walrus_group_info *group, const struct job_settings *jobs)
 {
+    const struct walrus_queue_settings *queue = &jobs->queue;
     char text[TIME_TEXT_MAX];
 
     out_printf(&std_out, "%-24s %s%s", group->name, walrus_consistency_text(&group->consistency, text),
@@ -175,29 +204,32 @@ static void print_group(const struct walrus_group_info *group, const struct walr
         out_printf(&std_out, " max-deliveries=%" PRIu32, queue->max_deliveries);
     if (queue->dead_letter[0] != '\0')
         out_printf(&std_out, " dead-letter=%s", queue->dead_letter);
-    if (backoff_ms > 0)
-        print_time("backoff", backoff_ms);
+    if (jobs->backoff_ms > 0)
+        print_time("backoff", jobs->backoff_ms);
+    if (jobs->is_ordered)
+        out_text(&std_out, " ordered=yes");
     out_text(&std_out, "\n");
 }
 
 static enum walrus_code ls_group(const struct listing *listing, const struct walrus_group_info *group,
                                  struct walrus_error *error)
 {
-    struct walrus_queue_settings queue;
-    uint32_t backoff_ms = 0;
-    enum walrus_code code = service_group_get_queue(listing->log, group->name, &queue, error);
+    struct job_settings jobs = {0};
+    enum walrus_code code = service_group_get_queue(listing->log, group->name, &jobs.queue, error);
 
     if (code == WALRUS_OK)
-        code = service_group_get_backoff(listing->log, group->name, &backoff_ms, error);
+        code = service_group_get_backoff(listing->log, group->name, &jobs.backoff_ms, error);
+    if (code == WALRUS_OK)
+        code = service_group_get_ordered(listing->log, group->name, &jobs.is_ordered, error);
     /* An old daemon has no such settings, and the group may have been deleted meanwhile. */
     if (code == WALRUS_E_VERSION || code == WALRUS_E_NOT_FOUND)
-        queue = (struct walrus_queue_settings){0};
+        jobs = (struct job_settings){0};
     else if (code != WALRUS_OK)
         return code;
     if (listing->cli->json)
-        out_json(&std_out, group_json(group, &queue, backoff_ms));
+        out_json(&std_out, group_json(group, &jobs));
     else
-        print_group(group, &queue, backoff_ms);
+        print_group(group, &jobs);
     return WALRUS_OK;
 }
 
@@ -232,7 +264,7 @@ const struct command cmd_group_ls = {
     .summary = "list consumer groups",
     .doc = "Lists the consumer groups of a log with their settings.\v"
            "--json: one object per group: group, id, consistency, consistency_inherited, created_ns, job_timeout_ms, "
-           "max_deliveries, dead_letter, backoff_ms.",
+           "max_deliveries, dead_letter, backoff_ms, ordered.",
     .run = run_group_ls,
 };
 
@@ -257,6 +289,24 @@ static enum walrus_code plan_queue(const struct groups *groups, struct service *
     return WALRUS_OK;
 }
 
+/* Groups are unordered wherever that setting is unknown, so --unordered succeeds there. */
+static enum walrus_code set_order(struct service *log, const char *name, bool is_ordered, struct walrus_error *error)
+{
+    enum walrus_code code = service_group_set_ordered(log, name, is_ordered, error);
+
+    return code == WALRUS_E_VERSION && !is_ordered ? WALRUS_OK : code;
+}
+
+static enum walrus_code set_newer_settings(const struct groups *groups, struct service *log, const char *name,
+                                           struct walrus_error *error)
+{
+    enum walrus_code code = groups->is_ordered ? set_order(log, name, true, error) : WALRUS_OK;
+
+    if (code == WALRUS_OK && groups->backoff_ms > 0)
+        code = service_group_set_backoff(log, name, groups->backoff_ms, error);
+    return code;
+}
+
 static enum walrus_code create(struct groups *groups, struct service *log, const char *name, struct walrus_error *error)
 {
     const struct walrus_consistency *own = groups->has_consistency && !groups->inherits ? &groups->consistency : NULL;
@@ -267,9 +317,8 @@ static enum walrus_code create(struct groups *groups, struct service *log, const
         code = service_group_create(log, name, own, error);
     if (code == WALRUS_OK && queue_options_any(&groups->queue))
         code = service_group_set_queue(log, name, &queue, error);
-    /* An older daemon or a cluster that is not upgraded refuses this. Leave no group without its backoff then. */
-    if (code == WALRUS_OK && groups->backoff_ms > 0 &&
-        (code = service_group_set_backoff(log, name, groups->backoff_ms, error)) == WALRUS_E_VERSION)
+    /* An older daemon or a cluster that is not upgraded refuses these. Leave no group without its settings then. */
+    if (code == WALRUS_OK && (code = set_newer_settings(groups, log, name, error)) == WALRUS_E_VERSION)
         (void)service_group_delete(log, name, NULL);
     if (code == WALRUS_OK && groups->cli->json)
         out_json(&std_out, json_pack("{s:o, s:b}", "group", json_name(name), "created", 1));
@@ -306,6 +355,9 @@ static enum walrus_code config(struct groups *groups, struct service *log, const
 
     if (code == WALRUS_OK)
         code = plan_queue(groups, log, name, &queue, error);
+    /* The newest setting comes first, so that nothing has changed if an older daemon refuses it. */
+    if (code == WALRUS_OK && groups->has_order)
+        code = set_order(log, name, groups->is_ordered, error);
     if (code == WALRUS_OK && groups->has_backoff)
         code = service_group_set_backoff(log, name, groups->backoff_ms, error);
     if (code == WALRUS_OK && groups->has_consistency)
@@ -320,7 +372,7 @@ static int run_group_config(struct cli *cli, int argc, char **argv)
     struct groups groups = {.cli = cli, .run = config};
 
     cli_parse(cli, argc, argv, &groups);
-    cli->only_reads = !groups.has_consistency && !groups.has_backoff && !queue_options_any(&groups.queue);
+    cli->only_reads = !groups.has_consistency && !groups.has_backoff && !groups.has_order && !queue_options_any(&groups.queue);
     return cli_on_log(cli, false, for_each, &groups);
 }
 
@@ -332,10 +384,12 @@ const struct command cmd_group_config = {
     .arguments_min = 1,
     .arguments_max = COMMAND_ARGUMENTS_ANY,
     .doc = "Changes the given settings of groups and keeps the others. `walrus group ls` shows them.\v"
-           "An argument such as max-deliveries=3 means the same as the option.\n"
+           "An argument such as max-deliveries=3 or ordered=yes means the same as the option.\n"
            "The job timeout, the delivery limit, the dead-letter topic and the backoff apply to consumers that "
            "acknowledge: `walrus consume` with --exec or --ack=manual, .work/TOPIC, and .consume/TOPIC opened for "
            "reading and writing.\n"
+           "In an ordered group, a held, failed or delayed job stops the later jobs of its key, and no others. Jobs "
+           "without a key are not ordered. A cluster needs level 3.\n"
            "--json: nothing is printed.",
     .options = group_options,
     .run = run_group_config,

@@ -131,7 +131,7 @@ static void print_json(const struct row *row)
 
     json_t *object = json_pack(
         "{s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:s, s:b, "
-        "s:o, s:o, s:o, s:o, s:o, s:o, s:o}",
+        "s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:b}",
         "group", json_name(cursor->group), "topic", json_name(report->topic), "cursor", json_u64(cursor->sequence),
         "durable", json_u64(cursor->durable_sequence), "end", json_u64(report->next_sequence), "lag",
         json_u64(cursor->lag_entries), "lag_bytes", json_u64(cursor->lag_bytes), "taken",
@@ -140,7 +140,9 @@ static void print_json(const struct row *row)
         "damaged", (int)cursor->damaged, "in_flight", json_u64(queue->in_flight), "oldest_age_ns",
         json_u64(queue->oldest_age_ns), "redeliveries", json_u64(queue->redeliveries), "dead_letters",
         json_u64(queue->dead_letters), "last_consumer", last_consumer_json(&report->last_consumer), "lag_ns",
-        json_u64(report->backlog.lag_ns), "delayed", json_u64(report->backlog.delayed_entries));
+        json_u64(report->backlog.lag_ns), "delayed", json_u64(report->backlog.delayed_entries), "due_later",
+        json_u64(report->schedule.due_later), "waiting_for_key", json_u64(report->schedule.waiting_for_key), "at_limit",
+        (int)report->schedule.is_at_limit);
     if (object != NULL && row->whole_length > 0)
         json_object_set_new(object, "partition", json_u64(row->partition));
     out_json(&std_out, object);
@@ -169,6 +171,11 @@ static void print_text(const struct service_cursor_report *report)
                cursor->damaged ? "  damaged: the position is lost; `walrus cursor set` lets retention go on" : "");
     if (!shows_backlog() && delayed > 0)
         out_printf(&std_out, "  delayed: %" PRIu64 ", lag: %" PRIu64 "s\n", delayed, lag_seconds);
+    if (report->schedule.waiting_for_key > 0 || report->schedule.due_later > 0)
+        out_printf(&std_out, "  waiting for their key: %" PRIu64 ", produced for later: %" PRIu64 "\n",
+                   report->schedule.waiting_for_key, report->schedule.due_later);
+    if (report->schedule.is_at_limit)
+        out_text(&std_out, "  at the limit: too many jobs wait, so later ones start only when some of these finish\n");
     if (queue->in_flight > 0 || queue->redeliveries > 0 || queue->dead_letters > 0)
         out_printf(
             &std_out, "  in flight: %" PRIu64 ", oldest: %s, redeliveries: %" PRIu64 ", dead letters: %" PRIu64 "\n",
@@ -289,16 +296,16 @@ const struct command cmd_group_describe = {
     .summary = "show the position and lag of groups in each topic",
     .arguments = "[GROUP...]",
     .arguments_max = COMMAND_ARGUMENTS_ANY,
-    .doc =
-        "Shows, for each topic that a group uses, the group's next entry, the end of the topic, and the entries and "
-        "bytes that are not consumed yet. On a terminal, SECONDS is the age of the oldest such entry, and DELAYED "
-        "counts those that were given back for later; scripts get both from --json. "
-        "Without GROUP, it shows all groups.\v"
-        "Indented lines add the entries in flight (held but not acknowledged), the age of the oldest one, the totals "
-        "of redeliveries and dead letters, and the last program that consumed by opening the topic with "
-        "O_NONBLOCK. A partitioned topic has a line for each partition, and an indented line with the total.\n"
-        "--json: one object per cursor: group, topic, cursor, durable, end, lag, lag_bytes, taken, overtaken, "
-        "checkpointed_ns, consistency, damaged, in_flight, oldest_age_ns, redeliveries, dead_letters, "
-        "last_consumer, lag_ns, delayed.",
+    .doc = "Shows, for each topic that a group uses, the group's next entry, the end of the topic, and the entries and "
+           "bytes that are not consumed yet. On a terminal, SECONDS is the age of the oldest such entry, and DELAYED "
+           "counts those that are not due yet; scripts get both from --json. "
+           "Without GROUP, it shows all groups.\v"
+           "Indented lines add the jobs that wait for their key or were produced for later, the entries in flight "
+           "(held but not acknowledged), the age of the oldest one, the totals "
+           "of redeliveries and dead letters, and the last program that consumed by opening the topic with "
+           "O_NONBLOCK. A partitioned topic has a line for each partition, and an indented line with the total.\n"
+           "--json: one object per cursor: group, topic, cursor, durable, end, lag, lag_bytes, taken, overtaken, "
+           "checkpointed_ns, consistency, damaged, in_flight, oldest_age_ns, redeliveries, dead_letters, "
+           "last_consumer, lag_ns, delayed, due_later, waiting_for_key, at_limit.",
     .run = run_group_describe,
 };

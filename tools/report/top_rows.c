@@ -48,6 +48,7 @@ static struct top_row row_of_topic(const struct snapshot *before, const struct s
 
         row.lag_ns = backlog->lag_ns > row.lag_ns ? backlog->lag_ns : row.lag_ns;
         row.delayed += backlog->delayed_entries;
+        row.waiting_for_key += topic->report.groups[i].schedule.waiting_for_key;
     }
     row.unsynced = info->next_sequence > info->durable_sequence ? info->next_sequence - info->durable_sequence : 0;
     return row;
@@ -103,7 +104,8 @@ static void add_groups(const struct snapshot *before, const struct snapshot *now
                                             .lag = group->cursor.lag_entries,
                                             .lag_group = group->name,
                                             .lag_ns = group->backlog.lag_ns,
-                                            .delayed = group->backlog.delayed_entries};
+                                            .delayed = group->backlog.delayed_entries,
+                                            .waiting_for_key = group->schedule.waiting_for_key};
     }
 }
 

@@ -27,6 +27,7 @@ struct top_row {
     const char *lag_group;            /* whose lag that is; NULL: no group has a cursor */
     uint64_t lag_ns;                  /* of a topic: the largest of its groups */
     uint64_t delayed;                 /* of a topic: the sum of its groups */
+    uint64_t waiting_for_key;         /* likewise */
     uint64_t unsynced;                /* entries that a power cut may take */
 };
 

@@ -132,6 +132,11 @@ void top_draw_row(int y, const struct top_row *row, enum top_column sorted)
         size_t used = strlen(name);
         (void)snprintf(name + used, sizeof name - used, " (%llu delayed)", (unsigned long long)row->delayed);
     }
+    if (row->waiting_for_key > 0) {
+        size_t used = strlen(name);
+        (void)snprintf(name + used, sizeof name - used, " (%llu behind a key)",
+                       (unsigned long long)row->waiting_for_key);
+    }
     if (broken) {
         attron(A_BOLD | COLOR_PAIR(1));
     }

@@ -205,6 +205,7 @@ static int take_group(const struct service_cursor_report *cursor, void *context)
     group->cursor = cursor->cursor;
     group->queue = cursor->queue;
     group->backlog = cursor->backlog;
+    group->schedule = cursor->schedule;
     snprintf(group->name, sizeof(group->name), "%s", cursor->cursor.group);
     return 0;
 }
@@ -266,6 +267,9 @@ static void add_group(struct group_report *sum, const struct group_report *group
     sum->queue.missed_entries += group->queue.missed_entries;
     sum->backlog.lag_ns = MAX(sum->backlog.lag_ns, group->backlog.lag_ns);
     sum->backlog.delayed_entries += group->backlog.delayed_entries;
+    sum->schedule.waiting_for_key += group->schedule.waiting_for_key;
+    sum->schedule.due_later += group->schedule.due_later;
+    sum->schedule.is_at_limit |= group->schedule.is_at_limit;
 }
 
 static struct topic_extent extent_of(const struct walrus_topic_info *info)
@@ -494,7 +498,7 @@ json_t *topic_report_json(const char *name, const struct topic_report *report)
 
     for (size_t i = 0; i < report->group_count; i++) {
         struct service_cursor_report cursor = {
-            .cursor = report->groups[i].cursor, .queue = report->groups[i].queue, .backlog = report->groups[i].backlog};
+            .cursor = report->groups[i].cursor, .queue = report->groups[i].queue, .backlog = report->groups[i].backlog, .schedule = report->groups[i].schedule};
 
         figures_from_cursor(&figures, &cursor);
         json_array_append_new(

@@ -40,6 +40,7 @@ struct topic_report {
         struct walrus_cursor_info cursor; /* but for `group` */
         struct walrus_queue_info queue;
         struct walrus_backlog_info backlog;
+        struct walrus_schedule_info schedule;
         struct topic_extent {
             uint64_t first_sequence;
             uint64_t entries;

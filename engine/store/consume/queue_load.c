@@ -40,7 +40,7 @@ static void restore(const struct queue_key *key, const struct claims *claims, co
 struct schedule {
     uint64_t clock_offset_ns;
     uint64_t now_ns;
-    uint32_t backoff_ms; /* for entries that were delivered and have no delay on record */
+    uint32_t backoff_ms;     /* for entries that were delivered and have no delay on record */
     uint32_t max_deliveries; /* entries with so many deliveries only have to move; 0: no limit */
 };
 

@@ -40,13 +40,18 @@ static int add_cursor(const struct walrus_cursor_info *cursor, void *context)
 {
     struct walk *walk = context;
     struct walrus_backlog_info backlog = {0};
+    struct walrus_schedule_info schedule = {0};
     /* At the beginning of time no delay is over, so the result does not depend on this node's clock. */
     const struct walrus_stamp beginning = {.time_ns = 1};
     const struct walrus_stamp *before = walrus_stamp_use(&beginning);
     (void)walrus_cursor_backlog(walk->topic, cursor->group, &backlog, NULL);
+    (void)walrus_cursor_schedule(walk->topic, cursor->group, &schedule, NULL);
     (void)walrus_stamp_use(before);
     walk->sum += DIGEST_OF(digest_name(cursor->group), walk->topic_id, cursor->sequence, cursor->lag_entries,
                            cursor->taken_entries, backlog.delayed_entries, backlog.next_due_in_ns);
+    if (schedule.waiting_for_key != 0 || schedule.due_later != 0) /* never before level 3 */
+        walk->sum +=
+            DIGEST_OF(digest_name(cursor->group), walk->topic_id, schedule.waiting_for_key, schedule.due_later);
     return 0;
 }
 
@@ -110,9 +115,14 @@ static int add_group(const struct walrus_group_info *group, void *context)
     struct walk *walk = context;
     struct walrus_queue_settings queue = {0};
     uint32_t backoff_ms = 0;
+    bool is_ordered = false;
     walk->code = walrus_group_get_queue(walk->log, group->name, &queue, walk->error);
     if (walk->code == WALRUS_OK)
         walk->code = walrus_group_get_backoff(walk->log, group->name, &backoff_ms, walk->error);
+    if (walk->code == WALRUS_OK)
+        walk->code = walrus_group_get_ordered(walk->log, group->name, &is_ordered, walk->error);
+    if (is_ordered) /* never before level 3 */
+        walk->sum += DIGEST_OF(group->id, digest_name(group->name));
     walk->sum += DIGEST_OF(digest_name(group->name), group->id, group->consistency.mode, queue.job_timeout_ms,
                            queue.max_deliveries, backoff_ms, group->is_temporary);
     return walk->code != WALRUS_OK;

@@ -193,6 +193,11 @@ static enum walrus_code check_level(const struct service *service, const struct 
         needed = LEVEL_DIGESTS;
     else
         action = mutation_name(mutation->kind);
+    /* An earlier level would store the header, and deliver the entry at once. */
+    if (level != NULL && *level < LEVEL_RECOVERY && mutation_has_due_time(mutation)) {
+        needed = LEVEL_RECOVERY;
+        action = "deliver an entry later";
+    }
     if (needed == LEVEL_FIRST || level == NULL || *level >= needed)
         return WALRUS_OK;
     return service_fail(mutation->result.error, WALRUS_E_VERSION, EOPNOTSUPP,

@@ -63,6 +63,7 @@ struct group_settings {
     struct walrus_group_info info;
     struct walrus_queue_settings queue;
     uint32_t backoff_ms;
+    bool is_ordered;
 };
 
 static enum walrus_code read_group(struct service *service, const char *name, struct group_settings *group,
@@ -72,6 +73,8 @@ static enum walrus_code read_group(struct service *service, const char *name, st
     enum walrus_code code = service_group_find(service, name, &group->info, error);
     if (code == WALRUS_OK)
         code = service_group_get_queue(service, name, &group->queue, error);
+    if (code == WALRUS_OK)
+        code = service_group_get_ordered(service, name, &group->is_ordered, error);
     return code == WALRUS_OK ? service_group_get_backoff(service, name, &group->backoff_ms, error) : code;
 }
 
@@ -101,18 +104,22 @@ static enum walrus_code copy_group(const struct copy *copy, const char *name, bo
         return code == WALRUS_E_NOT_FOUND ? WALRUS_OK : code;
     bool sets_group = is_new || !has_same_consistency(&has.info, &wanted.info);
     bool sets_queue = !has_same_queue(&has.queue, &wanted.queue);
+    bool sets_order = has.is_ordered != wanted.is_ordered;
+    bool sets_backoff = has.backoff_ms != wanted.backoff_ms;
     if (!writes)
-        return sets_group || sets_queue || has.backoff_ms != wanted.backoff_ms ? WALRUS_E_EXISTS : WALRUS_OK;
+        return sets_group || sets_order || sets_queue || sets_backoff ? WALRUS_E_EXISTS : WALRUS_OK;
     if (sets_group)
         code = change(copy, (struct mutation){is_new ? MUTATION_GROUP_CREATE : MUTATION_GROUP_CONFIGURE, .name = name,
                                               .has_consistency = !wanted.info.consistency_inherited,
                                               .consistency = wanted.info.consistency});
+    if (code == WALRUS_OK && sets_order)
+        code = change(copy, (struct mutation){MUTATION_GROUP_SET_ORDERED, .name = name, .flags = wanted.is_ordered});
     if (code == WALRUS_OK && sets_queue)
         code = change(copy, (struct mutation){
                                 MUTATION_GROUP_SET_QUEUE, .name = name, .has_queue = true,
                                 .lease_ms = wanted.queue.job_timeout_ms, .max_deliveries = wanted.queue.max_deliveries,
                                 .other_name = wanted.queue.dead_letter[0] != '\0' ? wanted.queue.dead_letter : NULL});
-    if (code == WALRUS_OK && has.backoff_ms != wanted.backoff_ms)
+    if (code == WALRUS_OK && sets_backoff)
         code = change(copy, (struct mutation){MUTATION_GROUP_SET_BACKOFF, .name = name, .delay_ms = wanted.backoff_ms});
     /* A deletion may have passed the target just before. */
     if (code == WALRUS_OK && is_new && service_group_find(copy->from, name, &wanted.info, NULL) == WALRUS_E_NOT_FOUND)

@@ -39,6 +39,8 @@ static enum kafka_error error_of(struct kafka_slot *slot, enum walrus_code code)
 {
     if (code == WALRUS_E_DELETED)
         kafka_slot_give_up(slot);
+    if (code == WALRUS_E_INVALID) /* such as a malformed walrus.not-before; no client retries this */
+        return KAFKA_E_INVALID_RECORD;
     return code == SERVICE_E_FENCED         ? KAFKA_E_INVALID_PRODUCER_EPOCH
            : code == SERVICE_E_OUT_OF_ORDER ? KAFKA_E_OUT_OF_ORDER_SEQUENCE_NUMBER
                                             : kafka_error_of(code);

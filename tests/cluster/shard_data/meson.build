@@ -1,7 +1,8 @@
 shard_data_environment = python_environment + {
   'PYTHONPATH': ':'.join([meson.project_source_root() / 'tests/cluster/faults',
                           meson.project_source_root() / 'tests/service/gateway',
-                          meson.project_source_root() / 'tests/service/kafka_groups'])}
+                          meson.project_source_root() / 'tests/service/kafka_groups']),
+  'WALRUS_TEST_BUILD': meson.project_build_root()}
 # libfaketime does not work with the sanitizers, so the test that needs it is in the suite 'long'.
 foreach each : [
   ['letters.py', 'dead letters', ['ThreeCopies'], 'cluster'],
@@ -11,6 +12,8 @@ foreach each : [
   ['retention.py', 'retention in an outage', ['Outage'], 'long'],
   ['jobs.py', 'jobs in a move', ['Moves'], 'cluster'],
   ['jobs.py', 'workers in an outage', ['Outage'], 'long'],
+  ['scheduled.py', 'with ordered and later jobs', ['Faults'], 'long'],
+  ['scheduled.py', 'with ordered and later jobs after 0.2.2', ['Released'], 'long'],
   ['backups.py', 'backups', ['Backups'], 'long'],
   ['backups.py', 'backups with faults', ['Faults'], 'long'],
   ['restores.py', 'names of a restored shard', ['Names'], 'long'],

@@ -6,6 +6,8 @@ mount_tests += {
   'group rules': [files('group_rules.sh'), 'fs'],
   'groups': [files('groups.sh'), 'fs', 'fs'],
   'jobs': [files('jobs.sh'), 'fs'],
+  'later': [files('later.sh'), 'fs'],
+  'ordered': [files('ordered.sh'), 'fs'],
   'overtaken': [files('overtaken.sh'), 'asan'],
   'peek': [files('peek.sh'), 'fs'],
   'queue': [files('queue.sh'), 'fs'],

@@ -71,6 +71,7 @@ static void change_cursors(struct service *service)
     (void)service_cursor_delay(&cursor, 16, 17, 19, &queue, NULL, NULL);
     (void)service_cursor_extend(&cursor, 16, 17, 18, NULL);
     (void)service_group_set_backoff(service, "g", 19, NULL);
+    (void)service_group_set_ordered(service, "g", true, NULL);
     (void)service_cursor_claim(&cursor, 16, 17, 18, NULL);
     (void)service_cursor_dead_letter(&cursor, 16, "dead", NULL);
     (void)service_cursor_set(&cursor, 16, NULL);

@@ -7,10 +7,13 @@
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include <cmocka.h>
+
+#include <walrus/walrus_metadata.h>
 
 #include "replica.h"
 #include "service/core/mutation_codec.h"
@@ -41,6 +44,8 @@ static struct {
     struct service_topic topics[BATCH_MAX];
     struct walrus_slice slices[BATCH_MAX];
     struct service_batch_entry batch[BATCH_MAX];
+    struct walrus_slice metadata[BATCH_MAX];
+    uint8_t fields[BATCH_MAX][80];
     uint8_t noise[2 * PAYLOAD_MAX];
 } sender;
 
@@ -66,9 +71,28 @@ static uint64_t choose_topic(struct service_topic *topic)
     return info.next_sequence;
 }
 
+/* One of a few keys, and now and then a due time, which may be malformed. */
+static struct walrus_slice choose_metadata(uint8_t *room, size_t size)
+{
+    const struct walrus_field key = {WALRUS_FIELD_KEY, .value = {PICK(groups), 1}};
+    char time[32];
+    size_t length = 0;
+    assert_int_equal(walrus_metadata_add(room, size, &length, &key, NULL), WALRUS_OK);
+    if (below(4) == 0) {
+        (void)snprintf(time, sizeof time, "%c%" PRIu64, below(20) == 0 ? '?' : '@',
+                       sender.time_ns / 1000000000 + below(6));
+        const struct walrus_field due = {WALRUS_FIELD_HEADER, .name = {WALRUS_NOT_BEFORE, strlen(WALRUS_NOT_BEFORE)},
+                                         .value = {time, strlen(time)}};
+        assert_int_equal(walrus_metadata_add(room, size, &length, &due, NULL), WALRUS_OK);
+    }
+    return (struct walrus_slice){room, length};
+}
+
 static void choose_entries(struct mutation *mutation)
 {
     mutation->count = below(BATCH_MAX + 1);
+    mutation->has_metadata = mutation->count > 0 && below(2) == 0;
+    mutation->metadata = mutation->has_metadata ? sender.metadata : NULL;
     mutation->slices = sender.slices;
     mutation->batch = sender.batch;
     for (size_t i = 0; i < mutation->count; i++) {
@@ -78,6 +102,7 @@ static void choose_entries(struct mutation *mutation)
             (void)choose_topic(&sender.topics[i]);
         sender.slices[i] = (struct walrus_slice){data, length};
         sender.batch[i] = (struct service_batch_entry){&sender.topics[i], data, length};
+        sender.metadata[i] = choose_metadata(sender.fields[i], sizeof sender.fields[i]);
     }
 }
 
@@ -169,6 +194,8 @@ static void choose_for_group(struct mutation *mutation)
         choose_queue(mutation);
     else if (mutation->kind == MUTATION_GROUP_SET_BACKOFF)
         mutation->delay_ms = (uint32_t)below(2) * 500;
+    else if (mutation->kind == MUTATION_GROUP_SET_ORDERED)
+        mutation->flags = below(3) != 0;
     else
         choose_consistency(mutation);
 }
@@ -249,6 +276,7 @@ static const struct {
     {MUTATION_DELAY, 12, choose_for_cursor},
     {MUTATION_EXTEND, 6, choose_for_cursor},
     {MUTATION_GROUP_SET_BACKOFF, 3, choose_for_group},
+    {MUTATION_GROUP_SET_ORDERED, 4, choose_for_group},
     {MUTATION_NAMESPACE_CREATE, 1, choose_for_broker},
     {MUTATION_PARTITIONS_GROW, 1, choose_for_broker},
     {MUTATION_OFFSETS_COMMIT, 15, choose_for_broker},

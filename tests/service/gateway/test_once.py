@@ -41,6 +41,7 @@ def every_change(client):
     yield "GROUP_CONFIGURE", dict(name="g", consistency=row(0, 0))
     yield "GROUP_SET_QUEUE", dict(name="g", queue=numbers(0, 5) + text("dead"))
     yield "GROUP_SET_BACKOFF", dict(name="g", delay=0)
+    yield "GROUP_SET_ORDERED", dict(name="g", flags=1)
     cursor = 64 * (client.count + 1) + client.next_slot
     yield "CURSOR_OPEN", dict(topic=topic, name="g")
     yield "CURSOR_READ", dict(cursor=cursor, flags=0, limits=ONE)

@@ -328,6 +328,12 @@ class Administration(Served):
         self.assertEqual(alter("AlterConfigs", 0, retention_ms="-1", flush_messages="1"), (0, "-1", "-1", "0"))
         self.assertEqual(alter("AlterConfigs", 2), (0, "604800000", "-1", "200"))
 
+    def test_a_due_time_holds_back_consumers_of_the_mount_but_no_fetch(self):
+        later = [(b"walrus.not-before", b"@%d" % (time.time() + 86400))]
+        self.assertEqual(self.kafka.produce("t", seal(record(b"later", headers=later) + record(b"now"), 2)).error, 0)
+        self.assertEqual(self.kafka.values("t"), [b"later", b"now"])
+        self.assertEqual(self.server.walrus("consume", "t").stdout.split(), ["now"])
+
     def test_delete_records(self):
         def delete(offset, version=2):
             part = self.kafka.call("DeleteRecords", version, topics=[{"name": "t", "parts":
@@ -354,6 +360,8 @@ class BadInput(Served):
                                (seal(one * 3, 2), INVALID_RECORD), (seal(one + record(b"b" * 9), 3), INVALID_RECORD),
                                (seal(one, (1 << 31) - 1), INVALID_RECORD),
                                (seal(one + record(b"b", headers=[(None, b"")]), 2), INVALID_RECORD),
+                               *[(seal(one + record(b"b", headers=[(b"walrus.not-before", due)]), 2), INVALID_RECORD)
+                                 for due in (b"soon", b"1769860800000", b"2200-01-01T00:00:00Z", None)],
                                (seal(one + record(b"b", key=bytes(61427)), 2), TOO_LARGE),
                                (seal(gzip_batch(one, 1)[61:-1], 1, attributes=1), INVALID_RECORD),
                                *[(seal(one, 1, attributes=kind), INVALID_RECORD) for kind in (1, 2, 3, 4)],

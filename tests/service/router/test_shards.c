@@ -411,7 +411,11 @@ static void test_groups_reach_every_shard(void **state)
     (void)state;
     OK(service_group_create(service, "g", NULL, &error));
     OK(service_group_set_backoff(service, "g", 7, &error));
+    OK(service_group_set_ordered(service, "g", true, &error));
     for (size_t shard = 0; shard <= FAKE_SHARDS; shard++) {
+        bool is_ordered = false;
+        OK(service_group_get_ordered(fake.shards[shard].service, "g", &is_ordered, &error));
+        assert_true(is_ordered);
         OK(service_group_get_backoff(fake.shards[shard].service, "g", &backoff_ms, &error));
         assert_int_equal(backoff_ms, 7);
     }
