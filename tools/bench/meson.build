@@ -39,7 +39,7 @@ bench_sources = files(
   'scale/scale_report.c',
 )
 bench_sources += files('cluster/cmd_bench_cluster.c', 'cluster/nats_replicas.c', 'cluster/nodes.c', 'cluster/servers.c',
-  'cluster/clients.c', 'cluster/remote.c', 'cluster/spread.c', 'cluster/workers.c',
+  'cluster/clients.c', 'cluster/relay.c', 'cluster/remote.c', 'cluster/spread.c', 'cluster/workers.c',
   have_cluster ? 'cluster/bare_raft.c' : 'cluster/bare_raft_missing.c')
 
 subdir('kafka')

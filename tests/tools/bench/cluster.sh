@@ -21,7 +21,12 @@ if [ -w /dev/fuse ]; then
     json '[row["scenario"] for row in o if row["side"] == "walrus appends"] == ["jobs, on the leader", "jobs, on a follower"]'
     json 'all(row["entries_per_second"] > 0 for row in o)'
     ! command -v redis-server >/dev/null || json 'sum(row["side"].startswith("Redis") for row in o) == 3'
+    expect 0 "$WALRUS" bench cluster "${few[@]}" --delay=2ms remote
+    json '[row["what"][15:] for row in o[4:]] == ["ls -l", "sed", "cat", "one job", "eight workers"]'
+    json 'o[4]["value"] >= 100 and o[7]["value"] >= 2' # no run can be faster than its round trips
 fi
+expect 64 "$WALRUS" bench cluster --delay=2ms single
+expect 64 "$WALRUS" bench cluster --delay=2s remote
 expect 64 "$WALRUS" bench cluster nonsense
 expect 69 "$WALRUS" bench cluster "${few[@]}" --election-timeout=1ms --no-nats failover
 err_has "a server exited"

@@ -13,6 +13,7 @@
 #define THREADS 4u
 #define WORKERS 64u
 #define SCALE_SHARDS_MAX 96u
+#define DELAY_NS_MAX 1000000000u
 #define MIB ((double)(1u << 20))
 
 struct cluster_bench {
@@ -20,6 +21,7 @@ struct cluster_bench {
     struct bench_options options;
     struct servers servers;
     uint64_t memory_bytes;
+    uint64_t delay_ns; /* of a round trip, for the row remote */
     bool with_nats;
     unsigned node_count; /* these are for the row scale */
     unsigned shard_count;
@@ -141,6 +143,29 @@ static void report_speed(const struct cluster_bench *cluster, const char *what, 
     report(cluster, what, own_s / remote_s, "of a node's mount", detail);
 }
 
+static void report_delayed(const struct cluster_bench *cluster, struct remote_figures *figures)
+{
+    double seconds[DELAYED_COUNT];
+    double delay_s = (double)cluster->delay_ns / 1e9;
+    char detail[96];
+
+    for (enum delayed_work work = 0; work < DELAYED_COUNT; work++)
+        seconds[work] = bench_median(figures->delayed_s[work], cluster->options.runs, NULL, NULL);
+    snprintf(detail, sizeof(detail), "%u topics in %.2f s", DELAYED_TOPICS, seconds[DELAYED_LISTING]);
+    report(cluster, "delayed mount, ls -l", seconds[DELAYED_LISTING] / delay_s, "times the delay", detail);
+    snprintf(detail, sizeof(detail), "1 MB of lines in %.2f s", seconds[DELAYED_LINES]);
+    report(cluster, "delayed mount, sed", seconds[DELAYED_LINES] / delay_s, "times the delay", detail);
+    snprintf(detail, sizeof(detail), "%.0f MB in %.2f s", (double)figures->delayed_cat_bytes / 1e6,
+             seconds[DELAYED_CAT]);
+    report(cluster, "delayed mount, cat", seconds[DELAYED_CAT] / delay_s, "times the delay", detail);
+    snprintf(detail, sizeof(detail), "%u jobs in %.2f s, with the open", DELAYED_JOBS, seconds[DELAYED_WORKER]);
+    report(cluster, "delayed mount, one job", seconds[DELAYED_WORKER] / DELAYED_JOBS / delay_s, "times the delay",
+           detail);
+    snprintf(detail, sizeof(detail), "%u jobs in %.2f s", DELAYED_WORKERS * DELAYED_JOBS, seconds[DELAYED_ALL_WORKERS]);
+    report(cluster, "delayed mount, eight workers",
+           DELAYED_WORKERS * seconds[DELAYED_WORKER] / seconds[DELAYED_ALL_WORKERS], "times one worker", detail);
+}
+
 static int run_remote(struct cluster_bench *cluster)
 {
     uint64_t bytes = cluster->memory_bytes / 2 / cluster->options.runs;
@@ -150,13 +175,15 @@ static int run_remote(struct cluster_bench *cluster)
         cli_note(cluster->bench.cli, "the row remote needs /dev/fuse; skipping it");
         return CLI_OK;
     }
-    int status = remote_measure(&cluster->bench, cluster->options.runs, bytes, &figures);
+    int status = remote_measure(&cluster->bench, cluster->options.runs, bytes, cluster->delay_ns, &figures);
     if (status != CLI_OK)
         return status;
     report_speed(cluster, "remote mount, cat >>", figures.append_s, bytes);
     report_speed(cluster, "remote mount, cat", figures.read_s, bytes);
     report(cluster, "remote mount, echo >>", figures.round_trips, "round trips", "open, write and close");
     report(cluster, "remote mount, followers", figures.connections, "connections", "1,000 readers of .follow");
+    if (cluster->delay_ns != 0)
+        report_delayed(cluster, &figures);
     return CLI_OK;
 }
 
@@ -328,18 +355,31 @@ static int run_row(struct cluster_bench *cluster, const struct row *row)
 
 /* ---- the command line ---- */
 
-enum { KEY_RUNS = CLI_KEY_PRIVATE, KEY_DURATION, KEY_BYTES, KEY_ELECTION, KEY_NO_NATS, KEY_NODES, KEY_SHARDS };
+enum {
+    KEY_RUNS = CLI_KEY_PRIVATE,
+    KEY_DURATION,
+    KEY_BYTES,
+    KEY_DELAY,
+    KEY_ELECTION,
+    KEY_NO_NATS,
+    KEY_NODES,
+    KEY_SHARDS,
+};
 
 static void check_rows(const struct cluster_bench *cluster, struct argp_state *state)
 {
     const struct cli *cli = cluster->bench.cli;
     bool has_scale = false;
+    bool has_remote = cli->argument_count == 0;
 
     for (unsigned i = 0; i < cli->argument_count; i++) {
         if (find_row(cli->arguments[i]) == NULL)
             argp_error(state, "unknown row '%s'; --help lists the rows", cli->arguments[i]);
         has_scale = has_scale || strcmp(cli->arguments[i], "scale") == 0;
+        has_remote = has_remote || strcmp(cli->arguments[i], "remote") == 0;
     }
+    if (!has_remote && cluster->delay_ns != 0)
+        argp_error(state, "--delay needs the row remote");
     if (!has_scale && (cluster->options.csv_path != NULL || cluster->options.plot_path != NULL))
         argp_error(state, "--csv and --plot need the row scale");
 }
@@ -361,6 +401,10 @@ static error_t parse(int key, char *argument, struct argp_state *state)
         break;
     case KEY_BYTES:
         valid = cli_parse_bytes(argument, &cluster->memory_bytes);
+        break;
+    case KEY_DELAY:
+        valid = cli_parse_duration_ns(argument, &number) && number > 0 && number <= DELAY_NS_MAX;
+        cluster->delay_ns = number;
         break;
     case KEY_ELECTION:
         valid = cli_parse_duration_ns(argument, &number) && number >= 1000000;
@@ -439,6 +483,7 @@ static const struct argp_option bench_cluster_options[] = {
     {"duration", KEY_DURATION, "TIME", 0, "length of a run (default 2s)", 0},
     {"bytes", KEY_BYTES, "BYTES", 0,
      "data for the rows memory, remote and scale; needs four times as much disk, and scale seven (default 1G)", 0},
+    {"delay", KEY_DELAY, "TIME", 0, "the row remote also times a mount with this round trip, at most 1s", 0},
     {"election-timeout", KEY_ELECTION, "TIME", 0, "election timeout of the walrus nodes (default 1s)", 0},
     {"no-nats", KEY_NO_NATS, NULL, 0, "do not measure NATS, even if it is installed", 0},
     {"nodes", KEY_NODES, "N", 0, "the largest cluster of the row scale, 3 to 15 (default 9)", 0},
@@ -465,7 +510,8 @@ const struct command cmd_bench_cluster = {
         "clients with 256 PUTs in flight each); single (one PUT at a time); failover (the time from killing the leader "
         "until a write succeeds); memory (the peak of any node while replicating, and while a new node catches up); "
         "listing (the time of ls -l with 2,000 topics on a follower's mount, against that on a single node); "
-        "remote (a remote mount against the leader's own: cat >>, cat, round trips and connections).\n\n"
+        "remote (a remote mount against the leader's own: cat >>, cat, round trips and connections; with --delay "
+        "also ls -l, sed, cat and workers over a slow link).\n\n"
         "The row scale runs only when it is named. It writes a quarter of --bytes through three remote mounts to 3, 6 "
         "and 9 nodes with shards: to 36 topics, to 36 partitions, and to one topic. It compares the busiest node's "
         "stored bytes, written bytes and CPU time with the ideal, which is 3/N of the figure for three nodes. It also "

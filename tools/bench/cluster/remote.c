@@ -1,10 +1,12 @@
 /* The row `remote` of `walrus bench cluster`: a remote mount beside the mount of the node that it is connected to. */
 #include <fcntl.h>
 #include <stdlib.h>
+#include <sys/param.h>
 #include <sys/resource.h>
 #include <unistd.h>
 
 #include "tools/bench/cluster/clients.h"
+#include "tools/bench/cluster/relay.h"
 #include "tools/bench/cluster/sides.h"
 
 #define ECHOES 100U
@@ -115,7 +117,78 @@ static int count_connections(struct bench *bench, const struct places *places, d
     return status;
 }
 
-int remote_measure(struct bench *bench, unsigned runs, uint64_t bytes, struct remote_figures *figures)
+/* ---- behind a delay ---- */
+
+static int time_workers(struct bench *bench, const char *mount, unsigned count, double *seconds)
+{
+    static const char script[] = "work() { for _ in $(seq \"$1\"); do read -r _ <&5; echo ack >&5; done; }; "
+                                 "for _ in $(seq \"$2\"); do work \"$3\" 5<>\"$1/.work/jobs\" & all=\"$all $!\"; done; "
+                                 "for each in $all; do wait \"$each\"; done";
+    char workers[16];
+    char jobs[16];
+
+    (void)snprintf(workers, sizeof(workers), "%u", count);
+    (void)snprintf(jobs, sizeof(jobs), "%u", DELAYED_JOBS);
+    return clients_run(bench, script, (const char *[4]){mount, workers, jobs}, seconds);
+}
+
+static int time_delayed(struct bench *bench, const char *mount, unsigned run, struct remote_figures *figures)
+{
+    static const char *const scripts[] = {[DELAYED_LISTING] = "ls -l \"$1/listed\" >/dev/null",
+                                          [DELAYED_LINES] = "sed -n '$p' \"$1/lines\" | grep -x 160000",
+                                          [DELAYED_CAT] = "cat \"$1/large\" >/dev/null"};
+    int status = CLI_OK;
+
+    for (size_t work = 0; status == CLI_OK && work < sizeof(scripts) / sizeof(scripts[0]); work++)
+        status = clients_run(bench, scripts[work], (const char *[4]){mount}, &figures->delayed_s[work][run]);
+    if (status == CLI_OK)
+        status = time_workers(bench, mount, 1, &figures->delayed_s[DELAYED_WORKER][run]);
+    if (status == CLI_OK)
+        status = time_workers(bench, mount, DELAYED_WORKERS, &figures->delayed_s[DELAYED_ALL_WORKERS][run]);
+    return status;
+}
+
+static int fill_for_delay(struct bench *bench, const struct places *places, unsigned runs, uint64_t cat_bytes)
+{
+    char topics[16];
+    char jobs[16];
+    int status = clients_write_input(bench, &places->clients, cat_bytes / LINE_BYTES, LINE_BYTES);
+
+    (void)snprintf(topics, sizeof(topics), "%u", DELAYED_TOPICS);
+    (void)snprintf(jobs, sizeof(jobs), "%u", runs * (DELAYED_WORKERS + 1) * DELAYED_JOBS);
+    if (status != CLI_OK)
+        return status;
+    return clients_run(bench,
+                       "cat \"$2\" >>\"$1/large\"; cd \"$1\"; mkdir listed; touch $(seq -f listed/t%g \"$3\"); "
+                       "seq 160000 >>lines; seq \"$4\" >>jobs",
+                       (const char *[4]){places->mounts[0], places->clients.input, topics, jobs}, NULL);
+}
+
+static int measure_delayed(struct bench *bench, const struct places *places, unsigned runs, uint64_t delay_ns,
+                           struct remote_figures *figures)
+{
+    struct servers *servers = bench->context;
+    struct server *mount = &servers->list[REPLICAS + 1];
+    struct relay relay;
+    int number = relay_start(&relay, servers->list[0].client_port, delay_ns);
+
+    if (number != 0)
+        return cli_error(bench->cli, CLI_IO, "cannot start the relay: %s", strerror(number));
+    int status = fill_for_delay(bench, places, runs, figures->delayed_cat_bytes);
+    if (status == CLI_OK)
+        status = clients_mount(bench, &places->clients, mount, &(struct server){.client_port = relay.port});
+    for (unsigned run = 0; status == CLI_OK && run < runs; run++)
+        status = time_delayed(bench, mount->mount, run, figures);
+    /* After a failover the mount would reach a node directly. */
+    if (status == CLI_OK && metric(mount->mount, "walrus_remote_connections_total ") != 1)
+        status = cli_error(bench->cli, CLI_IO, "the delayed mount has lost its connection; try a shorter --delay");
+    server_kill(mount);
+    relay_stop(&relay);
+    return status;
+}
+
+int remote_measure(struct bench *bench, unsigned runs, uint64_t bytes, uint64_t delay_ns,
+                   struct remote_figures *figures)
 {
     struct servers *servers = bench->context;
     struct places places;
@@ -130,5 +203,8 @@ int remote_measure(struct bench *bench, unsigned runs, uint64_t bytes, struct re
     if (status == CLI_OK)
         status = count_connections(bench, &places, &figures->connections);
     server_kill(&servers->list[REPLICAS]);
+    figures->delayed_cat_bytes = MIN(bytes, DELAYED_CAT_BYTES);
+    if (status == CLI_OK && delay_ns != 0)
+        status = measure_delayed(bench, &places, runs, delay_ns, figures);
     return servers_end(bench, status);
 }

@@ -44,15 +44,29 @@ int nodes_measure_memory(struct bench *bench, struct nodes_memory *memory);
 
 #define REMOTE_FOLLOWERS 1000U
 
+#define DELAYED_TOPICS 100U
+#define DELAYED_WORKERS 8U
+#define DELAYED_JOBS 50U                      /* of each worker */
+#define DELAYED_CAT_BYTES UINT64_C(100000000) /* at most */
+
+/* What is timed on a mount behind a delay. */
+enum delayed_work { DELAYED_LISTING, DELAYED_LINES, DELAYED_CAT, DELAYED_WORKER, DELAYED_ALL_WORKERS, DELAYED_COUNT };
+
 struct remote_figures {
     double append_s[2][BENCH_RUNS_MAX]; /* of `cat >>`, on the leader's own mount and on the remote one */
     double read_s[2][BENCH_RUNS_MAX];
     double round_trips; /* of one `echo >>` */
     double connections; /* that the mount has made by the time it has served its followers */
+    double delayed_s[DELAYED_COUNT][BENCH_RUNS_MAX];
+    uint64_t delayed_cat_bytes;
 };
 
-/* Appends and reads `bytes` on each mount, in turn and `runs` times. Returns an exit code. */
-int remote_measure(struct bench *bench, unsigned runs, uint64_t bytes, struct remote_figures *figures);
+/*
+ * Appends and reads `bytes` on each mount, in turn and `runs` times. Unless `delay_ns` is 0, it then times a further
+ * mount with that round trip. Returns an exit code.
+ */
+int remote_measure(struct bench *bench, unsigned runs, uint64_t bytes, uint64_t delay_ns,
+                   struct remote_figures *figures);
 
 /* ---- bare_raft.c: libraft with a state machine that does nothing ---- */
 
