@@ -210,6 +210,11 @@ static void add_metrics(struct server *server, struct buffer *text)
     remote_router_status(server->service, &status);
     add_value(text, "walrus_remote_requests_total", "Requests for which this remote mount has waited.",
               status.requests);
+    add_value(text, "walrus_remote_round_trips_total",
+              "Round trips for which this remote mount has waited. Requests that travel together count once.",
+              status.round_trips);
+    add_value(text, "walrus_remote_read_ahead_bytes", "Memory that this remote mount has reserved for reading ahead.",
+              status.ahead_bytes);
     add_value(text, "walrus_remote_connections_total", "Connections that this remote mount has made.",
               status.connections);
 }

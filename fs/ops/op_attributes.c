@@ -17,6 +17,7 @@
 #include "fs/ops/operations.h"
 #include "fs/transport/request.h"
 #include "fs/views/file_append.h"
+#include "fs/ops/listing_walk.h"
 #include "fs/views/view.h"
 #include "service/remote/router/router.h"
 
@@ -34,7 +35,9 @@ static int attributes_of_request(struct request *request, const struct node *nod
 static void reply_attributes(struct request *request, const struct node *node)
 {
     struct stat st;
+    listing_walk_ask(request);
     int status = attributes_of_request(request, node, &st);
+    listing_walk_note(request, status == 0 ? &st : NULL);
     if (status == 0) {
         fuse_reply_attr(request->req, &st, attributes_timeout(request->fs, node));
     } else {

@@ -13,6 +13,7 @@
 #include "fs/ops/operations.h"
 #include "fs/transport/request.h"
 #include "fs/state/partition_names.h"
+#include "fs/ops/listing_walk.h"
 #include "fs/views/view.h"
 #include "service/base/buffer.h"
 #include "service/core/handover.h"
@@ -30,11 +31,13 @@ struct open_directory {
     size_t counted_bytes; /* of the listing, in the share */
     struct buffer items;  /* of struct directory_item */
     struct buffer names;  /* one after the other, each with its NUL */
+    size_t first_name;    /* the offset in `names` after . and .., the control files and the groups */
     bool is_lost;         /* in a crash; only reading from the start works */
 };
 
 static void free_snapshot(struct open_directory *directory)
 {
+    listing_walk_end(&directory->names);
     buffer_free(&directory->items);
     buffer_free(&directory->names);
 }
@@ -59,6 +62,7 @@ static bool add_item(struct open_directory *directory, const char *name, uint64_
 struct listing {
     struct open_directory *directory;
     const struct node *node;
+    bool notes_kinds;
     bool out_of_memory;
 };
 
@@ -70,6 +74,10 @@ static int visit_node(const struct walrus_node *node, void *context)
                                      .id = node->id,
                                      .group = listing->node->group,
                                      .group_id = listing->node->group_id};
+    char joined[WALRUS_NAME_MAX + 1];
+    if (listing->notes_kinds && type == S_IFDIR && name_join(listing->node, node->name, joined) == 0) {
+        attributes_note_kind(joined, node->kind);
+    }
     if (!add_item(listing->directory, node->name, node_inode_number(&place), type)) {
         listing->out_of_memory = true;
     }
@@ -101,8 +109,9 @@ static bool visit_view(unsigned number, const struct view *view, void *context)
 
 static int take_snapshot(struct fs *fs, const struct node *node, struct open_directory *directory)
 {
-    struct listing listing = {.directory = directory, .node = node};
+    struct listing listing = {.directory = directory, .node = node, .notes_kinds = service_lookups_wait(fs->log)};
     struct walrus_error error;
+    listing_walk_end(&directory->names);
     buffer_clear(&directory->items);
     buffer_clear(&directory->names);
     if (!add_item(directory, ".", node->inode_number, S_IFDIR) ||
@@ -118,6 +127,7 @@ static int take_snapshot(struct fs *fs, const struct node *node, struct open_dir
     if (view_holds_groups(node) && service_group_list(fs->log, visit_group, &listing, &error) != WALRUS_OK) {
         return fs_errno(fs, &error);
     }
+    directory->first_name = directory->names.length;
     if (service_list(fs->log, node->name, visit_node, &listing, &error) != WALRUS_OK) {
         /* A directory that was removed while open is empty. */
         return error.code == WALRUS_E_NOT_FOUND ? 0 : fs_errno(fs, &error);
@@ -261,6 +271,9 @@ static bool handle_readdir(struct request *request, bool may_wait)
         status = node != NULL ? take_snapshot(request->fs, node, directory) : ESTALE;
         status = status == 0 ? count_snapshot(request->fs, file) : status;
         directory->is_lost = false;
+        if (status == 0) {
+            listing_walk_begin(request, node, &directory->names, directory->first_name);
+        }
         if (status == 0 && node->view == VIEW_TOPICS && starts_with_number(directory)) {
             partition_names_listed(request, node->name);
         }

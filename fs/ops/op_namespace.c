@@ -13,6 +13,7 @@
 #include "fs/state/fs_state.h"
 #include "fs/ops/operations.h"
 #include "fs/transport/request.h"
+#include "fs/ops/listing_walk.h"
 #include "fs/views/view.h"
 
 /* Answers with a node whose lookup was counted, and takes the count back if the answer does not arrive. */
@@ -26,6 +27,9 @@ static void reply_node(struct request *request, struct node *node, const struct 
                                      .attr = *st,
                                      .attr_timeout = attributes_lookup_timeout(request->fs, node),
                                      .entry_timeout = attributes_timeout(request->fs, node)};
+    if (listing_walk_is_in(node->node_id)) {
+        entry.attr_timeout = 0;
+    }
     if (fuse_reply_entry(request->req, &entry) != 0) {
         node_table_forget(&request->fs->nodes, entry.ino, 1);
     }
@@ -61,6 +65,21 @@ static void reply_node_by_id(struct request *request)
     fuse_reply_err(request->req, ENOENT);
 }
 
+static void reply_lookup(struct request *request, const struct node *parent)
+{
+    struct stat st;
+    struct node *recalled = listing_walk_look_up(request, parent, &st);
+    if (recalled == NULL) {
+        reply_name(request, parent);
+        return;
+    }
+    /* Without timeouts, the kernel asks for the attributes before it uses them. */
+    const struct fuse_entry_param entry = {.ino = recalled->node_id, .attr = st};
+    if (fuse_reply_entry(request->req, &entry) != 0) {
+        node_table_forget(&request->fs->nodes, entry.ino, 1);
+    }
+}
+
 static bool handle_lookup(struct request *request, bool may_wait)
 {
     (void)may_wait;
@@ -69,7 +88,7 @@ static bool handle_lookup(struct request *request, bool may_wait)
         notify_process_is(fuse_req_ctx(request->req)->pid)) {
         reply_node_by_id(request);
     } else if (parent != NULL) {
-        reply_name(request, parent);
+        reply_lookup(request, parent);
     } else {
         fuse_reply_err(request->req, ESTALE);
     }

@@ -154,10 +154,20 @@ static void reply_bytes(struct request *request, const char *bytes, size_t lengt
     }
 }
 
+/*
+ * ls -l asks for these on every file, and each question costs a lookup of the path. After EOPNOTSUPP it asks no more.
+ */
+static int absence_of(const struct request *request)
+{
+    bool is_label = strcmp(request->name, "security.selinux") == 0 ||
+                    strncmp(request->name, "system.posix_acl_", sizeof "system.posix_acl_" - 1) == 0;
+    return is_label && request->fs->options->is_remote ? EOPNOTSUPP : ENODATA;
+}
+
 static bool handle_getxattr(struct request *request, bool may_wait)
 {
     if (strncmp(request->name, PREFIX, sizeof PREFIX - 1) != 0) {
-        fuse_reply_err(request->req, ENODATA);
+        fuse_reply_err(request->req, absence_of(request));
         return true;
     }
     if (!may_wait) {

@@ -5,6 +5,8 @@
 #include <string.h>
 #include <unistd.h>
 
+#include <isa-l/crc64.h>
+
 #include "fs/state/fs_state.h"
 #include "fs/state/open_files.h"
 #include "fs/transport/request.h"
@@ -14,6 +16,11 @@
 #define PREFERRED_BYTES (128 << 10) /* where a read gives one entry, room for more only costs */
 #define NAMESPACE_TIMEOUT_S 1.0
 #define LOOKUP_TIMEOUT_S 1e-6 /* the kernel makes one or two ticks of its clock of it */
+#define NAMESPACE_HINTS 4096U
+
+/* The hashes of names that were namespaces. */
+static _Atomic uint64_t namespace_hints[NAMESPACE_HINTS];
+static _Atomic uint64_t namespace_changes;
 
 int name_join(const struct node *parent, const char *name, char joined[WALRUS_NAME_MAX + 1])
 {
@@ -123,31 +130,77 @@ static int find_topic(struct fs *fs, struct node_place *place, struct stat *st, 
     return 0;
 }
 
-/* Completes a place in a tree, of which view and name are known. 0 or an errno. */
-static int find_in_tree(struct fs *fs, struct node_place *place, struct stat *st)
+static uint64_t hash_of(const char *name)
 {
-    enum walrus_code code = WALRUS_E_NOT_TOPIC;
-    int status = 0;
-    if (place->name[0] != '\0') {
-        place->kind = WALRUS_NODE_TOPIC;
-        status = find_topic(fs, place, st, &code);
+    return crc64_ecma_refl(0, (const uint8_t *)name, strlen(name));
+}
+
+bool attributes_expects_namespace(const char *name)
+{
+    uint64_t hash = hash_of(name);
+    return namespace_hints[hash % NAMESPACE_HINTS] == hash;
+}
+
+void attributes_note_kind(const char *name, enum walrus_node_kind kind)
+{
+    uint64_t hash = hash_of(name);
+    _Atomic uint64_t *hint = &namespace_hints[hash % NAMESPACE_HINTS];
+    if (kind == WALRUS_NODE_NAMESPACE) {
+        *hint = hash;
+    } else if (*hint == hash) {
+        *hint = 0;
     }
-    if (code != WALRUS_E_NOT_TOPIC) {
-        return status;
-    }
+}
+
+void attributes_note_namespace_change(void)
+{
+    namespace_changes++;
+}
+
+uint64_t attributes_namespace_changes(void)
+{
+    return namespace_changes;
+}
+
+/* `*is_other` says that the name is a topic. */
+static int find_namespace(struct fs *fs, struct node_place *place, struct stat *st, bool *is_other)
+{
     struct walrus_error error;
     struct walrus_node node;
     if (service_lookup(fs->log, place->name, &node, &error) != WALRUS_OK) {
         return fs_errno(fs, &error);
     }
-    if (node.kind != WALRUS_NODE_NAMESPACE) {
-        return ESTALE; /* a topic took the name in between: the kernel looks again */
+    if (service_lookups_wait(fs->log)) {
+        attributes_note_kind(place->name, node.kind);
+    }
+    *is_other = node.kind != WALRUS_NODE_NAMESPACE;
+    if (*is_other) {
+        return ESTALE;
     }
     place->kind = node.kind;
     place->id = node.id;
     place->base_offset = 0;
     fill_namespace(fs, place, &node, st);
     return 0;
+}
+
+/*
+ * Completes a place in a tree, of which view and name are known. 0 or an errno. ESTALE if the name changes its kind
+ * meanwhile: the kernel then looks again.
+ */
+static int find_in_tree(struct fs *fs, struct node_place *place, struct stat *st)
+{
+    enum walrus_code code = WALRUS_OK;
+    bool is_other = false;
+    if (place->name[0] == '\0' || (service_lookups_wait(fs->log) && attributes_expects_namespace(place->name))) {
+        int status = find_namespace(fs, place, st, &is_other);
+        if (!is_other) {
+            return status;
+        }
+    }
+    place->kind = WALRUS_NODE_TOPIC;
+    int status = find_topic(fs, place, st, &code);
+    return code == WALRUS_E_NOT_TOPIC ? find_namespace(fs, place, st, &is_other) : status;
 }
 
 /* Completes a place that a group has of its own: its tree in a view. */

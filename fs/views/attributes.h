@@ -28,6 +28,17 @@ int attributes_find(struct fs *fs, const struct node *parent, const char *name, 
                     struct node_place *place, struct stat *st);
 
 /*
+ * Whether a name was a namespace when it was last found or listed. That only decides which question is asked first, so
+ * the answer may be wrong.
+ */
+bool attributes_expects_namespace(const char *name);
+void attributes_note_kind(const char *name, enum walrus_node_kind kind);
+
+/* Counts the removals of namespaces and the changes of modes that the mount has made or heard of. */
+void attributes_note_namespace_change(void);
+uint64_t attributes_namespace_changes(void);
+
+/*
  * For how many seconds the kernel may believe what it was told of a node. Sizes of topics must be right at every
  * moment. Of a namespace, only its times may change without the kernel knowing (a client of the socket makes a topic);
  * so they may be late, and a path through it costs no requests.

@@ -138,7 +138,14 @@ int file_topic_read_locked(const struct fs *fs, struct open_file *file, uint64_t
     struct walrus_topic_info info;
     enum walrus_code code;
     if (!file->replay->knows_framing) {
-        if (service_topic_info(file->topic, &info, &error) != WALRUS_OK) {
+        /* The first entry fixes the framing, so a client that knows of one need not ask a node. */
+        bool could_wait = service_thread_may_wait(false);
+        code = service_topic_info(file->topic, &info, &error);
+        (void)service_thread_may_wait(could_wait);
+        if (code == WALRUS_OK && info.next_sequence == 0) {
+            code = service_topic_info(file->topic, &info, &error);
+        }
+        if (code != WALRUS_OK) {
             return fs_errno(fs, &error);
         }
         file->replay->framing = info.settings.framing;

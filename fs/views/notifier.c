@@ -186,6 +186,13 @@ static void withdraw_namespace(struct fs *fs, const char *name)
 {
     struct walrus_node found;
     struct node_ids nodes = {0};
+    /*
+     * On a remote mount the kernel keeps only the root's attributes. Withdrawing others would make it ignore a reply that
+     * is under way, and check a permission against the old mode.
+     */
+    if (fs->options->is_remote && name[0] != '\0') {
+        return;
+    }
     bool could_wait = service_thread_may_wait(false);
     bool exists = service_lookup(fs->log, name, &found, NULL) == WALRUS_OK;
     (void)service_thread_may_wait(could_wait);
@@ -245,6 +252,7 @@ static void on_name_change(const struct mutation *mutation, void *context)
         return;
     }
     if (mutation->kind == MUTATION_SET_ATTRIBUTES || mutation->kind == MUTATION_NAMESPACE_REMOVE) {
+        attributes_note_namespace_change();
         withdraw_namespace(notifier->fs, mutation->name);
     }
     if (mutation->kind != MUTATION_SET_ATTRIBUTES) {

@@ -169,6 +169,7 @@ static int remove_namespace(struct request *request, const struct node *parent, 
     struct walrus_error error;
     bool restorable = true;
     int status = name_join(parent, name, joined);
+    attributes_note_namespace_change();
     if (status == 0 && partition_names_rmdir(request, joined, &restorable, &status)) {
         if (!restorable) {
             note_final_deletion(request->fs, joined);

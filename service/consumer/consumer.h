@@ -105,6 +105,7 @@ enum walrus_code consumer_join_waiters(struct consumer *consumer, const struct c
 struct consumer_rules {
     struct walrus_queue_settings settings;
     bool stores_deliveries;   /* store delivery counts even if `settings` has no timeout and no limit */
+    bool follows_group;       /* a take uses the group's present settings; `settings` are only the last known ones */
     uint32_t forbidden_limit; /* if not 0, the delivery limit of a user who may not write the dead-letter topic */
     uid_t uid;                /* that user, for the message */
     bool is_target_down;      /* that topic's shard is unavailable, so the user only cannot be checked */

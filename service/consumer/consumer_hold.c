@@ -92,7 +92,8 @@ static enum walrus_code take_locked(struct consumer *consumer, const struct cons
     if (!rules->stores_deliveries && settings->job_timeout_ms == 0 && settings->max_deliveries == 0 &&
         rules->forbidden_limit == 0)
         return service_cursor_take(consumer->cursor, &one, 0, 0, entries, error);
-    enum walrus_code code = service_cursor_take_jobs(consumer->cursor, &one, 0, settings, entries, &moved, error);
+    enum walrus_code code = service_cursor_take_jobs(consumer->cursor, &one, 0, rules->follows_group ? NULL : settings,
+                                                     entries, &moved, error);
     tally->dead_letters += moved;
     if (code == WALRUS_E_VERSION && settings->max_deliveries == 0) /* a daemon of 0.2.0 has only leases */
         return service_cursor_take(consumer->cursor, &one, 0, settings->job_timeout_ms, entries, error);

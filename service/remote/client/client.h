@@ -15,6 +15,7 @@
 
 struct link;
 struct link_key;
+struct query;
 
 /* The log and the cluster that a process stays with. Zero: it has met none. */
 struct client_home {
@@ -25,7 +26,9 @@ struct client_home {
 /* What the clients for the shards of one cluster share. Only `mutex` needs a first value other than zero. */
 struct client_family {
     _Atomic uint64_t requests;
+    _Atomic uint64_t round_trips;
     _Atomic uint64_t connections;
+    _Atomic uint64_t ahead_bytes; /* the memory for reading ahead */
     struct client_home home;        /* unless they have an identity */
     _Atomic unsigned lacked_rights; /* of the credential, as a node has told them */
     _Atomic bool is_limited;        /* the credential has a uid other than 0 */
@@ -104,14 +107,22 @@ enum walrus_code client_connect(const struct client_config *config, struct servi
 enum walrus_code client_create(const struct client_config *config, struct service **service,
                                struct walrus_error *error);
 
+/*
+ * Sends a query without a handle, and does not wait. The reply answers an equal query of a thread whose wait scope
+ * accepts an answer from this moment. It does nothing if `service` is no client.
+ */
+void client_ask_early(struct service *service, const struct query *query);
+
 /* The id under which the shard knows a cursor handle of a client. */
 struct holder_id client_cursor_holder(const struct service_cursor *cursor);
 
 struct client_status {
     char node[ADDRESS_MAX]; /* empty while no node is connected */
     uint64_t requests;      /* that callers have waited for */
+    uint64_t round_trips;   /* likewise, but requests that were on their way together count once; of the family */
     uint64_t connections;   /* made so far */
     uint64_t silent_ms;     /* for how long an answer has been due */
+    uint64_t ahead_bytes;   /* of the family */
 };
 
 /* `service` must come from client_connect() or client_create(). */

@@ -34,6 +34,12 @@ static enum walrus_code send_change(struct client *client, const struct mutation
         code = topics_adopt(&exchange, opened, mutation->result.topic, own.result.error);
     if (code == WALRUS_OK && (operation_of(own.kind)->results & RESULT_RECEIPTS) != 0)
         topics_note_rest(&exchange);
+    if (mutation->cursor != NULL)
+        cursors_note_state(&exchange, mutation->cursor,
+                           code == WALRUS_OK && (operation_of(own.kind)->results & RESULT_ENTRIES) != 0);
+    pthread_mutex_lock(&client->mutex); /* the reply can overtake the push of this change */
+    stream_note_change_locked(client, own.kind, own.topic != NULL ? own.topic->id : 0);
+    pthread_mutex_unlock(&client->mutex);
     exchange_end(&exchange);
     return code;
 }
@@ -122,6 +128,8 @@ static enum walrus_code find_answer(struct service *service, struct query *query
     default:
         break;
     }
+    if (query->cursor != NULL && cursors_recall(client, query))
+        return WALRUS_OK;
     return send_query(client, query, error);
 }
 
@@ -172,7 +180,8 @@ static enum walrus_code close_client(struct service *service, struct walrus_erro
     if (client->has_event_thread)
         pthread_join(client->event_thread, NULL);
     (void)service_fail(&client->end, WALRUS_E_IO, ECONNRESET, "the client has closed");
-    calls_fail_locked(client, true, &client->end); /* no other thread is left */
+    early_forget_locked(client, true); /* no other thread is left */
+    calls_fail_locked(client, true, &client->end);
     link_close(&client->link);
     cursors_free(client);
     topics_free(client);
@@ -276,6 +285,12 @@ enum walrus_code client_connect(const struct client_config *config, struct servi
 enum walrus_code client_create(const struct client_config *config, struct service **service, struct walrus_error *error)
 {
     return create(config, true, service, error);
+}
+
+void client_ask_early(struct service *service, const struct query *query)
+{
+    if (service->backend == &client_backend)
+        early_start(service->own, query);
 }
 
 void client_status(struct service *service, struct client_status *status)

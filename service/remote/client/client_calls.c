@@ -110,6 +110,7 @@ void call_start_locked(struct client *client, struct call *call)
 {
     struct walrus_error error = {0};
     call->queued_ns = monotonic_ns();
+    call->round_trip = client->config.family != NULL ? client->config.family->round_trips + 1 : 0;
     enum walrus_code code = check_locked(client, call, &error);
     call->arguments = NULL;
     if (code != WALRUS_OK) {
@@ -208,6 +209,14 @@ static enum walrus_code give_up_locked(struct client *client, struct call *call,
     return service_fail(error, WALRUS_E_TIMED_OUT, reason, "no node has answered");
 }
 
+/* Calls that were started during the same round trip count once. */
+static void count_round_trip(struct client_family *family, const struct call *call)
+{
+    uint64_t before = call->round_trip - 1;
+    if (family != NULL)
+        (void)atomic_compare_exchange_strong(&family->round_trips, &before, call->round_trip);
+}
+
 static enum walrus_code await_locked(struct client *client, struct call *call, struct walrus_error *error)
 {
     const struct wait_scope *scope = wait_scope_current();
@@ -223,6 +232,7 @@ static enum walrus_code await_locked(struct client *client, struct call *call, s
         if (wait_until_ms(&call->done, &client->mutex, monotonic_ms() + WAIT_LOOK_MS) != 0 && !call->is_done)
             reason = reason_to_stop_locked(client, call, monotonic_ms() - began_ms);
     }
+    count_round_trip(client->config.family, call);
     return call->is_done ? WALRUS_OK : give_up_locked(client, call, reason, error);
 }
 
@@ -275,7 +285,7 @@ static bool give_serial_locked(struct client *client, struct call *call)
 
 static bool prepare_to_send_locked(struct client *client, struct call *call)
 {
-    if (call->kind == GATEWAY_OPERATE && client->unconfirmed_count > 0)
+    if (gateway_call_has_operation(call->kind) && client->unconfirmed_count > 0)
         return false;
     return !call->is_change || call->serial != 0 || give_serial_locked(client, call);
 }
@@ -342,7 +352,7 @@ static bool lists_topic(const struct call *call, uint64_t id)
 {
     struct wire_reader message = {.at = call->message.bytes, .left = call->message.length};
     (void)wire_take(&message, GATEWAY_HEADER_BYTES + sizeof call->serial);
-    for (uint64_t left = call->kind == GATEWAY_OPERATE ? wire_number(&message) : 0; left > 0; left--) {
+    for (uint64_t left = gateway_call_has_operation(call->kind) ? wire_number(&message) : 0; left > 0; left--) {
         if (wire_number(&message) == id)
             return true;
         (void)row_get_text(&message);

@@ -14,10 +14,21 @@
 
 #include "service/control/remote_calls.h"
 
+/* What the node has added to its reply to the handle's last read or take. */
+struct cursor_state {
+    uint64_t unasked; /* a bit for each kind of query that it may still answer */
+    uint64_t missed;
+    uint64_t sequence;
+    uint64_t deliveries; /* of that entry; 0: unknown */
+    uint64_t backoff_ms;
+    struct walrus_queue_settings queue;
+};
+
 struct known_cursor {
     uint64_t holder;
-    uint64_t session; /* this and the next are guarded by the client's mutex */
+    uint64_t session; /* this and the next two are guarded by the client's mutex */
     uint64_t number;
+    struct cursor_state state;
     struct mutation open; /* with a topic handle of its own */
     UT_hash_handle hh;
     char group[];
@@ -126,6 +137,48 @@ enum walrus_code cursors_resolve(struct exchange *exchange, const struct service
     current->number = known->number;
     pthread_mutex_unlock(&client->mutex);
     return code;
+}
+
+#define QUERY_BIT(kind) (UINT64_C(1) << (kind))
+
+_Static_assert(QUERY_KIND_END <= 64, "a bit for each kind");
+
+void cursors_note_state(struct exchange *exchange, const struct service_cursor *cursor, bool has_entries)
+{
+    struct wire_reader *reply = &exchange->connection.reply;
+    struct client *client = exchange->client;
+    pthread_mutex_lock(&client->mutex);
+    struct cursor_state *state = &find_locked(client, cursor->holder.number)->state;
+    state->unasked = 0;
+    if (has_entries && reply->left > 0) {
+        state->missed = wire_number(reply);
+        state->sequence = wire_number(reply);
+        state->deliveries = wire_number(reply);
+        state->backoff_ms = wire_number(reply);
+        row_get(reply, &row_queue, &state->queue);
+        if (!reply->failed)
+            state->unasked = QUERY_BIT(QUERY_MISSED) | QUERY_BIT(QUERY_DELIVERIES) | QUERY_BIT(QUERY_GROUP_BACKOFF) |
+                             QUERY_BIT(QUERY_GROUP_QUEUE);
+    }
+    pthread_mutex_unlock(&client->mutex);
+}
+
+bool cursors_recall(struct client *client, const struct query *query)
+{
+    pthread_mutex_lock(&client->mutex);
+    struct cursor_state *state = &find_locked(client, query->cursor->holder.number)->state;
+    bool is_known = (state->unasked & QUERY_BIT(query->kind)) != 0;
+    state->unasked &= ~QUERY_BIT(query->kind);
+    if (query->kind == QUERY_DELIVERIES && (state->deliveries == 0 || state->sequence != query->start))
+        is_known = false;
+    if (is_known && query->kind == QUERY_GROUP_QUEUE)
+        *(struct walrus_queue_settings *)query->row = state->queue;
+    else if (is_known && query->kind == QUERY_GROUP_BACKOFF)
+        *(uint64_t *)query->row = state->backoff_ms;
+    else if (is_known)
+        *(uint64_t *)query->row = query->kind == QUERY_MISSED ? state->missed : state->deliveries;
+    pthread_mutex_unlock(&client->mutex);
+    return is_known;
 }
 
 struct holder_id client_cursor_holder(const struct service_cursor *cursor)

@@ -29,8 +29,22 @@ void events_free(struct client *client)
     client->event_count = 0;
 }
 
+static void note_change_locked(struct client *client, const struct buffer *body)
+{
+    uint64_t kind = MUTATION_RELOADED;
+    uint64_t topic_id = 0;
+    if (body != NULL) {
+        struct wire_reader reader = {.at = body->bytes, .left = body->length};
+        kind = wire_number(&reader);
+        (void)wire_take(&reader, 3 * sizeof(uint64_t)); /* flags, id and count */
+        topic_id = wire_number(&reader);
+    }
+    stream_note_change_locked(client, kind, topic_id);
+}
+
 void events_add_locked(struct client *client, struct buffer *body)
 {
+    note_change_locked(client, body);
     struct client_event *event = client->config.hears_changes ? calloc(1, sizeof *event) : NULL;
     if (event == NULL)
         return;

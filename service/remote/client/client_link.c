@@ -195,7 +195,7 @@ static uint64_t wishes_of(const struct client *client)
 {
     uint64_t heard = client->is_lazy ? client->service->heard_kinds : UINT64_MAX;
     heard = client->config.hears_changes && !client->has_predecessor ? heard : 0;
-    return GATEWAY_NAMES_LOG | (heard != 0 ? GATEWAY_HEAR_CHANGES : 0) |
+    return GATEWAY_NAMES_LOG | GATEWAY_ADDS_CURSOR | (heard != 0 ? GATEWAY_HEAR_CHANGES : 0) |
            ((heard & MUTATION_BIT(MUTATION_APPEND)) != 0 ? GATEWAY_HEAR_APPENDS : 0) |
            (client->is_sharded || client->status.connections > 0 ? 0 : GATEWAY_UNLESS_SHARDED);
 }

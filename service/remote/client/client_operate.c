@@ -96,7 +96,12 @@ static int run_exchange(struct connection *connection, const struct walrus_slice
     if (exchange->arguments->kind == MUTATION_CURSOR_OPEN)
         call->answered_locked = close_unwanted_cursor_locked;
     buffer_free(&connection->body);
-    if (call_start_and_await(exchange->client, call, &error) != WALRUS_OK) {
+    struct call *early = early_take(exchange->client, call);
+    if (early != NULL) {
+        call_free(call);
+        call = early;
+    }
+    if ((early != NULL ? call_await : call_start_and_await)(exchange->client, call, &error) != WALRUS_OK) {
         header->kind = error.code;
         row_put(&connection->body, &row_error, &error);
         return 0;

@@ -17,13 +17,34 @@
 #include "service/net/link.h"
 
 #define CLIENT_PING_MS_MAX 1000U
+#define CLIENT_EARLY_CALLS 16U
 
 struct client;
+
+/* How a handle reads bytes. The mutex guards it, but while `is_busy` the reading thread owns the parts and the window. */
+struct stream_reader {
+    uint64_t last_start; /* the last read */
+    uint64_t last_count;
+    uint64_t last_end; /* includes the rest of its entry, if that was read too */
+    struct stream_part *parts;
+    unsigned part_count;
+    uint64_t window_bytes; /* how far it asks ahead */
+    uint64_t adapted_ns;   /* when that last changed */
+    uint64_t used_ns;
+    uint64_t topic_id;
+    uint64_t connection;           /* on which the parts were asked for */
+    uint64_t unbounded_connection; /* whose node does not know GATEWAY_READ_BOUNDED */
+    bool is_busy;
+    bool is_outdated;
+    struct stream_reader *prev; /* NULL unless it is among client->readers */
+    struct stream_reader *next;
+};
 
 /* A handle. Its id may belong to another topic after a restore, so it points to what is known of its own. */
 struct client_topic {
     struct service_topic face; /* first */
     struct known_topic *known;
+    struct stream_reader reader;
 };
 
 struct call {
@@ -37,6 +58,7 @@ struct call {
     uint64_t session; /* that owns the cursor which it uses, or 0 */
     uint64_t topic_id;
     uint64_t queued_ns;
+    uint64_t round_trip; /* one more than the family had waited for at that time */
     uint64_t connection; /* the number of the one that brought the reply */
     uint32_t connect_ms; /* see struct query */
     bool is_change;
@@ -84,8 +106,10 @@ struct client {
     uint64_t history_connection; /* the number of the first connection to the present history */
     pthread_cond_t topic_changed;
     struct known_cursor *cursors; /* by holder number */
-    struct read_ahead *read_aheads;
-    unsigned read_ahead_count;
+    struct stream_reader *readers; /* that read ahead */
+    _Atomic uint64_t ahead_bytes;  /* without a family */
+    struct call *early_calls[CLIENT_EARLY_CALLS];
+    _Atomic uint64_t early_count; /* of all that were started */
     struct client_event *events;
     unsigned event_count;
     pthread_cond_t event_added;
@@ -220,6 +244,9 @@ void topics_unwatch(void *own);
 /* This thread makes or has made a change, so it must not rely on earlier answers. */
 void topics_outdate_for_thread(void);
 
+/* True if an answer that was asked for at this time is fresh enough for this thread. */
+bool topics_thread_accepts(uint64_t asked_ns);
+
 /* The log may have lost topics. The answers to the next watches tell which. */
 void topics_doubt_all_locked(struct client *client);
 
@@ -239,12 +266,30 @@ enum walrus_code cursors_resolve(struct exchange *exchange, const struct service
                                  struct service_cursor *current, struct walrus_error *error);
 void cursors_free(struct client *client);
 
+/* Keeps the state that ends the reply to a change of the cursor. Without one, it forgets the previous state. */
+void cursors_note_state(struct exchange *exchange, const struct service_cursor *cursor, bool has_entries);
+
+/* Answers a query from that state, once. False if a node must be asked. */
+bool cursors_recall(struct client *client, const struct query *query);
+
+/* ---- client_early.c ---- */
+
+void early_start(struct client *client, const struct query *query);
+
+/* A started call that may stand in for `wanted`, or NULL. The caller must await it. */
+struct call *early_take(struct client *client, const struct call *wanted);
+
+/* Drops all early calls, or those that nobody has come for. */
+void early_forget_locked(struct client *client, bool all);
+
 /* ---- client_stream.c ---- */
 
 enum walrus_code stream_read(const struct query *query, struct walrus_error *error);
 
-/* Drops what was read ahead for a handle; NULL: what nobody has come for. */
-void stream_forget_locked(struct client *client, const struct service_topic *topic);
+/* These drop what was read ahead: for a handle, for idle readers, and for those that a mutation concerns. */
+void stream_close_locked(struct client *client, struct service_topic *topic);
+void stream_tidy_locked(struct client *client);
+void stream_note_change_locked(struct client *client, uint64_t kind, uint64_t topic_id);
 
 /* ---- client_events.c ---- */
 

@@ -65,7 +65,7 @@ void topics_outdate_for_thread(void)
         scope->fresh_ns = monotonic_ns();
 }
 
-static bool is_fresh_for_thread(uint64_t asked_ns)
+bool topics_thread_accepts(uint64_t asked_ns)
 {
     const struct wait_scope *scope = wait_scope_current();
     return scope != NULL && scope->fresh_ns != 0 && asked_ns >= scope->fresh_ns;
@@ -461,7 +461,7 @@ void topics_close(struct service_topic *topic)
 {
     struct client *client = topic->service->own;
     pthread_mutex_lock(&client->mutex);
-    stream_forget_locked(client, topic);
+    stream_close_locked(client, topic);
     leave_locked(client, known_locked(topic));
     pthread_mutex_unlock(&client->mutex);
     free(topic);
@@ -494,7 +494,7 @@ enum walrus_code topics_info(struct service_topic *topic, bool is_fresh, struct 
     struct client *client = topic->service->own;
     pthread_mutex_lock(&client->mutex);
     const struct known_topic *known = known_locked(topic);
-    bool is_known = client_failure_locked(client) == NULL && (!is_fresh || is_fresh_for_thread(known->asked_ns));
+    bool is_known = client_failure_locked(client) == NULL && (!is_fresh || topics_thread_accepts(known->asked_ns));
     *info = known->info;
     pthread_mutex_unlock(&client->mutex);
     return is_known ? WALRUS_OK : ask_info(topic, info, error);

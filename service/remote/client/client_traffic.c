@@ -174,7 +174,8 @@ static bool do_chores(struct client *client, struct traffic *traffic, uint64_t n
     }
     if (!client->is_closing && now >= traffic->tidied_ms + TIDY_MS) {
         topics_tidy_locked(client);
-        stream_forget_locked(client, NULL);
+        stream_tidy_locked(client);
+        early_forget_locked(client, false);
         traffic->tidied_ms = now;
     }
     pthread_mutex_unlock(&client->mutex);

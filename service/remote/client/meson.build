@@ -2,6 +2,7 @@ service_sources += files(
   'client_backend.c',
   'client_calls.c',
   'client_cursors.c',
+  'client_early.c',
   'client_events.c',
   'client_link.c',
   'client_nodes.c',

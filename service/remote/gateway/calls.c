@@ -14,6 +14,7 @@
 
 #include "service/core/holders.h"
 #include "service/remote/gateway/access.h"
+#include "service/remote/gateway/additions.h"
 #include "service/remote/gateway/journal.h"
 #include "service/request/reply.h"
 
@@ -152,6 +153,7 @@ static enum walrus_code greet(struct job *job, struct wire_reader *body)
     client->token = attach.number;
     client->session = attach.id;
     client->heard_kinds = kinds;
+    client->wants_cursor_state = (wishes & GATEWAY_ADDS_CURSOR) != 0;
     client->shard->hearing += kinds != 0;
     put_greeting(job, wishes);
     return WALRUS_OK;
@@ -268,10 +270,13 @@ static enum walrus_code read_stream(struct job *job)
     struct kept_position *kept =
         positions_begin(&job->client->positions, read->topic->id, read->sequence, read->count, &positions.stream);
     const size_t whole_length = job->reply.length + read->count;
+    const struct walrus_position hint = positions.stream;
     enum walrus_code code = execute_read(job, &positions);
+    bool is_whole = code == WALRUS_OK && job->reply.length == whole_length;
     if (kept != NULL)
-        positions_end(&job->client->positions, kept,
-                      code == WALRUS_OK && job->reply.length == whole_length ? &positions.stream : NULL);
+        positions_end(&job->client->positions, kept, is_whole ? &positions.stream : NULL);
+    if (is_whole && read->count > 0 && job->header.kind == GATEWAY_READ_BOUNDED)
+        code = additions_put_bounds(read->topic, hint, read->sequence, &positions.stream, &job->reply, &job->error);
     if (!job->reply.failed) {
         wire_store64(job->reply.bytes + GATEWAY_HEADER_BYTES, positions.stream.sequence);
         wire_store64(job->reply.bytes + GATEWAY_HEADER_BYTES + 8, positions.stream.offset);
@@ -398,6 +403,8 @@ static enum walrus_code operate(struct job *job, struct wire_reader *body, bool 
         return malformed(job);
     if (code != WALRUS_OK)
         return code;
+    if (job->header.kind == GATEWAY_READ_BOUNDED && request->number != READ_OPERATION(QUERY_STREAM))
+        return malformed(job);
     job->awaits_result = job->serial != 0 &&
                          sessions_recall(client->shard->sessions, client->token, job->serial, NULL, NULL) != RECALL_NEW;
     if (job->awaits_result || opened != WALRUS_OK)
@@ -419,12 +426,13 @@ static enum walrus_code recall(struct job *job)
 {
     struct remote_client *client = job->client;
     enum walrus_code code = WALRUS_OK;
+    job->is_recalled = true;
     enum recollection found = sessions_recall(client->shard->sessions, client->token, job->serial, &code, &job->reply);
     if (found == RECALL_CONFIRMED)
         return service_fail(&job->error, WALRUS_E_INVALID, EALREADY, "a later change has replaced this one");
     if (found != RECALL_KEPT || job->reply.failed)
         return ask_to_retry(job);
-    job->header.kind = code;
+    job->kept_code = code;
     for (size_t i = 0; code == WALRUS_OK && (job->request.results & RESULT_RECEIPTS) != 0 && i < job->topic_count; i++)
         topic_put_info(job->topics[i].topic, &job->reply);
     if (code == WALRUS_OK && (job->request.results & RESULT_TOPIC) != 0 &&
@@ -437,6 +445,31 @@ static enum walrus_code recall(struct job *job)
             service_topic_close(topic);
     }
     return WALRUS_OK;
+}
+
+bool call_lacks_cursor_state(const struct job *job)
+{
+    return job->client->wants_cursor_state && job->code == WALRUS_OK && job->awaits_result && !job->is_recalled &&
+           (job->request.results & RESULT_ENTRIES) != 0;
+}
+
+/* The sequence of the first entry in the reply to a take, or WALRUS_NOWHERE. */
+static uint64_t first_taken(const struct job *job)
+{
+    struct wire_reader reply = {.at = job->reply.bytes, .left = job->reply.length};
+    (void)wire_take(&reply, GATEWAY_HEADER_BYTES);
+    if ((job->request.results & RESULT_NUMBER) != 0)
+        (void)wire_number(&reply);
+    const uint8_t *row = wire_number(&reply) > 0 ? wire_take(&reply, REPLY_ENTRY_ROW_BYTES) : NULL;
+    return row != NULL && job->request.number != MUTATION_CURSOR_READ ? wire_load64(row + 8) : WALRUS_NOWHERE;
+}
+
+static enum walrus_code recall_with_cursor_state(struct job *job)
+{
+    enum walrus_code code = recall(job);
+    if (code == WALRUS_OK && job->kept_code == WALRUS_OK)
+        additions_put_cursor(&job->cursor, first_taken(job), &job->reply);
+    return code;
 }
 
 /* ---- the other calls ---- */
@@ -490,7 +523,9 @@ struct lane *call_lane(const struct job *job)
         return NULL;
     if (is_change || job->header.kind == GATEWAY_BYE)
         return &job->client->changes;
-    return job->header.kind == GATEWAY_OPERATE || job->header.kind == GATEWAY_REQUEST ? &job->client->reads : NULL;
+    if (gateway_call_has_operation(job->header.kind) || job->header.kind == GATEWAY_REQUEST)
+        return &job->client->reads;
+    return NULL;
 }
 
 static enum walrus_code run(struct job *job, bool *is_pending)
@@ -502,6 +537,7 @@ static enum walrus_code run(struct job *job, bool *is_pending)
         return service_fail(&job->error, WALRUS_E_INVALID, EPROTO, "the first request must be HELLO");
     switch (job->header.kind) {
     case GATEWAY_OPERATE:
+    case GATEWAY_READ_BOUNDED:
         return operate(job, &body, is_pending);
     case GATEWAY_REQUEST:
         return answer_named(job, &body);
@@ -521,6 +557,10 @@ static enum walrus_code run(struct job *job, bool *is_pending)
 bool call_run(struct job *job)
 {
     bool is_pending = false;
+    if (call_lacks_cursor_state(job)) {
+        job->code = recall_with_cursor_state(job);
+        return true;
+    }
     (void)buffer_extend(&job->reply, GATEWAY_HEADER_BYTES);
     enum walrus_code code = job->reply.failed ? request_fail_memory(&job->error) : run(job, &is_pending);
     if (!is_pending)
@@ -530,10 +570,10 @@ bool call_run(struct job *job)
 
 void call_finish(struct job *job)
 {
-    bool may_repeat = job->header.kind == GATEWAY_HELLO || job->header.kind == GATEWAY_OPERATE;
-    job->header.kind = WALRUS_OK;
-    if (job->code == WALRUS_OK && job->awaits_result)
+    bool may_repeat = job->header.kind == GATEWAY_HELLO || gateway_call_has_operation(job->header.kind);
+    if (job->code == WALRUS_OK && job->awaits_result && !job->is_recalled)
         job->code = recall(job);
+    job->header.kind = job->kept_code;
     if (job->code == WALRUS_OK && job->reply.length > GATEWAY_BODY_MAX)
         job->code = service_fail(&job->error, WALRUS_E_TOO_LARGE, EMSGSIZE, "the reply is too large to send");
     if (job->code == WALRUS_OK && job->reply.failed)

@@ -291,6 +291,12 @@ static struct job *next_done(struct remote_client *client)
 static void add_reply(struct exchange *exchange, struct job *job)
 {
     exchange->output_share += job->reply.length;
+    /* That state needs locks which a sync may hold, and this thread must not wait. */
+    if (call_lacks_cursor_state(job) && goes_on(exchange)) {
+        if (!enqueue(&exchange->client.reads, job))
+            end_for_now(exchange, WALRUS_E_NO_MEMORY, EAGAIN, "the server cannot start a thread");
+        return;
+    }
     call_finish(job);
     exchange->is_broken |= job->reply.failed;
     if (exchange->output.length == 0) {

@@ -63,6 +63,23 @@ static void end_shard(struct served_shard *shard)
     served_shard_free(shard);
 }
 
+/* Has every connection check its credential now. */
+static void wake_all(void *context)
+{
+    struct gateway *gateway = context;
+    pthread_mutex_lock(&gateway->mutex);
+    for (uint64_t id = 0; id <= GATEWAY_SHARD_MAX; id++) {
+        struct served_shard *shard = gateway->shards[id];
+        if (shard == NULL)
+            continue;
+        pthread_mutex_lock(&shard->mutex);
+        for (struct remote_client *client = shard->clients; client != NULL; client = client->next)
+            client_wake(client);
+        pthread_mutex_unlock(&shard->mutex);
+    }
+    pthread_mutex_unlock(&gateway->mutex);
+}
+
 enum walrus_code gateway_add_shard(struct gateway *gateway, uint64_t id, struct service *service,
                                    struct gateway_cluster cluster, struct walrus_error *error)
 {
@@ -77,8 +94,11 @@ enum walrus_code gateway_add_shard(struct gateway *gateway, uint64_t id, struct 
     if (is_free)
         gateway->shards[id] = shard;
     pthread_mutex_unlock(&gateway->mutex);
-    if (is_free)
+    if (is_free) {
+        /* A client that has read ahead sends no request, so it must be told. */
+        sessions_hear_revocations(shard->sessions, wake_all, gateway);
         return WALRUS_OK;
+    }
     end_shard(shard);
     return service_fail(error, WALRUS_E_EXISTS, EEXIST, "shard %u is served already", (unsigned)id);
 }

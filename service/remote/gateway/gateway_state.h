@@ -64,6 +64,8 @@ struct job {
     struct service_cursor cursor;
     struct operation_request request;
     bool awaits_result; /* the reply comes from the session's slot */
+    bool is_recalled;   /* `reply` and `kept_code` have that slot's result */
+    enum walrus_code kept_code;
     bool has_names;     /* see GATEWAY_NAMED */
     enum walrus_code code;
     uint32_t flags;
@@ -95,6 +97,7 @@ struct remote_client {
     uint64_t history;
     _Atomic uint64_t session;
     _Atomic uint64_t heard_kinds;
+    bool wants_cursor_state; /* see GATEWAY_ADDS_CURSOR */
 
     atomic_bool is_heard;   /* since the last SESSION_TOUCH */
     atomic_bool has_left;   /* it has sent BYE */
@@ -161,6 +164,9 @@ struct lane *call_lane(const struct job *job);
 
 /* Runs a request. False if it is a change whose outcome is pending; the job must then be left alone. */
 bool call_run(struct job *job);
+
+/* True if the finished change must go through call_run() again, on the lane of the reads. */
+bool call_lacks_cursor_state(const struct job *job);
 
 /* Completes the reply, on the connection's thread. */
 void call_finish(struct job *job);

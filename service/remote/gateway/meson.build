@@ -1,5 +1,6 @@
 service_sources += files(
   'access.c',
+  'additions.c',
   'calls.c',
   'connection.c',
   'gateway_life.c',

@@ -198,8 +198,10 @@ void served_shard_stop(struct served_shard *shard)
     for (struct remote_client *client = shard->clients; client != NULL; client = client->next)
         client_wake(client);
     pthread_mutex_unlock(&shard->mutex);
-    if (has_thread)
-        pthread_join(shard->upkeep, NULL);
+    if (!has_thread)
+        return;
+    sessions_hear_revocations(shard->sessions, NULL, NULL);
+    pthread_join(shard->upkeep, NULL);
 }
 
 void served_shard_free(struct served_shard *shard)

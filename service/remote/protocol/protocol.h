@@ -25,8 +25,14 @@ enum gateway_call {
     GATEWAY_UNWATCH = 5,
     GATEWAY_PING = 6,
     GATEWAY_BYE = 7,
+    GATEWAY_READ_BOUNDED = 8, /* as GATEWAY_OPERATE with a read of bytes; the reply adds the bounds of the entries */
     GATEWAY_CALL_END
 };
+
+static inline bool gateway_call_has_operation(uint32_t kind)
+{
+    return kind == GATEWAY_OPERATE || kind == GATEWAY_READ_BOUNDED;
+}
 
 /* What a client wants to hear of, in HELLO. */
 #define GATEWAY_HEAR_CHANGES 1U /* every change other than appending, syncing and consuming */
@@ -35,6 +41,8 @@ enum gateway_call {
 #define GATEWAY_UNLESS_SHARDED 4U
 /* The client's log and cluster follow the shard, and it wants to hear the server's. Version 0.2.2 ignores this. */
 #define GATEWAY_NAMES_LOG 8U
+/* The reply to a read or take from a cursor may end with the cursor's state. Version 0.2.2 ignores this. */
+#define GATEWAY_ADDS_CURSOR 16U
 
 #define GATEWAY_DIRECTORY_SHARD 0U
 #define GATEWAY_FIRST_SHARD 1U /* the only one of a single server, and of a cluster that is not sharded */

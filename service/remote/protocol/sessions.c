@@ -292,6 +292,8 @@ static enum walrus_code revoke_credential(struct client_sessions *table, const c
         if (strcmp(session->credential, credential) == 0)
             code = let_go(table, session, true, effects, error);
     }
+    if (table->on_revocation != NULL)
+        table->on_revocation(table->revocation_context);
     return code;
 }
 
@@ -461,6 +463,14 @@ bool sessions_has(struct client_sessions *table, uint64_t id)
     bool found = find(table, id) != NULL;
     pthread_mutex_unlock(&table->mutex);
     return found;
+}
+
+void sessions_hear_revocations(struct client_sessions *table, void (*hear)(void *context), void *context)
+{
+    pthread_mutex_lock(&table->mutex);
+    table->on_revocation = hear;
+    table->revocation_context = context;
+    pthread_mutex_unlock(&table->mutex);
 }
 
 bool sessions_is_revoked(struct client_sessions *table, const char *credential)

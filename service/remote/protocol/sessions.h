@@ -61,6 +61,8 @@ struct client_sessions {
     struct session_note *revoked;
     struct session_note *addresses;
     uint64_t clock_ms; /* of this process; stands still while no client could be heard */
+    void (*on_revocation)(void *context);
+    void *revocation_context;
 };
 
 void sessions_init(struct client_sessions *table);
@@ -104,6 +106,9 @@ bool sessions_end_if_silent(struct client_sessions *table, uint64_t id, uint64_t
 
 bool sessions_has(struct client_sessions *table, uint64_t id);
 bool sessions_is_revoked(struct client_sessions *table, const char *credential);
+
+/* Each revocation calls `hear` with the table locked. NULL ends that. */
+void sessions_hear_revocations(struct client_sessions *table, void (*hear)(void *context), void *context);
 
 /* `visit` must not use the table. */
 void sessions_list_addresses(struct client_sessions *table,

@@ -89,7 +89,7 @@ static enum walrus_code list_local(struct router *router, const struct query *li
     return code;
 }
 
-enum walrus_code listings_of_namespace(struct router *router, const struct query *list, enum barrier_reason reason,
+static enum walrus_code list_namespace(struct router *router, const struct query *list, enum barrier_reason reason,
                                        struct walrus_error *error)
 {
     struct walrus_node node = {0};
@@ -105,6 +105,31 @@ enum walrus_code listings_of_namespace(struct router *router, const struct query
     if (node.partitions != 0 && strchr(list->name, '/') == NULL)
         return list_spread(router, list, reason, shard, error);
     return shard_ask(router, shard, list, BARRIER_NONE, error);
+}
+
+struct noted_listing {
+    struct router *router;
+    const struct query *list;
+};
+
+static int note_shard(const void *row, void *context)
+{
+    const struct noted_listing *listing = context;
+    const struct walrus_node *node = row;
+    if (node->id < UNKNOWN_ID_BIT)
+        names_note_listed(listing->router, listing->list->name, node->name, (node->id >> SHARD_ID_BITS) + FIRST_SHARD);
+    return listing->list->visit(row, listing->list->context);
+}
+
+/* Listed names are often looked up next. A remote router notes their shards, so it need not ask the directory. */
+enum walrus_code listings_of_namespace(struct router *router, const struct query *list, enum barrier_reason reason,
+                                       struct walrus_error *error)
+{
+    struct noted_listing listing = {router, list};
+    struct query own = *list;
+    own.visit = note_shard;
+    own.context = &listing;
+    return list_namespace(router, router->config.is_remote ? &own : list, reason, error);
 }
 
 /* ---- all shards ---- */

@@ -7,6 +7,8 @@
  */
 #include "service/remote/router/router_state.h"
 
+#include <stdio.h>
+
 #define HINT_SHARD_MASK UINT64_C(0xff)
 
 _Static_assert(SHARDS_MAX <= HINT_SHARD_MASK, "a hint has the shard in its low byte");
@@ -26,18 +28,30 @@ static _Atomic uint64_t *hint_place(struct router *router, uint64_t key)
     return &router->hints[(key >> 8) % ROUTER_HINTS];
 }
 
+uint64_t names_recall_shard(struct router *router, const char *name)
+{
+    uint64_t key = hint_key(name);
+    uint64_t hint = *hint_place(router, key);
+    return (hint & ~HINT_SHARD_MASK) == key ? hint & HINT_SHARD_MASK : 0;
+}
+
+void names_note_listed(struct router *router, const char *parent, const char *name, uint64_t shard)
+{
+    char joined[WALRUS_NAME_MAX + 1];
+    (void)snprintf(joined, sizeof joined, "%s%s%s", parent, parent[0] != '\0' ? "/" : "", name);
+    uint64_t key = hint_key(joined);
+    *hint_place(router, key) = key | shard;
+}
+
 /* 0 if there is no guess. */
 static uint64_t guess_shard(struct router *router, const char *name)
 {
     struct assignment assignment;
     struct walrus_error ignored;
-    uint64_t key = hint_key(name);
-    uint64_t hint = *hint_place(router, key);
-    if ((hint & ~HINT_SHARD_MASK) == key)
-        return hint & HINT_SHARD_MASK;
+    uint64_t shard = names_recall_shard(router, name);
     /* A remote directory costs a round trip either way. */
-    if (router->config.is_remote)
-        return 0;
+    if (shard != 0 || router->config.is_remote)
+        return shard;
     return units_find(router, name, false, &assignment, &ignored) == WALRUS_OK ? assignment.shard : 0;
 }
 

@@ -172,5 +172,7 @@ void remote_router_status(struct service *service, struct client_status *status)
     }
     const struct remote_router *remote = router->config.context;
     status->requests = remote->family.requests;
+    status->round_trips = remote->family.round_trips;
     status->connections = remote->family.connections;
+    status->ahead_bytes = remote->family.ahead_bytes;
 }

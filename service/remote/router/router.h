@@ -79,6 +79,12 @@ void router_cut_off(struct service *router);
 enum walrus_code router_keep_together(struct service *service, char *const *names, size_t count,
                                       struct walrus_error *error);
 
+/*
+ * A request will soon open this topic, or look this namespace up. A client asks its node now (client_ask_early()), if
+ * the router knows the name's shard. Never waits.
+ */
+void router_look_early(struct service *service, const char *name, bool is_namespace);
+
 uint64_t router_topic_shard(const struct service_topic *topic);
 bool router_is_sharded(struct service *service);
 

@@ -8,6 +8,7 @@
 
 #include "service/core/backup.h"
 #include "service/core/gate.h"
+#include "service/remote/client/client.h"
 
 #define TOGETHER_REQUEST "shards.together"
 #define ROUTER_HOLDER_SESSION 1 /* holder ids stay in the router */
@@ -223,6 +224,19 @@ void router_cut_off(struct service *router)
     struct connection *face = router->own;
     face->broken = true;
     (void)shutdown(face->fd, SHUT_RDWR);
+}
+
+void router_look_early(struct service *service, const char *name, bool is_namespace)
+{
+    struct router *router = service->own;
+    struct route *route;
+    if (service->backend != &remote_backend)
+        return;
+    uint64_t shard = router_has_shards(router) ? names_recall_shard(router, name) : FIRST_SHARD;
+    if (shard == 0 || route_enter(&router->shards[shard], USE_READ, &route, NULL) != WALRUS_OK)
+        return;
+    client_ask_early(route->service, &(struct query){is_namespace ? QUERY_LOOKUP : QUERY_TOPIC_OPEN, .name = name});
+    route_leave(route, USE_READ);
 }
 
 uint64_t router_topic_shard(const struct service_topic *topic)

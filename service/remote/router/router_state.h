@@ -261,6 +261,11 @@ static inline enum walrus_code answer_failure(const struct shard_answer *answer,
 /* For a lookup or an open. `*shard` is the one that answered; it may be NULL. */
 enum walrus_code names_ask(struct router *router, const struct query *query, enum barrier_reason reason,
                            uint64_t *shard, struct walrus_error *error);
+
+/* The shard on which a name was last found or listed, or 0. It may be wrong. */
+uint64_t names_recall_shard(struct router *router, const char *name);
+void names_note_listed(struct router *router, const char *parent, const char *name, uint64_t shard);
+
 enum walrus_code names_change(struct router *router, const struct mutation *mutation, struct walrus_error *error);
 enum walrus_code names_purge(struct router *router, const struct mutation *purge, struct walrus_error *error);
 

@@ -8,11 +8,20 @@ foreach name, suite : {'Single': 'fs', 'Replaced': 'fs', 'Failover': 'cluster'}
     depends: [walrusfs, walrus_tool] + node_libraries, suite: suite, timeout: 200)
 endforeach
 
+foreach name, classes : {'round trips': ['Counts', 'Spread'], 'reading ahead': ['Listings', 'Reads', 'Jobs']}
+  test('remote ' + name, python, args: [files('test_slow_link.py'), classes], env: client_environment,
+    depends: [walrusfs, walrus_tool] + node_libraries, suite: 'fs', timeout: 200)
+endforeach
+
 test('remote conformance', executable('test_conformance', 'test_conformance.c', link_with: conformance,
   include_directories: test_includes, dependencies: [service_dep, cmocka]), suite: ['unit', 'threads'], timeout: 120)
 
 test('full disk', python, args: files('test_full_disk.py'), env: client_environment,
   depends: [walrusfs, walrus_tool] + node_libraries, suite: 'fs', timeout: 200)
+
+test('remote reading ahead, released', python, args: [files('test_slow_link.py'), 'Released'], suite: 'long', timeout: 600,
+  env: client_environment + {'WALRUS_TEST_BUILD': meson.project_build_root()},
+  depends: [walrusfs, walrus_tool] + node_libraries)
 
 test('remote released', python, args: [files('test_remote.py'), 'Released'], suite: 'long', timeout: 600,
   env: client_environment + {'WALRUS_TEST_BUILD': meson.project_build_root()},

@@ -1,0 +1,454 @@
+#!/usr/bin/env python3
+"""Counts the round trips of a remote mount, and checks that what it asks ahead never shows an outdated state."""
+import contextlib
+import errno
+import os
+import random
+import re
+import shutil
+import sys
+
+from nodes import PATIENCE_SECONDS, WALRUS, numbered, run, run_tests, wait_until
+from released import require_release
+from remote_mount import RemoteMount, credential, url_of
+from sharded import convert, insist
+from test_remote import APPEND, Case, Replacing
+
+LINES = b"".join(b"%d\n" % number for number in range(160_000))  # 1 MB
+BLOCK = (b"x" * 9_999 + b"\n") * 100  # likewise
+AHEAD_BYTES_MAX = 32 << 20
+NOBODY = 65534
+ONE_WAY_SECONDS = 0.002  # so that a caller always has to wait for its reply
+
+
+def figure(remote, name):
+    text = (remote.mount / ".walrus" / "metrics").read_text()
+    return int(re.search(rf"^walrus_remote_{name} (\d+)$", text, re.MULTILINE)[1])
+
+
+def read_rest(descriptor, size=4096):
+    return b"".join(iter(lambda: os.read(descriptor, size), b""))
+
+
+def ls_lists_attributes():
+    """Since version 9.4, ls -l also asks for the list of each file's extended attributes."""
+    version = re.search(r"(\d+)\.(\d+)", run("ls", "--version"))
+    return (int(version[1]), int(version[2])) >= (9, 4)
+
+
+@contextlib.contextmanager
+def as_nobody():
+    os.seteuid(NOBODY)
+    try:
+        yield
+    finally:
+        os.seteuid(0)
+
+
+class Counting:
+    """The same counts hold on every kind of log. They need `self.remote`, and `self.node` with a mount of its own."""
+
+    spread = 0  # how much the cost of reading the count can vary
+
+    @contextlib.contextmanager
+    def at_most(self, limit):
+        """Reading the count takes round trips too. A further one is needed once a second, for the mount's root."""
+        counts = [figure(self.remote, "round_trips_total") for _ in range(3)]
+        began = os.times().elapsed
+        yield
+        count = figure(self.remote, "round_trips_total") - counts[2] - min(counts[1] - counts[0], counts[2] - counts[1])
+        print(f"{count} round trips", file=sys.stderr)
+        self.assertLessEqual(count, limit + self.spread + int(os.times().elapsed - began))
+
+    def check_listing(self, folder, count):
+        names = sorted(f"t{number}" for number in range(count))
+        self.node.walrus("topic", "create", *(os.path.join(folder, name) for name in names))
+        path = self.remote.mount / folder
+        with self.at_most(count + 20), os.scandir(path) as listing:
+            sizes = {entry.name: entry.stat().st_size for entry in listing}
+        self.assertEqual({name: sizes[name] for name in names}, dict.fromkeys(names, 0))
+        for command in ([] if ls_lists_attributes() else ['ls -l "$0"', 'cd "$0" && ls -l']):
+            with self.at_most(count + 20):
+                self.assertIn(" t0\n", run("sh", "-c", command, path))
+
+    def check_lines(self):
+        (self.node.mount / "lines").write_bytes(LINES)
+        path = self.remote.mount / "lines"
+        path.stat()
+        with self.at_most(15):
+            self.assertTrue(run("sed", "-n", "p", path).encode() == LINES)
+        with self.at_most(15):
+            run(sys.executable, "-c", "import sys; assert sum(1 for _ in open(sys.argv[1])) == 160000", path)
+        with self.at_most(15):
+            run("bash", "-c", 'for _ in $(seq 500); do read -r line; done <"$0"; [ "$line" = 499 ]', path)
+
+    def check_cat(self, megabytes, limit):
+        with open(self.node.mount / "large", "ab", buffering=0) as topic:
+            for _ in range(megabytes):
+                topic.write(BLOCK)
+        path = self.remote.mount / "large"
+        path.stat()
+        with self.at_most(limit):
+            self.assertEqual(run("sh", "-c", 'cat "$0" | wc -c', path), f"{megabytes * len(BLOCK)}\n")
+
+    def check_jobs(self):
+        (self.node.mount / "jobs").write_text(numbered("job", 100))
+        self.node.walrus("group", "create", "limited", "--max-deliveries", "3", "--dead-letter", "dead")
+        for group in "", "@limited":
+            self.check_worker(self.open(self.remote.mount / ".work" / group / "jobs", os.O_RDWR))
+
+    def check_worker(self, worker):
+        os.read(worker, 100)
+        os.write(worker, b"ack\n")
+        with self.at_most(2 * 10):
+            for number in range(1, 11):
+                self.assertEqual(os.read(worker, 100), b"job-%03d\n" % number)
+                os.write(worker, b"ack\n")
+
+
+class Slow(Replacing):
+    def setUp(self):
+        super().setUp()
+        self.way.delay = max(self.way.delay, ONE_WAY_SECONDS)
+        self.node = self.server
+        self.own = self.server.mount
+        self.remote = RemoteMount(self.cluster, self.url, *(["allow_other"] if os.geteuid() == 0 else []))
+        self.remote.mount.stat()
+
+    def start_reading(self, path, count=3):
+        """Returns a descriptor for which the mount has read ahead, and what it has read."""
+        reader = self.open(path, os.O_RDONLY)
+        return reader, b"".join(os.read(reader, 4096) for _ in range(count))
+
+    def require_other_users(self):
+        if os.geteuid() != 0:
+            self.skipTest("needs root")
+        self.cluster.root.chmod(0o755)
+
+
+class Counts(Counting, Slow):
+    def test_listing(self):
+        self.check_listing("", 30)
+        self.check_listing("folder", 100)
+
+    def test_reading(self):
+        self.check_lines()
+        self.check_cat(100, 40)
+
+    def test_jobs(self):
+        self.check_jobs()
+
+    def test_jobs_of_another_user_under_a_limit(self):
+        self.require_other_users()
+        (self.own / "jobs").write_text(numbered("job", 20))
+        (self.own / "jobs").chmod(0o666)
+        self.server.walrus("group", "config", "default", "--max-deliveries", "3", "--dead-letter", "dead")
+        with as_nobody():
+            worker = self.open(self.remote.mount / ".work" / "jobs", os.O_RDWR)
+        self.check_worker(worker)
+
+
+class Spread(Counting, Case):
+    def test_a_cluster_and_its_shards(self):
+        self.begin()
+        self.node, = self.cluster.found(1)
+        self.remote = RemoteMount(self.cluster, url_of(self.node.port))
+        self.check_all("before")
+        shutil.rmtree(self.node.mount / "before")
+        self.node.walrus("topic", "rm", "lines", "jobs")
+        self.node.walrus("group", "rm", "limited")
+        self.spread = 8  # the mount asks all shards for their figures, on several threads
+        convert(self.cluster, 3, "--copies", 1)
+        insist(self.node, "topic", "create", "first", done="exists")
+        wait_until(lambda: "first" in os.listdir(self.remote.mount), "the mount reaches the shards")
+        self.check_listing("", 30)
+        self.check_all("after")
+
+    def check_all(self, folder):
+        self.check_listing(folder, 30)
+        self.check_lines()
+        self.check_jobs()
+
+
+class Listings(Slow):
+    """A thread that stats what it has listed sees each change that was acknowledged before the call."""
+
+    def walk(self, mount=None):
+        """Yields the paths of a listing, once the mount asks ahead for the next one."""
+        self.server.walrus("topic", "create", *(f"d/t{number}" for number in range(12)))
+        listing = self.enterContext(os.scandir((mount or self.remote.mount) / "d"))
+        for number, entry in enumerate(listing):
+            if number < 3:
+                entry.stat()
+            else:
+                yield entry.path, self.own / "d" / entry.name
+
+    def test_appends_trims_and_deletions(self):
+        walk = self.walk()
+        path, own = next(walk)
+        os.write(self.open(own, APPEND), b"one\n")
+        self.assertEqual(os.stat(path).st_size, 4)
+        path, own = next(walk)
+        os.write(self.open(own, APPEND), b"one\ntwo\n")
+        self.server.walrus("trim", f"d/{own.name}", "1")
+        self.assertEqual(os.stat(path).st_size, 4)
+        path, own = next(walk)
+        own.unlink()
+        self.assert_fails(errno.ENOENT, os.stat, path)
+        path, own = next(walk)
+        own.unlink()
+        own.mkdir()
+        self.assertTrue(os.path.isdir(path))
+        path, own = next(walk)
+        shutil.rmtree(self.own / "d")
+        self.assert_fails(errno.ENOENT, os.stat, self.remote.mount / "d")
+        self.assert_fails(errno.ENOENT, os.stat, path)
+
+    def test_an_early_answer_serves_only_its_own_system_call(self):
+        walk = self.walk()
+        path, own = next(walk)
+        folder = self.open(self.remote.mount / "d", os.O_PATH)
+        for look in (lambda: os.stat(self.remote.mount / "d")), (lambda: os.fstat(folder)):
+            writer = self.open(own, APPEND)
+            look()  # asks for the next name too
+            os.write(writer, b"one\n")
+            self.assertEqual(os.stat(own.name, dir_fd=folder).st_size, 4)
+            path, own = next(walk)
+
+    def test_a_changed_mode(self):
+        self.require_other_users()
+        walk = self.walk()
+        path, own = next(walk)
+        with as_nobody():
+            os.stat(path)
+        path, own = next(walk)
+        (self.own / "d").chmod(0o700)
+        with as_nobody():
+            self.assert_fails(errno.EACCES, os.stat, path)
+        own.chmod(0o600)
+        self.assertEqual(os.stat(path).st_mode & 0o777, 0o600)
+
+
+class Reads(Slow):
+    def test_any_sizes_and_seeks_give_the_topic(self):
+        seed = random.randrange(1 << 32)
+        print(f"seed {seed}", file=sys.stderr)
+        choose = random.Random(seed).choice
+        self.way.delay = 0
+        text = b"".join(b"%d%s\n" % (n, b"x" * choose([0] * 200 + [50] * 90 + [5000] * 9 + [300_000]))
+                        for n in range(3000))
+        (self.own / "t").write_bytes(text)
+        reader = self.open(self.remote.mount / "t", os.O_RDONLY)
+        offset = 0
+        for _ in range(100):
+            size = choose([1, 100, 4096, 70_000, 1 << 17, 1 << 19])
+            for _ in range(choose([1, 2, 6])):
+                self.assertTrue(os.pread(reader, size, offset) == text[offset:offset + size])
+                offset = (offset + choose([size] * 20 + [size // 2, -size, 1_000_000])) % len(text)
+
+    def test_the_end_has_what_was_acknowledged(self):
+        (self.own / "t").write_bytes(LINES[:50_000] + b"\n")
+        writer = self.open(self.own / "t", APPEND)
+        reader, start = self.start_reading(self.remote.mount / "t")
+        os.write(writer, b"one\n")
+        self.assertTrue(start + os.read(reader, 100_000) == LINES[:50_000] + b"\none\n")
+        os.write(writer, b"two\n")
+        self.assertEqual(os.read(reader, 4096), b"two\n")
+
+    def test_a_trim_overtakes_a_reader_as_on_the_server(self):
+        """The entries have no delimiter, so only the node can tell where the reader's entry ends."""
+        entries = [bytes([65 + n % 26]) * (1 + n * 37 % 900) for n in range(300)]
+        for name, sequence, trimmer in (("some", 100, self.server.walrus), ("all", 300, self.server.walrus),
+                                        ("own", 100, lambda *words: run(WALRUS, "-D", self.remote.mount, *words))):
+            self.server.walrus("topic", "create", "--framing", "write", name)
+            writer = self.open(self.own / name, APPEND)
+            for entry in entries:
+                os.write(writer, entry)
+            readers = [self.start_reading(mount / name)[0] for mount in (self.remote.mount, self.own)]
+            self.assertGreater(figure(self.remote, "read_ahead_bytes"), 0)
+            trimmer("trim", name, sequence)
+            wait_until(lambda: figure(self.remote, "read_ahead_bytes") == 0, "the mount hears of the trim")
+            rest, expected = map(read_rest, readers)
+            self.assertLess(len(expected), sum(map(len, entries[sequence:])) + 900)
+            self.assertTrue(rest == expected)
+            for reader in readers:
+                os.close(reader)
+
+    def test_a_deleted_topic_is_not_mixed_with_its_successor(self):
+        (self.own / "t").write_bytes(LINES)
+        reader, start = self.start_reading(self.remote.mount / "t")
+        (self.own / "t").unlink()
+        (self.own / "t").write_bytes(BLOCK)
+        self.assertTrue((self.remote.mount / "t").read_bytes() == BLOCK)
+        self.assertTrue(start + read_rest(reader) == LINES)
+
+    def test_a_restored_log_shows_none_of_the_lost_bytes(self):
+        kept = b"kept\n" * 4000
+        (self.own / "t").write_bytes(kept)
+        self.server.walrus("backup", self.cluster.root / "copy")
+        os.write(self.open(self.own / "t", APPEND), b"lost\n" * 4000)
+        (self.own / "gone").write_bytes(b"lost\n" * 8000)
+        reader, start = self.start_reading(self.remote.mount / "t")
+        other, _ = self.start_reading(self.remote.mount / "gone")
+        for name in "t", "gone":
+            run(WALRUS, "-D", self.cluster.root / "copy", "produce", name, input="next\n" * 8000)
+        self.come_back_with(self.cluster.root / "copy")
+        os.stat(self.remote.mount / "t")
+        self.assertTrue(start + read_rest(reader) == kept + b"next\n" * 8000)
+        self.assertRaises(OSError, os.read, other, 4096)
+
+    def test_the_memory_is_bounded(self):
+        (self.own / "t").write_bytes(BLOCK * 3)
+        self.way.delay = 0
+        readers = [os.open(self.remote.mount / "t", os.O_RDONLY) for _ in range(45)]
+        for reader in readers:
+            self.assertTrue(os.read(reader, 400_000) + os.read(reader, 400_000) == BLOCK[:800_000])
+        self.assertLessEqual(figure(self.remote, "read_ahead_bytes"), AHEAD_BYTES_MAX)
+        self.assertTrue(read_rest(readers[-1], 400_000) == (BLOCK * 3)[800_000:])
+        for reader in readers:
+            os.close(reader)
+        wait_until(lambda: figure(self.remote, "read_ahead_bytes") == 0, "the memory is free")
+
+    def test_a_changed_mode_and_a_revocation_end_the_reading(self):
+        (self.own / "d").mkdir()
+        (self.own / "d" / "t").write_bytes(LINES)
+        limited = credential(self.cluster, "limited", "read", "--uid", NOBODY)
+        remote = RemoteMount(self.cluster, self.url, name="limited", credential_file=limited)
+        for path in self.own / "d", self.own / "d" / "t":
+            reader, _ = self.start_reading(remote.mount / "d" / "t")
+            mode = path.stat().st_mode
+            path.chmod(0o700)
+            os.statvfs(remote.mount)  # its reply comes after the push
+            self.assert_fails(errno.EACCES, os.read, reader, 4096)
+            path.chmod(mode)
+        reader, _ = self.start_reading(remote.mount / "d" / "t")
+        self.server.walrus("credential", "revoke", "limited")
+        wait_until(lambda: "revoked" in remote.messages(), "the node tells the mount")
+        self.assert_fails(errno.EACCES, os.read, reader, 4096)
+
+
+class Jobs(Slow):
+    def setUp(self):
+        super().setUp()
+        (self.own / "jobs").write_text(numbered("job", 3000))
+        (self.own / "jobs").chmod(0o666)
+
+    def worker(self):
+        """It has done a job, so it takes the next one without reading the group's settings first."""
+        worker = self.open(self.remote.mount / ".work" / "jobs", os.O_RDWR)
+        os.read(worker, 100)
+        os.write(worker, b"ack\n")
+        return worker
+
+    def next_job(self):
+        return os.read(self.open(self.own / ".peek" / "jobs", os.O_RDONLY), 8)
+
+    def test_no_job_is_taken_unasked(self):
+        worker = self.worker()
+        self.start_reading(self.remote.mount / "jobs")
+        self.start_reading(self.remote.mount / ".peek" / "jobs")
+        self.assertEqual(self.next_job(), b"job-001\n")
+        self.assertEqual(os.read(worker, 100), b"job-001\n")
+        self.assertEqual(self.next_job(), b"job-002\n")
+        os.write(worker, b"ack\n")
+        drain = self.open(self.remote.mount / ".drain" / "jobs", os.O_RDONLY)
+        self.assertEqual([os.read(drain, 4096) for _ in range(3)], [b"job-002\n", b"job-003\n", b"job-004\n"])
+        self.assertEqual(self.next_job(), b"job-005\n")
+
+    def test_eight_workers_share_their_round_trips(self):
+        """The node gets all eight takes, and then all eight answers, before any reply arrives."""
+        def together(call, argument, has_arrived):
+            self.way.loses_replies = True
+            results = [self.pool.submit(call, worker, argument) for worker in workers]
+            wait_until(has_arrived, "the node has all requests")
+            self.way.cut()
+            return sorted(result.result(PATIENCE_SECONDS) for result in results)
+
+        workers = [self.worker() for _ in range(8)]
+        jobs = together(os.read, 100, lambda: self.next_job() == b"job-016\n")
+        self.assertEqual(jobs, [b"job-%03d\n" % number for number in range(8, 16)])
+        together(os.write, b"ack\n", lambda: (self.own / ".cursor" / "jobs").read_text() == "16\n")
+
+    def test_the_next_take_follows_a_new_timeout(self):
+        worker = self.worker()
+        self.server.walrus("group", "config", "default", "--job-timeout", "200ms")
+        self.assertEqual(os.read(worker, 100), b"job-001\n")
+        wait_until(lambda: self.next_job() == b"job-001\n", "the job times out")
+
+    def test_a_trim_is_reported_with_the_next_job(self):
+        worker = self.worker()
+        self.server.walrus("trim", "jobs", "5")
+        self.assertEqual(os.read(worker, 100), b"job-005\n")
+        self.assertIn("missed 4 entries", (self.remote.mount / ".walrus" / "errors").read_text())
+
+    def check_limits(self, make_worker):
+        def limit(count):
+            self.server.walrus("group", "config", "default", "--max-deliveries", count, "--dead-letter", "dead")
+
+        def fail(count):
+            for _ in range(count):
+                other = os.open(self.own / ".work" / "jobs", os.O_RDWR)
+                job = os.read(other, 100)
+                os.close(other)
+                wait_until(lambda: self.next_job() == job, "the job is back")
+
+        def work():
+            job = os.read(worker, 100)
+            os.write(worker, b"ack\n")
+            return job
+
+        (self.own / "dead").touch()
+        (self.own / "dead").chmod(0o666)
+        worker = make_worker()
+        limit(1)
+        fail(1)
+        self.assertEqual(work(), b"job-002\n")
+        limit(3)
+        fail(1)
+        self.assertEqual(work(), b"job-003\n")
+        fail(3)
+        self.assertEqual(work(), b"job-005\n")
+        self.assertEqual((self.own / "dead").read_text(), "job-001\njob-004\n")
+        fail(3)
+        return worker
+
+    def test_the_next_take_follows_a_new_limit(self):
+        self.check_limits(self.worker)
+
+    def test_another_user_needs_the_present_right_to_move_a_job(self):
+        def make_worker():
+            with as_nobody():
+                return self.worker()
+
+        self.require_other_users()
+        worker = self.check_limits(make_worker)
+        (self.own / "dead").chmod(0o644)
+        self.assert_fails(errno.EACCES, os.read, worker, 100)
+        self.assertEqual(self.next_job(), b"job-006\n")
+
+
+class Released(Slow):
+    def test_both_versions_read_and_work_together(self):
+        old = require_release("0.2.2")
+        (self.own / "lines").write_bytes(LINES)
+        (self.own / "jobs").write_text(numbered("job", 20))
+        mounts = self.remote.mount, RemoteMount(self.cluster, self.url, name="old", program=old).mount
+        readers = [self.start_reading(mount / "lines") for mount in mounts]
+        jobs = []
+        for program in old, WALRUS:
+            self.server.program = program
+            self.come_back_with(self.server.data)
+            for mount in mounts:
+                self.assertTrue(read_rest(self.open(mount / "lines", os.O_RDONLY)) == LINES)
+                worker = os.open(mount / ".work" / "jobs", os.O_RDWR)
+                for _ in range(5):
+                    jobs.append(os.read(worker, 100).decode())
+                    os.write(worker, b"ack\n")
+                os.close(worker)
+        self.assertEqual("".join(jobs), numbered("job", 20))
+        for reader, start in readers:
+            self.assertTrue(start + read_rest(reader) == LINES)
+
+
+if __name__ == "__main__":
+    run_tests()
