@@ -23,7 +23,8 @@ import time
 from chores import CLOCK_CHORES, FILE_CHORES, start_on_copy
 from damage import HARMS, KINDS, await_healed, await_sound, copy_directory, damage_anywhere, expect_running
 from kafka_load import KAFKA_FAULTS, KafkaLoad, has_kafka, serve_kafka
-from load import APPEND, Load, opened
+from client_files import opened
+from load import APPEND, Load
 from nodes import can_unshare, expect, faketime_library, run, wait_until
 from remote_mount import RemoteMount
 from slips import SLIPS

@@ -9,7 +9,8 @@ import signal
 import time
 
 from damage import copy_directory, expect_running
-from load import APPEND, opened
+from client_files import opened
+from load import APPEND
 from nodes import expect, run, wait_until
 from sharded import insist, read_when_possible
 from striking import empty, groups_in, halt, healing, linger, note, others_of, victim

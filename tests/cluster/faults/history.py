@@ -11,6 +11,11 @@ Write = collections.namedtuple("Write", "topic ids start end ok")
 Read = collections.namedtuple("Read", "topic offset size checksum")
 # `acked` is None if no ack was sent. `ack_start` and `ack_end` then mean nothing.
 Delivery = collections.namedtuple("Delivery", "id start end ack_start ack_end acked")
+# A job of the ordered group. `key` and `due` may be None. At `start`, before its write, the cluster's time was at most
+# `clock`.
+Scheduled = collections.namedtuple("Scheduled", "id key due start clock")
+Turn = collections.namedtuple("Turn", Delivery._fields)  # a delivery of such a job
+CLOCK_SLACK_SECONDS = 0.25  # a node estimates the clocks of the others
 
 
 def ids_of(content):
@@ -66,6 +71,36 @@ def check_deliveries(deliveries, content, waiting):
             expect(name not in waiting, f"{name} is waiting again after its ack")
             expect(all(other.start < holder.end for other in by_id[name]),
                    f"{name} went to another consumer while it was held, or after its ack")
+
+
+def check_turns(jobs, turns, clock_shifts=()):
+    """No job started early, or before the previous job of its key was finished. `jobs` are in their topic's order."""
+    by_id = collections.defaultdict(list)
+    for turn in turns:
+        by_id[turn.id].append(turn)
+    acknowledged = {turn.id for turn in turns if turn.acked is not None}
+    check_deliveries(turns, "\n".join(job.id for job in jobs).encode(), {job.id for job in jobs} - acknowledged)
+    previous = {}
+    for job in jobs:
+        before, previous[job.key] = previous.get(job.key), job.id
+        if not by_id[job.id]:
+            continue
+        started = min(turn.end for turn in by_id[job.id])
+        if job.key is not None and before is not None:
+            expect(any(turn.acked is not None and turn.ack_start < started for turn in by_id[before]) and
+                   all(turn.start < started for turn in by_id[before]),
+                   f"{job.id} started before {before} of the key {job.key} was finished")
+        if job.due is not None and not any(job.start < end and start < started for start, end in clock_shifts):
+            early_seconds = job.due - (job.clock + started - job.start)
+            expect(early_seconds < CLOCK_SLACK_SECONDS, f"{job.id} started {early_seconds:.3f} s before it was due")
+
+
+def unfinished_jobs(jobs, turns, clock):
+    """The jobs that got no ack, and those of them that must be deliverable when the cluster's time is `clock`."""
+    acknowledged = {turn.id for turn in turns if turn.acked is not None}
+    left = [job for job in jobs if job.id not in acknowledged]
+    heads = {job.key or (job.id,): job for job in reversed(left)}
+    return left, [job for job in heads.values() if job.due is None or job.due <= clock]
 
 
 def check_history(events, contents, waiting):

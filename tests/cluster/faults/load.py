@@ -3,7 +3,7 @@
 Each is a process of its own, because a request to a suspended node blocks its caller.
 """
 import contextlib
-import errno
+import functools
 import itertools
 import multiprocessing
 import os
@@ -12,6 +12,8 @@ import random
 import time
 import zlib
 
+import turns
+from client_files import opened, timed_write
 from history import Delivery, Read, Write
 from nodes import PATIENCE_SECONDS, expect, wait_until
 
@@ -19,27 +21,6 @@ TOPICS = ("lines", "left", "right", "jobs")
 CHURN = "churn"  # large entries under a byte limit, which cause snapshots and free space
 GROUP = "workers"
 APPEND = os.O_WRONLY | os.O_APPEND
-
-
-@contextlib.contextmanager
-def opened(path, flags):
-    """Never creates a file, so nothing lands below the mount point of a node that is down."""
-    descriptor = os.open(path, flags)
-    try:
-        yield descriptor
-    finally:
-        with contextlib.suppress(OSError):
-            os.close(descriptor)
-
-
-def timed_write(descriptor, text):
-    """The last item is True for success, None for a full disk, and False for any other failure."""
-    start = time.monotonic()
-    try:
-        ok = os.write(descriptor, text.encode()) == len(text)
-    except OSError as error:
-        ok = None if error.errno == errno.ENOSPC else False
-    return start, time.monotonic(), ok
 
 
 def write_lines(mount, names, record, folder=""):
@@ -108,13 +89,18 @@ class Load:
             first.walrus("topic", "create", topic, "--retention", "age:1d" if topic in ("lines", "left") else "all")
         first.walrus("topic", "create", CHURN, "--retention", "bytes:256K")
         first.walrus("group", "create", GROUP)
+        self.more_actions = [], [], []
+        if turns.create_group(first):
+            first.walrus("topic", "create", turns.TOPIC, "--retention", "all")
+            self.more_actions = [functools.partial(turns.write_jobs, cluster.root)], [turns.work], [turns.work]
         self.cluster, self.stop, self.clients = cluster, multiprocessing.Event(), []
         for node in cluster.nodes:
             self.add(node)
 
     def add(self, node, never_fails=False):
         """`node` may be a remote mount. With `never_fails`, only a full disk may fail its writes."""
-        for actions in ([write_lines, write_batch], [write_lines, write_churn], [consume, consume, read_tail]):
+        common_actions = [write_lines, write_batch], [write_lines, write_churn], [consume, consume, read_tail]
+        for actions in map(list.__add__, common_actions, self.more_actions):
             name = f"c{len(self.clients)}"
             path = self.cluster.root / f"events-{name}"
             process = multiprocessing.Process(target=client, args=(actions, node.mount, name, self.stop, path),

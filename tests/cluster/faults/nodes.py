@@ -254,6 +254,7 @@ class Cluster(contextlib.ExitStack):
         self.nodes = []
         self.names = 0
         self.switch = None
+        self.clock_shifts = []  # when each change of all clocks began and ended
 
     def __exit__(self, kind, error, trace):
         for node in self.nodes if error else []:

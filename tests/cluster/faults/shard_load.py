@@ -12,9 +12,10 @@ import pickle
 import random
 import time
 
+import turns
+from client_files import opened, timed_write
 from history import Delivery, Write, check_history, check_writes, ids_of
-from load import (APPEND, CHURN, GROUP, TOPICS, client, consume, opened, read_tail, timed_write, write_batch,
-                  write_churn, write_lines)
+from load import APPEND, CHURN, GROUP, TOPICS, client, consume, read_tail, write_batch, write_churn, write_lines
 from nodes import PATIENCE_SECONDS, expect, wait_until
 from sharded import await_balanced, folders_of, insist, name_on_each_shard, places, read_when_possible
 
@@ -81,10 +82,11 @@ class ShardLoad:
         self.cluster, self.folders, self.clients, self.stop = cluster, [], [], multiprocessing.Event()
         (cluster.root / "deleted").mkdir()
         insist(cluster.nodes[0], "group", "create", GROUP, done="exists")
+        self.has_turns = turns.create_group(cluster.nodes[0])
 
     def use(self, folder):
         node = self.cluster.nodes[0]
-        for topic in ("probe", *TOPICS, CHURN):
+        for topic in ("probe", *TOPICS, CHURN, turns.TOPIC):
             insist(node, "topic", "create", f"{folder}/{topic}", "--retention",
                    "bytes:256K" if topic == CHURN else "all", done="exists")
         wait_until(lambda: append_probe(node, folder, FIRST_LINE), "the probe has its first line")
@@ -98,8 +100,10 @@ class ShardLoad:
         def anywhere(*actions):
             return [functools.partial(on_any_shard, action, self.folders) for action in actions]
 
-        for actions in (anywhere(write_lines, write_batch), anywhere(write_lines, write_churn, look),
-                        anywhere(consume, read_tail), anywhere(consume, write_lines, look),
+        write_jobs = [functools.partial(turns.write_jobs, self.cluster.root)] if self.has_turns else []
+        work = [turns.work] if self.has_turns else []
+        for actions in (anywhere(write_lines, write_batch, *write_jobs), anywhere(write_lines, write_churn, look),
+                        anywhere(consume, read_tail, *work), anywhere(consume, write_lines, look, *work),
                         [create_and_delete, create_again, create_again], [create_again, *anywhere(write_batch)]):
             name = f"c{len(self.clients)}"
             path = self.cluster.root / f"events-{name}"
@@ -165,6 +169,7 @@ class ShardLoad:
         self.settle()
         for folder in self.folders:
             self.check_folder(folder, events[folder])
+        in_order = sum(turns.judge_turns(self.cluster, events[folder], folder) for folder in self.folders)
         self.check_names(events[""], places(await_balanced(self.cluster)))
         insist(self.cluster.nodes[0], "cluster", "verify")
         for node in self.cluster.nodes:
@@ -179,4 +184,4 @@ class ShardLoad:
         written = sum(bool(write.ok) for write in writes)
         expect(written > 0 and acks > 0, "the clients got nothing done")
         return (f"{written} writes acknowledged, {len(writes) - written} failed, {acks} jobs done, "
-                f"{len({write.topic for write in events['']})} names created again")
+                f"{in_order} ordered ones, {len({write.topic for write in events['']})} names created again")

@@ -10,7 +10,8 @@ import threading
 import time
 import unittest
 
-from load import APPEND, GROUP, opened
+from client_files import opened
+from load import APPEND, GROUP
 from nodes import PATIENCE_SECONDS, Cluster, expect, numbered, run_tests, wait_until
 from shard_load import ShardLoad
 from sharded import (FLAGS, await_balanced, await_status, convert, fill, folders_of, holders, insist,

@@ -27,9 +27,13 @@ class CampaignCluster(Cluster, abc.ABC):
         return node
 
     def shift_clocks(self, seconds):
+        start = time.monotonic()
         self.clock_offset_seconds += seconds
         for node in self.nodes:
             node.set_clock(self.clock_offset_seconds)
+        (self.root / "new-offset").write_text(str(self.clock_offset_seconds))
+        (self.root / "new-offset").replace(self.root / "clock-offset")  # for the clients of turns.py
+        self.clock_shifts.append((start, time.monotonic()))
 
     @abc.abstractmethod
     def settle(self):

@@ -2,7 +2,7 @@
 """The history checker accepts a correct history and finds each kind of fault."""
 import unittest
 
-from history import Delivery, Read, Write, check_history
+from history import Delivery, Read, Scheduled, Turn, Write, check_history, check_turns, unfinished_jobs
 from nodes import Finding
 
 EVENTS = [
@@ -44,6 +44,36 @@ class Checker(unittest.TestCase):
         self.finds("while it was held", [Delivery("j", 5.2, 5.5, 0, 0, None)])
         self.finds("waiting again", waiting=("j", "k"))
         self.finds("without an ack", waiting=())
+
+
+class Turns(unittest.TestCase):
+    JOBS = [Scheduled("a1", "a", None, 0, 100), Scheduled("b1", "b", 110, 0, 100), Scheduled("a2", "a", None, 0, 100),
+            Scheduled("b2", "b", None, 0, 100), Scheduled("x", None, None, 0, 100), Scheduled("y", None, None, 0, 100)]
+    DONE = Turn("a1", 1, 2, 3, 4, True)
+
+    def finds(self, message, *turns):
+        with self.assertRaisesRegex(Finding, message):
+            check_turns(self.JOBS, turns)
+
+    def test_a_correct_history_passes(self):
+        check_turns(self.JOBS, [Turn("y", 0, 1, 0, 0, None), self.DONE._replace(acked=False),
+                                Turn("a2", 1, 3.5, 0, 0, None), Turn("b1", 1, 10, 11, 12, True)])
+        check_turns(self.JOBS, [Turn("b1", 1, 5, 0, 0, None)], clock_shifts=[(2, 3)])
+
+    def test_order(self):
+        self.finds("a2 started before a1", Turn("a2", 1, 2, 0, 0, None))
+        self.finds("a2 started before a1", self.DONE, Turn("a2", 1, 2.5, 0, 0, None))
+        self.finds("a2 started before a1", self.DONE._replace(acked=False), Turn("a2", 5, 6, 0, 0, None),
+                   Turn("a1", 7, 8, 9, 10, True))
+        self.finds("after its ack", self.DONE, Turn("a1", 5, 6, 0, 0, None))
+
+    def test_due_times(self):
+        self.finds("b1 started 1.000 s before it was due", Turn("b1", 1, 9, 0, 0, None))
+
+    def test_what_must_be_deliverable(self):
+        for clock, expected in (109, {"a2", "x", "y"}), (110, {"a2", "b1", "x", "y"}):
+            left, may_start = unfinished_jobs(self.JOBS, [self.DONE], clock)
+            self.assertEqual((left, {job.id for job in may_start}), (self.JOBS[1:], expected))
 
 
 if __name__ == "__main__":

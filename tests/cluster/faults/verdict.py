@@ -2,8 +2,10 @@
 import json
 import os
 
+import turns
 from history import Delivery, Write, check_history, ids_of
-from load import APPEND, CHURN, GROUP, TOPICS, opened
+from client_files import opened
+from load import APPEND, CHURN, GROUP, TOPICS
 from nodes import WALRUS, expect, run, wait_until
 
 
@@ -67,6 +69,7 @@ def judge(cluster, events, segment_entries):
         return int((first.mount / ".cursor" / f"@{GROUP}" / "jobs").read_text()) == contents["jobs"].count(b"\n")
     wait_until(drained, "the group has finished")
     check_history(events, contents, set(waiting))
+    in_order = turns.judge_turns(cluster, events) if (first.mount / turns.TOPIC).exists() else "no"
     for node in cluster.nodes:
         node.stop()
     for node in cluster.nodes:
@@ -76,4 +79,4 @@ def judge(cluster, events, segment_entries):
     written = sum(bool(write.ok) for write in writes)
     expect(written > 0 and acks > 0, "the clients got nothing done")
     return (f"{written} writes acknowledged, {len(writes) - written} failed, "
-            f"{acks} jobs done, {sealed} segments sealed")
+            f"{acks} jobs done, {in_order} ordered ones, {sealed} segments sealed")
