@@ -97,4 +97,20 @@ produce alone a1 a2 b1
 # shellcheck disable=SC2016 # the job's shell expands these
 expect "without a daemon" "a1 a1 a2" "$("$WALRUS" consume -g in-turn alone 2>/dev/null \
     --exec 'read -r job; echo "$job"; [ "$job.$WALRUS_ENTRY_DELIVERY" != a1.1 ]' | grep a | xargs)"
+
+# ---- A held job stops its key through a restart of the daemon.
+start -o retention=all
+produce restarted a1 a2 b1 b2
+exec 5<>"$MNT/.work/@in-turn/restarted" 6<>"$MNT/.work/@in-turn/restarted"
+expect "before the restart" "a1 b1" "$(next 5) $(next 6)"
+"$WALRUS" restart "$MNT" 2>/dev/null 5>&- 6>&- || fail "restart"
+echo ack >&6
+expect "after the restart" "b2 " "$(next 6) $(cat "$MNT/.drain/@in-turn/restarted")"
+echo ack >&5
+expect "after the held job" a2 "$(next 5)"
+exec 5>&- 6>&-
+"$WALRUS" umount "$MNT" || fail "umount" # the successor is not a child of ours
+wait "$DAEMON"
+DAEMON=
+stop_server TERM
 finish
