@@ -126,6 +126,11 @@ def main_pid(machine, unit):
     return machine.sh(f"systemctl show --value -p MainPID {unit}")
 
 
+def daemon_pid(machine, name):
+    """The daemon of a local log. The main process of its unit is the keeper."""
+    return machine.sh(f"grep -o '[0-9]*' /var/lib/walrus/{name}/lock | head -n 1")
+
+
 def edit_unit(machine, unit, settings):
     """What `systemctl edit` does, without its editor."""
     machine.write(f"/etc/systemd/system/{unit}.service.d/override.conf", settings)
@@ -150,9 +155,14 @@ def try_unit(machine):
     wait_for(lambda: main_pid(machine, unit) != killed and machine.succeeds(f"grep one {topic}"), "a new daemon")
 
     step("running.md: an upgrade keeps files open")
-    old = main_pid(machine, unit)
+    keeper, old = main_pid(machine, unit), daemon_pid(machine, "orders")
     machine.sh(f"exec 3>>{topic}; echo two >&3; dpkg -i walrusfs_*.deb 3>&-; echo three >&3")
-    wait_for(lambda: main_pid(machine, unit) not in (old, "0"), "systemd to follow the new daemon")
+    wait_for(lambda: daemon_pid(machine, "orders") not in (old, ""), "a new daemon")
+    expect("the unit's main process", keeper, main_pid(machine, unit))
+
+    step("running.md: a revival keeps files open")
+    machine.sh(f"exec 3<{topic}; kill -9 {daemon_pid(machine, 'orders')}; grep three <&3")
+    expect("the unit's main process", keeper, main_pid(machine, unit))
 
     step("running.md: another user")
     machine.sh(add_user)
@@ -189,7 +199,7 @@ def try_fstab(machine):
 def for_node(machine, text):
     """The page's flags with this machine's id and address."""
     text = re.sub(r"--node-id \d+", f"--node-id {machine.number}", text)
-    return re.sub(r"--raft-host [\d.]+", f"--raft-host {machine.address}", text)
+    return re.sub(r"(--raft-host|--client-host) [\d.]+", rf"\1 {machine.address}", text)
 
 
 def check_cluster(machines, place, entry):
