@@ -67,8 +67,13 @@ static void reply_node_by_id(struct request *request)
 
 static void reply_lookup(struct request *request, const struct node *parent)
 {
+    char name[WALRUS_NAME_MAX + 1];
+    struct node_place place;
     struct stat st;
     struct node *recalled = listing_walk_look_up(request, parent, &st);
+    if (recalled == NULL && attributes_recall(request->fs, parent, request->name, name, &place, &st)) {
+        recalled = node_table_look_up(&request->fs->nodes, &place, fuse_req_ctx(request->req)->pid);
+    }
     if (recalled == NULL) {
         reply_name(request, parent);
         return;

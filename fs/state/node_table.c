@@ -242,6 +242,9 @@ struct node *node_table_find(struct node_table *table, uint64_t node_id)
 static bool may_share(const struct node_entry *entry, const struct node_place *place, pid_t caller,
                       uint64_t looked_up_ns)
 {
+    if (place->is_private && (entry->last_caller != caller || entry->node.open_count > 0)) {
+        return false;
+    }
     return entry->writer_count == 0 && entry->node.base_offset == place->base_offset &&
            (entry->last_caller == caller || looked_up_ns - entry->last_lookup_ns > ABOUT_TO_OPEN_NS);
 }

@@ -62,6 +62,7 @@ struct node_place {
     const char *group;
     uint64_t group_id;
     uint64_t base_offset;
+    bool is_private; /* the caller gets a node that is not open, and that no other caller is about to open */
 };
 
 /* Of a node, for those who have no request that names it. */

@@ -12,6 +12,7 @@
 #include "fs/transport/request.h"
 #include "fs/views/view.h"
 #include "service/base/clock.h"
+#include "service/remote/router/router.h"
 
 #define PREFERRED_BYTES (128 << 10) /* where a read gives one entry, room for more only costs */
 #define NAMESPACE_TIMEOUT_S 1.0
@@ -230,6 +231,41 @@ static int find_view(struct fs *fs, struct node_place *place, struct stat *st)
     return 0;
 }
 
+/*
+ * The kernel sends the writes of a node one at a time. On a remote mount a lookup is a round trip ahead of its open, so
+ * the node table cannot tell by the time who is about to write.
+ */
+static bool is_far_worker(const struct fs *fs, const struct node *node)
+{
+    return fs->options->is_remote && view_of(node)->has_workers;
+}
+
+bool attributes_recall(struct fs *fs, const struct node *parent, const char *name, char joined[WALRUS_NAME_MAX + 1],
+                       struct node_place *place, struct stat *st)
+{
+    struct service_topic *topic = NULL;
+    struct walrus_topic_info info;
+    if (!is_far_worker(fs, parent) || name_join(parent, name, joined) != 0 ||
+        !router_open_known(fs->log, joined, &topic)) {
+        return false;
+    }
+    bool could_wait = service_thread_may_wait(false);
+    bool is_known = service_topic_info(topic, &info, NULL) == WALRUS_OK;
+    (void)service_thread_may_wait(could_wait);
+    service_topic_close(topic);
+    if (is_known) {
+        *place = (struct node_place){.view = parent->view,
+                                     .kind = WALRUS_NODE_TOPIC,
+                                     .id = info.id,
+                                     .name = joined,
+                                     .group = parent->group,
+                                     .group_id = parent->group_id,
+                                     .is_private = true};
+        fill_topic(place, &info, st);
+    }
+    return is_known;
+}
+
 int attributes_find(struct fs *fs, const struct node *parent, const char *name, char joined[WALRUS_NAME_MAX + 1],
                     struct node_place *place, struct stat *st)
 {
@@ -243,6 +279,7 @@ int attributes_find(struct fs *fs, const struct node *parent, const char *name, 
     place->view = parent->view;
     place->group = parent->group;
     place->group_id = parent->group_id;
+    place->is_private = is_far_worker(fs, parent);
     int status;
     if (name[0] == '@' && view_holds_groups(parent)) {
         place->group = name + 1;
@@ -301,6 +338,9 @@ int attributes_of_node(struct fs *fs, const struct node *node, struct stat *st)
     bool gone = status == ENOENT || status == ENOTDIR || (status == 0 && place.id != node->id);
     if (!gone) {
         return status;
+    }
+    if (is_far_worker(fs, node) && atomic_load(&node->open_count) == 0) {
+        return ESTALE; /* its lookup may have come from memory */
     }
     /* fstat(2) of a deleted topic comes without the open file. */
     struct walrus_topic_info info;

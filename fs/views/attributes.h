@@ -28,6 +28,15 @@ int attributes_find(struct fs *fs, const struct node *parent, const char *name, 
                     struct node_place *place, struct stat *st);
 
 /*
+ * As attributes_find(), for a worker's file on a remote mount that has the topic open. It asks no node, so the kernel
+ * must get no timeout: its GETATTR then checks the topic. False if it does not apply.
+ *
+ * A shell opens with O_CREAT, so the kernel looks the name up under the directory's lock, one worker at a time.
+ */
+bool attributes_recall(struct fs *fs, const struct node *parent, const char *name, char joined[WALRUS_NAME_MAX + 1],
+                       struct node_place *place, struct stat *st);
+
+/*
  * Whether a name was a namespace when it was last found or listed. That only decides which question is asked first, so
  * the answer may be wrong.
  */

@@ -137,8 +137,10 @@ static enum walrus_code answer(struct service *service, struct query *query, str
 {
     enum walrus_code code = find_answer(service, query, error);
     /* The caller may ask why, and a trim that came after the known info must show then. */
-    if (code != WALRUS_OK)
+    if (code != WALRUS_OK && code != WALRUS_E_WOULD_BLOCK)
         topics_outdate_for_thread();
+    if (code != WALRUS_OK && code != WALRUS_E_WOULD_BLOCK && query->kind == QUERY_TOPIC_OPEN && query->name != NULL)
+        topics_forget_name(service->own, query->name);
     return code;
 }
 

@@ -208,6 +208,13 @@ void topics_wake_all_locked(struct client *client)
         wake_locked(client, known);
 }
 
+/* Padding could make equal infos differ, which costs only a request. */
+static bool is_same_info(const struct walrus_topic_info *one, const struct walrus_topic_info *other)
+{
+    /* NOLINTNEXTLINE(bugprone-suspicious-memory-comparison,cert-exp42-c,cert-flp37-c) */
+    return memcmp(one, other, sizeof *one) == 0;
+}
+
 /* `asked_ns` is 0 for a push. An overtaken push does no harm, because another one follows it. */
 static void note_locked(struct known_topic *known, const struct walrus_topic_info *info, uint64_t connection,
                         uint64_t asked_ns)
@@ -219,6 +226,9 @@ static void note_locked(struct known_topic *known, const struct walrus_topic_inf
     if (known->is_gone || (known->is_unconfirmed && info->created_ns != known->created_ns))
         return;
     known->has_gaps = known->has_gaps || info->gone_entries > 0;
+    /* The known info says the same or is a later one, so it includes all that this one does. */
+    if (!is_newer && connection == known->connection && (info->next_sequence < end || is_same_info(info, &known->info)))
+        known->asked_ns = MAX(known->asked_ns, asked_ns);
     if (!is_newer)
         return;
     known->info = *info;
@@ -446,6 +456,13 @@ bool topics_open_known(struct client *client, const char *name, struct service_t
     if (made != NULL)
         *topic = made;
     return made != NULL;
+}
+
+void topics_forget_name(struct client *client, const char *name)
+{
+    pthread_mutex_lock(&client->mutex);
+    unname_locked(client, find_name_locked(client, name));
+    pthread_mutex_unlock(&client->mutex);
 }
 
 struct service_topic *topics_copy(const struct service_topic *topic)

@@ -85,6 +85,9 @@ enum walrus_code router_keep_together(struct service *service, char *const *name
  */
 void router_look_early(struct service *service, const char *name, bool is_namespace);
 
+/* Opens a topic that a remote router's client watches, without asking. The name may be outdated. Never waits. */
+bool router_open_known(struct service *service, const char *name, struct service_topic **topic);
+
 uint64_t router_topic_shard(const struct service_topic *topic);
 bool router_is_sharded(struct service *service);
 

@@ -226,13 +226,26 @@ void router_cut_off(struct service *router)
     (void)shutdown(face->fd, SHUT_RDWR);
 }
 
+/* 0 if it is not known, or if this is no remote router. */
+static uint64_t recall_shard(struct service *service, const char *name)
+{
+    if (service->backend != &remote_backend)
+        return 0;
+    return router_has_shards(service->own) ? names_recall_shard(service->own, name) : FIRST_SHARD;
+}
+
+bool router_open_known(struct service *service, const char *name, struct service_topic **topic)
+{
+    const struct query open = {QUERY_TOPIC_OPEN, .name = name, .at_hand = true, .opened = topic};
+    uint64_t shard = recall_shard(service, name);
+    return shard != 0 && shard_ask(service->own, shard, &open, BARRIER_NONE, &(struct walrus_error){0}) == WALRUS_OK;
+}
+
 void router_look_early(struct service *service, const char *name, bool is_namespace)
 {
     struct router *router = service->own;
     struct route *route;
-    if (service->backend != &remote_backend)
-        return;
-    uint64_t shard = router_has_shards(router) ? names_recall_shard(router, name) : FIRST_SHARD;
+    uint64_t shard = recall_shard(service, name);
     if (shard == 0 || route_enter(&router->shards[shard], USE_READ, &route, NULL) != WALRUS_OK)
         return;
     client_ask_early(route->service, &(struct query){is_namespace ? QUERY_LOOKUP : QUERY_TOPIC_OPEN, .name = name});

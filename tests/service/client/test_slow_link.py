@@ -138,6 +138,16 @@ class Counts(Counting, Slow):
     def test_jobs(self):
         self.check_jobs()
 
+    def test_a_busy_topic_costs_no_more(self):
+        """Each reply comes after the push of an append."""
+        writer = self.open(self.own / "t", APPEND | os.O_CREAT)
+        reader = self.open(self.remote.mount / "t", os.O_RDONLY)
+        with self.at_most(2 * 10):
+            for count in range(1, 11):
+                os.write(writer, b"\n")
+                self.assertEqual(os.stat(self.remote.mount / "t").st_size, count)
+        self.assertEqual(os.read(reader, 100), b"\n" * 10)
+
     def test_jobs_of_another_user_under_a_limit(self):
         self.require_other_users()
         (self.own / "jobs").write_text(numbered("job", 20))
@@ -368,6 +378,19 @@ class Jobs(Slow):
         jobs = together(os.read, 100, lambda: self.next_job() == b"job-016\n")
         self.assertEqual(jobs, [b"job-%03d\n" % number for number in range(8, 16)])
         together(os.write, b"ack\n", lambda: (self.own / ".cursor" / "jobs").read_text() == "16\n")
+
+    def test_a_further_worker_finds_the_topic_as_it_is_now(self):
+        """The mount has the topic open. With this delay, each call begins before the push of the change arrives."""
+        own, path = self.own / "jobs", self.remote.mount / ".work" / "jobs"
+        self.worker()
+        self.way.delay = 0.03
+        own.chmod(0o600)
+        self.assertEqual(path.stat().st_mode & 0o777, 0o600)
+        own.unlink()
+        own.write_text("new\n")
+        self.assertEqual(os.read(self.open(path, os.O_RDWR | os.O_CREAT), 100), b"new\n")
+        own.unlink()
+        self.assert_fails(errno.ENOENT, os.stat, path)
 
     def test_the_next_take_follows_a_new_timeout(self):
         worker = self.worker()
