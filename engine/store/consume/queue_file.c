@@ -10,6 +10,7 @@
 #include "base/error.h"
 #include "base/stamp.h"
 #include "format/file_header.h"
+#include "store/claims/compaction.h"
 #include "store/consume/queue_file.h"
 
 /* Records overwrite zeros, so that their sync needs no journal commit of the file system. */
@@ -23,10 +24,10 @@ struct queue_stream {
     _Atomic uint64_t floor;
     UT_hash_handle hh;
     bool insert_failed;
-    /* What the file says. Filled only while it is loaded or compacted. */
+    /* What the file says. Filled only while it is loaded, or compacted. */
     struct claims claims;
+    struct compaction compaction;
     struct queue_totals totals;
-    uint64_t folded_floor;
 };
 
 static const uint8_t zeros[GROW_BYTES];
@@ -119,18 +120,25 @@ static int scan(struct io_file *from, uint64_t log_id, uint64_t end, record_visi
     return rc;
 }
 
-static int fold_record(const struct queue_record *record, uint64_t place, void *context)
+/* Adds the record to the totals of its stream. Returns that stream if the record has a range, or else NULL. */
+static struct queue_stream *fold_totals(const struct queue_file *file, const struct queue_record *record)
 {
-    (void)place;
-    struct queue_stream *stream = record ? find_stream(context, &record->key) : NULL;
+    struct queue_stream *stream = record ? find_stream(file, &record->key) : NULL;
     if (!stream || record->kind == QUEUE_MOVING)
-        return 0;
+        return NULL;
     if (record->kind == QUEUE_TOTALS) {
         stream->totals = record->totals;
-        return 0;
+        return NULL;
     }
     stream->totals.dead_letters += record->kind == QUEUE_MOVED;
-    return claims_apply(&stream->claims, record) ? 0 : -ENOMEM;
+    return stream;
+}
+
+static int fold_record(const struct queue_record *record, uint64_t place, void *file)
+{
+    (void)place;
+    struct queue_stream *stream = fold_totals(file, record);
+    return !stream || claims_apply(&stream->claims, record) ? 0 : -ENOMEM;
 }
 
 static void drop_folds(struct queue_file *file)
@@ -142,12 +150,40 @@ static void drop_folds(struct queue_file *file)
 /* Fills the claims and totals of every stream from the file. */
 static int fold(struct queue_file *file)
 {
+    for (struct queue_stream *stream = file->streams; stream; stream = stream->hh.next)
+        stream->claims = (struct claims){.position.sequence = atomic_load(&stream->floor)};
+    return scan(file->file, file->log_id, file->end, fold_record, file);
+}
+
+static int gather_done(const struct queue_record *record, uint64_t place, void *file)
+{
+    (void)place;
+    struct queue_stream *stream = fold_totals(file, record);
+    if (!stream || record->kind == QUEUE_DELIVERIES)
+        return 0;
+    return compaction_add_done(&stream->compaction, record->range.first, record->range.end) ? 0 : -ENOMEM;
+}
+
+static int gather_deliveries(const struct queue_record *record, uint64_t place, void *file)
+{
+    (void)place;
+    struct queue_stream *stream = record && record->kind == QUEUE_DELIVERIES ? find_stream(file, &record->key) : NULL;
+    return !stream || compaction_add_deliveries(&stream->compaction, record) ? 0 : -ENOMEM;
+}
+
+/* Fills the compaction and totals of every stream from the file. */
+static int gather(struct queue_file *file)
+{
     for (struct queue_stream *stream = file->streams; stream; stream = stream->hh.next) {
-        stream->folded_floor = atomic_load(&stream->floor);
-        stream->claims = (struct claims){.position.sequence = stream->folded_floor};
+        stream->compaction.floor = atomic_load(&stream->floor);
         stream->totals = (struct queue_totals){0};
     }
-    return file->file ? scan(file->file, file->log_id, file->end, fold_record, file) : 0;
+    if (!file->file)
+        return 0;
+    int rc = scan(file->file, file->log_id, file->end, gather_done, file);
+    for (struct queue_stream *stream = file->streams; stream; stream = stream->hh.next)
+        compaction_merge(&stream->compaction);
+    return rc == 0 ? scan(file->file, file->log_id, file->end, gather_deliveries, file) : rc;
 }
 
 /* ---- writing ---- */
@@ -191,29 +227,41 @@ static int write_records(const struct queue_file *file, struct io_file *to, cons
     return rc;
 }
 
-static int write_fold(const struct queue_file *file, struct io_file *to, const struct queue_stream *stream,
-                      uint64_t *end)
+struct rewriting {
+    const struct queue_file *file;
+    struct io_file *to;
+    const struct queue_stream *stream;
+    uint64_t *end;
+};
+
+static int write_more(const struct queue_records *records, void *context)
 {
-    struct queue_records records = {0};
-    claims_list_done(&stream->claims, stream->folded_floor, UINT64_MAX, &records);
-    claims_list_deliveries(&stream->claims, stream->folded_floor, UINT64_MAX, 0, 0, &records);
-    if (!bytes_are_zero(&stream->totals, sizeof(stream->totals)))
-        queue_records_add(&records, &(struct queue_record){.kind = QUEUE_TOTALS, .totals = stream->totals});
-    int rc = records.failed ? -ENOMEM : write_records(file, to, &stream->key, records.items, records.count, *end);
-    *end += records.count * QUEUE_RECORD_BYTES;
-    queue_records_free(&records);
+    const struct rewriting *rewriting = context;
+    uint64_t place = *rewriting->end;
+    *rewriting->end += records->count * QUEUE_RECORD_BYTES;
+    return write_records(rewriting->file, rewriting->to, &rewriting->stream->key, records->items, records->count, place);
+}
+
+static int write_stream(struct rewriting rewriting)
+{
+    struct queue_record totals = {.kind = QUEUE_TOTALS, .totals = rewriting.stream->totals};
+    int rc = compaction_list(&rewriting.stream->compaction, write_more, &rewriting);
+    if (rc == 0 && !bytes_are_zero(&totals.totals, sizeof(totals.totals)))
+        rc = write_more(&(struct queue_records){.items = &totals, .count = 1}, &rewriting);
     return rc;
 }
 
 static int write_compact(struct queue_file *file, struct io_file *to, uint64_t *end)
 {
-    int rc = fold(file);
+    int rc = gather(file);
     *end = FILE_HEADER_BYTES;
     if (rc == 0)
         rc = write_header(file, to);
-    for (const struct queue_stream *stream = file->streams; rc == 0 && stream; stream = stream->hh.next)
-        rc = write_fold(file, to, stream, end);
-    drop_folds(file);
+    for (struct queue_stream *stream = file->streams; stream; stream = stream->hh.next) {
+        if (rc == 0)
+            rc = write_stream((struct rewriting){file, to, stream, end});
+        compaction_free(&stream->compaction);
+    }
     if (rc == 0)
         rc = write_zeros(to, *end, round_up(*end + 1, GROW_BYTES));
     return rc == 0 ? sync_figures_note_error(file->figures, to->ops->sync(to)) : rc;

@@ -1,4 +1,5 @@
 plain_tests += {
+  'compaction': files('test_compaction.c'),
   'outstanding': files('test_outstanding.c'),
 }
 on_backends += {

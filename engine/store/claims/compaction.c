@@ -1,0 +1,119 @@
+#include "store/claims/compaction.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+#include "base/bytes.h"
+
+#define RECORDS_AT_ONCE 1024U
+
+bool compaction_add_done(struct compaction *compaction, uint64_t first, uint64_t end)
+{
+    if (end <= compaction->floor)
+        return true;
+    if (compaction->done_count == compaction->done_capacity) {
+        size_t capacity = compaction->done_capacity > 0 ? compaction->done_capacity * 2 : 64;
+        struct walrus_run *grown = realloc(compaction->done, capacity * sizeof(*grown));
+        if (!grown)
+            return false;
+        compaction->done = grown;
+        compaction->done_capacity = capacity;
+    }
+    compaction->done[compaction->done_count++] = (struct walrus_run){max_u64(first, compaction->floor), end};
+    return true;
+}
+
+static int compare_runs(const void *a, const void *b)
+{
+    const struct walrus_run *one = a;
+    const struct walrus_run *other = b;
+    return (one->first > other->first) - (one->first < other->first);
+}
+
+void compaction_merge(struct compaction *compaction)
+{
+    struct walrus_run *done = compaction->done;
+    size_t last = 0;
+    if (compaction->done_count == 0)
+        return;
+    qsort(done, compaction->done_count, sizeof(*done), compare_runs);
+    for (size_t i = 1; i < compaction->done_count; i++) {
+        if (done[i].first <= done[last].end)
+            done[last].end = max_u64(done[last].end, done[i].end);
+        else
+            done[++last] = done[i];
+    }
+    compaction->done_count = last + 1;
+}
+
+/* The index of the first finished run that ends after `sequence`. */
+static size_t done_from(const struct compaction *compaction, uint64_t sequence)
+{
+    size_t low = 0;
+    size_t high = compaction->done_count;
+    while (low < high) {
+        size_t middle = low + (high - low) / 2;
+        if (compaction->done[middle].end <= sequence)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low;
+}
+
+static bool replace(struct outstanding *set, uint64_t first, uint64_t end, const struct queue_record *record)
+{
+    bool is_delayed = record->range.due_ns != 0;
+    const struct outstanding_range range = {.first = first,
+                                            .end = end,
+                                            .deliveries = record->range.deliveries,
+                                            .lease_end_ns = is_delayed ? record->range.due_ns : NO_LEASE,
+                                            .available = !is_delayed};
+    if (!outstanding_cut(set, first, end))
+        return false;
+    outstanding_remove(set, first, end);
+    if (!outstanding_restore(set, &range))
+        return false;
+    outstanding_set_deliveries(set, first, end, range.deliveries); /* joins it with its neighbors */
+    return true;
+}
+
+bool compaction_add_deliveries(struct compaction *compaction, const struct queue_record *record)
+{
+    uint64_t first = max_u64(record->range.first, compaction->floor);
+    for (size_t i = done_from(compaction, first); first < record->range.end; i++) {
+        const struct walrus_run done =
+            i < compaction->done_count ? compaction->done[i] : (struct walrus_run){UINT64_MAX, UINT64_MAX};
+        if (first < done.first && !replace(&compaction->counted, first, min_u64(done.first, record->range.end), record))
+            return false;
+        first = done.end;
+    }
+    return true;
+}
+
+int compaction_list(const struct compaction *compaction, int (*write)(const struct queue_records *records, void *context),
+                    void *context)
+{
+    const struct claims counted = {.outstanding.root = compaction->counted.root};
+    const struct outstanding_range *range = outstanding_first(&compaction->counted);
+    struct queue_records records = {0};
+    int rc = 0;
+    for (size_t next = 0; rc == 0 && (next < compaction->done_count || range); records.count = 0) {
+        for (; next < compaction->done_count && records.count < RECORDS_AT_ONCE; next++)
+            queue_records_add_range(&records, QUEUE_DONE, compaction->done[next].first, compaction->done[next].end, 0);
+        for (; range && records.count < RECORDS_AT_ONCE; range = outstanding_from(&compaction->counted, range->end))
+            claims_list_deliveries(&counted, range->first, range->end, 0, 0, &records);
+        rc = records.failed ? -ENOMEM : write(&records, context);
+    }
+    queue_records_free(&records);
+    return rc;
+}
+
+void compaction_free(struct compaction *compaction)
+{
+    free(compaction->done);
+    outstanding_clear(&compaction->counted);
+    compaction->done = NULL;
+    compaction->done_count = 0;
+    compaction->done_capacity = 0;
+}
