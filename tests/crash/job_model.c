@@ -106,8 +106,8 @@ static void start_again(struct job_model *model, size_t sequence)
     }
 }
 
-/* After a call that has found nothing, the group has met every job. */
-static void check_figures(struct job_model *model)
+/* Only a call that has found nothing has met every job that is due later. */
+static void check_figures(struct job_model *model, bool has_met_all)
 {
     struct walrus_schedule_info schedule = {0};
     uint64_t of_key[KEYS + 1] = {0};
@@ -120,10 +120,13 @@ static void check_figures(struct job_model *model)
         waiting += model->is_ordered && job->key != 0 && of_key[job->key]++ > 0;
         later += job->state == JOB_WAITING && job->deliveries == 0 && !is_due(model, job);
     }
-    if (!succeeds(model, walrus_cursor_schedule(model->topic, NULL, &schedule, &failure)))
+    enum walrus_code code = walrus_cursor_schedule(model->topic, NULL, &schedule, &failure);
+    /* A peek creates no cursor. */
+    if ((code == WALRUS_E_NOT_FOUND && !has_met_all) || !succeeds(model, code))
         return;
     /* A job that waits for its key may not have been asked for its time yet. */
-    if (schedule.waiting_for_key != waiting || schedule.due_later > later || schedule.due_later + waiting < later)
+    if (schedule.waiting_for_key != waiting || schedule.due_later > later ||
+        (has_met_all && schedule.due_later + waiting < later))
         differ(model, "%" PRIu64 " jobs wait for their key and %" PRIu64 " are due later, not %" PRIu64 " and %" PRIu64,
                schedule.waiting_for_key, schedule.due_later, waiting, later);
 }
@@ -132,12 +135,12 @@ static void check_figures(struct job_model *model)
 
 enum way { BY_TAKE, BY_TAKE_JOBS, BY_READ, BY_PEEK };
 
-/* A read is durable unless an earlier job was delivered and is unfinished, which only an ordered group allows for. */
+/* A read is durable if the group is ordered, or if the earlier jobs are all finished or due later. */
 static bool is_read_promised(const struct job_model *model, size_t sequence)
 {
     for (size_t i = model->first; !model->is_ordered && i < sequence; i++)
-        if (model->jobs[i].state != JOB_FINISHED && (model->jobs[i].state == JOB_HELD || model->jobs[i].due_hour <= model->hour ||
-                                                     model->jobs[i].deliveries > 0))
+        if (model->jobs[i].state != JOB_FINISHED &&
+            (model->jobs[i].deliveries > 0 || model->jobs[i].due_hour <= model->hour))
             return false;
     return true;
 }
@@ -188,8 +191,8 @@ static size_t hand_out(struct job_model *model, enum way way, unsigned holder, s
         else if (way != BY_PEEK)
             note_handed_out(model, sequence, way, holder);
     }
-    if (count == 0 && way != BY_PEEK)
-        check_figures(model);
+    if (count == 0 || way == BY_PEEK)
+        check_figures(model, way != BY_PEEK);
     walrus_entries_free(&entries);
     return count;
 }
@@ -393,7 +396,10 @@ static bool open_log(struct job_model *model, struct memory_disk *disk)
         return false;
     for (unsigned holder = 0; holder < JOB_HANDLES; holder++)
         open_handle(model, holder);
-    return model->difference[0] == '\0';
+    if (model->difference[0] != '\0')
+        return false;
+    model->handles[0]->shared->schedule.joins_from = 2;
+    return true;
 }
 
 void job_model_begin(struct job_model *model, struct memory_disk *disk, uint64_t seed)

@@ -113,9 +113,14 @@ test('space limits on memory', executable('test_space_limits', 'retain/test_spac
 
 # What a check finds and a repair does; what an open and a read make of damage while the disk fails.
 foreach name, source : on_memory
-  test(name + ' on memory', executable('test_' + name, source, include_directories: test_includes, link_with: temp_log,
-    dependencies: [walrus_dep, cmocka]), env: {'WALRUS_TEST_BACKEND': 'memory'}, suite: ['unit', 'on-memory'], timeout: 120)
+  program = executable('test_' + name, source, include_directories: test_includes, link_with: temp_log,
+    dependencies: [walrus_dep, cmocka])
+  programs += {name: program}
+  test(name + ' on memory', program, env: {'WALRUS_TEST_BACKEND': 'memory'},
+    suite: ['unit', 'on-memory'] + (name == 'ordered' ? ['threads'] : []), timeout: 120)
 endforeach
+test('a million jobs passed over', programs['many_passed'], env: {'WALRUS_TEST_BACKEND': 'memory', 'WALRUS_TEST_JOBS': '1000000'},
+  suite: 'campaign', timeout: 1800)
 
 # io_uring refused by the kernel: by the tests' own filters, and the bodies above with it refused from the beginning.
 test('io_uring denied', executable('test_uring_denied', 'io/test_uring_denied.c', include_directories: test_includes,

@@ -392,14 +392,17 @@ enum walrus_code walrus_cursor_backlog(struct walrus_topic *topic, const char *g
  */
 #define WALRUS_PASSED_RUNS_MAX 1500000U
 
-/* The entries that the reads and takes of one cursor have passed over. Those that none has reached do not count. */
+/* The entries that the reads and takes of one cursor have passed over. */
 struct walrus_schedule_info {
     uint64_t waiting_for_key; /* an earlier entry of their key is unfinished */
     uint64_t due_later;       /* by their header; they are among the delayed entries of walrus_backlog_info */
     bool is_at_limit;         /* WALRUS_PASSED_RUNS_MAX is reached */
 };
 
-/* Describes those of one group (NULL: "default"). Does no I/O. Fails as walrus_cursor_find() does. */
+/*
+ * Describes those of one group (NULL: "default"). Fails as walrus_cursor_find() does. For waiting_for_key, it also reads
+ * up to 4096 entries or 1 MiB that no consumer has reached. Under a stamp it reads nothing, so that replicas agree.
+ */
 enum walrus_code walrus_cursor_schedule(struct walrus_topic *topic, const char *group,
                                         struct walrus_schedule_info *schedule, struct walrus_error *error);
 

@@ -29,6 +29,7 @@ struct group_cursor *group_cursor_create(struct walrus_topic *topic, struct grou
     atomic_init(&cursor->references, 1);
     atomic_init(&cursor->kept_from, NOTHING_KEPT);
     cursor->schedule.runs_max = WALRUS_PASSED_RUNS_MAX;
+    cursor->schedule.joins_from = LATER_JOINS_FROM;
     cursor->schedule.clock_offset_ns = group_cursor_clock_offset_ns(topic->log);
     pthread_mutex_init(&cursor->lock, NULL);
     pthread_cond_init(&cursor->checkpoint.ended, NULL);

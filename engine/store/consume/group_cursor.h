@@ -77,10 +77,14 @@ struct cursor_queue {
     struct queue_records unsaved_runs;
 };
 
-/* What searches keep beside the claims (schedule.h). No choice of a job depends on it. Guarded by the cursor's lock. */
+/* The figures count all entries of a shared range as due once one is. So a few entries get a range each. */
+#define LATER_JOINS_FROM 1024U
+
+/* What searches keep beside the claims (schedule.h). Guarded by the cursor's lock. */
 struct cursor_schedule {
     struct entry_window of_new, of_old; /* entries from the position on, and before it */
     size_t runs_max;                    /* WALRUS_PASSED_RUNS_MAX, except in tests */
+    uint64_t joins_from;                /* with fewer entries that are due later, none shares a range; likewise */
     size_t stopped_at_runs;             /* a search has met that limit with so many ranges; 0: none has */
     uint64_t clock_offset_ns;           /* at the last search */
     atomic_bool is_used;                /* there was a search; a trim reads it without the lock */

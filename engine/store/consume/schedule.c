@@ -19,6 +19,9 @@
 #define JOINING_BYTES_MAX 4096U
 /* The keys of one take are compared with each other. */
 #define ORDERED_TAKE_MAX 128U
+/* A report reads no more than this of the entries that no search has reached. */
+#define AHEAD_ENTRIES_MAX 4096U
+#define AHEAD_BYTES_MAX (1U << 20)
 #define CLOCK_STEP_NS INT64_C(1000000000)
 
 struct search {
@@ -160,8 +163,9 @@ static bool pass_over(struct search *search, const struct job *job)
     if (is_later)
         due_ns = group_cursor_local_time(job->due_ns, cursor->schedule.clock_offset_ns);
     size_t bytes = job->entry->length + metadata_before(job->entry->data).length;
+    bool may_join = bytes <= JOINING_BYTES_MAX && search->set->later_entries >= cursor->schedule.joins_from;
     bool is_new = !job->range;
-    if (!outstanding_pass_over(search->set, &span, job->key, due_ns, bytes <= JOINING_BYTES_MAX))
+    if (!outstanding_pass_over(search->set, &span, job->key, due_ns, may_join))
         return false;
     if (is_new)
         cursor_advance_locked(cursor, &(struct walrus_position){.sequence = span.end, .offset = span.end_offset});
@@ -372,13 +376,43 @@ void schedule_note_taken_locked(struct group_cursor *cursor, const struct walrus
 
 /* ---- figures and settings ---- */
 
+/* While all workers are busy, no search comes to the jobs behind theirs. This counts those that wait for their key. */
+static uint64_t count_waiting_ahead(struct group_cursor *cursor)
+{
+    const struct outstanding *set = &cursor->claims.outstanding;
+    struct outstanding firsts = {0};
+    struct entry_window window = {0};
+    uint64_t from = max_u64(set->keyed_end, atomic_load(&cursor->settled_first));
+    uint64_t waiting = 0;
+    uint64_t bytes = 0;
+    for (unsigned i = 0; i < AHEAD_ENTRIES_MAX && bytes < AHEAD_BYTES_MAX; i++) {
+        const struct outstanding_range *range = outstanding_from(set, from);
+        const struct walrus_entry *entry = NULL;
+        from = max_u64(from, range ? range->first : cursor->claims.position.sequence);
+        if (entry_window_get(&window, cursor->topic, from, NEW_READ_BYTES, &entry, NULL) != WALRUS_OK || !entry)
+            break;
+        const struct outstanding_span span = span_of(cursor, entry);
+        uint64_t key = range && range->key != NO_KEY ? NO_KEY : key_of(entry); /* that one is counted already */
+        if (outstanding_has_key_before(set, key, UINT64_MAX) || outstanding_has_key_before(&firsts, key, UINT64_MAX))
+            waiting++;
+        else if (key != NO_KEY && !outstanding_pass_over(&firsts, &span, key, NO_LEASE, false))
+            break;
+        bytes += entry == window.entries.items ? window.entries.buffer_used : 0;
+        from = span.end;
+    }
+    outstanding_clear(&firsts);
+    entry_window_free(&window);
+    return waiting;
+}
+
 struct walrus_schedule_info schedule_describe_locked(struct group_cursor *cursor)
 {
     const struct outstanding *set = &cursor->claims.outstanding;
     (void)group_cursor_again_locked(cursor);
     uint64_t now_ns = group_cursor_clock_ns(cursor->topic->log); /* on a replica, no report ends a delay */
+    bool reads_ahead = group_is_ordered(cursor->group) && !stamp_has_time();
     return (struct walrus_schedule_info){
-        .waiting_for_key = outstanding_waiting_for_key(set),
+        .waiting_for_key = outstanding_waiting_for_key(set) + (reads_ahead ? count_waiting_ahead(cursor) : 0),
         .due_later = min_u64(set->later_entries, outstanding_delayed_at(set, now_ns)),
         .is_at_limit = set->range_count >= cursor->schedule.runs_max && schedule_needs_search_locked(cursor)};
 }

@@ -111,7 +111,7 @@ static void jobs_behind_a_stuck_key_are_one_range(void **state)
 
 static void jobs_that_are_due_later_share_ranges(void **state)
 {
-    check_obstacle(*state, DUE_LATER, 1, passed_count / 64 + 2);
+    check_obstacle(*state, DUE_LATER, 1, LATER_JOINS_FROM + passed_count / 64);
 }
 
 static void every_other_job_has_a_stuck_key(void **state)
@@ -141,6 +141,8 @@ static void a_replica_searches_in_steps_and_says_so(void **state)
 {
     struct temp_log *temp = *state;
     _Atomic unsigned wakes = 0;
+    const struct walrus_stamp stamp = {.time_ns = clock_realtime_ns()};
+    (void)walrus_stamp_use(&stamp);
     OK(log_open_replica_on(memory_disk_open(temp->disk), &temp->options, &temp->log, &failure));
     walrus_replica_schedule_jobs(temp->log);
     struct jobs jobs = open_queue(temp, STUCK_KEY);
@@ -159,6 +161,7 @@ static void a_replica_searches_in_steps_and_says_so(void **state)
     run_job(jobs, SEARCH_ENTRIES_MAX + 7);
     assert_false(walrus_cursor_is_searching(jobs.cursor));
     walrus_watch_destroy(watcher);
+    (void)walrus_stamp_use(NULL);
     close_jobs(temp, jobs);
 }
 

@@ -52,6 +52,7 @@ static void a_job_stops_its_own_key_and_no_other(void **state)
     _Atomic unsigned wakes = 0;
     struct walrus_watch *watcher = watch(jobs.topic, count_wake, &wakes);
     take_expect(jobs.cursor, 9, 0, 0, 1);
+    assert_int_equal(schedule_of(jobs.topic).waiting_for_key, 3);
     take_expect(jobs.cursor, 9, 0, 2, 3);
     take_none(jobs.cursor);
     assert_int_equal(schedule_of(jobs.topic).waiting_for_key, 3);
@@ -214,7 +215,7 @@ static void the_limit_shows_and_ends_when_a_job_is_finished(void **state)
     assert_false(schedule_of(jobs.topic).is_at_limit);
     take_none(jobs.cursor);
     assert_true(schedule_of(jobs.topic).is_at_limit);
-    assert_int_equal(schedule_of(jobs.topic).waiting_for_key, 3);
+    assert_int_equal(schedule_of(jobs.topic).waiting_for_key, 4);
     struct walrus_watch *watcher = watch(jobs.topic, count_wake, &wakes);
     acknowledge(jobs.cursor, 0, 1);
     assert_true(wakes > 0);

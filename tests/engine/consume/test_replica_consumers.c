@@ -47,6 +47,7 @@ static void open_replica(struct replica *replica)
     if (replica->schedules) {
         walrus_replica_schedule_jobs(replica->log);
         replica->handles[0]->shared->schedule.runs_max = 60;
+        replica->handles[0]->shared->schedule.joins_from = 2;
     }
 }
 
@@ -173,6 +174,7 @@ static void look(struct replica *replica, uint64_t later_ns)
     struct walrus_stamp stamp = {.time_ns = later_ns};
     const struct walrus_stamp *before = walrus_stamp_use(&stamp);
     (void)state_of(replica->topic);
+    (void)walrus_cursor_schedule(replica->topic, NULL, &(struct walrus_schedule_info){0}, NULL);
     OK(walrus_cursor_read(replica->handles[0], &one, WALRUS_PEEK, &replica->entries, &failure));
     walrus_stamp_use(before);
 }
