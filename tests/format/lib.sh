@@ -71,9 +71,9 @@ compare() {
     walrus -D "$copy" stat --json | jq -c 'select(.type == "log") | .retention' >retention.command
     jq -c 'select(.kind == "log") | .retention' read.json >retention.reader
     same "$name: retention" retention.command retention.reader
-    walrus -D "$copy" group ls --json | jq -c '[.group, .id, if .consistency_inherited then "as the log" else .consistency end]' |
-        sort >groups.command
-    jq -c 'select(.kind == "group") | [.group, .id, .consistency]' read.json | sort >groups.reader
+    walrus -D "$copy" group ls --json | jq -c '[.group, .id, if .consistency_inherited then "as the log" else .consistency end,
+        .ordered]' | sort >groups.command
+    jq -c 'select(.kind == "group") | [.group, .id, .consistency, .ordered // false]' read.json | sort >groups.reader
     same "$name: groups" groups.command groups.reader
 }
 

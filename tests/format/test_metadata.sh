@@ -28,7 +28,10 @@ same "features with metadata" <(echo 11) <(features whole)
 seq 30 | walrus -D whole produce --each --entry-key "$(printf '%2045s' key)" a
 printf '@header\tnothing\na\tx\nb\ty\n@key =2\n\n\0\n@null\nb\t\n' | walrus -D whole batch
 walrus -D whole consume -n 1 --exec false --dead-letter dead b 2>/dev/null
+walrus -D whole group create in-turn formerly --ordered
+walrus -D whole group config formerly --unordered
 compare_metadata whole whole
+same "ordered groups" <(echo in-turn) <(jq -r 'select(.ordered) | .group' read.json)
 clean whole
 same "entries with a key" <(echo 34) <(jq -s 'map(select(.key)) | length' read.json)
 
