@@ -81,7 +81,8 @@ enum walrus_code walrus_metadata_not_before(struct walrus_slice metadata, uint64
                          "the header " WALRUS_NOT_BEFORE " must be a time such as 2026-01-31T12:00:00Z or @1769860800");
     if (verdict == NOT_BEFORE_TOO_LATE)
         return error_set(error, WALRUS_E_INVALID, EINVAL,
-                         "the time in the header " WALRUS_NOT_BEFORE " is more than %u days ahead", NOT_BEFORE_DAYS_MAX);
+                         "the time in the header " WALRUS_NOT_BEFORE " is more than %u days ahead",
+                         NOT_BEFORE_DAYS_MAX);
     return WALRUS_OK;
 }
 

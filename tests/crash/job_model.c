@@ -187,7 +187,8 @@ static size_t hand_out(struct job_model *model, enum way way, unsigned holder, s
     for (size_t i = 0; i < (way == BY_PEEK ? count > 0 : count) && model->difference[0] == '\0'; i++) {
         uint64_t sequence = entries.items[i].sequence;
         if (sequence != first + i || sequence >= model->count || !is_ready(model, sequence))
-            differ(model, "job %" PRIu64 " is handed out OUT OF TURN; the first that was ready is %zu", sequence, first);
+            differ(model, "job %" PRIu64 " is handed out OUT OF TURN; the first that was ready is %zu", sequence,
+                   first);
         else if (way != BY_PEEK)
             note_handed_out(model, sequence, way, holder);
     }
@@ -345,10 +346,10 @@ void job_model_call(struct job_model *model)
         unsigned share;
         void (*call)(struct job_model *model);
         const char *name;
-    } calls[] = {{170, append, "append"},          {270, take, "take"},
-                 {370, answer, "answer"},          {80, read_or_peek, "read or peek"},
-                 {45, pass_an_hour, "wait"},       {15, change_order, "change the order"},
-                 {5, move_cursor, "move"},         {10, trim, "trim"},
+    } calls[] = {{170, append, "append"},           {270, take, "take"},
+                 {370, answer, "answer"},           {80, read_or_peek, "read or peek"},
+                 {45, pass_an_hour, "wait"},        {15, change_order, "change the order"},
+                 {5, move_cursor, "move"},          {10, trim, "trim"},
                  {20, replace_worker, "reconnect"}, {15, sync_log, "sync"}};
     uint64_t drawn = random_below(&model->random, 1000);
     size_t i = 0;

@@ -35,7 +35,8 @@ bool run_jobs(uint64_t seed, uint64_t ops)
         struct memory_disk *disk = memory_disk_create();
         job_model_begin(&model, disk, random_mix(seed, op));
         for (unsigned session = 0; session < SESSIONS_OF_A_LOG && model.difference[0] == '\0'; session++) {
-            for (uint64_t left = random_below(&model.random, 250); left > 0 && model.difference[0] == '\0'; left--, op++)
+            for (uint64_t left = random_below(&model.random, 250); left > 0 && model.difference[0] == '\0';
+                 left--, op++)
                 job_model_call(&model);
             if (model.difference[0] == '\0')
                 disk = restart(&model, disk);

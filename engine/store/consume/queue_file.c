@@ -239,7 +239,8 @@ static int write_more(const struct queue_records *records, void *context)
     const struct rewriting *rewriting = context;
     uint64_t place = *rewriting->end;
     *rewriting->end += records->count * QUEUE_RECORD_BYTES;
-    return write_records(rewriting->file, rewriting->to, &rewriting->stream->key, records->items, records->count, place);
+    return write_records(rewriting->file, rewriting->to, &rewriting->stream->key, records->items, records->count,
+                         place);
 }
 
 static int write_stream(struct rewriting rewriting)

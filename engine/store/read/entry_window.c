@@ -13,7 +13,8 @@ enum walrus_code entry_window_get(struct entry_window *window, struct walrus_top
     if (window->after.sequence != sequence)
         window->after = (struct walrus_position){.sequence = sequence};
     const struct walrus_read_limits limits = {.max_bytes = read_bytes, .max_entries = read_bytes / RECORD_HEADER_BYTES};
-    enum walrus_code code = entries_outcome(entries, topic_read_entries(topic, &window->after, &limits, entries, error));
+    enum walrus_code code =
+        entries_outcome(entries, topic_read_entries(topic, &window->after, &limits, entries, error));
     *entry = entries->count > 0 ? entries->items : NULL;
     return code;
 }

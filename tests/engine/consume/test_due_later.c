@@ -32,11 +32,29 @@ static void a_time_has_two_forms(void **state)
 {
     static const char *const noon[] = {"@1769860800", "@1769860800.0000000009", "2026-01-31T12:00:00Z",
                                        "2026-01-31t13:30:00.0+01:30", "2026-01-30T23:00:00-13:00"};
-    static const char *const bad[] = {NULL, "", "@", "@-1", "@1.", "@1e9", "@ 1", "@1 ", "1769860800", "10m",
-                                      "2026-01-31", "2026-01-31T12:00:00", "2026-02-29T12:00:00Z",
-                                      "2026-13-01T12:00:00Z", "2026-00-01T12:00:00Z", "2026-01-31T24:00:00Z",
-                                      "2026-01-31T12:00:00+0100", "2026-01-31T12:00:00Z\n", "0001-01-01T00:00:00Z",
-                                      "9999-12-31T23:59:59Z", "@1769860800000", "@18446744075479412416", "@2086084801"};
+    static const char *const bad[] = {NULL,
+                                      "",
+                                      "@",
+                                      "@-1",
+                                      "@1.",
+                                      "@1e9",
+                                      "@ 1",
+                                      "@1 ",
+                                      "1769860800",
+                                      "10m",
+                                      "2026-01-31",
+                                      "2026-01-31T12:00:00",
+                                      "2026-02-29T12:00:00Z",
+                                      "2026-13-01T12:00:00Z",
+                                      "2026-00-01T12:00:00Z",
+                                      "2026-01-31T24:00:00Z",
+                                      "2026-01-31T12:00:00+0100",
+                                      "2026-01-31T12:00:00Z\n",
+                                      "0001-01-01T00:00:00Z",
+                                      "9999-12-31T23:59:59Z",
+                                      "@1769860800000",
+                                      "@18446744075479412416",
+                                      "@2086084801"};
     (void)state;
     for (size_t i = 0; i < sizeof noon / sizeof *noon; i++)
         assert_int_equal(due_of(with_value(noon[i]), JANUARY_31_NS), JANUARY_31_NS);
@@ -163,7 +181,8 @@ static void a_clock_that_jumps_ahead_makes_jobs_due(void **state)
     struct group_cursor *cursor = jobs.cursor->shared;
     const struct outstanding_span span = {0, 1, 0, 11};
     OK(walrus_cursor_set(jobs.cursor, 1, &failure));
-    assert_true(outstanding_pass_over(&cursor->claims.outstanding, &span, NO_KEY, clock_monotonic_ns() + HOUR_NS, true));
+    assert_true(
+        outstanding_pass_over(&cursor->claims.outstanding, &span, NO_KEY, clock_monotonic_ns() + HOUR_NS, true));
     take_none(jobs.cursor);
     cursor->schedule.clock_offset_ns -= 2 * HOUR_NS;
     take_expect(jobs.cursor, 1, 0, 0, 1);

@@ -167,10 +167,12 @@ static void a_replica_searches_in_steps_and_says_so(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {
-        LOG_TEST(jobs_behind_a_stuck_key_are_one_range),      LOG_TEST(jobs_that_are_due_later_share_ranges),
-        LOG_TEST(every_other_job_has_a_stuck_key),            LOG_TEST(every_other_job_is_due_later),
-        LOG_TEST(a_call_that_may_not_wait_searches_in_steps), LOG_TEST(a_replica_searches_in_steps_and_says_so)};
+    const struct CMUnitTest tests[] = {LOG_TEST(jobs_behind_a_stuck_key_are_one_range),
+                                       LOG_TEST(jobs_that_are_due_later_share_ranges),
+                                       LOG_TEST(every_other_job_has_a_stuck_key),
+                                       LOG_TEST(every_other_job_is_due_later),
+                                       LOG_TEST(a_call_that_may_not_wait_searches_in_steps),
+                                       LOG_TEST(a_replica_searches_in_steps_and_says_so)};
     const char *jobs = getenv("WALRUS_TEST_JOBS");
     passed_count = jobs != NULL ? strtoull(jobs, NULL, 10) : passed_count;
     return cmocka_run_group_tests(tests, NULL, NULL);

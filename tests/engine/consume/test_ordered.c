@@ -115,7 +115,8 @@ static void a_peek_shows_the_next_read_and_changes_nothing(void **state)
     append_job(jobs.topic, "b", clock_realtime_ns() + HOUR_NS);
     append_keys(jobs.topic, "abccb");
     take_expect(jobs.cursor, 1, 0, 0, 1);
-    OK(walrus_cursor_read(jobs.cursor, &(struct walrus_read_limits){.max_bytes = 999}, WALRUS_PEEK, &entries, &failure));
+    OK(walrus_cursor_read(jobs.cursor, &(struct walrus_read_limits){.max_bytes = 999}, WALRUS_PEEK, &entries,
+                          &failure));
     assert_int_equal(entries.count, 2);
     assert_int_equal(entries.items[0].sequence, 4);
     assert_int_equal(state_of(jobs.topic).sequence, 1);

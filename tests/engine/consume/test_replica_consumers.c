@@ -346,9 +346,11 @@ static void a_local_failure_is_never_hidden(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {
-        LOG_TEST(replicas_agree), LOG_TEST(replicas_agree_on_keys_and_due_times),
-        LOG_TEST(only_a_stamp_ends_a_job), LOG_TEST(delays_follow_the_stamps),
-        LOG_TEST(a_clock_that_was_ahead_lengthens_no_stored_delay), LOG_TEST(a_local_failure_is_never_hidden)};
+    const struct CMUnitTest tests[] = {LOG_TEST(replicas_agree),
+                                       LOG_TEST(replicas_agree_on_keys_and_due_times),
+                                       LOG_TEST(only_a_stamp_ends_a_job),
+                                       LOG_TEST(delays_follow_the_stamps),
+                                       LOG_TEST(a_clock_that_was_ahead_lengthens_no_stored_delay),
+                                       LOG_TEST(a_local_failure_is_never_hidden)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
