@@ -28,6 +28,14 @@ simulation_sources = files(
   'shard_checks.c',
   'shard_faults.c',
   'shard_names.c',
+  'situations/members.c',
+  'situations/placement.c',
+  'situations/reads.c',
+  'situations/recovery.c',
+  'situations/sessions.c',
+  'situations/situations.c',
+  'situations/steward.c',
+  'situations/votes.c',
   'threads.c',
 )
 
@@ -36,7 +44,8 @@ simulation_wraps = []
 foreach name : [
   'accept4', 'address_connect', 'address_of', 'applier_apply', 'clock_gettime', 'close', 'eventfd', 'eventfd_read',
   'eventfd_write', 'fallocate64', 'fcntl64', 'fdatasync', 'fflush', 'flock', 'fstatvfs64', 'fsync', 'getaddrinfo',
-  'getrandom', 'link_begin', 'link_connect', 'machine_apply', 'nanosleep', 'node_files_write_image', 'poll',
+  'getrandom', 'link_begin', 'link_connect', 'link_connect_unless',
+  'machine_apply', 'nanosleep', 'node_files_write_image', 'poll',
   'pthread_cond_broadcast', 'pthread_cond_clockwait', 'pthread_cond_signal', 'pthread_cond_timedwait', 'pthread_cond_wait',
   'pthread_create', 'pthread_detach', 'pthread_join', 'pthread_mutex_lock', 'pthread_mutex_timedlock',
   'pthread_mutex_trylock', 'pthread_mutex_unlock', 'pthread_rwlock_init', 'pthread_rwlock_rdlock', 'pthread_rwlock_unlock',
@@ -47,7 +56,9 @@ foreach name : [
   'status_decode', 'status_decode_json', 'status_encode', 'statvfs64', 'syscall', 'usleep', 'uv_check_init',
   'uv_check_start', 'uv_close', 'uv_fileno', 'uv_idle_init', 'uv_loop_close', 'uv_loop_init', 'uv_pipe_init',
   'uv_pipe_open', 'uv_poll_init', 'uv_poll_start', 'uv_run', 'uv_timer_init', 'uv_timer_start', 'uv_walk',
-  'fetch_image', 'link_connect_unless', 'session_upkeep_step',
+  'fetch_image', 'session_upkeep_step',
+  # Those of situations/ answer in place of peers and files.
+  'node_files_write_identity', 'peer_dial', 'peer_receive', 'peer_send',
   # Those of shard_*.c only watch the product, or hold it up.
   'directory_assign', 'directory_retire', 'replica_files_delete', 'replicated_exchange_holders', 'routed_topic_on_route',
   'service_cursor_open', 'steward_facts_of_replica', 'steward_step',

@@ -13,6 +13,7 @@
 #include "tests/simulation/checks.h"
 #include "tests/simulation/kernel.h"
 #include "tests/simulation/nodes.h"
+#include "tests/simulation/situations/situations.h"
 
 #define START_NS (1000000 * MS_NS)
 #define FRAMES_MAX 32
@@ -187,6 +188,7 @@ static void choose_settings(struct sim_settings *settings)
     settings->pause_odds = (unsigned)one_of(0, 2000, 200);
     settings->spike_percent = (unsigned)one_of(0, 2, 15);
     settings->mishap_percent = (unsigned)one_of(0, 2, 15);
+    settings->situation_count = 20;
 }
 
 static const char *find_unsettled(void)
@@ -231,6 +233,7 @@ static void run_script(void *argument)
 {
     const struct scenario *scenario = sim.scenario;
     (void)argument;
+    situations_run();
     nodes_create();
     if (scenario->found != NULL)
         scenario->found();

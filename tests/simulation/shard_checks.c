@@ -8,6 +8,7 @@
 #include "service/remote/router/router_state.h"
 #include "tests/simulation/kernel.h"
 #include "tests/simulation/shard_faults.h"
+#include "tests/simulation/situations/situations.h"
 
 /* The newest committed members of a shard's Raft group. Bit N of `voters` stands for node N. */
 struct members {
@@ -178,6 +179,8 @@ REPLACE(const struct steward_action *, steward_step, struct steward_state *state
     const struct steward_action *action = REAL(steward_step)(state, event, now_ms);
     const struct sim_node *node = sim_own_node();
     const struct layout_shard *place = &event->facts.place;
+    if (situation_is_running())
+        return action;
     if (event->code != WALRUS_OK)
         shard_faults_follow_advice(&event->error);
     if (action->verb == STEWARD_CLAIM && layout_generation == 0)

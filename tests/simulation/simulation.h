@@ -96,6 +96,7 @@ struct sim_settings {
     unsigned pause_odds;     /* a thread is held up at one of so many locks; 0: never */
     unsigned spike_percent;  /* of packets that take much longer */
     unsigned mishap_percent; /* of Raft messages that are lost, repeated or overtaken */
+    unsigned situation_count; /* of each kind, before the run */
 };
 
 struct fault {

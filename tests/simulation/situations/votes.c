@@ -1,0 +1,198 @@
+/* votes.c - whom a replica supports in an election, and how its doubt ends. */
+#include "service/cluster/raft/votes.h"
+
+#include "tests/simulation/situations/situations.h"
+
+static struct raft_node node;
+static struct raft_server servers[SITUATION_NODES_MAX];
+static raft_term stored_term;
+
+static int set_term(struct raft_io *io, raft_term term)
+{
+    (void)io;
+    node.stored_vote = term > stored_term ? 0 : node.stored_vote;
+    stored_term = term;
+    return 0;
+}
+
+static int set_vote(struct raft_io *io, raft_id vote)
+{
+    (void)io;
+    RULE(node.stored_vote == 0 || node.stored_vote == vote, "a node that abstains keeps its vote of that term");
+    node.stored_vote = vote;
+    return 0;
+}
+
+static raft_time get_time(struct raft_io *io)
+{
+    (void)io;
+    return sim_now_ms();
+}
+
+static struct replica *make_node(void)
+{
+    struct replica *replica = situation_replica();
+    struct raft *raft = &node.raft;
+    node = (struct raft_node){.replica = replica, .last_term = SITUATION_TERM, .witness.fd = -1};
+    node.io = (struct raft_io){.set_term = set_term, .set_vote = set_vote, .time = get_time};
+    node.caution.started_ms = sim_now_ms() - sim_below(7 * SITUATION_ELECTION_MS);
+    node.caution.led_ms = sim_now_ms() - sim_below(7 * SITUATION_ELECTION_MS);
+    raft->id = replica->config.node_id;
+    raft->state = RAFT_FOLLOWER;
+    raft->current_term = stored_term = SITUATION_TERM + sim_below(3);
+    raft->voted_for = node.stored_vote = sim_below(3);
+    raft->trail.offset = raft->trail.snapshot.index = SITUATION_INDEX;
+    raft->configuration = (struct raft_configuration){servers, replica->view.member_count};
+    for (unsigned i = 0; i < replica->view.member_count; i++)
+        servers[i] = (struct raft_server){i + 1, NULL, replica->view.members[i].is_voter ? RAFT_VOTER : RAFT_STANDBY};
+    replica->state.vote = (unsigned char)sim_below(VOTE_TRUSTED + 1);
+    replica->recovery.frozen_for = sim_percent(5);
+    replica->recovery.leads_in = sim_percent(5);
+    replica->recovery.generation_term = seldom() ? around(SITUATION_TERM) : 0;
+    return replica;
+}
+
+static bool is_frozen(const struct replica *replica)
+{
+    return replica->recovery.frozen_for != 0 || replica->recovery.leads_in != 0;
+}
+
+/* The voters other than this node and a candidate. */
+struct others {
+    unsigned unasked, silent, sound;
+    unsigned ahead; /* they answer, and have a better log than the candidate */
+    uint64_t highest_term;
+};
+
+static struct others count_others(struct replica *replica, const struct raft_request_vote *request)
+{
+    struct others others = {0};
+    for (uint64_t id = 1; id <= replica->view.member_count; id++) {
+        const struct report *report = situation_report(replica, id);
+        if (!replica->view.members[id - 1].is_voter || id == replica->config.node_id || id == request->candidate_id)
+            continue;
+        others.unasked += !report->is_asked;
+        others.silent += !report->answers;
+        others.sound += report->answers && !report->in_doubt;
+        if (!report->answers)
+            continue;
+        others.ahead += report->last_term != request->last_log_term ? report->last_term > request->last_log_term
+                                                                    : report->last_index > request->last_log_index;
+        others.highest_term = report->term > others.highest_term ? report->term : others.highest_term;
+    }
+    return others;
+}
+
+static void judge_support(struct replica *replica, const struct raft_request_vote *request)
+{
+    const struct others others = count_others(replica, request);
+    const uint64_t running_ms = sim_now_ms() - node.caution.started_ms;
+    RULE(request->last_log_term >= replica->recovery.generation_term, "no log from before a recovery gets a vote");
+    RULE(!replica->recovery.sees_successor, "a replaced directory takes part in no election");
+    RULE(!replica_in_doubt(replica) || others.silent + others.ahead == 0,
+         "a node in doubt supports only the best log of all voters");
+    if (replica->state.vote == VOTE_TRUSTED)
+        return;
+    RULE(running_ms > 4 * SITUATION_ELECTION_MS || others.ahead == 0,
+         "a node that has just started supports no log while it knows a better one");
+    RULE(running_ms >= SITUATION_ELECTION_MS || others.unasked == 0, "a node asks its peers before its first vote");
+}
+
+static void judge_message(void)
+{
+    static const int types[] = {RAFT_REQUEST_VOTE, RAFT_REQUEST_VOTE, RAFT_REQUEST_VOTE_RESULT, RAFT_TIMEOUT_NOW,
+                                RAFT_APPEND_ENTRIES};
+    struct replica *replica = make_node();
+    struct raft_message message = {.type = types[sim_below(sizeof types / sizeof types[0])]};
+    struct raft_request_vote request = {
+        .candidate_id = node.raft.id, .last_log_index = SITUATION_INDEX, .last_log_term = SITUATION_TERM};
+    const bool stands = message.type == RAFT_REQUEST_VOTE_RESULT || message.type == RAFT_TIMEOUT_NOW;
+    if (message.type == RAFT_REQUEST_VOTE) {
+        request.candidate_id = node.raft.id % replica->view.member_count + 1;
+        request.last_log_index = around(SITUATION_INDEX);
+        request.last_log_term = around(SITUATION_TERM);
+        message.request_vote = request;
+    }
+    replica->recovery.sees_successor = sim_percent(5);
+    replica->is_full = seldom();
+    const struct others others = count_others(replica, &request);
+    const bool was_led = sim_now_ms() < node.caution.led_ms + 3 * SITUATION_ELECTION_MS;
+    const bool is_deaf = is_frozen(replica) || replica->state.vote == VOTE_IN_DOUBT;
+    if (!votes_admit(&node, &message)) {
+        bool is_hindered = replica->recovery.sees_successor || others.silent + others.ahead > 0 ||
+                           request.last_log_term < replica->recovery.generation_term ||
+                           (stands && (replica->is_full || (replica_in_doubt(replica) && others.sound > 0)));
+        RULE(is_deaf || (is_hindered && message.type != RAFT_APPEND_ENTRIES), "a node drops no message without a reason");
+        return;
+    }
+    RULE(!is_deaf, "a node takes no Raft message while it is frozen, or before it knows the term");
+    if (message.type != RAFT_APPEND_ENTRIES)
+        judge_support(replica, &request);
+    RULE(!stands || !replica->is_full || !was_led, "an unfit node lets the others stand first");
+    RULE(!stands || !replica_in_doubt(replica) || 2 * others.sound <= roster_voters(&replica->identity.roster),
+         "a node in doubt leaves the election to a sound majority");
+}
+
+static void judge_abstention(void)
+{
+    struct replica *replica = make_node();
+    const struct others others = count_others(replica, &(struct raft_request_vote){0});
+    const unsigned voters = roster_voters(&replica->identity.roster);
+    const bool knows_term = others.silent == 0 || others.sound + voters / 2 + 1 > voters;
+    const bool leads = seldom();
+    replica->state.vote = VOTE_IN_DOUBT;
+    node.raft.state = leads ? RAFT_LEADER : RAFT_FOLLOWER;
+    votes_work(&node, sim_now_ms());
+    RULE((replica->state.vote != VOTE_IN_DOUBT) == (knows_term && !is_frozen(replica) && (!leads || voters == 1)),
+         "a node in doubt takes Raft messages again once each majority has told it its term");
+    if (replica->state.vote == VOTE_IN_DOUBT || leads)
+        return;
+    RULE(replica_in_doubt(replica), "the term alone ends no doubt");
+    RULE(stored_term == node.raft.current_term && stored_term >= others.highest_term && node.stored_vote != 0 &&
+             node.stored_vote == node.raft.voted_for,
+         "a node in doubt gives its vote up in the highest term of its peers");
+}
+
+static void judge_catch_up(void)
+{
+    struct replica *replica = make_node();
+    struct raft *raft = &node.raft;
+    const bool has_begun = !seldom();
+    replica->state.vote = VOTE_CATCHING_UP;
+    replica->stored_index = around(SITUATION_INDEX - 1);
+    raft->state = seldom() ? RAFT_CANDIDATE : RAFT_FOLLOWER;
+    raft->last_applied = around(SITUATION_INDEX - 1);
+    raft->commit_index = raft->last_applied + sim_below(2);
+    raft->last_stored = around(SITUATION_INDEX - 1);
+    if (has_begun)
+        situation_begin_run(replica);
+    votes_work(&node, sim_now_ms());
+    const uint64_t index = raft->last_applied > replica->stored_index ? raft->last_applied : replica->stored_index;
+    RULE(replica_in_doubt(replica) != (has_begun && raft->last_stored >= index && raft->commit_index >= index),
+         "a doubt ends once the node has stored the log up to its own first command");
+    RULE(node.witness.stored.last_index == raft->last_stored && node.witness.stored.term == raft->current_term &&
+             node.witness.stored.vote == raft->voted_for,
+         "the witness has what libraft has stored");
+}
+
+static void judge_tick(void)
+{
+    struct replica *replica = make_node();
+    const bool has_old_log = replica_in_doubt(replica) && sim_percent(50);
+    if (has_old_log)
+        node.raft.configuration.n = 1;
+    votes_before_tick(&node);
+    RULE((node.raft.election_timer_start != 0) ==
+             (is_frozen(replica) || node.last_term < replica->recovery.generation_term ||
+              (has_old_log && roster_voters(&replica->identity.roster) > 1)),
+         "only a frozen node, or one with an outdated log, is kept from electing itself");
+}
+
+void situations_of_votes(void)
+{
+    for (unsigned i = 0; i < 3; i++)
+        judge_message();
+    judge_abstention();
+    judge_catch_up();
+    judge_tick();
+}
