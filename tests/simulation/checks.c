@@ -6,70 +6,13 @@
 #include <unistd.h>
 
 #include <isa-l/crc64.h>
-#include <utlist.h>
 
-#include "service/cluster/machine/digest.h"
+#include "service/cluster/raft/leader.h"
+#include "tests/simulation/groups.h"
 #include "tests/simulation/raft_io.h"
 
 #define AT_IMAGE_INDEX 16 /* in its file: after the checksum and the version */
-#define DIGEST_EVERY 16   /* entries; a digest of the log costs more than the other checks together */
-
-/* Numbers by term or by index. 0: none is known yet. */
-struct table {
-    uint64_t *values;
-    size_t count;
-};
-
-struct group {
-    struct group *next;
-    uint64_t id;
-    uint64_t generation_id;
-    struct table leaders;
-    struct table entries; /* a sum of each committed one */
-    struct table terms;   /* of the committed entries */
-    struct table members; /* a sum of each committed change of members */
-    struct table states;  /* a sum of the state machine after each chunk */
-    uint64_t commit_index;
-    /* By node, while it is in doubt: one more than the commit index at which that began. */
-    uint64_t doubted_at[SIM_NODES_MAX + 1];
-    /* By node: its highest term that has a leader. */
-    uint64_t led_terms[SIM_NODES_MAX + 1];
-};
-
-static struct group *groups;
-
-static struct group *group_of(const struct replica *replica)
-{
-    struct group *group = groups;
-    while (group != NULL && (group->id != replica->group_id || group->generation_id != replica->recovery.generation_id))
-        group = group->next;
-    if (group == NULL) {
-        group = sim_allocate(sizeof *group);
-        *group = (struct group){.id = replica->group_id, .generation_id = replica->recovery.generation_id};
-        LL_PREPEND(groups, group);
-    }
-    return group;
-}
-
-static uint64_t value_at(const struct table *table, uint64_t key)
-{
-    return key < table->count ? table->values[key] : 0;
-}
-
-/* Stores the value if it is the first for its key. False if the first was another. */
-static bool agrees(struct table *table, uint64_t key, uint64_t value)
-{
-    if (key >= table->count) {
-        size_t count = 2 * key + 64;
-        table->values = reallocarray(table->values, count, sizeof *table->values);
-        SIM_CHECK(table->values != NULL, "out of memory");
-        memset(table->values + table->count, 0, (count - table->count) * sizeof *table->values);
-        table->count = count;
-    }
-    if (table->values[key] == 0)
-        table->values[key] = value;
-    return table->values[key] == value;
-}
+#define SILENCE_STEP_MS 250 /* more than one turn of a loop adds */
 
 static uint64_t sum_of(const struct raft_buffer *bytes)
 {
@@ -89,15 +32,19 @@ static bool checks_members(void)
 
 /* ---- Raft ---- */
 
-static void check_leader(const struct sim_replica *own, struct group *group)
+static void check_leader(struct sim_replica *own, struct group *group)
 {
     struct raft *raft = &own->raft->raft;
     raft_term term = raft_current_term(raft);
-    if (raft_state(raft) != RAFT_LEADER || value_at(&group->leaders, term) == raft->id)
+    if (raft_state(raft) != RAFT_LEADER || own->led_term == term)
         return;
-    SIM_CHECK(agrees(&group->leaders, term, raft->id),
+    own->led_term = term;
+    /* A standby may have entries of that term which the leader has lost in its crash. */
+    SIM_CHECK(table_get(&group->leaders, term) != raft->id || raft->configuration.n == 1 || own->node->may_refuse_start,
+              "node %llu leads shard %" PRIu64 " in term %llu again after a restart", raft->id, own->replica->id, term);
+    SIM_CHECK(table_agrees(&group->leaders, term, raft->id),
               "split: nodes %" PRIu64 " and %llu both lead shard %" PRIu64 " in term %llu",
-              value_at(&group->leaders, term), raft->id, own->replica->id, term);
+              table_get(&group->leaders, term), raft->id, own->replica->id, term);
     sim_count("leaders");
 }
 
@@ -112,11 +59,11 @@ static void check_commits(struct sim_replica *own, struct group *group)
             continue;
         /* libraft does not set the bytes of a barrier. */
         uint64_t sum = entry->type == RAFT_BARRIER ? 1 : sum_of(&entry->buf);
-        SIM_CHECK(agrees(&group->terms, index, entry->term) && agrees(&group->entries, index, sum),
+        SIM_CHECK(table_agrees(&group->terms, index, entry->term) && table_agrees(&group->entries, index, sum),
                   "split: shard %" PRIu64 " has committed two different entries at index %llu", own->replica->id,
                   index);
         if (entry->type == RAFT_CHANGE)
-            (void)agrees(&group->members, index, sum);
+            (void)table_agrees(&group->members, index, sum);
         sim_trace(sum);
     }
     own->checked_commit = commit;
@@ -178,8 +125,32 @@ static void check_term_after_loss(struct sim_replica *own, struct group *group)
     SIM_CHECK(term >= *led_term,
               "node %" PRIu64 " takes part in term %llu again, though it has known the leader of term %" PRIu64,
               own->node->id, term, *led_term);
-    if (value_at(&group->leaders, term) != 0)
+    if (table_get(&group->leaders, term) != 0)
         *led_term = term;
+}
+
+static void check_start(struct sim_replica *own, struct group *group)
+{
+    const struct replica *replica = own->replica;
+    uint64_t *acknowledged = &group->acknowledged[own->node->id];
+    if (replica_in_doubt(replica) || own->node->hides_loss || replica->identity.roster.count == 1)
+        *acknowledged = 0;
+    SIM_CHECK(own->is_checked || raft_last_index(&own->raft->raft) >= *acknowledged,
+              "node %" PRIu64 " has lost entry %" PRIu64 " of shard %" PRIu64 ", and is not in doubt", own->node->id,
+              *acknowledged, replica->id);
+    own->is_checked = true;
+}
+
+/* The members were not silent while this node was suspended, or while another one led. */
+static void check_silences(struct sim_replica *own)
+{
+    for (uint64_t id = 1; id <= sim.settings.node_count && !replica_has_siblings(own->replica); id++) {
+        const uint64_t silence_ms = leader_silence_ms(own->raft, id);
+        SIM_CHECK(silence_ms <= own->silences_ms[id] + (own->led_term != 0 ? SILENCE_STEP_MS : 0),
+                  "node %" PRIu64 " counts time as the silence of node %" PRIu64 " in which it did not listen",
+                  own->node->id, id);
+        own->silences_ms[id] = silence_ms;
+    }
 }
 
 /* A start that finds a mistaken leader fails before the replica runs, and before any peer has heard of it. */
@@ -191,6 +162,8 @@ void check_raft(struct sim_replica *own)
     check_leader(own, group);
     check_commits(own, group);
     check_members(own);
+    check_start(own, group);
+    check_silences(own);
 }
 
 void check_vote_change(struct sim_replica *own, raft_term old_term, raft_id old_vote, raft_term term, raft_id vote)
@@ -237,15 +210,15 @@ void check_snapshot(struct sim_replica *own, const struct raft_snapshot *snapsho
 {
     const struct group *group = group_of(own->replica);
     uint64_t image_index = stored_image_index(own->replica);
-    uint64_t term = value_at(&group->terms, snapshot->index);
+    uint64_t term = table_get(&group->terms, snapshot->index);
     uint64_t sum = 0;
     SIM_CHECK(image_index >= snapshot->index,
               "shard %" PRIu64 " stores a Raft snapshot at index %llu, but its stored image ends at %" PRIu64,
               own->replica->id, snapshot->index, image_index);
     SIM_CHECK(term == 0 || term == snapshot->term, "split: a snapshot of shard %" PRIu64 " contradicts entry %llu",
               own->replica->id, snapshot->index);
-    for (raft_index index = snapshot->index; sum == 0 && value_at(&group->terms, index) != 0; index--)
-        sum = value_at(&group->members, index);
+    for (raft_index index = snapshot->index; sum == 0 && table_get(&group->terms, index) != 0; index--)
+        sum = table_get(&group->members, index);
     SIM_CHECK(sum == 0 || sum == sum_of(members) || !checks_members(),
               "a snapshot of shard %" PRIu64 " does not have the members of its index, %llu", own->replica->id,
               snapshot->index);
@@ -256,56 +229,45 @@ void check_message(struct sim_replica *own, const struct raft_message *message)
     struct raft *raft = &own->raft->raft;
     const struct raft_append_entries_result *result = &message->append_entries_result;
     sim_trace(message->type);
-    if (message->type == RAFT_APPEND_ENTRIES_RESULT && result->rejected == 0)
-        SIM_CHECK(result->last_log_index <= raft_last_index(raft),
-                  "shard %" PRIu64 " acknowledges entries that it does not have", own->replica->id);
+    /* Otherwise a candidate that is refused for its term would never learn the right one. */
+    if (message->type == RAFT_REQUEST_VOTE_RESULT && !message->request_vote_result.vote_granted)
+        SIM_CHECK(message->request_vote_result.term >= raft_current_term(raft),
+                  "shard %" PRIu64 " refuses a vote, and does not tell its term", own->replica->id);
+    if (message->type != RAFT_APPEND_ENTRIES_RESULT)
+        return;
+    /* The sender may lead again by now, and would take the answer for one to its present entries. */
+    SIM_CHECK(!own->answers_old_term || (result->rejected == 0 && result->last_log_index == 0),
+              "shard %" PRIu64 " tells a leader of an earlier term more than the present term", own->replica->id);
+    if (result->rejected != 0)
+        return;
+    SIM_CHECK(result->last_log_index <= raft_last_index(raft),
+              "shard %" PRIu64 " acknowledges entries that it does not have", own->replica->id);
+    if (result->last_log_index >= raft_commit_index(raft))
+        group_of(own->replica)->acknowledged[own->node->id] = raft_commit_index(raft);
 }
 
-/* ---- the state machine ---- */
+/* ---- what a leader asks of libraft ---- */
 
-static uint64_t sum_of_state(struct machine *machine, bool with_log)
+static bool has_entries(struct raft *raft, raft_id id, raft_index index)
 {
-    uint64_t sum = 0;
-    if (with_log && digest_log(machine->service->log, &sum, NULL) != WALRUS_OK)
-        return 0;
-    sum = DIGEST_OF(sum, machine->input_sum, machine->time_ns, machine->policy_version, machine->level,
-                    sessions_digest(&machine->clients));
-    for (size_t i = 0; i < machine->session_count; i++) {
-        const struct session *session = &machine->sessions[i];
-        sum += DIGEST_OF(session->origin.session, session->serial, session->commands, session->state,
-                         session->partial.length);
-    }
-    return sum | 1;
+    raft_index match = 0;
+    return raft_match_index(raft, id, &match) == 0 && match >= index;
 }
 
-REPLACE(enum walrus_code, machine_apply, struct machine *machine, uint64_t index, const uint8_t *bytes, size_t size,
-        uint64_t now_ms, struct walrus_error *error)
+REPLACE(int, raft_assign, struct raft *raft, struct raft_change *request, raft_id id, int role, raft_change_cb changed)
 {
-    struct replica *replica = CONTAINER_OF(machine, struct replica, machine);
-    bool is_new = index > machine->applied_index && !sim_own_node()->may_differ;
-    enum walrus_code code = REAL(machine_apply)(machine, index, bytes, size, now_ms, error);
-    uint64_t sum = code == WALRUS_OK && is_new ? sum_of_state(machine, index % DIGEST_EVERY == 0) : 0;
-    SIM_CHECK(sum == 0 || agrees(&group_of(replica)->states, index, sum),
-              "the replicas of shard %" PRIu64 " have different states after entry %" PRIu64, replica->id, index);
-    if (machine->partial_bytes > 0) {
-        sim.applied_part = sim_own_node();
-        sim_wake(&sim.applied_part);
-    }
-    return code;
+    const struct raft_node *node = raft->data;
+    const struct report *report = replica_report_locked(node->replica, id);
+    SIM_CHECK(role != RAFT_VOTER || (report->answers && !report->in_doubt && has_entries(raft, id, 1) &&
+                                     leader_silence_ms(node, id) < sim_election_ms()),
+              "node %llu is made a voter of shard %" PRIu64 ", though it is silent or in doubt", id, node->replica->id);
+    return REAL(raft_assign)(raft, request, id, role, changed);
 }
 
-void check_states(void)
+REPLACE(int, raft_transfer, struct raft *raft, struct raft_transfer *request, raft_id id, raft_transfer_cb transferred)
 {
-    for (struct sim_replica *one = sim.replicas; one != NULL; one = one->next) {
-        for (struct sim_replica *other = one->next; other != NULL; other = other->next) {
-            struct machine *a = &one->replica->machine;
-            struct machine *b = &other->replica->machine;
-            if (one->replica->group_id == other->replica->group_id && a->applied_index == b->applied_index)
-                SIM_CHECK(sum_of_state(a, true) == sum_of_state(b, true),
-                          "nodes %" PRIu64 " and %" PRIu64 " end with different states of shard %" PRIu64,
-                          one->node->id, other->node->id, one->replica->id);
-        }
-    }
+    SIM_CHECK(has_entries(raft, id, raft_last_index(raft)), "node %llu is to lead, though it lacks entries", id);
+    return REAL(raft_transfer)(raft, request, id, transferred);
 }
 
 /* ---- events ---- */

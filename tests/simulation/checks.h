@@ -1,4 +1,4 @@
-/* checks.h - what must hold in every Raft group. The checks know a group by its id and its generation. */
+/* checks.h - what must hold in every Raft group. checks.c has those of Raft, and state_checks.c the rest. */
 #ifndef WALRUS_SIMULATION_CHECKS_H
 #define WALRUS_SIMULATION_CHECKS_H
 
@@ -15,6 +15,9 @@ void check_vote_change(struct sim_replica *own, raft_term old_term, raft_id old_
 void check_new_entry(struct sim_replica *own, raft_index index, const struct raft_entry *entry);
 void check_snapshot(struct sim_replica *own, const struct raft_snapshot *snapshot, const struct raft_buffer *members);
 void check_message(struct sim_replica *own, const struct raft_message *message);
+
+/* Before the state is replaced. */
+void check_image_to_load(const struct machine *machine, const struct image *image);
 
 /* Why some Raft group is not healthy, or NULL. It runs like a scenario's `check`. */
 const char *check_health(void);

@@ -7,7 +7,9 @@
 #include <stdio.h>
 
 #include "service/base/outage.h"
+#include "service/cluster/shards/node_state.h"
 #include "service/remote/router/remote_router.h"
+#include "tests/simulation/groups.h"
 #include "tests/simulation/history.h"
 #include "tests/simulation/kernel.h"
 #include "tests/simulation/nodes.h"
@@ -156,10 +158,23 @@ static uint64_t read_from(struct client *client, unsigned topic, uint64_t sequen
     return code != WALRUS_E_RANGE && succeeds(client, code, "read") ? sequence : UINT64_MAX;
 }
 
+/* Unlike a read, it must fail on a stale node. */
+static void pass_strict_barrier(const struct sim_node *node)
+{
+    struct peer_visit visit;
+    struct replica *replica = peer_port_borrow(node->node->port, FIRST_SHARD, &visit);
+    const uint64_t index = replica != NULL && replica_is_running(replica) ? group_of(replica)->applied_index : 0;
+    if (index != 0 && service_barrier(replica->service, BARRIER_STRICT, NULL) == WALRUS_OK)
+        SIM_CHECK(replica->machine.applied_index >= index, "a strict barrier passes before entry %" PRIu64, index);
+    peer_port_return(node->node->port, &visit);
+}
+
 static void read_currently(struct client *client, unsigned topic)
 {
     struct walrus_topic_info info = {0};
     struct walrus_node found;
+    if (client->node != NULL && sim_percent(5))
+        pass_strict_barrier(client->node);
     uint64_t end = history_end(topic);
     /* As with a file, a lookup makes the handle current. */
     enum walrus_code code = service_lookup(client->service, sim.settings.topics[topic], &found, &client->error);

@@ -6,6 +6,7 @@
 #include "service/cluster/shards/node_state.h"
 #include "service/remote/router/directory_calls.h"
 #include "tests/simulation/nodes.h"
+#include "tests/simulation/old_chunks.h"
 #include "tests/simulation/raft_io.h"
 
 #define FAULTS_MAX 64
@@ -150,6 +151,19 @@ static void reset_connections(void)
     network_reset(one, sim_percent(20) ? NULL : pick_victim());
 }
 
+/* A remote client's change is applied, and the client must ask again for its result. */
+static void lose_replies(void)
+{
+    for (uint64_t left = 1 + sim_below(4); left > 0; left--) {
+        if (!sim_wait(&sim.applied_for_client, sim_now_ms() + 3 * sim_election_ms()) || sim.is_calm)
+            return;
+        FOR_EACH_NODE(node)
+        network_reset(node, NULL);
+        sim_count("replies lost");
+        sim_sleep_ms(sim_election_ms() / 2);
+    }
+}
+
 static void slow_network(void)
 {
     struct sim_node *node = pick_victim();
@@ -263,6 +277,19 @@ static void interrupt_change(void)
     for (uint64_t left = sim_below(3); left > 0; left--)
         side |= NODE_BIT(pick_victim());
     divide(side, false);
+}
+
+/* The founder restarts while it is the only voter, and has standbys. */
+void faults_interrupt_founding(void *argument)
+{
+    (void)argument;
+    for (uint64_t left = 1 + sim_below(2); left > 0; left--) {
+        if (!sim_wait(&sim.changed_members, sim_now_ms() + 10 * sim_election_ms()))
+            return;
+    }
+    fiber_sleep_ns(sim_below(4 * sim.settings.sync_ns));
+    node_crash(&sim.nodes[0]);
+    sim.nodes[0].restart_at_ms = 0;
 }
 
 /* ---- lost files ---- */
@@ -435,7 +462,9 @@ static const struct fault machine_faults[] = {{"crash", 4, crash},
                                               {"reset", 2, reset_connections},
                                               {"slow network", 3, slow_network},
                                               {"transfer", 3, transfer},
+                                              {"old chunks", 2, old_chunks_send_again},
                                               {0}};
+static const struct fault client_faults[] = {{"lost replies", 6, lose_replies}, {0}};
 static const struct fault member_faults[] = {{"join", 4, join},
                                              {"several joins", 3, join_several},
                                              {"removal", 7, remove_member},
@@ -499,6 +528,7 @@ void faults_run(void)
     offer(&choice, sim.settings.has_common_faults ? machine_faults : NULL);
     offer(&choice, sim.settings.has_common_faults && sim.settings.changes_members ? member_faults : NULL);
     offer(&choice, sim.settings.has_common_faults && sim.settings.loses_files ? file_faults : NULL);
+    offer(&choice, sim.settings.has_common_faults && sim.settings.remote_client_count > 0 ? client_faults : NULL);
     unsigned total = choice.count > 0 ? choice.limits[choice.count - 1] : 0;
     sim.is_calm = false;
     while (sim_now_ms() < end_ms) {

@@ -1,15 +1,18 @@
 simulation_sources = files(
+  'apply_faults.c',
   'checks.c',
   'clients.c',
   'drills.c',
   'faults.c',
   'fibers.c',
   'files.c',
+  'groups.c',
   'history.c',
   'loop.c',
   'main.c',
   'network.c',
   'nodes.c',
+  'old_chunks.c',
   'plain_status.c',
   'power.c',
   'raft_disk.c',
@@ -36,6 +39,7 @@ simulation_sources = files(
   'situations/situations.c',
   'situations/steward.c',
   'situations/votes.c',
+  'state_checks.c',
   'threads.c',
 )
 
@@ -56,7 +60,9 @@ foreach name : [
   'status_decode', 'status_decode_json', 'status_encode', 'statvfs64', 'syscall', 'usleep', 'uv_check_init',
   'uv_check_start', 'uv_close', 'uv_fileno', 'uv_idle_init', 'uv_loop_close', 'uv_loop_init', 'uv_pipe_init',
   'uv_pipe_open', 'uv_poll_init', 'uv_poll_start', 'uv_run', 'uv_timer_init', 'uv_timer_start', 'uv_walk',
-  'fetch_image', 'session_upkeep_step',
+  # These watch the product, or make it fail.
+  'fetch_image', 'machine_load', 'machine_save', 'mutation_apply', 'raft_assign', 'raft_transfer', 'replica_receive_chunk',
+  'saver_write', 'session_upkeep_step', 'sessions_change',
   # Those of situations/ answer in place of peers and files.
   'node_files_write_identity', 'peer_dial', 'peer_receive', 'peer_send',
   # Those of shard_*.c only watch the product, or hold it up.

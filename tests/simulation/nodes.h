@@ -11,6 +11,9 @@ void nodes_create(void);
 void faults_run(void);
 void faults_end(void);
 
+/* A fault for the time in which the first nodes join. */
+void faults_interrupt_founding(void *argument);
+
 /* Retires the nodes that were removed and have not heard of it. */
 void faults_retire_removed(void);
 

@@ -246,7 +246,11 @@ static bool receive_one(struct raft_links *links, struct stream *stream)
     decode(frame, size, &message);
     message.server_id = stream->id;
     message.server_address = stream->address;
+    const raft_term term = raft_current_term(&links->own->raft->raft);
+    links->own->answers_old_term = (message.type == RAFT_APPEND_ENTRIES && message.append_entries.term < term) ||
+                                   (message.type == RAFT_INSTALL_SNAPSHOT && message.install_snapshot.term < term);
     links->receive(links->io, &message);
+    links->own->answers_old_term = false;
     return true;
 }
 

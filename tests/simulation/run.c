@@ -179,7 +179,7 @@ static void choose_settings(struct sim_settings *settings)
     settings->topics[0] = "a";
     settings->topics[1] = "b";
     settings->client_gap_ms = election_ms / one_of(1, 2, 4);
-    settings->remote_client_count = sim_percent(30);
+    settings->remote_client_count = sim_percent(40);
     settings->has_jobs = sim_percent(60);
     settings->lease_ms = sim_percent(30) ? (uint32_t)election_ms : 0;
     settings->has_batches = true;
@@ -188,7 +188,7 @@ static void choose_settings(struct sim_settings *settings)
     settings->pause_odds = (unsigned)one_of(0, 2000, 200);
     settings->spike_percent = (unsigned)one_of(0, 2, 15);
     settings->mishap_percent = (unsigned)one_of(0, 2, 15);
-    settings->situation_count = 20;
+    settings->situation_count = 40;
 }
 
 static const char *find_unsettled(void)
@@ -237,6 +237,8 @@ static void run_script(void *argument)
     nodes_create();
     if (scenario->found != NULL)
         scenario->found();
+    else if (sim.settings.first_node_count > 1 && sim_percent(10))
+        sim_spawn_fault(faults_interrupt_founding, NULL);
     for (unsigned i = 0; scenario->found == NULL && i < sim.settings.first_node_count; i++) {
         node_start(&sim.nodes[i]);
         while (i == 0 && sim.nodes[0].state != NODE_RUNNING)

@@ -1,5 +1,12 @@
-/* scenario_faults.c - the common faults, and a restart in the middle of a large command. */
+/* scenario_faults.c - the common faults, and some that disturb a node's stream of commands. */
+#include <stdio.h>
+
+#include "service/cluster/shards/node_state.h"
+#include "service/core/mutation_codec.h"
+#include "tests/simulation/history.h"
 #include "tests/simulation/nodes.h"
+
+#define SET_BACK_NS (4000 * (int64_t)MS_NS) /* too little to make a clock wrong */
 
 /* An outbox sends four chunks ahead, so the rest of this entry waits until the first one is applied. */
 #define HUGE_BYTES (4 * CHUNK_PAYLOAD_MAX + 3000)
@@ -30,6 +37,59 @@ static void interrupt_large_append(void)
     sim_count("stops within a large append");
 }
 
+/* The node's next run has a lower epoch than its last one, which the cluster remembers. */
+static void lose_files_and_time(void)
+{
+    static bool has_run;
+    struct sim_node *node = node_pick_running();
+    if (has_run || node == NULL || !sim.settings.loses_files || !node_may_lose_files(node))
+        return;
+    has_run = true;
+    node_note_loss(node);
+    node_wipe(node);
+    node->wall_offset_ns -= SET_BACK_NS;
+    node->restart_at_ms = 0;
+    sim_count("runs with an earlier epoch");
+}
+
+/* A trim that retention has computed is overtaken by a change after which it may keep more. */
+static void send_late_trim(struct sim_node *node, struct replica *replica)
+{
+    static unsigned count;
+    char name[16];
+    uint8_t body[256];
+    struct service_topic *topic = NULL;
+    struct walrus_topic_info info = {0};
+    if (service_topic_open(replica->service, sim.settings.topics[0], 0, NULL, &topic, NULL) != WALRUS_OK)
+        return;
+    const struct mutation trim = {.kind = MUTATION_TOPIC_TRIM, .topic = topic, .sequence = history_end(0)};
+    wire_store64(body, replica->machine.policy_version);
+    (void)mutation_encode(&trim, body + 8);
+    (void)snprintf(name, sizeof name, "space-%u", ++count);
+    if (service_namespace_create(node->service, name, &(struct walrus_attributes){.mode = 0700}, NULL) == WALRUS_OK &&
+        replicated_command(replica->service, COMMAND_EXPIRY, body, 8 + mutation_encoded_size(&trim), NULL) == WALRUS_OK)
+        (void)service_topic_info(topic, &info, NULL);
+    SIM_CHECK(info.first_sequence == 0, "a trim counts, though a later change has cancelled it");
+    service_topic_close(topic);
+}
+
+static void visit_for_trim(struct sim_node *node, void *argument)
+{
+    struct peer_visit visit;
+    struct replica *replica = peer_port_borrow(node->node->port, FIRST_SHARD, &visit);
+    (void)argument;
+    if (replica != NULL)
+        send_late_trim(node, replica);
+    peer_port_return(node->node->port, &visit);
+}
+
+static void trim_late(void)
+{
+    struct sim_node *node = node_pick_running();
+    if (node != NULL)
+        (void)node_run(node, visit_for_trim, NULL);
+}
+
 static void configure(void)
 {
     sim.settings.expects_no_damage = true;
@@ -39,4 +99,4 @@ const struct scenario faults_scenario = {
     .name = "faults",
     .weight = 20,
     .configure = configure,
-    .faults = (const struct fault[]){{"interrupted large append", 1, interrupt_large_append}, {0}}};
+    .faults = (const struct fault[]){{"interrupted large append", 1, interrupt_large_append}, {"lost files and time", 2, lose_files_and_time}, {"late trim", 1, trim_late}, {0}}};

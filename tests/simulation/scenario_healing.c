@@ -13,6 +13,7 @@
 #include "service/cluster/replica/applier.h"
 #include "service/cluster/replica/fetch.h"
 #include "service/cluster/replica/health.h"
+#include "tests/simulation/apply_faults.h"
 #include "tests/simulation/drills.h"
 #include "tests/simulation/kernel.h"
 
@@ -110,6 +111,21 @@ static void damage_while_down(void)
         harm_file(names[sim_below(sizeof names / sizeof names[0])]);
 }
 
+static void fail_mutations(void)
+{
+    apply_faults_fail_mutations(victim);
+}
+
+/* The victim falls behind the Raft log, so it needs a peer's image. */
+static void fail_catch_up(void)
+{
+    network_divide(NODE_BIT(victim), false);
+    for (unsigned i = 0; i < 24 && !sim.is_calm; i++)
+        (void)drill_append(drill_next(victim), TOPIC, SOUND_TEXT);
+    apply_faults_fail_image(victim);
+    network_heal();
+}
+
 /* A read that meets damage while no peer can help says so. */
 static bool is_damage(const struct walrus_error *error)
 {
@@ -151,6 +167,8 @@ const struct scenario damage_scenario = {.name = "damage",
                                          .faults = (const struct fault[]){{"damaged entries", 12, damage_entries},
                                                                           {"damage at a crash", 6, damage_while_down},
                                                                           {"large append", 6, append_more},
+{"failed mutations", 8, fail_mutations},
+{"failed catch-up", 3, fail_catch_up},
                                                                           {0}},
                                          .check = check_only_victim_is_harmed,
                                          .finish = finish_damage};

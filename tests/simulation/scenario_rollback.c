@@ -41,6 +41,7 @@ static void roll_back(struct sim_node *node, const char *snapshot)
     drill_hold_down(node);
     files_remove_tree(node->dir);
     move_tree(snapshot, node->dir);
+    node->hides_loss = true;
     sim_note("node %" PRIu64 " is rolled back", node->id);
     sim_count("rollbacks of a machine");
 }

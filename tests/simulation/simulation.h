@@ -35,6 +35,7 @@ struct sim_node {
     bool may_be_removed;      /* an operator has asked for that; the node retires once it has left */
     bool may_refuse_start;    /* its files are old or damaged; it is emptied if it asks for that */
     bool may_differ;          /* its state was falsified, so it is not compared with the others */
+    bool hides_loss;          /* it has lost entries, and none of its files shows that */
     bool lacks_raft_segment;  /* appends to its Raft logs wait for space */
     bool keeps_seeds;         /* the scenario has set those of `config`, and `must_join` */
     uint64_t restart_at_ms;   /* of a node that is down; SIM_NEVER holds it until the faults end */
@@ -68,6 +69,11 @@ struct sim_replica {
     struct raft_links *links;
     uint64_t checked_commit;
     bool has_new_members;
+    bool is_checked;       /* since it runs */
+    bool answers_old_term; /* it is handling a leader's message of an earlier term */
+    uint64_t led_term;     /* the last one in this run */
+    uint64_t lost_index;   /* of the last chunk that it could not apply */
+    uint64_t silences_ms[SIM_NODES_MAX + 1];
 };
 
 struct sim_settings {
@@ -139,6 +145,7 @@ struct simulation {
     struct sim_node *truncated;       /* its Raft log */
     struct sim_node *catching_up;     /* it is in doubt, and takes Raft messages again */
     struct sim_node *applied_part;    /* of a command that needs further chunks */
+    struct sim_node *applied_for_client; /* a change of a remote one */
 };
 
 extern struct simulation sim;

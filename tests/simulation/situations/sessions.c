@@ -1,5 +1,6 @@
 /* sessions.c - the table of clients' sessions against a model, and the steps that end sessions. */
 #include "service/cluster/monitor/upkeep.h"
+#include "service/cluster/raft/replica_life.h"
 #include "service/cluster/replica/clocks.h"
 #include "service/remote/gateway/session_upkeep.h"
 #include "service/remote/protocol/protocol.h"
@@ -256,6 +257,23 @@ static void judge_silence_of_nodes(void)
          "a leader closes a node's handles once its removal is committed");
 }
 
+static void judge_standing(void)
+{
+    struct replica *replica = situation_replica();
+    const struct gateway_cluster cluster = replica_for_gateway(replica);
+    const uint64_t history = cluster.history(replica);
+    replica->view.leader = sim_below(3);
+    replica->view.role = replica->view.leader == replica->view.id ? ROLE_LEADER : ROLE_FOLLOWER;
+    if (seldom())
+        outbox_stall(replica->outbox);
+    const bool hears = replica->view.leader != 0 && !outbox_is_stalled(replica->outbox);
+    RULE((cluster.standing(replica) >= NODE_FOLLOWING) == hears, "a node without a majority hears no client");
+    RULE((cluster.standing(replica) == NODE_LEADING) == (hears && replica->view.role == ROLE_LEADER),
+         "only the leader ends sessions");
+    replica->recovery.generation_id++;
+    RULE(cluster.history(replica) != history, "a recovery begins another history");
+}
+
 void situations_of_sessions(void)
 {
     sessions_init(&table);
@@ -263,4 +281,5 @@ void situations_of_sessions(void)
     judge_silence_of_clients();
     sessions_fini(&table);
     judge_silence_of_nodes();
+    judge_standing();
 }

@@ -1,0 +1,60 @@
+#include "tests/simulation/old_chunks.h"
+
+#include "service/cluster/shards/node_state.h"
+#include "tests/simulation/groups.h"
+#include "tests/simulation/kernel.h"
+
+#define KEPT_MAX 64
+#define KEPT_BYTES_MAX 1024
+#define SENT_MAX 8
+
+/* The first half has the first chunks of runs, because those can begin a session. */
+static struct kept {
+    const struct group *group;
+    uint64_t shard;
+    size_t size;
+    uint8_t bytes[KEPT_BYTES_MAX];
+} kept[KEPT_MAX];
+
+void old_chunks_note(const struct replica *replica, const struct chunk *chunk, const uint8_t *bytes, size_t size)
+{
+    static unsigned counts[2];
+    const unsigned half = chunk->serial != 1;
+    if (size > KEPT_BYTES_MAX)
+        return;
+    struct kept *place = &kept[half * KEPT_MAX / 2 + counts[half]++ % (KEPT_MAX / 2)];
+    *place = (struct kept){group_of(replica), replica->id, size};
+    memcpy(place->bytes, bytes, size);
+}
+
+static void receive(struct sim_node *node, void *argument)
+{
+    const struct kept *old = argument;
+    struct peer_visit visit;
+    struct buffer bytes = {0};
+    struct replica *replica = peer_port_borrow(node->node->port, old->shard, &visit);
+    buffer_append(&bytes, old->bytes, old->size);
+    if (replica != NULL && replica_is_running(replica) && group_of(replica) == old->group) {
+        replica_receive_chunk(replica, &bytes);
+        sim_count("old chunks sent again");
+    }
+    peer_port_return(node->node->port, &visit);
+    buffer_free(&bytes);
+}
+
+void old_chunks_send_again(void)
+{
+    for (unsigned i = 0; i < SENT_MAX; i++) {
+        struct kept old = kept[sim_below(sim_percent(50) ? KEPT_MAX / 8 : KEPT_MAX)];
+        const struct sim_replica *leader = old.group != NULL ? sim_leader(old.shard) : NULL;
+        if (leader != NULL)
+            (void)node_run(leader->node, receive, &old);
+    }
+}
+
+/* A leader drops chunks when too many are waiting, so the next one of that node comes too early. */
+REPLACE(void, replica_receive_chunk, struct replica *replica, struct buffer *bytes)
+{
+    if (sim.is_calm || !sim_percent(sim.settings.mishap_percent / 4))
+        REAL(replica_receive_chunk)(replica, bytes);
+}

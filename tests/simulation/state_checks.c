@@ -1,0 +1,159 @@
+/* state_checks.c - what must hold for the state machine and its images. */
+#include <inttypes.h>
+
+#include "service/cluster/machine/digest.h"
+#include "tests/simulation/checks.h"
+#include "tests/simulation/groups.h"
+#include "tests/simulation/kernel.h"
+#include "tests/simulation/old_chunks.h"
+
+#define DIGEST_EVERY 16 /* entries; a digest of the log costs more than the other checks together */
+
+static struct replica *replica_of(struct machine *machine)
+{
+    return CONTAINER_OF(machine, struct replica, machine);
+}
+
+static struct sim_replica *find_own(const struct machine *machine)
+{
+    struct sim_replica *own = sim.replicas;
+    while (own != NULL && &own->replica->machine != machine)
+        own = own->next;
+    return own;
+}
+
+/* Of the open cursor handles of a session, or of all with 0. */
+static size_t count_handle_bytes(struct machine *machine, uint64_t session)
+{
+    struct buffer opens = {0};
+    machine_save_handles(machine, session, &opens);
+    size_t size = opens.length;
+    buffer_free(&opens);
+    return size;
+}
+
+static uint64_t sum_of_state(struct machine *machine, bool with_log)
+{
+    uint64_t sum = 0;
+    if (with_log && digest_log(machine->service->log, &sum, NULL) != WALRUS_OK)
+        return 0;
+    sum = DIGEST_OF(sum, machine->input_sum, machine->time_ns, machine->policy_version, machine->level,
+                    sessions_digest(&machine->clients), machine->fence.floor, machine->fence.directory_id,
+                    with_log ? count_handle_bytes(machine, 0) : 0);
+    for (size_t i = 0; i < machine->session_count; i++) {
+        const struct session *session = &machine->sessions[i];
+        sum += DIGEST_OF(session->origin.session, session->origin.epoch, session->serial, session->commands,
+                         session->state, session->partial.length);
+    }
+    return sum | 1;
+}
+
+/* ---- applying ---- */
+
+/* Zeros if the node has none. */
+static struct session session_of(const struct machine *machine, uint64_t node)
+{
+    for (size_t i = 0; i < machine->session_count; i++) {
+        if (machine->sessions[i].origin.node == node)
+            return machine->sessions[i];
+    }
+    return (struct session){0};
+}
+
+/* Returns true if the chunk was accepted. */
+static bool check_admission(struct machine *machine, const struct chunk *chunk, const struct session *before)
+{
+    const struct session after = session_of(machine, chunk->origin.node);
+    const bool begins = chunk->serial == 1 && chunk->origin.epoch > before->origin.epoch;
+    const bool is_next = chunk->origin.session == before->origin.session && chunk->serial == before->serial + 1;
+    if (!begins && !is_next) {
+        SIM_CHECK(after.origin.session == before->origin.session && after.serial == before->serial &&
+                      after.commands == before->commands && after.state == before->state,
+                  "a chunk of node %" PRIu64 " counts, though it is old or early", chunk->origin.node);
+        return false;
+    }
+    SIM_CHECK(after.origin.session == chunk->origin.session && after.serial == chunk->serial,
+              "the next chunk of node %" PRIu64 " is not accepted", chunk->origin.node);
+    SIM_CHECK(!begins || before->origin.session == 0 || count_handle_bytes(machine, before->origin.session) == 0,
+              "the handles of an earlier run of node %" PRIu64 " stay open", chunk->origin.node);
+    return true;
+}
+
+static void check_state(struct machine *machine, uint64_t index)
+{
+    uint64_t sum = sum_of_state(machine, index % DIGEST_EVERY == 0);
+    SIM_CHECK(sum == 0 || table_agrees(&group_of(replica_of(machine))->states, index, sum),
+              "the replicas of shard %" PRIu64 " have different states after entry %" PRIu64, replica_of(machine)->id,
+              index);
+}
+
+REPLACE(enum walrus_code, machine_apply, struct machine *machine, uint64_t index, const uint8_t *bytes, size_t size,
+        uint64_t now_ms, struct walrus_error *error)
+{
+    struct chunk chunk = {0};
+    const bool is_new = index > machine->applied_index && chunk_decode(bytes, size, &chunk);
+    const bool is_comparable = !sim_own_node()->may_differ;
+    const struct session before = session_of(machine, chunk.origin.node);
+    enum walrus_code code = REAL(machine_apply)(machine, index, bytes, size, now_ms, error);
+    if (code != WALRUS_OK && find_own(machine) != NULL)
+        find_own(machine)->lost_index = index;
+    if (code != WALRUS_OK || !is_new)
+        return code;
+    const bool is_accepted = check_admission(machine, &chunk, &before);
+    struct group *group = group_of(replica_of(machine));
+    if (index > group->applied_index && is_comparable) {
+        group->applied_index = index;
+        if (is_accepted)
+            old_chunks_note(replica_of(machine), &chunk, bytes, size);
+    }
+    if (is_comparable)
+        check_state(machine, index);
+    if (machine->partial_bytes > 0) {
+        sim.applied_part = sim_own_node();
+        sim_wake(&sim.applied_part);
+    }
+    return code;
+}
+
+REPLACE(enum walrus_code, sessions_change, struct client_sessions *table, const struct mutation *change,
+        const struct session_effects *effects, struct walrus_error *error)
+{
+    sim.applied_for_client = sim_own_node();
+    sim_wake(&sim.applied_for_client);
+    return REAL(sessions_change)(table, change, effects, error);
+}
+
+/* ---- images ---- */
+
+REPLACE(enum walrus_code, machine_save, struct machine *machine, uint64_t index, struct image **image,
+        struct walrus_error *error)
+{
+    enum walrus_code code = REAL(machine_save)(machine, index, image, error);
+    const struct group *group = group_of(replica_of(machine));
+    for (uint64_t later = machine->applied_index + 1; code == WALRUS_OK && later <= (*image)->index; later++)
+        SIM_CHECK(table_get(&group->states, later) == 0, "an image at index %" PRIu64 " lacks entry %" PRIu64,
+                  (*image)->index, later);
+    return code;
+}
+
+void check_image_to_load(const struct machine *machine, const struct image *image)
+{
+    const struct sim_replica *own = find_own(machine);
+    SIM_CHECK(own == NULL || image->index >= own->lost_index,
+              "an image at index %" PRIu64 " is loaded, though entry %" PRIu64 " has failed and does not come again",
+              image->index, own->lost_index);
+}
+
+void check_states(void)
+{
+    for (struct sim_replica *one = sim.replicas; one != NULL; one = one->next) {
+        for (struct sim_replica *other = one->next; other != NULL; other = other->next) {
+            struct machine *a = &one->replica->machine;
+            struct machine *b = &other->replica->machine;
+            if (one->replica->group_id == other->replica->group_id && a->applied_index == b->applied_index)
+                SIM_CHECK(sum_of_state(a, true) == sum_of_state(b, true),
+                          "nodes %" PRIu64 " and %" PRIu64 " end with different states of shard %" PRIu64,
+                          one->node->id, other->node->id, one->replica->id);
+        }
+    }
+}
