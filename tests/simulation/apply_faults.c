@@ -6,6 +6,7 @@
 #include "service/core/local.h"
 #include "tests/simulation/checks.h"
 #include "tests/simulation/kernel.h"
+#include "tests/simulation/shard_names.h"
 
 static struct {
     unsigned mutation_count;
@@ -27,6 +28,7 @@ void apply_faults_fail_image(const struct sim_node *node)
 REPLACE(enum walrus_code, mutation_apply, struct service *service, struct mutation *mutation)
 {
     const struct sim_node *node = sim_own_node();
+    shard_names_check_removal(service, mutation);
     if (node == NULL || sim.is_calm || failing[node->id].mutation_count == 0 || mutation->result.error == NULL)
         return REAL(mutation_apply)(service, mutation);
     failing[node->id].mutation_count--;

@@ -31,6 +31,7 @@ simulation_sources = files(
   'shard_checks.c',
   'shard_faults.c',
   'shard_names.c',
+  'situations/lost_shards.c',
   'situations/members.c',
   'situations/placement.c',
   'situations/reads.c',
@@ -64,9 +65,10 @@ foreach name : [
   'fetch_image', 'machine_load', 'machine_save', 'mutation_apply', 'raft_assign', 'raft_transfer', 'replica_receive_chunk',
   'saver_write', 'session_upkeep_step', 'sessions_change',
   # Those of situations/ answer in place of peers and files.
-  'node_files_write_identity', 'peer_dial', 'peer_receive', 'peer_send',
+  'node_call', 'node_files_write_identity', 'node_neighbors', 'peer_dial', 'peer_receive', 'peer_send',
   # Those of shard_*.c only watch the product, or hold it up.
-  'directory_assign', 'directory_retire', 'replica_files_delete', 'replicated_exchange_holders', 'routed_topic_on_route',
+  'directory_assign', 'directory_retire', 'fence_retire', 'layout_update', 'replica_files_delete',
+  'replicated_exchange_holders', 'routed_topic_on_route',
   'service_cursor_open', 'steward_facts_of_replica', 'steward_step',
 ]
   simulation_wraps += '-Wl,--wrap=' + name

@@ -233,6 +233,42 @@ static uint64_t make_logs_differ(void)
     return later != NULL ? NODE_BIT(old) | NODE_BIT(later) : 0;
 }
 
+/*
+ * Names move between the shards while a node is cut off. Returns that node and one that has only the other shard as a
+ * mask, or 0 if there are no such two. Each shard then has those names.
+ */
+static uint64_t make_names_differ(void)
+{
+    const struct layout_shard *shards = shard_checks_layout()->shards;
+    const uint64_t shard = FIRST_SHARD + sim_below(2);
+    const struct layout_shard *other = &shards[2 * FIRST_SHARD + 1 - shard];
+    struct sim_node *laggard = NULL;
+    struct sim_node *current = NULL;
+    FOR_EACH_NODE(node)
+    {
+        if (layout_wants(&shards[shard], node->id))
+            laggard = node;
+        else if (layout_wants(other, node->id))
+            current = node;
+    }
+    if (laggard == NULL || current == NULL || shards[shard].wanted_count < 3)
+        return 0;
+    (void)node_run(current, shard_names_move, NULL);
+    network_divide(NODE_BIT(laggard), false);
+    sim_sleep_ms(3 * sim_election_ms());
+    (void)node_run(current, shard_names_move, NULL);
+    network_heal();
+    sim_count("names moved behind a survivor");
+    return NODE_BIT(laggard) | NODE_BIT(current);
+}
+
+static uint64_t choose_survivors(void)
+{
+    if (sim.settings.node_count <= 3 || !sim_percent(60))
+        return 0;
+    return shard_count == 0 ? make_logs_differ() : make_names_differ();
+}
+
 /* The nodes of the mask survive. */
 static void lose_nodes(uint64_t spared)
 {
@@ -346,7 +382,7 @@ static void run_disaster(void *argument)
 {
     (void)argument;
     sim_sleep_ms(sim_below(sim.settings.fault_ms / 2));
-    lose_nodes(shard_count == 0 && sim.settings.node_count > 3 && sim_percent(60) ? make_logs_differ() : 0);
+    lose_nodes(choose_survivors());
     operator_count = sim_percent(30) ? 2 : 1;
     for (unsigned i = 0; i < operator_count; i++)
         sim_spawn(NULL, "operator", run_operator, NULL);
@@ -370,6 +406,7 @@ static void configure(void)
     shard_count = sim_percent(35) ? 0 : 2;
     settings->changes_members = false;
     settings->loses_files = false;
+    settings->loses_history = true;
     settings->node_count = settings->first_node_count = 3 + (unsigned)sim_below(3);
     settings->config.retention_interval_ms = sim_election_ms();
     settings->config.segment_entries = 0;

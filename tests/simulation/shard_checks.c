@@ -3,9 +3,11 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "service/cluster/steward/balancer_step.h"
 #include "service/cluster/steward/steward_facts.h"
 #include "service/cluster/steward/steward_step.h"
 #include "service/remote/router/router_state.h"
+#include "tests/simulation/groups.h"
 #include "tests/simulation/kernel.h"
 #include "tests/simulation/shard_faults.h"
 #include "tests/simulation/situations/situations.h"
@@ -84,7 +86,8 @@ static void follow_members(const struct replica *replica)
         return;
     for (unsigned i = 0; i < view->member_count; i++)
         seen.voters |= view->members[i].is_voter ? bit_of(view->members[i].id) : 0;
-    if (is_same_history && count_bits(seen.voters) < count_bits(known->voters)) {
+    /* A removal from before the conversion knows no number of copies. */
+    if (is_same_history && layout.is_ready && layout.node_count > 0 && count_bits(seen.voters) < count_bits(known->voters)) {
         SIM_CHECK(count_bits(seen.voters) >= least_copies,
                   "a removal leaves shard %" PRIu64 " with %u of its %u copies", replica->id, count_bits(seen.voters),
                   least_copies);
@@ -101,6 +104,46 @@ void shard_checks_follow(void)
         else if (layout.version != 0)
             follow_members(own->replica);
     }
+}
+
+/* ---- no change of the layout is lost ---- */
+
+struct edit {
+    layout_editor *run;
+    void *context;
+    uint64_t version; /* that the last attempt has changed, or 0 */
+    uint64_t directory_id;
+};
+
+static enum walrus_code watch_edit(struct layout *edited, void *context, struct walrus_error *error)
+{
+    struct edit *edit = context;
+    const uint64_t version = edited->version;
+    const unsigned serving = placement_count_serving(edited);
+    const unsigned node_count = edited->node_count;
+    const bool may_drain = edit->run != balancer_edit;
+    edit->directory_id = edited->directory_id;
+    enum walrus_code code = edit->run(edited, edit->context, error);
+    edit->version = code == WALRUS_OK ? version : 0;
+    SIM_CHECK(code != WALRUS_OK || !may_drain || edited->node_count != node_count ||
+                  placement_count_serving(edited) >= smaller(serving, edited->copies),
+              "a node is drained, though the others are too few for the copies");
+    return code;
+}
+
+REPLACE(enum walrus_code, layout_update, struct service *directory, layout_editor *run, void *context,
+        struct walrus_error *error)
+{
+    static struct table writers; /* by the version that each has changed */
+    static uint64_t count;
+    struct edit edit = {run, context};
+    if (situation_is_running())
+        return run(situation_layout(), context, error);
+    enum walrus_code code = REAL(layout_update)(directory, watch_edit, &edit, error);
+    if (code == WALRUS_OK && edit.version != 0 && !sim.settings.loses_history && edit.directory_id == layout.directory_id)
+        SIM_CHECK(table_agrees(&writers, edit.version, ++count), "two changes of layout %" PRIu64 " have both succeeded",
+                  edit.version);
+    return code;
 }
 
 /* ---- jobs keep their holder in a move, unless a fault disturbs the switch of routes ---- */
@@ -185,6 +228,8 @@ REPLACE(const struct steward_action *, steward_step, struct steward_state *state
         shard_faults_follow_advice(&event->error);
     if (action->verb == STEWARD_CLAIM && layout_generation == 0)
         shard_faults_delay_claim();
+    if (action->verb == STEWARD_FOUND)
+        shard_faults_interrupt_founding(state->shard);
     if (action->call.operation != CALL_REMOVE)
         return action;
     if (action->verb == STEWARD_CHANGE_MEMBER)
@@ -299,6 +344,8 @@ const char *shard_checks_find_unbalanced(void)
     {
         if (node->is_retired)
             continue;
+        if (node->state != NODE_RUNNING)
+            return explain("node", node->id, "does not run");
         const struct layout_node *known = layout_find_node(&node->node->layout, node->id);
         if (known == NULL || !node->node->layout_is_current || !node->node->is_ready)
             return explain("node", node->id, "is not in its layout");

@@ -5,10 +5,13 @@
 
 #include "service/cluster/replica/health.h"
 #include "service/cluster/replica/peer.h"
+#include "service/cluster/replica/replica_files.h"
 #include "service/cluster/shards/node_state.h"
 #include "tests/simulation/shard_checks.h"
 
 #define LATE_CLAIM_PERCENT 5
+#define KILLED_FOUNDER_PERCENT 10
+#define FOUNDING_SYNCS 12
 
 static void report_damage(struct sim_node *node, void *shard)
 {
@@ -56,6 +59,30 @@ void shard_faults_delay_claim(void)
     sim_note("the node is suspended before its claim, until %" PRIu64, node->paused_until_ms);
     sim_count("late claims of a shard");
     sim_sleep_ms(1);
+}
+
+static uint64_t founded_shard; /* whose founder is killed */
+
+/* The node stays down for so long that another one founds the shard. */
+static void kill_founder(void *argument)
+{
+    struct sim_node *node = argument;
+    struct replica_files files = {0};
+    while (!files.has_log && sim_wait(&node->sync_ns, sim_now_ms() + sim_election_ms()))
+        replica_files_examine(node->dir, founded_shard, &files);
+    for (uint64_t left = sim_below(FOUNDING_SYNCS); left > 0; left--)
+        (void)sim_wait(&node->sync_ns, sim_now_ms() + sim_election_ms());
+    node_crash(node);
+    node->restart_at_ms = sim_now_ms() + 2 * PEER_TIMEOUT_MS + 15 * sim_election_ms();
+    sim_count("founders killed");
+}
+
+void shard_faults_interrupt_founding(uint64_t shard)
+{
+    if (founded_shard != 0 || sim.is_set_up || !sim_percent(KILLED_FOUNDER_PERCENT))
+        return;
+    founded_shard = shard;
+    sim_spawn_fault(kill_founder, sim_own_node());
 }
 
 static void empty_node(void *node)

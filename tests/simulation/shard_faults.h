@@ -17,4 +17,7 @@ void shard_faults_delay_claim(void);
 /* For a steward whose action has failed. An operator empties a node that has lost files, if the message says so. */
 void shard_faults_follow_advice(const struct walrus_error *error);
 
+/* For a steward that is about to found a shard. */
+void shard_faults_interrupt_founding(uint64_t shard);
+
 #endif

@@ -3,13 +3,17 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include <walrus/walrus_undo.h>
+
 #include "service/cluster/shards/directory.h"
 #include "tests/simulation/kernel.h"
 #include "tests/simulation/shard_checks.h"
 
-static const char *const names[] = {"n0", "n1", "n2"};
+static const char *const names[] = {"n0", "n1", "n2", "p/0"};
 
 #define NAME_COUNT (sizeof names / sizeof names[0])
+#define TOP_NAME_COUNT 3 /* the last name is a partition */
+#define PARTITIONED "p"
 
 /* As of the last entry that any replica of the shard has applied. Bit N of `names` stands for names[N]. */
 static struct holding {
@@ -23,22 +27,59 @@ static uint64_t last_shards[NAME_COUNT];
 
 /* ---- the clients ---- */
 
-/* The clients compete, so any request may fail. */
-static void change_name(struct service *service, const char *name)
+/* Only a topic with an entry can be restored. */
+static void create_topic(struct service *service, const char *name, bool has_entry)
 {
     struct service_topic *topic = NULL;
-    uint64_t choice = sim_below(10);
-    if (choice < 4) {
-        if (service_topic_open(service, name, WALRUS_CREATE, NULL, &topic, NULL) == WALRUS_OK)
-            service_topic_close(topic);
-    } else if (choice < 8) {
+    if (strchr(name, '/') != NULL)
+        (void)service_submit(service, &(struct mutation){MUTATION_NAMESPACE_CREATE, .name = PARTITIONED, .partitions = 2},
+                             &(struct walrus_error){0});
+    if (service_topic_open(service, name, WALRUS_CREATE, NULL, &topic, NULL) != WALRUS_OK)
+        return;
+    if (has_entry)
+        (void)service_append(topic, name, strlen(name), 0, NULL, NULL);
+    service_topic_close(topic);
+}
+
+/* As a router whose ticket a shard has refused. The name moves to the wished shard unless it is in use. */
+static void renew_ticket(struct cluster_node *node, const char *name, uint64_t shard)
+{
+    struct assignment assignment;
+    struct walrus_error error;
+    if (node->is_ready && directory_get(node->directory->service, name, &assignment, &error) == WALRUS_OK)
+        (void)directory_settle(node, &(struct assignment_wish){name, shard, assignment.ticket}, &assignment, &error);
+}
+
+/* The clients compete, so any request may fail. */
+static void change_name(struct sim_node *node, const char *name)
+{
+    struct service *service = node->service;
+    uint64_t choice = sim_below(16);
+    if (choice < 6)
+        create_topic(service, name, sim_percent(50));
+    else if (choice < 9)
         (void)service_topic_delete(service, name, NULL);
-    } else if (choice == 8) {
+    else if (choice < 11)
         (void)service_topic_unlink(service, name, NULL, NULL);
-    } else if (sim_percent(50)) {
-        (void)service_topic_restore(service, name, 0, NULL, NULL);
-    } else {
+    else if (choice == 11)
+        (void)service_topic_restore(service, name, 0, sim_percent(50) ? names[sim_below(TOP_NAME_COUNT)] : NULL, NULL);
+    else if (choice == 12)
         (void)service_topic_purge(service, name, 0, NULL, NULL);
+    else if (choice == 13)
+        (void)service_namespace_remove(service, PARTITIONED, NULL);
+    else
+        renew_ticket(node->node, name, sim_below(3));
+}
+
+void shard_names_move(struct sim_node *node, void *argument)
+{
+    (void)argument;
+    for (unsigned i = 0; i < TOP_NAME_COUNT; i++) {
+        struct walrus_node found = {0};
+        (void)service_lookup(node->service, names[i], &found, NULL);
+        (void)service_topic_delete(node->service, names[i], NULL);
+        renew_ticket(node->node, names[i], (found.id >> SHARD_ID_BITS) == 0 ? FIRST_SHARD + 1 : FIRST_SHARD);
+        create_topic(node->service, names[i], false);
     }
 }
 
@@ -49,7 +90,7 @@ void shard_names_run_client(void)
     while (!sim.is_set_up)
         sim_sleep_ms(election_ms);
     for (sim_sleep_ms(election_ms); !sim.is_calm && node_enter(node); sim_sleep_ms(sim_below(4 * election_ms))) {
-        change_name(node->service, names[sim_below(NAME_COUNT)]);
+        change_name(node, names[sim_below(NAME_COUNT)]);
         node_leave(node);
     }
 }
@@ -82,6 +123,60 @@ REPLACE(enum walrus_code, directory_retire, struct service *directory, struct se
 
 /* ---- the checks ---- */
 
+static uint64_t floors[SIM_SHARDS_MAX + 1]; /* the highest that each shard has had */
+
+REPLACE(enum walrus_code, fence_retire, struct fence *fence, struct walrus_log *log, const struct mutation *mutation)
+{
+    const struct replica *replica = CONTAINER_OF(fence, struct replica, machine.fence);
+    enum walrus_code code = REAL(fence_retire)(fence, log, mutation);
+    if (fence->floor > floors[replica->id])
+        floors[replica->id] = fence->floor;
+    return code;
+}
+
+void shard_names_check_removal(struct service *service, const struct mutation *mutation)
+{
+    struct walrus_node entry;
+    if (mutation->kind != MUTATION_NAMESPACE_REMOVE || strncmp(mutation->name, "names/", strlen("names/")) != 0 ||
+        sim.settings.loses_history || walrus_lookup(service->log, mutation->name, &entry, NULL) != WALRUS_OK)
+        return;
+    SIM_CHECK((mutation->id != 0 && mutation->id != entry.id) || floors[entry.attributes.uid] > entry.id,
+              "the directory drops '%s', though its shard has not retired that ticket", mutation->name);
+}
+
+static int match_deleted(const struct walrus_deleted_topic *topic, void *name)
+{
+    const char **wanted = name;
+    if (strcmp(topic->name, *wanted) == 0)
+        *wanted = NULL;
+    return *wanted == NULL;
+}
+
+/* Asks a copy of the fence what it would do with the tickets next to its floor. */
+static void probe_fence(const struct replica *replica, const char *name, bool is_live)
+{
+    struct walrus_log *log = replica->service->log;
+    const uint64_t floor = replica->machine.fence.floor;
+    const uint64_t index = replica->machine.applied_index;
+    const uint64_t ticket = floor - 1 + index / NAME_COUNT % 2;
+    struct fence fence = {floor};
+    struct walrus_error error;
+    const char *undeleted = name;
+    if (floor == 0 || log == NULL || walrus_deleted_list(log, match_deleted, (void *)&undeleted, NULL) != WALRUS_OK)
+        return;
+    struct mutation change = {MUTATION_TOPIC_CREATE, .name = name, .ticket = ticket, .result.error = &error};
+    if (index / NAME_COUNT % 3 == 0)
+        change = (struct mutation){MUTATION_TOPIC_RESTORE, .other_name = name, .ticket = ticket, .result.error = &error};
+    SIM_CHECK((fence_check(&fence, log, &change) == WALRUS_OK) ==
+                  (is_live || ticket >= floor || (undeleted == NULL && ticket != 0)),
+              "shard %" PRIu64 " misjudges ticket %" PRIu64 " for '%s' at the floor %" PRIu64, replica->id, ticket, name,
+              floor);
+    change = (struct mutation){MUTATION_RETIRE, .name = name, .ticket = ticket, .result.error = &error};
+    const bool is_retired = REAL(fence_retire)(&fence, log, &change) == WALRUS_OK;
+    SIM_CHECK(is_retired == (!is_live && undeleted != NULL) && fence.floor == (is_retired ? ticket + 1 : floor),
+              "shard %" PRIu64 " retires '%s' while it holds it, or keeps its ticket valid", replica->id, name);
+}
+
 static bool is_newer(const struct holding *seen, const struct holding *known)
 {
     if (seen->group_id != known->group_id)
@@ -93,7 +188,10 @@ static void note_names(const struct replica *replica, struct holding *holding)
 {
     for (unsigned i = 0; i < NAME_COUNT; i++) {
         struct walrus_node found;
-        if (walrus_lookup(replica->service->log, names[i], &found, NULL) != WALRUS_OK)
+        const bool is_live = walrus_lookup(replica->service->log, names[i], &found, NULL) == WALRUS_OK;
+        if (i < TOP_NAME_COUNT && i == holding->index % NAME_COUNT)
+            probe_fence(replica, names[i], is_live);
+        if (!is_live)
             continue;
         holding->names |= 1U << i;
         if (last_shards[i] != 0 && last_shards[i] != replica->id)

@@ -16,4 +16,10 @@ const char *shard_names_find_double(void);
 /* For the end: every node finds exactly the names that the shards hold. It blocks. */
 void shard_names_check_lookups(void);
 
+/* For node_run(). Deletes the names, and creates each on the other one of the first two shards. */
+void shard_names_move(struct sim_node *node, void *argument);
+
+/* Before a mutation is applied. */
+void shard_names_check_removal(struct service *service, const struct mutation *mutation);
+
 #endif

@@ -86,6 +86,7 @@ struct sim_settings {
     bool has_common_faults;       /* those of faults.c */
     bool changes_members;         /* these two choose among the common faults */
     bool loses_files;
+    bool loses_history;         /* a recovery may take acknowledged changes back */
     bool loses_unsynced_writes; /* in a power cut; it makes a run slower */
     bool expects_no_damage;     /* on a node without `may_refuse_start` */
     unsigned topic_count;       /* of the common clients; 0: there are none */

@@ -104,6 +104,8 @@ static struct fiber *fiber_of(pthread_t thread)
 
 REPLACE(int, pthread_create, pthread_t *thread, const pthread_attr_t *attributes, void *(*run)(void *), void *argument)
 {
+    if (fiber_self() == NULL)
+        return EAGAIN;
     (void)attributes;
     *thread = (pthread_t)fiber_start(sim_own_node(), "thread", run, argument);
     return 0;

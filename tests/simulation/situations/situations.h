@@ -41,12 +41,16 @@ bool situation_has_left(void);
 
 struct report *situation_report(struct replica *replica, uint64_t id);
 
+/* What layout_update() changes in a situation. */
+struct layout *situation_layout(void);
+
 void situations_of_votes(void);
 void situations_of_members(void);
 void situations_of_reads(void);
 void situations_of_sessions(void);
 void situations_of_steward(void);
 void situations_of_placement(void);
+void situations_of_lost_shards(void);
 void situations_of_recovery(void);
 
 #endif
