@@ -161,15 +161,18 @@ static bool install(struct healer *healer, struct image *image, enum load_kind k
     INVARIANT(!healer->saver.is_running);
     if (replica->service->log != NULL)
         walrus_point_preserve(replica->service->log);
-    if (kind == LOAD_LOG_IN_CHUNK || saver_write(replica, image, &error) != WALRUS_OK) {
+    const bool is_stored = kind != LOAD_LOG_IN_CHUNK && saver_write(replica, image, &error) == WALRUS_OK;
+    if (!is_stored) {
         drop_image(replica);
-        saver_owe(&healer->saver, image->index);
         kind = kind == LOAD_LOG ? LOAD_LOG_IN_CHUNK : kind;
     } else {
         replica_set_image(replica, NULL);
         healer->saver.is_owed &= healer->saver.owed_index > image->index;
     }
     enum walrus_code code = load(replica, image, kind, &error);
+    /* Only now: after a failure the node may load an older state, and would store that under this index. */
+    if (code == WALRUS_OK && !is_stored)
+        saver_owe(&healer->saver, image->index);
     if (code == WALRUS_OK && !healer->saver.is_owed)
         replica_set_image(replica, image_share(image));
     if (code == WALRUS_OK) {
