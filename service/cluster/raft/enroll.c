@@ -23,6 +23,9 @@ enum walrus_code enroll_identify(struct replica *replica, struct origin *origin,
     enum walrus_code code = node_files_read_identity(&replica->files, identity, &is_damaged, error);
     if (code != WALRUS_OK)
         return code;
+    /* The steward's mark of an unfinished founding stays on disk until the real identity replaces it. */
+    if (config->order.founds && identity->is_founder && !identity->joined)
+        *identity = (struct identity){0};
     if (identity->group_id != 0 && identity->node_id != config->node_id)
         return service_fail(error, WALRUS_E_INVALID, EINVAL,
                             "'%s' belongs to node %" PRIu64 ", not to node %" PRIu64

@@ -6,6 +6,7 @@
 
 #include "service/base/clock.h"
 #include "service/base/invariant.h"
+#include "service/base/random_id.h"
 #include "service/base/say.h"
 #include "service/cluster/monitor/monitor.h"
 #include "service/cluster/monitor/status.h"
@@ -176,16 +177,32 @@ static enum walrus_code open_group(struct steward *steward, uint64_t group_id, s
     return open_with(steward, &config, error);
 }
 
+/* Without an identity, the log of a founder that was killed would look like a part of a backup. */
+static enum walrus_code mark_unfinished(struct steward *steward, struct walrus_error *error)
+{
+    const struct cluster_node *node = steward->node;
+    const struct identity identity = {.group_id = random_id(), .node_id = node->config.node_id, .is_founder = true};
+    struct node_files files;
+    enum walrus_code code = node_files_open(&files, node->dir, steward->id, steward->log_dir, error);
+    if (code == WALRUS_OK)
+        code = node_files_write_identity(&files, &identity, error);
+    node_files_close(&files);
+    return code;
+}
+
 static enum walrus_code found(struct steward *steward, bool is_on_part, struct walrus_error *error)
 {
     const struct steward_facts *facts = &steward->event.facts;
     bool has_part = facts->files.has_log && !facts->files.was_member;
     struct cluster_config config;
     struct walrus_error cause;
-    enum walrus_code code = WALRUS_OK;
     configure(steward, &config);
     config.order.founds = true;
     node_copy_rules(steward->node->directory, &config);
+    bool is_empty = !facts->files.has_log && !facts->files.was_member && !facts->files.is_unreadable;
+    enum walrus_code code = is_empty ? mark_unfinished(steward, error) : WALRUS_OK;
+    if (code != WALRUS_OK)
+        return code;
     if (is_on_part)
         code =
             restored_part_prepare(steward->node, &config, &facts->place, has_part, &steward->has_skipped_ids, &cause);
