@@ -93,7 +93,7 @@ static void check_members(struct sim_replica *own)
     raft_free(used.base);
 }
 
-/* A doubt outlasts restarts, until the node has all that it may have acknowledged before it lost its files. */
+/* A doubt outlasts restarts. It ends with a recovery, or once the node has all that it may have acknowledged. */
 static void check_doubt(struct sim_replica *own, struct group *group)
 {
     uint64_t *doubted_at = &group->doubted_at[own->node->id];
@@ -105,7 +105,7 @@ static void check_doubt(struct sim_replica *own, struct group *group)
         *doubted_at = *doubted_at != 0 ? *doubted_at : group->commit_index + 1;
         return;
     }
-    SIM_CHECK(own->raft->raft.last_stored + 1 >= *doubted_at,
+    SIM_CHECK(own->raft->raft.last_stored + 1 >= *doubted_at || own->replica->identity.promised != 0,
               "node %" PRIu64 " votes in shard %" PRIu64 " again, but has not stored entry %" PRIu64, own->node->id,
               own->replica->id, *doubted_at - 1);
     *doubted_at = 0;
@@ -178,6 +178,8 @@ void check_vote_change(struct sim_replica *own, raft_term old_term, raft_id old_
 void check_new_entry(struct sim_replica *own, raft_index index, const struct raft_entry *entry)
 {
     struct raft *raft = &own->raft->raft;
+    SIM_CHECK(entry->type != RAFT_COMMAND || raft_state(raft) != RAFT_LEADER || index > own->replica->stored_index,
+              "the leader of shard %" PRIu64 " puts a chunk at an index that its image has passed", own->replica->id);
     if (entry->type != RAFT_CHANGE || raft_state(raft) != RAFT_LEADER)
         return;
     const struct raft_entry *committed = entry_at(own, raft_commit_index(raft));

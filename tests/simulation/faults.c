@@ -349,7 +349,8 @@ void node_note_loss(struct sim_node *node)
 static bool copy_directory(const struct sim_node *node, char copy[PATH_MAX])
 {
     static unsigned count;
-    if (node->state != NODE_RUNNING)
+    /* A copy from a time when the node was the only voter would elect itself at its start. */
+    if (node->state != NODE_RUNNING || !node_may_lose_files(node))
         return false;
     (void)snprintf(copy, PATH_MAX, "%s/copy-%u", sim.dir, ++count);
     files_copy_tree(node->dir, copy);

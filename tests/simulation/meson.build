@@ -33,6 +33,7 @@ simulation_sources = files(
   'shard_names.c',
   'situations/lost_shards.c',
   'situations/members.c',
+  'situations/messages.c',
   'situations/placement.c',
   'situations/reads.c',
   'situations/recovery.c',
@@ -49,8 +50,8 @@ simulation_wraps = []
 foreach name : [
   'accept4', 'address_connect', 'address_of', 'applier_apply', 'clock_gettime', 'close', 'eventfd', 'eventfd_read',
   'eventfd_write', 'fallocate64', 'fcntl64', 'fdatasync', 'fflush', 'flock', 'fstatvfs64', 'fsync', 'getaddrinfo',
-  'getrandom', 'link_begin', 'link_connect', 'link_connect_unless',
-  'machine_apply', 'nanosleep', 'node_files_write_image', 'poll',
+  'getrandom', 'link_begin', 'link_connect', 'link_connect_unless', 'machine_apply', 'nanosleep',
+  'node_files_write_image', 'poll',
   'pthread_cond_broadcast', 'pthread_cond_clockwait', 'pthread_cond_signal', 'pthread_cond_timedwait', 'pthread_cond_wait',
   'pthread_create', 'pthread_detach', 'pthread_join', 'pthread_mutex_lock', 'pthread_mutex_timedlock',
   'pthread_mutex_trylock', 'pthread_mutex_unlock', 'pthread_rwlock_init', 'pthread_rwlock_rdlock', 'pthread_rwlock_unlock',
@@ -68,8 +69,8 @@ foreach name : [
   'node_call', 'node_files_write_identity', 'node_neighbors', 'peer_dial', 'peer_receive', 'peer_send',
   # Those of shard_*.c only watch the product, or hold it up.
   'directory_assign', 'directory_retire', 'fence_retire', 'layout_update', 'replica_files_delete',
-  'replicated_exchange_holders', 'routed_topic_on_route',
-  'service_cursor_open', 'steward_facts_of_replica', 'steward_step',
+  'replicated_exchange_holders', 'routed_topic_on_route', 'service_cursor_open', 'steward_facts_of_replica',
+  'steward_step',
 ]
   simulation_wraps += '-Wl,--wrap=' + name
 endforeach
@@ -82,6 +83,8 @@ foreach scenario : ['shards', 'recovery']
   test('cluster simulation of ' + scenario, simulate, args: ['--scenario', scenario, '--seed', '1', '--seeds', '12'],
     suite: 'long', timeout: 600)
 endforeach
+test('cluster simulation of situations', simulate, args: ['--scenario', 'situations', '--seed', '1', '--seeds', '2'],
+  suite: 'long', timeout: 600)
 test('cluster simulation of a slow copy', simulate, args: ['--scenario', 'slow-copy', '--seed', '1', '--seeds', '4'],
   suite: 'long', timeout: 600)
 # About one seed in fifteen finds the split, and the test ends there.

@@ -9,8 +9,9 @@
 
 #include "service/base/outage.h"
 #include "service/cluster/replica/replica_files.h"
-#include "tests/simulation/kernel.h"
+#include "tests/simulation/drills.h"
 #include "tests/simulation/nodes.h"
+#include "tests/simulation/raft_io.h"
 #include "tests/simulation/shard_checks.h"
 #include "tests/simulation/shard_faults.h"
 #include "tests/simulation/shard_names.h"
@@ -292,6 +293,35 @@ static void lose_nodes(uint64_t spared)
     stage = RECOVERING;
 }
 
+static void store_image(struct sim_node *node, void *index)
+{
+    struct replica *replica = drill_replica(node);
+    *(uint64_t *)index = replica->machine.applied_index;
+    applier_save(replica->applier, *(uint64_t *)index);
+}
+
+/* The only survivor has its newest entries in its image, and no longer in its Raft log. */
+static void shorten_only_log(void)
+{
+    struct sim_node *node = node_pick_running();
+    char path[PATH_MAX];
+    uint64_t index = 0;
+    unsigned count = 0;
+    FOR_EACH_NODE(other)
+    count += !is_lost[other->id];
+    if (count > 1 || node == NULL || !node_run(node, store_image, &index))
+        return;
+    const uint64_t end_count = node->end_count;
+    sim_sleep_ms(sim_election_ms());
+    if (node->end_count != end_count || node->state != NODE_RUNNING || drill_replica(node)->stored_index < index)
+        return;
+    memcpy(path, drill_replica(node)->files.raft_path, sizeof path);
+    node_note_loss(node);
+    node_crash(node);
+    power_sync_all(node);
+    raft_disk_lose_tail(path, 1 + (unsigned)sim_below(30));
+}
+
 /* The pause before the replica opens again grows with each failure, so a survey may find only its files. */
 static void fail_copy(void)
 {
@@ -383,6 +413,8 @@ static void run_disaster(void *argument)
     (void)argument;
     sim_sleep_ms(sim_below(sim.settings.fault_ms / 2));
     lose_nodes(choose_survivors());
+    if (shard_count == 0 && sim_percent(70))
+        shorten_only_log();
     operator_count = sim_percent(30) ? 2 : 1;
     for (unsigned i = 0; i < operator_count; i++)
         sim_spawn(NULL, "operator", run_operator, NULL);

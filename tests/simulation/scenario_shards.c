@@ -3,6 +3,7 @@
 #include <stdio.h>
 
 #include "service/cluster/placement/placement.h"
+#include "tests/simulation/drills.h"
 #include "tests/simulation/nodes.h"
 #include "tests/simulation/raft_io.h"
 #include "tests/simulation/shard_checks.h"
@@ -313,6 +314,23 @@ static void calm(void)
     sim_spawn(NULL, "operator", tidy_up, NULL);
 }
 
+/* A shard that only waits for a node must not be given up, or lose the voter that it waits for. */
+static void finish(void)
+{
+    shard_names_check_lookups();
+    const struct layout *layout = shard_checks_layout();
+    const uint64_t shard = FIRST_SHARD + sim_below(layout->shard_count);
+    struct sim_node *node = &sim.nodes[layout->shards[shard].wanted[0] - 1];
+    const bool is_needed = layout->shards[shard].wanted_count <= 2;
+    if (fiber_observe(shard_checks_find_unbalanced) != NULL || layout->node_count < 3)
+        return;
+    drill_hold_down(node);
+    SIM_CHECK(request_for(CLUSTER_ABANDON_REQUEST, shard) != WALRUS_OK,
+              "shard %" PRIu64 " is abandoned, though it has a copy", shard);
+    SIM_CHECK(!is_needed || request_for(CLUSTER_REMOVE_REQUEST, node->id) != WALRUS_OK,
+              "node %" PRIu64 " is removed, though shard %" PRIu64 " needs it", node->id, shard);
+}
+
 const struct scenario shards_scenario = {.name = "shards",
                                          .weight = 3,
                                          .configure = configure,
@@ -335,4 +353,4 @@ const struct scenario shards_scenario = {.name = "shards",
                                          .check = check,
                                          .calm = calm,
                                          .unsettled = shard_checks_find_unbalanced,
-                                         .finish = shard_names_check_lookups};
+                                         .finish = finish};

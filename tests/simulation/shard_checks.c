@@ -59,6 +59,9 @@ static void follow_layout(const struct sim_replica *directory)
 {
     const struct cluster_node *node = directory->node->node;
     uint64_t generation = directory->replica->stored_identity.generation.number;
+    SIM_CHECK(!node->layout_is_current || node->directory != directory->replica ||
+                  outbox_has_begun(directory->replica->outbox),
+              "node %" PRIu64 " takes its layout for current before it has reached the directory", directory->node->id);
     if (!node->layout_is_current || generation < layout_generation ||
         (generation == layout_generation && node->layout.version <= layout.version))
         return;

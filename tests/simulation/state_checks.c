@@ -94,11 +94,14 @@ REPLACE(enum walrus_code, machine_apply, struct machine *machine, uint64_t index
     const bool is_new = index > machine->applied_index && chunk_decode(bytes, size, &chunk);
     const bool is_comparable = !sim_own_node()->may_differ;
     const struct session before = session_of(machine, chunk.origin.node);
+    const uint64_t time_ns = machine->time_ns;
     enum walrus_code code = REAL(machine_apply)(machine, index, bytes, size, now_ms, error);
     if (code != WALRUS_OK && find_own(machine) != NULL)
         find_own(machine)->lost_index = index;
     if (code != WALRUS_OK || !is_new)
         return code;
+    SIM_CHECK(machine->time_ns > time_ns || machine->time_ns + TIME_STEP_NS <= time_ns,
+              "the time of the state stands still, or goes back by less than a step");
     const bool is_accepted = check_admission(machine, &chunk, &before);
     struct group *group = group_of(replica_of(machine));
     if (index > group->applied_index && is_comparable) {
@@ -139,6 +142,8 @@ REPLACE(enum walrus_code, machine_save, struct machine *machine, uint64_t index,
 void check_image_to_load(const struct machine *machine, const struct image *image)
 {
     const struct sim_replica *own = find_own(machine);
+    SIM_CHECK(own == NULL || replica_is_running(own->replica) || !own->replica->identity.keeps_nothing,
+              "a node that was outvoted starts from its own image");
     SIM_CHECK(own == NULL || image->index >= own->lost_index,
               "an image at index %" PRIu64 " is loaded, though entry %" PRIu64 " has failed and does not come again",
               image->index, own->lost_index);

@@ -1,4 +1,4 @@
-/* placement.c - the rounds of the balancer, on layouts and facts that are made up. */
+/* placement.c - the conversion to shards, and the rounds of the balancer on made-up layouts and facts. */
 #include "service/cluster/steward/balancer_step.h"
 #include "tests/simulation/situations/situations.h"
 
@@ -110,7 +110,26 @@ static bool has_silent_node(void)
     return false;
 }
 
-void situations_of_placement(void)
+/* Of two conversions, only the one that was chosen last closes the fence. */
+static void judge_conversion(void)
+{
+    struct fence fence = {0};
+    uint64_t chosen = 0;
+    bool is_closed = false;
+    for (unsigned i = 0; i < STEPS; i++) {
+        const bool closes = sim_percent(40);
+        const uint64_t id = sim_below(3);
+        uint8_t body[16];
+        wire_store64(body, closes ? FENCE_CLOSE : FENCE_CHOOSE);
+        wire_store64(body + 8, id);
+        (void)fence_command(&fence, body, sizeof body, NULL);
+        chosen = is_closed || closes ? chosen : id;
+        is_closed |= closes && id != 0 && id == chosen;
+        RULE(fence.floor == is_closed && fence.directory_id == chosen, "a cluster gets one directory");
+    }
+}
+
+static void judge_rounds(void)
 {
     struct balancer_event event = {.is_marked = true, .directory_id = SITUATION_GROUP};
     uint64_t now_ms = sim_now_ms();
@@ -136,4 +155,10 @@ void situations_of_placement(void)
         if (action->verb == BALANCER_WAIT)
             now_ms = action->until_ms + sim_below(20 * SITUATION_ELECTION_MS);
     }
+}
+
+void situations_of_placement(void)
+{
+    judge_conversion();
+    judge_rounds();
 }

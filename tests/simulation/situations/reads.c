@@ -89,6 +89,8 @@ void situations_of_reads(void)
     /* Without a write timeout there is one round. */
     const bool is_current = current_await(replica) && !outbox_is_stalled(replica->outbox);
     current_destroy(replica->current);
+    replica->config.order.is_placed = true;
+    RULE(current_check_stale(replica, NULL) != WALRUS_OK, "a shard without a majority serves no read");
     if (!is_current)
         return;
     for (uint64_t id = 1; id <= view->member_count; id++) {

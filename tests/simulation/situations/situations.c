@@ -173,6 +173,7 @@ static const char *run_all(void)
     judge_identity();
     for (unsigned i = 0; i < sim.settings.situation_count; i++) {
         situations_of_votes();
+        situations_of_messages();
         situations_of_members();
         situations_of_reads();
         situations_of_sessions();

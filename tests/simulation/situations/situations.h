@@ -45,6 +45,7 @@ struct report *situation_report(struct replica *replica, uint64_t id);
 struct layout *situation_layout(void);
 
 void situations_of_votes(void);
+void situations_of_messages(void);
 void situations_of_members(void);
 void situations_of_reads(void);
 void situations_of_sessions(void);
