@@ -155,6 +155,7 @@ BUGS = {
     "second-history-is-followed": ("raft/raft_receive.c", "situations", "if (stop_if_contradicted(node, message))",
                                    "if (false)"),
     "needed-node-is-removed": ("node/node_requests.c", "shards", "if (census_needs_node(", "if (false && census_needs_node("),
+    "late-vote-is-passed": ("raft/raft_receive.c", "situations", " || is_late_vote(node, message)", ""),
     "stray-name-stays": ("shards/janitor_names.c", "recovery", "    settle_strays(node, &check);\n", ""),
 }
 

@@ -264,9 +264,15 @@ static bool stop_if_rivalled(struct raft_node *node, const struct raft_message *
     return true;
 }
 
+/* Guard: libraft reads its candidate's state in any role. A byte of a pointer then decides whether it takes the term. */
+static bool is_late_vote(struct raft_node *node, const struct raft_message *message)
+{
+    return message->type == RAFT_REQUEST_VOTE_RESULT && raft_state(&node->raft) != RAFT_CANDIDATE;
+}
+
 void raft_receive(struct raft_node *node, struct raft_message *message, bool is_congested)
 {
-    if (stop_if_rivalled(node, message))
+    if (stop_if_rivalled(node, message) || is_late_vote(node, message))
         raft_receive_drop(message);
     else if (message->type == RAFT_APPEND_ENTRIES_RESULT)
         receive_result(node, message);

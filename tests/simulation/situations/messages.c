@@ -88,9 +88,19 @@ static void judge_result(void)
          "a leader counts no acknowledgement beyond its log");
 }
 
+static void judge_vote(void)
+{
+    (void)make_node();
+    if (sim_percent(50))
+        node.raft.state = RAFT_CANDIDATE;
+    raft_receive(&node, &(struct raft_message){.type = RAFT_REQUEST_VOTE_RESULT}, false);
+    RULE(is_passed == (node.raft.state == RAFT_CANDIDATE), "only a candidate gets the result of a vote");
+}
+
 void situations_of_messages(void)
 {
     judge_snapshot();
     judge_heartbeat();
     judge_result();
+    judge_vote();
 }
