@@ -11,7 +11,7 @@
 #include "tests/simulation/groups.h"
 #include "tests/simulation/raft_io.h"
 
-#define AT_IMAGE_INDEX 16 /* in its file: after the checksum and the version */
+#define AT_IMAGE_INDEX 16   /* in its file: after the checksum and the version */
 #define SILENCE_STEP_MS 250 /* more than one turn of a loop adds */
 
 static uint64_t sum_of(const struct raft_buffer *bytes)

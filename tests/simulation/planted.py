@@ -133,8 +133,6 @@ BUGS = {
     "doubter-confirms-read": ("replica/current.c", "situations", "(!position.confirms && !position.leads)", "false"),
     "read-ignores-new-members": ("replica/current.c", "situations", "leader.members_index != quorum.members_index",
                                  "false"),
-    "stale-node-passes-barrier": ("machine/replicated.c", "faults",
-                                  "outbox_stall_count(config->outbox) == stall_count", "true"),
     "founder-leaves-no-mark": ("steward/steward.c", "shards", "is_empty ? mark_unfinished", "false ? mark_unfinished"),
     "layout-change-is-lost": ("placement/layout.c", "shards", "code == WALRUS_OK && receipt.sequence != sequence",
                               "false"),
@@ -154,8 +152,12 @@ BUGS = {
     "chunk-falls-below-image": ("raft/leader.c", "recovery", "index < node->replica->stored_index;", "false;"),
     "second-history-is-followed": ("raft/raft_receive.c", "situations", "if (stop_if_contradicted(node, message))",
                                    "if (false)"),
-    "needed-node-is-removed": ("node/node_requests.c", "shards", "if (census_needs_node(", "if (false && census_needs_node("),
+    "needed-node-is-removed": ("node/node_requests.c", "shards", "if (census_needs_node(",
+                               "if (false && census_needs_node("),
     "late-vote-is-passed": ("raft/raft_receive.c", "situations", " || is_late_vote(node, message)", ""),
+    "stalled-node-passes-barrier": ("machine/replicated.c", "faults", "    uint64_t stall_count = outbox_stall_count(",
+                                    "    if (outbox_is_stalled(config->outbox))\n        return WALRUS_OK;\n"
+                                    "    uint64_t stall_count = outbox_stall_count("),
     "stray-name-stays": ("shards/janitor_names.c", "recovery", "    settle_strays(node, &check);\n", ""),
 }
 

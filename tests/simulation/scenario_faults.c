@@ -99,4 +99,7 @@ const struct scenario faults_scenario = {
     .name = "faults",
     .weight = 20,
     .configure = configure,
-    .faults = (const struct fault[]){{"interrupted large append", 1, interrupt_large_append}, {"lost files and time", 2, lose_files_and_time}, {"late trim", 1, trim_late}, {0}}};
+    .faults = (const struct fault[]){{"interrupted large append", 1, interrupt_large_append},
+                                     {"lost files and time", 2, lose_files_and_time},
+                                     {"late trim", 1, trim_late},
+                                     {0}}};

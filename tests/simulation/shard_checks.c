@@ -90,7 +90,8 @@ static void follow_members(const struct replica *replica)
     for (unsigned i = 0; i < view->member_count; i++)
         seen.voters |= view->members[i].is_voter ? bit_of(view->members[i].id) : 0;
     /* A removal from before the conversion knows no number of copies. */
-    if (is_same_history && layout.is_ready && layout.node_count > 0 && count_bits(seen.voters) < count_bits(known->voters)) {
+    if (is_same_history && layout.is_ready && layout.node_count > 0 &&
+        count_bits(seen.voters) < count_bits(known->voters)) {
         SIM_CHECK(count_bits(seen.voters) >= least_copies,
                   "a removal leaves shard %" PRIu64 " with %u of its %u copies", replica->id, count_bits(seen.voters),
                   least_copies);
@@ -143,9 +144,10 @@ REPLACE(enum walrus_code, layout_update, struct service *directory, layout_edito
     if (situation_is_running())
         return run(situation_layout(), context, error);
     enum walrus_code code = REAL(layout_update)(directory, watch_edit, &edit, error);
-    if (code == WALRUS_OK && edit.version != 0 && !sim.settings.loses_history && edit.directory_id == layout.directory_id)
-        SIM_CHECK(table_agrees(&writers, edit.version, ++count), "two changes of layout %" PRIu64 " have both succeeded",
-                  edit.version);
+    if (code == WALRUS_OK && edit.version != 0 && !sim.settings.loses_history &&
+        edit.directory_id == layout.directory_id)
+        SIM_CHECK(table_agrees(&writers, edit.version, ++count),
+                  "two changes of layout %" PRIu64 " have both succeeded", edit.version);
     return code;
 }
 

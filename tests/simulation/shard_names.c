@@ -32,7 +32,8 @@ static void create_topic(struct service *service, const char *name, bool has_ent
 {
     struct service_topic *topic = NULL;
     if (strchr(name, '/') != NULL)
-        (void)service_submit(service, &(struct mutation){MUTATION_NAMESPACE_CREATE, .name = PARTITIONED, .partitions = 2},
+        (void)service_submit(service,
+                             &(struct mutation){MUTATION_NAMESPACE_CREATE, .name = PARTITIONED, .partitions = 2},
                              &(struct walrus_error){0});
     if (service_topic_open(service, name, WALRUS_CREATE, NULL, &topic, NULL) != WALRUS_OK)
         return;
@@ -166,11 +167,12 @@ static void probe_fence(const struct replica *replica, const char *name, bool is
         return;
     struct mutation change = {MUTATION_TOPIC_CREATE, .name = name, .ticket = ticket, .result.error = &error};
     if (index / NAME_COUNT % 3 == 0)
-        change = (struct mutation){MUTATION_TOPIC_RESTORE, .other_name = name, .ticket = ticket, .result.error = &error};
+        change =
+            (struct mutation){MUTATION_TOPIC_RESTORE, .other_name = name, .ticket = ticket, .result.error = &error};
     SIM_CHECK((fence_check(&fence, log, &change) == WALRUS_OK) ==
                   (is_live || ticket >= floor || (undeleted == NULL && ticket != 0)),
-              "shard %" PRIu64 " misjudges ticket %" PRIu64 " for '%s' at the floor %" PRIu64, replica->id, ticket, name,
-              floor);
+              "shard %" PRIu64 " misjudges ticket %" PRIu64 " for '%s' at the floor %" PRIu64, replica->id, ticket,
+              name, floor);
     change = (struct mutation){MUTATION_RETIRE, .name = name, .ticket = ticket, .result.error = &error};
     const bool is_retired = REAL(fence_retire)(&fence, log, &change) == WALRUS_OK;
     SIM_CHECK(is_retired == (!is_live && undeleted != NULL) && fence.floor == (is_retired ? ticket + 1 : floor),

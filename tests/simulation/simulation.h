@@ -99,10 +99,10 @@ struct sim_settings {
     unsigned large_per_mille; /* of the appends need more than one Raft entry */
     /* Whether a client may get this error, which is no outage. The request then had no effect. May be NULL. */
     bool (*tolerates)(const struct walrus_error *error);
-    uint64_t sync_ns;        /* of each node, without a fault */
-    unsigned pause_odds;     /* a thread is held up at one of so many locks; 0: never */
-    unsigned spike_percent;  /* of packets that take much longer */
-    unsigned mishap_percent; /* of Raft messages that are lost, repeated or overtaken */
+    uint64_t sync_ns;         /* of each node, without a fault */
+    unsigned pause_odds;      /* a thread is held up at one of so many locks; 0: never */
+    unsigned spike_percent;   /* of packets that take much longer */
+    unsigned mishap_percent;  /* of Raft messages that are lost, repeated or overtaken */
     unsigned situation_count; /* of each kind, before the run */
 };
 
@@ -142,10 +142,10 @@ struct simulation {
     struct sim_node nodes[SIM_NODES_MAX]; /* node N is at N - 1 */
     struct sim_replica *replicas;
     /* The last node to which that has happened. sim_wait() on the field ends at the next time. */
-    struct sim_node *changed_members; /* as a leader */
-    struct sim_node *truncated;       /* its Raft log */
-    struct sim_node *catching_up;     /* it is in doubt, and takes Raft messages again */
-    struct sim_node *applied_part;    /* of a command that needs further chunks */
+    struct sim_node *changed_members;    /* as a leader */
+    struct sim_node *truncated;          /* its Raft log */
+    struct sim_node *catching_up;        /* it is in doubt, and takes Raft messages again */
+    struct sim_node *applied_part;       /* of a command that needs further chunks */
     struct sim_node *applied_for_client; /* a change of a remote one */
 };
 

@@ -61,7 +61,8 @@ static void judge_change(void)
         event.report = &report;
         action = member_change_step(&change, &event, sim_now_ms(), &error);
     }
-    RULE(call.operation != CALL_REMOVE || change.keeps == call.arguments[1], "a removal keeps the copies that it names");
+    RULE(call.operation != CALL_REMOVE || change.keeps == call.arguments[1],
+         "a removal keeps the copies that it names");
     if (action.kind == CHANGE_ASK_LEADER) {
         RULE(call.operation != CALL_JOIN || (event.report != NULL && report.level >= view->level),
              "only a node that answers and has the cluster's level joins");
@@ -116,15 +117,16 @@ static void judge_removal(void)
     replica->identity.joined = had_joined || sim_percent(50);
     replica->view.role = sim_percent(50) ? ROLE_CANDIDATE : ROLE_FOLLOWER;
     replica->state.vote = sim_percent(30) ? VOTE_CATCHING_UP : VOTE_TRUSTED;
-    const bool is_current = report.term >= SITUATION_TERM || (replica->view.role == ROLE_CANDIDATE &&
-                                                              !replica_in_doubt(replica) && roster.index > SITUATION_INDEX);
+    const bool is_current =
+        report.term >= SITUATION_TERM ||
+        (replica->view.role == ROLE_CANDIDATE && !replica_in_doubt(replica) && roster.index > SITUATION_INDEX);
     const bool counts = report.answers && report.generation.id == 0 && had_joined;
     take_report(replica, &report, &roster, had_joined);
     RULE(situation_has_left() == (counts && !is_listed && report.is_leader && report.is_settled && is_current &&
                                   roster.index >= SITUATION_INDEX),
          "a node leaves on the committed roster of a current leader, and on no other");
-    RULE(replica->identity.roster.index == SITUATION_INDEX + (counts && replica_in_doubt(replica) &&
-                                                              roster.index > SITUATION_INDEX),
+    RULE(replica->identity.roster.index ==
+             SITUATION_INDEX + (counts && replica_in_doubt(replica) && roster.index > SITUATION_INDEX),
          "a node in doubt takes a peer's roster if it is newer");
 }
 

@@ -44,7 +44,8 @@ static void judge_snapshot(void)
     node.raft.last_applied = SITUATION_INDEX + seldom();
     node.own_snapshot.taking = seldom();
     replica->stored_index = SITUATION_INDEX + sim_below(2);
-    const bool is_usable = install->term >= SITUATION_TERM && stored_term == SITUATION_TERM && !node.own_snapshot.taking;
+    const bool is_usable =
+        install->term >= SITUATION_TERM && stored_term == SITUATION_TERM && !node.own_snapshot.taking;
     const bool has_state = replica->stored_index > SITUATION_INDEX || node.raft.last_applied > SITUATION_INDEX;
     raft_receive(&node, &message, false);
     RULE(is_passed == (is_usable && has_state), "libraft gets only a current snapshot whose state the node has");
@@ -72,7 +73,8 @@ static void judge_heartbeat(void)
     raft_receive(&node, &(struct raft_message){.type = RAFT_APPEND_ENTRIES, .append_entries = append}, false);
     RULE(replica_has_failed(replica) == (is_rival || contradicts) && is_passed != replica_has_failed(replica),
          "a node stops if a leader shows a second history");
-    RULE(!is_passed || append.prev_log_index >= SITUATION_INDEX || passed.append_entries.leader_commit <= SITUATION_INDEX,
+    RULE(!is_passed || append.prev_log_index >= SITUATION_INDEX ||
+             passed.append_entries.leader_commit <= SITUATION_INDEX,
          "no message takes the commit index back");
 }
 

@@ -187,9 +187,11 @@ static void judge_lead(const struct recovery_action *action)
          "the winner is told which log was chosen");
     for (uint64_t id = 1; id <= seen.node_count; id++) {
         const struct report *report = find_survivor(id, shard);
-        RULE(report == NULL || (frozen_for[id - 1][shard] == generation->number && report->promised == generation->number),
+        RULE(report == NULL ||
+                 (frozen_for[id - 1][shard] == generation->number && report->promised == generation->number),
              "a recovery compares the logs after it has frozen them all");
-        RULE(seen.answers[id - 1] || state.allowed[id - 1] == id, "only a node that the operator has named is given up");
+        RULE(seen.answers[id - 1] || state.allowed[id - 1] == id,
+             "only a node that the operator has named is given up");
     }
 }
 
@@ -267,7 +269,8 @@ static void judge_replica(void)
         const bool is_done = generation_freeze(replica, number, &error) == WALRUS_OK;
         RULE(!is_done, "a replica freezes once for a number, and answers only when its loop stands still");
         RULE(stored->promised == (is_kept ? number : before.promised), "a promise is stored");
-        RULE((replica->recovery.frozen_for != 0) == (stored->promised > stored->generation.number), "a promise freezes");
+        RULE((replica->recovery.frozen_for != 0) == (stored->promised > stored->generation.number),
+             "a promise freezes");
     } else if (choice == 1) {
         RULE((generation_lead(replica, next, last_index, &error) == WALRUS_OK) ==
                  (is_kept && is_later && before.promised == next->number && replica->recovery.still_for != 0 &&

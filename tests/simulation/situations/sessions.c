@@ -68,8 +68,8 @@ static void attach(void)
 {
     const bool is_foreign = model.exists && seldom();
     const struct session_command command = {sim_percent(50) ? SESSION_CREATE : SESSION_RESUME, ID,
-                                            model.last_token + SESSION_COUNT_MASK + 1, is_foreign ? "other" : CREDENTIAL,
-                                            .history = 1 + seldom()};
+                                            model.last_token + SESSION_COUNT_MASK + 1,
+                                            is_foreign ? "other" : CREDENTIAL, .history = 1 + seldom()};
     const bool is_allowed = !is_foreign && !model.is_revoked && (model.exists || command.verb == SESSION_CREATE);
     RULE(succeeds(&command) == is_allowed, "only its own credential resumes a session, and only one that exists");
     RULE(effects.released == (is_allowed && model.token != 0 && model.history != command.history) && effects.ended == 0,
@@ -215,7 +215,8 @@ static void judge_silence_of_clients(void)
     uint64_t now_ms = sim_now_ms();
     uint64_t reported_ms = 0;
     for (unsigned i = 0; i < STEPS; i++) {
-        const struct session_event event = {action.kind, WALRUS_E_BUSY, (enum node_standing)sim_below(NODE_LEADING + 1)};
+        const struct session_event event = {action.kind, WALRUS_E_BUSY,
+                                            (enum node_standing)sim_below(NODE_LEADING + 1)};
         const uint64_t clock_ms = table.clock_ms;
         const uint64_t heard_ms = action.kind == SESSIONS_WAIT && event.standing >= NODE_FOLLOWING ? action.wait_ms : 0;
         now_ms += action.wait_ms + (action.kind == SESSIONS_WAIT && seldom() ? CLAIM_MS : 0);

@@ -131,7 +131,8 @@ static void judge_while_open(const struct steward_action *action)
     RULE(verb != STEWARD_CLAIM || may_claim(&facts->place), "only a founder or a recovered group claims a shard");
     RULE(verb != STEWARD_CHECK_EMPTY || (replica->is_founder && replica->former_id == 0 && !may_claim(&facts->place)),
          "only a founder that has come second may drop its group");
-    RULE(verb < STEWARD_CHANGE_MEMBER || !replica->view.stale, "a leader without a majority does nothing for its shard");
+    RULE(verb < STEWARD_CHANGE_MEMBER || !replica->view.stale,
+         "a leader without a majority does nothing for its shard");
     RULE(verb < STEWARD_END_CONVERSION || !facts->directory.is_stalled, "no shard follows a stale directory");
     RULE(verb != STEWARD_ADMIT_NAMES || (has_wanted_copies() && past.has_settings),
          "a shard takes names once it has its copies and the settings");

@@ -122,7 +122,8 @@ static void judge_message(void)
         bool is_hindered = replica->recovery.sees_successor || others.silent + others.ahead > 0 ||
                            request.last_log_term < replica->recovery.generation_term ||
                            (stands && (replica->is_full || (replica_in_doubt(replica) && others.sound > 0)));
-        RULE(is_deaf || (is_hindered && message.type != RAFT_APPEND_ENTRIES), "a node drops no message without a reason");
+        RULE(is_deaf || (is_hindered && message.type != RAFT_APPEND_ENTRIES),
+             "a node drops no message without a reason");
         return;
     }
     RULE(!is_deaf, "a node takes no Raft message while it is frozen, or before it knows the term");
