@@ -10,6 +10,7 @@ fs_sources = files(
   'reclaim.c',
   'reload.c',
   'remote.c',
+  'remote_outage.c',
   'restart.c',
   'serve.c',
   'serve_settings.c',

@@ -25,10 +25,12 @@ void metrics_http_finish(struct metrics_http *metrics)
 #include <microhttpd.h>
 
 #include "fs/extension.h"
+#include "fs/remote.h"
 #include "fs/state/access.h"
 #include "fs/views/log_report.h"
 #include "service/base/say.h"
 #include "service/base/clock.h"
+#include "service/base/wait_scope.h"
 #include "service/net/address.h"
 #include "service/report/prometheus.h"
 #include "service/remote/router/router.h"
@@ -67,8 +69,15 @@ static bool is_healthy(struct server *server, struct buffer *problem)
 {
     struct walrus_log_info info;
     struct walrus_error error;
-    if (service_log_info(server->service, &info, &error) != WALRUS_OK) {
+    struct wait_optional optional;
+    wait_optional_begin(&optional);
+    enum walrus_code code = service_log_info(server->service, &info, &error);
+    wait_optional_end(&optional);
+    /* A remote mount knows more about an outage than the failed call does. */
+    if (code != WALRUS_OK && (!server->options->is_remote || remote_is_healthy(server, problem))) {
         buffer_printf(problem, "%s", error.message);
+    }
+    if (code != WALRUS_OK) {
         return false;
     }
     if (info.sync_failures > 0) {

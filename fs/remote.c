@@ -1,8 +1,7 @@
 /*
  * remote.c - a remote mount differs from a local one only in its service, and in that every request runs on a worker.
  *
- * While no node answers, each waiting worker looks ten times a second whether its caller was told to end. It also adds
- * a thread to its pool if requests are queued, so that those can be answered or interrupted too.
+ * A request waits for a node within its scope (fs/transport/requester.h). The daemon's own calls wait only briefly.
  */
 #include "fs/remote.h"
 
@@ -16,6 +15,7 @@
 
 #include "fs/ops/fs_interim.h"
 #include "fs/reclaim.h"
+#include "fs/remote_outage.h"
 #include "fs/revive/ledger.h"
 #include "fs/transport/requester.h"
 #include "service/base/clock.h"
@@ -119,6 +119,12 @@ static void tell(void *context, const char *text)
     report_note("%s", text);
 }
 
+static void tell_outage(void *context, uint64_t shard, uint64_t since_ns, const char *reason)
+{
+    (void)context;
+    remote_outage_note(shard, since_ns, reason);
+}
+
 static struct client_identity *identity(void)
 {
     return ledger_header() != NULL ? (struct client_identity *)ledger_header()->client : &remote.identity;
@@ -131,6 +137,7 @@ static enum walrus_code open_service(struct server *server, struct service **ser
                                          .timeout_ms = remote.timeout_ms,
                                          .gives_up = gives_up,
                                          .tell = tell,
+                                         .tell_outage = tell_outage,
                                          .context = server,
                                          .hears_changes = true,
                                          .renews_session = true,
@@ -180,7 +187,11 @@ enum walrus_code remote_take_over(struct server *server, const struct remote_tak
         if (!has_told) {
             takeover->waits(takeover->context);
             report("%s: waiting for a node before the mount goes on: %s", server->options->mountpoint, error->message);
+            remote_outage_note(0, realtime_ns(), error->message);
         }
+    }
+    if (code == WALRUS_OK) {
+        remote_outage_note(0, 0, "");
     }
     interim_stop(interim);
     if (device_fd >= 0) {
@@ -191,11 +202,48 @@ enum walrus_code remote_take_over(struct server *server, const struct remote_tak
 
 /* ---- reports ---- */
 
-bool remote_is_connected(struct server *server)
+static bool has_node(const struct client_status *status)
+{
+    return status->node[0] != '\0' && status->silent_ms < WAIT_SPARE_MS;
+}
+
+static void explain_outage(struct buffer *problem)
+{
+    if (!remote_outage_describe(problem)) {
+        buffer_printf(problem, "the server does not answer");
+    }
+}
+
+bool remote_is_healthy(struct server *server, struct buffer *problem)
 {
     struct client_status status;
     remote_router_status(server->service, &status);
-    return status.node[0] != '\0';
+    if (!has_node(&status)) {
+        buffer_printf(problem, "this remote mount cannot reach any node; ");
+        explain_outage(problem);
+    }
+    return has_node(&status);
+}
+
+enum walrus_code remote_check_nodes(struct server *server, struct walrus_error *error)
+{
+    struct client_status status;
+    struct walrus_log_info info;
+    struct wait_optional optional;
+    struct buffer problem = {0};
+    /* A node that has just stopped is still connected. */
+    wait_optional_begin(&optional);
+    enum walrus_code code = service_log_info(server->service, &info, NULL);
+    wait_optional_end(&optional);
+    remote_router_status(server->service, &status);
+    if (code == WALRUS_OK && status.longest_silent_ms < WAIT_SPARE_MS) {
+        return WALRUS_OK;
+    }
+    explain_outage(&problem);
+    code = service_fail(error, WALRUS_E_IO, ENOTCONN, "the mount cannot reach any node%s; try again when it can (%s)",
+                        code == WALRUS_OK ? " of a shard" : "", problem.failed ? "out of memory" : problem.chars);
+    buffer_free(&problem);
+    return code;
 }
 
 static void add_value(struct buffer *text, const char *name, const char *help, uint64_t value)
@@ -217,15 +265,9 @@ static void add_metrics(struct server *server, struct buffer *text)
               status.ahead_bytes);
     add_value(text, "walrus_remote_connections_total", "Connections that this remote mount has made.",
               status.connections);
-}
-
-static bool is_healthy(struct server *server, struct buffer *problem)
-{
-    bool is_connected = remote_is_connected(server);
-    if (!is_connected) {
-        buffer_printf(problem, "this remote mount cannot reach any node");
-    }
-    return is_connected;
+    add_value(text, "walrus_remote_connected", "1 if a node answers this remote mount.", has_node(&status));
+    add_value(text, "walrus_remote_silent_seconds", "Time for which this remote mount has been waiting for a shard.",
+              status.longest_silent_ms / 1000);
 }
 
 static void finish(struct server *server)
@@ -243,6 +285,6 @@ const struct extension remote_extension = {
     .prepare = prepare,
     .open_service = open_service,
     .add_metrics = add_metrics,
-    .is_healthy = is_healthy,
+    .is_healthy = remote_is_healthy,
     .finish = finish,
 };

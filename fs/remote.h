@@ -8,7 +8,11 @@ extern const struct extension remote_extension;
 
 struct handover;
 
-bool remote_is_connected(struct server *server);
+/* False, with the reason in `problem`, if no node answers. Never waits. */
+bool remote_is_healthy(struct server *server, struct buffer *problem);
+
+/* Asks every shard, and fails if one is silent for a second. */
+enum walrus_code remote_check_nodes(struct server *server, struct walrus_error *error);
 
 /* Tells a successor which log the mount stays with. */
 void remote_save(struct handover *state);

@@ -163,8 +163,8 @@ static enum walrus_code check_possible(const struct restart *restart, struct wal
                             "the mount uses FUSE-over-io_uring, which cannot be handed to another process; mount with "
                             "-o transport=plain to allow restarts");
     }
-    if (restart->server->options->is_remote && !remote_is_connected(restart->server)) {
-        return service_fail(error, WALRUS_E_IO, ENOTCONN, "the mount cannot reach any node; try again when it can");
+    if (restart->server->options->is_remote && remote_check_nodes(restart->server, error) != WALRUS_OK) {
+        return error->code;
     }
     if (getrlimit(RLIMIT_FSIZE, &file_size) == 0 && file_size.rlim_cur != RLIM_INFINITY) {
         return service_fail(error, WALRUS_E_INVALID, ENOTSUP,

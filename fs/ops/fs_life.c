@@ -1,5 +1,6 @@
 #include "fs/ops/fs_life.h"
 
+#include "fs/state/last_known.h"
 #include "fs/state/notify_process.h"
 #include "fs/state/open_files.h"
 #include "fs/views/consuming.h"
@@ -61,6 +62,7 @@ static void stop_workers(struct fs *fs)
 
 int fs_start(struct fs *fs)
 {
+    last_known_start(fs);
     int status = start_workers(fs);
     if (status == 0) {
         status = consuming_listen(fs);

@@ -13,4 +13,5 @@ fs_sources += files(
   'op_poll.c',
   'op_xattr.c',
   'operations.c',
+  'root_lock.c',
 )

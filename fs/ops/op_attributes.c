@@ -15,6 +15,8 @@
 #include "fs/state/caller_kind.h"
 #include "fs/state/fs_state.h"
 #include "fs/ops/operations.h"
+#include "fs/ops/root_lock.h"
+#include "fs/state/last_known.h"
 #include "fs/transport/request.h"
 #include "fs/views/file_append.h"
 #include "fs/ops/listing_walk.h"
@@ -38,8 +40,28 @@ static void reply_attributes(struct request *request, const struct node *node)
     listing_walk_ask(request);
     int status = attributes_of_request(request, node, &st);
     listing_walk_note(request, status == 0 ? &st : NULL);
+    if (status == 0 && view_is_root(node)) {
+        last_known_keep_root(&st);
+    }
     if (status == 0) {
         fuse_reply_attr(request->req, &st, attributes_timeout(request->fs, node));
+    } else {
+        fuse_reply_err(request->req, status);
+    }
+}
+
+/* The kernel asks this for every path through the mount point. */
+static void reply_root(struct request *request, const struct node *root)
+{
+    struct fs *fs = request->fs;
+    struct stat st;
+    bool is_fresh = true;
+    int status = root_lock_resume(request);
+    if (status == 0) {
+        status = fs->options->is_remote ? last_known_root(fs, &st, &is_fresh) : attributes_of_node(fs, root, &st);
+    }
+    if (status == 0) {
+        fuse_reply_attr(request->req, &st, root_lock_admit(request, is_fresh) ? attributes_timeout(fs, root) : 0);
     } else {
         fuse_reply_err(request->req, status);
     }
@@ -61,6 +83,8 @@ static bool handle_getattr(struct request *request, bool may_wait)
     struct node *node = node_table_find(&request->fs->nodes, request->node_id);
     if (node == NULL) {
         fuse_reply_err(request->req, ESTALE);
+    } else if (view_is_root(node)) {
+        reply_root(request, node);
     } else if (would_be_misled(request, node)) {
         fuse_reply_err(request->req, refusal(request, NULL, ESPIPE,
                                              "cannot seek to the end: a control file has no size; use cat FILE | tac"));
@@ -215,11 +239,11 @@ static uint64_t bytes_of_log(int directory_fd)
 }
 
 /* The file system of the node that answers. Only its size and free space are known. */
-static int find_remote_space(struct fs *fs, struct statvfs *figures)
+static int find_remote_space(struct fs *fs, struct walrus_log_info *info, struct statvfs *figures)
 {
     struct service_space space;
     struct walrus_error error;
-    if (service_space_info(fs->log, &space, &error) != WALRUS_OK) {
+    if (last_known_log(fs, info, &space, &error) != WALRUS_OK) {
         return fs_errno(fs, &error);
     }
     *figures = (struct statvfs){.f_bsize = TOPIC_BYTES_MIN,
@@ -230,16 +254,21 @@ static int find_remote_space(struct fs *fs, struct statvfs *figures)
     return 0;
 }
 
-static int find_space(struct fs *fs, struct statvfs *figures)
+static int find_space(struct fs *fs, struct walrus_log_info *info, struct statvfs *figures)
 {
+    struct walrus_error error;
     if (fs->options->is_remote) {
-        return find_remote_space(fs, figures);
+        return find_remote_space(fs, info, figures);
     }
     if (fstatvfs(fs->data_dir_fd, figures) != 0) {
         return errno;
     }
     figures->f_blocks = bytes_of_log(fs->data_dir_fd) / figures->f_frsize + figures->f_bfree;
-    return 0;
+    struct wait_optional optional; /* a shard without a node counts as nothing */
+    wait_optional_begin(&optional);
+    enum walrus_code code = service_log_info(fs->log, info, &error);
+    wait_optional_end(&optional);
+    return code == WALRUS_OK ? 0 : fs_errno(fs, &error);
 }
 
 /*
@@ -249,19 +278,14 @@ static int find_space(struct fs *fs, struct statvfs *figures)
 static bool handle_statfs(struct request *request, bool may_wait)
 {
     struct fs *fs = request->fs;
-    struct walrus_log_info info;
-    struct walrus_error error;
+    struct walrus_log_info info = {0};
     struct statvfs figures = {0};
     if (!may_wait) {
         return false;
     }
-    int status = find_space(fs, &figures);
+    int status = find_space(fs, &info, &figures);
     if (status != 0) {
         fuse_reply_err(request->req, status);
-        return true;
-    }
-    if (service_log_info(fs->log, &info, &error) != WALRUS_OK) {
-        fuse_reply_err(request->req, fs_errno(fs, &error));
         return true;
     }
     if (router_is_sharded(fs->log)) {

@@ -12,6 +12,7 @@
 #include "fs/state/notify_process.h"
 #include "fs/state/fs_state.h"
 #include "fs/ops/operations.h"
+#include "fs/ops/root_lock.h"
 #include "fs/transport/request.h"
 #include "fs/ops/listing_walk.h"
 #include "fs/views/view.h"
@@ -30,6 +31,7 @@ static void reply_node(struct request *request, struct node *node, const struct 
     if (listing_walk_is_in(node->node_id)) {
         entry.attr_timeout = 0;
     }
+    root_lock_note_node(request, node);
     if (fuse_reply_entry(request->req, &entry) != 0) {
         node_table_forget(&request->fs->nodes, entry.ino, 1);
     }
@@ -41,7 +43,10 @@ static void reply_name(struct request *request, const struct node *parent)
     char name[WALRUS_NAME_MAX + 1];
     struct node_place place;
     struct stat st;
+    struct root_holder holder;
+    root_lock_begin(&holder, request);
     int status = attributes_find(fs, parent, request->name, name, &place, &st);
+    root_lock_end(&holder, status);
     if (status != 0) {
         fuse_reply_err(request->req, status);
         return;

@@ -16,6 +16,7 @@
 #include "fs/views/attributes.h"
 #include "fs/state/open_files.h"
 #include "fs/ops/operations.h"
+#include "fs/ops/root_lock.h"
 #include "fs/transport/request.h"
 #include "fs/views/kinds.h"
 #include "fs/views/view.h"
@@ -217,6 +218,7 @@ static void reply_create(struct request *request, const char *name, struct open_
     int status = node != NULL ? attributes_of_open_file(fs, node, file, &entry.attr) : ENOMEM;
     if (status == 0) {
         entry.ino = node->node_id;
+        root_lock_note_node(request, node);
         describe_to_kernel(request, file, node->node_id);
         topic_uses_add(&fs->uses, file->topic_id, file->topic_created_ns, fuse_req_ctx(request->req)->pid,
                        TOPIC_MADE);
@@ -274,7 +276,10 @@ static bool handle_create(struct request *request, bool may_wait)
     struct node *parent = node_table_find(&request->fs->nodes, request->node_id);
     struct open_file *file = NULL;
     char name[WALRUS_NAME_MAX + 1];
+    struct root_holder holder;
+    root_lock_begin(&holder, request);
     int status = parent != NULL ? create_in(request, parent, name, &file) : ESTALE;
+    root_lock_end(&holder, status);
     if (status == 0) {
         reply_create(request, name, file);
     } else {

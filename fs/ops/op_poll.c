@@ -43,8 +43,14 @@ static bool handle_poll(struct request *request, bool may_wait)
 {
     struct open_file *file = open_file_of(request);
     unsigned events = WRITABLE;
-    if ((file->kind->ready_waits && !may_wait) || !open_file_lock(file, may_wait)) {
+    if (file->kind->ready_waits && !may_wait) {
         return false;
+    }
+    if (!open_file_lock_or_answer(request, may_wait)) {
+        if (may_wait && request->poll_handle != NULL) {
+            fuse_pollhandle_destroy(request->poll_handle);
+        }
+        return may_wait;
     }
     int status = check(request, file, &events);
     open_file_unlock(file);

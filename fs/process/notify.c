@@ -15,6 +15,12 @@ static socklen_t address_length;   /* 0: nobody wants to know */
 
 static pid_t fixed_main_process;
 
+#define STATUS_BYTES 560
+
+static pthread_mutex_t status_mutex = PTHREAD_MUTEX_INITIALIZER; /* guards both texts, and orders their messages */
+static char usual_status[STATUS_BYTES];
+static char trouble[STATUS_BYTES];
+
 void notify_fix_main_process(pid_t keeper)
 {
     fixed_main_process = keeper;
@@ -60,13 +66,34 @@ static void send_state(const char *state)
     }
 }
 
+static const char *status_locked(void)
+{
+    return trouble[0] != '\0' ? trouble : usual_status;
+}
+
 void notify_ready(const char *status)
 {
-    char state[600];
+    char state[STATUS_BYTES + 64];
     if (address_length > 0) {
-        snprintf(state, sizeof state, "READY=1\nMAINPID=%ld\nSTATUS=%s\n", 
-                 (long)(fixed_main_process != 0 ? fixed_main_process : getpid()), status);
+        pthread_mutex_lock(&status_mutex);
+        (void)snprintf(usual_status, sizeof usual_status, "%s", status);
+        (void)snprintf(state, sizeof state, "READY=1\nMAINPID=%ld\nSTATUS=%s\n",
+                       (long)(fixed_main_process != 0 ? fixed_main_process : getpid()), status_locked());
         send_state(state);
+        pthread_mutex_unlock(&status_mutex);
+    }
+}
+
+void notify_trouble(const char *text)
+{
+    char state[STATUS_BYTES + 64];
+    if (address_length > 0) {
+        pthread_mutex_lock(&status_mutex);
+        (void)snprintf(trouble, sizeof trouble, "%s", text != NULL ? text : "");
+        trouble[strcspn(trouble, "\n")] = '\0'; /* a node wrote part of it, and a new line would be a command */
+        (void)snprintf(state, sizeof state, "STATUS=%s\n", status_locked());
+        send_state(state);
+        pthread_mutex_unlock(&status_mutex);
     }
 }
 

@@ -25,6 +25,10 @@ void notify_main_process(pid_t daemon);
 
 /* The mount answers (again, after a reload). `status` is one line for a person. */
 void notify_ready(const char *status);
+
+/* Shows `text` in place of that status, until a call with NULL. Any thread. */
+void notify_trouble(const char *text);
+
 void notify_reloading(void);
 void notify_stopping(void);
 

@@ -7,8 +7,10 @@
 
 #include <linux/fuse.h>
 
+#include "fs/transport/queued_calls.h"
 #include "fs/transport/request.h"
 #include "service/base/clock.h"
+#include "service/base/outage.h"
 #include "service/base/say.h"
 
 /* Protocol 7.45, which the headers that we build with lack: FUSE_NOTIFY_PRUNE, struct fuse_notify_prune_out. */
@@ -73,11 +75,31 @@ int fs_errno(const struct fs *fs, const struct walrus_error *error)
     if (fs->options->debug) {
         report("%s: %s", walrus_code_name(error->code), error->message);
     }
+    const struct wait_scope *scope = wait_scope_current();
+    if (scope != NULL && error_is_outage(error)) {
+        if (scope->is_optional || error->system_errno == ESTALE) {
+            return error->system_errno; /* no program sees this failure */
+        }
+        if (request_current() != NULL) {
+            queued_calls_note_failure(request_current(), scope->began_ms);
+        }
+    }
     /* EPERM alone does not tell which rule has refused. */
     if (is_worth_noting(error->code) || error->system_errno == EPERM) {
         fs_note_error(fs, error->system_errno, error->message);
     }
     return error->system_errno;
+}
+
+int fs_lock(const struct fs *fs, pthread_mutex_t *mutex)
+{
+    struct walrus_error error;
+    int status = wait_scope_lock(mutex);
+    if (status == 0) {
+        return 0;
+    }
+    (void)service_fail(&error, WALRUS_E_TIMED_OUT, status, "an earlier call on the same file still waits for a node");
+    return fs_errno(fs, &error);
 }
 
 void fs_prune_nodes(const struct fs *fs, const uint64_t *node_ids, size_t count)

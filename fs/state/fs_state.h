@@ -78,6 +78,9 @@ extern const struct fuse_lowlevel_ops fs_operations;
 /* errno of a failed call of the engine. What is more than a refusal is remembered, and all is printed with --debug. */
 int fs_errno(const struct fs *fs, const struct walrus_error *error);
 
+/* Locks a mutex that its holder may keep while it waits for a node. 0, or the errno with which the request gives up. */
+int fs_lock(const struct fs *fs, pthread_mutex_t *mutex);
+
 /* Remembers an error (.walrus/errors), of the request that this thread is processing if there is one. */
 void fs_note_error(const struct fs *fs, int error_number, const char *text);
 

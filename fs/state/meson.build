@@ -9,6 +9,7 @@ fs_sources += files(
   'framing.c',
   'fs_state.c',
   'kept_file.c',
+  'last_known.c',
   'node_table.c',
   'nonblock_consumer.c',
   'notify_process.c',

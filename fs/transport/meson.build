@@ -3,6 +3,7 @@ fs_sources += files(
   'colocation.c',
   'loop.c',
   'parked.c',
+  'queued_calls.c',
   'request.c',
   'requester.c',
   'transport.c',

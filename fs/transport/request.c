@@ -2,6 +2,7 @@
 
 #include <linux/fuse.h>
 
+#include "fs/transport/queued_calls.h"
 #include "service/base/clock.h"
 
 static _Thread_local struct request *current;
@@ -26,6 +27,7 @@ struct request *request_begin(fuse_req_t req)
                                 .reply = request->reply,
                                 .ring_entry = request->ring_entry,
                                 .req = req,
+                                .opcode = in->opcode,
                                 .requester = {(pid_t)in->pid, in->unique},
                                 .workers = request->source->host->workers};
     if (request->source->host->lookups_wait) {
@@ -34,13 +36,26 @@ struct request *request_begin(fuse_req_t req)
     return request;
 }
 
+/* FNV-1a */
+uint64_t request_name_hash(const struct request *request)
+{
+    uint64_t hash = UINT64_C(0xcbf29ce484222325);
+    for (const char *at = request->name; *at != '\0'; at++) {
+        hash = (hash ^ (uint8_t)*at) * UINT64_C(0x100000001b3);
+    }
+    return hash != 0 ? hash : 1;
+}
+
 static void run_on_worker(struct work *work)
 {
     struct request *request = (struct request *)((char *)work - offsetof(struct request, work));
     struct requester_scope scope;
     request_set_current(request);
     requester_enter(&scope, request->requester);
-    scope.waits.fresh_ns = monotonic_ns();
+    if (request->requester.arrived_ms != 0) {
+        scope.waits.began_ms = queued_calls_began_ms(request);
+        scope.waits.fresh_ns = monotonic_ns();
+    }
     request->handler(request, true);
     requester_leave();
     if (current != NULL) {

@@ -64,6 +64,7 @@ struct request {
     struct ring_entry *ring_entry; /* where it came in, or NULL: the device */
 
     fuse_req_t req;
+    uint32_t opcode;
     struct requester requester;
     bool (*handler)(struct request *request, bool may_wait);
     struct workers *workers; /* who runs it if it has to wait; the host's unless set */
@@ -88,6 +89,9 @@ struct request {
 
 /* The request that this thread is processing, cleared of the last one's fields. */
 struct request *request_begin(fuse_req_t req);
+
+/* Of `name`. Never 0. */
+uint64_t request_name_hash(const struct request *request);
 
 /* Runs the handler here, or on a worker if it would have to wait. Ends the caller's hold on the request. */
 void request_run(struct request *request, bool (*handler)(struct request *request, bool may_wait));

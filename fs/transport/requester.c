@@ -6,10 +6,12 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "fs/process/workers.h"
 
 #define INTERRUPTS_KEPT 1024U
+#define START_TIME_FIELD 22U
 #define BIT(signal) ((uint64_t)1 << ((signal)-1))
 #define ENDING_SIGNALS                                                                                                 \
     (BIT(SIGHUP) | BIT(SIGINT) | BIT(SIGQUIT) | BIT(SIGABRT) | BIT(SIGKILL) | BIT(SIGALRM) | BIT(SIGTERM))
@@ -33,8 +35,7 @@ static bool was_interrupted(uint64_t unique)
     return false;
 }
 
-/* False if /proc does not show the thread. */
-static bool read_pending_signals(pid_t thread_id, uint64_t *signals)
+bool requester_read_state(pid_t thread_id, struct requester_state *state)
 {
     char line[256];
     uint64_t pending = 0;
@@ -44,23 +45,43 @@ static bool read_pending_signals(pid_t thread_id, uint64_t *signals)
     if (status == NULL) {
         return false;
     }
+    *state = (struct requester_state){0};
     while (fgets(line, sizeof line, status) != NULL) {
-        if (strncmp(line, "SigPnd:", 7) == 0 || strncmp(line, "ShdPnd:", 7) == 0) {
+        if (strncmp(line, "State:\tD", 8) == 0) {
+            state->is_uninterruptible = true;
+        } else if (strncmp(line, "SigPnd:", 7) == 0 || strncmp(line, "ShdPnd:", 7) == 0) {
             pending |= strtoull(line + 7, NULL, 16);
         } else if (strncmp(line, "SigBlk:", 7) == 0) {
             blocked = strtoull(line + 7, NULL, 16);
         }
     }
     (void)fclose(status);
-    *signals = pending & ~blocked;
+    state->must_end = (pending & ~blocked & ENDING_SIGNALS) != 0;
     return true;
+}
+
+bool requester_started_after(pid_t thread_id, uint64_t boot_ns)
+{
+    char line[1024];
+    (void)snprintf(line, sizeof line, "/proc/%d/stat", (int)thread_id);
+    FILE *file = fopen(line, "re");
+    if (file == NULL) {
+        return false;
+    }
+    line[fread(line, 1, sizeof line - 1, file)] = '\0';
+    (void)fclose(file);
+    const char *at = strrchr(line, ')'); /* ends the second field */
+    for (unsigned field = 2; at != NULL && field < START_TIME_FIELD; field++) {
+        at = strchr(at + 1, ' ');
+    }
+    return at != NULL && (strtoull(at, NULL, 10) + 1) * (1000000000 / (uint64_t)sysconf(_SC_CLK_TCK)) > boot_ns;
 }
 
 static bool wants_to_end(const struct requester *requester)
 {
-    uint64_t signals = 0;
-    if (requester->thread_id != 0 && read_pending_signals(requester->thread_id, &signals)) {
-        return (signals & ENDING_SIGNALS) != 0;
+    struct requester_state state;
+    if (requester->thread_id != 0 && requester_read_state(requester->thread_id, &state)) {
+        return state.must_end;
     }
     return requester->unique != 0 && was_interrupted(requester->unique);
 }
@@ -75,9 +96,17 @@ int requester_interruption(const struct requester *requester)
 
 static int gives_up(struct wait_scope *waits, uint64_t silent_ms)
 {
-    (void)silent_ms;
+    const struct requester_scope *scope = (struct requester_scope *)waits;
     (void)workers_relieve();
-    return requester_interruption(&((struct requester_scope *)waits)->requester);
+    int status = requester_interruption(&scope->requester);
+    return status == 0 && scope->gives_way != NULL && scope->gives_way(scope->context, silent_ms) ? ESTALE : status;
+}
+
+void requester_offer_way(bool (*gives_way)(void *context, uint64_t silent_ms), void *context)
+{
+    struct requester_scope *scope = (struct requester_scope *)wait_scope_current();
+    scope->gives_way = gives_way;
+    scope->context = context;
 }
 
 void requester_set_timeout(uint64_t timeout_ms)

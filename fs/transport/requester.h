@@ -19,6 +19,14 @@ struct requester {
 struct requester_scope {
     struct wait_scope waits; /* first */
     struct requester requester;
+    bool (*gives_way)(void *context, uint64_t silent_ms);
+    void *context;
+};
+
+/* What /proc shows of a thread. */
+struct requester_state {
+    bool must_end;           /* it has a signal that requester_interruption() counts */
+    bool is_uninterruptible; /* it sleeps, as it does for a lock in the kernel */
 };
 
 /* Sets the timeout of all later scopes; 0: none. Call it before any thread starts. */
@@ -27,6 +35,15 @@ void requester_set_timeout(uint64_t timeout_ms);
 /* This thread works for `requester` until requester_leave(). */
 void requester_enter(struct requester_scope *scope, struct requester requester);
 void requester_leave(void);
+
+/* In a scope: from now on, a wait ends with ESTALE if `gives_way` returns true. NULL ends that. */
+void requester_offer_way(bool (*gives_way)(void *context, uint64_t silent_ms), void *context);
+
+/* False if /proc does not show the thread. */
+bool requester_read_state(pid_t thread_id, struct requester_state *state);
+
+/* True if the thread may have been started after this time of CLOCK_BOOTTIME. */
+bool requester_started_after(pid_t thread_id, uint64_t boot_ns);
 
 /* Call it for each FUSE_INTERRUPT. */
 void requester_note_interrupt(uint64_t unique);

@@ -59,7 +59,11 @@ static bool read_absolute(struct request *request, bool may_wait)
     enum walrus_code code = WALRUS_OK;
     size_t length = 0;
     size_t got = 1;
-    pthread_mutex_lock(&replay->mutex);
+    int status = fs_lock(request->fs, &replay->mutex);
+    if (status != 0) {
+        fuse_reply_err(request->req, status);
+        return true;
+    }
     while (code == WALRUS_OK && got > 0 && length < request->size) {
         code = read_run(file->topic, &replay->position, (uint64_t)request->offset + length,
                         (char *)request->reply + length, request->size - length, &got, &error);

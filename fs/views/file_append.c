@@ -22,6 +22,7 @@
 #include "fs/views/view.h"
 #include "service/base/clock.h"
 #include "service/base/say.h"
+#include "service/base/wait_scope.h"
 #include "service/core/handover.h"
 #include "service/remote/router/router.h"
 
@@ -91,8 +92,13 @@ static enum walrus_code append_prepared(struct open_file *file, unsigned flags, 
 static void prepare_ending(struct open_file *file)
 {
     const struct framing *framing = &((struct appending *)file->state)->framing;
-    if (framing_holds_entry(framing) || framing->skips || framing->refusal.status != 0) {
+    if (framing_holds_entry(framing)) {
         open_file_refresh_settings(file);
+    } else if (framing->skips || framing->refusal.status != 0) {
+        struct wait_optional optional; /* the write has failed, and its close has nothing to send */
+        wait_optional_begin(&optional);
+        open_file_refresh_settings(file);
+        wait_optional_end(&optional);
     }
 }
 

@@ -87,10 +87,9 @@ static bool handle_nonblock_read(struct request *request, bool may_wait)
          * away. */
         return file_topic_read(request, may_wait);
     }
-    if (!may_wait) {
-        return false;
+    if (!may_wait || !open_file_lock_or_answer(request, true)) {
+        return may_wait;
     }
-    open_file_lock(file, true);
     struct walrus_error error;
     if (open_file_update_framing(file, &error) != WALRUS_OK) {
         fuse_reply_err(request->req, fs_errno(request->fs, &error));

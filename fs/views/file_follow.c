@@ -21,8 +21,11 @@ static int read_into_memory(struct fs *fs, struct waiting_read *read, size_t siz
     if (part->iov_base == NULL) {
         return ENOMEM;
     }
-    pthread_mutex_lock(&file->replay->mutex);
-    int status = file_topic_read_locked(fs, file, read->offset, part->iov_base, size, false, &part->iov_len);
+    int status = fs_lock(fs, &file->replay->mutex);
+    if (status != 0) {
+        return status;
+    }
+    status = file_topic_read_locked(fs, file, read->offset, part->iov_base, size, false, &part->iov_len);
     pthread_mutex_unlock(&file->replay->mutex);
     return status;
 }

@@ -79,10 +79,9 @@ static bool peek_read(struct request *request, bool may_wait)
     if (window == NULL) {
         return file_topic_read(request, may_wait);
     }
-    if (!may_wait) {
-        return false;
+    if (!may_wait || !open_file_lock_or_answer(request, true)) {
+        return may_wait;
     }
-    open_file_lock(file, true);
     int status = move_window(request->fs, file, (uint64_t)request->offset);
     uint64_t skip = (uint64_t)request->offset - window->start;
     if (status != 0) {

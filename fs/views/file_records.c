@@ -262,8 +262,8 @@ static bool read_records(struct request *request, bool may_wait)
     struct open_file *file = open_file_of(request);
     struct records *records = file->state;
     uint64_t offset = (uint64_t)request->offset;
-    if (!open_file_lock(file, may_wait)) {
-        return false;
+    if (!open_file_lock_or_answer(request, may_wait)) {
+        return may_wait;
     }
     uint64_t end = records->text_offset + records->text.length;
     if ((offset < records->text_offset || offset >= end) && !may_wait) {

@@ -206,8 +206,8 @@ static bool handle_read(struct request *request, bool may_wait)
 {
     struct open_file *file = open_file_of(request);
     bool waits_for_entries = file->waiting != NULL && (request->file_info.flags & O_NONBLOCK) == 0;
-    if (!open_file_lock(file, may_wait)) {
-        return false;
+    if (!open_file_lock_or_answer(request, may_wait)) {
+        return may_wait;
     }
     uint64_t offset = position_of(file, (uint64_t)request->offset);
     bool takes = !is_within_last(file, offset);

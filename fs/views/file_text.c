@@ -48,8 +48,8 @@ bool text_file_read(struct request *request, bool may_wait)
     struct open_file *file = open_file_of(request);
     struct text_file *state = file->state;
     int status = 0;
-    if (!open_file_lock(file, may_wait)) {
-        return false;
+    if (!open_file_lock_or_answer(request, may_wait)) {
+        return may_wait;
     }
     if (request->offset == 0 || !state->filled) {
         if (!may_wait) {

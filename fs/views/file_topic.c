@@ -251,10 +251,12 @@ bool file_topic_read_or(struct request *request, bool may_wait, void (*at_end)(s
     if (cached && request->size > cached_max) {
         return false;
     }
-    if (may_wait) {
-        pthread_mutex_lock(&replay->mutex);
-    } else if (pthread_mutex_trylock(&replay->mutex) != 0) {
+    if (!may_wait && pthread_mutex_trylock(&replay->mutex) != 0) {
         return false;
+    }
+    if (may_wait && (status = fs_lock(request->fs, &replay->mutex)) != 0) {
+        fuse_reply_err(request->req, status);
+        return true;
     }
     bool done = reply_stream(request, file, cached, may_wait, at_end);
     pthread_mutex_unlock(&replay->mutex);

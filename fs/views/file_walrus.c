@@ -9,6 +9,7 @@
 #include "fs/state/error_list.h"
 #include "fs/views/file_text.h"
 #include "fs/state/fs_state.h"
+#include "fs/state/last_known.h"
 #include "fs/views/kinds.h"
 #include "fs/views/log_report.h"
 #include "fs/transport/request.h"
@@ -39,13 +40,13 @@ static int add_log_options(struct fs *fs, struct buffer *text)
 {
     char words[WALRUS_POLICY_TEXT_MAX];
     struct walrus_log_info info;
-    struct walrus_undo_info undo;
+    struct service_space space = {0};
     struct walrus_error error;
     const struct walrus_options *options = &fs->options->log;
-    if (service_log_info(fs->log, &info, &error) != WALRUS_OK ||
-        service_undo_info(fs->log, &undo, &error) != WALRUS_OK) {
+    if (last_known_log(fs, &info, &space, &error) != WALRUS_OK) {
         return fs_errno(fs, &error);
     }
+    const struct walrus_undo_info undo = space.undo;
     if (undo.default_retention) {
         info.retention.mode = WALRUS_RETAIN_DEFAULT;
     }

@@ -9,6 +9,8 @@
 #include "service/report/json_value.h"
 #include "service/report/prometheus.h"
 #include "service/base/buffer.h"
+#include "service/base/outage.h"
+#include "service/base/wait_scope.h"
 #include "service/remote/router/router.h"
 
 int log_report_json(struct fs *fs, struct buffer *text)
@@ -41,16 +43,34 @@ static bool may_read(const struct walrus_node *node, const void *caller)
     return access_allowed(caller, &node->attributes, rights);
 }
 
-int log_report_metrics(struct fs *fs, const struct caller *caller, struct buffer *text)
+/* A remote mount without a node leaves the log's series out, and still has its own. None of them is shown as 0. */
+static int add_log_metrics(struct fs *fs, const struct caller *caller, struct buffer *text)
 {
     const struct prometheus_options options = {
         .transport = fs->transport.active ? "io_uring" : "device", .shows = may_read, .context = caller};
     struct walrus_error error;
+    struct wait_optional optional;
     bool stayed_local = router_thread_stays_local(true);
+    wait_optional_begin(&optional);
     enum walrus_code code = prometheus_add_all(text, fs->log, &options, &error);
+    wait_optional_end(&optional);
     (void)router_thread_stays_local(stayed_local);
-    if (code != WALRUS_OK) {
+    if (code == WALRUS_OK) {
+        return 0;
+    }
+    if (!fs->options->is_remote || !(error_is_outage(&error) || error.system_errno == ROUTER_INCOMPLETE ||
+                                     code == WALRUS_E_PERMISSION)) {
         return fs_errno(fs, &error);
+    }
+    buffer_printf(text, "# The log's metrics are incomplete. walrus_remote_connected and .walrus/errors say why.\n");
+    return 0;
+}
+
+int log_report_metrics(struct fs *fs, const struct caller *caller, struct buffer *text)
+{
+    int status = add_log_metrics(fs, caller, text);
+    if (status != 0) {
+        return status;
     }
     prometheus_add_head(text, "walrus_start_time_seconds", "Start time of the mount, in seconds since the epoch.");
     buffer_printf(text, "walrus_start_time_seconds %.3f\n", (double)fs->started_ns / 1e9);

@@ -18,9 +18,13 @@
 struct wait_scope {
     uint64_t began_ms;   /* timeouts count from here, on the monotonic clock */
     uint64_t timeout_ms; /* for locks; 0: none. A client has its own */
-    /* Returns 0, or the errno that ends the wait. `silent_ms` is how long the node has owed an answer. May be NULL. */
+    /*
+     * Returns 0, or the errno that ends the wait. `silent_ms` is how long the node has owed an answer. ESTALE means that
+     * the whole request will be repeated, so it does not count once a change was sent. May be NULL.
+     */
     int (*gives_up)(struct wait_scope *scope, uint64_t silent_ms);
     bool is_optional;          /* the caller can do without an answer, so it waits only while the node answers */
+    atomic_bool has_sent_change;
     _Atomic uint64_t fresh_ns; /* what a node has said since this time is fresh enough; 0: nothing is */
 };
 

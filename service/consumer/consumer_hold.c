@@ -120,9 +120,8 @@ enum walrus_code consumer_take(struct consumer *consumer, const struct consumer_
     assert(consumer->style == CONSUMER_HOLDS);
     entries->count = 0;
     enum walrus_code code = reserve_run(consumer, error);
-    if (code != WALRUS_OK)
+    if (code != WALRUS_OK || (code = consumer_await(consumer, error)) != WALRUS_OK)
         return code;
-    consumer_lock(consumer);
     if (!consumer_is_blocked_locked(consumer))
         code = take_locked(consumer, rules, entries, tally, error);
     consumer_unlock(consumer);
@@ -244,8 +243,10 @@ enum walrus_code consumer_settle(struct consumer *consumer, enum consumer_outcom
 {
     const struct change settle = {.apply = settle_run, .outcome = outcome, .rules = rules, .tally = tally};
     assert(consumer->style == CONSUMER_HOLDS);
-    consumer_lock(consumer);
-    enum walrus_code code = change_unsettled_locked(consumer, &settle, error);
+    enum walrus_code code = consumer_await(consumer, error);
+    if (code != WALRUS_OK)
+        return code;
+    code = change_unsettled_locked(consumer, &settle, error);
     consumer_unlock(consumer);
     if (code == WALRUS_OK) {
         tally->lost += consumer->lost_count;
@@ -297,9 +298,10 @@ enum walrus_code consumer_extend(struct consumer *consumer, uint32_t timeout_ms,
                                  struct walrus_error *error)
 {
     const struct change extend = {.apply = extend_run, .tally = tally, .timeout_ms = timeout_ms};
-    enum walrus_code code = WALRUS_OK;
     assert(consumer->style == CONSUMER_HOLDS);
-    consumer_lock(consumer);
+    enum walrus_code code = consumer_await(consumer, error);
+    if (code != WALRUS_OK)
+        return code;
     for (size_t i = 0; i < consumer->unsettled.count && code == WALRUS_OK; i++) {
         struct sequence_run run = consumer->unsettled.items[i];
         code = change_run(consumer, &extend, &run, error);

@@ -17,6 +17,8 @@
 #include <isa-l/crc64.h>
 #include <utlist.h>
 
+#include "service/base/wait_scope.h"
+
 static pthread_mutex_t index_mutex = PTHREAD_MUTEX_INITIALIZER;
 static struct group_share *share_index;
 
@@ -34,17 +36,44 @@ void share_unlock(struct group_share *shared)
     assert(status == 0);
 }
 
-void consumer_lock_to_look(struct consumer *consumer)
+static enum walrus_code judge_wait(int status, struct walrus_error *error)
 {
-    if (consumer->style != CONSUMER_SHARES)
-        pthread_rwlock_rdlock(&consumer->shared->gate);
-    if (consumer->shared->cursor != NULL)
-        share_lock(consumer->shared);
+    if (status == 0)
+        return WALRUS_OK;
+    return service_fail(error, WALRUS_E_TIMED_OUT, status, "another consumer of the group still waits for a node");
+}
+
+enum walrus_code share_await(pthread_mutex_t *mutex, struct walrus_error *error)
+{
+    return judge_wait(wait_scope_lock(mutex), error);
+}
+
+enum walrus_code consumer_await_to_look(struct consumer *consumer, struct walrus_error *error)
+{
+    struct group_share *shared = consumer->shared;
+    bool needs_gate = consumer->style != CONSUMER_SHARES;
+    enum walrus_code code = needs_gate ? judge_wait(wait_scope_lock_to_read(&shared->gate), error) : WALRUS_OK;
+    if (code != WALRUS_OK || shared->cursor == NULL)
+        return code;
+    code = share_await(&shared->mutex, error);
+    if (code != WALRUS_OK && needs_gate)
+        pthread_rwlock_unlock(&shared->gate);
+    return code;
+}
+
+enum walrus_code consumer_await(struct consumer *consumer, struct walrus_error *error)
+{
+    enum walrus_code code = consumer_await_to_look(consumer, error);
+    if (code == WALRUS_OK && consumer->shared->cursor != NULL)
+        share_settle_locked(consumer->shared);
+    return code;
 }
 
 void consumer_lock(struct consumer *consumer)
 {
-    consumer_lock_to_look(consumer);
+    struct wait_scope *scope = wait_scope_enter(NULL); /* so that it cannot fail */
+    (void)consumer_await_to_look(consumer, NULL);
+    (void)wait_scope_enter(scope);
     if (consumer->shared->cursor != NULL)
         share_settle_locked(consumer->shared);
 }
@@ -151,7 +180,8 @@ static enum walrus_code open_shared(struct consumer *consumer, const struct cons
     if (code != WALRUS_OK)
         return code;
     struct group_share *shared = consumer->shared;
-    pthread_mutex_lock(&shared->join_mutex);
+    if ((code = share_await(&shared->join_mutex, error)) != WALRUS_OK)
+        return code;
     if (shared->cursor == NULL && (code = open_cursor(consumer, config, &group, error)) == WALRUS_OK) {
         pthread_rwlock_wrlock(&shared->gate);
         share_lock(shared);
@@ -251,8 +281,11 @@ enum walrus_code consumer_join_waiters(struct consumer *consumer, const struct c
 {
     struct group_share *shared = consumer->shared;
     assert(!consumer->waits);
-    pthread_mutex_lock(&shared->join_mutex);
-    enum walrus_code code = shared->waiter_count == 0 ? open_waiters(consumer, waiters, context, error) : WALRUS_OK;
+    enum walrus_code code = share_await(&shared->join_mutex, error);
+    if (code != WALRUS_OK)
+        return code;
+    if (shared->waiter_count == 0)
+        code = open_waiters(consumer, waiters, context, error);
     consumer->waits = code == WALRUS_OK;
     shared->waiter_count += consumer->waits;
     *list = shared->waiter_list;

@@ -210,10 +210,10 @@ enum walrus_code consumer_send_one(struct consumer *consumer, struct consumer_ro
     struct group_share *shared = consumer->shared;
     enum walrus_code code;
     begin_call(consumer);
-    if (may_wait)
-        share_lock(shared);
-    else if (pthread_mutex_trylock(&shared->mutex) != 0)
+    if (!may_wait && pthread_mutex_trylock(&shared->mutex) != 0)
         return fail_busy(error);
+    if (may_wait && (code = share_await(&shared->mutex, error)) != WALRUS_OK)
+        return code;
     if (consumer_is_blocked_locked(consumer) || !forget_arrived_locked(shared)) {
         code = fail_busy(error);
     } else {
@@ -294,10 +294,12 @@ enum walrus_code consumer_send_fitting(struct consumer *consumer, struct consume
     const struct walrus_read_limits fitting = {
         .max_bytes = room.bytes, .max_entries = SEND_ENTRIES_MAX, .count_delimiters = true};
     begin_call(consumer);
-    share_lock(consumer->shared);
-    prepare_locked(consumer);
     entries->count = 0;
-    enum walrus_code code = consumer_is_blocked_locked(consumer) ? WALRUS_OK : peek_locked(consumer, entries, error);
+    enum walrus_code code = share_await(&consumer->shared->mutex, error);
+    if (code != WALRUS_OK)
+        return code;
+    prepare_locked(consumer);
+    code = consumer_is_blocked_locked(consumer) ? WALRUS_OK : peek_locked(consumer, entries, error);
     /* If a trim removes the entry right now, the read may still return one that is too large, alone and consumed. */
     if (code == WALRUS_OK && entries->count > 0)
         code = is_too_large(room, entries) ? claim_locked(consumer, room, entries, error)
@@ -308,7 +310,9 @@ enum walrus_code consumer_send_fitting(struct consumer *consumer, struct consume
 enum walrus_code consumer_send_claimed(struct consumer *consumer, struct walrus_error *error)
 {
     begin_call(consumer);
-    share_lock(consumer->shared);
+    enum walrus_code code = share_await(&consumer->shared->mutex, error);
+    if (code != WALRUS_OK)
+        return code;
     prepare_locked(consumer);
     bool has_claim = consumer->shared->claimant == consumer;
     return end_call_locked(consumer, has_claim ? consume_claimed_locked(consumer, error) : WALRUS_OK);
@@ -333,8 +337,11 @@ static bool has_unnoted_entries(const struct consumer *consumer)
 enum walrus_code consumer_has_next(struct consumer *consumer, bool *found, struct walrus_error *error)
 {
     struct walrus_entries next = {0};
-    consumer_lock_to_look(consumer);
-    enum walrus_code code = peek_locked(consumer, &next, error);
+    *found = false;
+    enum walrus_code code = consumer_await_to_look(consumer, error);
+    if (code != WALRUS_OK)
+        return code;
+    code = peek_locked(consumer, &next, error);
     *found =
         code == WALRUS_OK && !consumer_is_blocked_locked(consumer) && (next.count > 0 || has_unnoted_entries(consumer));
     consumer_unlock(consumer);

@@ -95,8 +95,12 @@ static inline const char *consumer_topic_name(const struct consumer *consumer)
 void share_lock(struct group_share *shared);
 void share_unlock(struct group_share *shared);
 
-/* As consumer_lock(), without waiting for replies: for calls that make nothing durable. */
-void consumer_lock_to_look(struct consumer *consumer);
+/* Takes `mutex` or `join_mutex`. The holder may wait for a node, so this fails if the thread's scope gives up. */
+enum walrus_code share_await(pthread_mutex_t *mutex, struct walrus_error *error);
+
+/* As consumer_lock(), but they fail as share_await() does. The second does not wait for the replies on their way. */
+enum walrus_code consumer_await(struct consumer *consumer, struct walrus_error *error);
+enum walrus_code consumer_await_to_look(struct consumer *consumer, struct walrus_error *error);
 
 /* Waits for the replies on their way, and acknowledges the parts that have ended. */
 void share_settle_locked(struct group_share *shared);

@@ -47,7 +47,7 @@ class Page:
         return command
 
 
-RUNNING, CLUSTER = Page("running.md"), Page("cluster.md")
+RUNNING, CLUSTER, REMOTE = Page("running.md"), Page("cluster.md"), Page("remote.md")
 
 
 def step(text):
@@ -108,7 +108,7 @@ def prepare_machine_tree(cache, packages):
         shutil.copy(package, tree / "root")
     (tree / "etc/apt/apt.conf.d/90yes").write_text('APT::Get::Assume-Yes "true";\n')
     install = RUNNING.blocks("Installing")[0].splitlines()[-1]
-    download = f"{install} --download-only && apt-get install --download-only python3-minimal libpython3-stdlib"
+    download = f"{install} --download-only && apt-get install --download-only python3-minimal libpython3-stdlib plocate"
     in_chroot(tree, f"cd {SOURCES}; ({download}) || (apt-get update && {download})", network=True)
     return tree
 
@@ -283,6 +283,55 @@ def try_node_unit(machines):
     check_cluster(machines, place, "three")
 
 
+def try_outage(server, client):
+    """No mount here has a timeout, so a command that waits for the server fails the campaign."""
+    step("remote.md: at boot")
+    unit, place, other = "walrusfs-remote@far", "/srv/walrus/far", "/mnt/far"
+    url, credential = f"walrus://{server.address}:8090", "/etc/walrus/far.credential"
+    server.sh("walrus cluster key far.key; systemd-run --collect --unit=far-server "
+              "walrus serve -D /root/far --host 0.0.0.0 --port 8090 --cluster-key /root/far.key")
+    client.sh(f"umask 077; cat >{credential}",
+              input=server.sh("walrus credential create far --cluster-key far.key --rights read,write") + "\n")
+    wait_for(lambda: client.succeeds(f"walrus -D {url} --credential {credential} topic ls"), "the server")
+    edit_unit(client, unit, f'[Service]\nEnvironment="WALRUS_URL={url}"\n')
+    client.sh("cat >>/etc/fstab", input=f"{url} {other} walrusfs credential={credential},_netdev,nofail,revive 0 0\n")
+    client.sh(f"mkdir {other}; apt-get install plocate; {REMOTE.blocks('Keeping updatedb out')[0]}")
+
+    def status():
+        return client.sh(f"systemctl show --value -p StatusText {unit}")
+
+    def start_outage():
+        client.sh(f"systemctl start {unit}; mountpoint -q {other} || mount {other}; echo one >>{place}/far-topic")
+        server.sh("systemctl kill --signal=STOP far-server")
+
+    def end_outage():
+        server.sh("systemctl kill --signal=CONT far-server")
+
+    step("remote.md: the host goes on while no node answers")
+    start_outage()
+    client.sh(f"systemctl daemon-reload; stat {place} {other}; df; cat {place}/.walrus/errors; updatedb")
+    expect("topics that updatedb found", "", client.sh("plocate far-topic || true"))
+    wait_for(lambda: status().startswith("no node answers since"), "the status of the outage")
+    upgrade = client.sh("dpkg -i walrusfs_*.deb")
+    expect("the upgrade names the cause", True, "cannot reach any node" in upgrade)
+    end_outage()
+    wait_for(lambda: status().startswith("serving"), "the status after the outage")
+    wait_for(lambda: client.succeeds(f"journalctl -u {unit} | grep 'a node answers again'"), "the end in the journal")
+
+    step("remote.md: a stop and a shutdown while no node answers")
+    start_outage()
+    client.sh(f"systemctl stop {unit}; umount {other}")
+    expect("the stop", "success", client.sh(f"systemctl show --value -p Result {unit}"))
+    end_outage()
+    start_outage()
+    client.sh(f"sed -i '\\|{other}|d' /etc/fstab")
+    client.power_off()
+    client.boot()
+    expect("units that were killed", "", client.sh("journalctl -b -1 | grep -E 'far.*timed out' || true"))
+    end_outage()
+    server.sh("systemctl stop far-server")
+
+
 def try_purge(machine):
     step(f"running.md: removing the packages from machine {machine.number}")
     kept = "find /var/lib/walrus /etc/walrus -mindepth 1 -maxdepth 1 | sort"
@@ -316,6 +365,7 @@ def campaign(arguments):
                 part(machines[0])
             try_cluster_by_hand(machines)
             try_node_unit(machines)
+            try_outage(machines[1], machines[0])
             for machine in machines:
                 try_purge(machine)
         except Failure:

@@ -21,7 +21,7 @@
 #define TIMEOUT_SECONDS_DEFAULT 30
 #define TIMEOUT_SECONDS_MAX 86400
 #define CLOSING_SECONDS 300 /* the old daemon first makes everything durable */
-#define FAREWELL_SECONDS 20 /* a remote mount only ends its sessions */
+#define FAREWELL_SECONDS 8  /* a remote mount only ends its sessions */
 #define POLL_US 5000
 
 enum { OPTION_TIMEOUT = 0x400 };
@@ -164,19 +164,25 @@ static int restart_mount(const struct restart *restart, const struct mount_entry
 static int restart_with_deadline(const struct restart *restart, const struct mount_entry *mount)
 {
     int status = 0;
+    bool is_remote = client_is_url(mount->source);
+    unsigned seconds = (unsigned)(restart->timeout_ns / NS_PER_SECOND);
     (void)signal(SIGCHLD, SIG_DFL);
     (void)fflush(NULL);
     pid_t child = fork();
     if (child == 0) {
         (void)signal(SIGALRM, SIG_DFL);
-        alarm((unsigned)(2 * restart->timeout_ns / NS_PER_SECOND) +
-              (client_is_url(mount->source) ? FAREWELL_SECONDS : CLOSING_SECONDS));
+        alarm(is_remote ? seconds + FAREWELL_SECONDS : 2 * seconds + CLOSING_SECONDS);
         status = restart_mount(restart, mount);
         (void)fflush(NULL);
         _exit(status);
     }
     if (child < 0 || waitpid(child, &status, 0) < 0) {
         return cli_error(restart->cli, CLI_UNAVAILABLE, "cannot restart %s: %s", mount->path, strerror(errno));
+    }
+    if (!WIFEXITED(status) && is_remote) {
+        return cli_error(restart->cli, CLI_UNAVAILABLE,
+                         "the restart of %s has not ended in time: it waits for the server %s, or the daemon is stopped",
+                         mount->path, mount->source);
     }
     if (!WIFEXITED(status)) {
         return cli_error(restart->cli, CLI_UNAVAILABLE, "cannot restart %s: its daemon does not answer", mount->path);

@@ -23,6 +23,7 @@
 
 #include "service/control/client_connection.h"
 #include "service/host/mount_table.h"
+#include "service/remote/client/client_nodes.h"
 #include "tools/cmd/commands.h"
 
 #define ANSWER_MS 3000    /* for a question to the mount */
@@ -126,7 +127,8 @@ static pid_t find_only_daemon(const char *data_dir)
 /* Before the unmount: afterwards nothing leads to the daemon. */
 static void find_daemon(struct umount *umount)
 {
-    if (umount->data_dir[0] == '\0')
+    /* The daemon of a remote mount has no log to close. */
+    if (umount->data_dir[0] == '\0' || client_is_url(umount->data_dir))
         return;
     if (add_key(umount)) {
         umount->daemon = connection_find_daemon(umount->data_dir);

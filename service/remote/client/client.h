@@ -52,7 +52,10 @@ struct client_config {
     int (*gives_up)(void *context, uint64_t waited_ms, bool is_connected);
     /* Hears that a node was lost or found, on the client's own thread. May be NULL. */
     void (*tell)(void *context, const char *text);
-    /* Hears that all addresses have failed, since `since_ns` of the real-time clock; with 0, that one answers again. */
+    /*
+     * Hears that all addresses have failed since `since_ns` of the real-time clock, or with 0 that one answers again.
+     * The shard 0 also stands for a log without shards. May be NULL.
+     */
     void (*tell_outage)(void *context, uint64_t shard, uint64_t since_ns, const char *reason);
     /*
      * If set, it replaces `url` and `key`: it makes a link on which the peer calls gateway_serve(). `attempt` counts
@@ -123,6 +126,7 @@ struct client_status {
     uint64_t connections;   /* made so far */
     uint64_t silent_ms;     /* for how long an answer has been due */
     uint64_t ahead_bytes;   /* of the family */
+    uint64_t longest_silent_ms; /* of a router: the same for the worst of its shards */
 };
 
 /* `service` must come from client_connect() or client_create(). */

@@ -189,7 +189,7 @@ static int reason_to_stop_locked(struct client *client, const struct call *call,
     if (reason == 0 && scope != NULL && scope->gives_up != NULL)
         reason = scope->gives_up(scope, silent_ms);
     pthread_mutex_lock(&client->mutex);
-    return reason;
+    return reason == ESTALE && (call->serial != 0 || (scope != NULL && scope->has_sent_change)) ? 0 : reason;
 }
 
 static enum walrus_code give_up_locked(struct client *client, struct call *call, int reason, struct walrus_error *error)
@@ -219,7 +219,7 @@ static void count_round_trip(struct client_family *family, const struct call *ca
 
 static enum walrus_code await_locked(struct client *client, struct call *call, struct walrus_error *error)
 {
-    const struct wait_scope *scope = wait_scope_current();
+    struct wait_scope *scope = wait_scope_current();
     uint64_t began_ms = monotonic_ms();
     /* The mutex is still held, so a new call that fails here is not sent. */
     int reason = has_timed_out(client, scope, 0) || is_spared_locked(client, scope) ? ETIMEDOUT : 0;
@@ -233,6 +233,8 @@ static enum walrus_code await_locked(struct client *client, struct call *call, s
             reason = reason_to_stop_locked(client, call, monotonic_ms() - began_ms);
     }
     count_round_trip(client->config.family, call);
+    if (scope != NULL && call->serial != 0)
+        scope->has_sent_change = true;
     return call->is_done ? WALRUS_OK : give_up_locked(client, call, reason, error);
 }
 

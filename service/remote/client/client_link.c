@@ -37,10 +37,15 @@ static void tell(const struct client *client, const char *first, const char *sec
         client->config.tell(client->config.context, text);
 }
 
-static void tell_outage(const struct client *client, uint64_t since_ns, const char *reason)
+static uint64_t outage_shard(const struct client *client)
+{
+    return client->is_sharded ? client->config.shard : GATEWAY_DIRECTORY_SHARD;
+}
+
+static void tell_outage(const struct client *client, uint64_t shard, uint64_t since_ns, const char *reason)
 {
     if (client->config.tell_outage != NULL)
-        client->config.tell_outage(client->config.context, client->config.shard, since_ns, reason);
+        client->config.tell_outage(client->config.context, shard, since_ns, reason);
 }
 
 static bool is_closing(struct client *client)
@@ -110,7 +115,7 @@ void client_learn_nodes(struct client *client, const uint8_t *list, size_t lengt
 static void end_for_good(struct client *client, const struct walrus_error *error)
 {
     tell(client, error->message, "", "");
-    tell_outage(client, realtime_ns(), error->message);
+    tell_outage(client, outage_shard(client), realtime_ns(), error->message);
     pthread_mutex_lock(&client->mutex);
     client->end = *error;
     client->face.broken = true;
@@ -433,6 +438,7 @@ enum walrus_code client_link_open(struct client *client, struct walrus_error *er
 
 /* What reconnect() has found and told so far. */
 struct outage {
+    uint64_t shard;
     uint64_t since_ns;   /* on the real-time clock; 0 until all addresses have failed */
     uint64_t refused_ms; /* since when every round has been refused; or 0 */
     bool has_told_reason;
@@ -462,7 +468,7 @@ static void note_failed_round(struct client *client, struct outage *outage, enum
     if (outage->since_ns == 0)
         outage->since_ns = realtime_ns() - client_silent_ms(client) * 1000000;
     if (has_news)
-        tell_outage(client, outage->since_ns, error->message);
+        tell_outage(client, outage->shard, outage->since_ns, error->message);
     if (!outage->has_told_reason && contact != CONTACT_NONE) {
         tell(client, "still waiting for a node: ", error->message, "");
         outage->has_told_reason = true;
@@ -473,7 +479,7 @@ static void note_failed_round(struct client *client, struct outage *outage, enum
 static bool reconnect(struct client *client)
 {
     struct walrus_error error = {0};
-    struct outage outage = {0};
+    struct outage outage = {.shard = outage_shard(client)};
     uint64_t pause_ms = ROUND_PAUSE_MS;
     while (!is_closing(client) && client->end.code == WALRUS_OK) {
         bool is_refused;
@@ -482,7 +488,7 @@ static bool reconnect(struct client *client)
             if (outage.has_told_reason || client->status.connections > 1)
                 tell(client, "connected to ", client->status.node, "");
             if (outage.since_ns != 0)
-                tell_outage(client, 0, "");
+                tell_outage(client, outage.shard, 0, "");
             return true;
         }
         if (contact == CONTACT_EXPIRED) {

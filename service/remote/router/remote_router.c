@@ -168,7 +168,7 @@ void remote_router_status(struct service *service, struct client_status *status)
     }
     for (size_t shard = 0; shard <= SHARDS_MAX; shard++) {
         uint64_t silent_ms = silence_of(&router->shards[shard]);
-        status->silent_ms = MAX(status->silent_ms, silent_ms);
+        status->longest_silent_ms = MAX(status->longest_silent_ms, silent_ms);
     }
     const struct remote_router *remote = router->config.context;
     status->requests = remote->family.requests;

@@ -13,6 +13,12 @@ foreach name, classes : {'round trips': ['Counts', 'Spread'], 'reading ahead': [
     depends: [walrusfs, walrus_tool] + node_libraries, suite: 'fs', timeout: 200)
 endforeach
 
+foreach name, suite : {'Dead': 'fs', 'Behind': 'fs', 'Refused': 'fs', 'Stopped': 'long', 'Unreachable': 'long',
+                       'Shards': 'long'}
+  test('remote outage ' + name.to_lower(), python, args: [files('test_outage.py'), name], env: client_environment,
+    depends: [walrusfs, walrus_tool] + node_libraries, suite: suite, timeout: 300)
+endforeach
+
 test('remote conformance', executable('test_conformance', 'test_conformance.c', link_with: conformance,
   include_directories: test_includes, dependencies: [service_dep, cmocka]), suite: ['unit', 'threads'], timeout: 120)
 

@@ -1,0 +1,89 @@
+#include "fs/transport/queued_calls.h"
+
+#include <linux/fuse.h>
+
+#include "fs/transport/request.h"
+#include "service/base/clock.h"
+
+#define FOLLOW_MS 300U /* for the kernel to wake the next caller */
+#define SLOT_COUNT 256U
+
+/* The last failure on a node. */
+struct failure {
+    uint64_t node_id;
+    uint64_t began_ms;
+    uint64_t ended_ms;
+    uint64_t ended_boot_ns;
+    uint64_t lookup_hash; /* of the name, if the kernel may repeat the lookup within the same call; else 0 */
+    pid_t thread_id;
+    bool is_contended; /* several threads have failed in a row */
+};
+
+static pthread_mutex_t mutex = PTHREAD_MUTEX_INITIALIZER;
+static struct failure failures[SLOT_COUNT];
+static _Atomic uint64_t last_failure_ms;
+
+static bool holds_no_lock(const struct request *request)
+{
+    uint32_t opcode = request->opcode;
+    return opcode == FUSE_GETATTR || opcode == FUSE_OPEN || opcode == FUSE_STATFS || opcode == FUSE_RELEASE;
+}
+
+static uint64_t lookup_hash_of(const struct request *request)
+{
+    return request->opcode == FUSE_LOOKUP ? request_name_hash(request) : 0;
+}
+
+static bool follows(const struct failure *failure, const struct request *request)
+{
+    uint64_t arrived_ms = request->requester.arrived_ms;
+    return failure->node_id == request->node_id && arrived_ms >= failure->began_ms &&
+           arrived_ms <= failure->ended_ms + FOLLOW_MS;
+}
+
+void queued_calls_note_failure(const struct request *request, uint64_t began_ms)
+{
+    struct failure *slot = &failures[request->node_id % SLOT_COUNT];
+    struct failure failure = {.node_id = request->node_id,
+                              .began_ms = began_ms,
+                              .ended_ms = monotonic_ms(),
+                              .ended_boot_ns = clock_ns(CLOCK_BOOTTIME),
+                              .lookup_hash = lookup_hash_of(request),
+                              .thread_id = request->requester.thread_id};
+    if (holds_no_lock(request)) {
+        return;
+    }
+    pthread_mutex_lock(&mutex);
+    if (slot->node_id == failure.node_id && request->requester.arrived_ms <= slot->ended_ms + FOLLOW_MS) {
+        bool has_inherited = began_ms < request->requester.arrived_ms;
+        bool is_other = slot->thread_id != failure.thread_id;
+        bool has_overlapped = request->requester.arrived_ms < slot->ended_ms;
+        failure.is_contended = slot->is_contended || (is_other && (has_inherited || has_overlapped));
+        if (!is_other && has_inherited) {
+            failure.lookup_hash = 0; /* this was the repeat */
+        }
+    }
+    *slot = failure;
+    last_failure_ms = failure.ended_ms;
+    pthread_mutex_unlock(&mutex);
+}
+
+uint64_t queued_calls_began_ms(const struct request *request)
+{
+    const struct requester *requester = &request->requester;
+    if (requester->arrived_ms > last_failure_ms + FOLLOW_MS || holds_no_lock(request)) {
+        return requester->arrived_ms;
+    }
+    pthread_mutex_lock(&mutex);
+    const struct failure failure = failures[request->node_id % SLOT_COUNT];
+    pthread_mutex_unlock(&mutex);
+    bool was_queued = follows(&failure, request);
+    if (was_queued && failure.thread_id != requester->thread_id) {
+        was_queued = !requester_started_after(requester->thread_id, failure.ended_boot_ns);
+    } else if (was_queued) {
+        /* A thread's next call gets a whole timeout, unless it may have taken the lock ahead of others. */
+        was_queued =
+            failure.is_contended || (failure.lookup_hash != 0 && failure.lookup_hash == lookup_hash_of(request));
+    }
+    return was_queued ? failure.began_ms : requester->arrived_ms;
+}

@@ -1,0 +1,428 @@
+#!/usr/bin/env python3
+"""Every kind of call on a remote mount whose server is dead, stopped or unreachable.
+
+No test measures a time. A call answers "at once" if it ends while the server is away and the mount has no timeout.
+"""
+import contextlib
+import errno
+import os
+import pathlib
+import re
+import select
+import signal
+import socket
+import subprocess
+import threading
+import types
+import unittest.mock
+import urllib.error
+import urllib.request
+
+from nodes import PATIENCE_SECONDS, WALRUS, Node, run, run_tests, wait_until
+from remote_mount import RemoteMount, url_of
+from sharded import await_status, convert, holders, name_on_each_shard
+from test_remote import APPEND, Case, Served
+
+CREATE = APPEND | os.O_CREAT
+
+
+class Call:
+    """A call in a process of its own. It may return False for a wrong result."""
+
+    def __init__(self, case, function, *arguments):
+        self.status = None
+        self.pid = os.fork()
+        if self.pid == 0:
+            code = 255
+            try:
+                signal.signal(signal.SIGTERM, signal.SIG_DFL)
+                code = 254 if function(*arguments) is False else 0
+            except OSError as error:
+                code = error.errno
+            finally:
+                os._exit(code)
+        case.cluster.callback(self.send, signal.SIGKILL)
+
+    def has_ended(self):
+        if self.status is None and (ended := os.waitpid(self.pid, os.WNOHANG))[0]:
+            self.status = os.waitstatus_to_exitcode(ended[1])
+        return self.status is not None
+
+    def send(self, number):
+        if not self.has_ended():
+            os.kill(self.pid, number)
+
+    def await_block(self, count=8):
+        """Returns once the call has waited long enough for the daemon to notice."""
+        def is_blocked():
+            text = pathlib.Path(f"/proc/{self.pid}/status").read_text()
+            looks.append([line for line in text.splitlines() if line.startswith(("State", "voluntary"))])
+            return self.has_ended() or ("running" not in looks[-1][0] and looks[-count:] == count * looks[-1:])
+        looks = []
+        wait_until(is_blocked, "the call waits")
+        return self
+
+    def outcome(self, what="the call"):
+        wait_until(self.has_ended, f"{what} ends")
+        if self.status < 0:
+            return signal.Signals(-self.status).name
+        return {0: "ok", 254: "a wrong result", **errno.errorcode}.get(self.status, "an exception")
+
+
+def create(path):
+    os.close(os.open(path, CREATE))
+
+
+def close_within_a_line(descriptor):
+    os.write(descriptor, b"half")
+    os.close(descriptor)
+
+
+def poll_finds_data(descriptor):
+    waiting = select.poll()
+    waiting.register(descriptor, select.POLLIN)
+    return bool(waiting.poll()) and os.read(descriptor, 100) == b"1\n"
+
+
+def calls_that_need_a_node(case, mount, prefix):
+    """Creates topics and opens files. Returns calls that all succeed together while the server is there."""
+    def topic(name):
+        (mount / f"{prefix}-{name}").write_text("1\n2\n")
+        return mount / f"{prefix}-{name}"
+
+    def view(name, directory):
+        return mount / directory / topic(name).name
+
+    def on_path(path, function):
+        return lambda: function(path)
+
+    def on_file(path, flags, function):
+        return on_path(case.open(path, flags), function)
+
+    def reads(wanted):
+        return lambda descriptor: os.read(descriptor, 100) == wanted
+
+    def writes(text):
+        return lambda descriptor: os.write(descriptor, text)
+
+    folder = mount / f"{prefix}-folder"
+    (folder / "empty").mkdir(parents=True)
+    job = case.open(view("ack", ".work"), os.O_RDWR)
+    os.read(job, 100)
+    return {
+        "stat": on_path(topic("stat"), lambda path: path.stat().st_size == 4),
+        "cat": on_path(topic("cat"), lambda path: path.read_text() == "1\n2\n"),
+        "create": on_path(mount / f"{prefix}-new", create),
+        "unlink": on_path(topic("unlink"), os.unlink),
+        "chmod": on_path(topic("chmod"), lambda path: path.chmod(0o600)),
+        "getxattr": on_path(topic("getxattr"), lambda path: bool(os.listxattr(path))),
+        "mkdir": on_path(folder / "new", os.mkdir),
+        "rmdir": on_path(folder / "empty", os.rmdir),
+        "list the root": on_path(mount, lambda path: folder.name in os.listdir(path)),
+        "list a view": on_path(mount / ".consume", lambda path: folder.name in os.listdir(path)),
+        "readdir": on_file(mount, os.O_RDONLY, lambda descriptor: folder.name in os.listdir(descriptor)),
+        "stats.json": on_path(mount / ".walrus" / "stats.json", lambda path: "topics" in path.read_text()),
+        "fstat": on_file(topic("fstat"), os.O_RDONLY, lambda descriptor: os.fstat(descriptor).st_size == 4),
+        "lseek": on_file(topic("lseek"), os.O_RDONLY, lambda descriptor: os.lseek(descriptor, 0, os.SEEK_END) == 4),
+        "read": on_file(topic("read"), os.O_RDONLY, reads(b"1\n2\n")),
+        "read at the end": on_file(topic("end"), os.O_RDONLY, lambda descriptor: os.pread(descriptor, 9, 4) == b""),
+        "write": on_file(topic("write"), APPEND, writes(b"3\n")),
+        "fsync": on_file(topic("fsync"), APPEND, os.fsync),
+        "close": on_file(topic("close"), APPEND, close_within_a_line),
+        "batch": on_file(mount / ".batch", os.O_WRONLY, writes(f"{topic('batch').name}\t3\nCOMMIT\n".encode())),
+        "read without blocking": on_file(topic("nonblock"), os.O_RDONLY | os.O_NONBLOCK, reads(b"1\n2\n")),
+        "drain": on_file(view("drain", ".drain"), os.O_RDONLY, reads(b"1\n")),
+        "consume": on_file(view("consume", ".consume"), os.O_RDONLY, reads(b"1\n")),
+        "poll": on_file(view("poll", ".consume"), os.O_RDONLY, poll_finds_data),
+        "take": on_file(view("take", ".work"), os.O_RDWR, reads(b"1\n")),
+        "ack": on_path(job, writes(b"ack\n")),
+        "peek": on_file(view("peek", ".peek"), os.O_RDONLY, reads(b"1\n2\n")),
+        "records": on_file(view("records", ".records"), os.O_RDONLY, lambda descriptor: bool(os.read(descriptor, 99))),
+        "figures": on_file(view("figures", ".stat"), os.O_RDONLY, lambda descriptor: bool(os.read(descriptor, 99))),
+        "cursor": on_file(view("cursor", ".cursor"), os.O_RDWR, writes(b"1\n")),
+        "config": on_file(view("config", ".config"), os.O_RDWR, writes(b"retention=all\n")),
+    }
+
+
+class Outage(Served):
+    def mount(self, name, *options):
+        return RemoteMount(self.cluster, self.url, *options, name=name)
+
+    def start_all(self, calls):
+        return {name: Call(self, function) for name, function in calls.items()}
+
+    def assert_outcomes(self, started, wanted):
+        outcomes = {name: call.outcome(name) for name, call in started.items()}
+        self.assertEqual({name: outcome for name, outcome in outcomes.items() if outcome != wanted}, {})
+
+    def assert_ends(self, wanted, function, *arguments):
+        self.assertEqual(Call(self, function, *arguments).outcome(), wanted)
+
+    def assert_signal_ends(self, call):
+        call.await_block().send(signal.SIGTERM)
+        self.assertEqual(call.outcome(), "SIGTERM")
+
+
+class EveryCall:
+    """A subclass says how the server goes away and comes back."""
+
+    def watched_mount(self):
+        """A mount with a metrics port and a service manager."""
+        self.http_port = self.cluster.reserve_port()
+        self.manager = self.cluster.enter_context(socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM))
+        self.manager.bind(str(self.cluster.root / "notify"))
+        self.manager.settimeout(PATIENCE_SECONDS)
+        with unittest.mock.patch.dict(os.environ, NOTIFY_SOCKET=self.manager.getsockname()):
+            return self.mount("watched", f"metrics=127.0.0.1:{self.http_port}", "transport=plain")
+
+    def await_status(self, text):
+        while f"STATUS={text}" not in self.manager.recv(1000).decode():
+            pass
+
+    def http(self, path):
+        opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+        try:
+            with opener.open(f"http://127.0.0.1:{self.http_port}{path}", timeout=PATIENCE_SECONDS) as reply:
+                return reply.status, reply.read().decode()
+        except urllib.error.HTTPError as error:
+            return error.code, error.read().decode()
+
+    def check_answers_without_a_node(self, remote, before):
+        about = remote.mount / ".walrus"
+        self.assert_outcomes(self.start_all({
+            "stat": lambda: remote.mount.stat().st_mode == before.st_mode,
+            "df": lambda: os.statvfs(remote.mount).f_blocks > 0,
+            "list .walrus": lambda: "errors" in os.listdir(about),
+            "errors": (about / "errors").read_text,
+            "options": lambda: "\nsync=" in (about / "options").read_text(),
+            "metrics": (about / "metrics").read_text}), "ok")
+        for text in (about / "metrics").read_text(), self.http("/metrics")[1]:
+            self.assertIn("\nwalrus_remote_connected 0\n", text)
+            self.assertNotIn("walrus_topics", text)
+        status, text = self.http("/healthz")
+        self.assertEqual((status, "cannot reach any node" in text), (503, True))
+
+    def check_restart_is_refused(self, remote):
+        done = subprocess.run([WALRUS, "restart", "--timeout", "1d", remote.mount], capture_output=True, text=True,
+                              timeout=PATIENCE_SECONDS, check=False)
+        self.assertEqual((done.returncode, "cannot reach any node" in done.stderr), (69, True))
+
+    def test_every_call(self):
+        watched = self.watched_mount()
+        patient, signalled, unmounted, ended = map(self.mount, ("patient", "signalled", "unmounted", "ended"))
+        hasty = self.mount("hasty", "remote_timeout=1s")
+        calls = [calls_that_need_a_node(self, remote.mount, remote.mount.name) for remote in (patient, signalled, hasty)]
+        self.open(ended.mount / ".consume" / "mnt-hasty-cat", os.O_RDONLY)
+        watched.mount.chmod(0o751)
+        before = watched.mount.stat()
+        self.assertEqual(self.http("/healthz"), (200, "ok\n"))
+
+        self.go_away()
+        self.check_restart_is_refused(watched)
+        self.check_answers_without_a_node(watched, before)
+        waiting, doomed, timed = map(self.start_all, calls)
+        self.assert_outcomes(timed, "ETIMEDOUT")
+        self.assert_ends("ok", lambda: "no node has answered" in (hasty.mount / ".walrus" / "errors").read_text())
+        for call in doomed.values():
+            call.send(signal.SIGTERM)
+        self.assert_outcomes(doomed, "SIGTERM")
+        self.await_status("no node answers since 2")
+        self.assertIn("no node answers since 2", watched.messages())
+        run(WALRUS, "umount", unmounted.mount)
+        self.assertEqual(unmounted.process.wait(PATIENCE_SECONDS), 0)
+        ended.stop()
+        self.assertEqual([name for name, call in waiting.items() if call.has_ended()], [])
+
+        self.come_back()
+        self.assert_outcomes(waiting, "ok")
+        self.await_status("serving")
+        self.assertIn("a node answers again", watched.messages())
+        self.assertIn("\nwalrus_remote_connected 1\n", self.http("/metrics")[1])
+        self.assertEqual([(watched.mount / f"mnt-patient-{name}").read_text() for name in ("write", "close", "batch")],
+                         ["1\n2\n3\n", "1\n2\nhalf\n", "1\n2\n3\n"])
+
+
+class Dead(EveryCall, Outage):
+    def go_away(self):
+        self.server.kill()
+
+    def come_back(self):
+        self.server.start()
+
+    def start_all(self, calls):
+        """A single server gives its jobs back when it restarts."""
+        return super().start_all({name: call for name, call in calls.items() if name != "ack"})
+
+
+class Stopped(EveryCall, Outage):
+    def go_away(self):
+        self.server.process.send_signal(signal.SIGSTOP)
+        os.waitid(os.P_PID, self.server.process.pid, os.WSTOPPED)
+
+    def come_back(self):
+        self.server.process.send_signal(signal.SIGCONT)
+
+
+class Unreachable(EveryCall, Outage):
+    """Replies vanish, and so do attempts to connect: the kernel drops those while a listener's queue is full."""
+
+    def go_away(self):
+        listener, self.is_open = self.way.listener, threading.Event()
+        self.cluster.callback(self.is_open.set)
+        self.way.listener = types.SimpleNamespace(accept=lambda: self.is_open.wait() and listener.accept(),
+                                                  shutdown=listener.shutdown, close=listener.close)
+        self.way.loses_replies = True
+        listener.listen(0)
+        with contextlib.suppress(TimeoutError):
+            while True:
+                self.cluster.enter_context(socket.create_connection(("127.0.0.1", self.way.port), timeout=0.2))
+        self.listener = listener
+
+    def come_back(self):
+        self.way.cut()
+        self.listener.listen(64)
+        self.is_open.set()
+
+
+class Behind(Outage):
+    """Calls that need a lock which another call holds."""
+
+    def lose_server(self, remote):
+        """Afterwards the kernel has no attributes of the mount point cached."""
+        self.server.kill()
+        wait_until(lambda: "no node answers" in remote.messages(), "the mount notices")
+        run("stat", "--cached=never", remote.mount)
+
+    def test_timeouts_do_not_add_up(self):
+        def in_threads(function):
+            def fail(number):
+                try:
+                    function(number)
+                except TimeoutError:
+                    failed.append(number)
+            failed = []
+            threads = [threading.Thread(target=fail, args=[number]) for number in range(count)]
+            for step in threading.Thread.start, threading.Thread.join:
+                for thread in threads:
+                    step(thread)
+            return len(failed) == count
+
+        count = PATIENCE_SECONDS + 10  # one after the other they would take too long
+        remote = self.mount("remote", "remote_timeout=1s")
+        (remote.mount / "t").write_text("1\n")
+        writer, reader, other = (self.open(remote.mount / "t", flags) for flags in (APPEND, os.O_RDONLY, os.O_RDONLY))
+        takers = {view: [self.open(remote.mount / view / "t", os.O_RDONLY) for _ in range(count)]
+                  for view in (".drain", ".consume")}
+        self.server.kill()
+        self.assert_outcomes(self.start_all({
+            "creations": lambda: in_threads(lambda number: create(remote.mount / f"new-{number}")),
+            "writes": lambda: in_threads(lambda _: os.write(writer, b"x\n")),
+            "reads": lambda: in_threads(lambda _: os.read(reader, 1)),
+            "reads at an offset": lambda: in_threads(lambda _: os.pread(other, 1, 0)),
+            "drains": lambda: in_threads(lambda number: os.read(takers[".drain"][number], 9)),
+            "parked reads": lambda: in_threads(lambda number: os.read(takers[".consume"][number], 9))}), "ok")
+
+    def test_a_signal_ends_a_call_behind_another(self):
+        remote = self.mount("remote")
+        (remote.mount / "t").write_text("1\n2\n")
+        reader, figures = (self.open(remote.mount / path, os.O_RDONLY) for path in ("t", ".stat/t"))
+        drains = [self.open(remote.mount / ".drain" / "t", os.O_RDONLY) for _ in range(2)]
+        worker = self.open(remote.mount / ".consume" / "t", os.O_RDWR | os.O_NONBLOCK)
+        self.lose_server(remote)
+        first = self.start_all({"read": lambda: os.pread(reader, 9, 0) == b"1\n2\n",
+                                "figures": lambda: os.pread(figures, 9, 0),
+                                "drain": lambda: os.read(drains[0], 9) == b"1\n",
+                                "create": lambda: create(remote.mount / "first")})
+        for call in first.values():
+            call.await_block()
+        for call in [Call(self, os.pread, reader, 9, 0), Call(self, os.pread, figures, 9, 0),
+                     Call(self, os.read, drains[1], 9), Call(self, os.read, worker, 9),
+                     Call(self, create, remote.mount / "second"), Call(self, os.stat, remote.mount / "third")]:
+            self.assert_signal_ends(call)
+        self.server.start()
+        self.assert_outcomes(first, "ok")
+        self.assertEqual(sorted(os.listdir(remote.mount)), ["first", "t"])
+
+    def test_errors_can_be_read_behind_creations(self):
+        remote = self.mount("remote")
+        (remote.mount / "old").write_text("1\n")
+        self.lose_server(remote)
+        calls = {name: Call(self, create, remote.mount / name).await_block() for name in ("new", "old", "other")}
+        missing = Call(self, os.stat, remote.mount / "missing")
+        self.assert_ends("ok", (remote.mount / ".walrus" / "errors").read_text)
+        self.assertFalse(any(call.has_ended() for call in [missing, *calls.values()]))
+        self.server.start()
+        self.assert_outcomes(calls, "ok")
+        self.assertEqual(missing.outcome(), "ENOENT")
+
+    def test_a_mkdir_that_blocks_nobody_waits(self):
+        remote = self.mount("remote")
+        metrics = self.open(remote.mount / ".walrus" / "metrics", os.O_RDONLY)
+        self.lose_server(remote)
+        making = Call(self, os.mkdir, remote.mount / "new")
+        wait_until(lambda: remote.mount.stat() and
+                   int(re.search(rb"\nwalrus_remote_silent_seconds (\d+)", os.pread(metrics, 9999, 0))[1]) > 4,
+                   "the outage is longer than a failover")
+        self.server.start()
+        self.assertEqual(making.outcome(), "ok")
+
+
+class Refused(Outage):
+    def test_a_new_key_fails_calls_until_the_old_one_is_back(self):
+        remote = self.mount("remote")
+        (remote.mount / "t").write_text("1\n")
+        writer = self.open(remote.mount / "t", APPEND)
+        following = Call(self, os.read, self.open(remote.mount / ".follow" / "t", os.O_RDONLY), 9).await_block()
+        self.server.stop()
+        early = Call(self, os.stat, remote.mount / "t")
+        old_flags, self.cluster.flags = self.cluster.flags, ["--cluster-key", self.cluster.key("new-key")]
+        self.server.start()
+        self.assertEqual([early.outcome(), following.outcome()], ["EACCES"] * 2)
+        self.assert_fails(errno.EACCES, os.write, writer, b"refused\n")
+        self.assert_ends("EACCES", os.listdir, remote.mount)
+        self.assertIn("different cluster key", (remote.mount / ".walrus" / "errors").read_text())
+        self.server.stop()
+        wait_until(lambda: "cannot connect" in remote.messages().splitlines()[-1], "calls wait again")
+        os.close(os.dup(writer))  # has nothing to send
+        self.cluster.flags = old_flags
+        self.server.start()
+        wait_until(lambda: "a node answers again" in remote.messages(), "the mount is back")
+        os.write(writer, b"2\n")
+        self.assertEqual((remote.mount / "t").read_text(), "1\n2\n")
+
+    def test_one_stranger_among_the_addresses_fails_no_call(self):
+        stranger = Node(self.cluster, 0, "stranger")
+        self.cluster.callback(stranger.kill)
+        stranger.flags = ["--cluster-key", self.cluster.key("other-key")]
+        stranger.start()
+        self.url = url_of(self.way.port, stranger.port, self.cluster.reserve_port())
+        remote = self.mount("remote", "remote_timeout=3s")
+        self.server.kill()
+        self.assert_ends("ETIMEDOUT", create, remote.mount / "t")
+
+
+class Shards(Case):
+    def test_a_silent_shard_holds_up_no_other(self):
+        self.begin("--election-timeout", "500ms", "--write-timeout", "600s")
+        nodes = self.cluster.found()
+        convert(self.cluster, 3, "--copies", 1)
+        names = name_on_each_shard(nodes[0], "t")
+        status = await_status(nodes[0], lambda status: status["leader"], "there is a leader")
+        place = {shard: next(node for node in nodes if node.id in holders(status, shard)) for shard in names}
+        silent = next(shard for shard, node in place.items() if node.id != status["leader"])
+        healthy = next(shard for shard, node in place.items() if node is not place[silent])
+        place[silent].process.send_signal(signal.SIGSTOP)
+        mount = place[healthy].mount  # its calls to the silent shard wait for the write timeout
+        stuck = Call(self, create, mount / names[silent]).await_block(20)
+        self.assertEqual(Call(self, lambda: (mount / names[healthy]).read_text() == "").outcome(), "ok")
+        self.assertEqual(Call(self, create, mount / names[healthy]).outcome(), "ok")
+        doomed = Call(self, os.stat, mount / names[silent]).await_block()
+        doomed.send(signal.SIGTERM)
+        self.assertEqual(doomed.outcome(), "SIGTERM")
+        self.assertFalse(stuck.has_ended())
+        place[silent].process.send_signal(signal.SIGCONT)
+        self.assertEqual(stuck.outcome(), "ok")
+
+
+if __name__ == "__main__":
+    run_tests()
