@@ -25,9 +25,10 @@ static struct timespec next_look(void)
     return timespec_of(realtime_ns() + (uint64_t)WAIT_LOOK_MS * 1000000);
 }
 
-static int reason_to_stop(struct wait_scope *scope)
+/* The time before the lock does not count: a read may have waited for an entry for hours. */
+static int reason_to_stop(struct wait_scope *scope, uint64_t since_ms)
 {
-    if (scope->timeout_ms != 0 && monotonic_ms() >= scope->began_ms + scope->timeout_ms)
+    if (scope->timeout_ms != 0 && monotonic_ms() >= since_ms + scope->timeout_ms)
         return ETIMEDOUT;
     return scope->gives_up != NULL ? scope->gives_up(scope, 0) : 0;
 }
@@ -45,13 +46,14 @@ static int lock_to_read(void *lock, const struct timespec *until)
 static int await_lock(int (*take)(void *lock, const struct timespec *until), void *lock)
 {
     struct wait_scope *scope = thread_scope;
+    const uint64_t since_ms = scope != NULL ? monotonic_ms() : 0;
     int status = scope != NULL ? ETIMEDOUT : take(lock, NULL);
     while (scope != NULL) {
         const struct timespec until = next_look();
         status = take(lock, &until);
         if (status != ETIMEDOUT)
             break;
-        int reason = reason_to_stop(scope);
+        int reason = reason_to_stop(scope, since_ms);
         if (reason != 0)
             return reason;
     }

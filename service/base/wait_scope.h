@@ -16,8 +16,8 @@
 #define WAIT_SPARE_MS 1000U  /* a node that owes an answer for this long is not worth an optional wait */
 
 struct wait_scope {
-    uint64_t began_ms;   /* timeouts count from here, on the monotonic clock */
-    uint64_t timeout_ms; /* for locks; 0: none. A client has its own */
+    uint64_t began_ms;   /* a node's silence counts from here at the earliest, on the monotonic clock */
+    uint64_t timeout_ms; /* of each wait for a lock; 0: none. A client has its own */
     /*
      * Returns 0, or the errno that ends the wait. `silent_ms` is how long the node has owed an answer. ESTALE means that
      * the whole request will be repeated, so it does not count once a change was sent. May be NULL.

@@ -289,7 +289,8 @@ def try_outage(server, client):
     unit, place, other = "walrusfs-remote@far", "/srv/walrus/far", "/mnt/far"
     url, credential = f"walrus://{server.address}:8090", "/etc/walrus/far.credential"
     server.sh("walrus cluster key far.key; systemd-run --collect --unit=far-server "
-              "walrus serve -D /root/far --host 0.0.0.0 --port 8090 --cluster-key /root/far.key")
+              f"walrus serve -D /root/far --client-host {server.address} --port 8090 --require-credential "
+              "--cluster-key /root/far.key")
     client.sh(f"umask 077; cat >{credential}",
               input=server.sh("walrus credential create far --cluster-key far.key --rights read,write") + "\n")
     wait_for(lambda: client.succeeds(f"walrus -D {url} --credential {credential} topic ls"), "the server")
