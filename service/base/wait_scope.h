@@ -12,18 +12,18 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#define WAIT_LOOK_MS 100U    /* a wait asks this often whether it must end */
-#define WAIT_SPARE_MS 1000U  /* a node that owes an answer for this long is not worth an optional wait */
+#define WAIT_LOOK_MS 100U   /* a wait asks this often whether it must end */
+#define WAIT_SPARE_MS 1000U /* a node that owes an answer for this long is not worth an optional wait */
 
 struct wait_scope {
     uint64_t began_ms;   /* a node's silence counts from here at the earliest, on the monotonic clock */
     uint64_t timeout_ms; /* of each wait for a lock; 0: none. A client has its own */
     /*
-     * Returns 0, or the errno that ends the wait. `silent_ms` is how long the node has owed an answer. ESTALE means that
-     * the whole request will be repeated, so it does not count once a change was sent. May be NULL.
+     * Returns 0, or the errno that ends the wait. `silent_ms` is how long the node has owed an answer. ESTALE means
+     * that the whole request will be repeated, so it does not count once a change was sent. May be NULL.
      */
     int (*gives_up)(struct wait_scope *scope, uint64_t silent_ms);
-    bool is_optional;          /* the caller can do without an answer, so it waits only while the node answers */
+    bool is_optional; /* the caller can do without an answer, so it waits only while the node answers */
     atomic_bool has_sent_change;
     _Atomic uint64_t fresh_ns; /* what a node has said since this time is fresh enough; 0: nothing is */
 };

@@ -107,7 +107,8 @@ static int run(struct link *link, enum tls_step step, void *buffer, size_t size,
         uint64_t now = monotonic_ms();
         if (now >= deadline_ms)
             return ETIMEDOUT;
-        (void)poll(wanted, link->stop_fd != NULL ? 2 : 1, deadline_ms - now > INT32_MAX ? -1 : (int)(deadline_ms - now));
+        (void)poll(wanted, link->stop_fd != NULL ? 2 : 1,
+                   deadline_ms - now > INT32_MAX ? -1 : (int)(deadline_ms - now));
         if (wanted[1].revents != 0)
             return ECANCELED;
     }

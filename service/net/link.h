@@ -47,7 +47,8 @@ int link_admit(struct link *link, int fd, const struct link_key *key, uint64_t d
 enum walrus_code link_connect(struct link *link, const char *address, const struct link_key *key, uint32_t timeout_ms,
                               struct walrus_error *error);
 
-/* As link_connect(), and sets the link's `stop_fd`, which also ends this call. Only resolving a name cannot be ended. */
+/* As link_connect(), and sets the link's `stop_fd`, which also ends this call. Only resolving a name cannot be ended.
+ */
 enum walrus_code link_connect_unless(struct link *link, const char *address, const struct link_key *key,
                                      uint32_t timeout_ms, const int *stop_fd, struct walrus_error *error);
 

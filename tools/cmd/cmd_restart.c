@@ -180,9 +180,10 @@ static int restart_with_deadline(const struct restart *restart, const struct mou
         return cli_error(restart->cli, CLI_UNAVAILABLE, "cannot restart %s: %s", mount->path, strerror(errno));
     }
     if (!WIFEXITED(status) && is_remote) {
-        return cli_error(restart->cli, CLI_UNAVAILABLE,
-                         "the restart of %s has not ended in time: it waits for the server %s, or the daemon is stopped",
-                         mount->path, mount->source);
+        return cli_error(
+            restart->cli, CLI_UNAVAILABLE,
+            "the restart of %s has not ended in time: it waits for the server %s, or the daemon is stopped",
+            mount->path, mount->source);
     }
     if (!WIFEXITED(status)) {
         return cli_error(restart->cli, CLI_UNAVAILABLE, "cannot restart %s: its daemon does not answer", mount->path);

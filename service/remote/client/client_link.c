@@ -26,7 +26,7 @@
 #define ROUND_PAUSE_MS_MAX 500U /* for a shard that stays unavailable */
 #define DIALS_PER_ROUND 3U
 #define FIRST_CONTACT_MS 15000U /* for nodes that accept connections and are still electing a leader */
-#define REFUSED_MS 1000U /* one failed handshake may be an accident */
+#define REFUSED_MS 1000U        /* one failed handshake may be an accident */
 #define HELLO_REPLY_BYTES_MAX 65536U
 
 static void tell(const struct client *client, const char *first, const char *second, const char *third)
@@ -346,7 +346,8 @@ static enum contact contact_next(struct client *client, struct walrus_error *err
     if (contact != CONTACT_MADE)
         return contact;
     pthread_mutex_lock(&client->mutex);
-    client->doubted_ms = client->silent_since_ms = 0;
+    client->doubted_ms = 0;
+    client->silent_since_ms = 0;
     client->refusal = (struct walrus_error){0};
     if (config->family != NULL)
         config->family->connections++;

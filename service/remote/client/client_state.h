@@ -91,9 +91,9 @@ struct client {
     uint64_t used_slots; /* a bit for each slot whose change is unanswered */
     uint64_t session;
     bool is_closing;
-    uint64_t doubted_ms;     /* since when the shard has been unavailable; or 0 */
-    struct walrus_error end; /* why no call can succeed any more; WALRUS_OK until then */
-    struct walrus_error refusal; /* why the nodes refuse the client at present; or WALRUS_OK */
+    uint64_t doubted_ms;              /* since when the shard has been unavailable; or 0 */
+    struct walrus_error end;          /* why no call can succeed any more; WALRUS_OK until then */
+    struct walrus_error refusal;      /* why the nodes refuse the client at present; or WALRUS_OK */
     _Atomic uint64_t silent_since_ms; /* since when an answer has been due, with no byte from a node; or 0 */
     struct client_status status;
 

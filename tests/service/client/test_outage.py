@@ -211,7 +211,7 @@ class EveryCall:
         watched = self.watched_mount()
         patient, signalled, unmounted, ended = map(self.mount, ("patient", "signalled", "unmounted", "ended"))
         hasty = self.mount("hasty", "remote_timeout=1s")
-        calls = [calls_that_need_a_node(self, remote.mount, remote.mount.name) for remote in (patient, signalled, hasty)]
+        calls = [calls_that_need_a_node(self, each.mount, each.mount.name) for each in (patient, signalled, hasty)]
         self.open(ended.mount / ".consume" / "mnt-hasty-cat", os.O_RDONLY)
         watched.mount.chmod(0o751)
         before = watched.mount.stat()
