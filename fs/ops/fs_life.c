@@ -3,6 +3,7 @@
 #include "fs/state/last_known.h"
 #include "fs/state/notify_process.h"
 #include "fs/state/open_files.h"
+#include "fs/views/attributes.h"
 #include "fs/views/consuming.h"
 #include "fs/views/notifier.h"
 #include "fs/views/view.h"
@@ -62,7 +63,7 @@ static void stop_workers(struct fs *fs)
 
 int fs_start(struct fs *fs)
 {
-    last_known_start(fs);
+    last_known_start(fs, attributes_of_node);
     int status = start_workers(fs);
     if (status == 0) {
         status = consuming_listen(fs);

@@ -57,8 +57,10 @@ static void reply_root(struct request *request, const struct node *root)
     struct stat st;
     bool is_fresh = true;
     int status = root_lock_resume(request);
-    if (status == 0) {
-        status = fs->options->is_remote ? last_known_root(fs, &st, &is_fresh) : attributes_of_node(fs, root, &st);
+    if (status == 0 && fs->options->is_remote) {
+        status = last_known_root(fs, attributes_of_node, &st, &is_fresh);
+    } else if (status == 0) {
+        status = attributes_of_node(fs, root, &st);
     }
     if (status == 0) {
         fuse_reply_attr(request->req, &st, root_lock_admit(request, is_fresh) ? attributes_timeout(fs, root) : 0);

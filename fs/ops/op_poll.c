@@ -6,6 +6,7 @@
 #include <poll.h>
 
 #include "fs/state/fs_state.h"
+#include "fs/state/open_files.h"
 #include "fs/ops/operations.h"
 #include "fs/transport/request.h"
 #include "fs/state/waiting.h"

@@ -218,7 +218,7 @@ static bool is_cached(const struct request *request, uint64_t node_id)
 void root_lock_begin(struct root_holder *holder, struct request *request)
 {
     *holder = (struct root_holder){0};
-    if (!applies(request)) {
+    if (!applies(request) || (request->opcode != FUSE_LOOKUP && request->opcode != FUSE_CREATE)) {
         return;
     }
     uint64_t cached = *cached_node_of(request);

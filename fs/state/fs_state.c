@@ -7,7 +7,6 @@
 
 #include <linux/fuse.h>
 
-#include "fs/transport/queued_calls.h"
 #include "fs/transport/request.h"
 #include "service/base/clock.h"
 #include "service/base/outage.h"
@@ -81,7 +80,7 @@ int fs_errno(const struct fs *fs, const struct walrus_error *error)
             return error->system_errno; /* no program sees this failure */
         }
         if (request_current() != NULL) {
-            queued_calls_note_failure(request_current(), scope->began_ms);
+            request_note_failed_wait(request_current(), scope->began_ms);
         }
     }
     /* EPERM alone does not tell which rule has refused. */

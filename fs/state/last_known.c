@@ -1,7 +1,6 @@
 #include "fs/state/last_known.h"
 
 #include "fs/state/fs_state.h"
-#include "fs/views/attributes.h"
 #include "service/base/wait_scope.h"
 
 /* A daemon has one mount. */
@@ -31,11 +30,11 @@ static void begin_asking(struct wait_optional *optional, const bool *has_answer)
     pthread_mutex_unlock(&known.mutex);
 }
 
-int last_known_root(struct fs *fs, struct stat *st, bool *is_fresh)
+int last_known_root(struct fs *fs, last_known_source *source, struct stat *st, bool *is_fresh)
 {
     struct wait_optional optional;
     begin_asking(&optional, &known.has_root);
-    int status = attributes_of_node(fs, node_table_find(&fs->nodes, NODE_ROOT_ID), st);
+    int status = source(fs, node_table_find(&fs->nodes, NODE_ROOT_ID), st);
     wait_optional_end(&optional);
     *is_fresh = status == 0;
     if (status == 0) {
@@ -82,7 +81,7 @@ enum walrus_code last_known_log(struct fs *fs, struct walrus_log_info *info, str
     return code;
 }
 
-void last_known_start(struct fs *fs)
+void last_known_start(struct fs *fs, last_known_source *source)
 {
     struct walrus_log_info info;
     struct service_space space;
@@ -94,7 +93,7 @@ void last_known_start(struct fs *fs)
         return;
     }
     wait_optional_begin(&optional); /* an unavailable shard must not delay the start */
-    (void)last_known_root(fs, &st, &is_fresh);
+    (void)last_known_root(fs, source, &st, &is_fresh);
     (void)last_known_log(fs, &info, &space, &error);
     wait_optional_end(&optional);
 }

@@ -12,12 +12,16 @@
 #include "service/core/service.h"
 
 struct fs;
+struct node;
+
+/* Asks for the attributes of a node. 0 or an errno. */
+typedef int last_known_source(struct fs *fs, const struct node *node, struct stat *st);
 
 /* Asks for everything once. Call it before the first request. */
-void last_known_start(struct fs *fs);
+void last_known_start(struct fs *fs, last_known_source *source);
 
 /* The attributes of the mount point. 0 or an errno. `*is_fresh` is false if they are repeated. */
-int last_known_root(struct fs *fs, struct stat *st, bool *is_fresh);
+int last_known_root(struct fs *fs, last_known_source *source, struct stat *st, bool *is_fresh);
 
 /* Stores attributes of the mount point that a node has just given. */
 void last_known_keep_root(const struct stat *st);

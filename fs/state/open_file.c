@@ -1,6 +1,5 @@
 #include "fs/state/open_file.h"
 
-#include "fs/state/fs_state.h"
 #include "fs/state/replay.h"
 #include "fs/transport/request.h"
 #include "service/core/service.h"
@@ -63,21 +62,6 @@ bool open_file_lock(struct open_file *file, bool may_wait)
         kept_file_locked(&file->kept);
     }
     return locked;
-}
-
-bool open_file_lock_or_answer(struct request *request, bool may_wait)
-{
-    struct open_file *file = request->file;
-    if (!may_wait) {
-        return open_file_lock(file, false);
-    }
-    int status = fs_lock(request->fs, &file->mutex);
-    if (status != 0) {
-        fuse_reply_err(request->req, status);
-    } else if (file->kept.block != NULL) {
-        kept_file_locked(&file->kept);
-    }
-    return status == 0;
 }
 
 void open_file_unlock(struct open_file *file)

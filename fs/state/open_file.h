@@ -122,12 +122,6 @@ struct replay *open_file_replay(struct open_file *file);
 bool open_file_lock(struct open_file *file, bool may_wait);
 void open_file_unlock(struct open_file *file);
 
-/*
- * As open_file_lock() on the request's file, for a request that leaves no trace if it fails. If its caller gives up
- * meanwhile, this answers it. So after false, the handler returns `may_wait`.
- */
-bool open_file_lock_or_answer(struct request *request, bool may_wait);
-
 /* The open file that a request names, or NULL. */
 struct open_file *open_file_of(const struct request *request);
 

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "fs/state/replay.h"
+#include "fs/transport/request.h"
 #include "service/base/clock.h"
 
 /* An upper bound on the memory of an open file in which nothing is unfinished. */
@@ -84,6 +85,21 @@ void open_files_set_node(struct fs *fs, struct open_file *file, uint64_t node_id
     file->node_id = node_id;
     file->writes = writes;
     node_table_add_opener(&fs->nodes, node_id, writes);
+}
+
+bool open_file_lock_or_answer(struct request *request, bool may_wait)
+{
+    struct open_file *file = request->file;
+    if (!may_wait) {
+        return open_file_lock(file, false);
+    }
+    int status = fs_lock(request->fs, &file->mutex);
+    if (status != 0) {
+        fuse_reply_err(request->req, status);
+    } else if (file->kept.block != NULL) {
+        kept_file_locked(&file->kept);
+    }
+    return status == 0;
 }
 
 void open_files_close(struct fs *fs, struct open_file *file)

@@ -2,7 +2,6 @@
 
 #include <linux/fuse.h>
 
-#include "fs/transport/request.h"
 #include "service/base/clock.h"
 
 #define FOLLOW_MS 300U /* for the kernel to wake the next caller */
@@ -23,41 +22,36 @@ static pthread_mutex_t mutex = PTHREAD_MUTEX_INITIALIZER;
 static struct failure failures[SLOT_COUNT];
 static _Atomic uint64_t last_failure_ms;
 
-static bool holds_no_lock(const struct request *request)
+static bool holds_no_lock(const struct queued_call *call)
 {
-    uint32_t opcode = request->opcode;
+    uint32_t opcode = call->opcode;
     return opcode == FUSE_GETATTR || opcode == FUSE_OPEN || opcode == FUSE_STATFS || opcode == FUSE_RELEASE;
 }
 
-static uint64_t lookup_hash_of(const struct request *request)
+static bool follows(const struct failure *failure, const struct queued_call *call)
 {
-    return request->opcode == FUSE_LOOKUP ? request_name_hash(request) : 0;
-}
-
-static bool follows(const struct failure *failure, const struct request *request)
-{
-    uint64_t arrived_ms = request->requester.arrived_ms;
-    return failure->node_id == request->node_id && arrived_ms >= failure->began_ms &&
+    uint64_t arrived_ms = call->requester.arrived_ms;
+    return failure->node_id == call->node_id && arrived_ms >= failure->began_ms &&
            arrived_ms <= failure->ended_ms + FOLLOW_MS;
 }
 
-void queued_calls_note_failure(const struct request *request, uint64_t began_ms)
+void queued_calls_note_failure(const struct queued_call *call, uint64_t began_ms)
 {
-    struct failure *slot = &failures[request->node_id % SLOT_COUNT];
-    struct failure failure = {.node_id = request->node_id,
+    struct failure *slot = &failures[call->node_id % SLOT_COUNT];
+    struct failure failure = {.node_id = call->node_id,
                               .began_ms = began_ms,
                               .ended_ms = monotonic_ms(),
                               .ended_boot_ns = clock_ns(CLOCK_BOOTTIME),
-                              .lookup_hash = lookup_hash_of(request),
-                              .thread_id = request->requester.thread_id};
-    if (holds_no_lock(request)) {
+                              .lookup_hash = call->lookup_hash,
+                              .thread_id = call->requester.thread_id};
+    if (holds_no_lock(call)) {
         return;
     }
     pthread_mutex_lock(&mutex);
-    if (slot->node_id == failure.node_id && request->requester.arrived_ms <= slot->ended_ms + FOLLOW_MS) {
-        bool has_inherited = began_ms < request->requester.arrived_ms;
+    if (slot->node_id == failure.node_id && call->requester.arrived_ms <= slot->ended_ms + FOLLOW_MS) {
+        bool has_inherited = began_ms < call->requester.arrived_ms;
         bool is_other = slot->thread_id != failure.thread_id;
-        bool has_overlapped = request->requester.arrived_ms < slot->ended_ms;
+        bool has_overlapped = call->requester.arrived_ms < slot->ended_ms;
         failure.is_contended = slot->is_contended || (is_other && (has_inherited || has_overlapped));
         if (!is_other && has_inherited) {
             failure.lookup_hash = 0; /* this was the repeat */
@@ -68,22 +62,22 @@ void queued_calls_note_failure(const struct request *request, uint64_t began_ms)
     pthread_mutex_unlock(&mutex);
 }
 
-uint64_t queued_calls_began_ms(const struct request *request)
+uint64_t queued_calls_began_ms(const struct queued_call *call)
 {
-    const struct requester *requester = &request->requester;
-    if (requester->arrived_ms > last_failure_ms + FOLLOW_MS || holds_no_lock(request)) {
+    const struct requester *requester = &call->requester;
+    if (requester->arrived_ms > last_failure_ms + FOLLOW_MS || holds_no_lock(call)) {
         return requester->arrived_ms;
     }
     pthread_mutex_lock(&mutex);
-    const struct failure failure = failures[request->node_id % SLOT_COUNT];
+    const struct failure failure = failures[call->node_id % SLOT_COUNT];
     pthread_mutex_unlock(&mutex);
-    bool was_queued = follows(&failure, request);
+    bool was_queued = follows(&failure, call);
     if (was_queued && failure.thread_id != requester->thread_id) {
         was_queued = !requester_started_after(requester->thread_id, failure.ended_boot_ns);
     } else if (was_queued) {
         /* A thread's next call gets a whole timeout, unless it may have taken the lock ahead of others. */
         was_queued =
-            failure.is_contended || (failure.lookup_hash != 0 && failure.lookup_hash == lookup_hash_of(request));
+            failure.is_contended || (failure.lookup_hash != 0 && failure.lookup_hash == call->lookup_hash);
     }
     return was_queued ? failure.began_ms : requester->arrived_ms;
 }

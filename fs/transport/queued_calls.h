@@ -10,12 +10,19 @@
 
 #include <stdint.h>
 
-struct request;
+#include "fs/transport/requester.h"
+
+struct queued_call {
+    struct requester requester;
+    uint64_t node_id;
+    uint32_t opcode;
+    uint64_t lookup_hash; /* of the name in a LOOKUP; otherwise 0 */
+};
 
 /* Call it before the answer to a request that has waited in vain since `began_ms`. */
-void queued_calls_note_failure(const struct request *request, uint64_t began_ms);
+void queued_calls_note_failure(const struct queued_call *call, uint64_t began_ms);
 
 /* The time from which the request's timeout counts. */
-uint64_t queued_calls_began_ms(const struct request *request);
+uint64_t queued_calls_began_ms(const struct queued_call *call);
 
 #endif

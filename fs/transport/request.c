@@ -46,6 +46,18 @@ uint64_t request_name_hash(const struct request *request)
     return hash != 0 ? hash : 1;
 }
 
+static struct queued_call queued_call_of(const struct request *request)
+{
+    return (struct queued_call){request->requester, request->node_id, request->opcode,
+                                request->opcode == FUSE_LOOKUP ? request_name_hash(request) : 0};
+}
+
+void request_note_failed_wait(const struct request *request, uint64_t began_ms)
+{
+    const struct queued_call call = queued_call_of(request);
+    queued_calls_note_failure(&call, began_ms);
+}
+
 static void run_on_worker(struct work *work)
 {
     struct request *request = (struct request *)((char *)work - offsetof(struct request, work));
@@ -53,7 +65,8 @@ static void run_on_worker(struct work *work)
     request_set_current(request);
     requester_enter(&scope, request->requester);
     if (request->requester.arrived_ms != 0) {
-        scope.waits.began_ms = queued_calls_began_ms(request);
+        const struct queued_call call = queued_call_of(request);
+        scope.waits.began_ms = queued_calls_began_ms(&call);
         scope.waits.fresh_ns = monotonic_ns();
     }
     request->handler(request, true);

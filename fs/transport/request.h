@@ -93,6 +93,9 @@ struct request *request_begin(fuse_req_t req);
 /* Of `name`. Never 0. */
 uint64_t request_name_hash(const struct request *request);
 
+/* The request has waited in vain since `began_ms`. Call it before the answer: see queued_calls.h. */
+void request_note_failed_wait(const struct request *request, uint64_t began_ms);
+
 /* Runs the handler here, or on a worker if it would have to wait. Ends the caller's hold on the request. */
 void request_run(struct request *request, bool (*handler)(struct request *request, bool may_wait));
 

@@ -7,6 +7,7 @@
 #include "fs/views/file_topic.h"
 #include "fs/views/kinds.h"
 #include "fs/state/fs_state.h"
+#include "fs/state/open_files.h"
 #include "fs/state/nonblock_consumer.h"
 #include "fs/views/consuming.h"
 #include "fs/transport/request.h"

@@ -12,6 +12,7 @@
 #include <walrus/walrus_metadata.h>
 
 #include "fs/state/fs_state.h"
+#include "fs/state/open_files.h"
 #include "fs/transport/request.h"
 #include "fs/views/consuming.h"
 #include "fs/views/file_topic.h"

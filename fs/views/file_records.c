@@ -13,6 +13,7 @@
 
 #include "fs/views/file_topic.h"
 #include "fs/state/fs_state.h"
+#include "fs/state/open_files.h"
 #include "fs/views/kinds.h"
 #include "service/base/escape.h"
 #include "service/core/handover.h"

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "fs/state/fs_state.h"
+#include "fs/state/open_files.h"
 #include "fs/transport/request.h"
 #include "service/core/handover.h"
 #include "service/base/buffer.h"
