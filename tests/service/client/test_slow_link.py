@@ -53,8 +53,9 @@ class Counting:
     @contextlib.contextmanager
     def at_most(self, limit):
         """Reading the count takes round trips too. A further one is needed once a second, for the mount's root."""
-        counts = [figure(self.remote, "round_trips_total") for _ in range(3)]
         began = os.times().elapsed
+        run("stat", "--cached=never", self.remote.mount)  # that second starts now
+        counts = [figure(self.remote, "round_trips_total") for _ in range(3)]
         yield
         count = figure(self.remote, "round_trips_total") - counts[2] - min(counts[1] - counts[0], counts[2] - counts[1])
         print(f"{count} round trips", file=sys.stderr)
