@@ -58,10 +58,9 @@ static enum walrus_code check_entry(const void *data, size_t length, struct walr
 static enum walrus_code check_metadata(const struct walrus_log *log, struct walrus_slice metadata, size_t payload_bytes,
                                        uint64_t *bytes, struct walrus_error *error)
 {
-    struct walrus_slice value;
     uint64_t due_ns = 0;
     enum walrus_code code = walrus_metadata_check(metadata, payload_bytes, error);
-    if (code == WALRUS_OK && log_schedules_jobs(log) && metadata_find_not_before(metadata, &value))
+    if (code == WALRUS_OK && metadata_may_have_not_before(metadata) && log_schedules_jobs(log))
         code = walrus_metadata_not_before(metadata, stamp_time_ns(), &due_ns, error);
     *bytes += metadata.length;
     return code == WALRUS_OK ? check_entry("", payload_bytes + metadata.length, error) : code;

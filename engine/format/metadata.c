@@ -9,8 +9,8 @@
 enum tag { TAG_KEY = 1, TAG_HEADER, TAG_NULL_HEADER, TAG_PRODUCER_TIME, TAG_NULL, TAG_PRODUCER };
 
 enum {
-    FIELD_HEAD_BYTES = 3, /* the tag, and the length of the body */
-    NAME_HEAD_BYTES = 2,  /* a header's body starts with the length of its name */
+    FIELD_HEAD_BYTES = METADATA_FIELD_HEAD_BYTES,
+    NAME_HEAD_BYTES = 2, /* a header's body starts with the length of its name */
     TIME_BYTES = 8,
     DEAD_LETTER_HEADERS = 5,
 };

@@ -14,6 +14,7 @@
 #include "base/bytes.h"
 
 #define METADATA_LENGTH_BYTES 2U
+#define METADATA_FIELD_HEAD_BYTES 3U /* the tag, and the length of the body */
 
 #define NO_METADATA ((struct walrus_slice){NULL, 0})
 
@@ -28,6 +29,20 @@ bool metadata_next(struct walrus_slice *rest, struct walrus_field *field);
  * for the original job, and does not count.
  */
 bool metadata_find_not_before(struct walrus_slice metadata, struct walrus_slice *value);
+
+/*
+ * A quick test before that search, for every entry that a group gets. False: no field's body starts with the length of
+ * that header's name.
+ */
+static inline bool metadata_may_have_not_before(struct walrus_slice metadata)
+{
+    const size_t name_bytes = sizeof WALRUS_NOT_BEFORE - 1;
+    const uint8_t *bytes = metadata.data;
+    for (size_t at = 0; at + name_bytes < metadata.length; at += METADATA_FIELD_HEAD_BYTES + load_le16(bytes + at + 1))
+        if (load_le16(bytes + at + METADATA_FIELD_HEAD_BYTES) == name_bytes)
+            return true;
+    return false;
+}
 
 /* Returns why an append must refuse the metadata, or NULL. Sets *counted to the bytes that count for the limit. */
 const char *metadata_problem(struct walrus_slice metadata, size_t payload_bytes, size_t *counted);

@@ -20,7 +20,7 @@ static inline uint64_t not_before_of(const struct walrus_entry *entry)
 {
     struct walrus_slice metadata = metadata_before(entry->data);
     uint64_t due_ns = 0;
-    if (metadata.length > sizeof WALRUS_NOT_BEFORE)
+    if (metadata_may_have_not_before(metadata))
         (void)not_before_read(metadata, entry->time_ns, &due_ns);
     return due_ns;
 }

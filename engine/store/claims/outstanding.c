@@ -106,7 +106,7 @@ static struct outstanding_range *finish(struct outstanding *set, uint64_t first)
 {
     struct outstanding_range *range = extract(set, first);
     count(set, range, -1);
-    set->has_released |= !range->waits && outstanding_has_key_before(set, range->key, UINT64_MAX);
+    set->has_released |= range->key != NO_KEY && !range->waits && outstanding_has_key_before(set, range->key, UINT64_MAX);
     return range;
 }
 
@@ -212,7 +212,7 @@ struct outstanding_range *outstanding_from(const struct outstanding *set, uint64
 
 struct outstanding_range *outstanding_first_available(const struct outstanding *set)
 {
-    return range_tree_ready_from(set->root, 0);
+    return set->root && set->root->any_ready ? range_tree_ready_from(set->root, 0) : NULL;
 }
 
 bool outstanding_has_key_before(const struct outstanding *set, uint64_t key, uint64_t sequence)

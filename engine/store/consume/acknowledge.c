@@ -81,7 +81,8 @@ static enum walrus_code deliver_locked(struct walrus_cursor *handle, const struc
         cursor->queue.redeliveries -= repeated;
         return code;
     }
-    schedule_note_taken_locked(cursor, entries);
+    if (group_is_ordered(cursor->group))
+        schedule_note_taken_locked(cursor, entries);
     if (terms->lease_ms != 0)
         cursor_worker_note_leases(cursor);
     return WALRUS_OK;

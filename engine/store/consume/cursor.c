@@ -8,6 +8,7 @@
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "base/error.h"
+#include "format/file_header.h"
 #include "format/not_before.h"
 #include "store/consume/checkpoint.h"
 #include "store/consume/cursor_table.h"
@@ -188,7 +189,8 @@ enum walrus_code cursor_fetch_locked(struct group_cursor *cursor, const struct w
         /* Retention may overtake the cursor at any moment. */
     } while (code == WALRUS_E_RANGE && atomic_load(&cursor->topic->first.sequence) != cursor->settled_first);
     run->fetched = code == WALRUS_OK && entries->count > 0;
-    if (run->fetched && !schedule_cut_run_locked(cursor, entries, run))
+    bool may_have_headers = run->fetched && catalog_has(&cursor->topic->log->catalog, FORMAT_METADATA);
+    if (may_have_headers && !schedule_cut_run_locked(cursor, entries, run))
         return schedule_search_locked(cursor, limits, entries, run, error);
     return code;
 }

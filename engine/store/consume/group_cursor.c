@@ -149,7 +149,8 @@ void group_cursor_settle_locked(struct group_cursor *cursor)
     bool exists = atomic_load_explicit(&cursor->exists, memory_order_relaxed);
     if (exists && first == atomic_load_explicit(&cursor->settled_first, memory_order_relaxed)) {
         pass_gap_locked(cursor);
-        const struct outstanding_range *range = range_tree_first_forgettable(cursor->claims.outstanding.root);
+        struct outstanding_range *root = cursor->claims.outstanding.root;
+        const struct outstanding_range *range = root ? range_tree_first_forgettable(root) : NULL;
         if (!range || range->first >= first)
             return;
     }

@@ -343,11 +343,11 @@ bool schedule_cut_run_locked(const struct group_cursor *cursor, struct walrus_en
 {
     const struct walrus_log *log = cursor->topic->log;
     uint64_t now_ns = 0;
-    if (!log_schedules_jobs(log))
-        return true;
     for (size_t i = 0; i < entries->count; i++) {
         const struct walrus_entry *entry = &entries->items[i];
         uint64_t due_ns = not_before_of(entry);
+        if (due_ns == 0 || !log_schedules_jobs(log))
+            continue;
         if (due_ns > now_ns)
             now_ns = now_of(log);
         if (due_ns <= now_ns || !is_first_delivery(range_of(cursor, entry->sequence)))
@@ -362,8 +362,6 @@ bool schedule_cut_run_locked(const struct group_cursor *cursor, struct walrus_en
 void schedule_note_taken_locked(struct group_cursor *cursor, const struct walrus_entries *entries)
 {
     struct outstanding *set = &cursor->claims.outstanding;
-    if (!group_is_ordered(cursor->group))
-        return;
     for (size_t i = 0; i < entries->count; i++) {
         const struct outstanding_span span = span_of(cursor, &entries->items[i]);
         if (span.first != set->keyed_end)

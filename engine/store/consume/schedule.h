@@ -47,7 +47,7 @@ enum walrus_code schedule_search_locked(struct group_cursor *cursor, const struc
                                         struct walrus_entries *entries, struct cursor_run *run,
                                         struct walrus_error *error);
 
-/* Notes the keys of entries that were just taken. Without memory, the next search does that. */
+/* Notes the keys of entries that an ordered group has just taken. Without memory, the next search does that. */
 void schedule_note_taken_locked(struct group_cursor *cursor, const struct walrus_entries *entries);
 
 /* As walrus_cursor_schedule(). */
