@@ -89,7 +89,9 @@ static void append_bytes(struct client *client, unsigned topic, size_t length)
     struct walrus_receipt receipt = {0};
     uint8_t *payload = sim_allocate(length);
     uint64_t append = history_begin_append(topic, payload, length);
-    enum walrus_code code = service_append(client->topics[topic], payload, length, 0, &receipt, &client->error);
+    const struct walrus_slice metadata = history_metadata(append);
+    enum walrus_code code = service_append_with_metadata(client->topics[topic], &(struct walrus_slice){payload, length},
+                                                         &metadata, 1, 0, &receipt, &client->error);
     note_outcome(client, code, append, receipt.sequence);
     free(payload);
 }
@@ -116,13 +118,16 @@ static void append_to_two(struct client *client, const unsigned topics[2])
     uint8_t payloads[2][PAYLOAD_BYTES_MIN];
     struct service_batch_entry batch[2];
     struct walrus_receipt receipts[2] = {0};
+    struct walrus_slice metadata[2];
     uint64_t appends[2];
     for (size_t i = 0; i < 2; i++) {
         appends[i] = history_begin_append(topics[i], payloads[i], sizeof payloads[i]);
+        metadata[i] = history_metadata(appends[i]);
         batch[i] = (struct service_batch_entry){client->topics[topics[i]], payloads[i], sizeof payloads[i]};
     }
     history_join(appends[0], appends[1]);
-    enum walrus_code code = service_append_batch_topics(client->service, batch, 2, 0, receipts, &client->error);
+    enum walrus_code code =
+        service_append_topics_with_metadata(client->service, batch, metadata, 2, 0, receipts, &client->error);
     for (size_t i = 0; i < 2; i++)
         note_outcome(client, code, appends[i], receipts[i].sequence);
 }
@@ -205,6 +210,8 @@ static void answer(struct client *client, struct hold *hold)
     bool finishes = sim_percent(80);
     sim_sleep_ms(sim_spread(4 * sim.settings.client_gap_ms));
     hold->answered_ns = sim.now_ns;
+    if (finishes)
+        history_begin_finish(hold);
     enum walrus_code code = finishes ? service_cursor_acknowledge(cursor, hold->sequence, 1, &client->error)
                                      : service_cursor_give_back(cursor, hold->sequence, 1, &client->error);
     if (code == WALRUS_E_RANGE) {
@@ -333,6 +340,9 @@ static void create_topics(struct sim_node *node, void *argument)
     const struct walrus_topic_settings settings = {.attributes.mode = 0600, .retention.mode = WALRUS_RETAIN_ALL};
     struct walrus_error error;
     (void)argument;
+    if (history_orders_jobs() && sim.settings.topic_count > 0)
+        SIM_CHECK(service_group_set_ordered(node->service, NULL, true, &error) == WALRUS_OK,
+                  "cannot order the group: %s", error.message);
     for (unsigned i = 0; i < sim.settings.topic_count; i++) {
         struct service_topic *topic = NULL;
         const char *name = sim.settings.topics[i];

@@ -1,11 +1,17 @@
 #include "tests/simulation/history.h"
 
 #include <inttypes.h>
+#include <stdio.h>
 
+#include <walrus/walrus_metadata.h>
+
+#include "service/base/clock.h"
 #include "tests/simulation/kernel.h"
 
 #define APPENDS_MAX 65536
 #define HOLDS_KEPT 8
+#define METADATA_BYTES 64
+#define SECOND_NS (1000 * MS_NS)
 
 struct append {
     unsigned topic;
@@ -14,10 +20,14 @@ struct append {
     uint64_t sequence;
     bool is_seen, is_refused;
     uint64_t partner; /* the other append of its batch, or 0 */
+    char key;         /* 0: none */
+    uint64_t due_ns;  /* in virtual time; 0: at once */
 };
 
 struct slot {
-    uint64_t append; /* 0: no client has seen this entry */
+    uint64_t append;     /* 0: no client has seen this entry */
+    uint64_t started_ns; /* when its first take returned */
+    bool may_be_finished;
     uint64_t finished_ns;
     unsigned hold_count;
     const struct hold *holds[HOLDS_KEPT];
@@ -44,6 +54,40 @@ uint64_t history_begin_append(unsigned topic, uint8_t *payload, size_t length)
     for (size_t i = PAYLOAD_BYTES_MIN; i < length; i++)
         payload[i] = byte_of(number, i);
     return number;
+}
+
+bool history_orders_jobs(void)
+{
+    return sim.settings.has_jobs && sim.seed % 2 == 0;
+}
+
+static void add_field(uint8_t *metadata, size_t *length, struct walrus_field field)
+{
+    SIM_CHECK(walrus_metadata_add(metadata, METADATA_BYTES, length, &field, NULL) == WALRUS_OK, "too much metadata");
+}
+
+struct walrus_slice history_metadata(uint64_t number)
+{
+    struct append *append = &appends[number];
+    size_t length = 0;
+    if (!history_orders_jobs())
+        return (struct walrus_slice){0};
+    uint8_t *metadata = sim_allocate(METADATA_BYTES);
+    append->key = "\0aabc"[sim_below(5)];
+    if (append->key != 0)
+        add_field(metadata, &length, (struct walrus_field){WALRUS_FIELD_KEY, .value = {&append->key, 1}});
+    if (sim_percent(20)) {
+        const struct sim_node *node = sim_own_node();
+        uint64_t delay_ns = sim_below(6 * sim_election_ms()) * MS_NS;
+        uint64_t true_ns = realtime_ns() - (uint64_t)(node != NULL ? node->wall_offset_ns : 0) + delay_ns;
+        char time[32];
+        (void)snprintf(time, sizeof time, "@%" PRIu64 ".%09" PRIu64, true_ns / SECOND_NS, true_ns % SECOND_NS);
+        add_field(metadata, &length,
+                  (struct walrus_field){WALRUS_FIELD_HEADER, .name = {WALRUS_NOT_BEFORE, strlen(WALRUS_NOT_BEFORE)},
+                                        .value = {time, strlen(time)}});
+        append->due_ns = sim.now_ns + delay_ns;
+    }
+    return (struct walrus_slice){metadata, length};
 }
 
 void history_join(uint64_t append, uint64_t other)
@@ -132,6 +176,31 @@ bool history_is_certain(const struct hold *hold)
     return hold->node->end_count == hold->end_count && hold->node->state == NODE_RUNNING && !hold->node->may_be_removed;
 }
 
+/* An earlier job that no client has seen yet fails this check when it is taken. */
+static void check_turn(const struct hold *hold)
+{
+    const struct slot *slots = topics[hold->topic].slots;
+    const struct append *append = &appends[slots[hold->sequence].append];
+    const char *name = sim.settings.topics[hold->topic];
+    /* The leader estimates the other clocks from their reports, which may be delayed. */
+    SIM_CHECK(sim.now_ns + sim_election_ms() * MS_NS >= append->due_ns,
+              "job %" PRIu64 " of topic %s starts %" PRIu64 " ms before it is due", hold->sequence, name,
+              (append->due_ns - sim.now_ns) / MS_NS);
+    if (append->due_ns != 0)
+        sim_count("jobs taken with a due time");
+    for (uint64_t other = 0; append->key != 0 && other < append_count; other++) {
+        const struct slot *slot = &slots[other];
+        if (other == hold->sequence || appends[slot->append].key != append->key)
+            continue;
+        bool is_in_order =
+            other < hold->sequence ? slot->may_be_finished : slot->started_ns == 0 || hold->asked_ns < slot->started_ns;
+        SIM_CHECK(is_in_order, "jobs %" PRIu64 " and %" PRIu64 " of topic %s have one key, and run out of order", other,
+                  hold->sequence, name);
+    }
+    if (append->key != 0)
+        sim_count("jobs taken in the order of a key");
+}
+
 void history_take(struct hold *hold)
 {
     struct slot *slot = &topics[hold->topic].slots[hold->sequence];
@@ -145,8 +214,16 @@ void history_take(struct hold *hold)
                       hold->asked_ns < slot->holds[i]->taken_ns,
                   "job %" PRIu64 " of topic %s has two holders", hold->sequence, name);
     }
+    check_turn(hold);
+    if (slot->started_ns == 0)
+        slot->started_ns = sim.now_ns;
     slot->holds[slot->hold_count++ % HOLDS_KEPT] = hold;
     sim_count(slot->hold_count == 1 ? "jobs taken" : "jobs taken again");
+}
+
+void history_begin_finish(const struct hold *hold)
+{
+    topics[hold->topic].slots[hold->sequence].may_be_finished = true;
 }
 
 void history_finish(const struct hold *hold)

@@ -13,6 +13,12 @@
 /* Fills the payload, and returns the number of the append. */
 uint64_t history_begin_append(unsigned topic, uint8_t *payload, size_t length);
 
+/* In some runs with jobs, the consumers' group is ordered, and entries have keys and due times. */
+bool history_orders_jobs(void);
+
+/* The metadata of an append. It is empty in the other runs. */
+struct walrus_slice history_metadata(uint64_t append);
+
 /* Says that two appends are one batch, so that neither may exist without the other. */
 void history_join(uint64_t append, uint64_t other);
 
@@ -44,6 +50,9 @@ bool history_is_certain(const struct hold *hold);
 
 /* The take has returned the job. The history keeps the pointer. */
 void history_take(struct hold *hold);
+
+/* The consumer is about to acknowledge the job. From now on, the next job of its key may start. */
+void history_begin_finish(const struct hold *hold);
 
 /* Its acknowledgement has succeeded. */
 void history_finish(const struct hold *hold);
