@@ -177,7 +177,8 @@ enum walrus_code remote_take_over(struct server *server, const struct remote_tak
                                   struct walrus_error *error)
 {
     int device_fd = handover_fd(handover_first(takeover->state, "transport"), "device");
-    struct interim *interim = takeover->is_revival ? interim_start(device_fd, remote.timeout_ms) : NULL;
+    struct interim *interim =
+        takeover->is_revival ? interim_start(device_fd, server->options->mountpoint, remote.timeout_ms) : NULL;
     enum walrus_code code;
     restore_home(takeover->state);
     for (bool has_told = false; (code = open_service(server, &server->service, error)) != WALRUS_OK; has_told = true) {

@@ -6,15 +6,17 @@
 #include "fs/ops/fs_interim.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <poll.h>
 #include <pthread.h>
 #include <stdlib.h>
 #include <sys/eventfd.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "fs/ops/fs_revival.h"
 #include "fs/revive/pending.h"
-#include "fs/transport/requester.h"
+#include "fs/transport/queued_calls.h"
 #include "service/base/buffer.h"
 #include "service/base/clock.h"
 
@@ -24,14 +26,16 @@
 
 struct waiter {
     struct pending *request;
-    uint64_t since_ms;
+    uint64_t since_ms; /* from when its timeout counts */
     bool is_inherited;
+    uint64_t arrived_ms;
 };
 
 struct interim {
     int device_fd;
     int stop_fd;
     uint64_t timeout_ms;
+    const char *mountpoint;
     pthread_t thread;
     struct waiter *waiters;
     size_t count;
@@ -69,6 +73,16 @@ static int reason_to_fail(const struct interim *interim, const struct waiter *wa
                             .cannot_repeat = request->starts > 0 || opcode == FUSE_WRITE || opcode == FUSE_FLUSH});
 }
 
+/* The length of a lookup stands in for a hash of its name. */
+static struct queued_call queued_call_of(const struct waiter *waiter)
+{
+    const struct fuse_in_header *header = &waiter->request->header;
+    return (struct queued_call){.requester = {.thread_id = (pid_t)header->pid, .arrived_ms = waiter->arrived_ms},
+                                .node_id = header->nodeid,
+                                .opcode = header->opcode,
+                                .lookup_hash = header->opcode == FUSE_LOOKUP ? header->len : 0};
+}
+
 static void fail_those_who_give_up(struct interim *interim, uint64_t now_ms)
 {
     for (size_t i = interim->count; i-- > 0;) {
@@ -77,6 +91,8 @@ static void fail_those_who_give_up(struct interim *interim, uint64_t now_ms)
         if (status == 0) {
             continue;
         }
+        const struct queued_call call = queued_call_of(waiter);
+        queued_calls_note_failure(&call, waiter->since_ms);
         pending_abandon(interim->device_fd, waiter->request, status);
         if (!waiter->is_inherited && waiter->request->header.opcode != FUSE_WRITE) {
             pending_forget(waiter->request);
@@ -106,6 +122,48 @@ static bool is_idle_close(const struct interim *interim, const struct pending *r
     return is_idle;
 }
 
+/* The kernel still has the attributes that the dead daemon gave it, and shows them without a request. */
+static bool answer_for_root(const struct interim *interim, const struct pending *request)
+{
+    struct statx st;
+    if (request->header.opcode != FUSE_GETATTR || request->header.nodeid != FUSE_ROOT_ID ||
+        statx(AT_FDCWD, interim->mountpoint, AT_STATX_DONT_SYNC, STATX_BASIC_STATS, &st) != 0) {
+        return false;
+    }
+    /* Another file system may cover this one, or the kernel may never have asked. */
+    if (st.stx_ino != FUSE_ROOT_ID || st.stx_nlink != 1 || (st.stx_mode & ALLPERMS) == 0) {
+        return false;
+    }
+    const struct {
+        struct fuse_out_header header;
+        struct fuse_attr_out body;
+    } answer = {.header = {.len = sizeof answer, .unique = request->header.unique},
+                .body.attr = {.ino = st.stx_ino,
+                              .atime = (uint64_t)st.stx_atime.tv_sec,
+                              .mtime = (uint64_t)st.stx_mtime.tv_sec,
+                              .ctime = (uint64_t)st.stx_ctime.tv_sec,
+                              .atimensec = st.stx_atime.tv_nsec,
+                              .mtimensec = st.stx_mtime.tv_nsec,
+                              .ctimensec = st.stx_ctime.tv_nsec,
+                              .mode = st.stx_mode,
+                              .nlink = st.stx_nlink,
+                              .uid = st.stx_uid,
+                              .gid = st.stx_gid,
+                              .blksize = st.stx_blksize}};
+    (void)!write(interim->device_fd, &answer, sizeof answer);
+    return true;
+}
+
+static void add_waiter(struct interim *interim, struct pending *request)
+{
+    struct waiter *waiter = &interim->waiters[interim->count++];
+    *waiter = (struct waiter){.request = request, .arrived_ms = monotonic_ms()};
+    const struct queued_call call = queued_call_of(waiter);
+    waiter->since_ms = queued_calls_began_ms(&call);
+    note_writer(interim, request);
+    interim->received_count++;
+}
+
 /* False if no further request can be read. */
 static bool receive(struct interim *interim)
 {
@@ -118,10 +176,10 @@ static bool receive(struct interim *interim)
     if (request != NULL && is_idle_close(interim, request)) {
         pending_abandon(interim->device_fd, request, 0);
         pending_forget(request);
+    } else if (request != NULL && answer_for_root(interim, request)) {
+        pending_forget(request);
     } else if (request != NULL) {
-        note_writer(interim, request);
-        interim->waiters[interim->count++] = (struct waiter){request, monotonic_ms(), false};
-        interim->received_count++;
+        add_waiter(interim, request);
     }
     return status == 0 || status == EAGAIN || status == EINTR || status == ENOENT;
 }
@@ -133,10 +191,17 @@ static bool inherit(struct interim *interim, uint64_t since_ms)
     interim->waiters = requests != NULL ? calloc(count + RECEIVED_MAX, sizeof *interim->waiters) : NULL;
     for (size_t i = 0; i < count && interim->waiters != NULL; i++) {
         note_writer(interim, requests[i]);
-        interim->waiters[interim->count++] = (struct waiter){requests[i], since_ms, true};
+        interim->waiters[interim->count++] = (struct waiter){requests[i], since_ms, true, since_ms};
     }
     free(requests);
     return interim->waiters != NULL && fs_revival_list_owners(&interim->owners);
+}
+
+/* A call that has queued in the kernel may have no time left, and the next one waits behind it. */
+static bool is_last_overdue(const struct interim *interim)
+{
+    const struct waiter *last = interim->count > 0 ? &interim->waiters[interim->count - 1] : NULL;
+    return last != NULL && last->since_ms < last->arrived_ms;
 }
 
 static void *interim_main(void *argument)
@@ -154,7 +219,7 @@ static void *interim_main(void *argument)
         if (poll(inputs, 2, LOOK_MS) > 0 && inputs[0].revents != 0) {
             reads = receive(interim);
         }
-        if (monotonic_ms() >= looked_ms + LOOK_MS) {
+        if (monotonic_ms() >= looked_ms + LOOK_MS || is_last_overdue(interim)) {
             looked_ms = monotonic_ms();
             fail_those_who_give_up(interim, looked_ms);
         }
@@ -162,13 +227,14 @@ static void *interim_main(void *argument)
     return NULL;
 }
 
-struct interim *interim_start(int device_fd, uint64_t timeout_ms)
+struct interim *interim_start(int device_fd, const char *mountpoint, uint64_t timeout_ms)
 {
     struct interim *interim = malloc(sizeof *interim);
     if (interim == NULL) {
         return NULL;
     }
-    *interim = (struct interim){.device_fd = device_fd, .stop_fd = eventfd(0, EFD_CLOEXEC), .timeout_ms = timeout_ms};
+    *interim = (struct interim){
+        .device_fd = device_fd, .stop_fd = eventfd(0, EFD_CLOEXEC), .timeout_ms = timeout_ms, .mountpoint = mountpoint};
     if (interim->stop_fd >= 0 && pthread_create(&interim->thread, NULL, interim_main, interim) == 0) {
         return interim;
     }

@@ -203,6 +203,23 @@ class Remote(RemoteMount, revive.Revive):
         self.assertEqual(follower.stdout.readline(), b"whole\n")
         self.assertEqual((self.mnt / "t").read_text(), "whole\nnext\n")
 
+    def test_the_mount_point_answers_while_the_new_daemon_waits(self):
+        self.start()
+        self.mnt.chmod(0o751)
+        self.crash_without_server()
+        shown = subprocess.run(["timeout", "60", "stat", "--cached=never", "-c", "%F %a", self.mnt],
+                               stdout=subprocess.PIPE, check=False)
+        self.assertEqual(shown.stdout, b"directory 751\n")
+
+    def test_timeouts_do_not_add_up_while_the_new_daemon_waits(self):
+        self.start("remote_timeout=1s")
+        self.mnt.stat()
+        self.crash_without_server()
+        script = """import concurrent.futures as futures
+calls = [futures.ThreadPoolExecutor().submit(open, f"mnt/new-{number}", "a") for number in range(100)]
+assert all(isinstance(call.exception(), TimeoutError) for call in calls)"""
+        self.assertEqual(self.spawn(sys.executable, "-c", script).wait(90), 0)
+
     def test_remote_timeout_holds_while_the_new_daemon_waits(self):
         self.start("remote_timeout=1s")
         fd, batch = self.open("t", APPEND), self.open(".batch", os.O_WRONLY)
