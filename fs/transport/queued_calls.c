@@ -76,8 +76,7 @@ uint64_t queued_calls_began_ms(const struct queued_call *call)
         was_queued = !requester_started_after(requester->thread_id, failure.ended_boot_ns);
     } else if (was_queued) {
         /* A thread's next call gets a whole timeout, unless it may have taken the lock ahead of others. */
-        was_queued =
-            failure.is_contended || (failure.lookup_hash != 0 && failure.lookup_hash == call->lookup_hash);
+        was_queued = failure.is_contended || (failure.lookup_hash != 0 && failure.lookup_hash == call->lookup_hash);
     }
     return was_queued ? failure.began_ms : requester->arrived_ms;
 }

@@ -28,7 +28,7 @@ struct client_family {
     _Atomic uint64_t requests;
     _Atomic uint64_t round_trips;
     _Atomic uint64_t connections;
-    _Atomic uint64_t ahead_bytes; /* the memory for reading ahead */
+    _Atomic uint64_t ahead_bytes;   /* the memory for reading ahead */
     struct client_home home;        /* unless they have an identity */
     _Atomic unsigned lacked_rights; /* of the credential, as a node has told them */
     _Atomic bool is_limited;        /* the credential has a uid other than 0 */
@@ -120,12 +120,12 @@ void client_ask_early(struct service *service, const struct query *query);
 struct holder_id client_cursor_holder(const struct service_cursor *cursor);
 
 struct client_status {
-    char node[ADDRESS_MAX]; /* empty while no node is connected */
-    uint64_t requests;      /* that callers have waited for */
-    uint64_t round_trips;   /* likewise, but requests that were on their way together count once; of the family */
-    uint64_t connections;   /* made so far */
-    uint64_t silent_ms;     /* for how long an answer has been due */
-    uint64_t ahead_bytes;   /* of the family */
+    char node[ADDRESS_MAX];     /* empty while no node is connected */
+    uint64_t requests;          /* that callers have waited for */
+    uint64_t round_trips;       /* likewise, but requests that were on their way together count once; of the family */
+    uint64_t connections;       /* made so far */
+    uint64_t silent_ms;         /* for how long an answer has been due */
+    uint64_t ahead_bytes;       /* of the family */
     uint64_t longest_silent_ms; /* of a router: the same for the worst of its shards */
 };
 
