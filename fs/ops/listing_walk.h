@@ -1,5 +1,5 @@
 /*
- * listing_walk.h - one round trip for each name when a thread stats what it has listed on a remote mount, as ls -l does.
+ * listing_walk.h - one round trip for each name when a thread stats what it has listed on a remote mount (ls -l).
  *
  * For stat("d/t") the kernel sends LOOKUP d, GETATTR d to check the search permission, and LOOKUP t. While a thread
  * follows the order of its listing, the first is answered from memory, without attributes that the kernel may keep. The

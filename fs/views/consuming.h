@@ -27,7 +27,7 @@ struct consuming {
     uint64_t last_start;                 /* the file position of the last entry */
     uint64_t last_end;
 
-    bool take_waited; /* the last job came after a commit or a sync */
+    bool take_waited;                         /* the last job came after a commit or a sync */
     struct walrus_queue_settings *last_queue; /* held_entries.c: the group's settings at the last take; or NULL */
 
     struct consumer_peek peek; /* .peek, and O_NONBLOCK with -o nonblock=peek */

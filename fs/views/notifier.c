@@ -187,8 +187,8 @@ static void withdraw_namespace(struct fs *fs, const char *name)
     struct walrus_node found;
     struct node_ids nodes = {0};
     /*
-     * On a remote mount the kernel keeps only the root's attributes. Withdrawing others would make it ignore a reply that
-     * is under way, and check a permission against the old mode.
+     * On a remote mount the kernel keeps only the root's attributes. Withdrawing others would make it ignore a reply
+     * that is under way, and check a permission against the old mode.
      */
     if (fs->options->is_remote && name[0] != '\0') {
         return;

@@ -21,7 +21,7 @@
 
 struct client;
 
-/* How a handle reads bytes. The mutex guards it, but while `is_busy` the reading thread owns the parts and the window. */
+/* How a handle reads bytes. The mutex guards it, but while `is_busy` the reader owns the parts and the window. */
 struct stream_reader {
     uint64_t last_start; /* the last read */
     uint64_t last_count;
@@ -105,7 +105,7 @@ struct client {
     unsigned unconfirmed_count;  /* topics that it may lack. No operation is sent meanwhile */
     uint64_t history_connection; /* the number of the first connection to the present history */
     pthread_cond_t topic_changed;
-    struct known_cursor *cursors; /* by holder number */
+    struct known_cursor *cursors;  /* by holder number */
     struct stream_reader *readers; /* that read ahead */
     _Atomic uint64_t ahead_bytes;  /* without a family */
     struct call *early_calls[CLIENT_EARLY_CALLS];

@@ -47,8 +47,7 @@ static enum walrus_code put_inner_lengths(struct service_topic *topic, struct wa
 }
 
 enum walrus_code additions_put_bounds(struct service_topic *topic, struct walrus_position hint, uint64_t start,
-                                      const struct walrus_position *last, struct buffer *to,
-                                      struct walrus_error *error)
+                                      const struct walrus_position *last, struct buffer *to, struct walrus_error *error)
 {
     struct walrus_position position = last->offset <= start ? *last : hint;
     enum walrus_code code = last->offset <= start ? WALRUS_OK : pass_byte(topic, &position, start, error);

@@ -66,7 +66,7 @@ struct job {
     bool awaits_result; /* the reply comes from the session's slot */
     bool is_recalled;   /* `reply` and `kept_code` have that slot's result */
     enum walrus_code kept_code;
-    bool has_names;     /* see GATEWAY_NAMED */
+    bool has_names; /* see GATEWAY_NAMED */
     enum walrus_code code;
     uint32_t flags;
     struct walrus_error error;

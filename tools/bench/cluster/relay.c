@@ -70,7 +70,8 @@ static bool send_due(struct end *to, uint64_t now_ns)
 {
     while (to->chunks != NULL && to->chunks->due_ns <= now_ns) {
         struct chunk *chunk = to->chunks;
-        ssize_t sent = send(to->fd, chunk->bytes + chunk->sent, chunk->length - chunk->sent, MSG_DONTWAIT | MSG_NOSIGNAL);
+        ssize_t sent =
+            send(to->fd, chunk->bytes + chunk->sent, chunk->length - chunk->sent, MSG_DONTWAIT | MSG_NOSIGNAL);
 
         if (sent < 0)
             return errno == EAGAIN;
