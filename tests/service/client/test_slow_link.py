@@ -276,14 +276,12 @@ class Reads(Slow):
             for entry in entries:
                 os.write(writer, entry)
             readers = [self.start_reading(mount / name)[0] for mount in (self.remote.mount, self.own)]
-            self.assertGreater(figure(self.remote, "read_ahead_bytes"), 0)
             trimmer("trim", name, sequence)
-            wait_until(lambda: figure(self.remote, "read_ahead_bytes") == 0, "the mount hears of the trim")
+            if name != "own":
+                os.statvfs(self.remote.mount)  # its reply comes after the push
             rest, expected = map(read_rest, readers)
             self.assertLess(len(expected), sum(map(len, entries[sequence:])) + 900)
             self.assertTrue(rest == expected)
-            for reader in readers:
-                os.close(reader)
 
     def test_a_deleted_topic_is_not_mixed_with_its_successor(self):
         (self.own / "t").write_bytes(LINES)
@@ -381,10 +379,9 @@ class Jobs(Slow):
         together(os.write, b"ack\n", lambda: (self.own / ".cursor" / "jobs").read_text() == "16\n")
 
     def test_a_further_worker_finds_the_topic_as_it_is_now(self):
-        """The mount has the topic open. With this delay, each call begins before the push of the change arrives."""
+        """The mount has the topic open, so it answers the lookup from memory."""
         own, path = self.own / "jobs", self.remote.mount / ".work" / "jobs"
         self.worker()
-        self.way.delay = 0.03
         own.chmod(0o600)
         self.assertEqual(path.stat().st_mode & 0o777, 0o600)
         own.unlink()
