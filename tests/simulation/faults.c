@@ -252,11 +252,26 @@ static unsigned count_voters(const struct raft_configuration *members)
     return count;
 }
 
+static bool is_whole(const struct sim_node *node)
+{
+    if (node->state != NODE_RUNNING)
+        return false;
+    for (const struct sim_replica *own = sim.replicas; own != NULL; own = own->next) {
+        if (own->node == node && (replica_in_doubt(own->replica) || !replica_is_loaded(own->replica)))
+            return false;
+    }
+    return true;
+}
+
 static void remove_member(void)
 {
     struct sim_node *node = pick_victim();
     const struct sim_replica *leader = widest_leader();
     if (leader == NULL || count_voters(&leader->raft->raft.configuration) <= MEMBERS_MIN + removal_count)
+        return;
+    /* The leader may not know of a loss yet. Of two voters that remain, neither may be without its files. */
+    if (loser != NULL && loser != node && !loser->is_retired && !is_whole(loser) &&
+        count_voters(&leader->raft->raft.configuration) <= MEMBERS_MIN + 1 + removal_count)
         return;
     node->may_be_removed = true;
     removal_count++;
@@ -293,17 +308,6 @@ void faults_interrupt_founding(void *argument)
 }
 
 /* ---- lost files ---- */
-
-static bool is_whole(const struct sim_node *node)
-{
-    if (node->state != NODE_RUNNING)
-        return false;
-    for (const struct sim_replica *own = sim.replicas; own != NULL; own = own->next) {
-        if (own->node == node && (replica_in_doubt(own->replica) || !replica_is_loaded(own->replica)))
-            return false;
-    }
-    return true;
-}
 
 /* A shard can keep a voter that is gone, or that has lost its files and gets no new copy. */
 static bool has_empty_voter(const struct sim_replica *leader)

@@ -51,14 +51,26 @@ static void renew_ticket(struct cluster_node *node, const char *name, uint64_t s
         (void)directory_settle(node, &(struct assignment_wish){name, shard, assignment.ticket}, &assignment, &error);
 }
 
+static void choose_undo(struct service *service)
+{
+    static bool has_chosen;
+    const struct walrus_undo_settings settings = {WALRUS_UNDO_TIME_MS_DEFAULT, WALRUS_UNDO_BYTES_DEFAULT};
+    if (has_chosen)
+        return;
+    has_chosen = true;
+    if (sim_percent(60))
+        (void)service_undo_configure(service, &settings, NULL);
+}
+
 /* The clients compete, so any request may fail. */
 static void change_name(struct sim_node *node, const char *name)
 {
     struct service *service = node->service;
     uint64_t choice = sim_below(16);
+    choose_undo(service);
     if (choice < 6)
-        create_topic(service, name, sim_percent(50));
-    else if (choice < 9)
+        create_topic(service, name, sim_percent(70));
+    else if (choice < 8)
         (void)service_topic_delete(service, name, NULL);
     else if (choice < 11)
         (void)service_topic_unlink(service, name, NULL, NULL);

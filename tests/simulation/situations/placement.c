@@ -110,6 +110,22 @@ static bool has_silent_node(void)
     return false;
 }
 
+/* Each move ends at once, and nothing else changes. */
+static void judge_rest(void)
+{
+    struct layout *layout = &state.layout;
+    choose_layout();
+    for (unsigned step = 0; placement_step(layout, &state.facts); step++) {
+        RULE(step < 4 * STEPS, "the moves come to an end");
+        for (unsigned id = FIRST_SHARD; id <= layout->shard_count; id++) {
+            struct shard_facts *facts = &state.facts.shards[id];
+            *facts = (struct shard_facts){.leader = !layout->shards[id].awaits_restore};
+            facts->voter_count = layout->shards[id].wanted_count;
+            memcpy(facts->voters, layout->shards[id].wanted, sizeof layout->shards[id].wanted);
+        }
+    }
+}
+
 /* Of two conversions, only the one that was chosen last closes the fence. */
 static void judge_conversion(void)
 {
@@ -161,4 +177,5 @@ void situations_of_placement(void)
 {
     judge_conversion();
     judge_rounds();
+    judge_rest();
 }
