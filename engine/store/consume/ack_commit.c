@@ -33,8 +33,7 @@ static uint64_t end_of(const struct queued_ack *ack)
 /* Only these wait for a sync each. */
 static bool is_synced(const struct walrus_cursor *handle)
 {
-    return !handle->shared->topic->log->is_replica &&
-           cursor_ack_consistency(handle).mode == WALRUS_STRICTLY_AT_ONCE;
+    return !handle->shared->topic->log->is_replica && cursor_ack_consistency(handle).mode == WALRUS_STRICTLY_AT_ONCE;
 }
 
 /* ---- a round ---- */

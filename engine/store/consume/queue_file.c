@@ -384,7 +384,10 @@ enum walrus_code queue_file_append(struct queue_file *file, const struct queue_s
 enum walrus_code queue_file_sync(struct queue_file *file, struct walrus_error *error)
 {
     pthread_rwlock_rdlock(&file->replace_lock);
-    int rc = file->file ? sync_point_wait_all(&file->sync) : 0;
+    /* A file that has replaced the old one has no write to wait for, even if its name did not become durable. */
+    int rc = atomic_load(&file->sync.failed);
+    if (rc == 0 && file->file)
+        rc = sync_point_wait_all(&file->sync);
     pthread_rwlock_unlock(&file->replace_lock);
     return rc == 0 ? WALRUS_OK : error_system(error, rc, "sync %s", QUEUE_FILE_NAME);
 }
