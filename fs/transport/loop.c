@@ -9,8 +9,11 @@
 #include "fs/revive/pending.h"
 #include "service/base/clock.h"
 
-/* Each spare holds the memory of the largest request, about 1 MiB. */
-#define SPARE_MAX 16
+/*
+ * Each spare can hold the memory of the largest request, about 1 MiB, until loop_free_spares(). One sync answers many
+ * requests at once, and mapping their memory anew for the next round would cost a seventh of the daemon's time.
+ */
+#define SPARE_MAX 128
 
 #define NUDGE_SIGNAL SIGUSR1
 #define NUDGE_PAUSE_NS (2 * 1000 * 1000)
