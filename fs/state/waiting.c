@@ -9,7 +9,7 @@
 #include "fs/process/workers.h"
 
 /* Less than the threads of a pool, so that the answers to the jobs find some too. */
-#define SERVERS_MAX 24U
+#define SERVERS_MAX 28U
 
 struct waiting {
     struct waiting_list *list;

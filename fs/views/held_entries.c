@@ -347,9 +347,12 @@ static bool start_ack_locked(const struct request *request, struct open_file *fi
     return true;
 }
 
-/* The workers of a group on a topic use one queue. Other groups mostly use others. */
-static uint64_t ack_queue_of(const struct open_file *file)
+/* The workers of a group on a topic use one queue. A shard without a majority must not hold up the others. */
+static uint64_t ack_queue_of(struct fs *fs, const struct open_file *file)
 {
+    if (router_is_sharded(fs->log)) {
+        return router_topic_shard(file->topic);
+    }
     uint64_t queue = file->topic_id;
     for (const char *at = consumer_group(file->consuming->consumer); *at != '\0'; at++) {
         queue = queue * 31 + (unsigned char)*at;
@@ -366,7 +369,7 @@ bool held_entries_write(struct request *request, bool may_wait)
     if (start_ack_locked(request, file)) {
         open_file_unlock(file);
         request->complete = complete_write;
-        durable_writes_add(&request->fs->durable_acks, ack_queue_of(file), request);
+        durable_writes_add(&request->fs->durable_acks, ack_queue_of(request->fs, file), request);
         return true;
     }
     if (may_wait) {

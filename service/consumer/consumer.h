@@ -150,7 +150,7 @@ enum walrus_code consumer_settle(struct consumer *consumer, enum consumer_outcom
                                  struct walrus_error *error);
 
 /*
- * Lets the acknowledgement of the unsettled entries share a sync with others, and never waits. After true, the
+ * Lets the acknowledgement of the unsettled entries share a sync or a commit with others, and never waits. After true, the
  * consumer's next call must be consumer_settle() with CONSUMER_ACKNOWLEDGE, which gives the outcome.
  */
 bool consumer_start_acknowledging(struct consumer *consumer);

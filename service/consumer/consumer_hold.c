@@ -130,21 +130,29 @@ enum walrus_code consumer_take(struct consumer *consumer, const struct consumer_
     return code;
 }
 
-/* Beside plain readers, a take has to wait for their replies. */
+/* As consumer_lock() without waiting. Beside plain readers it fails, because a call has to wait for their replies. */
+static bool lock_if_alone(struct group_share *shared)
+{
+    if (pthread_rwlock_tryrdlock(&shared->gate) != 0)
+        return false;
+    if (shared->cursor == NULL)
+        return true;
+    pthread_rwlock_unlock(&shared->gate);
+    return false;
+}
+
 bool consumer_take_at_hand(struct consumer *consumer, struct walrus_entries *entries)
 {
     const struct walrus_read_limits one = {.max_entries = 1};
-    struct group_share *shared = consumer->shared;
     struct walrus_queue_settings settings;
     assert(consumer->style == CONSUMER_HOLDS);
     if (service_lookups_wait(consumer->service) || reserve_run(consumer, NULL) != WALRUS_OK ||
         service_group_get_queue(consumer->service, consumer->group, &settings, NULL) != WALRUS_OK ||
-        settings.job_timeout_ms > 0 || settings.max_deliveries > 0 || pthread_rwlock_tryrdlock(&shared->gate) != 0)
+        settings.job_timeout_ms > 0 || settings.max_deliveries > 0 || !lock_if_alone(consumer->shared))
         return false;
-    bool has_taken = shared->cursor == NULL &&
-                     service_cursor_take(consumer->cursor, &one, WALRUS_AT_HAND, 0, entries, NULL) == WALRUS_OK &&
+    bool has_taken = service_cursor_take(consumer->cursor, &one, WALRUS_AT_HAND, 0, entries, NULL) == WALRUS_OK &&
                      entries->count > 0;
-    pthread_rwlock_unlock(&shared->gate);
+    consumer_unlock(consumer);
     if (has_taken)
         note_job(consumer, entries->items[0].sequence, 0);
     return has_taken;
@@ -233,8 +241,11 @@ bool consumer_start_acknowledging(struct consumer *consumer)
 {
     const struct sequence_runs *runs = &consumer->unsettled;
     assert(consumer->style == CONSUMER_HOLDS);
-    return runs->count == 1 &&
-           service_cursor_acknowledge_start(consumer->cursor, runs->items[0].first, runs->items[0].count);
+    if (runs->count != 1 || !lock_if_alone(consumer->shared))
+        return false;
+    bool has_started = service_cursor_acknowledge_start(consumer->cursor, runs->items[0].first, runs->items[0].count);
+    consumer_unlock(consumer);
+    return has_started;
 }
 
 enum walrus_code consumer_settle(struct consumer *consumer, enum consumer_outcome outcome,

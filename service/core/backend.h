@@ -22,8 +22,9 @@ struct service_topic {
 struct service_cursor {
     struct service *service;
     struct holder_id holder;
-    struct walrus_cursor *engine; /* only with an inline back end, where nobody else closes it */
-    uint64_t number;              /* for a back end without a log in this process */
+    struct walrus_cursor *engine;      /* only with an inline back end, where nobody else closes it */
+    uint64_t number;                   /* for a back end without a log in this process */
+    struct walrus_pending started_ack; /* with `defers_acks`: see service_cursor_acknowledge_start() */
 };
 
 struct service_watch {
@@ -59,6 +60,8 @@ struct service_backend {
     bool is_remote;
     /* Its reads go to other services, and it passes query->freshness on to them. It then has no barrier(). */
     bool forwards_reads;
+    /* A deferred acknowledgement never waits in submit(). It becomes pending, or fails and changes nothing. */
+    bool defers_acks;
     /* Gets mutations that have passed mutation_check(). */
     enum submit_outcome (*submit)(struct service *service, struct mutation *mutation);
     /*

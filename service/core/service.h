@@ -262,7 +262,7 @@ enum walrus_code service_cursor_take(struct service_cursor *cursor, const struct
                                      struct walrus_error *error);
 enum walrus_code service_cursor_acknowledge(struct service_cursor *cursor, uint64_t sequence, uint64_t count,
                                             struct walrus_error *error);
-/* False, with nothing started, unless the log is a single one in this process. */
+/* After true, that call must follow with the same arguments. False, with nothing started, if the log is elsewhere. */
 bool service_cursor_acknowledge_start(struct service_cursor *cursor, uint64_t sequence, uint64_t count);
 enum walrus_code service_cursor_give_back(struct service_cursor *cursor, uint64_t sequence, uint64_t count,
                                           struct walrus_error *error);

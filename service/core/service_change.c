@@ -113,22 +113,29 @@ enum walrus_code service_submit_held(struct service_cursor *cursor, struct mutat
     return service_submit(cursor->service, mutation, error);
 }
 
-/* ---- appending in two steps -------------------------------------------------------------------------------------- */
+/* ---- changing in two steps --------------------------------------------------------------------------------------- */
 
 /* The engine does not see this struct walrus_pending, so its pointer can carry the mutation to the second step. */
-static enum walrus_code start_elsewhere(struct service *service, struct mutation *append,
+static enum walrus_code start_elsewhere(struct service *service, struct mutation *mutation,
                                         struct walrus_pending *pending, struct walrus_error *error)
 {
     struct awaited *awaited = malloc(sizeof *awaited);
     if (awaited == NULL)
-        return service_fail_memory(error, "append");
-    append->deferred = true;
-    if (begin(service, awaited, append)) {
+        return service_fail_memory(error, mutation_name(mutation->kind));
+    mutation->deferred = true;
+    if (begin(service, awaited, mutation)) {
         *pending = (struct walrus_pending){.waits = true, .segment = awaited};
         return WALRUS_OK;
     }
     enum walrus_code code = finish(awaited, false, error);
     free(awaited);
+    return code;
+}
+
+static enum walrus_code complete_elsewhere(const struct walrus_pending *pending, struct walrus_error *error)
+{
+    enum walrus_code code = finish(pending->segment, true, error);
+    free(pending->segment);
     return code;
 }
 
@@ -166,8 +173,7 @@ enum walrus_code service_append_complete(struct service_topic *topic, const stru
         if (code == WALRUS_OK)
             service_tell_applied(topic->service, &(struct mutation){.kind = MUTATION_APPEND, .topic = topic});
     } else {
-        code = finish(pending->segment, true, error);
-        free(pending->segment);
+        code = complete_elsewhere(pending, error);
     }
     return code;
 }
@@ -511,6 +517,8 @@ enum walrus_code service_cursor_close(struct service_cursor *cursor, struct walr
 {
     if (cursor == NULL)
         return WALRUS_OK;
+    if (cursor->started_ack.waits)
+        (void)complete_elsewhere(&cursor->started_ack, NULL);
     enum walrus_code code = service_submit_held(cursor, &(struct mutation){.kind = MUTATION_CURSOR_CLOSE}, error);
     free(cursor);
     return code;
@@ -553,11 +561,28 @@ enum walrus_code service_cursor_take(struct service_cursor *cursor, const struct
     return service_submit_held(cursor, &take, error);
 }
 
+/* In the engine the start changes nothing. It takes effect within a mutation: this acknowledgement, or another. */
+bool service_cursor_acknowledge_start(struct service_cursor *cursor, uint64_t sequence, uint64_t count)
+{
+    struct mutation acknowledge = {
+        .kind = MUTATION_ACKNOWLEDGE, .holder = cursor->holder, .cursor = cursor, .sequence = sequence, .count = count};
+    assert(!cursor->started_ack.waits);
+    if (cursor->engine != NULL)
+        return walrus_cursor_acknowledge_start(cursor->engine, sequence, count, NULL) == WALRUS_OK;
+    return cursor->service->backend->defers_acks &&
+           start_elsewhere(cursor->service, &acknowledge, &cursor->started_ack, NULL) == WALRUS_OK;
+}
+
 enum walrus_code service_cursor_acknowledge(struct service_cursor *cursor, uint64_t sequence, uint64_t count,
                                             struct walrus_error *error)
 {
     struct mutation acknowledge = {.kind = MUTATION_ACKNOWLEDGE, .sequence = sequence, .count = count};
-    return service_submit_held(cursor, &acknowledge, error);
+    if (!cursor->started_ack.waits)
+        return service_submit_held(cursor, &acknowledge, error);
+    const struct awaited *started = cursor->started_ack.segment;
+    INVARIANT(started->mutation.sequence == sequence && started->mutation.count == count);
+    cursor->started_ack.waits = false;
+    return complete_elsewhere(&cursor->started_ack, error);
 }
 
 enum walrus_code service_cursor_give_back(struct service_cursor *cursor, uint64_t sequence, uint64_t count,

@@ -120,12 +120,6 @@ enum walrus_code service_cursor_delay(struct service_cursor *cursor, uint64_t se
     return submit_return(cursor, &delay, settings, dead_letters, error);
 }
 
-/* This is no mutation: it takes effect only within one, that of this acknowledgement or of another. */
-bool service_cursor_acknowledge_start(struct service_cursor *cursor, uint64_t sequence, uint64_t count)
-{
-    return cursor->engine != NULL && walrus_cursor_acknowledge_start(cursor->engine, sequence, count, NULL) == WALRUS_OK;
-}
-
 enum walrus_code service_cursor_extend(struct service_cursor *cursor, uint64_t sequence, uint64_t count,
                                        uint32_t job_timeout_ms, struct walrus_error *error)
 {

@@ -272,6 +272,7 @@ static enum walrus_code close_replica(struct service *service, struct walrus_err
 }
 
 static const struct service_backend backend = {.reads = &replica_reads,
+                                               .defers_acks = true,
                                                .submit = submit,
                                                .barrier = barrier,
                                                .topic_opened = replica_topic_opened,

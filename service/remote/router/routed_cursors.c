@@ -136,6 +136,31 @@ enum walrus_code routed_cursor_submit(const struct mutation *mutation, struct wa
     return code;
 }
 
+enum submit_outcome routed_cursor_defer(struct mutation *mutation)
+{
+    struct routed_cursor *cursor = cursor_of(mutation->cursor);
+    struct routed_shard *shard = routed(cursor->topic)->shard;
+    enum submit_outcome outcome = SUBMIT_WOULD_WAIT;
+    struct mutation own = *mutation;
+    pthread_mutex_lock(&shard->mutex);
+    struct route *route = &shard->routes[shard->side];
+    bool is_ready = !shard->holds_changes && route->is_local && route->service != NULL && cursor->inner != NULL;
+    if (is_ready) {
+        route->user_count++;
+        route->change_count++;
+    }
+    pthread_mutex_unlock(&shard->mutex);
+    if (!is_ready)
+        return outcome;
+    own.cursor = cursor->inner;
+    own.holder = own.cursor->holder;
+    if (route->service->backend->defers_acks)
+        outcome = route_submit_deferred(route, &own, mutation);
+    if (outcome != SUBMIT_PENDING)
+        route_leave(route, USE_CHANGE);
+    return outcome;
+}
+
 enum walrus_code routed_cursor_ask(const struct query *query, enum barrier_reason reason, struct walrus_error *error)
 {
     struct routed_cursor *cursor = cursor_of(query->cursor);

@@ -197,7 +197,7 @@ static void complete_relay(struct mutation *mutation)
     outer->complete(outer);
 }
 
-static enum submit_outcome submit_deferred(struct route *route, const struct mutation *own, struct mutation *outer)
+enum submit_outcome route_submit_deferred(struct route *route, const struct mutation *own, struct mutation *outer)
 {
     struct relay *relay = malloc(sizeof *relay);
     if (relay == NULL) {
@@ -260,7 +260,7 @@ enum submit_outcome routed_topic_submit(struct mutation *mutation)
         *code = submit_batch(route, own, error);
     } else if ((*code = routed_topic_on_route(topic, route, &own.topic, error)) == WALRUS_OK) {
         if (own.deferred && !route->service->backend->applies_inline)
-            outcome = submit_deferred(route, &own, mutation);
+            outcome = route_submit_deferred(route, &own, mutation);
         else
             *code = service_submit(route->service, &own, error);
     }

@@ -32,9 +32,13 @@ static enum walrus_code answer(struct service *service, struct query *query, str
 static enum submit_outcome submit(struct service *service, struct mutation *mutation)
 {
     enum submit_outcome outcome = SUBMIT_DONE;
-    if (mutation_must_not_wait(mutation) || !gate_enter(service->gate, mutation_haste_flags(mutation) == 0))
+    bool is_deferred_ack = mutation->deferred && mutation->cursor != NULL;
+    if (mutation_must_not_wait(mutation) ||
+        !gate_enter(service->gate, mutation_haste_flags(mutation) == 0 && !is_deferred_ack))
         return SUBMIT_WOULD_WAIT;
-    if (mutation->cursor != NULL)
+    if (is_deferred_ack)
+        outcome = routed_cursor_defer(mutation);
+    else if (mutation->cursor != NULL)
         mutation->result.code = routed_cursor_submit(mutation, mutation->result.error);
     else if (mutation->topic != NULL || (mutation->batch != NULL && mutation->count > 0))
         outcome = routed_topic_submit(mutation);
@@ -180,6 +184,7 @@ static const struct service_reads router_reads = {answer, routed_topic_close, ro
 static const struct service_backend node_backend = {.reads = &router_reads,
                                                     .submit = submit,
                                                     .forwards_reads = true,
+                                                    .defers_acks = true,
                                                     .note_consumer = routed_topic_note_consumer,
                                                     .close = close_router};
 static const struct service_backend remote_backend = {.reads = &router_reads,

@@ -124,6 +124,8 @@ enum walrus_code routed_topic_ask(const struct query *query, enum barrier_reason
 
 /* For a mutation with a topic, or with a batch that is not empty. */
 enum submit_outcome routed_topic_submit(struct mutation *mutation);
+/* Submits `own` in place of `outer`. If the outcome is pending, its completion leaves the route. */
+enum submit_outcome route_submit_deferred(struct route *route, const struct mutation *own, struct mutation *outer);
 
 void routed_topic_close(struct service_topic *topic);
 void routed_topic_note_consumer(struct service_topic *topic, const char *group,
@@ -145,6 +147,8 @@ void routed_watches_renew(struct routed_shard *shard);
 
 enum walrus_code routed_cursor_ask(const struct query *query, enum barrier_reason reason, struct walrus_error *error);
 enum walrus_code routed_cursor_submit(const struct mutation *mutation, struct walrus_error *error);
+/* For a deferred acknowledgement. It would wait unless the shard is on this node. */
+enum submit_outcome routed_cursor_defer(struct mutation *mutation);
 
 /* For the thread that switches, while it holds the changes. `fresh` is NULL if that route could not be entered. */
 void routed_cursors_move(struct route *old, struct route *fresh);
