@@ -2,7 +2,7 @@
  * crash_workers.c - power cuts while many strict workers acknowledge at once, on the simulated disk.
  *
  * After a cut, a job is finished if its acknowledgement had returned, and unfinished if none had begun. Under a
- * delivery limit, a job that was handed out has its count. The control shows that a disk which skips syncs is found out.
+ * delivery limit, a job that was handed out has its count. The control must notice a disk that skips syncs.
  */
 #include "engine/support/queueing.h"
 

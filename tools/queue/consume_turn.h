@@ -44,9 +44,9 @@ struct consume {
     bool has_consistency;
     struct walrus_consistency consistency;
 
-    bool on_cluster;   /* with --follow --served, a cluster node serves the log */
-    bool acknowledges; /* takes each batch, and acknowledges it once it is written */
-    bool in_outage;    /* the user knows that it has no majority */
+    bool on_cluster;    /* with --follow --served, a cluster node serves the log */
+    bool acknowledges;  /* takes each batch, and acknowledges it once it is written */
+    bool in_outage;     /* the user knows that it has no majority */
     bool lacks_reports; /* the server does not report on topics, or not to this user */
     struct topic_set set;
     struct consume_lane lanes[PARTITIONS_MAX];

@@ -1,4 +1,4 @@
-"""workers.py QUEUE WORKERS JOBS - each worker takes and acknowledges JOBS jobs on QUEUE, a file of .work. Prints them."""
+"""workers.py QUEUE WORKERS JOBS - each worker acknowledges JOBS jobs on QUEUE, a file of .work. Prints the jobs."""
 import os
 import sys
 from concurrent.futures import ThreadPoolExecutor
