@@ -16,9 +16,8 @@ if command -v nats-server >/dev/null; then
     json 'o[2]["side"].startswith("NATS") and o[2]["ratio"] > 0'
 fi
 if [ -w /dev/fuse ]; then
-    expect 0 "$WALRUS" bench cluster "${few[@]}" --no-nats jobs-single jobs
-    json '[row["threads"] for row in o if row["side"] == "walrus .work"] == [1, 8, 64, 64, 64]'
-    json '[row["scenario"] for row in o if row["side"] == "walrus appends"] == ["jobs, on the leader", "jobs, on a follower"]'
+    expect 0 "$WALRUS" bench cluster "${few[@]}" --no-nats jobs-single
+    json '[row["threads"] for row in o if row["side"] == "walrus .work"] == [1, 8, 64]'
     json 'all(row["entries_per_second"] > 0 for row in o)'
     ! command -v redis-server >/dev/null || json 'sum(row["side"].startswith("Redis") for row in o) == 3'
     expect 0 "$WALRUS" bench cluster "${few[@]}" --delay=2ms remote

@@ -1,5 +1,5 @@
 #!/bin/bash
-# `walrus bench cluster scale` in its smallest form. Stored bytes do not depend on the machine, so they are judged.
+# The rows scale and jobs of `walrus bench cluster`, small. Stored bytes do not depend on the machine, so they are judged.
 # shellcheck disable=SC2154 source=tests/tools/lib.sh
 . "$(dirname "$0")/../lib.sh"
 [ -w /dev/fuse ] || exit 77
@@ -18,5 +18,8 @@ json '[row["what"] for row in o[-4:]] == ["one shard, rate", "one shard, CPU", "
 json 'all(row["value"] > 0 for row in o)'
 [ "$(grep -c ": CPU" "$tmp/scale.csv")" = 6 ] || fail "the CSV file lacks rows: $(cat "$tmp/scale.csv")"
 [ ${#picture[@]} = 0 ] || grep -q "36 partitions: stored" "$tmp/scale.svg" || fail "the picture lacks its bars"
+expect 0 "$WALRUS" bench cluster --runs=1 --duration=100ms --dir="$tmp/bench" --json --no-nats jobs
+json '[row["scenario"] for row in o if row["side"] == "walrus appends"] == ["jobs, on the leader", "jobs, on a follower"]'
+json 'len(o) == 4 and all(row["entries_per_second"] > 0 for row in o)'
 [ -z "$(ls -A "$tmp/bench")" ] || fail "bench cluster left $(ls "$tmp/bench")"
 finish
