@@ -119,7 +119,8 @@ foreach name, source : on_memory
   test(name + ' on memory', program, env: {'WALRUS_TEST_BACKEND': 'memory'},
     suite: ['unit', 'on-memory'] + (name == 'ordered' ? ['threads'] : []), timeout: 120)
 endforeach
-test('a million jobs passed over', programs['many_passed'], env: {'WALRUS_TEST_BACKEND': 'memory', 'WALRUS_TEST_JOBS': '1000000'},
+# Each sync of the simulated disk takes time in proportion to the file, so a million would take too long.
+test('300000 jobs passed over', programs['many_passed'], env: {'WALRUS_TEST_BACKEND': 'memory', 'WALRUS_TEST_JOBS': '300000'},
   suite: 'campaign', timeout: 1800)
 
 # io_uring refused by the kernel: by the tests' own filters, and the bodies above with it refused from the beginning.
