@@ -57,6 +57,15 @@ class Clients(Case):
         with open(f"{mount}/.drain/@billing/t") as file:
             self.assertEqual(file.readline(), "line 3\n")
 
+    def test_a_producer_gives_up_on_a_bad_due_time(self):
+        server = self.broker().start()
+        for idempotence in "false", "true":
+            refused = kcat(server, "-P", "-t", "t", "-X", f"enable.idempotence={idempotence}",
+                           "-H", "walrus.not-before=soon", given="bad\n", check=False)
+            self.assertIn("failed to validate record", refused.stderr)
+        kcat(server, "-P", "-t", "t", "-H", "walrus.not-before=2020-01-31T12:00:00Z", given="good\n")
+        self.assertEqual(server.walrus("consume", "t").stdout, "good\n")
+
     def test_compressions(self):
         server = self.broker().start()
         for codec in "gzip", "snappy", "lz4", "zstd":
