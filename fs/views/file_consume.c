@@ -45,7 +45,7 @@ static enum walrus_code next_entries(struct request *request, struct open_file *
         return consuming_peek(file, request->size, error);
     }
     const struct consumer_room room = {request->size, file->delimiter_length};
-    enum walrus_code code = consumer_send_fitting(consuming->consumer, room, &consuming->entries, error);
+    enum walrus_code code = consumer_send_fitting(consuming->consumer, file->topic, room, &consuming->entries, error);
     if (consumer_is_sending(consuming->consumer)) {
         nonblock_consumer_note(request, file, consuming->entries.items[0].sequence);
     }

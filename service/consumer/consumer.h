@@ -193,10 +193,12 @@ enum walrus_code consumer_send_one(struct consumer *consumer, struct consumer_ro
 
 /*
  * Consumes all entries that fit. If the first one alone is too large, the call returns it and puts a claim on it. Call
- * consumer_send_claimed() before its last piece, which consumes it; a close leaves it in the queue.
+ * consumer_send_claimed() before its last piece, which consumes it; a close leaves it in the queue. `topic` is the
+ * consumer's.
  */
-enum walrus_code consumer_send_fitting(struct consumer *consumer, struct consumer_room room,
-                                       struct walrus_entries *entries, struct walrus_error *error);
+enum walrus_code consumer_send_fitting(struct consumer *consumer, struct service_topic *topic,
+                                       struct consumer_room room, struct walrus_entries *entries,
+                                       struct walrus_error *error);
 enum walrus_code consumer_send_claimed(struct consumer *consumer, struct walrus_error *error);
 
 /* True between a call that consumed entries and consumer_sent(). */

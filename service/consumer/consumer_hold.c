@@ -439,6 +439,8 @@ enum walrus_code consumer_submit(struct consumer *consumer, struct mutation *mut
         code = confirm_locked(consumer, error);
     if (code == WALRUS_OK)
         code = service_submit_held(consumer->cursor, mutation, error);
+    if (code == WALRUS_OK && kind == MUTATION_CURSOR_SET && consumer->shared->cursor != NULL)
+        share_end_claim_locked(consumer->shared);
     consumer_unlock(consumer);
     if (code == WALRUS_OK)
         note_submitted(consumer, mutation);

@@ -247,23 +247,52 @@ enum walrus_code consumer_move_locked(struct consumer *consumer, uint64_t sequen
     return code;
 }
 
+/* Reads the claimed entry if it is the next one. If an earlier job has become ready, the claim takes its entry. */
+static enum walrus_code read_claimed_locked(struct consumer *consumer, struct walrus_error *error)
+{
+    struct group_share *shared = consumer->shared;
+    struct walrus_entries next = {0};
+    enum walrus_code code = peek_locked(consumer, &next, error);
+    if (code == WALRUS_OK && next.count > 0 && next.items[0].sequence == shared->claimed_sequence)
+        code = read_locked(consumer, &one, WALRUS_KEEP, &next, error);
+    uint64_t sequence = next.count > 0 ? next.items[0].sequence : shared->claimed_sequence;
+    walrus_entries_free(&next);
+    if (consumer->is_sending && sequence != shared->claimed_sequence) { /* that has happened after the peek */
+        consumer->is_sending = false;
+        code = service_cursor_give_back(consumer->cursor, sequence, 1, error);
+    }
+    if (code != WALRUS_OK || sequence >= shared->claimed_sequence)
+        return code;
+    code = service_cursor_claim(consumer->cursor, shared->claimed_sequence, 1, 0, error);
+    shared->holds_claimed = code == WALRUS_OK;
+    return code == WALRUS_E_RANGE ? WALRUS_OK : code;
+}
+
+/* At least once, a single server must not finish the entry before its reply has arrived. */
+static enum walrus_code acknowledge_claimed_locked(struct consumer *consumer, struct walrus_error *error)
+{
+    struct group_share *shared = consumer->shared;
+    enum walrus_code code = WALRUS_OK;
+    if (shared->repeats && !service_lookups_wait(consumer->service)) {
+        struct consumer_part *part = calloc(1, sizeof *part);
+        if (part == NULL)
+            return service_fail_memory(error, "take an entry");
+        consumer_begin_part_locked(consumer, part, shared->claimed_sequence);
+    } else {
+        code = service_cursor_acknowledge(consumer->cursor, shared->claimed_sequence, 1, error);
+    }
+    consumer->is_sending = code == WALRUS_OK;
+    return code == WALRUS_E_RANGE ? WALRUS_OK : code;
+}
+
 /* Consumes the claimed entry if the group has not lost it, and ends the claim. After a failure the claim stays. */
 static enum walrus_code consume_claimed_locked(struct consumer *consumer, struct walrus_error *error)
 {
     struct group_share *shared = consumer->shared;
-    struct walrus_entries next = {0};
-    enum walrus_code code;
     assert(shared->claimant == consumer);
-    if (shared->holds_claimed) {
-        code = service_cursor_acknowledge(consumer->cursor, shared->claimed_sequence, 1, error);
-        consumer->is_sending = code == WALRUS_OK;
-        code = code == WALRUS_E_RANGE ? WALRUS_OK : code;
-    } else {
-        code = peek_locked(consumer, &next, error);
-        if (code == WALRUS_OK && next.count > 0 && next.items[0].sequence == shared->claimed_sequence)
-            code = read_locked(consumer, &one, 0, &next, error);
-        walrus_entries_free(&next);
-    }
+    enum walrus_code code = shared->holds_claimed ? WALRUS_OK : read_claimed_locked(consumer, error);
+    if (code == WALRUS_OK && shared->holds_claimed)
+        code = acknowledge_claimed_locked(consumer, error);
     if (code == WALRUS_OK) {
         shared->holds_claimed = false;
         share_end_claim_locked(shared);
@@ -271,13 +300,14 @@ static enum walrus_code consume_claimed_locked(struct consumer *consumer, struct
     return code;
 }
 
-/* Claims the entry that was peeked at. On a cluster the take may find another entry, or none. */
-static enum walrus_code claim_locked(struct consumer *consumer, struct consumer_room room,
+/* Claims the entry that was peeked at. With `takes` it claims what a take finds instead, which may be nothing. */
+static enum walrus_code claim_locked(struct consumer *consumer, struct consumer_room room, bool takes,
                                      struct walrus_entries *entries, struct walrus_error *error)
 {
     struct group_share *shared = consumer->shared;
-    if (service_lookups_wait(consumer->service)) {
+    if (takes || shared->holds_claimed)
         share_end_claim_locked(shared);
+    if (takes) {
         enum walrus_code code = service_cursor_take(consumer->cursor, &one, 0, 0, entries, error);
         if (code != WALRUS_OK || entries->count == 0)
             return code;
@@ -288,22 +318,47 @@ static enum walrus_code claim_locked(struct consumer *consumer, struct consumer_
     return is_too_large(room, entries) ? WALRUS_OK : consume_claimed_locked(consumer, error);
 }
 
-enum walrus_code consumer_send_fitting(struct consumer *consumer, struct consumer_room room,
-                                       struct walrus_entries *entries, struct walrus_error *error)
+/*
+ * A peek passes over jobs that are not ready, but notes nothing: the next one reads them all again, nobody is woken
+ * when they are due, and on a replica it gives up after some thousand. True if an empty peek has left such entries.
+ */
+static bool has_unnoted_entries(const struct consumer *consumer, struct service_topic *topic)
+{
+    struct walrus_topic_info info;
+    uint64_t sequence = 0;
+    return service_topic_info(topic, &info, NULL) == WALRUS_OK &&
+           service_cursor_get(consumer->cursor, &sequence, NULL) == WALRUS_OK && sequence < info.next_sequence;
+}
+
+static enum walrus_code send_fitting_locked(struct consumer *consumer, struct service_topic *topic,
+                                            struct consumer_room room, struct walrus_entries *entries,
+                                            struct walrus_error *error)
 {
     const struct walrus_read_limits fitting = {
         .max_bytes = room.bytes, .max_entries = SEND_ENTRIES_MAX, .count_delimiters = true};
+    enum walrus_code code = peek_locked(consumer, entries, error);
+    if (code != WALRUS_OK)
+        return code;
+    if (entries->count == 0)
+        return has_unnoted_entries(consumer, topic) ? claim_locked(consumer, room, true, entries, error) : WALRUS_OK;
+    if (is_too_large(room, entries))
+        return claim_locked(consumer, room, service_lookups_wait(consumer->service), entries, error);
+    /* After a trim or a due time right now, the read may still return one that is too large, alone and consumed. */
+    return read_locked(consumer, &fitting, 0, entries, error);
+}
+
+enum walrus_code consumer_send_fitting(struct consumer *consumer, struct service_topic *topic,
+                                       struct consumer_room room, struct walrus_entries *entries,
+                                       struct walrus_error *error)
+{
     begin_call(consumer);
     entries->count = 0;
     enum walrus_code code = share_await(&consumer->shared->mutex, error);
     if (code != WALRUS_OK)
         return code;
     prepare_locked(consumer);
-    code = consumer_is_blocked_locked(consumer) ? WALRUS_OK : peek_locked(consumer, entries, error);
-    /* If a trim removes the entry right now, the read may still return one that is too large, alone and consumed. */
-    if (code == WALRUS_OK && entries->count > 0)
-        code = is_too_large(room, entries) ? claim_locked(consumer, room, entries, error)
-                                           : read_locked(consumer, &fitting, 0, entries, error);
+    if (!consumer_is_blocked_locked(consumer))
+        code = send_fitting_locked(consumer, topic, room, entries, error);
     return end_call_locked(consumer, code);
 }
 
@@ -318,18 +373,12 @@ enum walrus_code consumer_send_claimed(struct consumer *consumer, struct walrus_
     return end_call_locked(consumer, has_claim ? consume_claimed_locked(consumer, error) : WALRUS_OK);
 }
 
-/*
- * A peek passes over entries that are due later, but only a take notes them and so arranges the wake-up. If there are
- * such entries, the waiter has to try a read.
- */
-static bool has_unnoted_entries(const struct consumer *consumer)
+/* Only a take arranges the wake-up for entries that are due later, so a waiter has to try one. */
+static bool must_try_a_take(const struct consumer *consumer)
 {
     struct service_topic *topic = consumer->waits ? consumer->shared->waiter_topic : NULL;
     struct service_cursor_report report;
-    struct walrus_topic_info info;
-    uint64_t sequence = 0;
-    if (topic == NULL || service_topic_info(topic, &info, NULL) != WALRUS_OK ||
-        service_cursor_get(consumer->cursor, &sequence, NULL) != WALRUS_OK || sequence >= info.next_sequence)
+    if (topic == NULL || !has_unnoted_entries(consumer, topic))
         return false;
     return service_cursor_find(topic, consumer->group, &report, NULL) != WALRUS_OK || !report.schedule.is_at_limit;
 }
@@ -343,7 +392,7 @@ enum walrus_code consumer_has_next(struct consumer *consumer, bool *found, struc
         return code;
     code = peek_locked(consumer, &next, error);
     *found =
-        code == WALRUS_OK && !consumer_is_blocked_locked(consumer) && (next.count > 0 || has_unnoted_entries(consumer));
+        code == WALRUS_OK && !consumer_is_blocked_locked(consumer) && (next.count > 0 || must_try_a_take(consumer));
     consumer_unlock(consumer);
     walrus_entries_free(&next);
     return code;

@@ -4,7 +4,11 @@
 #include <pthread.h>
 #include <semaphore.h>
 #include <stdatomic.h>
+#include <stdio.h>
+#include <string.h>
 #include <time.h>
+
+#include <walrus/walrus_metadata.h>
 
 #include "service/core/mutation.h"
 
@@ -190,11 +194,11 @@ static void a_claim_keeps_the_entry_from_others(void **state)
     void *list = NULL;
     bool found = true;
     OK(consumer_join_waiters(holder, &waiters, &wakes, &list, NULL));
-    OK(consumer_send_fitting(reader, small, &rig_entries, NULL));
+    OK(consumer_send_fitting(reader, rig_topic, small, &rig_entries, NULL));
     assert_false(consumer_is_sending(reader));
     OK(consumer_send_one(other, large, true, &rig_entries, NULL));
     assert_int_equal(rig_first(), NONE);
-    OK(consumer_send_fitting(other, large, &rig_entries, NULL));
+    OK(consumer_send_fitting(other, rig_topic, large, &rig_entries, NULL));
     assert_int_equal(rig_first(), NONE);
     OK(consumer_has_next(other, &found, NULL));
     assert_false(found);
@@ -206,7 +210,7 @@ static void a_claim_keeps_the_entry_from_others(void **state)
     assert_true(consumer_is_sending(reader));
     consumer_sent(reader, true);
     assert_int_equal(wakes, 1);
-    OK(consumer_send_fitting(reader, small, &rig_entries, NULL));
+    OK(consumer_send_fitting(reader, rig_topic, small, &rig_entries, NULL));
     OK(consumer_close(reader, NULL));
     assert_int_equal(wakes, 2);
     assert_int_equal(rig_take(holder), 1);
@@ -220,26 +224,54 @@ static void a_lost_claim_consumes_nothing(void **state)
     (void)state;
     struct consumer *reader = rig_open(CONSUMER_SHARES);
     struct consumer *client = rig_open(CONSUMER_HOLDS);
-    OK(consumer_send_fitting(reader, small, &rig_entries, NULL));
+    OK(consumer_send_fitting(reader, rig_topic, small, &rig_entries, NULL));
     OK(consumer_read(client, &(struct walrus_read_limits){0}, 0, &rig_entries, NULL));
     assert_int_equal(rig_first(), 0);
     OK(consumer_send_claimed(reader, NULL));
     assert_false(consumer_is_sending(reader));
 
-    OK(consumer_send_fitting(reader, small, &rig_entries, NULL));
+    OK(consumer_send_fitting(reader, rig_topic, small, &rig_entries, NULL));
     assert_int_equal(rig_first(), 1);
     consumer_lock(client);
     OK(consumer_move_locked(client, 1, NULL));
     consumer_unlock(client);
     OK(consumer_send_claimed(reader, NULL));
     assert_int_equal(rig_take(client), 1);
+
+    /* A client's move ends the claim too. */
+    OK(consumer_send_fitting(reader, rig_topic, small, &rig_entries, NULL));
+    OK(consumer_submit(client, &(struct mutation){.kind = MUTATION_CURSOR_SET, .sequence = 0}, NULL));
+    OK(consumer_send_claimed(reader, NULL));
+    assert_false(consumer_is_sending(reader));
+    assert_int_equal(rig_report().cursor.lag_entries, RIG_ENTRIES);
     OK(consumer_close(client, NULL));
+    OK(consumer_close(reader, NULL));
+}
+
+static void an_empty_read_notes_the_entries_that_are_due_later(void **state)
+{
+    (void)state;
+    uint8_t bytes[64];
+    char due[24];
+    struct walrus_slice metadata = {bytes, 0};
+    const struct walrus_field header = {
+        .kind = WALRUS_FIELD_HEADER,
+        .name = {WALRUS_NOT_BEFORE, strlen(WALRUS_NOT_BEFORE)},
+        .value = {due, (size_t)snprintf(due, sizeof due, "@%lld", (long long)time(NULL) + 86400)}};
+    struct consumer *reader = rig_open(CONSUMER_SHARES);
+    OK(walrus_metadata_add(bytes, sizeof bytes, &metadata.length, &header, NULL));
+    OK(service_append_with_metadata(rig_topic, &(struct walrus_slice){"later", 5}, &metadata, 1, 0, NULL, NULL));
+    OK(service_cursor_set(consumer_cursor(reader), RIG_ENTRIES, NULL));
+    OK(consumer_send_fitting(reader, rig_topic, large, &rig_entries, NULL));
+    assert_int_equal(rig_first(), NONE);
+    assert_int_equal(rig_report().schedule.due_later, 1);
     OK(consumer_close(reader, NULL));
 }
 
 /* ---- changes between two calls of the library ---- */
 
-static bool trims; /* the first entry, right after it was looked at */
+static bool trims;                  /* the first entry, right after it was looked at */
+static struct consumer *gives_back; /* entry 0, likewise */
 static bool close_is_slow;
 static bool close_was_let_go;
 static sem_t close_began;
@@ -258,6 +290,10 @@ enum walrus_code __wrap_walrus_cursor_read(struct walrus_cursor *cursor, const s
     if (trims && (flags & WALRUS_PEEK) != 0) {
         trims = false;
         assert_int_equal(service_topic_trim(rig_topic, RIG_ENTRIES, NULL), WALRUS_OK);
+    }
+    if (gives_back != NULL && (flags & WALRUS_PEEK) != 0) {
+        OK(service_cursor_give_back(consumer_cursor(gives_back), 0, 1, NULL));
+        gives_back = NULL;
     }
     return code;
 }
@@ -285,7 +321,7 @@ static void a_trim_can_bring_an_entry_that_is_too_large(void **state)
     OK(service_append(rig_topic, huge, sizeof huge, 0, NULL, NULL));
     OK(service_append(rig_topic, "last", 4, 0, NULL, NULL));
     trims = true;
-    OK(consumer_send_fitting(reader, large, &rig_entries, NULL));
+    OK(consumer_send_fitting(reader, rig_topic, large, &rig_entries, NULL));
     assert_false(trims);
     assert_int_equal(rig_entries.count, 1);
     assert_int_equal(rig_entries.items[0].length, sizeof huge);
@@ -293,6 +329,35 @@ static void a_trim_can_bring_an_entry_that_is_too_large(void **state)
     OK(consumer_send_claimed(reader, NULL));
     OK(consumer_close(reader, NULL));
     assert_int_equal(rig_report().cursor.lag_entries, 1);
+}
+
+/* Entry 0 becomes ready while entry 1 leaves in pieces, as one does that was due later. */
+static void an_earlier_job_does_not_disturb_a_claim(void **state)
+{
+    (void)state;
+    const struct walrus_consistency strict = {.mode = WALRUS_STRICTLY_AT_ONCE};
+    struct consumer *reader = rig_open(CONSUMER_SHARES);
+    struct consumer *holder = rig_open(CONSUMER_HOLDS);
+    for (unsigned variant = 0; variant < 4; variant++) {
+        bool is_strict = variant >= 2;
+        if (is_strict)
+            OK(service_group_configure(rig_log, "default", &strict, NULL));
+        OK(service_cursor_set(consumer_cursor(reader), 0, NULL));
+        assert_int_equal(rig_take(holder), 0);
+        OK(consumer_send_fitting(reader, rig_topic, small, &rig_entries, NULL));
+        assert_int_equal(rig_first(), 1);
+        if (variant % 2 == 0)
+            OK(service_cursor_give_back(consumer_cursor(holder), 0, 1, NULL));
+        else
+            gives_back = holder;
+        OK(consumer_send_claimed(reader, NULL));
+        assert_int_equal(rig_report().cursor.lag_entries, RIG_ENTRIES - is_strict);
+        consumer_sent(reader, true);
+        assert_int_equal(rig_take(holder), 0);
+        assert_int_equal(rig_take(holder), 2);
+    }
+    OK(consumer_close(holder, NULL));
+    OK(consumer_close(reader, NULL));
 }
 
 static void *close_consumer(void *consumer)
@@ -326,10 +391,16 @@ static void a_slow_close_blocks_no_other_topic(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        RIG_TEST(every_call_that_may_sync_waits_for_replies),  RIG_TEST(only_the_same_group_and_topic_wait),
-        RIG_TEST(the_group_is_locked_until_the_reply),         RIG_TEST(a_part_is_consumed_with_its_last_piece),
-        RIG_TEST(a_claim_keeps_the_entry_from_others),         RIG_TEST(a_lost_claim_consumes_nothing),
-        RIG_TEST(a_trim_can_bring_an_entry_that_is_too_large), RIG_TEST(a_slow_close_blocks_no_other_topic),
+        RIG_TEST(an_earlier_job_does_not_disturb_a_claim),
+        RIG_TEST(an_empty_read_notes_the_entries_that_are_due_later),
+        RIG_TEST(every_call_that_may_sync_waits_for_replies),
+        RIG_TEST(only_the_same_group_and_topic_wait),
+        RIG_TEST(the_group_is_locked_until_the_reply),
+        RIG_TEST(a_part_is_consumed_with_its_last_piece),
+        RIG_TEST(a_claim_keeps_the_entry_from_others),
+        RIG_TEST(a_lost_claim_consumes_nothing),
+        RIG_TEST(a_trim_can_bring_an_entry_that_is_too_large),
+        RIG_TEST(a_slow_close_blocks_no_other_topic),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
