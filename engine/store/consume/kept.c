@@ -61,6 +61,7 @@ enum walrus_code kept_take_locked(struct walrus_cursor *handle, uint64_t first, 
     struct claim_terms claim = {.holder = &handle->holder, .lease_end_ns = NO_LEASE};
     if (!outstanding_add(&cursor->claims.outstanding, &span, &claim))
         return group_cursor_no_memory(cursor->topic, error);
+    cursor->checkpoint.due_place = (struct cursor_place){0}; /* it may lie beyond these entries */
     if (cursor->checkpoint.stream) /* its records may say that these entries are finished */
         return queue_state_rewrite_locked(cursor, error);
     struct cursor_place low = group_cursor_low_locked(cursor);

@@ -248,6 +248,21 @@ static void a_failure_fails_the_whole_round(void **state)
     }
 }
 
+static void a_job_keeps_its_backoff_through_a_failed_round(void **state)
+{
+    struct walrus_backlog_info backlog;
+    struct crew crew;
+    open_crew(&crew, *state, true, 0);
+    OK(walrus_group_set_backoff(crew.temp->log, NULL, 3600000, &failure));
+    take_job(crew.workers[0], &no_settings, WORKERS + 1, 1);
+    memory_disk_fail(crew.temp->disk, MEMORY_DISK_WRITE, 1, EIO, MEMORY_FAULT_ONCE);
+    FAILS(WALRUS_E_IO, walrus_cursor_acknowledge(crew.workers[0], WORKERS + 1, 1, &failure));
+    OK(walrus_cursor_give_back(crew.workers[0], WORKERS + 1, 1, &failure));
+    OK(walrus_cursor_backlog(crew.jobs.topic, NULL, &backlog, &failure));
+    assert_int_equal(backlog.delayed_entries, 1);
+    close_crew(&crew);
+}
+
 static void a_round_succeeds_on_a_full_disk(void **state)
 {
     struct crew crew;
@@ -279,6 +294,54 @@ static void the_slot_follows_a_round_that_wrote_records(void **state)
     close_crew(&crew);
 }
 
+static bool is_slot_settled(struct group_cursor *cursor)
+{
+    pthread_mutex_lock(&cursor->lock);
+    bool is_settled = !cursor->checkpoint.is_lagging && atomic_load(&cursor->checkpoint.ahead_state) != AHEAD_UNDER_WAY;
+    pthread_mutex_unlock(&cursor->lock);
+    return is_settled;
+}
+
+static void the_slot_does_not_follow_a_round_after_a_move_back(void **state)
+{
+    struct temp_log *temp = *state;
+    struct crew crew;
+    memory_disk_knobs(temp->disk)->threads = true;
+    open_crew(&crew, temp, false, 0);
+    OK(walrus_cursor_acknowledge_start(crew.workers[0], 1, 1, &failure));
+    acknowledge(crew.workers[2], 3, 1);
+    acknowledge(crew.workers[0], 1, 1);
+    OK(walrus_cursor_set(crew.jobs.cursor, 0, &failure));
+    EVENTUALLY(is_slot_settled(crew.jobs.cursor->shared));
+    assert_int_equal(lag_after_power_cut(&crew), JOBS);
+    close_crew(&crew);
+}
+
+static void read_and_keep(struct crew *crew)
+{
+    struct walrus_entries entries = {0};
+    OK(walrus_cursor_read(crew->workers[0], &one, WALRUS_KEEP, &entries, &failure));
+    walrus_entries_free(&entries);
+}
+
+static void the_slot_does_not_pass_an_entry_that_a_reader_gave_back(void **state)
+{
+    const struct walrus_consistency lax = at_least_once(1000);
+    struct temp_log *temp = *state;
+    memory_disk_knobs(temp->disk)->threads = true;
+    struct crew crew = {.temp = temp, .jobs = open_jobs(temp, JOBS)};
+    struct group_cursor *cursor = crew.jobs.cursor->shared;
+    crew.workers[0] = open_cursor(crew.jobs.topic, &lax);
+    OK(walrus_topic_sync(crew.jobs.topic, &failure));
+    take_expect(crew.jobs.cursor, 1, 0, 0, 1);
+    at_next_sync(&crew, read_and_keep);
+    acknowledge(crew.jobs.cursor, 0, 1);
+    OK(walrus_cursor_give_back(crew.workers[0], 1, 1, &failure));
+    EVENTUALLY(is_slot_settled(cursor));
+    assert_int_equal(lag_after_power_cut(&crew), JOBS - 1);
+    close_crew(&crew);
+}
+
 static void a_take_at_hand_does_no_io(void **state)
 {
     struct walrus_entries entries = {0};
@@ -307,8 +370,11 @@ int main(void)
         LOG_TEST(jobs_are_unfinished_and_unavailable_during_the_sync),
         LOG_TEST(takes_go_on_while_a_delivery_count_is_synced),
         LOG_TEST(a_failure_fails_the_whole_round),
+        LOG_TEST(a_job_keeps_its_backoff_through_a_failed_round),
         LOG_TEST(a_round_succeeds_on_a_full_disk),
         LOG_TEST(the_slot_follows_a_round_that_wrote_records),
+        LOG_TEST(the_slot_does_not_follow_a_round_after_a_move_back),
+        LOG_TEST(the_slot_does_not_pass_an_entry_that_a_reader_gave_back),
         LOG_TEST(a_take_at_hand_does_no_io),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
