@@ -5,14 +5,16 @@
 
 #include <utlist.h>
 
+#include "base/bytes.h"
 #include "base/clock.h"
 #include "store/consume/group_cursor.h"
 #include "store/state/log_state.h"
-#include "store/topic/watch.h"
 
 /* A reader looks for the end of his checkpoint without pause, so he is back sooner than that. */
 #define LOOK_AGAIN_NS 10000u
 #define LATER_NS 50000000u
+/* While entries are due later, the worker looks this often whether the system's clock has jumped. */
+#define CLOCK_LOOK_NS UINT64_C(10000000000)
 
 /* ---- leases ---- */
 
@@ -33,11 +35,10 @@ static struct group_cursor *due_locked(struct cursor_worker *worker, uint64_t no
 static void end_leases(struct group_cursor *cursor, uint64_t now_ns)
 {
     pthread_mutex_lock(&cursor->lock);
-    bool ended = outstanding_expire(&cursor->claims.outstanding, now_ns);
+    group_cursor_follow_clock_locked(cursor);
+    cursor->wake_due |= outstanding_expire(&cursor->claims.outstanding, now_ns);
     cursor_worker_note_leases(cursor);
-    pthread_mutex_unlock(&cursor->lock);
-    if (ended)
-        topic_wake(cursor->topic);
+    group_cursor_unlock(cursor);
 }
 
 static void leave_locked(struct cursor_worker *worker, struct group_cursor *cursor)
@@ -228,7 +229,10 @@ void cursor_worker_note_leases(struct group_cursor *cursor)
         is_open = cursor->handle_count > 0;
         pthread_mutex_unlock(&cursor->topic->lock);
     }
-    cursor_worker_note_lease(cursor, is_open ? outstanding_next_lease_end(set) : NO_LEASE);
+    uint64_t end_ns = outstanding_next_lease_end(set);
+    if (set->later_entries > 0 && !cursor->topic->log->is_replica)
+        end_ns = min_u64(end_ns, clock_monotonic_ns() + CLOCK_LOOK_NS);
+    cursor_worker_note_lease(cursor, is_open ? end_ns : NO_LEASE);
 }
 
 uint64_t cursor_worker_next_deadline(struct walrus_log *log)

@@ -10,6 +10,8 @@
 #include "store/state/log_state.h"
 #include "store/topic/watch.h"
 
+#define CLOCK_STEP_NS INT64_C(1000000000)
+
 enum walrus_code group_cursor_no_memory(const struct walrus_topic *topic, struct walrus_error *error)
 {
     return error_set(error, WALRUS_E_NO_MEMORY, 0, "cursor of '%s': out of memory", topic->name);
@@ -215,6 +217,17 @@ uint64_t group_cursor_clock_ns(const struct walrus_log *log)
 uint64_t group_cursor_clock_offset_ns(const struct walrus_log *log)
 {
     return log->is_replica ? 0 : clock_realtime_ns() - clock_monotonic_ns();
+}
+
+void group_cursor_follow_clock_locked(struct group_cursor *cursor)
+{
+    uint64_t offset_ns = group_cursor_clock_offset_ns(cursor->topic->log);
+    if ((int64_t)(offset_ns - cursor->schedule.clock_offset_ns) > CLOCK_STEP_NS &&
+        cursor->claims.outstanding.later_entries > 0) {
+        outstanding_recall_later(&cursor->claims.outstanding);
+        cursor->wake_due = true;
+    }
+    cursor->schedule.clock_offset_ns = offset_ns;
 }
 
 void group_cursor_expire_locked(struct group_cursor *cursor)

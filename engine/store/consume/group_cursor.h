@@ -86,7 +86,7 @@ struct cursor_schedule {
     size_t runs_max;                    /* WALRUS_PASSED_RUNS_MAX, except in tests */
     uint64_t joins_from;                /* with fewer entries that are due later, none shares a range; likewise */
     size_t stopped_at_runs;             /* a search has met that limit with so many ranges; 0: none has */
-    uint64_t clock_offset_ns;           /* at the last search */
+    uint64_t clock_offset_ns;           /* when somebody last looked */
     atomic_bool is_used;                /* there was a search; a trim reads it without the lock */
 };
 
@@ -210,6 +210,9 @@ static inline void cursor_advance_locked(struct group_cursor *cursor, const stru
 
 /* What was retained when the position was set may be gone by now. Needs the lock. */
 void group_cursor_settle_locked(struct group_cursor *cursor);
+/* Delays run by the monotonic clock. If the system's clock has jumped ahead, the due times are read again. Needs the
+ * lock, which group_cursor_unlock() must release. */
+void group_cursor_follow_clock_locked(struct group_cursor *cursor);
 /* Ends the leases that are due. On a replica every call that changes the cursor starts with it, and nothing else ends
  * leases. Needs the lock, which group_cursor_unlock() must release. */
 void group_cursor_expire_locked(struct group_cursor *cursor);

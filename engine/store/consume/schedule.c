@@ -22,7 +22,6 @@
 /* A report reads no more than this of the entries that no search has reached. */
 #define AHEAD_ENTRIES_MAX 4096U
 #define AHEAD_BYTES_MAX (1U << 20)
-#define CLOCK_STEP_NS INT64_C(1000000000)
 
 struct search {
     struct group_cursor *cursor;
@@ -291,17 +290,6 @@ static enum walrus_code collect(const struct search *search, struct job job, con
     return WALRUS_OK;
 }
 
-/* Delays run by the monotonic clock. If the system's clock has jumped ahead, some entries may be due already. */
-static void follow_clock(struct group_cursor *cursor)
-{
-    uint64_t offset_ns = group_cursor_clock_offset_ns(cursor->topic->log);
-    if ((int64_t)(offset_ns - cursor->schedule.clock_offset_ns) > CLOCK_STEP_NS) {
-        outstanding_recall_later(&cursor->claims.outstanding);
-        cursor->wake_due = true;
-    }
-    cursor->schedule.clock_offset_ns = offset_ns;
-}
-
 static void shrink(struct entry_window *window)
 {
     if (window->entries.buffer_capacity > WINDOW_KEPT_BYTES_MAX)
@@ -318,7 +306,7 @@ enum walrus_code schedule_search_locked(struct group_cursor *cursor, const struc
                             .is_ordered = group_is_ordered(cursor->group)};
     struct job job = {0};
     atomic_store(&cursor->schedule.is_used, true);
-    follow_clock(cursor);
+    group_cursor_follow_clock_locked(cursor);
     (void)group_cursor_again_locked(cursor); /* ends the delays that are over, and drops what retention has freed */
     search.now_ns = now_of(cursor->topic->log);
     entries_reset(entries);

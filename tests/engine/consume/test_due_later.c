@@ -6,6 +6,7 @@
 #include <walrus/walrus_broker.h>
 
 #include "base/clock.h"
+#include "store/consume/cursor_worker.h"
 
 #define SECOND_NS (1000 * MS_NS)
 #define JANUARY_31_NS (1769860800 * SECOND_NS) /* 2026-01-31T12:00:00Z */
@@ -189,6 +190,27 @@ static void a_clock_that_jumps_ahead_makes_jobs_due(void **state)
     close_jobs(temp, jobs);
 }
 
+static void a_waiter_is_woken_after_the_clock_has_jumped_ahead(void **state)
+{
+    struct temp_log *temp = *state;
+    struct jobs jobs = open_jobs(temp, 0);
+    struct group_cursor *cursor = jobs.cursor->shared;
+    _Atomic unsigned wakes = 0;
+    append_job(jobs.topic, NULL, clock_realtime_ns() + 24 * HOUR_NS);
+    take_none(jobs.cursor);
+    uint64_t look_ns = walrus_consumers_next_deadline(temp->log);
+    assert_true(look_ns < clock_realtime_ns() + HOUR_NS);
+    struct walrus_watch *watcher = watch(jobs.topic, count_wake, &wakes);
+    pthread_mutex_lock(&cursor->lock);
+    cursor->schedule.clock_offset_ns -= 2 * HOUR_NS;
+    cursor_worker_note_lease(cursor, 1); /* that look comes now */
+    pthread_mutex_unlock(&cursor->lock);
+    EVENTUALLY(wakes > 0);
+    take_none(jobs.cursor);
+    walrus_watch_destroy(watcher);
+    close_jobs(temp, jobs);
+}
+
 static void a_dead_letter_is_not_delayed_again(void **state)
 {
     struct temp_log *temp = *state;
@@ -276,6 +298,7 @@ int main(void)
                                        LOG_TEST(a_replica_ignores_the_header_until_it_is_told),
                                        LOG_TEST(a_job_wakes_its_group_when_it_is_due),
                                        LOG_TEST(a_clock_that_jumps_ahead_makes_jobs_due),
+                                       LOG_TEST(a_waiter_is_woken_after_the_clock_has_jumped_ahead),
                                        LOG_TEST(a_dead_letter_is_not_delayed_again),
                                        LOG_TEST(plain_reads_keep_their_guarantees_behind_a_job_that_is_due_later),
                                        LOG_TEST(no_way_of_reading_gets_a_job_early)};
