@@ -150,6 +150,40 @@ static void a_trim_frees_a_key_unless_its_job_runs(void **state)
     close_jobs(temp, jobs);
 }
 
+static void retention_frees_a_key_and_wakes_the_workers(void **state)
+{
+    struct temp_log *temp = *state;
+    temp->options.retention = (struct walrus_retention){WALRUS_RETAIN_AGE, 3600000};
+    struct jobs jobs = open_ordered(temp, "a");
+    _Atomic unsigned wakes = 0;
+    take_job(jobs.cursor, NULL, 0, 1);
+    OK(walrus_cursor_delay(jobs.cursor, 0, 1, 3600000, NULL, NULL, &failure));
+    struct walrus_watch *watcher = watch(jobs.topic, count_wake, &wakes);
+    janitor_look(&temp->log->janitor, clock_realtime_ns() + 3 * HOUR_NS);
+    EVENTUALLY(wakes > 0);
+    append_keys(jobs.topic, "a");
+    take_job(jobs.cursor, NULL, 1, 1);
+    walrus_watch_destroy(watcher);
+    close_jobs(temp, jobs);
+}
+
+static void a_dead_letter_saves_what_a_full_disk_left_of_its_key(void **state)
+{
+    struct temp_log *temp = *state;
+    struct jobs jobs = open_ordered(temp, "baa");
+    OK(walrus_sync(temp->log, &failure));
+    take_job(jobs.cursor, NULL, 0, 1);
+    take_job(jobs.cursor, NULL, 1, 1);
+    memory_disk_fail(temp->disk, MEMORY_DISK_WRITE, 1, ENOSPC, MEMORY_FAULT_ONCE);
+    acknowledge(jobs.cursor, 1, 1);
+    take_job(jobs.cursor, NULL, 2, 1);
+    OK(walrus_cursor_dead_letter(jobs.cursor, 2, "dead", &failure));
+    jobs = cut_power(temp, jobs, 1);
+    take_expect(jobs.cursor, 1, 0, 0, 1);
+    take_none(jobs.cursor);
+    close_jobs(temp, jobs);
+}
+
 /* Were the acknowledgement of entry 0 lost, that job would run again after its successor, which has moved. */
 static void the_order_holds_after_a_power_cut_whatever_the_consistency(void **state)
 {
@@ -231,6 +265,22 @@ static void the_limit_shows_and_ends_when_a_job_is_finished(void **state)
         take_expect(jobs.cursor, 1, 0, sequence, 1);
         acknowledge(jobs.cursor, sequence, 1);
     }
+    close_jobs(temp, jobs);
+}
+
+static void room_below_the_limit_wakes_the_workers_even_if_no_key_is_free(void **state)
+{
+    struct temp_log *temp = *state;
+    struct jobs jobs = open_ordered(temp, "cabad");
+    _Atomic unsigned wakes = 0;
+    jobs.cursor->shared->schedule.runs_max = 3;
+    take_expect(jobs.cursor, 9, 0, 0, 3);
+    take_none(jobs.cursor);
+    struct walrus_watch *watcher = watch(jobs.topic, count_wake, &wakes);
+    acknowledge(jobs.cursor, 0, 1);
+    assert_true(wakes > 0);
+    take_job(jobs.cursor, NULL, 4, 1);
+    walrus_watch_destroy(watcher);
     close_jobs(temp, jobs);
 }
 
@@ -318,6 +368,9 @@ int main(void)
                                        LOG_TEST(a_job_that_is_claimed_after_an_open_stops_its_key),
                                        LOG_TEST(a_damaged_job_stops_the_group_only_in_its_turn),
                                        LOG_TEST(the_limit_shows_and_ends_when_a_job_is_finished),
+                                       LOG_TEST(room_below_the_limit_wakes_the_workers_even_if_no_key_is_free),
+                                       LOG_TEST(retention_frees_a_key_and_wakes_the_workers),
+                                       LOG_TEST(a_dead_letter_saves_what_a_full_disk_left_of_its_key),
                                        LOG_TEST(many_workers_keep_the_order_and_miss_no_wake_up)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

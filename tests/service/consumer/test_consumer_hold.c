@@ -46,6 +46,21 @@ static void submit(struct consumer *consumer, enum mutation_kind kind, uint64_t 
     OK(consumer_submit(consumer, &(struct mutation){.kind = kind, .sequence = sequence, .count = count}, NULL));
 }
 
+static void a_job_with_rules_is_never_at_hand(void **state)
+{
+    static const struct walrus_queue_settings rules[] = {{.job_timeout_ms = HOUR_MS},
+                                                         {.max_deliveries = 2, .dead_letter = "dead"}};
+    (void)state;
+    struct consumer *worker = rig_open(CONSUMER_HOLDS);
+    assert_int_equal(rig_take(worker), 0);
+    assert_true(consumer_take_at_hand(worker, &rig_entries));
+    for (size_t i = 0; i < 2; i++) {
+        OK(service_group_set_queue(rig_log, "default", &rules[i], NULL));
+        assert_false(consumer_take_at_hand(worker, &rig_entries));
+    }
+    OK(consumer_close(worker, NULL));
+}
+
 static void each_outcome_has_its_effect(void **state)
 {
     (void)state;
@@ -358,6 +373,7 @@ static void runs_count_against_their_share(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        RIG_TEST(a_job_with_rules_is_never_at_hand),
         RIG_TEST(each_outcome_has_its_effect),
         RIG_TEST(lost_entries_are_counted_and_the_others_settled),
         RIG_TEST(a_failed_settle_can_be_repeated),
