@@ -18,5 +18,10 @@ for node in 1 2; do
     echo "node $node: $entries entries"
     ((entries > 0 && entries < 1280)) || fail "1280 jobs on node $node took $entries Raft entries"
 done
+
+# A peek on a replica gives up before it has passed so many.
+seq 17000 | on 1 produce --delay 1d later
+echo now >>"$WORK/m1/later"
+expect "O_NONBLOCK behind jobs that are due later" now "$(dd "if=$WORK/m2/later" iflag=nonblock bs=1M status=none)"
 on 2 cluster verify >"$WORK/verified" || fail "the nodes differ: $(cat "$WORK/verified")"
 cluster_finish
