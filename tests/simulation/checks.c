@@ -70,12 +70,31 @@ static void check_commits(struct sim_replica *own, struct group *group)
     group->commit_index = commit > group->commit_index ? commit : group->commit_index;
 }
 
+static bool is_encoded_as(const struct raft_configuration *members, const struct raft_buffer *expected)
+{
+    struct raft_buffer encoded;
+    SIM_CHECK(raft_configuration_encode(members, &encoded) == 0, "out of memory");
+    const bool is_same = sum_of(&encoded) == sum_of(expected);
+    raft_free(encoded.base);
+    return is_same;
+}
+
+/* A wrong record does harm only much later, when a change is dropped or the node stores a snapshot. */
+static void check_record_of_members(struct sim_replica *own, const struct raft_buffer *logged)
+{
+    struct raft_configuration recorded;
+    raft_index index = 0;
+    SIM_CHECK(raft_members_at(&own->raft->members, UINT64_MAX, &recorded, &index) == 0 &&
+                  is_encoded_as(&recorded, logged),
+              "the node's record of the members of shard %" PRIu64 " differs from its Raft log", own->replica->id);
+    raft_configuration_close(&recorded);
+}
+
 /* The members are those of the last change in the log, whether it is committed or not. */
 static void check_members(struct sim_replica *own)
 {
     struct raft *raft = &own->raft->raft;
     const struct raft_buffer *logged = raft_disk_snapshot_members(own->disk);
-    struct raft_buffer used;
     if (!own->has_new_members || raft->snapshot.installing || !checks_members())
         return;
     own->has_new_members = false;
@@ -87,10 +106,9 @@ static void check_members(struct sim_replica *own)
     }
     if (logged == NULL)
         return;
-    SIM_CHECK(raft_configuration_encode(&raft->configuration, &used) == 0, "out of memory");
-    SIM_CHECK(sum_of(&used) == sum_of(logged), "the members of shard %" PRIu64 " are not those of its Raft log",
-              own->replica->id);
-    raft_free(used.base);
+    SIM_CHECK(is_encoded_as(&raft->configuration, logged),
+              "the members of shard %" PRIu64 " are not those of its Raft log", own->replica->id);
+    check_record_of_members(own, logged);
 }
 
 /* A doubt outlasts restarts. It ends with a recovery, or once the node has all that it may have acknowledged. */

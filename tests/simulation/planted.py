@@ -159,6 +159,25 @@ BUGS = {
                                     "    if (outbox_is_stalled(config->outbox))\n        return WALRUS_OK;\n"
                                     "    uint64_t stall_count = outbox_stall_count("),
     "stray-name-stays": ("shards/janitor_names.c", "recovery", "    settle_strays(node, &check);\n", ""),
+    "equal-log-gets-no-vote": ("raft/votes.c", "faults", "report->last_index <= last_index",
+                               "report->last_index < last_index"),
+    "settling-leader-changes-members": ("raft/leader.c", "members", "leadership->state != LEADER_READY || node",
+                                        "leadership->state > LEADER_READY || node"),
+    "snapshot-keeps-old-members": ("raft/raft_hooks.c", "faults",
+                                   "(void)stop_on_error(node, raft_members_restore(&node->members, snapshot));", ""),
+    "image-forgets-settings-version": ("machine/image.c", "faults", "machine->policy_version = wire_number",
+                                       "(void)wire_number"),
+    "earlier-run-keeps-handles": ("machine/machine.c", "faults", "return ended != 0 ?", "return false ?"),
+    "claims-outlast-recovery": ("../remote/protocol/sessions.c", "situations",
+                                "else if (has_outdated_claims(session, command->history))", "else if (false)"),
+    "read-ends-one-entry-early": ("replica/current.c", "faults", "bool applied = replica->machine.applied_index >=",
+                                  "bool applied = replica->machine.applied_index + 1 >="),
+    "healer-forgets-divergence": ("replica/heal.c", "difference", " .keeps_nothing = replica->identity.keeps_nothing,",
+                                  ""),
+    "log-before-recovery-gets-vote": ("raft/takeover.c", "recovery",
+                                      "last_term >= node->replica->recovery.generation_term", "(last_term || true)"),
+    "replica-freezes-twice": ("replica/generation.c", "recovery", "number > identity->promised",
+                              "number >= identity->promised"),
 }
 
 

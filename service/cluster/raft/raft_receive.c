@@ -264,8 +264,7 @@ static bool stop_if_rivalled(struct raft_node *node, const struct raft_message *
     return true;
 }
 
-/* Guard: libraft reads its candidate's state in any role. A byte of a pointer then decides whether it takes the term.
- */
+/* Guard: libraft reads its candidate's state in any role. Part of a pointer then decides if it takes the term. */
 static bool is_late_vote(struct raft_node *node, const struct raft_message *message)
 {
     return message->type == RAFT_REQUEST_VOTE_RESULT && raft_state(&node->raft) != RAFT_CANDIDATE;
