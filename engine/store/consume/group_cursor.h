@@ -224,7 +224,7 @@ uint64_t group_cursor_next_locked(struct group_cursor *cursor);
 /* Ends the lock, and wakes others if jobs have become ready: leases have ended, a key is free, or there is room. */
 void group_cursor_unlock(struct group_cursor *cursor);
 
-/* After a trim, which may have removed the jobs that held up others. The caller may hold a trim_lock. */
+/* After a trim, which may have removed the jobs that held up others. The caller holds no lock. */
 void topic_wake_passed(struct walrus_topic *topic);
 
 /*

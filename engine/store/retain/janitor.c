@@ -197,8 +197,13 @@ static bool look_at_topics(struct janitor *janitor, uint64_t now_ns, uint64_t ho
     }
     head_move_up(janitor->log, moves, count);
     for (size_t i = 0; i < count; i++) {
-        topic_wake_passed(moves[i].topic);
+        topic_acquire(moves[i].topic);
         finish(janitor, moves[i].topic, moves[i].code != WALRUS_OK);
+    }
+    /* Watches run with no lock held, so only when every trim_lock is free. */
+    for (size_t i = 0; i < count; i++) {
+        topic_wake_passed(moves[i].topic);
+        topic_release(moves[i].topic);
     }
     free(moves);
     return count > 0 || topic;
