@@ -171,7 +171,8 @@ enum walrus_code walrus_cursor_take(struct walrus_cursor *cursor, const struct w
  * Acknowledgements become durable in any order: at once (strict), or every n acknowledgements and at close
  * (at-least-once). If that fails, the handle still holds the entries. Concurrent calls of a group share their syncs.
  *
- * On a full disk an acknowledgement out of order succeeds, and becomes durable with a later one or at close.
+ * On a full disk an acknowledgement out of order succeeds, and becomes durable with a later one or at close. In an
+ * ordered group it is WALRUS_E_NO_SPACE instead.
  */
 enum walrus_code walrus_cursor_acknowledge(struct walrus_cursor *cursor, uint64_t sequence, uint64_t count,
                                            struct walrus_error *error);

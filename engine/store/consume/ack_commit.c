@@ -114,8 +114,7 @@ static enum walrus_code save_slot_locked(struct group_cursor *cursor, const stru
 }
 
 /* Makes the acknowledgements durable, as far as there is space. Gives up the lock for the sync. */
-static enum walrus_code save_locked(struct group_cursor *cursor, const struct queued_ack *acks,
-                                    struct walrus_error *error)
+static enum walrus_code save_locked(struct group_cursor *cursor, struct queued_ack *acks, struct walrus_error *error)
 {
     uint64_t low = low_after_locked(cursor, acks).sequence;
     bool is_full = false;
@@ -126,8 +125,11 @@ static enum walrus_code save_locked(struct group_cursor *cursor, const struct qu
     if (!is_full)
         return code;
     code = save_slot_locked(cursor, acks, error);
-    for (const struct queued_ack *ack = acks; code == WALRUS_OK && ack; ack = ack->next) {
-        if (end_of(ack) > atomic_load(&cursor->durable_sequence))
+    for (struct queued_ack *ack = acks; code == WALRUS_OK && ack; ack = ack->next) {
+        if (end_of(ack) <= atomic_load(&cursor->durable_sequence))
+            continue;
+        ack->code = cursor_allow_unsaved(cursor, &ack->error);
+        if (ack->code == WALRUS_OK)
             queue_state_note_done_locked(cursor, ack->first, end_of(ack));
     }
     return code;
@@ -141,13 +143,14 @@ static void commit_held_locked(struct group_cursor *cursor, struct queued_ack *a
     cursor->checkpoint.moves++;
     enum walrus_code code = save_locked(cursor, acks, &error);
     for (struct queued_ack *ack = acks; ack; ack = ack->next) {
-        ack->code = code;
-        if (code == WALRUS_OK) {
-            cursor_finish_locked(cursor, ack->first, end_of(ack));
-        } else {
-            outstanding_pass(&cursor->claims.outstanding, ack->first, end_of(ack), &ack->before);
+        if (code != WALRUS_OK) {
+            ack->code = code;
             ack->error = error;
         }
+        if (ack->code == WALRUS_OK)
+            cursor_finish_locked(cursor, ack->first, end_of(ack));
+        else
+            outstanding_pass(&cursor->claims.outstanding, ack->first, end_of(ack), &ack->before);
     }
     cursor->checkpoint.moves--;
     pthread_cond_broadcast(&cursor->checkpoint.ended);

@@ -1,5 +1,6 @@
 #include "store/consume/acknowledge.h"
 
+#include <errno.h>
 #include <inttypes.h>
 #include <time.h>
 
@@ -313,6 +314,15 @@ enum walrus_code cursor_find_run(struct walrus_cursor *handle, enum walrus_run_k
     return WALRUS_OK;
 }
 
+enum walrus_code cursor_allow_unsaved(const struct group_cursor *cursor, struct walrus_error *error)
+{
+    if (!group_is_ordered(cursor->group))
+        return WALRUS_OK;
+    return error_set(error, WALRUS_E_NO_SPACE, ENOSPC,
+                     "the disk is full, so the ordered group '%s' can acknowledge only its oldest job of '%s'",
+                     cursor->group->name, cursor->topic->name);
+}
+
 /*
  * Makes an acknowledgement as durable as the consistency demands, while some are out of order. The slot's lag and the
  * unsaved acknowledgements share one interval, so a crash repeats no more entries than it does in order.
@@ -343,7 +353,7 @@ static enum walrus_code persist_unordered_locked(struct group_cursor *cursor, st
         queue_state_note_done_locked(cursor, first, end);
         cursor->queue.unsaved = unsaved;
     }
-    return WALRUS_OK;
+    return saves && cursor->queue.unsaved > 0 ? cursor_allow_unsaved(cursor, error) : WALRUS_OK;
 }
 
 void cursor_finish_locked(struct group_cursor *cursor, uint64_t first, uint64_t end)

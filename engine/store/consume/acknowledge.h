@@ -54,4 +54,7 @@ enum walrus_code cursor_deliveries(struct walrus_cursor *handle, uint64_t sequen
 enum walrus_code cursor_find_run(struct walrus_cursor *handle, enum walrus_run_kind kind, uint64_t from,
                                  struct walrus_run *run, struct walrus_error *error);
 
+/* Whether an acknowledgement may succeed without its record. If not, a crash could repeat a job after its successor. */
+enum walrus_code cursor_allow_unsaved(const struct group_cursor *cursor, struct walrus_error *error);
+
 #endif

@@ -93,7 +93,7 @@ static enum walrus_code move_locked(struct walrus_cursor *handle, uint64_t seque
         code = checkpoint_ready_data(cursor, sequence + 1, error);
     if (code == WALRUS_OK)
         code = queue_state_begin_locked(cursor, error);
-    /* A full disk may have left the acknowledgement of an earlier job of the key in memory. */
+    /* An earlier job of the key may be finished only in memory: by a plain read, or before the group was ordered. */
     if (code == WALRUS_OK && group_is_ordered(cursor->group))
         code = queue_state_save_pending_locked(cursor, error);
     if (code == WALRUS_OK && !outstanding_cut(set, sequence, sequence + 1))

@@ -5,7 +5,8 @@
  * first and the slot is written second. Moving a cursor back therefore drops its old records atomically.
  *
  * Consumers must be able to drain a full disk. So if there is no space for a record, the call succeeds, the state stays
- * in memory, and a later call tries again. A crash meanwhile repeats entries and loses none.
+ * in memory, and a later call tries again. A crash meanwhile repeats entries and loses none. In an ordered group the
+ * acknowledgement then fails: see cursor_allow_unsaved().
  *
  * All calls need the cursor's lock. Those that write also need queue_state_ready_locked() or checkpoint_await_locked()
  * since the lock was taken.

@@ -150,32 +150,70 @@ static void a_trim_frees_a_key_unless_its_job_runs(void **state)
     close_jobs(temp, jobs);
 }
 
+static _Atomic unsigned wakes_without_lock;
+
+static void count_wake_without_lock(void *context)
+{
+    struct walrus_topic *topic = context;
+    EVENTUALLY(pthread_mutex_trylock(&topic->trim_lock) == 0);
+    pthread_mutex_unlock(&topic->trim_lock);
+    wakes_without_lock++;
+}
+
 static void retention_frees_a_key_and_wakes_the_workers(void **state)
 {
     struct temp_log *temp = *state;
     temp->options.retention = (struct walrus_retention){WALRUS_RETAIN_AGE, 3600000};
     struct jobs jobs = open_ordered(temp, "a");
-    _Atomic unsigned wakes = 0;
     take_job(jobs.cursor, NULL, 0, 1);
     OK(walrus_cursor_delay(jobs.cursor, 0, 1, 3600000, NULL, NULL, &failure));
-    struct walrus_watch *watcher = watch(jobs.topic, count_wake, &wakes);
+    struct walrus_watch *watcher = watch(jobs.topic, count_wake_without_lock, jobs.topic);
     janitor_look(&temp->log->janitor, clock_realtime_ns() + 3 * HOUR_NS);
-    EVENTUALLY(wakes > 0);
+    EVENTUALLY(wakes_without_lock > 0);
     append_keys(jobs.topic, "a");
     take_job(jobs.cursor, NULL, 1, 1);
     walrus_watch_destroy(watcher);
     close_jobs(temp, jobs);
 }
 
+static void a_full_disk_fails_the_acknowledgements_that_need_a_record(void **state)
+{
+    struct temp_log *temp = *state;
+    struct jobs jobs = open_ordered(temp, "abcdbc");
+    struct walrus_cursor *oldest = open_cursor(jobs.topic, &strict);
+    OK(walrus_sync(temp->log, &failure));
+    take_job(oldest, NULL, 0, 1);
+    take_expect(jobs.cursor, 9, 0, 1, 3);
+    /* Two keys are two ranges, which share no round. */
+    for (uint64_t count = 1; count <= 2; count++) {
+        memory_disk_fail(temp->disk, MEMORY_DISK_WRITE, 1, ENOSPC, MEMORY_FAULT_ONCE);
+        FAILS(WALRUS_E_NO_SPACE, walrus_cursor_acknowledge(jobs.cursor, 1, count, &failure));
+        take_none(jobs.cursor);
+    }
+    acknowledge(jobs.cursor, 2, 1);
+    OK(walrus_cursor_acknowledge_start(oldest, 0, 1, &failure));
+    memory_disk_fail(temp->disk, MEMORY_DISK_WRITE, 1, ENOSPC, MEMORY_FAULT_ONCE);
+    FAILS(WALRUS_E_NO_SPACE, walrus_cursor_acknowledge(jobs.cursor, 3, 1, &failure));
+    acknowledge(oldest, 0, 1);
+    close_cursor(oldest);
+    jobs = cut_power(temp, jobs, 1);
+    take_expect(jobs.cursor, 9, 0, 1, 1);
+    take_expect(jobs.cursor, 9, 0, 3, 1);
+    take_expect(jobs.cursor, 9, 0, 5, 1);
+    close_jobs(temp, jobs);
+}
+
 static void a_dead_letter_saves_what_a_full_disk_left_of_its_key(void **state)
 {
     struct temp_log *temp = *state;
-    struct jobs jobs = open_ordered(temp, "baa");
+    struct jobs jobs = open_jobs(temp, 0);
+    append_keys(jobs.topic, "baa");
     OK(walrus_sync(temp->log, &failure));
     take_job(jobs.cursor, NULL, 0, 1);
     take_job(jobs.cursor, NULL, 1, 1);
     memory_disk_fail(temp->disk, MEMORY_DISK_WRITE, 1, ENOSPC, MEMORY_FAULT_ONCE);
     acknowledge(jobs.cursor, 1, 1);
+    OK(walrus_group_set_ordered(temp->log, NULL, true, &failure));
     take_job(jobs.cursor, NULL, 2, 1);
     OK(walrus_cursor_dead_letter(jobs.cursor, 2, "dead", &failure));
     jobs = cut_power(temp, jobs, 1);
@@ -370,6 +408,7 @@ int main(void)
                                        LOG_TEST(the_limit_shows_and_ends_when_a_job_is_finished),
                                        LOG_TEST(room_below_the_limit_wakes_the_workers_even_if_no_key_is_free),
                                        LOG_TEST(retention_frees_a_key_and_wakes_the_workers),
+                                       LOG_TEST(a_full_disk_fails_the_acknowledgements_that_need_a_record),
                                        LOG_TEST(a_dead_letter_saves_what_a_full_disk_left_of_its_key),
                                        LOG_TEST(many_workers_keep_the_order_and_miss_no_wake_up)};
     return cmocka_run_group_tests(tests, NULL, NULL);
