@@ -181,6 +181,36 @@ static void a_move_of_the_cursor_waits_for_the_round(void **state)
     }
 }
 
+static void *export_consumers(void *log)
+{
+    void *bytes = NULL;
+    size_t size = 0;
+    REQUIRE(walrus_consumers_export(log, &bytes, &size, NULL) == WALRUS_OK);
+    free(bytes);
+    return NULL;
+}
+
+static void begin_export(struct crew *crew)
+{
+    REQUIRE(pthread_create(&crew->threads[0], NULL, export_consumers, crew->temp->log) == 0);
+    EVENTUALLY(atomic_load(&crew->jobs.cursor->shared->checkpoint.ahead_awaited) == 1);
+}
+
+/* Their holders are no handles, so they have no id. */
+static void an_export_waits_for_a_round_and_for_a_dead_letter(void **state)
+{
+    struct crew crew;
+    open_crew(&crew, *state, true, 0);
+    OK(walrus_cursor_dead_letter(crew.workers[0], 1, "dead", &failure));
+    at_next_sync(&crew, begin_export);
+    OK(walrus_cursor_dead_letter(crew.workers[1], 2, "dead", &failure));
+    pthread_join(crew.threads[0], NULL);
+    at_next_sync(&crew, begin_export);
+    acknowledge(crew.workers[2], 3, 1);
+    pthread_join(crew.threads[0], NULL);
+    close_crew(&crew);
+}
+
 /* ---- during the sync ---- */
 
 static void look_and_take(struct crew *crew)
@@ -367,6 +397,7 @@ int main(void)
         LOG_TEST(a_refused_acknowledgement_does_not_fail_the_others),
         LOG_TEST(threads_that_come_during_a_sync_share_the_next),
         LOG_TEST(a_move_of_the_cursor_waits_for_the_round),
+        LOG_TEST(an_export_waits_for_a_round_and_for_a_dead_letter),
         LOG_TEST(jobs_are_unfinished_and_unavailable_during_the_sync),
         LOG_TEST(takes_go_on_while_a_delivery_count_is_synced),
         LOG_TEST(a_failure_fails_the_whole_round),

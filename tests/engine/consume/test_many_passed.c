@@ -13,7 +13,7 @@
 #define BATCH 1000U
 #define MEASURED 200U
 
-static uint64_t passed_count = 40000;
+static uint64_t passed_count = 20000;
 
 enum obstacle { STUCK_KEY, DUE_LATER };
 

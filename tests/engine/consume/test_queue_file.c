@@ -93,6 +93,23 @@ static void memory_and_disk_grow_with_the_gaps(void **state)
     close_jobs(temp, jobs);
 }
 
+/* A take under a limit syncs its count without the lock, so another call can compact the file in between. */
+static void no_sync_succeeds_after_a_compaction_whose_name_is_not_durable(void **state)
+{
+    struct temp_log *temp = *state;
+    struct jobs jobs = open_jobs(temp, 2000);
+    enum walrus_code code = WALRUS_OK;
+    OK(walrus_topic_sync(jobs.topic, &failure));
+    take_job(jobs.cursor, &no_settings, 0, 1);
+    take_expect(jobs.cursor, 1999, 0, 1, 1999);
+    memory_disk_fail(temp->disk, MEMORY_DISK_SYNC_DIRECTORY, 1, EIO, MEMORY_FAULT_ONCE);
+    for (uint64_t job = 1; code == WALRUS_OK; job++)
+        code = walrus_cursor_acknowledge(jobs.cursor, job, 1, NULL);
+    assert_int_equal(code, WALRUS_E_IO);
+    FAILS(WALRUS_E_IO, queue_file_sync(&log_groups(temp->log)->queue, &failure));
+    close_jobs(temp, cut_power(temp, jobs));
+}
+
 /* Leaves entries 1, 3 and 5 of 6 acknowledged, in three records. */
 static void make_gaps(struct jobs jobs)
 {
@@ -302,6 +319,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         LOG_TEST(consuming_in_order_needs_no_file),
         LOG_TEST(memory_and_disk_grow_with_the_gaps),
+        LOG_TEST(no_sync_succeeds_after_a_compaction_whose_name_is_not_durable),
         LOG_TEST(damage_is_reported_and_only_repeats_entries),
         LOG_TEST(counts_do_not_pass_to_other_entries),
         LOG_TEST(a_kept_entry_that_is_given_back_survives),
