@@ -25,7 +25,11 @@ static enum walrus_code read_run(struct service_topic *topic, struct walrus_posi
         if (code != WALRUS_OK || offset >= info.next_offset) {
             return code;
         }
-        uint64_t data = service_stream_after(topic, offset > info.first_offset ? offset : info.first_offset, 0);
+        uint64_t data = 0;
+        code = service_stream_after(topic, offset > info.first_offset ? offset : info.first_offset, 0, &data, error);
+        if (code != WALRUS_OK) {
+            return code;
+        }
         if (data > offset) {
             *got = data - offset < size ? (size_t)(data - offset) : size;
             *position = (struct walrus_position){0};

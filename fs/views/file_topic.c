@@ -38,11 +38,12 @@ static int find_rest(const struct fs *fs, const struct open_file *file, uint64_t
 {
     struct walrus_topic_info info;
     struct walrus_error error;
-    if (service_topic_info(file->topic, &info, &error) != WALRUS_OK) {
+    uint64_t gone_bytes = 0;
+    if (service_topic_info(file->topic, &info, &error) != WALRUS_OK ||
+        service_stream_gone(file->topic, file->base_offset, info.next_offset, &gone_bytes, &error) != WALRUS_OK) {
         return fs_errno(fs, &error);
     }
-    uint64_t size = info.next_offset - file->base_offset - skipped_bytes_of(file) -
-                    service_stream_gone(file->topic, file->base_offset, info.next_offset);
+    uint64_t size = info.next_offset - file->base_offset - skipped_bytes_of(file) - gone_bytes;
     *rest = (struct file_rest){.bytes = offset < size ? size - offset : 0, .deleted = info.deleted};
     rest->fresh = rest->bytes > 0 && realtime_ns() - info.appended_ns < FRESH_NS;
     return 0;
@@ -72,25 +73,26 @@ static void note_read(struct open_file *file, uint64_t end, bool saw_end)
 }
 
 /* Where a byte of the file stands in the stream. What a repair has given up is not in the file. */
-static uint64_t stream_offset_of(const struct open_file *file, uint64_t file_offset)
+static enum walrus_code find_stream_offset(const struct open_file *file, uint64_t file_offset, uint64_t *offset,
+                                           struct walrus_error *error)
 {
-    return service_stream_after(file->topic, file->base_offset, skipped_bytes_of(file) + file_offset);
+    return service_stream_after(file->topic, file->base_offset, skipped_bytes_of(file) + file_offset, offset, error);
 }
 
 /*
- * Trimming or retention has overtaken the reader: from this place of the file on it sees what is left, as if the bytes
+ * Trimming or retention has overtaken the reader: from this stream offset on it sees what is left, as if the bytes
  * that are gone had not been between. The size stays, so a reader that goes by it comes to an early end, and none to
- * zeros or a hole. False: it is not that.
+ * zeros or a hole. False: it is not that, or a query has failed and has replaced `error`.
  */
-static bool skip_what_is_gone(struct open_file *file, uint64_t file_offset)
+static bool skip_what_is_gone(struct open_file *file, uint64_t offset, struct walrus_error *error)
 {
     struct walrus_topic_info info;
-    uint64_t offset = stream_offset_of(file, file_offset);
-    if (service_topic_info(file->topic, &info, NULL) != WALRUS_OK || offset >= info.first_offset) {
+    uint64_t gone_bytes = 0;
+    if (service_topic_info(file->topic, &info, error) != WALRUS_OK || offset >= info.first_offset ||
+        service_stream_gone(file->topic, offset, info.first_offset, &gone_bytes, error) != WALRUS_OK) {
         return false;
     }
-    file->replay->skipped_bytes +=
-        info.first_offset - offset - service_stream_gone(file->topic, offset, info.first_offset);
+    file->replay->skipped_bytes += info.first_offset - offset - gone_bytes;
     file->replay->position = (struct walrus_position){0};
     return true;
 }
@@ -151,9 +153,13 @@ int file_topic_read_locked(const struct fs *fs, struct open_file *file, uint64_t
         file->replay->framing = info.settings.framing;
         file->replay->knows_framing = info.next_sequence > 0;
     }
+    uint64_t stream_offset = 0;
     do {
-        code = read_once(file, stream_offset_of(file, offset), buffer, size, cached, got, &error);
-    } while (code == WALRUS_E_RANGE && skip_what_is_gone(file, offset));
+        code = find_stream_offset(file, offset, &stream_offset, &error);
+        if (code == WALRUS_OK) {
+            code = read_once(file, stream_offset, buffer, size, cached, got, &error);
+        }
+    } while (code == WALRUS_E_RANGE && skip_what_is_gone(file, stream_offset, &error));
     if (code == WALRUS_E_WOULD_BLOCK) {
         return EAGAIN;
     }
@@ -333,15 +339,18 @@ bool file_topic_punch(struct request *request, bool may_wait)
     if (!may_wait) {
         return false;
     }
-    uint64_t start = service_stream_after(file->topic, file->base_offset, (uint64_t)request->offset);
+    uint64_t start = 0;
+    uint64_t end = 0;
     int status = 0;
-    if (service_topic_info(file->topic, &info, &error) != WALRUS_OK) {
+    if (service_stream_after(file->topic, file->base_offset, (uint64_t)request->offset, &start, &error) != WALRUS_OK ||
+        service_stream_after(file->topic, start, request->size, &end, &error) != WALRUS_OK ||
+        service_topic_info(file->topic, &info, &error) != WALRUS_OK) {
         status = fs_errno(request->fs, &error);
     } else if (start > info.first_offset) {
         status = refusal(request, NULL, EOPNOTSUPP,
                          "cannot punch a hole in the middle: only the oldest entries can be freed; start at offset 0");
     } else {
-        status = trim_before(request->fs, file->topic, service_stream_after(file->topic, start, request->size));
+        status = trim_before(request->fs, file->topic, end);
     }
     fuse_reply_err(request->req, status);
     return true;

@@ -230,8 +230,10 @@ enum walrus_code service_read_stream(struct service_topic *topic, struct walrus_
 enum walrus_code service_read_stream_cached(struct service_topic *topic, struct walrus_position *position,
                                             uint64_t offset, void *buffer, size_t size, size_t *got,
                                             struct walrus_error *error);
-uint64_t service_stream_after(const struct service_topic *topic, uint64_t offset, uint64_t bytes);
-uint64_t service_stream_gone(const struct service_topic *topic, uint64_t from, uint64_t to);
+enum walrus_code service_stream_after(struct service_topic *topic, uint64_t offset, uint64_t bytes, uint64_t *after,
+                                      struct walrus_error *error);
+enum walrus_code service_stream_gone(struct service_topic *topic, uint64_t from, uint64_t to, uint64_t *bytes,
+                                     struct walrus_error *error);
 
 /* ---- groups ------------------------------------------------------------------------------------------------------ */
 

@@ -259,23 +259,18 @@ enum walrus_code service_read_stream_cached(struct service_topic *topic, struct 
     return service_query(topic->service, &read, error);
 }
 
-/* These queries cannot fail. If a daemon cannot be asked, the answer is that for a topic without repairs. */
-static uint64_t ask_stream(const struct service_topic *topic, enum query_kind kind, uint64_t start, uint64_t count,
-                           uint64_t unrepaired)
+enum walrus_code service_stream_after(struct service_topic *topic, uint64_t offset, uint64_t bytes, uint64_t *after,
+                                      struct walrus_error *error)
 {
-    uint64_t answer = 0;
-    struct query query = {kind, .topic = (struct service_topic *)topic, .start = start, .count = count, .row = &answer};
-    return service_query(topic->service, &query, NULL) == WALRUS_OK ? answer : unrepaired;
+    struct query query = {QUERY_STREAM_AFTER, .topic = topic, .start = offset, .count = bytes, .row = after};
+    return service_query(topic->service, &query, error);
 }
 
-uint64_t service_stream_after(const struct service_topic *topic, uint64_t offset, uint64_t bytes)
+enum walrus_code service_stream_gone(struct service_topic *topic, uint64_t from, uint64_t to, uint64_t *bytes,
+                                     struct walrus_error *error)
 {
-    return ask_stream(topic, QUERY_STREAM_AFTER, offset, bytes, offset + bytes);
-}
-
-uint64_t service_stream_gone(const struct service_topic *topic, uint64_t from, uint64_t to)
-{
-    return ask_stream(topic, QUERY_STREAM_GONE, from, to, 0);
+    struct query query = {QUERY_STREAM_GONE, .topic = topic, .start = from, .count = to, .row = bytes};
+    return service_query(topic->service, &query, error);
 }
 
 /* ---- cursors ----------------------------------------------------------------------------------------------------- */

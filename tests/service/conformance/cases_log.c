@@ -188,8 +188,11 @@ void test_reads(void **state)
     FAILS(WALRUS_E_RANGE, service_read_entries(topic, &position, &two, &entries, &error));
     expect_entries(&entries, "");
     expect_stream(topic, "d\ne\n");
-    assert_int_equal(service_stream_after(topic, 6, 3), 9);
-    assert_int_equal(service_stream_gone(topic, 6, 10), 0);
+    uint64_t answer = 0;
+    OK(service_stream_after(topic, 6, 3, &answer, &error));
+    assert_int_equal(answer, 9);
+    OK(service_stream_gone(topic, 6, 10, &answer, &error));
+    assert_int_equal(answer, 0);
     walrus_entries_free(&entries);
 }
 

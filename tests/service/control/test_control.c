@@ -26,6 +26,7 @@
 #include <cmocka.h>
 
 #include "control_rig.h"
+#include "service/control/remote.h"
 #include "service/request/handles.h"
 
 /* ---- clients that behave ----------------------------------------------------------------------------------------- */
@@ -330,6 +331,23 @@ static void a_client_that_never_reads_holds_nobody_up(void **state)
     buffer_free(&request);
 }
 
+/* A guess would be wrong for a repaired topic. */
+static void no_offset_is_guessed_without_the_daemon(void **state)
+{
+    (void)state;
+    const struct walrus_options options = rig_log_options();
+    struct service *service = NULL;
+    struct service_topic *topic = NULL;
+    uint64_t answer = 0;
+    assert_int_equal(service_open_served(&options, &service, NULL), WALRUS_OK);
+    assert_int_equal(service_topic_open(service, "t", WALRUS_CREATE, NULL, &topic, NULL), WALRUS_OK);
+    control_server_stop(&rig_server);
+    assert_int_not_equal(service_stream_after(topic, 0, 1, &answer, NULL), WALRUS_OK);
+    assert_int_not_equal(service_stream_gone(topic, 0, 1, &answer, NULL), WALRUS_OK);
+    service_topic_close(topic);
+    (void)service_close(service, NULL);
+}
+
 static void *stop_server(void *argument)
 {
     control_server_stop(argument);
@@ -575,6 +593,7 @@ int main(void)
         SERVED(what_is_no_request_ends_the_connection),
         SERVED(promises_cost_nothing),
         SERVED(a_client_that_never_reads_holds_nobody_up),
+        SERVED(no_offset_is_guessed_without_the_daemon),
         SERVED(the_last_request_is_answered),
         SERVED(a_new_client_finishes_before_the_daemon_stops),
         SERVED(there_is_an_end_to_clients),
