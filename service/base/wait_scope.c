@@ -6,6 +6,7 @@
 #include "service/base/invariant.h"
 
 static _Thread_local struct wait_scope *thread_scope;
+static _Atomic uint64_t last_timeout_ms;
 
 struct wait_scope *wait_scope_enter(struct wait_scope *scope)
 {
@@ -19,6 +20,11 @@ struct wait_scope *wait_scope_current(void)
     return thread_scope;
 }
 
+void wait_scope_note_timeout(void)
+{
+    last_timeout_ms = monotonic_ms();
+}
+
 /* ThreadSanitizer does not know the lock calls that take the monotonic clock. */
 static struct timespec next_look(void)
 {
@@ -28,7 +34,7 @@ static struct timespec next_look(void)
 /* The time before the lock does not count: a read may have waited for an entry for hours. */
 static int reason_to_stop(struct wait_scope *scope, uint64_t since_ms)
 {
-    if (scope->timeout_ms != 0 && monotonic_ms() >= since_ms + scope->timeout_ms)
+    if (scope->timeout_ms != 0 && monotonic_ms() >= since_ms + scope->timeout_ms && last_timeout_ms >= since_ms)
         return ETIMEDOUT;
     return scope->gives_up != NULL ? scope->gives_up(scope, 0) : 0;
 }

@@ -12,12 +12,13 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#define WAIT_LOOK_MS 100U   /* a wait asks this often whether it must end */
-#define WAIT_SPARE_MS 1000U /* a node that owes an answer for this long is not worth an optional wait */
+#define WAIT_LOOK_MS 100U      /* a wait asks this often whether it must end */
+#define WAIT_SPARE_MS 1000U    /* a node that owes an answer for this long is not worth an optional wait */
+#define WAIT_FAILOVER_MS 4000U /* a longer silence is no ordinary failover: a silent node is left after 3 s */
 
 struct wait_scope {
     uint64_t began_ms;   /* a node's silence counts from here at the earliest, on the monotonic clock */
-    uint64_t timeout_ms; /* of each wait for a lock; 0: none. A client has its own */
+    uint64_t timeout_ms; /* of each wait for a lock, see wait_scope_note_timeout(); 0: none. A client has its own */
     /*
      * Returns 0, or the errno that ends the wait. `silent_ms` is how long the node has owed an answer. ESTALE means
      * that the whole request will be repeated, so it does not count once a change was sent. May be NULL.
@@ -37,6 +38,12 @@ struct wait_scope *wait_scope_current(void);
 /* These return 0 with the lock, or the errno with which the thread's scope has ended the wait. */
 int wait_scope_lock(pthread_mutex_t *mutex);
 int wait_scope_lock_to_read(pthread_rwlock_t *lock);
+
+/*
+ * A wait for a node has timed out. Only the waits for a lock that are under way at such a moment can time out too. The
+ * others merely queue behind calls that get their answers.
+ */
+void wait_scope_note_timeout(void);
 
 /* Until wait_optional_end(), the thread's waits are optional. It need not be in a scope. */
 struct wait_optional {

@@ -233,6 +233,8 @@ static enum walrus_code await_locked(struct client *client, struct call *call, s
             reason = reason_to_stop_locked(client, call, monotonic_ms() - began_ms);
     }
     count_round_trip(client->config.family, call);
+    if (!call->is_done && has_timed_out(client, scope, monotonic_ms() - began_ms))
+        wait_scope_note_timeout();
     if (scope != NULL && call->serial != 0)
         scope->has_sent_change = true;
     return call->is_done ? WALRUS_OK : give_up_locked(client, call, reason, error);

@@ -1,0 +1,64 @@
+/* When a wait for a lock ends. */
+#include <errno.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+
+#include <cmocka.h>
+
+#include "service/base/wait_scope.h"
+
+static pthread_mutex_t mutex = PTHREAD_MUTEX_INITIALIZER;
+static unsigned look_count;
+
+static int is_interrupted_at_last(struct wait_scope *scope, uint64_t silent_ms)
+{
+    (void)scope;
+    (void)silent_ms;
+    return ++look_count == 3 ? EINTR : 0;
+}
+
+static int sees_holder_time_out(struct wait_scope *scope, uint64_t silent_ms)
+{
+    wait_scope_note_timeout();
+    return is_interrupted_at_last(scope, silent_ms);
+}
+
+struct waiter {
+    struct wait_scope scope;
+    int status;
+};
+
+static void *wait_for_lock(void *argument)
+{
+    struct waiter *waiter = argument;
+    (void)wait_scope_enter(&waiter->scope);
+    waiter->status = wait_scope_lock(&mutex);
+    return NULL;
+}
+
+static int wait_in_vain(int (*gives_up)(struct wait_scope *scope, uint64_t silent_ms))
+{
+    struct waiter waiter = {.scope = {.timeout_ms = 1, .gives_up = gives_up}};
+    pthread_t thread;
+    look_count = 0;
+    pthread_mutex_lock(&mutex);
+    assert_int_equal(pthread_create(&thread, NULL, wait_for_lock, &waiter), 0);
+    pthread_join(thread, NULL);
+    pthread_mutex_unlock(&mutex);
+    return waiter.status;
+}
+
+static void test_a_lock_times_out_only_with_a_node(void **state)
+{
+    (void)state;
+    assert_int_equal(wait_in_vain(is_interrupted_at_last), EINTR);
+    assert_int_equal(wait_in_vain(sees_holder_time_out), ETIMEDOUT);
+    assert_int_equal(wait_in_vain(is_interrupted_at_last), EINTR);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {cmocka_unit_test(test_a_lock_times_out_only_with_a_node)};
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
