@@ -67,7 +67,7 @@ static int check_options(const struct fs_options *options)
         return EX_USAGE;
     }
     remote.timeout_ms = timeout_ns / 1000000 + (timeout_ns % 1000000 != 0);
-    requester_set_timeout(remote.timeout_ms);
+    requester_set_remote(remote.timeout_ms);
     return 0;
 }
 

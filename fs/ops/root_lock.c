@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include <linux/fuse.h>
 
@@ -11,9 +12,10 @@
 #include "fs/views/attributes.h"
 #include "service/base/clock.h"
 
-#define FAILOVER_MS 4000U /* a silent node is left after three seconds */
-#define SILENCE_MS 500U   /* enough if other shards answer meanwhile */
-#define RETURN_MS 2000U   /* for a caller to get from one request of its call to the next */
+#define SILENCE_MS 500U  /* enough if a blocked caller has a signal, or if the holder is no mkdir */
+#define RETURN_MS 2000U  /* for a visitor to reach the lock */
+#define RETRY_MS 5000U   /* for a caller that has given way to send its next request */
+#define QUEUE_MS 600000U /* the same if it first needs the lock, which others may keep for long on a slow link */
 #define VISITOR_COUNT 512U
 #define RETRY_COUNT 256U
 #define CACHED_COUNT 4096U
@@ -23,7 +25,6 @@
 struct visitor {
     pid_t thread_id; /* 0: the slot is free */
     uint64_t came_ms;
-    bool saw_node;
     bool was_asleep; /* at the last look */
 };
 
@@ -38,19 +39,19 @@ struct retry {
     pid_t thread_id;
     enum retry_stage stage;
     uint64_t began_ms;
-    uint64_t seen_ms;
+    uint64_t kept_until_ms;
     char name[WALRUS_NAME_COMPONENT_MAX + 1];
 };
 
 struct blocked_callers {
     bool exist;
     bool one_has_signal;
-    bool one_saw_node;
 };
 
 /* A daemon has one mount. */
 static struct root_lock {
     _Atomic uint64_t watched_until_ms;     /* until then, the kernel does not cache the root's attributes */
+    _Atomic uint64_t retries_until_ms;     /* after that, `retries` is empty */
     _Atomic uint64_t cached[CACHED_COUNT]; /* by the hash of a name: the node that the kernel last got for it */
     pthread_mutex_t mutex;                 /* guards the rest, and the flags of holders */
     unsigned stuck_count;                  /* of holders that do not revalidate */
@@ -64,6 +65,11 @@ static struct root_lock {
 static bool is_watched(void)
 {
     return monotonic_ms() < root.watched_until_ms;
+}
+
+static bool may_know_caller(void)
+{
+    return is_watched() || monotonic_ms() <= root.retries_until_ms;
 }
 
 static bool applies(const struct request *request)
@@ -89,7 +95,6 @@ static void look_at_locked(struct visitor *visitor, uint64_t now_ms)
     if (is_asleep && visitor->was_asleep) {
         root.blocked.exist = true;
         root.blocked.one_has_signal = root.blocked.one_has_signal || state.must_end;
-        root.blocked.one_saw_node = root.blocked.one_saw_node || visitor->saw_node;
     }
     if (!is_asleep && !visitor->was_asleep && now_ms > visitor->came_ms + RETURN_MS) {
         visitor->thread_id = 0;
@@ -126,7 +131,7 @@ bool root_lock_admit(const struct request *request, bool is_fresh)
     for (unsigned tried = 0; tried < VISITOR_COUNT && root.visitors[root.next_visitor].thread_id != 0; tried++) {
         root.next_visitor = (root.next_visitor + 1) % VISITOR_COUNT;
     }
-    root.visitors[root.next_visitor] = (struct visitor){request->requester.thread_id, monotonic_ms(), is_fresh, false};
+    root.visitors[root.next_visitor] = (struct visitor){request->requester.thread_id, monotonic_ms(), false};
     root.next_visitor = (root.next_visitor + 1) % VISITOR_COUNT;
     pthread_mutex_unlock(&root.mutex);
     return false;
@@ -140,7 +145,7 @@ static struct retry *find_retry_locked(pid_t thread_id)
     uint64_t now_ms = monotonic_ms();
     for (unsigned i = 0; i < RETRY_COUNT; i++) {
         struct retry *retry = &root.retries[i];
-        if (now_ms > retry->seen_ms + RETURN_MS) {
+        if (now_ms > retry->kept_until_ms) {
             retry->thread_id = 0;
         }
         if (retry->thread_id == thread_id) {
@@ -150,13 +155,15 @@ static struct retry *find_retry_locked(pid_t thread_id)
     return NULL;
 }
 
-static bool keep_retry_locked(const struct request *request, enum retry_stage stage, const char *name)
+static bool keep_retry_locked(const struct request *request, enum retry_stage stage, const char *name, uint64_t kept_ms)
 {
+    const uint64_t until_ms = monotonic_ms() + kept_ms;
     struct retry *retry = find_retry_locked(request->requester.thread_id);
     if (retry == NULL && (retry = find_retry_locked(0)) == NULL) {
         return false;
     }
-    *retry = (struct retry){request->requester.thread_id, stage, wait_scope_current()->began_ms, monotonic_ms(), ""};
+    *retry = (struct retry){request->requester.thread_id, stage, wait_scope_current()->began_ms, until_ms, ""};
+    root.retries_until_ms = MAX(root.retries_until_ms, until_ms);
     (void)snprintf(retry->name, sizeof retry->name, "%s", name);
     return true;
 }
@@ -169,8 +176,7 @@ static bool must_give_way_locked(const struct root_holder *holder, uint64_t sile
     }
     const struct blocked_callers blocked = find_blocked_locked();
     bool is_no_mkdir = holder->request->opcode == FUSE_CREATE;
-    return blocked.exist && (blocked.one_has_signal || silent_ms >= FAILOVER_MS ||
-                             (silent_ms >= SILENCE_MS && (blocked.one_saw_node || is_no_mkdir)));
+    return blocked.exist && silent_ms >= (blocked.one_has_signal || is_no_mkdir ? SILENCE_MS : WAIT_FAILOVER_MS);
 }
 
 static bool gives_way(void *context, uint64_t silent_ms)
@@ -188,7 +194,7 @@ static bool gives_way(void *context, uint64_t silent_ms)
     }
     if (!holder->has_given_way && !wait_scope_current()->has_sent_change && must_give_way_locked(holder, silent_ms)) {
         holder->has_given_way =
-            keep_retry_locked(request, holder->revalidates ? RETRY_LOOKS_UP : RETRY_WALKS, request->name);
+            keep_retry_locked(request, holder->revalidates ? RETRY_LOOKS_UP : RETRY_WALKS, request->name, RETRY_MS);
     }
     bool has_given_way = holder->has_given_way;
     pthread_mutex_unlock(&root.mutex);
@@ -225,7 +231,7 @@ void root_lock_begin(struct root_holder *holder, struct request *request)
     *holder = (struct root_holder){.request = request, .revalidates = is_cached(request, cached & ~DIRECTORY_BIT)};
     /* The kernel would take a directory away from the processes that are in it. */
     holder->may_give_way = !holder->revalidates || (cached & DIRECTORY_BIT) == 0;
-    if (is_watched()) {
+    if (may_know_caller()) {
         pthread_mutex_lock(&root.mutex);
         forget_visitor_locked(request->requester.thread_id);
         struct retry *retry = find_retry_locked(request->requester.thread_id);
@@ -260,7 +266,7 @@ void root_lock_end(struct root_holder *holder, int status)
     bool creation_may_follow = status == ENOENT && holder->is_second_try;
     if (creation_may_follow || (holder->has_given_way && status == ESTALE)) {
         enum retry_stage stage = holder->revalidates ? RETRY_LOOKS_UP : RETRY_WALKS;
-        (void)keep_retry_locked(request, creation_may_follow ? RETRY_IS_SPENT : stage, request->name);
+        (void)keep_retry_locked(request, creation_may_follow ? RETRY_IS_SPENT : stage, request->name, RETRY_MS);
         root.watched_until_ms = monotonic_ms() + RETURN_MS;
     } else if (retry != NULL) {
         retry->thread_id = 0;
@@ -274,7 +280,7 @@ int root_lock_resume(struct request *request)
     char joined[WALRUS_NAME_MAX + 1];
     struct node_place place;
     struct stat st;
-    if (!applies(request) || !is_watched()) {
+    if (!applies(request) || !may_know_caller()) {
         return 0;
     }
     pthread_mutex_lock(&root.mutex);
@@ -295,7 +301,7 @@ int root_lock_resume(struct request *request)
         return status;
     }
     pthread_mutex_lock(&root.mutex);
-    (void)keep_retry_locked(request, RETRY_IS_SPENT, own.name);
+    (void)keep_retry_locked(request, RETRY_IS_SPENT, own.name, QUEUE_MS);
     root.watched_until_ms = monotonic_ms() + RETURN_MS;
     pthread_mutex_unlock(&root.mutex);
     return 0;

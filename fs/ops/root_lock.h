@@ -7,7 +7,7 @@
  * directory, which holds no lock, and the call goes on waiting there.
  *
  * The kernel does not repeat the lookup of a mkdir, and the daemon cannot tell that one from others. So a request gives
- * way only if it must: a caller is seen to be blocked, and has a signal or cannot expect a quick failover.
+ * way only if it must: a caller is seen to be blocked, and has a signal or has waited for longer than a failover.
  */
 #ifndef WALRUSFS_ROOT_LOCK_H
 #define WALRUSFS_ROOT_LOCK_H

@@ -17,6 +17,7 @@
     (BIT(SIGHUP) | BIT(SIGINT) | BIT(SIGQUIT) | BIT(SIGABRT) | BIT(SIGKILL) | BIT(SIGALRM) | BIT(SIGTERM))
 
 static uint64_t scope_timeout_ms;
+static uint64_t signal_silence_ms = WAIT_FAILOVER_MS;
 static _Atomic uint64_t interrupts[INTERRUPTS_KEPT];
 static atomic_uint interrupt_count;
 
@@ -98,7 +99,7 @@ static int gives_up(struct wait_scope *waits, uint64_t silent_ms)
 {
     const struct requester_scope *scope = (struct requester_scope *)waits;
     (void)workers_relieve();
-    int status = requester_interruption(&scope->requester);
+    int status = silent_ms >= signal_silence_ms ? requester_interruption(&scope->requester) : 0;
     return status == 0 && scope->gives_way != NULL && scope->gives_way(scope->context, silent_ms) ? ESTALE : status;
 }
 
@@ -109,9 +110,10 @@ void requester_offer_way(bool (*gives_way)(void *context, uint64_t silent_ms), v
     scope->context = context;
 }
 
-void requester_set_timeout(uint64_t timeout_ms)
+void requester_set_remote(uint64_t timeout_ms)
 {
     scope_timeout_ms = timeout_ms;
+    signal_silence_ms = 0;
 }
 
 void requester_enter(struct requester_scope *scope, struct requester requester)

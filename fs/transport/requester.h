@@ -29,8 +29,11 @@ struct requester_state {
     bool is_uninterruptible; /* it sleeps, as it does for a lock in the kernel */
 };
 
-/* Sets the timeout of all later scopes; 0: none. Call it before any thread starts. */
-void requester_set_timeout(uint64_t timeout_ms);
+/*
+ * The mount is remote: scopes get this timeout (0: none), and a signal ends any wait. On a node's own mount, it ends
+ * one only if a shard is silent for longer than a failover. Call it before any thread starts.
+ */
+void requester_set_remote(uint64_t timeout_ms);
 
 /* This thread works for `requester` until requester_leave(). */
 void requester_enter(struct requester_scope *scope, struct requester requester);
