@@ -204,8 +204,7 @@ static enum walrus_code take_by_rules(struct fs *fs, struct open_file *file, str
             return code;
         }
         entries->count = 0;
-        code = consumer_settle(consumer, CONSUMER_RELEASE, NULL, &(struct consumer_tally){0}, error);
-        file->consuming->owes_nack = code != WALRUS_OK; /* no ack may cover an entry that the reader has not seen */
+        code = consumer_release_unseen(consumer, error);
     }
     if (code == WALRUS_OK) {
         code = read_rules(fs, file, rules, error);

@@ -150,6 +150,12 @@ enum walrus_code consumer_settle(struct consumer *consumer, enum consumer_outcom
                                  struct walrus_error *error);
 
 /*
+ * Releases the unsettled entries, which the consumer's user has not seen. After a failure they may stay held until the
+ * consumer closes, as after a failed take, but no later settling covers them.
+ */
+enum walrus_code consumer_release_unseen(struct consumer *consumer, struct walrus_error *error);
+
+/*
  * Lets the acknowledgement of the unsettled entries share a sync or a commit with others, and never waits. After true, the
  * consumer's next call must be consumer_settle() with CONSUMER_ACKNOWLEDGE, which gives the outcome.
  */

@@ -237,6 +237,13 @@ bool consumer_has_unsettled(const struct consumer *consumer)
     return consumer->unsettled.count > 0 || consumer->lost_count > 0;
 }
 
+enum walrus_code consumer_release_unseen(struct consumer *consumer, struct walrus_error *error)
+{
+    enum walrus_code code = consumer_settle(consumer, CONSUMER_RELEASE, NULL, &(struct consumer_tally){0}, error);
+    sequence_runs_drop(&consumer->unsettled, consumer->unsettled.count);
+    return code;
+}
+
 bool consumer_start_acknowledging(struct consumer *consumer)
 {
     const struct sequence_runs *runs = &consumer->unsettled;
