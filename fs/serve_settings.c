@@ -113,9 +113,9 @@ static enum walrus_code read_seeds(const struct fs_options *options, struct clus
 
 static void warn_of_cluster_flags(const struct fs_options *options)
 {
-    static const char *const flags[] = {"raft-host",     "raft-port",     "raft-advertise-host", "election-timeout",
-                                        "write-timeout", "claim-timeout", "raft-log-bytes",      "scrub-interval",
-                                        "zone",          "move-rate"};
+    static const char *const flags[] = {"raft-host",        "raft-port",     "raft-advertise-host",
+                                        "election-timeout", "write-timeout", "raft-log-bytes",
+                                        "scrub-interval",   "zone",          "move-rate"};
     for (size_t i = 0; i < sizeof flags / sizeof flags[0]; i++) {
         if (options_extra(options, flags[i]) != NULL)
             say(SAY_WARN, "ignoring --%s: without --node-id, this server is not part of a cluster", flags[i]);
