@@ -14,7 +14,7 @@ foreach name, classes : {'round trips': ['Counts', 'Spread'], 'reading ahead': [
 endforeach
 
 foreach name, suite : {'Dead': 'fs', 'Behind': 'fs', 'Refused': 'fs', 'Stopped': 'long', 'Unreachable': 'long',
-                       'Shards': 'long'}
+                       'Distant': 'long', 'Shards': 'long'}
   test('remote outage ' + name.to_lower(), python, args: [files('test_outage.py'), name], env: client_environment,
     depends: [walrusfs, walrus_tool] + node_libraries, suite: suite, timeout: 300)
 endforeach

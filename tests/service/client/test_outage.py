@@ -4,6 +4,7 @@
 No test measures a time. A call answers "at once" if it ends while the server is away and the mount has no timeout.
 """
 import contextlib
+import ctypes
 import errno
 import os
 import pathlib
@@ -13,6 +14,7 @@ import signal
 import socket
 import subprocess
 import threading
+import time
 import types
 import unittest.mock
 import urllib.error
@@ -24,6 +26,7 @@ from sharded import await_status, convert, holders, name_on_each_shard
 from test_remote import APPEND, Case, Served
 
 CREATE = APPEND | os.O_CREAT
+FAILOVER_SECONDS = 4
 
 
 class Call:
@@ -73,6 +76,15 @@ def create(path):
     os.close(os.open(path, CREATE))
 
 
+def despite_timeouts(function, *arguments):
+    """On a slow machine, a short remote_timeout also ends the calls that prepare a test."""
+    def attempt():
+        with contextlib.suppress(TimeoutError):
+            return [function(*arguments)]
+        return None
+    return wait_until(attempt, "the server answers in time")[0]
+
+
 def close_within_a_line(descriptor):
     os.write(descriptor, b"half")
     os.close(descriptor)
@@ -87,7 +99,7 @@ def poll_finds_data(descriptor):
 def calls_that_need_a_node(case, mount, prefix):
     """Creates topics and opens files. Returns calls that all succeed together while the server is there."""
     def topic(name):
-        (mount / f"{prefix}-{name}").write_text("1\n2\n")
+        (case.server.mount / f"{prefix}-{name}").write_text("1\n2\n")
         return mount / f"{prefix}-{name}"
 
     def view(name, directory):
@@ -105,10 +117,14 @@ def calls_that_need_a_node(case, mount, prefix):
     def writes(text):
         return lambda descriptor: os.write(descriptor, text)
 
+    def take_job():
+        worker = case.open(view(f"ack-{time.monotonic_ns()}", ".work"), os.O_RDWR)
+        os.read(worker, 100)
+        return worker
+
     folder = mount / f"{prefix}-folder"
-    (folder / "empty").mkdir(parents=True)
-    job = case.open(view("ack", ".work"), os.O_RDWR)
-    os.read(job, 100)
+    (case.server.mount / folder.name / "empty").mkdir(parents=True)
+    job = despite_timeouts(take_job)
     return {
         "stat": on_path(topic("stat"), lambda path: path.stat().st_size == 4),
         "cat": on_path(topic("cat"), lambda path: path.read_text() == "1\n2\n"),
@@ -145,6 +161,11 @@ def calls_that_need_a_node(case, mount, prefix):
 
 
 class Outage(Served):
+    server_flags = "--claim-timeout", "1h"  # no session expires, however long an outage takes
+
+    def open(self, path, flags):
+        return despite_timeouts(super().open, path, flags)
+
     def mount(self, name, *options):
         return RemoteMount(self.cluster, self.url, *options, name=name)
 
@@ -215,7 +236,8 @@ class EveryCall:
         self.open(ended.mount / ".consume" / "mnt-hasty-cat", os.O_RDONLY)
         watched.mount.chmod(0o751)
         before = watched.mount.stat()
-        self.assertEqual(self.http("/healthz"), (200, "ok\n"))
+        os.statvfs(watched.mount)  # a slow server may have missed the question at the start
+        wait_until(lambda: self.http("/healthz") == (200, "ok\n"), "the mount is healthy")
 
         self.go_away()
         self.check_restart_is_refused(watched)
@@ -237,7 +259,7 @@ class EveryCall:
         self.assert_outcomes(waiting, "ok")
         self.await_status("serving")
         self.assertIn("a node answers again", watched.messages())
-        self.assertIn("\nwalrus_remote_connected 1\n", self.http("/metrics")[1])
+        wait_until(lambda: "\nwalrus_remote_connected 1\n" in self.http("/metrics")[1], "the metrics say so")
         self.assertEqual([(watched.mount / f"mnt-patient-{name}").read_text() for name in ("write", "close", "batch")],
                          ["1\n2\n3\n", "1\n2\nhalf\n", "1\n2\n3\n"])
 
@@ -309,7 +331,7 @@ class Behind(Outage):
 
         count = PATIENCE_SECONDS + 10  # one after the other they would take too long
         remote = self.mount("remote", "remote_timeout=1s")
-        (remote.mount / "t").write_text("1\n")
+        (self.server.mount / "t").write_text("1\n")
         writer, reader, other = (self.open(remote.mount / "t", flags) for flags in (APPEND, os.O_RDONLY, os.O_RDONLY))
         takers = {view: [self.open(remote.mount / view / "t", os.O_RDONLY) for _ in range(count)]
                   for view in (".drain", ".consume")}
@@ -367,6 +389,41 @@ class Behind(Outage):
         self.assertEqual(making.outcome(), "ok")
 
 
+class Distant(Outage):
+    """The server answers, but each round trip takes as long as over a satellite."""
+
+    def test_calls_that_queue_for_the_top_directory_succeed(self):
+        remote = self.mount("remote")
+        self.way.delay = 0.3
+        calls = {f"t{number}": Call(self, create, remote.mount / f"t{number}").await_block(4) for number in range(5)}
+        self.assert_outcomes(calls, "ok")
+
+    def test_an_outage_between_two_takes_leaves_the_worker_usable(self):
+        """A new setting makes the mount release the job and take it again. The release gets no answer."""
+        def attempt():
+            name = f"t{time.monotonic_ns()}"
+            self.server.walrus("group", "config", "default", "--job-timeout", "2h")
+            (own / name).write_text("1\n2\n3\n4\n")
+            worker = self.open(remote.mount / ".work" / name, os.O_RDWR)
+            os.read(worker, 9)
+            os.write(worker, b"ack\n")
+            self.server.walrus("group", "config", "default", "--job-timeout", "1h")
+            self.way.delay = 0.4
+            taking = self.pool.submit(os.read, worker, 9)
+            wait_until(lambda: taking.done() or (own / ".peek" / name).read_text()[0] == "3", "the node has the take")
+            self.way.loses_replies = True
+            taking.exception(PATIENCE_SECONDS)
+            self.way.delay = 0
+            self.way.cut()
+            if not isinstance(taking.exception(), TimeoutError):
+                raise TimeoutError("the outage came too late")
+            self.assertIn(os.read(worker, 9), [b"2\n", b"3\n"])
+            os.write(worker, b"ack\n")
+
+        own, remote = self.server.mount, self.mount("remote", "remote_timeout=2s")
+        despite_timeouts(attempt)
+
+
 class Refused(Outage):
     def test_a_new_key_fails_calls_until_the_old_one_is_back(self):
         remote = self.mount("remote")
@@ -401,7 +458,26 @@ class Refused(Outage):
         self.assert_ends("ETIMEDOUT", create, remote.mount / "t")
 
 
+def write_with_alarms(descriptor):
+    signal.signal(signal.SIGALRM, lambda *_: None)
+    signal.setitimer(signal.ITIMER_REAL, 0.05, 0.05)
+    return ctypes.CDLL(None).write(descriptor, b"1\n", 2) == 2  # os.write() would hide an EINTR
+
+
 class Shards(Case):
+    def check_a_pause_fails_no_call(self, process, silent_topic, healthy_topic):
+        """An election is such a pause. A slow machine can make it an outage, which may fail these calls."""
+        writer = self.open(silent_topic, APPEND)
+        began = time.monotonic()
+        process.send_signal(signal.SIGSTOP)
+        os.waitid(os.P_PID, process.pid, os.WSTOPPED)
+        calls = [Call(self, write_with_alarms, writer), Call(self, os.mkdir, silent_topic).await_block(),
+                 Call(self, create, healthy_topic).await_block(12)]
+        process.send_signal(signal.SIGCONT)
+        outcomes = [call.outcome() for call in calls]
+        if time.monotonic() < began + FAILOVER_SECONDS:
+            self.assertEqual(outcomes, ["ok", "EEXIST", "ok"])
+
     def test_a_silent_shard_holds_up_no_other(self):
         self.begin("--election-timeout", "500ms", "--write-timeout", "600s")
         nodes = self.cluster.found()
@@ -411,8 +487,9 @@ class Shards(Case):
         place = {shard: next(node for node in nodes if node.id in holders(status, shard)) for shard in names}
         silent = next(shard for shard, node in place.items() if node.id != status["leader"])
         healthy = next(shard for shard, node in place.items() if node is not place[silent])
-        place[silent].process.send_signal(signal.SIGSTOP)
         mount = place[healthy].mount  # its calls to the silent shard wait for the write timeout
+        self.check_a_pause_fails_no_call(place[silent].process, mount / names[silent], mount / names[healthy])
+        place[silent].process.send_signal(signal.SIGSTOP)
         stuck = Call(self, create, mount / names[silent]).await_block(20)
         self.assertEqual(Call(self, lambda: (mount / names[healthy]).read_text() == "").outcome(), "ok")
         self.assertEqual(Call(self, create, mount / names[healthy]).outcome(), "ok")

@@ -67,8 +67,10 @@ class Case(unittest.TestCase):
 
 
 class Served(Case):
+    server_flags = ()
+
     def setUp(self):
-        self.begin()
+        self.begin(*self.server_flags)
         self.server = Server(self.cluster, 1, 1)
         self.cluster.nodes.append(self.server)
         self.cluster.callback(self.server.kill)

@@ -26,6 +26,11 @@ def figure(remote, name):
     return int(re.search(rf"^walrus_remote_{name} (\d+)$", text, re.MULTILINE)[1])
 
 
+def hear_pushes(remote):
+    """The reply to a lookup comes after them."""
+    (remote.mount / "missing").exists()
+
+
 def read_rest(descriptor, size=4096):
     return b"".join(iter(lambda: os.read(descriptor, size), b""))
 
@@ -52,14 +57,15 @@ class Counting:
 
     @contextlib.contextmanager
     def at_most(self, limit):
-        """Reading the count takes round trips too. A further one is needed once a second, for the mount's root."""
+        """Reading the count takes round trips too. Each second allows three more: one for the mount's root, and two
+        because the window for reading ahead stops growing when a round trip takes half a second."""
         began = os.times().elapsed
         run("stat", "--cached=never", self.remote.mount)  # that second starts now
         counts = [figure(self.remote, "round_trips_total") for _ in range(3)]
         yield
         count = figure(self.remote, "round_trips_total") - counts[2] - min(counts[1] - counts[0], counts[2] - counts[1])
         print(f"{count} round trips", file=sys.stderr)
-        self.assertLessEqual(count, limit + self.spread + int(os.times().elapsed - began))
+        self.assertLessEqual(count, limit + self.spread + 3 * int(os.times().elapsed - began))
 
     def check_listing(self, folder, count):
         names = sorted(f"t{number}" for number in range(count))
@@ -278,7 +284,7 @@ class Reads(Slow):
             readers = [self.start_reading(mount / name)[0] for mount in (self.remote.mount, self.own)]
             trimmer("trim", name, sequence)
             if name != "own":
-                os.statvfs(self.remote.mount)  # its reply comes after the push
+                hear_pushes(self.remote)
             rest, expected = map(read_rest, readers)
             self.assertLess(len(expected), sum(map(len, entries[sequence:])) + 900)
             self.assertTrue(rest == expected)
@@ -306,6 +312,22 @@ class Reads(Slow):
         self.assertTrue(start + read_rest(reader) == kept + b"next\n" * 8000)
         self.assertRaises(OSError, os.read, other, 4096)
 
+    def test_a_repaired_topic_reads_as_on_the_server(self):
+        (self.own / "t").write_bytes(LINES[:30_000] + b"\n")
+        self.server.walrus("produce", "t", input="doomed\n")
+        os.write(writer := os.open(self.own / "t", APPEND), LINES[:30_000] + b"\n")
+        os.close(writer)
+        self.server.stop()
+        with open(next(self.server.data.rglob("segment-*1")), "r+b") as segment:
+            segment.seek(segment.read().index(b"doomed"))
+            segment.write(b"broken")
+        self.server.walrus("check", "--repair")
+        self.server.start()
+        for path in "t", ".absolute/t":
+            expected = (self.own / path).read_bytes()
+            self.assertNotIn(b"broken", expected)
+            self.assertTrue(read_rest(self.open(self.remote.mount / path, os.O_RDONLY)) == expected)
+
     def test_the_memory_is_bounded(self):
         (self.own / "t").write_bytes(BLOCK * 3)
         self.way.delay = 0
@@ -327,7 +349,7 @@ class Reads(Slow):
             reader, _ = self.start_reading(remote.mount / "d" / "t")
             mode = path.stat().st_mode
             path.chmod(0o700)
-            os.statvfs(remote.mount)  # its reply comes after the push
+            hear_pushes(remote)
             self.assert_fails(errno.EACCES, os.read, reader, 4096)
             path.chmod(mode)
         reader, _ = self.start_reading(remote.mount / "d" / "t")
