@@ -99,6 +99,33 @@ static void a_member_is_not_live_before_it_answers_a_new_leader(void **state)
     assert_reply(look(0), WALRUS_E_WOULD_BLOCK);
 }
 
+static void a_removal_needs_new_reports_without_doubt(void **state)
+{
+    struct change_event event = {.view = &view};
+    struct report report = {.answers = true};
+    (void)state;
+    begin(CALL_REMOVE, 3, 0);
+    event.words[1] = member_change_word(&change, &report);
+    assert_int_equal(member_change_step(&change, &event, 1, &error).kind, CHANGE_WAIT);
+    report.asked_at.monotonic_ns = 2000000;
+    event.words[1] = member_change_word(&change, &report);
+    assert_int_equal(member_change_step(&change, &event, 3, &error).kind, CHANGE_ASK_LEADER);
+    report.in_doubt = true;
+    event.words[1] = member_change_word(&change, &report);
+    assert_reply(member_change_step(&change, &event, 4, &error), WALRUS_E_WOULD_BLOCK);
+}
+
+static void a_copy_that_a_removal_keeps_has_reported_no_doubt(void **state)
+{
+    struct change_event event = {.view = &view, .words[3] = WORD_AWAITED};
+    (void)state;
+    begin(CALL_REMOVE, 3, 3);
+    add_member(4);
+    assert_int_equal(member_change_step(&change, &event, 1, &error).kind, CHANGE_WAIT);
+    event.words[3] = WORD_IN_DOUBT;
+    assert_reply(member_change_step(&change, &event, 2, &error), WALRUS_E_WOULD_BLOCK);
+}
+
 static void a_standby_is_not_a_copy_that_a_removal_keeps(void **state)
 {
     (void)state;
@@ -134,6 +161,8 @@ int main(void)
         cmocka_unit_test(a_slow_probe_still_leads_to_one_request),
         cmocka_unit_test(a_removal_ends_when_it_would_cost_the_majority),
         cmocka_unit_test(a_member_is_not_live_before_it_answers_a_new_leader),
+        cmocka_unit_test(a_removal_needs_new_reports_without_doubt),
+        cmocka_unit_test(a_copy_that_a_removal_keeps_has_reported_no_doubt),
         cmocka_unit_test(a_standby_is_not_a_copy_that_a_removal_keeps),
         cmocka_unit_test(a_leader_hands_over_for_its_own_removal),
     };

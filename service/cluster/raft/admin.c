@@ -11,14 +11,25 @@
 
 /* ---- changes, on the leader ---- */
 
-static struct change_event observe(struct replica *replica, uint64_t id, struct replica_view *view)
+static struct change_event observe(struct replica *replica, const struct member_change *change,
+                                   struct replica_view *view)
 {
+    struct change_event event = {.view = view, .is_stopping = replica_is_stopping(replica)};
+    /* A quiet replica seldom asks for reports. */
+    replica->applied_ms = monotonic_ms();
+    replica_set_quiet(replica, false);
     replica_view(replica, view);
     pthread_mutex_lock(&replica->mutex);
-    const struct report *report = replica_report_locked(replica, id);
-    bool is_unfit = report->answers && report->is_unfit;
+    const struct report *report = replica_report_locked(replica, change->id);
+    event.is_unfit = report->answers && report->is_unfit;
+    for (unsigned i = 0; i < view->member_count; i++) {
+        if (view->members[i].id != view->id)
+            event.words[i] = member_change_word(change, replica_report_locked(replica, view->members[i].id));
+        else if (view->in_doubt)
+            event.words[i] = WORD_IN_DOUBT;
+    }
     pthread_mutex_unlock(&replica->mutex);
-    return (struct change_event){.view = view, .is_unfit = is_unfit, .is_stopping = replica_is_stopping(replica)};
+    return event;
 }
 
 static void ask_leader(struct replica *replica, const struct member_change *change)
@@ -29,6 +40,18 @@ static void ask_leader(struct replica *replica, const struct member_change *chan
     replica_wake_loop(replica);
 }
 
+/* The loop may take a request up much later, when the step would no longer allow it. */
+static void withdraw(struct replica *replica, const struct member_change *change)
+{
+    struct leader_requests *requests = &replica->leader_requests;
+    pthread_mutex_lock(&replica->mutex);
+    if (change->operation == CALL_REMOVE && requests->remove_id == change->id)
+        requests->remove_id = 0;
+    if (change->operation == CALL_MOVE && requests->moves && requests->add_id == change->id)
+        requests->add_id = 0;
+    pthread_mutex_unlock(&replica->mutex);
+}
+
 enum walrus_code admin_change(struct replica *replica, const struct greeting *caller, const struct peer_call *call,
                               struct buffer *reply, struct walrus_error *error)
 {
@@ -36,17 +59,19 @@ enum walrus_code admin_change(struct replica *replica, const struct greeting *ca
     struct replica_view view;
     struct report report;
     struct walrus_error failure;
-    struct change_event event = observe(replica, change.id, &view);
+    struct change_event event = observe(replica, &change, &view);
     for (;;) {
         uint64_t now_ms = monotonic_ms();
         const struct change_action action = member_change_step(&change, &event, now_ms, error);
+        if (action.kind == CHANGE_REPLY)
+            withdraw(replica, &change);
         if (action.kind == CHANGE_REDIRECT)
             buffer_append(reply, action.leader_address, strlen(action.leader_address));
         if (action.kind == CHANGE_REDIRECT || action.kind == CHANGE_REPLY)
             return action.code;
         if (action.kind == CHANGE_PROBE) {
             failure.code = status_fetch(replica, change.address, change.id, &report, NULL, NULL, &failure);
-            event = observe(replica, change.id, &view);
+            event = observe(replica, &change, &view);
             event.report = failure.code == WALRUS_OK ? &report : NULL;
             event.failure = &failure;
             continue;
@@ -54,7 +79,7 @@ enum walrus_code admin_change(struct replica *replica, const struct greeting *ca
         if (action.kind == CHANGE_ASK_LEADER)
             ask_leader(replica, &change);
         (void)replica_wait(replica, action.next_ms - now_ms);
-        event = observe(replica, change.id, &view);
+        event = observe(replica, &change, &view);
     }
 }
 

@@ -4,6 +4,8 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "service/cluster/replica/clocks.h"
+
 #define RETRY_MS 50
 
 /* ---- what may be done ---- */
@@ -26,37 +28,65 @@ static enum walrus_code check_join(const struct replica_view *view, const struct
     return WALRUS_OK;
 }
 
-/* The voters that remain must include a live majority, or the change could never be committed. */
-static enum walrus_code check_others(const struct replica_view *view, const struct member_change *change,
-                                     const char *action, struct walrus_error *error)
+/* The voters that remain after a removal or during a move. */
+struct others {
+    unsigned voters;
+    unsigned sound;
+    unsigned awaited; /* live, but without a report yet */
+    unsigned unready; /* in doubt, or without an answer in this term */
+};
+
+static struct others count_others(const struct member_change *change, const struct change_event *event)
 {
-    uint64_t id = change->id;
-    unsigned voters = 0;
-    unsigned live = 0;
-    unsigned unknown = 0;
+    const struct replica_view *view = event->view;
+    struct others others = {0};
     for (unsigned i = 0; i < view->member_count; i++) {
         const struct member *member = &view->members[i];
-        if (member->id == id || !member->is_voter)
+        if (member->id == change->id || !member->is_voter)
             continue;
-        voters++;
+        others.voters++;
+        if (member->silent_ms >= 2 * change->election_timeout_ms)
+            continue;
         /* A new leader has not counted much silence yet, so a member is live only once it has answered in this term. */
-        if (member->silent_ms < 2 * change->election_timeout_ms) {
-            live += member->match_index > 0;
-            unknown += member->match_index == 0;
-        }
+        if (member->match_index == 0 || event->words[i] == WORD_IN_DOUBT)
+            others.unready++;
+        else if (event->words[i] == WORD_AWAITED)
+            others.awaited++;
+        else
+            others.sound++;
     }
-    if (live < change->keeps)
-        return service_fail(error, WALRUS_E_WOULD_BLOCK, EAGAIN,
-                            "cannot %s node %" PRIu64 " yet: the shard would lose a copy", action, id);
-    if (2 * live > voters)
-        return WALRUS_OK;
-    return service_fail(error, 2 * (live + unknown) > voters ? WALRUS_E_WOULD_BLOCK : WALRUS_E_INVALID, EINVAL,
-                        "cannot %s node %" PRIu64 ": the remaining voters would have no live majority", action, id);
+    return others;
 }
 
-static enum walrus_code check_move(const struct replica_view *view, const struct member_change *change,
+/* They must include a sound majority, or they could neither commit the change nor elect a leader. */
+static enum walrus_code check_others(const struct member_change *change, const struct change_event *event,
+                                     const char *action, struct walrus_error *error)
+{
+    const struct others others = count_others(change, event);
+    unsigned live = others.sound + others.awaited;
+    if (live < change->keeps)
+        return service_fail(error, WALRUS_E_WOULD_BLOCK, EAGAIN,
+                            "cannot %s node %" PRIu64 " yet: the shard would lose a copy", action, change->id);
+    if (2 * live > others.voters)
+        return WALRUS_OK;
+    return service_fail(error, 2 * (live + others.unready) > others.voters ? WALRUS_E_WOULD_BLOCK : WALRUS_E_INVALID,
+                        EINVAL, "cannot %s node %" PRIu64 ": the remaining voters would have no live majority", action,
+                        change->id);
+}
+
+/* Whether check_others() has passed only because of voters that have not reported yet. */
+static bool awaits_reports(const struct member_change *change, const struct change_event *event)
+{
+    if (change->operation != CALL_REMOVE && change->operation != CALL_MOVE)
+        return false;
+    const struct others others = count_others(change, event);
+    return others.sound < change->keeps || 2 * others.sound <= others.voters;
+}
+
+static enum walrus_code check_move(const struct member_change *change, const struct change_event *event,
                                    struct walrus_error *error)
 {
+    const struct replica_view *view = event->view;
     enum walrus_code code = address_check_reachable(change->address, error);
     for (unsigned i = 0; code == WALRUS_OK && i < view->member_count; i++) {
         if (strcmp(view->members[i].address, change->address) == 0 && view->members[i].id == change->id)
@@ -70,7 +100,7 @@ static enum walrus_code check_move(const struct replica_view *view, const struct
     if (code == WALRUS_OK && view->member_count == 1)
         return service_fail(error, WALRUS_E_INVALID, EINVAL,
                             "the only node of a cluster needs no command to move; start it with its new address");
-    return code == WALRUS_OK ? check_others(view, change, "move", error) : code;
+    return code == WALRUS_OK ? check_others(change, event, "move", error) : code;
 }
 
 static enum walrus_code check_transfer(const struct member *member, uint64_t id, bool is_unfit,
@@ -94,9 +124,9 @@ static enum walrus_code check_change(const struct member_change *change, const s
     if (change->operation == CALL_JOIN)
         return check_join(view, change, error);
     if (change->operation == CALL_MOVE)
-        return check_move(view, change, error);
+        return check_move(change, event, error);
     if (change->operation == CALL_REMOVE)
-        return member != NULL ? check_others(view, change, "remove", error) : WALRUS_OK;
+        return member != NULL ? check_others(change, event, "remove", error) : WALRUS_OK;
     return check_transfer(member, change->id, event->is_unfit, error);
 }
 
@@ -141,7 +171,15 @@ struct member_change member_change_of(const struct greeting *caller, const struc
                                   .address = joins ? caller->address : call->address,
                                   .keeps = call->operation == CALL_REMOVE ? call->arguments[1] : 0,
                                   .election_timeout_ms = config->election_timeout_ms,
+                                  .began_ms = now_ms,
                                   .deadline_ms = now_ms + config->write_timeout_ms};
+}
+
+enum member_word member_change_word(const struct member_change *change, const struct report *report)
+{
+    if (!report->answers || clocks_ms(report->asked_at) <= change->began_ms)
+        return WORD_AWAITED;
+    return report->in_doubt ? WORD_IN_DOUBT : WORD_SOUND;
 }
 
 static struct change_action reply(struct member_change *change, enum walrus_code code)
@@ -193,7 +231,8 @@ struct change_action member_change_step(struct member_change *change, const stru
         return reply(change, fail_late(leads, error));
     if (leads && change->state == CHANGE_UNPROBED)
         return probe(change, error);
-    return (struct change_action){.kind = leads ? CHANGE_ASK_LEADER : CHANGE_WAIT, .next_ms = now_ms + RETRY_MS};
+    bool asks = leads && !awaits_reports(change, event);
+    return (struct change_action){.kind = asks ? CHANGE_ASK_LEADER : CHANGE_WAIT, .next_ms = now_ms + RETRY_MS};
 }
 
 void member_change_request(const struct member_change *change, uint64_t own_id, struct leader_requests *requests)

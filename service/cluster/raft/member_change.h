@@ -21,14 +21,19 @@ struct member_change {
     enum peer_operation operation; /* CALL_JOIN, CALL_MOVE, CALL_REMOVE or CALL_TRANSFER */
     uint64_t id;
     const char *address;
-    uint64_t keeps; /* of a removal: so many other voters must be alive */
+    uint64_t keeps; /* of a removal: so many other voters must be alive and without doubt */
     uint64_t election_timeout_ms;
+    uint64_t began_ms;
     uint64_t deadline_ms;
 };
 
+/* What a member has reported since the change began. An earlier report may be from before a loss of its files. */
+enum member_word { WORD_SOUND, WORD_IN_DOUBT, WORD_AWAITED };
+
 struct change_event {
     const struct replica_view *view;
-    bool is_unfit; /* the node of the change reports that it should not lead */
+    enum member_word words[MEMBERS_MAX]; /* in the order of the view's members */
+    bool is_unfit;                       /* the node of the change reports that it should not lead */
     bool is_stopping;
     /* After CHANGE_PROBE: the node's report, or else why there is none. */
     const struct report *report;
@@ -53,6 +58,8 @@ struct change_action {
 /* The change points into `caller` and `call`. */
 struct member_change member_change_of(const struct greeting *caller, const struct peer_call *call,
                                       const struct cluster_config *config, uint64_t now_ms);
+
+enum member_word member_change_word(const struct member_change *change, const struct report *report);
 
 /* Fills `error` for a CHANGE_REPLY that is a failure. */
 struct change_action member_change_step(struct member_change *change, const struct change_event *event, uint64_t now_ms,

@@ -14,20 +14,22 @@ static struct monitor monitor;
 
 /* ---- a request to the leader ---- */
 
-static void judge_request(const struct replica_view *view, const struct member_change *change, bool is_unfit)
+static void judge_request(const struct member_change *change, const struct change_event *event)
 {
+    const struct replica_view *view = event->view;
     const struct member *subject = view_member(view, change->id);
     struct leader_requests requests = {0};
     unsigned voters = 0;
     unsigned live = 0;
     for (const struct member *member = view->members; member < view->members + view->member_count; member++) {
         voters += member != subject && member->is_voter;
-        live += member != subject && member->is_voter && member->silent_ms == 0 && member->match_index > 0;
+        live += member != subject && member->is_voter && member->silent_ms == 0 && member->match_index > 0 &&
+                event->words[member - view->members] == WORD_SOUND;
     }
     member_change_request(change, view->id, &requests);
     RULE(view->role == ROLE_LEADER, "only a leader changes the members");
     if (change->operation == CALL_TRANSFER)
-        RULE(subject != NULL && subject->is_voter && !is_unfit, "only a fit voter is made the leader");
+        RULE(subject != NULL && subject->is_voter && !event->is_unfit, "only a fit voter is made the leader");
     else if (change->operation == CALL_JOIN)
         RULE(subject == NULL || strcmp(subject->address, change->address) == 0, "no two nodes join with one id");
     else if (subject != NULL)
@@ -53,6 +55,7 @@ static void judge_change(void)
     for (struct member *member = view->members; member < view->members + view->member_count; member++) {
         member->silent_ms = sim_percent(20) ? 3 * SITUATION_ELECTION_MS : 0;
         member->match_index = seldom() ? 0 : SITUATION_INDEX;
+        event.words[member - view->members] = sim_percent(70) ? WORD_SOUND : (enum member_word)sim_below(3);
     }
     replica->config.write_timeout_ms = SITUATION_ELECTION_MS;
     struct member_change change = member_change_of(&caller, &call, &replica->config, sim_now_ms());
@@ -66,7 +69,7 @@ static void judge_change(void)
     if (action.kind == CHANGE_ASK_LEADER) {
         RULE(call.operation != CALL_JOIN || (event.report != NULL && report.level >= view->level),
              "only a node that answers and has the cluster's level joins");
-        judge_request(view, &change, event.is_unfit);
+        judge_request(&change, &event);
     }
     /* A steward deletes its copy on this answer. */
     if (action.kind == CHANGE_REPLY && action.code == WALRUS_OK && call.operation != CALL_TRANSFER)
