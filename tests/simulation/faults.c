@@ -269,10 +269,6 @@ static void remove_member(void)
     const struct sim_replica *leader = widest_leader();
     if (leader == NULL || count_voters(&leader->raft->raft.configuration) <= MEMBERS_MIN + removal_count)
         return;
-    /* The leader may not know of a loss yet. Of two voters that remain, neither may be without its files. */
-    if (loser != NULL && loser != node && !loser->is_retired && !is_whole(loser) &&
-        count_voters(&leader->raft->raft.configuration) <= MEMBERS_MIN + 1 + removal_count)
-        return;
     node->may_be_removed = true;
     removal_count++;
     (void)request_for(CLUSTER_REMOVE_REQUEST, node);
@@ -350,14 +346,39 @@ void node_note_loss(struct sim_node *node)
     sim_count("losses of files");
 }
 
-static bool copy_directory(const struct sim_node *node, char copy[PATH_MAX])
+struct old_copy {
+    char path[PATH_MAX];
+    /* By shard, if the node was its only voter: a bit for each member that the copy knows. Otherwise 0. */
+    uint64_t known[SHARDS_MAX + 1];
+};
+
+/* The manual's limit: the copy of an only voter cannot learn of later voters if none of its standbys knows of one. */
+static bool may_restore(const struct sim_node *node, const struct old_copy *copy)
+{
+    for (uint64_t shard = 0; shard <= SHARDS_MAX; shard++) {
+        bool can_learn = copy->known[shard] == 0;
+        for (const struct sim_replica *own = sim.replicas; own != NULL; own = own->next)
+            can_learn |= own->replica->id == shard && own->node != node && (copy->known[shard] & NODE_BIT(own->node)) &&
+                         roster_voters(&own->replica->stored_identity.roster) > 1;
+        if (!can_learn)
+            return false;
+    }
+    return true;
+}
+
+static bool copy_directory(const struct sim_node *node, struct old_copy *copy)
 {
     static unsigned count;
-    /* A copy from a time when the node was the only voter would elect itself at its start. */
-    if (node->state != NODE_RUNNING || !node_may_lose_files(node))
+    if (node->state != NODE_RUNNING)
         return false;
-    (void)snprintf(copy, PATH_MAX, "%s/copy-%u", sim.dir, ++count);
-    files_copy_tree(node->dir, copy);
+    *copy = (struct old_copy){0};
+    for (const struct sim_replica *own = sim.replicas; own != NULL; own = own->next) {
+        const struct roster *roster = &own->replica->stored_identity.roster;
+        for (unsigned i = 0; own->node == node && roster_voters(roster) == 1 && i < roster->count; i++)
+            copy->known[own->replica->id] |= NODE_BIT(&sim.nodes[roster->members[i].id - 1]);
+    }
+    (void)snprintf(copy->path, PATH_MAX, "%s/copy-%u", sim.dir, ++count);
+    files_copy_tree(node->dir, copy->path);
     sim_note("the directory of node %" PRIu64 " is copied", node->id);
     return true;
 }
@@ -377,9 +398,9 @@ static void damage_raft_log(struct sim_node *node)
 }
 
 /* The node gets the old copy of its directory if there is one. Otherwise it loses all, or the end of a Raft log. */
-static bool lose_files(struct sim_node *node, const char *copy)
+static bool lose_files(struct sim_node *node, const struct old_copy *copy)
 {
-    if (sim.is_calm || !node_may_lose_files(node))
+    if (sim.is_calm || !node_may_lose_files(node) || (copy != NULL && !may_restore(node, copy)))
         return false;
     node_note_loss(node);
     if (copy == NULL && sim_percent(50)) {
@@ -389,7 +410,7 @@ static bool lose_files(struct sim_node *node, const char *copy)
     node_wipe(node);
     if (copy != NULL) {
         sim_note("node %" PRIu64 " gets its old directory", node->id);
-        SIM_CHECK(rename(copy, node->dir) == 0, "cannot restore %s", copy);
+        SIM_CHECK(rename(copy->path, node->dir) == 0, "cannot restore %s", copy->path);
     }
     return true;
 }
@@ -398,12 +419,32 @@ static bool lose_files(struct sim_node *node, const char *copy)
 static void lose_some_files(void)
 {
     struct sim_node *node = pick_victim();
-    char copy[PATH_MAX];
-    bool has_copy = sim_percent(40) && copy_directory(node, copy);
+    struct old_copy copy;
+    bool has_copy = sim_percent(40) && copy_directory(node, &copy);
     if (has_copy)
         sim_sleep_ms(2 * duration_ms());
-    if (lose_files(node, has_copy ? copy : NULL) && sim_percent(50))
+    if (lose_files(node, has_copy ? &copy : NULL) && sim_percent(50))
         node->restart_at_ms = 0;
+}
+
+/* Evenly spread copies seldom fall between the first joins and their promotions. */
+static void restore_only_voter(void *argument)
+{
+    (void)argument;
+    struct sim_node *founder = &sim.nodes[0];
+    const struct sim_replica *leader = widest_leader();
+    struct old_copy copy;
+    if (leader == NULL || count_voters(&leader->raft->raft.configuration) > 1)
+        return;
+    join_several();
+    while (founder->state == NODE_RUNNING && leader == widest_leader() && !sim.is_calm &&
+           leader->replica->stored_identity.roster.count == 1)
+        sim_sleep_ms(1);
+    if (!copy_directory(founder, &copy))
+        return;
+    sim_sleep_ms(2 * duration_ms());
+    if (lose_files(founder, &copy))
+        sim_count("old copies of an only voter");
 }
 
 /* Lets the node learn the term from all voters, and kills the others before it has caught up. The laggard stays behind.
@@ -433,13 +474,13 @@ static void lose_files_and_leader(void)
 {
     const struct sim_node *laggard = pick_victim();
     struct sim_node *node = node_pick_running();
-    char copy[PATH_MAX];
+    struct old_copy copy;
     if (node == NULL || node == laggard || !node_may_lose_files(node))
         return;
-    bool has_copy = sim_percent(40) && copy_directory(node, copy);
+    bool has_copy = sim_percent(40) && copy_directory(node, &copy);
     network_divide(NODE_BIT(laggard), false);
     sim_sleep_ms(sim_election_ms() + sim_below(3 * sim_election_ms()));
-    if (!lose_files(node, has_copy ? copy : NULL)) {
+    if (!lose_files(node, has_copy ? &copy : NULL)) {
         network_heal();
         return;
     }
@@ -536,6 +577,8 @@ void faults_run(void)
     offer(&choice, sim.settings.has_common_faults && sim.settings.remote_client_count > 0 ? client_faults : NULL);
     unsigned total = choice.count > 0 ? choice.limits[choice.count - 1] : 0;
     sim.is_calm = false;
+    if (sim.settings.has_common_faults && sim.settings.loses_files && sim.settings.changes_members)
+        sim_spawn_fault(restore_only_voter, NULL);
     while (sim_now_ms() < end_ms) {
         uint64_t point = total > 0 ? sim_below(total) : 0;
         for (unsigned i = 0; i < choice.count; i++) {

@@ -174,3 +174,19 @@ enum walrus_code discover_none(struct replica *replica, struct walrus_error *err
     }
     return WALRUS_OK;
 }
+
+void discover_later_roster(struct replica *replica)
+{
+    for (unsigned i = 0; i < replica->config.seed_count && !replica_is_stopping(replica); i++) {
+        struct report report;
+        struct roster roster;
+        uint64_t group_id = 0;
+        if (status_fetch(replica, replica->config.seeds[i], 0, &report, &roster, &group_id, NULL) != WALRUS_OK ||
+            group_id != replica->group_id || report.id == replica->config.node_id)
+            continue;
+        pthread_mutex_lock(&replica->mutex);
+        if (report.generation.id == replica->identity.generation.id && roster.index > replica->identity.roster.index)
+            replica->identity.roster = roster;
+        pthread_mutex_unlock(&replica->mutex);
+    }
+}

@@ -130,11 +130,12 @@ static void take_answer(struct monitor *monitor, const struct monitor_event *eve
         (void)keep_report(monitor, event->slot, NULL, now);
         return;
     }
-    check_epoch(replica, report); /* before the report can let a vote pass */
-    bool is_kept = keep_report(monitor, event->slot, report, now);
+    check_epoch(replica, report);
     /* An answer from before the join would look like a removal. */
     if (peer->had_joined)
         check_membership(replica, report, event->roster);
+    /* After the doubt and the roster, because the report can let a vote pass. */
+    bool is_kept = keep_report(monitor, event->slot, report, now);
     if (is_kept && report->is_leader && report->level == LEVEL_FIRST && replica_in_doubt(replica) &&
         !monitor->has_unseated)
         unseat_old_leader(monitor, peer);

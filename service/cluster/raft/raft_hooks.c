@@ -231,6 +231,7 @@ static void on_tick(struct raft_io *io)
 static int start_io(struct raft_io *io, unsigned tick_ms, raft_io_tick_cb tick, raft_io_recv_cb receive)
 {
     struct raft_node *node = node_of(io);
+    node->raft.id = node->replica->config.node_id; /* see guard_only_voter() */
     node->receive = receive;
     node->tick = tick;
     int status = raft_members_correct(&node->members, &node->raft);
@@ -403,8 +404,11 @@ static int load_members(struct raft_node *node, const struct raft_snapshot *snap
 /*
  * Guard: the only voter elects itself without a new term. A standby may have entries of that term which the voter has
  * lost in a crash, and would take the voter's next entries for the same.
+ *
+ * libraft also elects the only voter at once, although a node in doubt must ask first. It does not if it finds no
+ * member with its id, so the id is hidden until start_io().
  */
-static int leave_own_term(struct raft_node *node, raft_term *term, raft_id *vote)
+static int guard_only_voter(struct raft_node *node, raft_term *term, raft_id *vote)
 {
     struct raft_configuration members;
     raft_index index = 0;
@@ -414,8 +418,11 @@ static int leave_own_term(struct raft_node *node, raft_term *term, raft_id *vote
     bool leads_standbys = members.n > 1;
     for (unsigned i = 0; i < members.n; i++)
         leads_standbys &= (members.servers[i].role == RAFT_VOTER) == (members.servers[i].id == node->raft.id);
+    bool may_lead = votes_allow_lead_at_start(node, members.n);
     raft_configuration_close(&members);
-    if (!leads_standbys)
+    if (!may_lead)
+        node->raft.id = 0;
+    if (!may_lead || !leads_standbys)
         return 0;
     *vote = 0;
     return node->unguarded.set_term(&node->io, ++*term);
@@ -443,7 +450,7 @@ static int load(struct raft_io *io, raft_term *term, raft_id *vote, struct raft_
         return status;
     status = load_members(node, *snapshot, *start_index, *entries, *count);
     if (status == 0)
-        status = leave_own_term(node, term, vote);
+        status = guard_only_voter(node, term, vote);
     if (status != 0) {
         free_loaded(*snapshot, *entries, *count);
         return status;

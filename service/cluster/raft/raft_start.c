@@ -5,6 +5,7 @@
 
 #include "service/base/clock.h"
 #include "service/base/say.h"
+#include "service/cluster/monitor/discover.h"
 #include "service/cluster/raft/enroll.h"
 #include "service/cluster/replica/health.h"
 #include "service/cluster/raft/raft_check.h"
@@ -25,18 +26,30 @@ static bool is_alone(struct replica *replica)
     return alone;
 }
 
+/* Old files of the only voter do not know the nodes that have joined since, but the node's flags may name one. */
+static void ask_seeds(struct replica *replica)
+{
+    pthread_mutex_lock(&replica->mutex);
+    bool has_voters = roster_voters(&replica->identity.roster) > 1;
+    pthread_mutex_unlock(&replica->mutex);
+    if (!has_voters && !recovers(replica))
+        discover_later_roster(replica);
+}
+
 /* The doubt is stored before the files are repaired, because nothing shows it afterwards. */
 static enum walrus_code fall_into_doubt(struct replica *replica, const char *why, bool has_lost,
                                         struct walrus_error *error)
 {
+    ask_seeds(replica);
     if (is_alone(replica) && has_lost && !recovers(replica))
         return service_fail(error, WALRUS_E_DAMAGED, EBADMSG,
                             "the Raft log is damaged (%s), and the cluster has no other node; --recover %016llx starts "
                             "with what is left",
                             why, (unsigned long long)replica->group_id);
-    if (is_alone(replica))
-        return WALRUS_OK;
     (void)replica_note(replica, VOTE_DOUBTED);
+    /* The doubt ends with the start, unless the Raft log has a member that the roster lacks. */
+    if (is_alone(replica))
+        return replica_store_identity(replica, error);
     if (has_lost)
         health_count_repair(replica, why);
     say(SAY_WARN, "%s; this node does not vote until it has caught up", why);
@@ -127,7 +140,7 @@ static int settle_members(struct raft_node *node)
     bool has_moved =
         is_alone(replica) && strcmp(replica->identity.roster.members[0].address, replica->config.address) != 0;
     if (replica->identity.is_founder && node->is_new && replica_is_loaded(replica) && replica->stored_index == 0 &&
-        !replica_in_doubt(replica))
+        (!replica_in_doubt(replica) || is_alone(replica)))
         return stand_alone(node, raft_bootstrap);
     int status = recovers(replica) || has_moved ? stand_alone(node, raft_recover) : 0;
     return status == 0 && recovers(replica) && enroll_refound(replica, NULL) != WALRUS_OK ? RAFT_IOERR : status;
@@ -161,16 +174,6 @@ static int start(struct raft_node *node)
     return status == 0 ? raft_start(&node->raft) : status;
 }
 
-/* libraft elects the only voter of a log at once. This log is from the time when the node had no peers. */
-static bool leads_by_mistake(struct raft_node *node)
-{
-    struct replica *replica = node->replica;
-    pthread_mutex_lock(&replica->mutex);
-    bool has_peers = roster_voters(&replica->identity.roster) > 1;
-    pthread_mutex_unlock(&replica->mutex);
-    return has_peers && replica_in_doubt(replica) && raft_state(&node->raft) == RAFT_LEADER;
-}
-
 enum walrus_code raft_node_start(struct raft_node *node, struct walrus_error *error)
 {
     struct replica *replica = node->replica;
@@ -178,17 +181,11 @@ enum walrus_code raft_node_start(struct raft_node *node, struct walrus_error *er
         return service_fail(error, WALRUS_E_DAMAGED, EBADMSG,
                             "cannot recover: this node's copy of the log is damaged; start it without --recover beside "
                             "another survivor first, or choose that one");
-    bool stands_alone = recovers(replica);
     enum walrus_code code = check_files(node, error);
     if (code == WALRUS_OK)
         code = begin_witness(node, error);
     int status = code == WALRUS_OK ? start(node) : 0;
     node->caution.started_ms = node->caution.led_ms = monotonic_ms();
-    if (code == WALRUS_OK && status == 0 && !stands_alone && leads_by_mistake(node))
-        return service_fail(error, WALRUS_E_DAMAGED, EBADMSG,
-                            "the Raft log in '%s' is older than the cluster's other members; empty the data directory "
-                            "and start the node again",
-                            replica->files.raft_path);
     if (status == 0)
         return code;
     return service_fail(error, status == RAFT_CORRUPT ? WALRUS_E_DAMAGED : WALRUS_E_IO, EIO,

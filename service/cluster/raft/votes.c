@@ -1,5 +1,7 @@
 #include "service/cluster/raft/votes.h"
 
+#include <inttypes.h>
+
 #include "service/base/clock.h"
 #include "service/base/say.h"
 #include "service/cluster/raft/takeover.h"
@@ -148,19 +150,63 @@ static unsigned count_voters(const struct raft *raft)
     return voters;
 }
 
-/* A founder that receives the log again is at first its only member, and could elect itself without a message. */
+static bool is_only_voter_locked(const struct replica *replica)
+{
+    const struct roster_member *self = roster_find(&replica->identity.roster, replica->config.node_id);
+    return self != NULL && self->is_voter && roster_voters(&replica->identity.roster) == 1;
+}
+
+bool votes_allow_lead_at_start(struct raft_node *node, unsigned member_count)
+{
+    struct replica *replica = node->replica;
+    pthread_mutex_lock(&replica->mutex);
+    bool is_alone = member_count == 1 && replica->identity.roster.count == 1 && is_only_voter_locked(replica);
+    pthread_mutex_unlock(&replica->mutex);
+    return is_alone || !replica_in_doubt(replica);
+}
+
+/* The only voter of a log elects itself without a message. But the log of a node in doubt may be from long ago. */
 void votes_before_tick(struct raft_node *node)
 {
     struct replica *replica = node->replica;
     struct raft *raft = &node->raft;
     if (raft_state(raft) == RAFT_FOLLOWER && !takeover_accepts_log(node, node->last_term))
         raft->election_timer_start = node->io.time(&node->io);
-    if (!replica_in_doubt(replica) || raft_state(raft) != RAFT_FOLLOWER)
+    if (!replica_in_doubt(replica) || raft_state(raft) != RAFT_FOLLOWER || count_voters(raft) != 1)
         return;
     pthread_mutex_lock(&replica->mutex);
-    if (count_voters(raft) == 1 && roster_voters(&replica->identity.roster) > 1)
+    if (!node->caution.has_own_term || !is_only_voter_locked(replica))
         raft->election_timer_start = node->io.time(&node->io);
     pthread_mutex_unlock(&replica->mutex);
+}
+
+/*
+ * Each standby may have become a voter, so all must answer. The monitor takes a later roster before it keeps the
+ * report. The term is a new one, because a standby may have entries of the last one that this node has lost.
+ */
+static bool find_own_term(struct raft_node *node, uint64_t *term)
+{
+    struct replica *replica = node->replica;
+    const struct roster *roster = &replica->identity.roster;
+    uint64_t silent_id = 0;
+    pthread_mutex_lock(&replica->mutex);
+    bool is_current = is_only_voter_locked(replica) && roster->index >= replica->view.members_index;
+    for (unsigned i = 0; i < roster->count; i++) {
+        const struct report *report = replica_report_locked(replica, roster->members[i].id);
+        if (roster->members[i].id == replica->config.node_id)
+            continue;
+        is_current &= report->answers;
+        silent_id = report->is_asked && !report->answers ? report->id : silent_id;
+        *term = report->term > *term ? report->term : *term;
+    }
+    pthread_mutex_unlock(&replica->mutex);
+    if (silent_id != 0)
+        replica_complain(replica,
+                         "waiting for node %" PRIu64 ", which may have become a voter; if it is lost, run 'walrus "
+                         "cluster recover'",
+                         silent_id);
+    ++*term;
+    return is_current;
 }
 
 /* Every majority that this node was part of shares a member with the voters that have answered. */
@@ -191,7 +237,12 @@ static void abstain(struct raft_node *node)
 {
     struct raft *raft = &node->raft;
     uint64_t term = raft->current_term;
-    if ((raft_state(raft) == RAFT_LEADER && count_voters(raft) > 1) || !find_highest_term(node->replica, &term))
+    pthread_mutex_lock(&node->replica->mutex);
+    bool wants_own_term = raft_state(raft) != RAFT_LEADER && is_only_voter_locked(node->replica);
+    pthread_mutex_unlock(&node->replica->mutex);
+    if (raft_state(raft) == RAFT_LEADER && count_voters(raft) > 1)
+        return;
+    if (wants_own_term ? !find_own_term(node, &term) : !find_highest_term(node->replica, &term))
         return;
     if (raft_state(raft) != RAFT_LEADER && term > 0 && (term > raft->current_term || raft->voted_for == 0)) {
         if (node->io.set_term(&node->io, term) != 0 || node->io.set_vote(&node->io, raft->id) != 0)
@@ -202,6 +253,7 @@ static void abstain(struct raft_node *node)
     /* From here on the node takes Raft messages, so it must have no vote left in any term that it may have voted in. */
     INVARIANT(raft->current_term >= term || raft_state(raft) == RAFT_LEADER);
     RAFT_INVARIANT(node, raft->current_term == 0 || node->stored_vote != 0 || raft_state(raft) == RAFT_LEADER);
+    node->caution.has_own_term = wants_own_term;
     (void)replica_note(node->replica, VOTE_TERM_KNOWN);
 }
 

@@ -7,6 +7,8 @@
  * and none has a better log. It stands itself only if, besides, the others cannot do without it. That lets a cluster
  * start in which most nodes are in doubt. The winner has the best log that is left, so its doubt ends.
  *
+ * A node in doubt that is the only voter leads only after all its standbys have answered, and know of no other voter.
+ *
  * Some restores leave no trace. So for a moment after any start, a node also supports no candidate whose log is worse
  * than that of a voter that answers.
  */
@@ -28,6 +30,9 @@ void votes_store_position(struct raft_node *node);
 void votes_before_append(struct raft_node *node, const struct raft_entry entries[], unsigned count);
 void votes_before_truncation(struct raft_node *node, uint64_t index);
 void votes_before_snapshot(struct raft_node *node, uint64_t index, bool replaces_log);
+
+/* Whether libraft may elect this node at its start, if it is the only voter among the members of its log. */
+bool votes_allow_lead_at_start(struct raft_node *node, unsigned member_count);
 
 /* Call it before each of libraft's ticks. */
 void votes_before_tick(struct raft_node *node);

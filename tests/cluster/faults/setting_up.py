@@ -182,11 +182,28 @@ class Mistakes(unittest.TestCase):
             one.stop()
             shutil.rmtree(raft)
             shutil.copytree(copy, raft)
-            for _ in range(2):
-                self.assertIn("older than the cluster's other members", one.refusal())
+            cluster.nodes[1].walrus("produce", "t", input="kept\n")
+            one.start()
+            await_sound(*cluster.nodes)
+            self.assertEqual(one.walrus("cat", "t"), "kept\n")
+
+    def test_an_old_copy_of_the_only_member_asks_the_peers_of_its_flags(self):
+        with Cluster(*FLAGS) as cluster:
+            one, = cluster.add(1)
+            copy = one.disk / "copy"
+            one.stop()
+            shutil.copytree(one.data, copy)
+            one.start()
+            cluster.add(2, 3)
+            await_sound(*cluster.nodes)
+            one.stop()
             shutil.rmtree(one.data)
+            shutil.copytree(copy, one.data)
+            cluster.nodes[1].walrus("produce", "t", input="kept\n")
             one.start("--join", cluster.nodes[1].address)
-            await_sound(one)
+            one.walrus("produce", "t", input="next\n")
+            await_sound(*cluster.nodes)
+            self.assertEqual(cluster.nodes[2].walrus("cat", "t"), "kept\nnext\n")
 
     def test_an_address_is_checked_before_it_is_stored(self):
         with Cluster(*FLAGS) as cluster:

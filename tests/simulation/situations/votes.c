@@ -134,6 +134,35 @@ static void judge_message(void)
          "a node in doubt leaves the election to a sound majority");
 }
 
+static bool is_only_voter(const struct replica *replica)
+{
+    const struct roster *roster = &replica->identity.roster;
+    return roster_voters(roster) == 1 && roster_find(roster, replica->config.node_id)->is_voter;
+}
+
+static void judge_only_voter(void)
+{
+    struct replica *replica = make_node();
+    struct roster *roster = &replica->identity.roster;
+    uint64_t highest_term = node.raft.current_term;
+    bool all_answer = true;
+    for (struct roster_member *member = roster->members; member < roster->members + roster->count; member++) {
+        const struct report *report = replica_report_locked(replica, member->id);
+        member->is_voter = member->id == replica->config.node_id;
+        all_answer &= member->is_voter || report->answers;
+        highest_term = report->term > highest_term ? report->term : highest_term;
+    }
+    replica->view.members_index = around(roster->index);
+    replica->state.vote = VOTE_IN_DOUBT;
+    RULE(votes_allow_lead_at_start(&node, 1) == (roster->count == 1) && !votes_allow_lead_at_start(&node, 2),
+         "a node in doubt leads at its start only if it knows no other member");
+    votes_work(&node, sim_now_ms());
+    RULE(node.caution.has_own_term ==
+             (all_answer && !is_frozen(replica) && replica->view.members_index <= roster->index),
+         "the only voter waits for all members of its log and its roster");
+    RULE(!node.caution.has_own_term || stored_term > highest_term, "the only voter leads in a new term");
+}
+
 static void judge_abstention(void)
 {
     struct replica *replica = make_node();
@@ -141,6 +170,8 @@ static void judge_abstention(void)
     const unsigned voters = roster_voters(&replica->identity.roster);
     const bool knows_term = others.silent == 0 || others.sound + voters / 2 + 1 > voters;
     const bool leads = seldom();
+    if (!leads && is_only_voter(replica))
+        return;
     replica->state.vote = VOTE_IN_DOUBT;
     node.raft.state = leads ? RAFT_LEADER : RAFT_FOLLOWER;
     votes_work(&node, sim_now_ms());
@@ -179,13 +210,17 @@ static void judge_catch_up(void)
 static void judge_tick(void)
 {
     struct replica *replica = make_node();
-    const bool has_old_log = replica_in_doubt(replica) && sim_percent(50);
-    if (has_old_log)
+    unsigned voters = 0;
+    if (sim_percent(50))
         node.raft.configuration.n = 1;
+    for (unsigned i = 0; i < node.raft.configuration.n; i++)
+        voters += servers[i].role == RAFT_VOTER;
+    node.caution.has_own_term = sim_percent(50);
+    const bool has_asked = node.caution.has_own_term && is_only_voter(replica);
     votes_before_tick(&node);
     RULE((node.raft.election_timer_start != 0) ==
              (is_frozen(replica) || node.last_term < replica->recovery.generation_term ||
-              (has_old_log && roster_voters(&replica->identity.roster) > 1)),
+              (replica_in_doubt(replica) && voters == 1 && !has_asked)),
          "only a frozen node, or one with an outdated log, is kept from electing itself");
 }
 
@@ -194,6 +229,7 @@ void situations_of_votes(void)
     for (unsigned i = 0; i < 3; i++)
         judge_message();
     judge_abstention();
+    judge_only_voter();
     judge_catch_up();
     judge_tick();
 }
