@@ -2,7 +2,6 @@
 """Changes of members that overlap on a follower, and a leader that is lost between them."""
 import json
 import signal
-import subprocess
 import unittest
 
 from nodes import Client, Cluster, run_tests, wait_until
@@ -10,12 +9,13 @@ from nodes import Client, Cluster, run_tests, wait_until
 # The first leader keeps its office for so long without a majority. The nodes that replace it are quick.
 SLOW = ["--election-timeout", "10s"]
 QUICK = ["--election-timeout", "400ms"]
+FIVE_VOTERS = dict.fromkeys(range(1, 6), True)
 
 
-def voters(node):
-    """As the node itself counts them. None until it answers."""
+def members(node):
+    """Whether each one votes, by id, as the node itself sees them. Empty until it answers."""
     done = node.attempt("cluster", "status", "--json")
-    return [member["id"] for member in json.loads(done.stdout)["nodes"] if member["voter"]] if done.stdout else None
+    return {member["id"]: member["voter"] for member in json.loads(done.stdout)["nodes"]} if done.stdout else {}
 
 
 def last_index(node):
@@ -33,18 +33,19 @@ class Overlap(unittest.TestCase):
             leader.walrus("produce", "t", input="before\n")
 
             # After its restart, the follower does not know that the last promotion is committed. It learns that from
-            # the message that also brings the removal of node 5, which no other node gets.
+            # the message that also brings the join of node 6, which no other node gets.
             for node in others:
                 node.stop()
             wait_until(lambda: last_index(follower) == last_index(leader), "the follower has every entry")
             follower.stop()
-            removal = subprocess.Popen([leader.program, "-D", leader.data, "cluster", "remove", "5"],
-                                       stderr=subprocess.DEVNULL)
-            cluster.callback(removal.wait)
-            cluster.callback(removal.kill)
-            wait_until(lambda: voters(leader) == [1, 2, 3, 4], "the leader has begun the removal")
+            newcomer = cluster.prepare(6)
+            cluster.nodes.append(newcomer)
+            newcomer.launch(*SLOW, "--join", leader.address)
+            wait_until(lambda: 6 in members(leader), "the leader has begun the join")
+            newcomer.kill()
+            cluster.nodes.remove(newcomer)
             follower.launch(*SLOW)
-            wait_until(lambda: voters(follower) == [1, 2, 3, 4], "the follower has the removal")
+            wait_until(lambda: 6 in members(follower), "the follower has the join")
             leader.kill()
 
             follower.process.send_signal(signal.SIGSTOP)
@@ -56,12 +57,12 @@ class Overlap(unittest.TestCase):
             follower.process.send_signal(signal.SIGCONT)
             follower.await_mount()
             wait_until(lambda: "after" in follower.attempt("cat", "t").stdout, "the follower has caught up")
-            self.assertEqual(voters(follower), [1, 2, 3, 4, 5])
+            self.assertEqual(members(follower), FIVE_VOTERS)
 
             leader.start(*QUICK)
             wait_until(lambda: "after" in leader.attempt("cat", "t").stdout, "the lost leader has caught up")
             for node in cluster.nodes:
-                self.assertEqual(voters(node), [1, 2, 3, 4, 5])
+                self.assertEqual(members(node), FIVE_VOTERS)
 
 
 class Removal(unittest.TestCase):
