@@ -169,6 +169,11 @@ static enum walrus_code set_duty(struct layout *layout, void *context, struct wa
 {
     const struct request *request = context;
     struct layout_node *member = (struct layout_node *)layout_find_node(layout, request->numbers[0]);
+    /* A new member is not listed yet. Without this entry, it could get copies while it is being removed. */
+    if (member == NULL && request->numbers[1] == DUTY_LEAVING && layout->node_count < MEMBERS_MAX) {
+        member = &layout->nodes[layout->node_count++];
+        *member = (struct layout_node){.id = request->numbers[0]};
+    }
     if (member == NULL)
         return service_fail(error, WALRUS_E_NOT_FOUND, ENOENT, "the cluster has no node %" PRIu64, request->numbers[0]);
     if (member->duty == request->numbers[1])
