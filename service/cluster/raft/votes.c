@@ -19,8 +19,9 @@ void votes_store_position(struct raft_node *node)
     RAFT_INVARIANT(node, raft->current_term >= stored.term);
     RAFT_INVARIANT(node, raft->current_term > stored.term || stored.vote == 0 || stored.vote == raft->voted_for);
     stored.last_index = raft->last_stored;
-    stored.term = raft->current_term;
-    stored.vote = raft->voted_for;
+    /* libraft can begin a snapshot before it stores a new term or vote. */
+    stored.term = node->replica->term;
+    stored.vote = node->stored_vote;
     stored.group_id = node->replica->group_id;
     memcpy(stored.landmarks, witness->landmarks, sizeof stored.landmarks);
     witness->is_current = true;

@@ -40,6 +40,7 @@ static struct replica *make_node(void)
     raft->id = replica->config.node_id;
     raft->state = RAFT_FOLLOWER;
     raft->current_term = stored_term = SITUATION_TERM + sim_below(3);
+    replica->term = stored_term;
     raft->voted_for = node.stored_vote = sim_below(3);
     raft->trail.offset = raft->trail.snapshot.index = SITUATION_INDEX;
     raft->configuration = (struct raft_configuration){servers, replica->view.member_count};
