@@ -300,10 +300,13 @@ static enum walrus_code set_order(struct service *log, const char *name, bool is
 static enum walrus_code set_newer_settings(const struct groups *groups, struct service *log, const char *name,
                                            struct walrus_error *error)
 {
-    enum walrus_code code = groups->is_ordered ? set_order(log, name, true, error) : WALRUS_OK;
+    enum walrus_code code = WALRUS_OK;
 
-    if (code == WALRUS_OK && groups->backoff_ms > 0)
+    if (groups->backoff_ms > 0)
         code = service_group_set_backoff(log, name, groups->backoff_ms, error);
+    /* Last, because the group stays if this fails for an unavailable shard. */
+    if (code == WALRUS_OK && groups->is_ordered)
+        code = set_order(log, name, true, error);
     return code;
 }
 

@@ -110,14 +110,32 @@ bool settings_spread_group(struct router *router, const char *group, uint64_t sh
                         &ignored) == WALRUS_OK;
 }
 
+/* A shard that returns serves its workers before it has caught up with the directory, so the order is not sure yet. */
+static enum walrus_code check_ordered(const struct gathering *shards, struct walrus_error *error)
+{
+    for (size_t i = 0; i < shards->count; i++) {
+        if (is_silence(shards->answers[i].code))
+            return service_fail(error, WALRUS_E_IO, EIO,
+                                "group '%s' is ordered, but shard %u is unavailable and may start jobs out of order "
+                                "when it returns; keep the workers stopped until 'group config --ordered' succeeds",
+                                shards->mutation->name, (unsigned)shards->answers[i].shard);
+    }
+    return gather_failure(shards, WALRUS_E_NOT_FOUND, error); /* such a shard gets the group with its settings */
+}
+
 static enum walrus_code change_everywhere(struct router *router, struct mutation change, struct walrus_error *error)
 {
     struct gathering shards = {router, .mutation = &change, .is_hasty = true};
     struct walrus_error ignored;
     change.ticket = TICKET_FOR_SETTINGS;
     enum walrus_code code = shard_submit(router, DIRECTORY_SHARD, &change, change.ticket, error);
-    if (code == WALRUS_OK)
+    if (code == WALRUS_OK && change.kind == MUTATION_GROUP_SET_ORDERED && change.flags != 0) {
+        code = gather_all(&shards, error);
+        if (code == WALRUS_OK)
+            code = check_ordered(&shards, error);
+    } else if (code == WALRUS_OK) {
         (void)gather_all(&shards, &ignored);
+    }
     gather_free(&shards);
     return code;
 }

@@ -439,7 +439,11 @@ static void test_groups_reach_every_shard(void **state)
     FAILS(WALRUS_E_IO, service_group_delete(service, "g", &error));
     OK(service_group_find(fake.shards[2].service, "g", &group, &error));
     OK(service_group_create(service, "h", NULL, &error));
+    OK(service_group_set_ordered(service, "g", false, &error));
+    assert_int_equal(service_group_set_ordered(service, "default", true, &error), WALRUS_E_IO);
+    assert_non_null(strstr(error.message, "is ordered, but shard 3 is unavailable"));
     fake.shards[3].is_down = false;
+    OK(service_group_set_ordered(service, "default", true, &error));
     OK(service_group_delete(service, "g", &error));
     FAILS(WALRUS_E_NOT_FOUND, service_group_delete(service, "g", &error));
     service_topic_close(commits[0].topic);
