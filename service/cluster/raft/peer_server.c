@@ -74,8 +74,9 @@ static enum walrus_code check_generation(struct replica *replica, const struct g
     if (greeting->generation_id == replica->recovery.generation_id)
         return WALRUS_OK;
     return service_fail(error, WALRUS_E_WOULD_BLOCK, EAGAIN,
-                        "nodes %" PRIu64 " and %" PRIu64 " are of different recoveries: one was given up, or has a "
-                        "version that knows no recoveries",
+                        "nodes %" PRIu64 " and %" PRIu64
+                        " are of different recoveries: one was given up, has a version "
+                        "that knows no recoveries, or has a directory from before the recovery and must be emptied",
                         greeting->from_id, replica->config.node_id);
 }
 
