@@ -11,6 +11,7 @@ test('cluster replica state',
   executable('test_replica_state', 'test_replica_state.c', dependencies: [service_dep, cmocka]), suite: 'unit')
 test('cluster recovery plan',
   executable('test_recovery_plan', 'test_recovery_plan.c', dependencies: [service_dep, cmocka]), suite: 'unit')
+test('cluster digest', executable('test_digest', 'test_digest.c', dependencies: [service_dep, cmocka]), suite: 'unit')
 test('cluster census', executable('test_census', 'test_census.c', dependencies: [service_dep, cmocka]), suite: 'unit')
 test('cluster steward',
   executable('test_steward_step', 'test_steward_step.c', dependencies: [service_dep, cmocka]), suite: 'unit')

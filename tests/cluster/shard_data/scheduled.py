@@ -41,6 +41,7 @@ class Faults(unittest.TestCase):
             cluster.found(4)
             cluster.nodes[0].walrus("group", "config", "default", "--ordered")
             status = convert(cluster, 1)
+            self.assertIn("ordered=yes", insist(cluster.nodes[0], "group", "ls"))  # the directory has got the setting
             leader = node_of(cluster, shard_in(status, 1)["leader"])
             user = next(node for node in cluster.nodes if node.id in holders(status, 1) and node is not leader)
             remote = RemoteMount(cluster, url_of(*(node.port for node in cluster.nodes)))
@@ -116,6 +117,7 @@ class Released(unittest.TestCase):
             node.walrus("topic", "create", "--retention", "all", "jobs", "side")
             for value in "soon", "2200-01-01T00:00:00Z":
                 node.walrus("produce", "--header", f"walrus.not-before={value}", "jobs", input="stored\n")
+            node.walrus("produce", "--header", f"walrus.not-before=@{time.time() + 3600:.0f}", "side", input="early\n")
             self.assert_refused("older than this program", "-D", node.data)
             self.assert_refused("older than this program", "-D", url, "--credential", credential(cluster))
             with self.assertRaisesRegex(RuntimeError, "older than this program"):
@@ -124,6 +126,7 @@ class Released(unittest.TestCase):
             node.program = WALRUS
             node.start()
             self.assert_refused("before cluster level 3; run 'walrus cluster upgrade'", "-D", node.data)
+            self.assertEqual(node.walrus("consume", "side"), "early\n")  # as a node of 0.2.2 would decide
             insist(node, "cluster", "upgrade")
             self.assertEqual(node.walrus("consume", "jobs"), "stored\nstored\n")
 

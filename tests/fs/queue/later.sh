@@ -51,6 +51,19 @@ refused "invalid value" "$WALRUS" produce --at noon jobs <<<bad
 refused "exclude each other" "$WALRUS" produce --delay 1s --at "$tomorrow" jobs <<<bad
 expect "nothing was appended" 6 "$(wc -l <"$MNT/jobs")"
 
+# ---- The delay of each entry starts when it is read.
+{ echo first && eventually grep -q first "$MNT/slow" && echo second; } | "$WALRUS" produce --delay 1h slow
+expect "due times of a slow input" 2 "$("$WALRUS" cat --json slow | grep -o '"value": *"[^"]*"' | sort -u | wc -l)"
+
+# ---- A follower of several partitions does not take one with an entry for later for idle.
+"$WALRUS" topic create --partitions 2 parts
+echo far | "$WALRUS" produce --delay 1h parts/1
+timeout 60 "$WALRUS" consume --follow -n 1 parts >"$WORK/followed" &
+eventually has parts/1 "default.due_later 1"
+echo near | "$WALRUS" produce --delay 300ms parts/1
+wait $!
+expect "the follower of partitions" near "$(cat "$WORK/followed")"
+
 # ---- A worker that waits gets the job when it is due, and so does one that only polls.
 echo soon | "$WALRUS" produce --delay 300ms jobs
 on_time "a worker" "$("$WALRUS" consume --follow -n 1 --exec "$tell" jobs)"

@@ -1,0 +1,54 @@
+/* The digest by which the nodes compare their logs. */
+#include <ftw.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include <cmocka.h>
+
+#include <walrus/walrus_consume.h>
+
+#include "service/cluster/machine/digest.h"
+
+enum { OPEN_FOLDERS_MAX = 8 };
+
+static int remove_file(const char *path, const struct stat *status, int kind, struct FTW *place)
+{
+    (void)status, (void)kind, (void)place;
+    return remove(path);
+}
+
+static uint64_t digest_with_order(struct walrus_log *log, bool is_ordered)
+{
+    uint64_t digest = 0;
+    assert_int_equal(walrus_group_set_ordered(log, "workers", is_ordered, NULL), WALRUS_OK);
+    assert_int_equal(digest_log(log, &digest, NULL), WALRUS_OK);
+    return digest;
+}
+
+static void the_order_of_a_group_counts(void **state)
+{
+    char path[] = "/tmp/walrus-digest-XXXXXX";
+    struct walrus_options options;
+    struct walrus_log *log = NULL;
+    (void)state;
+    assert_int_equal(walrus_options_init(&options, NULL), WALRUS_OK);
+    options.data_dir = mkdtemp(path);
+    assert_non_null(options.data_dir);
+    assert_int_equal(walrus_open(&options, &log, NULL), WALRUS_OK);
+    assert_int_equal(walrus_group_create(log, "workers", NULL, NULL), WALRUS_OK);
+    uint64_t unordered = digest_with_order(log, false);
+    assert_int_not_equal(digest_with_order(log, true), unordered);
+    assert_int_equal(digest_with_order(log, false), unordered);
+    assert_int_equal(walrus_close(log, NULL), WALRUS_OK);
+    assert_int_equal(nftw(path, remove_file, OPEN_FOLDERS_MAX, FTW_DEPTH | FTW_PHYS), 0);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {cmocka_unit_test(the_order_of_a_group_counts)};
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
