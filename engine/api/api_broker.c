@@ -67,7 +67,15 @@ enum walrus_code walrus_offset_find(struct walrus_topic *topic, const char *grou
 {
     if (!group || !offset)
         return error_set(error, WALRUS_E_INVALID, 0, "'group' and 'offset' must not be NULL");
-    return offsets_find(topic, group, offset, error);
+    return offsets_find(topic, group, offset, NULL, error);
+}
+
+enum walrus_code walrus_offset_resume(struct walrus_topic *topic, const char *group, struct walrus_offset *offset,
+                                      uint64_t *repeats, struct walrus_error *error)
+{
+    if (!group || !offset || !repeats)
+        return error_set(error, WALRUS_E_INVALID, 0, "'group', 'offset' and 'repeats' must not be NULL");
+    return offsets_find(topic, group, offset, repeats, error);
 }
 
 enum walrus_code walrus_group_reserve(struct walrus_log *log, const char *group, uint64_t epoch, uint32_t lease_ms,
@@ -105,6 +113,26 @@ enum walrus_code walrus_broker_list(struct walrus_log *log,
     if (!visit)
         return error_set(error, WALRUS_E_INVALID, 0, "'visit' must not be NULL");
     return leases_list_brokers(log, visit, context, error);
+}
+
+enum walrus_code walrus_members_store(struct walrus_log *log, uint64_t epoch, struct walrus_slice bytes,
+                                      struct walrus_error *error)
+{
+    if (!bytes.data && bytes.length > 0)
+        return error_set(error, WALRUS_E_INVALID, 0, "'bytes' must not be NULL");
+    if (bytes.length > WALRUS_MEMBERS_BYTES_MAX)
+        return error_set(error, WALRUS_E_TOO_LARGE, 0, "the members may take at most %u bytes",
+                         WALRUS_MEMBERS_BYTES_MAX);
+    enum walrus_code code = walrus_coordinator_fence(log, epoch, error);
+    return code == WALRUS_OK ? leases_store_members(log, bytes, error) : code;
+}
+
+enum walrus_code walrus_members_load(struct walrus_log *log, void *bytes, size_t room, size_t *size,
+                                     struct walrus_error *error)
+{
+    if (!bytes || !size)
+        return error_set(error, WALRUS_E_INVALID, 0, "'bytes' and 'size' must not be NULL");
+    return leases_load_members(log, bytes, room, size, error);
 }
 
 enum walrus_code walrus_broker_digest(struct walrus_log *log, uint64_t *digest, struct walrus_error *error)

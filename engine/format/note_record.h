@@ -21,6 +21,7 @@ enum note_kind {
     NOTE_RESERVATION,  /* two hashes of the name: the time, the lease */
     NOTE_FENCE,        /* the highest epoch of a coordinator */
     NOTE_BROKER,       /* node: the time, the lease, its epoch as the coordinator or 0; the address */
+    NOTE_MEMBERS,      /* index of a piece: the size and the checksum of the whole; the piece */
 };
 
 struct note_key {

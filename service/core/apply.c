@@ -322,6 +322,9 @@ static enum walrus_code execute(struct service *service, struct mutation *mutati
     case MUTATION_BROKER_ANNOUNCE:
         return walrus_broker_announce(log, mutation->id, mutation->name, mutation->lease_ms, mutation->result.number,
                                       error);
+    case MUTATION_MEMBERS_STORE:
+        return walrus_members_store(log, mutation->sequence,
+                                    mutation->count > 0 ? mutation->slices[0] : (struct walrus_slice){0}, error);
     case MUTATION_SYNC:
         return walrus_sync(log, error);
     case MUTATION_LOG_CONFIGURE:

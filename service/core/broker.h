@@ -110,7 +110,7 @@ enum walrus_code service_offsets_fence(struct service_topic *topic, uint64_t epo
 /* Pointers are valid during the call that hands the row out. */
 struct service_offset {
     const char *topic;
-    int64_t offset;   /* as it was committed if the cursor has not moved since; otherwise the first unfinished entry */
+    int64_t offset;   /* as it was committed, unless a consumer has moved the cursor: see walrus_offset_resume() */
     const char *text; /* likewise; otherwise "" */
 };
 
@@ -122,6 +122,13 @@ typedef int service_offset_visitor(const struct service_offset *offset, void *co
  */
 enum walrus_code service_offsets_list(struct service *service, const char *group, struct service_topic *topic,
                                       service_offset_visitor *visit, void *context, struct walrus_error *error);
+
+/*
+ * Calls `visit` for each cursor of the group that has finished entries after its offset. It leaves out the shards that
+ * do not answer soon.
+ */
+enum walrus_code service_repeats_list(struct service *service, const char *group, service_offset_visitor *visit,
+                                      void *context, struct walrus_error *error);
 
 /*
  * Reserves a group, which need not exist, for `lease_ms` from now; 0 ends the reservation. Meanwhile
@@ -163,5 +170,15 @@ typedef int service_broker_visitor(const struct service_broker *broker, void *co
 /* Calls `visit` for each broker with a running lease, in no order. A node answers from its own copy. */
 enum walrus_code service_broker_list(struct service *service, service_broker_visitor *visit, void *context,
                                      struct walrus_error *error);
+
+/*
+ * Keeps up to WALRUS_MEMBERS_BYTES_MAX for the next coordinator; empty `bytes` remove them. It checks `epoch` as a
+ * commit does, and needs cluster level 3. These two calls work only on a server's own service.
+ */
+enum walrus_code service_members_store(struct service *service, uint64_t epoch, struct walrus_slice bytes,
+                                       struct walrus_error *error);
+
+/* `bytes` has room for that limit. `*size` is 0 if nothing is stored. Never stale. */
+enum walrus_code service_members_load(struct service *service, void *bytes, size_t *size, struct walrus_error *error);
 
 #endif

@@ -216,7 +216,10 @@ static enum walrus_code report_offset(struct report_walk *walk, struct walrus_to
 {
     struct walrus_offset found;
     struct walrus_error own;
-    enum walrus_code code = walrus_offset_find(topic, walk->query->name, &found, &own);
+    uint64_t repeats = 0;
+    enum walrus_code code = walrus_offset_resume(topic, walk->query->name, &found, &repeats, &own);
+    if (code == WALRUS_OK && walk->query->kind == QUERY_REPEATS && repeats == 0)
+        return WALRUS_OK;
     if (code == WALRUS_OK) {
         const struct service_offset row = {walrus_topic_name(topic), found.offset, found.text};
         walk->ended = walk->query->visit(&row, walk->query->context) != 0;
@@ -229,7 +232,7 @@ static enum walrus_code report_offset(struct report_walk *walk, struct walrus_to
 static enum walrus_code report_cursors(struct report_walk *walk, struct walrus_topic *topic)
 {
     struct walrus_topic_info info;
-    if (walk->query->kind == QUERY_OFFSETS)
+    if (walk->query->kind == QUERY_OFFSETS || walk->query->kind == QUERY_REPEATS)
         return report_offset(walk, topic);
     enum walrus_code code = walrus_topic_info(topic, &info, walk->error);
     if (code != WALRUS_OK)
@@ -376,7 +379,10 @@ __attribute__((noinline)) static enum walrus_code ask_log(struct service *servic
         return get_ordered(log, query, error);
     case QUERY_BROKERS:
         return walrus_broker_list(log, pass_broker, query, error);
+    case QUERY_MEMBERS:
+        return walrus_members_load(log, query->bytes, query->count, query->got, error);
     case QUERY_OFFSETS:
+    case QUERY_REPEATS:
     case QUERY_CURSOR_REPORTS:
         return cursor_reports(service, query, error);
     case QUERY_TOPIC_REPORTS:

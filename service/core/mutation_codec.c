@@ -152,7 +152,7 @@ static size_t put_mutation(const struct mutation *mutation, void *bytes)
         if (values[i] != 0)
             put_number(&output, values[i]);
     }
-    if (mutation->kind == MUTATION_APPEND) {
+    if ((operation_of(mutation->kind)->fields & FIELD_ENTRIES) != 0) {
         for (uint64_t i = 0; i < mutation->count; i++)
             put_payload(&output, mutation->slices[i].data, mutation->slices[i].length);
     } else if ((operation_of(mutation->kind)->fields & FIELD_BATCH) != 0) {
@@ -252,8 +252,8 @@ static bool get_entries(struct wire_reader *input, struct decoded_mutation *deco
         input->failed = true;
         return true;
     }
-    bool has_memory =
-        kind == MUTATION_APPEND ? get_slices(input, decoded, (size_t)count) : get_batch(input, decoded, (size_t)count);
+    bool has_memory = (operation_of(kind)->fields & FIELD_ENTRIES) != 0 ? get_slices(input, decoded, (size_t)count)
+                                                                        : get_batch(input, decoded, (size_t)count);
     return has_memory && (!decoded->mutation.has_metadata || get_metadata(input, decoded, (size_t)count));
 }
 

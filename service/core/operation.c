@@ -110,6 +110,8 @@ static const struct operation_type operations[READ_OPERATION(QUERY_KIND_END)] = 
                       RULES(ROOT, NONE, 2, MAY_KEEP_MORE)},
     CHANGE(GROUP_SET_ORDERED) = {"order a group's jobs", RIGHT_ADMIN, FIELD_NAME | FIELD_FLAGS | FIELD_TICKET, 0,
                                  FIELD_TICKET, RULES(ROOT, SETTING, 3, KEEPS_NO_MORE)},
+    CHANGE(MEMBERS_STORE) = {"store the members of Kafka groups", 0, FIELD_START | FIELD_ENTRIES,
+                             RULES(ROOT, DIRECTORY, 3, KEEPS_NO_MORE)},
 
     READ(LOOKUP) = {"look a name up", RIGHT_ANY, FIELD_NAME, RESULT_ROW, .barrier = BARRIER_NAMES, &row_node,
                     READ_RULES(REACH, NAME)},
@@ -176,6 +178,10 @@ static const struct operation_type operations[READ_OPERATION(QUERY_KIND_END)] = 
                      .barrier = BARRIER_STRICT, &row_offset, READ_RULES(SURVEY, ALL)},
     READ(BROKERS) = {"list brokers", RIGHT_ANY, 0, RESULT_ROWS, .barrier = BARRIER_FIGURES, &row_broker,
                      READ_RULES(SURVEY, DIRECTORY)},
+    READ(MEMBERS) = {"load the members of Kafka groups", 0, FIELD_COUNT, RESULT_BYTES, .barrier = BARRIER_STRICT,
+                     READ_RULES(ROOT, DIRECTORY)},
+    READ(REPEATS) = {"find entries that were finished out of order", RIGHT_READ, FIELD_NAME, RESULT_ROWS,
+                     .barrier = BARRIER_NAMES, &row_offset, READ_RULES(SURVEY, AVAILABLE)},
 };
 
 bool operation_is_known(uint64_t number)
@@ -245,7 +251,7 @@ bool mutation_has_due_time(const struct mutation *mutation)
 
 static bool has_payloads(const struct mutation *mutation)
 {
-    if (mutation->kind == MUTATION_APPEND) {
+    if ((operation_of(mutation->kind)->fields & FIELD_ENTRIES) != 0) {
         for (uint64_t i = 0; i < mutation->count; i++) {
             if (mutation->slices == NULL || (mutation->slices[i].data == NULL && mutation->slices[i].length > 0))
                 return false;

@@ -42,6 +42,8 @@ enum query_kind {
     QUERY_OFFSETS = 34, /* name: the group; without a topic: of all topics */
     QUERY_BROKERS = 35,
     QUERY_GROUP_ORDERED = 36,
+    QUERY_MEMBERS = 37,
+    QUERY_REPEATS = 38, /* as QUERY_OFFSETS, for the cursors that have finished entries after their offset */
     QUERY_KIND_END
 };
 

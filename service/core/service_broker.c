@@ -6,6 +6,8 @@
 #include <string.h>
 #include <sys/random.h>
 
+#include <walrus/walrus_broker.h>
+
 #include "service/core/backend.h"
 
 /* ---- partitions ---- */
@@ -209,6 +211,14 @@ enum walrus_code service_offsets_list(struct service *service, const char *group
     return service_query(topic != NULL ? topic->service : service, &list, error);
 }
 
+enum walrus_code service_repeats_list(struct service *service, const char *group, service_offset_visitor *visit,
+                                      void *context, struct walrus_error *error)
+{
+    struct visitor visitor = {.offset = visit, .context = context};
+    struct query list = {QUERY_REPEATS, .name = group, .visit = visit_row, .context = &visitor};
+    return service_query(service, &list, error);
+}
+
 enum walrus_code service_group_reserve(struct service *service, const char *group, uint64_t epoch, uint32_t lease_ms,
                                        struct walrus_error *error)
 {
@@ -241,4 +251,19 @@ enum walrus_code service_broker_list(struct service *service, service_broker_vis
     if (visit == NULL)
         return service_fail(error, WALRUS_E_INVALID, EINVAL, "cannot list brokers: no visitor given");
     return service_query(service, &(struct query){QUERY_BROKERS, .visit = visit_row, .context = &visitor}, error);
+}
+
+enum walrus_code service_members_store(struct service *service, uint64_t epoch, struct walrus_slice bytes,
+                                       struct walrus_error *error)
+{
+    struct mutation store = {
+        .kind = MUTATION_MEMBERS_STORE, .sequence = epoch, .slices = &bytes, .count = bytes.length > 0};
+    return service_submit(service, &store, error);
+}
+
+enum walrus_code service_members_load(struct service *service, void *bytes, size_t *size, struct walrus_error *error)
+{
+    struct query load = {QUERY_MEMBERS, .count = WALRUS_MEMBERS_BYTES_MAX, .bytes = bytes};
+    load.got = size;
+    return service_query(service, &load, error);
 }

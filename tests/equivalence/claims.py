@@ -49,10 +49,11 @@ STEPS = {
 }
 
 WITHOUT_STEP = {name: reason for reason, names in {
-    "a daemon does this by itself": changes("RELOADED BROKER_ANNOUNCE FENCE GROUPS_EXPIRE RETIRE") +
-    reads("RELEASE_MEMORY TOPIC_INFO_CURRENT"),
+    "a daemon does this by itself": changes("RELOADED BROKER_ANNOUNCE FENCE GROUPS_EXPIRE RETIRE MEMBERS_STORE") +
+    reads("RELEASE_MEMORY TOPIC_INFO_CURRENT MEMBERS"),
     "needs a damaged log, and a cluster heals one": changes("CURSOR_SKIP") + reads("SKIP_DAMAGE"),
-    "needs members in a Kafka group, whose EBUSY can outlast them by 30 seconds": changes("GROUP_RESERVE"),
+    "needs members in a Kafka group, whose EBUSY can outlast them by 30 seconds": changes("GROUP_RESERVE") +
+    reads("REPEATS"),
     "only a client of the control socket waits like this; the step wait uses the mount":
     reads("TOPIC_WAIT TOPIC_WATCH"),
     "no front end asks a daemon for it": changes("SYNC") + reads("CURSOR_LIST"),

@@ -108,6 +108,14 @@ enum walrus_code walrus_offset_find(struct walrus_topic *topic, const char *grou
                                     struct walrus_error *error);
 
 /*
+ * As walrus_offset_find(), for a reader that continues from one offset. If retention has overtaken the cursor and no
+ * consumer was told, it gets what it would have got before, so the reader can see the loss. `*repeats` is the number of
+ * later entries that the group has finished out of order.
+ */
+enum walrus_code walrus_offset_resume(struct walrus_topic *topic, const char *group, struct walrus_offset *offset,
+                                      uint64_t *repeats, struct walrus_error *error);
+
+/*
  * Reserves a group, which need not exist, for `lease_ms` from now; 0 ends the reservation. Meanwhile
  * walrus_cursor_open() and walrus_group_delete() fail for it with WALRUS_E_BUSY. So does a lease while the group has
  * open handles. Only a replica keeps a reservation when it is opened again. `epoch` is checked as below.
@@ -144,6 +152,20 @@ enum walrus_code walrus_broker_announce(struct walrus_log *log, uint64_t node, c
 enum walrus_code walrus_broker_list(struct walrus_log *log,
                                     int (*visit)(uint64_t node, const char *address, uint64_t epoch, void *context),
                                     void *context, struct walrus_error *error);
+
+/* The limit of what walrus_members_store() takes, in bytes. */
+#define WALRUS_MEMBERS_BYTES_MAX (4U << 20)
+
+/*
+ * Replaces the bytes that a coordinator leaves for its successor; durable on return. Empty `bytes` remove them. After a
+ * failure the log may have the old bytes, the new ones or none. `epoch` is checked as by walrus_coordinator_fence().
+ */
+enum walrus_code walrus_members_store(struct walrus_log *log, uint64_t epoch, struct walrus_slice bytes,
+                                      struct walrus_error *error);
+
+/* Copies those bytes. `*size` is 0 if there are none or a part is lost. WALRUS_E_TOO_LARGE if they exceed `room`. */
+enum walrus_code walrus_members_load(struct walrus_log *log, void *bytes, size_t room, size_t *size,
+                                     struct walrus_error *error);
 
 /* A checksum of all state of this header, which is equal on replicas that have made the same changes. 0 without any. */
 enum walrus_code walrus_broker_digest(struct walrus_log *log, uint64_t *digest, struct walrus_error *error);

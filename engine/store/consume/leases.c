@@ -235,3 +235,60 @@ enum walrus_code leases_list_brokers(struct walrus_log *log,
     free(keys);
     return WALRUS_OK;
 }
+
+/* ---- what a coordinator leaves for its successor ---- */
+
+/* The numbers of a NOTE_MEMBERS. A crash may keep any subset of the pieces, so the checksum covers them all. */
+enum { AT_SIZE, AT_CHECKSUM, MEMBERS_NUMBERS };
+
+static struct note_key piece_key(size_t offset)
+{
+    return (struct note_key){NOTE_MEMBERS, offset / NOTE_TEXT_MAX};
+}
+
+enum walrus_code leases_store_members(struct walrus_log *log, struct walrus_slice bytes, struct walrus_error *error)
+{
+    struct note note = {.count = MEMBERS_NUMBERS, .numbers = {bytes.length}};
+    enum walrus_code code = WALRUS_OK;
+    if (bytes.length > 0)
+        note.numbers[AT_CHECKSUM] = crc32c(0, bytes.data, bytes.length);
+    pthread_mutex_lock(&log_groups(log)->lease_lock);
+    for (size_t at = 0; at < WALRUS_MEMBERS_BYTES_MAX; at += NOTE_TEXT_MAX)
+        (void)notes_remove(&log->notes, piece_key(at));
+    for (size_t at = 0; code == WALRUS_OK && at < bytes.length; at += NOTE_TEXT_MAX) {
+        note.key = piece_key(at);
+        note.text = (struct walrus_slice){(const char *)bytes.data + at, min_u64(bytes.length - at, NOTE_TEXT_MAX)};
+        code = notes_put(&log->notes, &note, error);
+    }
+    pthread_mutex_unlock(&log_groups(log)->lease_lock);
+    return code == WALRUS_OK ? notes_sync(&log->notes, error) : code;
+}
+
+static bool copy_pieces_locked(struct notes *notes, uint8_t *bytes, size_t size)
+{
+    char text[NOTE_TEXT_MAX + 1];
+    struct note note;
+    for (size_t at = 0; at < size; at += NOTE_TEXT_MAX) {
+        if (!notes_get(notes, piece_key(at), &note, text) || note.text.length != min_u64(size - at, NOTE_TEXT_MAX))
+            return false;
+        memcpy(bytes + at, text, note.text.length);
+    }
+    return true;
+}
+
+enum walrus_code leases_load_members(struct walrus_log *log, uint8_t *bytes, size_t room, size_t *size,
+                                     struct walrus_error *error)
+{
+    struct note first = {0};
+    enum walrus_code code = WALRUS_OK;
+    *size = 0;
+    pthread_mutex_lock(&log_groups(log)->lease_lock);
+    (void)notes_get(&log->notes, piece_key(0), &first, NULL);
+    uint64_t stated = first.numbers[AT_SIZE] <= WALRUS_MEMBERS_BYTES_MAX ? first.numbers[AT_SIZE] : 0;
+    if (stated > room)
+        code = error_set(error, WALRUS_E_TOO_LARGE, 0, "the stored members need more than %zu bytes", room);
+    else if (copy_pieces_locked(&log->notes, bytes, stated) && crc32c(0, bytes, stated) == first.numbers[AT_CHECKSUM])
+        *size = stated;
+    pthread_mutex_unlock(&log_groups(log)->lease_lock);
+    return code;
+}

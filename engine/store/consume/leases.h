@@ -32,4 +32,9 @@ bool leases_group_is_idle(struct walrus_log *log, const struct group *group, uin
 /* Removes the reservations that have ended. False without memory. */
 bool leases_sweep(struct walrus_log *log);
 
+/* walrus_members_store() and walrus_members_load(), arguments checked. */
+enum walrus_code leases_store_members(struct walrus_log *log, struct walrus_slice bytes, struct walrus_error *error);
+enum walrus_code leases_load_members(struct walrus_log *log, uint8_t *bytes, size_t room, size_t *size,
+                                     struct walrus_error *error);
+
 #endif

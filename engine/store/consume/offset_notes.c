@@ -55,19 +55,19 @@ void offset_notes_drop_stale_locked(struct group_cursor *cursor)
     }
 }
 
-bool offset_notes_read_locked(struct group_cursor *cursor, struct walrus_offset *offset)
+void offset_notes_read_locked(struct group_cursor *cursor, uint64_t sequence, uint64_t missed,
+                              struct walrus_offset *offset)
 {
     struct twins twins;
     struct note note;
-    uint64_t sequence = offset_notes_sequence_locked(cursor);
-    if (sequence == NO_SEQUENCE)
-        return false;
-    int valid = get_twins(cursor, &twins) ? valid_twin(&twins, sequence) : -1;
-    offset->offset = (int64_t)sequence;
+    (void)get_twins(cursor, &twins);
+    int valid = valid_twin(&twins, sequence);
+    if (valid < 0)
+        valid = valid_twin(&twins, sequence - missed);
+    offset->offset = (int64_t)(sequence - missed);
     offset->text[0] = '\0';
     if (valid >= 0 && notes_get(&cursor->topic->log->notes, key_of(cursor, (unsigned)valid), &note, offset->text))
         offset->offset = (int64_t)note.numbers[AT_OFFSET];
-    return true;
 }
 
 static bool is_plain(const struct walrus_commit *commit, uint64_t sequence)

@@ -15,8 +15,9 @@
 /* The cursor's first unfinished entry, or NO_SEQUENCE if it does not exist. */
 uint64_t offset_notes_sequence_locked(struct group_cursor *cursor);
 
-/* False if the cursor does not exist. */
-bool offset_notes_read_locked(struct group_cursor *cursor, struct walrus_offset *offset);
+/* Gets the commit of a cursor at `sequence`, or else that of one which was `missed` entries earlier. */
+void offset_notes_read_locked(struct group_cursor *cursor, uint64_t sequence, uint64_t missed,
+                              struct walrus_offset *offset);
 
 /* Prepares the notes for a move to `sequence`. Sets `*has_changed` if they must be synced before it. */
 enum walrus_code offset_notes_put_locked(struct group_cursor *cursor, const struct walrus_commit *commit,

@@ -15,23 +15,53 @@
 #include "store/state/log_state.h"
 #include "store/topic/topic_table.h"
 
+/* False without memory. The entries that a repair has given up only look finished. */
+static bool count_repeats_locked(const struct group_cursor *cursor, uint64_t low, uint64_t *repeats)
+{
+    struct queue_records done = {0};
+    claims_list_done(&cursor->claims, low, UINT64_MAX, &done);
+    *repeats = 0;
+    for (size_t i = 0; i < done.count; i++) {
+        uint64_t first = done.items[i].range.first;
+        uint64_t end = done.items[i].range.end;
+        *repeats += end - first - gaps_entries_between(&cursor->topic->gaps, first, end);
+    }
+    bool has_all = !done.failed;
+    queue_records_free(&done);
+    return has_all;
+}
+
+static enum walrus_code find_locked(struct group_cursor *cursor, struct walrus_offset *offset, uint64_t *repeats,
+                                    struct walrus_error *error)
+{
+    uint64_t low = offset_notes_sequence_locked(cursor);
+    if (low == NO_SEQUENCE)
+        return error_set(error, WALRUS_E_NOT_FOUND, 0, "group '%s' has no cursor on '%s'", cursor->group->name,
+                         cursor->topic->name);
+    /* A commit resets the count of missed entries, so the count is the distance that retention has moved the cursor. */
+    bool is_overtaken = repeats && low == atomic_load(&cursor->settled_first);
+    offset_notes_read_locked(cursor, low, is_overtaken ? min_u64(atomic_load(&cursor->queue.missed), low) : 0, offset);
+    if (repeats && !count_repeats_locked(cursor, low, repeats))
+        return group_cursor_no_memory(cursor->topic, error);
+    return WALRUS_OK;
+}
+
 enum walrus_code offsets_find(struct walrus_topic *topic, const char *name, struct walrus_offset *offset,
-                              struct walrus_error *error)
+                              uint64_t *repeats, struct walrus_error *error)
 {
     struct group *group = group_table_find(log_groups(topic->log), name);
     if (!group)
         return group_not_found(name, error);
     struct group_cursor *cursor = cursors_find(topic, group);
-    enum walrus_code code = WALRUS_E_NOT_FOUND;
     group_release(group);
-    if (cursor) {
-        pthread_mutex_lock(&cursor->lock);
-        checkpoint_await_locked(cursor);
-        code = offset_notes_read_locked(cursor, offset) ? WALRUS_OK : code;
-        pthread_mutex_unlock(&cursor->lock);
-        group_cursor_release(cursor);
-    }
-    return code == WALRUS_OK ? code : error_set(error, code, 0, "group '%s' has no cursor on '%s'", name, topic->name);
+    if (!cursor)
+        return error_set(error, WALRUS_E_NOT_FOUND, 0, "group '%s' has no cursor on '%s'", name, topic->name);
+    pthread_mutex_lock(&cursor->lock);
+    checkpoint_await_locked(cursor);
+    enum walrus_code code = find_locked(cursor, offset, repeats, error);
+    pthread_mutex_unlock(&cursor->lock);
+    group_cursor_release(cursor);
+    return code;
 }
 
 /* ---- committing ---- */

@@ -178,7 +178,7 @@ uint64_t notices_kinds(uint64_t flags)
         const struct operation_type *operation = operation_of(kind);
         bool is_routine = ((operation->fields & FIELD_CURSOR) != 0 && kind != MUTATION_TAKE_MISSED) ||
                           operation->rights == RIGHT_ANY || kind == MUTATION_END_SESSION || kind == MUTATION_EXPIRE ||
-                          (kind >= MUTATION_OFFSETS_COMMIT && kind <= MUTATION_FENCE);
+                          (kind >= MUTATION_OFFSETS_COMMIT && kind <= MUTATION_FENCE) || kind == MUTATION_MEMBERS_STORE;
         unsigned flag = (operation->results & RESULT_RECEIPTS) != 0 ? GATEWAY_HEAR_APPENDS : GATEWAY_HEAR_CHANGES;
         kinds |= (flags & flag) != 0 && (!is_routine || kind == MUTATION_TAKE_MISSED) ? MUTATION_BIT(kind) : 0;
     }

@@ -51,6 +51,7 @@ static enum walrus_code ask_sharded(struct router *router, const struct query *q
         return ask_by_name(router, query, reason, error);
     case ROUTE_NAMESPACE:
         return (query->name != NULL ? listings_of_namespace : listings_of_all)(router, query, reason, error);
+    case ROUTE_AVAILABLE:
     case ROUTE_ALL:
         return (operation->results == RESULT_REPORTS ? listings_of_reports : listings_of_all)(router, query, reason,
                                                                                               error);
@@ -192,7 +193,9 @@ static enum walrus_code change_sharded(struct router *router, const struct mutat
     case ROUTE_DIRECTORY:
         if (kind == MUTATION_GROUP_RESERVE)
             return settings_reserve_group(router, mutation, error);
-        return settings_announce_broker(router, mutation, error);
+        if (kind == MUTATION_BROKER_ANNOUNCE)
+            return settings_announce_broker(router, mutation, error);
+        return shard_submit(router, DIRECTORY_SHARD, mutation, 0, error);
     case ROUTE_AVAILABLE: /* also a sync, because what a shard has acknowledged is durable already */
         return change_all(router, mutation, true, error);
     case ROUTE_ALL:

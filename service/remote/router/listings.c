@@ -165,7 +165,8 @@ static struct wire_reader *find_first(struct wire_reader *readers, size_t count)
 enum walrus_code listings_of_all(struct router *router, const struct query *query, enum barrier_reason reason,
                                  struct walrus_error *error)
 {
-    struct gathering shards = {router, query, reason};
+    bool is_hasty = operation_of(READ_OPERATION(query->kind))->route == ROUTE_AVAILABLE;
+    struct gathering shards = {router, query, reason, .is_hasty = is_hasty};
     struct wire_reader readers[SHARDS_MAX] = {0};
     struct wire_reader *from;
     union any_row row;
@@ -177,7 +178,7 @@ enum walrus_code listings_of_all(struct router *router, const struct query *quer
         if (query->visit(&row, query->context) != 0)
             break;
     }
-    if (code == WALRUS_OK)
+    if (code == WALRUS_OK && !is_hasty)
         code = gather_shortfall(&shards, error);
     gather_free(&shards);
     return code;

@@ -107,6 +107,77 @@ static void a_text_lasts_until_the_cursor_moves(void **state)
     temp_log_close(temp);
 }
 
+static void expect_resume(struct walrus_topic *topic, int64_t offset, const char *text, uint64_t repeats)
+{
+    struct walrus_offset found;
+    uint64_t counted = UINT64_MAX;
+    OK(walrus_offset_resume(topic, "g", &found, &counted, &failure));
+    assert_int_equal(found.offset, offset);
+    assert_string_equal(found.text, text);
+    assert_int_equal(counted, repeats);
+}
+
+static void a_reader_resumes_where_it_has_committed(void **state)
+{
+    struct temp_log *temp = *state;
+    struct walrus_entries entries = {0};
+    temp_log_open(temp);
+    struct walrus_topic *topic = filled_topic(temp, "t", ENTRIES);
+    OK(commit(topic, "g", 1, "one"));
+    for (uint64_t first = 2; first <= 3; first++) {
+        OK(walrus_topic_trim(topic, first, &failure));
+        expect_resume(topic, 1, "one", 0);
+        walrus_topic_close(topic);
+        reopen(temp);
+        topic = line_topic(temp, "t");
+        expect_resume(topic, 1, "one", 0);
+    }
+    struct walrus_cursor *cursor = cursor_of_group(topic);
+    OK(walrus_cursor_take(cursor, &(struct walrus_read_limits){.max_bytes = SIZE_MAX}, 0, 0, &entries, &failure));
+    OK(walrus_cursor_acknowledge(cursor, 3, 1, &failure));
+    OK(walrus_cursor_acknowledge(cursor, 5, 1, &failure));
+    OK(walrus_cursor_close(cursor, &failure));
+    expect_resume(topic, 4, "", 1);
+    OK(commit(topic, "g", 3, ""));
+    expect_resume(topic, 3, "", 0);
+    walrus_entries_free(&entries);
+    walrus_topic_close(topic);
+    temp_log_close(temp);
+}
+
+static void members_come_back_whole_or_not_at_all(void **state)
+{
+    static uint8_t stored[10000];
+    static uint8_t loaded[sizeof(stored)];
+    struct temp_log *temp = *state;
+    size_t size = 1;
+    for (size_t i = 0; i < sizeof(stored); i++)
+        stored[i] = (uint8_t)(i % 251);
+    temp_log_open(temp);
+    for (size_t length = sizeof(stored); length > 0; length /= 3) {
+        OK(walrus_members_store(temp->log, 5, (struct walrus_slice){stored, length}, &failure));
+        reopen(temp);
+        FAILS(WALRUS_E_EXISTS, walrus_members_store(temp->log, 4, (struct walrus_slice){0}, &failure));
+        FAILS(WALRUS_E_TOO_LARGE, walrus_members_load(temp->log, loaded, length - 1, &size, &failure));
+        OK(walrus_members_load(temp->log, loaded, length, &size, &failure));
+        assert_int_equal(size, length);
+        assert_memory_equal(loaded, stored, length);
+    }
+    FAILS(WALRUS_E_TOO_LARGE,
+          walrus_members_store(temp->log, 5, (struct walrus_slice){stored, WALRUS_MEMBERS_BYTES_MAX + 1}, &failure));
+    OK(walrus_members_store(temp->log, 5, (struct walrus_slice){0}, &failure));
+    reopen(temp);
+    OK(walrus_members_load(temp->log, loaded, sizeof(loaded), &size, &failure));
+    assert_int_equal(size, 0);
+    OK(walrus_members_store(temp->log, 5, (struct walrus_slice){stored, sizeof(stored)}, &failure));
+    temp_log_close(temp);
+    file_flip(temp, ".notes", file_size(temp, ".notes") / 2, 0);
+    temp_log_open(temp);
+    OK(walrus_members_load(temp->log, loaded, sizeof(loaded), &size, &failure));
+    assert_int_equal(size, 0);
+    temp_log_close(temp);
+}
+
 static void count_group(const char *group, void *count)
 {
     (void)group;
@@ -373,6 +444,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         LOG_TEST(one_sync_commits_many_topics),
         LOG_TEST(a_text_lasts_until_the_cursor_moves),
+        LOG_TEST(a_reader_resumes_where_it_has_committed),
+        LOG_TEST(members_come_back_whole_or_not_at_all),
         LOG_TEST(idle_groups_expire),
         LOG_TEST(leases_end_by_the_stamp),
         LOG_TEST(commits_and_handles_take_turns),

@@ -16,7 +16,7 @@
 
 #define OK(call) assert_int_equal(call, WALRUS_OK)
 #define BIT(kind) MUTATION_BIT(MUTATION_##kind)
-#define NOT_FOR_CLIENTS (BIT(END_SESSION) | BIT(RELOADED))
+#define NOT_FOR_CLIENTS (BIT(END_SESSION) | BIT(RELOADED) | BIT(MEMBERS_STORE))
 #define ALL_KINDS (MUTATION_BIT(MUTATION_KIND_END) - 2)
 
 /* ---- a back end that only sends each mutation through the codec of requests ---- */

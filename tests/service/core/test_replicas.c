@@ -212,6 +212,15 @@ static void choose_for_log(struct mutation *mutation)
     }
 }
 
+static void choose_members(struct mutation *mutation)
+{
+    static const char bytes[5000] = "members";
+    static struct walrus_slice members = {bytes};
+    members.length = below(sizeof bytes);
+    mutation->slices = &members;
+    mutation->count = below(2);
+}
+
 static void choose_for_broker(struct mutation *mutation)
 {
     static uint8_t payloads[2][COMMIT_OFFSET_BYTES + 1];
@@ -283,6 +292,7 @@ static const struct {
     {MUTATION_GROUP_RESERVE, 4, choose_for_broker},
     {MUTATION_GROUPS_EXPIRE, 2, choose_for_broker},
     {MUTATION_BROKER_ANNOUNCE, 5, choose_for_broker},
+    {MUTATION_MEMBERS_STORE, 2, choose_members},
 };
 
 static void choose(struct mutation *mutation)

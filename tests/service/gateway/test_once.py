@@ -11,7 +11,7 @@ CREATE_EXCLUSIVE = 3
 KEPT_BYTES = 4 << 20
 ONE = row(0, 1)
 SETTINGS = row(0o600, 0, 0, 0, 0, 0, 0, 0)
-NO_CLIENT_MAY = {"END_SESSION", "RELOADED"}
+NO_CLIENT_MAY = {"END_SESSION", "RELOADED", "MEMBERS_STORE"}
 ONLY_ON_SHARDS = {"RETIRE"}
 
 
@@ -253,6 +253,11 @@ class Single(Case):
                     self.assertEqual(results(kind, reply), expected, kind)
             self.assertEqual(contents(server), before)
             self.assertIsNone(client.take(cursor))
+
+    def test_no_client_may_touch_the_members_of_kafka_groups(self):
+        client = self.client(self.single())
+        self.assertEqual(client.attempt("MEMBERS_STORE", start=0, entries=[b"members"]).code, "PERMISSION")
+        self.assertEqual(client.read("MEMBERS", count=100).code, "PERMISSION")
 
     def test_it_dies_before_it_has_noted_the_result(self):
         server = self.single()
