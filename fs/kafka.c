@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "service/base/say.h"
+#include "service/cluster/node/cluster_node.h"
 #include "service/kafka/server/port.h"
 #include "service/net/tls.h"
 #include "service/report/prometheus.h"
@@ -91,7 +92,12 @@ int kafka_prepare(const struct serve_settings *settings, const struct link_key *
     return choose_advertised(settings);
 }
 
-int kafka_start(struct server *server, uint64_t cluster_id, struct gateway *gateway)
+static size_t find_holders(void *node, uint64_t shard, uint64_t *nodes)
+{
+    return cluster_node_holders(node, shard, nodes);
+}
+
+int kafka_start(struct server *server, struct cluster_node *node, struct gateway *gateway)
 {
     struct kafka_port_config *config = &kafka.config;
     struct walrus_error error;
@@ -100,7 +106,9 @@ int kafka_start(struct server *server, uint64_t cluster_id, struct gateway *gate
     if (config->fd < 0)
         return 0;
     (void)fstat(server->directory_fd, &directory);
-    config->cluster_id = cluster_id != 0 ? cluster_id : directory.st_ino;
+    config->cluster_id = node != NULL ? cluster_node_cluster_id(node) : directory.st_ino;
+    config->site.find_holders = find_holders;
+    config->site.context = node;
     config->site.service = server->service;
     config->gateway = gateway;
     config->read_only = &server->options->read_only;

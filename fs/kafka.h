@@ -5,6 +5,7 @@
 #include "fs/serve_settings.h"
 #include "fs/server.h"
 
+struct cluster_node;
 struct gateway;
 
 /* These follow the hooks of extension_hooks.h, and return what those do. */
@@ -13,8 +14,8 @@ int kafka_check_build(const struct fs_options *options);
 /* `cluster_key` may be NULL. */
 int kafka_prepare(const struct serve_settings *settings, const struct link_key *cluster_key);
 
-/* `cluster_id` is 0 without a cluster, and `gateway` is NULL without a cluster key. */
-int kafka_start(struct server *server, uint64_t cluster_id, struct gateway *gateway);
+/* `node` is NULL without a cluster, and `gateway` is NULL without a cluster key. */
+int kafka_start(struct server *server, struct cluster_node *node, struct gateway *gateway);
 
 void kafka_add_metrics(struct buffer *text);
 void kafka_stop(void);

@@ -19,9 +19,9 @@ int kafka_prepare(const struct serve_settings *settings, const struct link_key *
     return 0;
 }
 
-int kafka_start(struct server *server, uint64_t cluster_id, struct gateway *gateway)
+int kafka_start(struct server *server, struct cluster_node *node, struct gateway *gateway)
 {
-    (void)server, (void)cluster_id, (void)gateway;
+    (void)server, (void)node, (void)gateway;
     return 0;
 }
 

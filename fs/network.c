@@ -270,7 +270,7 @@ static int start(struct server *server)
         report("%s", error.message);
         return EX_OSERR;
     }
-    int status = kafka_start(server, network.node != NULL ? cluster_node_cluster_id(network.node) : 0, text->gateway);
+    int status = kafka_start(server, network.node, text->gateway);
     if (status != 0) {
         text_server_stop(network.text);
         gateway_stop(text->gateway);

@@ -330,6 +330,23 @@ void cluster_node_view(struct cluster_node *node, struct replica_view *view)
     peer_port_return(node->port, &visit);
 }
 
+size_t cluster_node_holders(struct cluster_node *node, uint64_t shard, uint64_t *nodes)
+{
+    size_t count = 0;
+    if (shard == DIRECTORY_SHARD) {
+        struct replica_view view;
+        cluster_node_view(node, &view);
+        for (; count < view.member_count; count++)
+            nodes[count] = view.members[count].id;
+        return count;
+    }
+    pthread_mutex_lock(&node->mutex);
+    for (; shard <= node->layout.shard_count && count < node->layout.shards[shard].wanted_count; count++)
+        nodes[count] = node->layout.shards[shard].wanted[count];
+    pthread_mutex_unlock(&node->mutex);
+    return count;
+}
+
 void cluster_node_replicas(struct cluster_node *node,
                            void (*visit)(uint64_t replica, const struct replica_view *view, void *context),
                            void *context)

@@ -29,6 +29,12 @@ uint64_t cluster_node_cluster_id(struct cluster_node *node);
 /* The Raft group that has all nodes: the directory, or else the only shard. */
 void cluster_node_view(struct cluster_node *node, struct replica_view *view);
 
+/*
+ * Fills up to MEMBERS_MAX ids of the nodes that should have the shard, and returns how many. The directory is on all
+ * members. Any other shard gives 0 unless the cluster has shards. It waits for no other node.
+ */
+size_t cluster_node_holders(struct cluster_node *node, uint64_t shard, uint64_t *nodes);
+
 /* Visits each replica on the node, the directory's too. `visit` must not wait. */
 void cluster_node_replicas(struct cluster_node *node,
                            void (*visit)(uint64_t shard, const struct replica_view *view, void *context),

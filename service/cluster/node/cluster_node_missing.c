@@ -27,6 +27,13 @@ struct gateway *cluster_node_gateway(struct cluster_node *node)
     return NULL;
 }
 
+size_t cluster_node_holders(struct cluster_node *node, uint64_t shard, uint64_t *nodes)
+{
+    (void)node, (void)shard;
+    nodes[0] = 0;
+    return 0;
+}
+
 uint64_t cluster_node_cluster_id(struct cluster_node *node)
 {
     (void)node;

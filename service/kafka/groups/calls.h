@@ -4,6 +4,7 @@
 
 #include "service/core/operation.h"
 #include "service/kafka/groups/coordinator.h"
+#include "service/tcp/utf8.h"
 
 typedef void group_handler(struct kafka_groups *groups, struct kafka_request *request);
 
@@ -20,6 +21,17 @@ static inline struct walrus_slice not_null(struct walrus_slice slice)
 static inline struct walrus_slice null_if_empty(struct walrus_slice slice)
 {
     return slice.length > 0 ? slice : (struct walrus_slice){0};
+}
+
+/* Some clients fail on a whole reply if one string in it is not UTF-8. */
+static inline struct walrus_slice utf8_part(struct walrus_slice text)
+{
+    return (struct walrus_slice){text.data, utf8_valid_prefix(text.data, text.length)};
+}
+
+static inline bool is_utf8(const char *text)
+{
+    return utf8_part(slice_of_text(text)).length == strlen(text);
 }
 
 static inline void put_throttle_time(struct kafka_request *request, int first_version)

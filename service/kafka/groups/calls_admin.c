@@ -14,7 +14,9 @@ static const char *const state_names[] = {[GROUP_EMPTY] = "Empty",
 
 static struct walrus_slice protocol_type_of(const struct group *group)
 {
-    return group != NULL && group->members != NULL ? group->members->profile->protocol_type : slice_of_text("consumer");
+    if (group == NULL || group->members == NULL)
+        return slice_of_text("consumer");
+    return utf8_part(group->members->profile->protocol_type);
 }
 
 /* ---- ListGroups -------------------------------------------------------------------------------------------------- */
@@ -43,7 +45,7 @@ static int add_name(const struct walrus_group_info *group, void *context)
 static size_t put_listed(struct kafka_request *request, const char *name, const struct group *group, unsigned wanted)
 {
     enum group_state state = group != NULL ? group->state : GROUP_EMPTY;
-    if ((wanted & 1U << state) == 0)
+    if ((wanted & 1U << state) == 0 || !is_utf8(name))
         return 0;
     kafka_put_text(&request->out, name);
     kafka_put_string(&request->out, protocol_type_of(group));
@@ -106,8 +108,8 @@ static void put_member(struct kafka_request *request, const struct group *group,
         group->state == GROUP_STABLE ? profile_protocol(member->profile, group_protocol(group)) : NULL;
     kafka_put_text(out, member->id);
     if (request->version >= 4)
-        kafka_put_string(out, null_if_empty(member->profile->instance_id));
-    kafka_put_string(out, member->profile->client_id);
+        kafka_put_string(out, null_if_empty(utf8_part(member->profile->instance_id)));
+    kafka_put_string(out, utf8_part(member->profile->client_id));
     kafka_put_string(out, member->profile->client_host);
     kafka_put_bytes(out, protocol != NULL ? protocol->metadata : slice_of_text(""));
     kafka_put_bytes(out, not_null(member->assignment));

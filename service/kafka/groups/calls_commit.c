@@ -7,6 +7,8 @@
 #include "service/kafka/wire/topics.h"
 #include "service/remote/router/router.h"
 
+#define COUNT_EVERY_MS 60000
+
 struct partition {
     struct walrus_slice topic;
     int32_t index;
@@ -83,22 +85,9 @@ static void put_partitions(struct kafka_request *request, const struct partition
     }
 }
 
-/* Clients know fewer codes in the reply to a commit, and stop at the others. */
 static enum kafka_error for_commit(enum kafka_error error)
 {
-    switch (error) {
-    case KAFKA_E_NONE:
-    case KAFKA_E_UNKNOWN_TOPIC_OR_PARTITION:
-    case KAFKA_E_TOPIC_AUTHORIZATION_FAILED:
-    case KAFKA_E_REQUEST_TIMED_OUT:
-        return error;
-    case KAFKA_E_INVALID_TOPIC:
-        return KAFKA_E_UNKNOWN_TOPIC_OR_PARTITION;
-    case KAFKA_E_STORAGE_ERROR: /* the client keeps its coordinator, so its heartbeats go on */
-        return KAFKA_E_COORDINATOR_LOAD_IN_PROGRESS;
-    default:
-        return KAFKA_E_COORDINATOR_NOT_AVAILABLE;
-    }
+    return kafka_error_for(KAFKA_OFFSET_COMMIT, error);
 }
 
 /* Opens each partition that has no error yet and on which the login may do `operation`. */
@@ -162,15 +151,33 @@ static int count_group(const struct walrus_group_info *group, void *context)
     return 0;
 }
 
+/* Listing all groups is slow, so it is done only now and then, and before a refusal. */
+static size_t count_other_groups(struct kafka_groups *groups)
+{
+    uint64_t now_ms = monotonic_ms();
+    pthread_mutex_lock(&groups->mutex);
+    if (groups->stored_count == 0 || groups->stored_count >= STORED_GROUPS_MAX ||
+        now_ms - groups->counted_ms >= COUNT_EVERY_MS) {
+        size_t listed = 0;
+        pthread_mutex_unlock(&groups->mutex);
+        (void)service_group_list(groups->site->service, count_group, &listed, NULL);
+        pthread_mutex_lock(&groups->mutex);
+        groups->stored_count = listed;
+        groups->counted_ms = now_ms;
+    }
+    size_t count = groups->stored_count++;
+    pthread_mutex_unlock(&groups->mutex);
+    return count;
+}
+
 /* A stale answer does no harm here, so the check waits for no other node. */
 static enum kafka_error check_room(const struct visit *visit)
 {
-    struct service *service = visit->groups->site->service;
     struct walrus_group_info info;
     size_t count = 0;
     bool may_wait = service_thread_may_wait(false);
-    if (service_group_find(service, visit->entry->name, &info, NULL) == WALRUS_E_NOT_FOUND)
-        (void)service_group_list(service, count_group, &count, NULL);
+    if (service_group_find(visit->groups->site->service, visit->entry->name, &info, NULL) == WALRUS_E_NOT_FOUND)
+        count = count_other_groups(visit->groups);
     (void)service_thread_may_wait(may_wait);
     if (count < STORED_GROUPS_MAX)
         return KAFKA_E_NONE;

@@ -66,7 +66,7 @@ static void put_partition(struct kafka_request *request, int32_t index, const st
     if (request->version >= 5)
         kafka_put_i32(out, -1); /* the leader's epoch */
     kafka_put_text(out, row != NULL ? row->text : "");
-    put_error(request, error);
+    put_error(request, kafka_error_for(KAFKA_OFFSET_FETCH, error));
     kafka_put_tags(out);
 }
 
@@ -175,7 +175,7 @@ static enum kafka_error put_rows(struct kafka_request *request, struct listing *
             kafka_partition_of(request->site->service, rows[i]->file, &rows[i]->topic_length, &rows[i]->partition);
         if (found != KAFKA_E_NONE && found != KAFKA_E_UNKNOWN_TOPIC_OR_PARTITION)
             error = KAFKA_E_COORDINATOR_NOT_AVAILABLE;
-        rows[i]->is_listed = found == KAFKA_E_NONE && may_see(request, rows[i]->file);
+        rows[i]->is_listed = found == KAFKA_E_NONE && is_utf8(rows[i]->file) && may_see(request, rows[i]->file);
         count += rows[i]->is_listed;
     }
     if (error != KAFKA_E_NONE)
@@ -230,7 +230,7 @@ static void answer_group(struct kafka_groups *groups, struct kafka_request *requ
     if (has_visit)
         visit_end(&visit);
     if (request->version >= 2)
-        put_error(request, error);
+        put_error(request, kafka_error_for(KAFKA_OFFSET_FETCH, error));
     if (request->version >= 8) {
         kafka_get_tags(in);
         kafka_put_tags(&request->out);

@@ -1,7 +1,11 @@
 /* calls_members.c - FindCoordinator, JoinGroup, SyncGroup, Heartbeat and LeaveGroup. */
+#include <errno.h>
+#include <inttypes.h>
 #include <stdlib.h>
 
 #include "service/base/clock.h"
+#include "service/consumer/partitions.h"
+#include "service/core/broker.h"
 #include "service/kafka/groups/calls.h"
 
 #define KEY_GROUP 0
@@ -90,14 +94,56 @@ static enum kafka_error await_answer(struct visit *visit, struct pending_answer 
 
 /* ---- JoinGroup --------------------------------------------------------------------------------------------------- */
 
-static enum kafka_error check_room(struct visit *visit)
+struct repeats_check {
+    const struct member_profile *profile;
+    struct walrus_error *failure;
+    enum walrus_code code;
+    bool has_any;
+};
+
+static int check_cursor(const struct service_offset *cursor, void *context)
 {
-    enum kafka_error error = visit_lock(visit);
-    if (error == KAFKA_E_NONE && visit->entry->group.state == GROUP_EMPTY &&
-        HASH_COUNT(visit->groups->entries) > LIVE_GROUPS_MAX)
-        error = KAFKA_E_GROUP_MAX_SIZE_REACHED;
-    visit_unlock(visit);
-    return error;
+    struct repeats_check *check = context;
+    struct walrus_slice directory = {cursor->topic, 0};
+    uint32_t index = 0;
+    check->has_any = true;
+    if (!profile_subscribes_to(check->profile, slice_of_text(cursor->topic)) &&
+        !(partitions_parse_name(cursor->topic, &directory.length, &index) &&
+          profile_subscribes_to(check->profile, directory)))
+        return 0;
+    check->code = service_fail(check->failure, WALRUS_E_BUSY, EBUSY,
+                               "job %" PRId64 " of '%s' is unfinished, so Kafka members would repeat the finished jobs "
+                               "after it; finish it through the mount, or move the group's cursor",
+                               cursor->offset, cursor->topic);
+    return 1;
+}
+
+/* An offset cannot say which later jobs are finished. A node that cannot answer keeps no member out. */
+static enum walrus_code check_repeats(struct visit *visit, const struct member_profile *profile,
+                                      struct walrus_error *failure)
+{
+    struct repeats_check check = {.profile = profile, .failure = failure};
+    (void)service_repeats_list(visit->groups->site->service, visit->entry->name, check_cursor, &check, NULL);
+    visit->entry->may_repeat = check.has_any;
+    return check.code;
+}
+
+/* WALRUS_E_BUSY while the mount has the group, or has left jobs that only it can finish. */
+static enum walrus_code take_from_mount(struct visit *visit, const struct member_profile *profile, bool is_first,
+                                        struct walrus_error *failure)
+{
+    enum walrus_code code = WALRUS_OK;
+    /* Only the check under the reservation is sure. This one keeps a waiting member out of the way of the mount. */
+    if (is_first) {
+        bool may_wait = service_thread_may_wait(false);
+        code = check_repeats(visit, profile, failure);
+        (void)service_thread_may_wait(may_wait);
+    }
+    if (code == WALRUS_OK)
+        code = visit_reserve(visit, failure);
+    if (code == WALRUS_OK && (is_first || visit->entry->may_repeat))
+        code = check_repeats(visit, profile, failure);
+    return code;
 }
 
 static enum kafka_error join(struct visit *visit, struct walrus_slice member_id, const struct member_profile *profile,
@@ -106,9 +152,13 @@ static enum kafka_error join(struct visit *visit, struct walrus_slice member_id,
     struct walrus_error failure;
     enum walrus_code code = WALRUS_OK;
     pthread_rwlock_wrlock(&visit->entry->turn);
-    enum kafka_error error = check_room(visit);
+    enum kafka_error error = visit_lock(visit);
+    bool is_first = visit->entry->group.state == GROUP_EMPTY;
+    if (error == KAFKA_E_NONE && is_first && HASH_COUNT(visit->groups->entries) > LIVE_GROUPS_MAX)
+        error = KAFKA_E_GROUP_MAX_SIZE_REACHED;
+    visit_unlock(visit);
     if (error == KAFKA_E_NONE) {
-        code = visit_reserve(visit, &failure);
+        code = take_from_mount(visit, profile, is_first, &failure);
         error = visit_error(visit, code, &failure);
     }
     if (error == KAFKA_E_NONE) {
@@ -141,6 +191,8 @@ static void put_join_reply(struct kafka_request *request, enum kafka_error error
         kafka_put_string(out, answer->protocol_type);
     kafka_put_string(out, request->version >= 7 ? answer->protocol : not_null(answer->protocol));
     kafka_put_string(out, not_null(answer->leader_id));
+    if (request->version >= 9)
+        kafka_put_bool(out, error == KAFKA_E_NONE && answer->skips_assignment);
     kafka_put_string(out, not_null(error == KAFKA_E_NONE ? answer->member_id : member_id));
     kafka_put_array(out, (int32_t)answer->peer_count);
     for (size_t i = 0; i < answer->peer_count; i++) {
@@ -175,10 +227,13 @@ void handle_join_group(struct kafka_groups *groups, struct kafka_request *reques
         if (profile.protocol_count <= MEMBER_PROTOCOLS_MAX)
             protocols[profile.protocol_count++] = protocol;
     }
+    if (request->version >= 8)
+        (void)kafka_get_string(in); /* why the member joins */
     if (!kafka_end_request(request))
         return;
     struct visit visit;
-    struct pending_answer pending = {.answer.wake = wake, .waiter = request->waiter};
+    struct pending_answer pending = {.answer = {wake, .can_skip_assignment = request->version >= 9},
+                                     .waiter = request->waiter};
     enum kafka_error error = visit_begin(&visit, groups, request, name, RIGHT_WRITE);
     if (error == KAFKA_E_NONE) {
         error = join(&visit, member_id, &profile, &pending);

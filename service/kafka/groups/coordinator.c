@@ -8,6 +8,7 @@
 #include "service/base/say.h"
 #include "service/core/broker.h"
 #include "service/kafka/groups/brokers.h"
+#include "service/kafka/groups/handover.h"
 
 #define GROUP_MEMBERS_MAX 2048
 #define ALL_MEMBERS_MAX 16384
@@ -96,6 +97,46 @@ static void forget_groups_locked(struct kafka_groups *groups)
         entry->is_reserved = false;
         settle_locked(groups, entry);
     }
+}
+
+/* ---- the handover ------------------------------------------------------------------------------------------------ */
+
+/* No request may be under way. */
+static void leave_groups(struct kafka_groups *groups)
+{
+    struct handover handover = {0};
+    pthread_mutex_lock(&groups->mutex);
+    uint64_t epoch = groups->epoch;
+    for (const struct group_entry *entry = groups->entries; entry != NULL; entry = entry->hh.next) {
+        if (entry->group.state != GROUP_EMPTY)
+            handover_add(&handover, entry->name, entry->uid, &entry->group);
+    }
+    pthread_mutex_unlock(&groups->mutex);
+    handover_leave(&handover, groups->site->service, epoch);
+}
+
+/* Each group counts as reserved, with a renewal that is due. */
+static void resume_groups_locked(struct kafka_groups *groups, const struct buffer *members)
+{
+    struct wire_reader from = handover_open(members);
+    struct handover_label label;
+    size_t count = 0;
+    for (; handover_get_label(&from, &label); count++) {
+        struct group_entry *entry = NULL;
+        HASH_FIND_STR(groups->entries, label.name, entry);
+        if (entry == NULL)
+            entry = add_entry_locked(groups, label.name);
+        if (entry == NULL || entry->group.members != NULL || !handover_get_group(&from, &entry->group, monotonic_ms()))
+            break;
+        entry->uid = label.uid;
+        entry->may_repeat = entry->is_reserved = true;
+        entry->renew_ms = 0;
+    }
+    if (count > 0)
+        say(SAY_INFO, "continuing with the members of %zu Kafka groups", count);
+    groups->has_renewer_work = true;
+    pthread_cond_signal(&groups->renewer.wake);
+    pthread_cond_signal(&groups->timer.wake);
 }
 
 /* ---- visits ------------------------------------------------------------------------------------------------------ */
@@ -306,7 +347,8 @@ static void *run_renewer(void *context)
     return NULL;
 }
 
-static void take_epoch_locked(struct kafka_groups *groups, uint64_t epoch, uint64_t asked_ms)
+static void take_epoch_locked(struct kafka_groups *groups, uint64_t epoch, uint64_t asked_ms,
+                              const struct buffer *members)
 {
     groups->lease_end_ms = epoch != 0 && !groups->must_resign ? asked_ms + BROKER_LEASE_MS : 0;
     if (epoch == groups->epoch)
@@ -316,7 +358,9 @@ static void take_epoch_locked(struct kafka_groups *groups, uint64_t epoch, uint6
     else
         say(SAY_INFO, "this node no longer coordinates the Kafka groups");
     groups->epoch = epoch;
+    groups->stored_count = 0;
     forget_groups_locked(groups);
+    resume_groups_locked(groups, members);
 }
 
 static void *run_announcer(void *context)
@@ -330,21 +374,28 @@ static void *run_announcer(void *context)
         enum walrus_code before = code;
         bool resigns = groups->must_resign;
         uint64_t asked_ms = monotonic_ms();
+        uint64_t present = groups->epoch;
+        struct buffer members = {0};
         pthread_mutex_unlock(&groups->mutex);
         code = kafka_brokers_announce(groups->site, resigns ? 0 : BROKER_LEASE_MS, &epoch, &error);
+        if (code == WALRUS_OK && !resigns && epoch != 0 && epoch != present)
+            code = handover_take(groups->site->service, epoch, &members, &error);
         if (code != WALRUS_OK && code != WALRUS_E_TIMED_OUT && code != before)
             say(SAY_WARN, "cannot announce this node to Kafka clients: %s", error.message);
         pthread_mutex_lock(&groups->mutex);
         if (code == WALRUS_OK) {
-            take_epoch_locked(groups, resigns ? 0 : epoch, asked_ms);
+            take_epoch_locked(groups, resigns ? 0 : epoch, asked_ms, &members);
             groups->must_resign = groups->must_resign && !resigns;
         }
+        buffer_free(&members);
         if (!groups->is_stopping && (code != WALRUS_OK || (!resigns && !groups->must_resign)))
             (void)wait_until_ms(&groups->announcer.wake, &groups->mutex,
                                 earlier(asked_ms + ANNOUNCE_EVERY_MS,
                                         code == WALRUS_OK ? GROUP_NEVER : monotonic_ms() + ANNOUNCE_AGAIN_MS));
     }
     pthread_mutex_unlock(&groups->mutex);
+    if (code == WALRUS_OK)
+        leave_groups(groups);
     /* Clients then need not wait for the end of the lease. The last broker would only wait for a majority. */
     if (code == WALRUS_OK && kafka_brokers_count(groups->site->service) > 1)
         (void)kafka_brokers_announce(groups->site, 0, &epoch, NULL);
@@ -359,6 +410,18 @@ static int start_thread(struct kafka_groups *groups, struct coordinator_thread *
     if (thread->is_started)
         (void)pthread_setname_np(thread->id, name);
     return status;
+}
+
+/* The groups are reserved before the start returns. On a read-only or full disk, their members join again. */
+static void resume_alone(struct kafka_groups *groups)
+{
+    struct buffer members = {0};
+    (void)handover_take(groups->site->service, 0, &members, NULL);
+    pthread_mutex_lock(&groups->mutex);
+    resume_groups_locked(groups, &members);
+    keep_entries_locked(groups);
+    pthread_mutex_unlock(&groups->mutex);
+    buffer_free(&members);
 }
 
 enum walrus_code coordinator_start(const struct kafka_site *site, struct kafka_groups **groups,
@@ -379,6 +442,8 @@ enum walrus_code coordinator_start(const struct kafka_site *site, struct kafka_g
                               .timer.wake = PTHREAD_COND_INITIALIZER,
                               .renewer.wake = PTHREAD_COND_INITIALIZER,
                               .announcer.wake = PTHREAD_COND_INITIALIZER};
+    if (!site->is_cluster)
+        resume_alone(made);
     int status = start_thread(made, &made->timer, run_timer, "kafka-timer");
     if (status == 0)
         status = start_thread(made, &made->renewer, run_renewer, "kafka-renew");
@@ -404,6 +469,8 @@ void coordinator_stop(struct kafka_groups *groups)
         if (threads[i]->is_started)
             pthread_join(threads[i]->id, NULL);
     }
+    if (!groups->site->is_cluster)
+        leave_groups(groups);
     pthread_mutex_lock(&groups->mutex);
     /* In a cluster the members move to the next coordinator, so their reservations stay. */
     if (!groups->site->is_cluster) {

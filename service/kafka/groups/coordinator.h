@@ -7,6 +7,7 @@
 #define WALRUS_KAFKA_COORDINATOR_H
 
 #include <pthread.h>
+#include <stdatomic.h>
 
 #include "service/kafka/groups/group.h"
 #include "service/kafka/wire/request.h"
@@ -22,6 +23,7 @@ struct group_entry {
      * reservation takes it alone, so a partition's next owner sees every commit of its former owner.
      */
     pthread_rwlock_t turn;
+    atomic_bool may_repeat; /* a cursor has finished entries after its offset, so each join is checked */
     /* The mutex guards the rest. */
     struct group group;
     uint32_t uid; /* of the login that joined first */
@@ -45,6 +47,8 @@ struct kafka_groups {
     uint64_t epoch;        /* 0 on a single server, and on a node that is not the coordinator */
     uint64_t lease_end_ms; /* this node coordinates until then */
     uint64_t timer_due_ms; /* the earliest due_ms of a group */
+    size_t stored_count;   /* of the log's groups at counted_ms, plus those that commits have created since */
+    uint64_t counted_ms;
     bool must_resign;      /* the epoch is of no more use */
     bool has_renewer_work; /* a group has become empty */
     bool is_stopping;

@@ -164,12 +164,17 @@ static void issue_id(struct group_pool *pool, const struct member_profile *profi
                    ++pool->ids_issued);
 }
 
-static struct group_member *add_member(struct group *group, const struct member_profile *profile)
+/* An empty `id` is replaced by a new one. */
+static struct group_member *add_member(struct group *group, struct walrus_slice id,
+                                       const struct member_profile *profile)
 {
     struct group_member *member = calloc(1, sizeof *member);
     if (member == NULL)
         return NULL;
-    issue_id(group->pool, profile, member->id);
+    if (id.length > 0)
+        memcpy(member->id, id.data, id.length);
+    else
+        issue_id(group->pool, profile, member->id);
     member->profile = profile_copy(profile);
     if (member->profile != NULL)
         HASH_ADD_STR(group->members, id, member);
@@ -399,8 +404,11 @@ static void join_in_place(struct group *group, struct group_member *member, stru
     bool continues = group->state == GROUP_STABLE &&
                      profiles_have_same_topics(member->profile, former->profile, group_protocol(group));
     char leader_id[MEMBER_ID_SIZE] = "";
-    if (continues) /* the former id, if it led, so that the new member does not compute an assignment */
-        memcpy(leader_id, group->leader->id, sizeof leader_id);
+    /* A leader must know that it leads, because it watches for new partitions. An old client would compute an
+     * assignment that nobody gets, so it is given its former id as the leader's. */
+    answer->skips_assignment = continues && group->leader == former && answer->can_skip_assignment;
+    if (continues)
+        memcpy(leader_id, answer->skips_assignment ? member->id : group->leader->id, sizeof leader_id);
     if (group->leader == former)
         group->leader = member;
     member->assignment = former->assignment;
@@ -449,7 +457,7 @@ void group_join(struct group *group, struct walrus_slice member_id, const struct
         join_again(group, former, profile, answer, now_ms);
         return;
     }
-    struct group_member *member = add_member(group, profile);
+    struct group_member *member = add_member(group, member_id, profile);
     if (member == NULL)
         finish(answer, KAFKA_E_COORDINATOR_NOT_AVAILABLE);
     else if (former != NULL)
@@ -460,22 +468,18 @@ void group_join(struct group *group, struct walrus_slice member_id, const struct
 
 /* ---- the other requests ------------------------------------------------------------------------------------------ */
 
-static enum kafka_error store_assignments(struct group *group, const struct group_sync *sync)
+static enum kafka_error store_assignment(struct group *group, struct group_member *member, struct walrus_slice bytes)
 {
-    for (size_t i = 0; i < sync->assignment_count; i++) {
-        struct walrus_slice bytes = sync->assignments[i].bytes;
-        struct group_member *member = find_member(group, sync->assignments[i].member_id);
-        if (member == NULL || bytes.length == 0)
-            continue;
-        drop_assignment(group, member);
-        if (bytes.length > MEMBER_BYTES_MAX || group->pool->bytes + bytes.length > group->pool->bytes_max)
-            return KAFKA_E_GROUP_MAX_SIZE_REACHED;
-        char *copy = malloc(bytes.length);
-        if (copy == NULL)
-            return KAFKA_E_COORDINATOR_NOT_AVAILABLE;
-        member->assignment = slice_copy_to(&copy, bytes);
-        group->pool->bytes += bytes.length;
-    }
+    if (member == NULL || bytes.length == 0)
+        return KAFKA_E_NONE;
+    drop_assignment(group, member);
+    if (bytes.length > MEMBER_BYTES_MAX || group->pool->bytes + bytes.length > group->pool->bytes_max)
+        return KAFKA_E_GROUP_MAX_SIZE_REACHED;
+    char *copy = malloc(bytes.length);
+    if (copy == NULL)
+        return KAFKA_E_COORDINATOR_NOT_AVAILABLE;
+    member->assignment = slice_copy_to(&copy, bytes);
+    group->pool->bytes += bytes.length;
     return KAFKA_E_NONE;
 }
 
@@ -498,7 +502,9 @@ void group_sync(struct group *group, const struct group_sync *sync, struct group
         return;
     }
     if (group->state == GROUP_SYNCING && member == group->leader) {
-        error = store_assignments(group, sync);
+        for (size_t i = 0; error == KAFKA_E_NONE && i < sync->assignment_count; i++)
+            error =
+                store_assignment(group, find_member(group, sync->assignments[i].member_id), sync->assignments[i].bytes);
         if (error != KAFKA_E_NONE) {
             finish(answer, error);
             start_joining(group, now_ms);
@@ -565,4 +571,32 @@ void group_clear(struct group *group, enum kafka_error error)
     while (group->members != NULL)
         remove_member(group, group->members, error);
     advance(group, 0);
+}
+
+bool group_adopt(struct group *group, struct walrus_slice id, const struct member_profile *profile,
+                 struct walrus_slice assignment, uint64_t now_ms)
+{
+    if (id.length == 0 || id.length >= MEMBER_ID_SIZE || check_profile(profile) != KAFKA_E_NONE ||
+        check_join(group, profile, NULL) != KAFKA_E_NONE)
+        return false;
+    struct group_member *member = add_member(group, id, profile);
+    if (member == NULL)
+        return false;
+    member->knows_id = true;
+    keep_alive(group, member, now_ms);
+    return store_assignment(group, member, assignment) == KAFKA_E_NONE;
+}
+
+void group_resume(struct group *group, int32_t generation, struct walrus_slice protocol, struct walrus_slice leader_id,
+                  uint64_t now_ms)
+{
+    group->generation = generation;
+    group->leader = find_member(group, leader_id);
+    if (group->leader != NULL && all_support(group, protocol, NULL)) {
+        group->state = GROUP_STABLE;
+        group->protocol_length = protocol.length;
+        memcpy(group->protocol, protocol.data, protocol.length);
+    } else if (group->members != NULL) {
+        start_joining(group, now_ms);
+    }
 }

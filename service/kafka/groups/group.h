@@ -43,12 +43,15 @@ struct group_peer {
 };
 
 /*
- * The answer to a join or a sync, which may come during a later call. Zero it and set `wake`. It must stay in place
- * until is_done is set or group_abandon() was called. The slices are copies; end them with group_answer_free().
+ * The answer to a join or a sync, which may come during a later call. Zero it and set the first two fields. It must
+ * stay in place until is_done is set or group_abandon() was called. The slices are copies; end them with
+ * group_answer_free().
  */
 struct group_answer {
     void (*wake)(struct group_answer *answer); /* called after is_done is set; may be NULL */
+    bool can_skip_assignment;                  /* the client understands skips_assignment */
     bool is_done;
+    bool skips_assignment; /* the member leads, but the group keeps its assignment */
     enum kafka_error error;
     int32_t generation;
     struct walrus_slice member_id;
@@ -119,6 +122,15 @@ enum kafka_error group_check_commit(struct group *group, const struct group_call
 
 /* The caller no longer waits for `answer`. A member that never learned its id is removed. */
 void group_abandon(struct group *group, struct group_answer *answer, uint64_t now_ms);
+
+/*
+ * To continue a former coordinator's group, add each member to an empty group, and then resume it. The first call fails
+ * for a member that a join would not add. Unless `leader_id` names a member, the group rebalances.
+ */
+bool group_adopt(struct group *group, struct walrus_slice id, const struct member_profile *profile,
+                 struct walrus_slice assignment, uint64_t now_ms);
+void group_resume(struct group *group, int32_t generation, struct walrus_slice protocol, struct walrus_slice leader_id,
+                  uint64_t now_ms);
 
 /* Applies the timeouts. Any call may change due_ms. */
 void group_tick(struct group *group, uint64_t now_ms);

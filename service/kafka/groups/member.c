@@ -89,3 +89,17 @@ bool profiles_have_same_topics(const struct member_profile *a, const struct memb
         return slices_equal(of_a->metadata, of_b->metadata);
     return slices_equal(topics_of(of_a->metadata), topics_of(of_b->metadata));
 }
+
+bool profile_subscribes_to(const struct member_profile *profile, struct walrus_slice topic)
+{
+    if (profile->protocol_count == 0 || !slices_equal(profile->protocol_type, slice_of_text("consumer")))
+        return false;
+    struct walrus_slice topics = topics_of(profile->protocols[0].metadata);
+    const uint8_t *bytes = topics.data;
+    for (size_t at = 4, length = 0; at + 2 <= topics.length; at += 2 + length) {
+        length = (size_t)bytes[at] << 8 | bytes[at + 1];
+        if (at + 2 + length <= topics.length && slices_equal((struct walrus_slice){bytes + at + 2, length}, topic))
+            return true;
+    }
+    return false;
+}

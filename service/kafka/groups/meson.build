@@ -7,5 +7,6 @@ service_sources += files(
   'coordinator.c',
   'group.c',
   'groups.c',
+  'handover.c',
   'member.c',
 )

@@ -8,6 +8,7 @@
 #include "service/kafka/groups/groups.h"
 #include "service/kafka/server/gaps.h"
 #include "service/kafka/server/port_config.h"
+#include "service/kafka/server/time_index.h"
 #include "service/kafka/wire/records.h"
 
 #define KAFKA_SMALL_BYTES ((size_t)32 << 10) /* a connection may hold so much beside the budget */
@@ -16,6 +17,7 @@
 struct kafka_shared {
     struct kafka_port_config config;
     struct kafka_groups *groups;
+    struct time_indexes times;
     struct budget budget;
     sem_t decoders;      /* a batch is counted only once it is decoded, so only a few are decoded at a time */
     atomic_uint waiting; /* connections that wait for the budget; the others then keep no buffers */

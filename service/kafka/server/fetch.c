@@ -20,9 +20,6 @@
 #define SHRINK_MS 100 /* a fetch that has waited so long frees its buffers */
 #define GATHER_MS 5   /* the pause before a reply that was too small is built again */
 #define PROBE_MS 2000
-#define NS_PER_MS 1000000
-
-enum { TIME_LATEST = -1, TIME_EARLIEST = -2, TIME_NEWEST_ENTRY = -3 };
 
 struct fetch {
     struct kafka_client *client;
@@ -36,8 +33,8 @@ struct fetch {
     bool is_final;           /* it has an error, or no room for more */
 };
 
-static enum kafka_error error_of_read(const struct kafka_request *request, enum walrus_code code,
-                                      const struct walrus_error *error)
+enum kafka_error kafka_error_of_read(const struct kafka_request *request, enum walrus_code code,
+                                     const struct walrus_error *error)
 {
     if (code != WALRUS_OK && code != WALRUS_E_RANGE && code != WALRUS_E_DELETED)
         kafka_log_refusal(request, "%s", error->message);
@@ -61,7 +58,7 @@ static enum kafka_error refresh(struct fetch *fetch, struct kafka_slot *slot, bo
     } else {
         slot->has_changed = true;
     }
-    return error_of_read(fetch->request, code, &error);
+    return kafka_error_of_read(fetch->request, code, &error);
 }
 
 static enum kafka_error locate(struct fetch *fetch, struct kafka_slot *slot, int64_t offset)
@@ -126,7 +123,7 @@ static enum kafka_error put_records(struct fetch *fetch, struct kafka_slot *slot
         }
     }
     slot->has_position = code == WALRUS_OK;
-    return bytes > 0 ? KAFKA_E_NONE : error_of_read(fetch->request, code, &error);
+    return bytes > 0 ? KAFKA_E_NONE : kafka_error_of_read(fetch->request, code, &error);
 }
 
 static void fetch_partition(struct fetch *fetch, struct kafka_wanted *wanted)
@@ -169,11 +166,8 @@ static void fetch_partition(struct fetch *fetch, struct kafka_wanted *wanted)
         error = put_records(fetch, slot, (uint64_t)offset, (size_t)MAX(bytes_max, 0));
     kafka_end_length(out, mark, out->buffer->length - start);
     kafka_put_tags(out);
-    /* Java's consumer fails on a timeout here. After this code it asks for the leader and tries again. */
-    if (error == KAFKA_E_REQUEST_TIMED_OUT)
-        error = KAFKA_E_NOT_LEADER_OR_FOLLOWER;
     if (!out->buffer->failed)
-        kafka_store16(out->buffer->bytes + error_at, (uint16_t)error);
+        kafka_store16(out->buffer->bytes + error_at, (uint16_t)kafka_error_for(KAFKA_FETCH, error));
     fetch->is_final |= error != KAFKA_E_NONE;
 }
 
@@ -281,90 +275,5 @@ void kafka_fetch(struct kafka_client *client, struct kafka_request *request)
     fetch_until(&fetch, (size_t)MAX(bytes_min, 0), monotonic_ms() + (uint64_t)MIN(MAX(wait_ms, 0), WAIT_MS_MAX));
     buffer_free(&fetch.catalog);
     skip_rest(request);
-    kafka_echo_tags(request);
-}
-
-/* ---- ListOffsets ---- */
-
-struct found_offset {
-    int64_t offset;
-    int64_t time_ms;
-};
-
-static enum walrus_code find_offset(struct kafka_client *client, struct service_topic *topic, int64_t time_ms,
-                                    struct found_offset *found, struct walrus_error *error)
-{
-    struct walrus_topic_info info;
-    struct walrus_position position;
-    enum walrus_code code = service_topic_info_current(topic, &info, error);
-    if (code != WALRUS_OK || (time_ms == TIME_NEWEST_ENTRY && info.first_sequence == info.next_sequence) ||
-        time_ms > INT64_MAX / NS_PER_MS)
-        return code;
-    if (time_ms < 0 && time_ms != TIME_NEWEST_ENTRY) {
-        found->offset = (int64_t)(time_ms == TIME_LATEST ? info.next_sequence : info.first_sequence);
-        return code;
-    }
-    code = time_ms < 0 ? service_seek_sequence(topic, info.next_sequence - 1, &position, error)
-                       : service_seek_time(topic, (uint64_t)time_ms * NS_PER_MS, &position, error);
-    if (code == WALRUS_OK)
-        code = service_read_entries(topic, &position, &(struct walrus_read_limits){0}, &client->entries, error);
-    if (code == WALRUS_OK && client->entries.count > 0)
-        *found =
-            (struct found_offset){(int64_t)client->entries.items->sequence, kafka_entry_time(client->entries.items)};
-    kafka_client_shrink(client);
-    return code;
-}
-
-static void list_partition(struct kafka_client *client, struct kafka_request *request, const struct kafka_topic *topic)
-{
-    struct kafka_writer *out = &request->out;
-    struct found_offset found = {-1, -1};
-    struct service_topic *opened = NULL;
-    struct walrus_error failure;
-    int32_t partition = kafka_get_i32(&request->in);
-    if (request->version >= 4)
-        (void)kafka_get_i32(&request->in); /* the leader's epoch */
-    int64_t time_ms = kafka_get_i64(&request->in);
-    if (request->version == 0)
-        (void)kafka_get_i32(&request->in); /* how many offsets */
-    enum kafka_error error = kafka_partition_open(request, topic, partition, &opened);
-    if (error == KAFKA_E_NONE &&
-        !kafka_may(request, READ_OPERATION(QUERY_SEEK_TIME), &(struct mutation){.topic = opened}))
-        error = KAFKA_E_TOPIC_AUTHORIZATION_FAILED;
-    if (error == KAFKA_E_NONE)
-        error = error_of_read(request, find_offset(client, opened, time_ms, &found, &failure), &failure);
-    service_topic_close(opened);
-    /* Retention may have overtaken the seek. Clients retry after this code, and not after those two. */
-    if (error == KAFKA_E_REQUEST_TIMED_OUT || error == KAFKA_E_OFFSET_OUT_OF_RANGE)
-        error = KAFKA_E_NOT_LEADER_OR_FOLLOWER;
-    kafka_put_i32(out, partition);
-    kafka_put_i16(out, error);
-    if (request->version == 0)
-        kafka_put_array(out, found.offset >= 0);
-    else
-        kafka_put_i64(out, found.time_ms);
-    if (request->version > 0 || found.offset >= 0)
-        kafka_put_i64(out, found.offset);
-    if (request->version >= 4)
-        kafka_put_i32(out, -1);
-    kafka_echo_tags(request);
-}
-
-void kafka_list_offsets(struct kafka_client *client, struct kafka_request *request)
-{
-    struct kafka_topic topic = {.error = KAFKA_E_UNKNOWN_TOPIC_OR_PARTITION};
-    (void)kafka_get_i32(&request->in); /* the replica */
-    if (request->version >= 2) {
-        (void)kafka_get_i8(&request->in); /* the isolation level */
-        kafka_put_i32(&request->out, 0);
-    }
-    for (int32_t topics = kafka_echo_array(request); topics > 0; topics--) {
-        struct walrus_slice name = kafka_echo_string(request);
-        if (!client->is_trial)
-            (void)kafka_topic_find(request, name, &topic);
-        for (int32_t partitions = kafka_echo_array(request); partitions > 0; partitions--)
-            list_partition(client, request, &topic);
-        kafka_echo_tags(request);
-    }
     kafka_echo_tags(request);
 }

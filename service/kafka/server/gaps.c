@@ -9,7 +9,8 @@
 static bool may_pass(enum kafka_error error)
 {
     return error == KAFKA_E_REQUEST_TIMED_OUT || error == KAFKA_E_STORAGE_ERROR ||
-           error == KAFKA_E_UNKNOWN_TOPIC_OR_PARTITION || error == KAFKA_E_CORRUPT_MESSAGE;
+           error == KAFKA_E_UNKNOWN_TOPIC_OR_PARTITION || error == KAFKA_E_CORRUPT_MESSAGE ||
+           error == KAFKA_E_NOT_ENOUGH_REPLICAS;
 }
 
 struct kafka_stream_place kafka_gaps_place(struct walrus_slice topic, int32_t partition, struct walrus_slice records)

@@ -141,7 +141,8 @@ static enum walrus_code take_token(struct kafka_client *client, struct walrus_sl
         login->has_challenged = true;
         return scram_start(&login->scram, token, login->identity, sizeof login->identity, reply)
                    ? WALRUS_OK
-                   : service_fail(error, WALRUS_E_INVALID, EINVAL, "the first SCRAM message is malformed");
+                   : service_fail(error, WALRUS_E_INVALID, EINVAL,
+                                  "the first SCRAM message is malformed, or asks to act for another user");
     }
     bool is_proved = login->mechanism == PLAIN ? check_plain(key, token, bytes.length, &credential)
                                                : check_scram(key, login, token, &credential, reply);

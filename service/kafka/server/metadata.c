@@ -1,7 +1,4 @@
-/*
- * metadata.c - any node serves any partition, so a leader only spreads the load. It is the live broker with the highest
- * hash for the partition. All nodes therefore name the same one, and a broker's death moves only its own partitions.
- */
+/* metadata.c - Metadata and DescribeCluster: the live brokers, and the topics with their leaders. */
 #include "service/kafka/server/metadata.h"
 
 #include <inttypes.h>
@@ -9,6 +6,7 @@
 
 #include "service/core/broker.h"
 #include "service/kafka/groups/brokers.h"
+#include "service/kafka/server/leaders.h"
 #include "service/kafka/server/topic_admin.h"
 
 #define NO_OPERATIONS INT32_MIN /* the list of authorized operations is not given */
@@ -34,6 +32,7 @@ struct metadata {
     size_t topic_count;
     size_t broker_count;
     struct kafka_broker brokers[KAFKA_BROKERS_MAX + 1];
+    struct kafka_leaders leaders;
 };
 
 /* A node that is cut off would name itself as the only broker, and the client would forget the others. */
@@ -52,6 +51,7 @@ static bool find_brokers(struct metadata *metadata)
         own++;
     metadata->brokers[own] = site->self;
     metadata->broker_count += own == metadata->broker_count;
+    kafka_leaders_init(&metadata->leaders, site, metadata->brokers, metadata->broker_count);
     return true;
 }
 
@@ -91,26 +91,6 @@ static void put_operations(struct kafka_request *request, bool is_wanted, bool o
     kafka_put_i32(&request->out, is_wanted ? bits : NO_OPERATIONS);
 }
 
-static uint64_t mix(uint64_t value)
-{
-    value = (value ^ value >> 32) * UINT64_C(0x9e3779b97f4a7c15);
-    value = (value ^ value >> 29) * UINT64_C(0xbf58476d1ce4e5b9);
-    return value ^ value >> 32;
-}
-
-static int32_t choose_leader(const struct metadata *metadata, const struct kafka_topic *topic, uint32_t partition)
-{
-    uint64_t seed = mix(wire_load64(topic->uuid) ^ mix(wire_load64(topic->uuid + 8) + partition));
-    uint64_t highest = 0;
-    int32_t leader = 0;
-    for (size_t i = 0; i < metadata->broker_count; i++) {
-        uint64_t hash = mix(seed + (uint64_t)metadata->brokers[i].id);
-        leader = hash >= highest ? metadata->brokers[i].id : leader;
-        highest = hash >= highest ? hash : highest;
-    }
-    return leader;
-}
-
 static void put_topic(struct metadata *metadata, struct walrus_slice name, const struct kafka_topic *topic)
 {
     struct kafka_writer *out = &metadata->request->out;
@@ -123,9 +103,12 @@ static void put_topic(struct metadata *metadata, struct walrus_slice name, const
         kafka_put_raw(out, topic->uuid, KAFKA_UUID_BYTES);
     if (version >= 1)
         kafka_put_bool(out, false); /* internal */
+    uint8_t chosen[WALRUS_PARTITIONS_MAX];
+    if (count > 0)
+        kafka_leaders_choose(&metadata->leaders, topic, chosen);
     kafka_put_array(out, (int32_t)count);
     for (uint32_t i = 0; i < count && !out->buffer->failed; i++) {
-        int32_t leader = choose_leader(metadata, topic, i);
+        int32_t leader = (int32_t)metadata->leaders.ids[chosen[i]];
         kafka_put_i16(out, KAFKA_E_NONE);
         kafka_put_i32(out, (int32_t)i);
         kafka_put_i32(out, leader);

@@ -13,6 +13,9 @@
 /* budget.h adds 32 MiB. So one user's connections hold 128 MiB, and those of all users 256 MiB. */
 static const _Atomic uint64_t budget_bytes = (uint64_t)96 << 20;
 
+static const struct time_limits time_limits = {
+    .span_bytes = (uint64_t)256 << 10, .spans_max = 16384, .memory_bytes = (size_t)32 << 20};
+
 struct kafka_port {
     struct kafka_shared shared;
     struct listener *listener;
@@ -45,6 +48,7 @@ enum walrus_code kafka_port_start(const struct kafka_port_config *config, struct
         return service_fail_memory(error, "start the Kafka port");
     made->shared.config = *config;
     budget_init(&made->shared.budget, &budget_bytes);
+    time_indexes_init(&made->shared.times, &time_limits);
     sem_init(&made->shared.decoders, 0, DECODERS);
     const struct listener_config listening = {.fd = config->fd,
                                               .name = "walrus-kafka",
@@ -73,6 +77,7 @@ void kafka_port_stop(struct kafka_port *port)
     listener_stop(port->listener);
     if (port->shared.groups != NULL)
         kafka_groups_stop(port->shared.groups);
+    time_indexes_fini(&port->shared.times);
     sem_destroy(&port->shared.decoders);
     budget_fini(&port->shared.budget);
     free(port);

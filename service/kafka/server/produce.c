@@ -39,11 +39,20 @@ static enum kafka_error error_of(struct kafka_slot *slot, enum walrus_code code)
 {
     if (code == WALRUS_E_DELETED)
         kafka_slot_give_up(slot);
-    if (code == WALRUS_E_INVALID) /* such as a malformed walrus.not-before; no client retries this */
+    switch (code) {
+    case SERVICE_E_FENCED:
+        return KAFKA_E_INVALID_PRODUCER_EPOCH;
+    case SERVICE_E_OUT_OF_ORDER:
+        return KAFKA_E_OUT_OF_ORDER_SEQUENCE_NUMBER;
+    case WALRUS_E_NO_SPACE: /* all clients retry this, and know that nothing was stored */
+        return KAFKA_E_NOT_ENOUGH_REPLICAS;
+    case WALRUS_E_TOO_LARGE: /* splitting the batch would not help */
+        return KAFKA_E_RECORD_LIST_TOO_LARGE;
+    case WALRUS_E_INVALID: /* such as a malformed walrus.not-before; no client retries this */
         return KAFKA_E_INVALID_RECORD;
-    return code == SERVICE_E_FENCED         ? KAFKA_E_INVALID_PRODUCER_EPOCH
-           : code == SERVICE_E_OUT_OF_ORDER ? KAFKA_E_OUT_OF_ORDER_SEQUENCE_NUMBER
-                                            : kafka_error_of(code);
+    default:
+        return kafka_error_of(code);
+    }
 }
 
 /* The log keeps the order of a producer that it knows. For any other, the connection must. `slot` may be NULL. */
@@ -70,6 +79,9 @@ void kafka_produce_complete(struct kafka_client *client)
         started->slot->has_timed_out = code == WALRUS_E_TIMED_OUT;
         note_outcome(client, started->slot, started->place, outcome);
         outcome = kafka_make_error_retriable(&client->gaps, outcome);
+        /* This batch may have been stored. Its retry finds has_timed_out set, and is sent to another node. */
+        if (code != WALRUS_E_TIMED_OUT)
+            outcome = kafka_error_for(KAFKA_PRODUCE, outcome);
         if (started->reply_at != 0 && !client->out.failed) {
             uint8_t *place = client->out.bytes + started->reply_at;
             kafka_store16(place, (uint16_t)outcome);
@@ -188,7 +200,7 @@ static void produce_partition(struct produce *produce, struct kafka_wanted *want
         kafka_log_refusal(request, "topic '%.*s': %s", (int)wanted->name.length, (const char *)wanted->name.data,
                           produce->problem);
     produce->client->must_end |= error != KAFKA_E_NONE && produce->acks == 0;
-    kafka_put_i16(out, kafka_make_error_retriable(&produce->client->gaps, error));
+    kafka_put_i16(out, kafka_error_for(KAFKA_PRODUCE, kafka_make_error_retriable(&produce->client->gaps, error)));
     kafka_put_i64(out, -1); /* the first offset */
     if (request->version >= 2)
         kafka_put_i64(out, -1); /* the time of the append */

@@ -8,6 +8,8 @@
 #include <openssl/hmac.h>
 #include <openssl/rand.h>
 
+#include "service/net/tls.h"
+
 #define ITERATIONS 4096 /* the least that clients accept; the passwords are random */
 #define OWN_NONCE_BYTES 16
 
@@ -30,6 +32,14 @@ static bool unescape_user(const char *from, const char *end, char *user, size_t 
     return from == end;
 }
 
+/* `from` to `end` is the user that the client wants to act for. Nobody may act for another. */
+static bool acts_for_itself(const char *from, const char *end, const char *user)
+{
+    char other[TLS_IDENTITY_MAX + 1];
+    return from == end || (strncmp(from, "a=", 2) == 0 && unescape_user(from + 2, end, other, sizeof other) &&
+                           strcmp(other, user) == 0);
+}
+
 /* kafka-python does not escape the commas of a name, so the name ends at ",r=". */
 bool scram_start(struct scram *scram, const char *message, char *user, size_t user_size, struct buffer *reply)
 {
@@ -37,7 +47,7 @@ bool scram_start(struct scram *scram, const char *message, char *user, size_t us
     bool is_unbound = (message[0] == 'n' || message[0] == 'y') && message[1] == ',';
     const char *bare = is_unbound ? strstr(message + 2, ",n=") : NULL;
     const char *nonce = bare != NULL ? strstr(bare, ",r=") : NULL;
-    if (nonce == NULL || !unescape_user(bare + 3, nonce, user, user_size))
+    if (nonce == NULL || !unescape_user(bare + 3, nonce, user, user_size) || !acts_for_itself(message + 2, bare, user))
         return false;
     bare++;
     nonce += 3;

@@ -1,5 +1,7 @@
 #include "service/kafka/wire/errors.h"
 
+#include <stdbool.h>
+
 enum kafka_error kafka_error_of(enum walrus_code code)
 {
     switch (code) {
@@ -38,5 +40,65 @@ enum kafka_error kafka_error_of(enum walrus_code code)
         return KAFKA_E_INVALID_REQUEST;
     default:
         return KAFKA_E_UNKNOWN_SERVER_ERROR;
+    }
+}
+
+/* Every client asks for the partition's leader after NOT_LEADER_OR_FOLLOWER, so it leaves a node that is cut off. */
+static enum kafka_error for_produce(enum kafka_error error)
+{
+    bool may_pass = error == KAFKA_E_REQUEST_TIMED_OUT || error == KAFKA_E_STORAGE_ERROR;
+    return may_pass ? KAFKA_E_NOT_LEADER_OR_FOLLOWER : error;
+}
+
+static enum kafka_error for_read(enum kafka_error error)
+{
+    switch (error) {
+    case KAFKA_E_NONE:
+    case KAFKA_E_OFFSET_OUT_OF_RANGE:
+    case KAFKA_E_CORRUPT_MESSAGE:
+    case KAFKA_E_UNKNOWN_TOPIC_OR_PARTITION:
+    case KAFKA_E_TOPIC_AUTHORIZATION_FAILED:
+    case KAFKA_E_UNKNOWN_TOPIC_ID:
+        return error;
+    case KAFKA_E_INVALID_TOPIC:
+        return KAFKA_E_UNKNOWN_TOPIC_OR_PARTITION;
+    default:
+        return KAFKA_E_NOT_LEADER_OR_FOLLOWER;
+    }
+}
+
+static enum kafka_error for_commit(enum kafka_error error)
+{
+    switch (error) {
+    case KAFKA_E_NONE:
+    case KAFKA_E_UNKNOWN_TOPIC_OR_PARTITION:
+    case KAFKA_E_TOPIC_AUTHORIZATION_FAILED:
+    case KAFKA_E_REQUEST_TIMED_OUT:
+        return error;
+    case KAFKA_E_INVALID_TOPIC:
+        return KAFKA_E_UNKNOWN_TOPIC_OR_PARTITION;
+    case KAFKA_E_STORAGE_ERROR: /* the client keeps its coordinator, so its heartbeats go on */
+        return KAFKA_E_COORDINATOR_LOAD_IN_PROGRESS;
+    default:
+        return KAFKA_E_COORDINATOR_NOT_AVAILABLE;
+    }
+}
+
+enum kafka_error kafka_error_for(enum kafka_api_key key, enum kafka_error error)
+{
+    switch (key) {
+    case KAFKA_PRODUCE:
+        return for_produce(error);
+    case KAFKA_FETCH:
+        return for_read(error);
+    case KAFKA_LIST_OFFSETS: /* retention has overtaken the search */
+        return error == KAFKA_E_OFFSET_OUT_OF_RANGE ? KAFKA_E_NOT_LEADER_OR_FOLLOWER : for_read(error);
+    case KAFKA_OFFSET_COMMIT:
+    case KAFKA_OFFSET_DELETE:
+        return for_commit(error);
+    case KAFKA_OFFSET_FETCH:
+        return error == KAFKA_E_COORDINATOR_NOT_AVAILABLE ? KAFKA_E_COORDINATOR_LOAD_IN_PROGRESS : error;
+    default:
+        return error;
     }
 }

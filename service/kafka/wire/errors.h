@@ -4,6 +4,8 @@
 
 #include <walrus/walrus_error.h>
 
+#include "service/kafka/wire/api.h"
+
 enum kafka_error {
     KAFKA_E_UNKNOWN_SERVER_ERROR = -1,
     KAFKA_E_NONE = 0,
@@ -64,5 +66,11 @@ enum kafka_error {
 
 /* The code for the result of a call on a topic. A failure that may pass gets a code that clients retry. */
 enum kafka_error kafka_error_of(enum walrus_code code);
+
+/*
+ * The code to send in a reply to `key`. Clients know only some codes for each call, and stop or crash at the others.
+ * docs/internals/kafka.md has the table. A batch that may have been stored keeps its timeout, and does not come here.
+ */
+enum kafka_error kafka_error_for(enum kafka_api_key key, enum kafka_error error);
 
 #endif

@@ -93,9 +93,10 @@ static enum kafka_error refuse_malformed(struct kafka_batch *batch)
     return refuse(batch, KAFKA_E_INVALID_RECORD, "the record batch is malformed");
 }
 
+/* After MESSAGE_TOO_LARGE, Java's producer splits a batch by its batch.size, and may send the same batch for ever. */
 static enum kafka_error refuse_size(struct kafka_batch *batch)
 {
-    return refuse(batch, KAFKA_E_MESSAGE_TOO_LARGE,
+    return refuse(batch, KAFKA_E_RECORD_LIST_TOO_LARGE,
                   "a batch holds at most 1,048,576 records and 64 MiB without compression; lower batch.size");
 }
 
@@ -157,7 +158,7 @@ static enum kafka_error decode_record(struct kafka_batch *batch, struct wire_rea
     if (fits && value.data == NULL)
         fits = add_field(metadata, room, &length, (struct walrus_field){WALRUS_FIELD_NULL});
     if (!fits)
-        return refuse(batch, KAFKA_E_MESSAGE_TOO_LARGE, "the key and headers of a record exceed 60 KiB");
+        return refuse(batch, KAFKA_E_INVALID_RECORD, "the key and headers of a record exceed 60 KiB");
     if (in.left != 0)
         return refuse_malformed(batch);
     batch->metadata[index].length = length;

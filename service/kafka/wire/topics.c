@@ -12,6 +12,7 @@ void kafka_topic_describe(const struct walrus_node *node, struct kafka_topic *to
     topic->is_directory = node->kind == WALRUS_NODE_NAMESPACE;
     topic->partition_count = topic->is_directory ? node->partitions : 1;
     topic->error = topic->partition_count > 0 ? KAFKA_E_NONE : KAFKA_E_INVALID_TOPIC;
+    topic->id = node->id;
     kafka_store64(topic->uuid, node->created_ns);
     kafka_store64(topic->uuid + 8, node->id);
 }

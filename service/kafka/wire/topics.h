@@ -10,6 +10,7 @@
 struct kafka_topic {
     enum kafka_error error; /* of the search; the rest, except a valid name, is set only without one */
     uint8_t uuid[KAFKA_UUID_BYTES];
+    uint64_t id; /* of its file or directory */
     uint32_t partition_count;
     bool is_directory;
     bool is_copy; /* the shard of its directory is unavailable: the uuid is zero, and the count may be old */

@@ -14,3 +14,9 @@ foreach name, arguments : kafka_tests
   test('kafka ' + name, debian_python, args: ['-B', arguments], env: kafka_environment,
     depends: [walrusfs, walrus_tool] + node_libraries, suite: 'tools', timeout: 300)
 endforeach
+
+test('kafka leaders', executable('test_spread', 'test_spread.c', include_directories: test_includes,
+  dependencies: [service_dep, cmocka]), suite: 'unit')
+test('kafka search by time', executable('test_time_index', 'test_time_index.c', include_directories: test_includes,
+  link_args: ['-Wl,--wrap=service_topic_info,--wrap=service_seek_sequence', '-Wl,--wrap=service_read_entries,--wrap=kafka_entry_time'],
+  dependencies: [service_dep, cmocka]), suite: 'unit', timeout: 120)

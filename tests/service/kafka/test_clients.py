@@ -1,6 +1,7 @@
 """Debian's Kafka clients with their default settings, logins, and a cluster."""
 import contextlib
 import itertools
+import json
 import os
 import shutil
 import signal
@@ -121,6 +122,33 @@ class Clients(Case):
         consumer.close()
 
     @unittest.skipUnless(shutil.which("rsyslogd", path="/usr/sbin"), "needs rsyslog-kafka")
+    def test_producers_wait_for_a_full_disk(self):
+        disk = f"{self.work}/disk"
+        os.mkdir(disk)
+        if subprocess.run(["mount", "-t", "tmpfs", "-o", "size=32m", "tmpfs", disk], capture_output=True).returncode:
+            self.skipTest("cannot mount a small disk")
+        self.addCleanup(subprocess.run, ["umount", "-l", disk])
+        server = self.broker(name="disk/data").start()
+        connection, value, outcomes = self.connect(server), b"x" * 900_000, []
+        connection.create("t")
+        with open(f"{disk}/filler", "wb", buffering=0) as filler, contextlib.suppress(OSError):
+            while filler.write(value):
+                pass
+        self.assertEqual(until(lambda: connection.produce("t", gzip_batch(record(value), 1)).error, "it is full"), 19)
+        stored, refusals = connection.offset("t", -1).offset, server.said().count("refused Produce")
+        first = kafka.KafkaProducer(bootstrap_servers=server.address, retries=10000, request_timeout_ms=PATIENCE * 1000)
+        sent = first.send("t", value)
+        until(lambda: sent.is_done or server.said().count("refused Produce") > refusals + 2, "kafka-python retries")
+        second = confluent_kafka.Producer({"bootstrap.servers": server.address, "enable.idempotence": True})
+        for _ in range(3):
+            second.produce("t", value, on_delivery=lambda error, _: outcomes.append(error))
+        self.assertEqual(second.flush(0.5), 3)
+        os.unlink(f"{disk}/filler")
+        sent.get(PATIENCE)
+        first.close()
+        self.assertEqual((second.flush(PATIENCE), outcomes), (0, [None] * 3))
+        self.assertEqual(connection.offset("t", -1).offset, stored + 4)
+
     def test_rsyslog(self):
         server = self.broker().start()
         with open(f"{self.work}/app.log", "w") as log, open(f"{self.work}/rsyslog.conf", "w") as config:
@@ -199,6 +227,16 @@ class Logins(Case):
             self.assertRaises(ConnectionError, connection.describe, "t", creates=1)
         self.assertRaises(ConnectionError, self.connect(server).call, "ApiVersions", 0)
         self.assertEqual(server.walrus("topic", "ls").stdout.count("\n"), 0)
+
+    def test_scram_acts_for_no_other_user(self):
+        server = self.guarded()
+        identity, _ = self.user("app", "read,write")
+        name = identity.replace(",", "=2C")
+        for other, error in ("", 0), (f"a={name}", 0), ("a=root", 58), (f"a={name}x", 58), ("a=", 58), (name, 58):
+            connection = self.connect(server)
+            connection.call("SaslHandshake", 1, mechanism="SCRAM-SHA-256")
+            reply = connection.call("SaslAuthenticate", 2, token=f"n,{other},n={name},r=abc")
+            self.assertEqual(reply.error, error, other)
 
     def test_plain_needs_tls(self):
         server = self.guarded()
@@ -320,7 +358,7 @@ class Cluster(Case):
         self.assertTrue(
             all((one.cluster, one.topics) == (described[0].cluster, described[0].topics) for one in described))
         leaders = [part.leader for part in described[0].topics[0].parts]
-        self.assertGreater(len(set(leaders)), 1)
+        self.assertEqual([leaders.count(number) for number in (1, 2, 3)], [8, 8, 8])
         for number in range(30):
             writer, reader = connections[number % 3], connections[(number + 1) % 3]
             self.assertEqual(writer.produce("p", batch(b"a", producer=(7, 0, number))).offset, number)
@@ -336,7 +374,9 @@ class Cluster(Case):
         nodes[1].kill()
         reply = kafka.produce("p", batch(b"b"))
         self.assertEqual((reply.error, reply.offset), (7, -1))
-        self.assertIn("reaches no majority", kafka.produce("p", batch(b"b")).message or "it has waited again")
+        reply = kafka.produce("p", batch(b"b"))
+        self.assertEqual((reply.error, "reaches no majority" in (reply.message or "")), (6, True))
+        self.assertEqual(kafka.produce("p", batch(b"b"), 1).error, 6)
         self.assertEqual([kafka.fetch("p", 99).error,
                           kafka.fetch("missing", 0).error,
                           kafka.offset("p", -1).error], [6, 6, 6])
@@ -391,6 +431,24 @@ class Cluster(Case):
 
 
 class Shards(Case):
+    def check_leaders(self, nodes, connections):
+        copies = {shard["id"]: {copy["id"] for copy in shard["nodes"]} for shard in nodes[0].status()["shards"]}
+        names = {**{f"one{number}": 1 for number in range(8)}, "four": 4, "other": 4, "deep/three": 3}
+        for name, count in names.items():
+            self.assertEqual(connections[0].create(name, count).error, 0)
+
+        def with_all_brokers(connection):
+            reply = connection.call("Metadata", 12, topics=None)
+            return len(reply.brokers) == len(nodes) and reply.topics
+        listed = [{topic.name: [part.leader for part in topic.parts]
+                   for topic in until(lambda: with_all_brokers(each), "all are brokers")} for each in connections]
+        self.assertEqual(listed, listed[:1] * len(listed))
+        for name, count in names.items():
+            self.assertEqual(len(set(listed[0][name])), count, name)
+            for index, leader in enumerate(listed[0][name]):
+                info = nodes[0].walrus("topic", "info", "--json", f"{name}/{index}" if count > 1 else name).stdout
+                self.assertIn(leader, copies[(json.loads(info)["id"] >> 28) + 1], (name, index))
+
     def test_any_node_serves_every_shard(self):
         """Each shard lacks one of the four nodes, so some partitions are on other nodes than the connection."""
         nodes = self.brokers(count=4)
@@ -401,6 +459,7 @@ class Shards(Case):
         listed = connections[2].call("Metadata", 12, topics=None).topics
         self.assertEqual({topic.name: len(topic.parts) for topic in listed}, {"p": 8, "t": 1})
         uuid = connections[3].describe("p").id
+        self.check_leaders(nodes, connections)
         for index in range(8):
             for turn, writer in enumerate(connections):
                 reader, first = connections[(turn + 1) % 4], 3 * turn
@@ -456,7 +515,7 @@ class Shards(Case):
         self.assertEqual(kafka.call("Metadata", 12, topics=[{"id": uuid}]).topics[0].error, 5)
         until(lambda: [kafka.produce(spread, batch(b"a"), index).error for index in range(3)].count(0) == 2,
               "the other partitions go on")
-        self.assertIn(kafka.produce(spread, batch(b"a"), 3).error, (7, 56))
+        self.assertIn(kafka.produce(spread, batch(b"a"), 3).error, (6, 7))
 
 
 if __name__ == "__main__":

@@ -14,7 +14,7 @@ from kafka_rig import WALRUS, Case, entries, until
 from kafka_wire import (SCHEMAS, Reader, batch, fetch_request, framed, gzip_batch, parse, produce_request, record,
                         records_of, request, seal, varint)
 
-OUT_OF_RANGE, CORRUPT, UNKNOWN_TOPIC, TOO_LARGE, INVALID_TOPIC, INVALID_RECORD = 1, 2, 3, 10, 17, 87
+OUT_OF_RANGE, CORRUPT, UNKNOWN_TOPIC, INVALID_TOPIC, TOO_LARGE, INVALID_RECORD = 1, 2, 3, 17, 18, 87
 RETRY = 19
 SEED = int(os.environ.get("WALRUS_TEST_SEED", random.getrandbits(32)))
 
@@ -114,11 +114,28 @@ class Data(Served):
             found = [self.kafka.offset("t", when, version=version) for when in (-2, -1, 0, last_ms + 1, 1 << 62)]
             self.assertEqual([part.offset if version else (part.offsets or [-1])[0] for part in found],
                              [0, 4, 0, 2, -1])
-        self.assertEqual((found[3].time, self.kafka.offset("t", -3).offset), (third[1], 3))
+        self.assertEqual((found[3].time, self.kafka.offset("t", -3).offset), (third[1], 2))
         self.assertEqual([self.kafka.offset(*where).error for where in (("u", -1), ("t", -1, 1), ("t", -1, -1))],
                          [UNKNOWN_TOPIC] * 3)
         self.assertEqual([self.kafka.fetch("t", offset).error for offset in (-1, 4, 5)],
                          [OUT_OF_RANGE, 0, OUT_OF_RANGE])
+
+    def test_a_search_uses_the_time_of_the_record(self):
+        def find(*times):
+            return [(part.offset, part.time) for part in (self.kafka.offset("t", when) for when in times)]
+        rows = [record(b"x" * 200_000, later_ms=later) for later in (0, 900, 20, 500, 40, 700, 700, 10)]
+        self.kafka.produce("t", seal(b"".join(rows), len(rows)))
+        self.assertEqual(find(0, 1001, 1900, 1901, -3), [(0, 1000), (1, 1900), (1, 1900), (-1, -1), (1, 1900)])
+        self.kafka.call("DeleteRecords", 2, topics=[{"name": "t", "parts": [{"offset": 2}]}])
+        self.assertEqual(find(0, 1021, 1501, 1701, -3), [(2, 1020), (3, 1500), (5, 1700), (-1, -1), (5, 1700)])
+        self.kafka.produce("t", batch(b"later", time_ms=5000))
+        self.assertEqual(find(1701, -3), [(8, 5000)] * 2)
+        self.kafka.call("DeleteTopics", 5, topics=["t"])
+        self.kafka.create("t")
+        self.assertEqual(find(0, -3), [(-1, -1)] * 2)
+
+    def test_a_consumer_gets_only_codes_that_it_knows(self):
+        self.assertEqual([self.kafka.fetch(".t", 0).error, self.kafka.offset(".t", -1).error], [UNKNOWN_TOPIC] * 2)
 
     def test_fetch_limits(self):
         self.kafka.create("p", 2)
@@ -234,11 +251,13 @@ class Data(Served):
             segment.write(b"broken")
         self.kafka = self.connect(self.server.start())
         self.assertEqual((self.kafka.values("t"), self.kafka.fetch("t", 1).error), ([b"first"], CORRUPT))
+        self.assertEqual(self.kafka.offset("t", -3).error, CORRUPT)
         self.server.stop()
         self.server.walrus("check", "--repair")
         self.kafka = self.connect(self.server.start())
         self.assertEqual([[row[0] for row in records_of(self.kafka.fetch("t", offset).records)] for offset in (0, 1)],
                          [[0, 2], [2]])
+        self.assertEqual([self.kafka.offset("t", when).offset for when in (-3, 1001)], [0, -1])
 
     def test_transactions_are_refused(self):
         self.assertEqual(self.kafka.call("InitProducerId", 4, transaction="x").error, 53)
@@ -362,7 +381,7 @@ class BadInput(Served):
                                (seal(one + record(b"b", headers=[(None, b"")]), 2), INVALID_RECORD),
                                *[(seal(one + record(b"b", headers=[(b"walrus.not-before", due)]), 2), INVALID_RECORD)
                                  for due in (b"soon", b"1769860800000", b"2200-01-01T00:00:00Z", None)],
-                               (seal(one + record(b"b", key=bytes(61427)), 2), TOO_LARGE),
+                               (seal(one + record(b"b", key=bytes(61427)), 2), INVALID_RECORD),
                                (seal(gzip_batch(one, 1)[61:-1], 1, attributes=1), INVALID_RECORD),
                                *[(seal(one, 1, attributes=kind), INVALID_RECORD) for kind in (1, 2, 3, 4)],
                                (seal(varint(1 << 31) + b"\0a", 1, attributes=2), TOO_LARGE),

@@ -1,5 +1,6 @@
 """The calls on groups, for the client of the Kafka port's tests."""
 import pathlib
+import struct
 import sys
 
 sys.path.append(str(pathlib.Path(__file__).parent / "../kafka"))
@@ -8,7 +9,7 @@ from kafka_wire import SCHEMAS, Connection, framed, request  # noqa: E402
 CALLER = "group:str generation:i32 member:str instance@3:str"
 OFFSETS = "[name:str partitions:[index:i32 offset:i64 epoch@5:i32 text:str error:i16]]"
 ERRORS = "topics:[name:str partitions:[index:i32 error:i16]]"
-LAST_VERSIONS = {"OffsetCommit": 8, "OffsetFetch": 8, "FindCoordinator": 4, "JoinGroup": 7, "Heartbeat": 4,
+LAST_VERSIONS = {"OffsetCommit": 8, "OffsetFetch": 8, "FindCoordinator": 4, "JoinGroup": 9, "Heartbeat": 4,
                  "LeaveGroup": 4, "SyncGroup": 5, "DescribeGroups": 5, "ListGroups": 4, "DeleteGroups": 2,
                  "OffsetDelete": 0}
 SCHEMAS.update({
@@ -23,8 +24,8 @@ SCHEMAS.update({
                         "throttle@1:i32 error@0-3:i16 message@1-3:str node@0-3:i32 host@0-3:str port@0-3:i32 "
                         "found@4:[key:str node:i32 host:str port:i32 error:i16 message:str]"),
     "JoinGroup": (11, 6, "group:str session:i32 rebalance@1:i32 member:str instance@5:str type:str "
-                  "protocols:[name:str metadata:bytes]",
-                  "throttle@2:i32 error:i16 generation:i32 type@7:str protocol:str leader:str member:str "
+                  "protocols:[name:str metadata:bytes] reason@8:str",
+                  "throttle@2:i32 error:i16 generation:i32 type@7:str protocol:str leader:str skips@9:i8 member:str "
                   "members:[member:str instance@5:str metadata:bytes]"),
     "Heartbeat": (12, 4, CALLER, "throttle@1:i32 error:i16"),
     "LeaveGroup": (13, 4, "group:str member@0-2:str members@3:[member:str instance:str]",
@@ -38,6 +39,12 @@ SCHEMAS.update({
     "DeleteGroups": (42, 2, "groups:[_:str]", "throttle:i32 results:[group:str error:i16]"),
     "OffsetDelete": (47, 99, "group:str topics:[name:str partitions:[index:i32]]", f"error:i16 throttle:i32 {ERRORS}"),
 })
+
+
+def subscription(*topics):
+    """The protocols of a consumer."""
+    names = b"".join(struct.pack(">h", len(name)) + name.encode() for name in topics)
+    return [dict(name="range", metadata=struct.pack(">hi", 0, len(topics)) + names + struct.pack(">i", -1))]
 
 
 class Wire(Connection):

@@ -5,7 +5,7 @@ test('kafka group protocol', executable('test_group', 'test_group.c', '../../../
 
 with_clusters = have_cluster ? {'cluster': 'cluster', 'rights': 'tools'} : {}
 if get_option('mount') and get_option('tools')
-  foreach name, suite : {'calls': 'tools', 'clients': 'tools'} + with_clusters
+  foreach name, suite : {'calls': 'tools', 'clients': 'tools', 'many': 'campaign'} + with_clusters
     test('kafka groups ' + name, python, args: ['-B', files('test_' + name + '.py')], suite: suite, timeout: 300,
       env: {'WALRUS': walrus_tool.full_path()} + node_variables, depends: [walrusfs, walrus_tool] + node_libraries)
   endforeach

@@ -9,7 +9,7 @@ import socket
 
 import group_rig as rig
 from group_rig import ServerCase, run_tests, wait_until
-from group_wire import LAST_VERSIONS
+from group_wire import LAST_VERSIONS, subscription
 
 
 class Calls(ServerCase):
@@ -26,7 +26,7 @@ class Calls(ServerCase):
 
     def test_every_version(self):
         self.topic("versions")
-        for version in range(9):
+        for version in range(10):
             with self.subTest(version=version):
                 wire, group = self.wire(version), f"v{version}"
                 found = wire.find()
@@ -149,18 +149,98 @@ class Calls(ServerCase):
         wait_until(lambda: wire.join("shared", session=100)["error"] == 0, "the mount has let go")
         self.assertTrue(wait_until(lambda: self.mount_may_consume("shared", "turns"), "the silent member is removed"))
 
-    def test_a_stop_ends_waits_and_reservations(self):
+    def test_members_outlast_a_stop_but_no_crash(self):
         self.topic("stop")
-        first, second = self.wire(), self.wire()
-        caller, offset = first.form("stopped"), ("stop", 0, 77, "kept")
-        self.assertEqual(first.commit(offset, **caller), [0])
+        first, second, third = self.wire(), self.wire(), self.wire()
+        large = [dict(name="range", metadata=random.randbytes(10_000))]
+        stable, offset = third.form("stable", instance="one", protocols=large), ("stop", 0, 77, "kept")
+        described = third.group("stable")
+        too_large = third.form("too large", protocols=[dict(name="range", metadata=bytes((4 << 20) - 1000))])
+        caller = first.form("stopped")
+        self.assertEqual(first.commit(("stop", 0, 1, ""), **caller), [0])
         second.start_join("stopped")
         wait_until(lambda: len(first.group("stopped")["members"]) == 2, "the second member waits")
         self.server.stop()
         self.server.start()
+        wire = self.wire()
+        self.assertFalse(self.mount_may_consume("stopped", "stop"))
+        self.assertEqual(wire.group("stable"), described)
+        self.assertEqual([wire.ask("Heartbeat", **each).error for each in (stable, caller, too_large)],
+                         [0, rig.REBALANCING, rig.UNKNOWN_MEMBER])
+        self.assertEqual(wire.commit(offset, **caller), [0])
+        self.assertEqual(wire.join("stopped", member=caller["member"]).generation, caller["generation"] + 1)
+        self.server.kill()
+        self.server.start()
         self.assertTrue(self.mount_may_consume("stopped", "stop"))
-        self.assertEqual(self.wire().ask("Heartbeat", **caller)["error"], rig.UNKNOWN_MEMBER)
+        self.assertEqual(self.wire().ask("Heartbeat", **stable)["error"], rig.UNKNOWN_MEMBER)
         self.assertEqual(self.wire().offsets("stopped"), [offset])
+
+    def test_a_member_that_does_not_return_after_a_stop_is_removed(self):
+        self.topic("absent")
+        self.server.walrus("group", "create", "absent")
+        self.wire().form("absent", session=1500)
+        self.server.stop()
+        self.server.start()
+        wait_until(lambda: self.mount_may_consume("absent", "absent"), "the member's session ends")
+
+    def test_a_static_leader_that_restarts_still_leads(self):
+        wire = self.wire()
+        caller = wire.form("led", instance="one")
+        joined = wire.join("led", instance="one", reason="a restart")
+        self.assertEqual((joined.leader, joined.skips, joined.generation, [each.member for each in joined.members]),
+                         (joined.member, 1, caller["generation"], [joined.member]))
+        self.assertEqual(wire.ask("SyncGroup", **caller | dict(member=joined.member)).assignment, b"all")
+        grown = wire.join("led", instance="one", member=joined.member)
+        self.assertEqual((grown.leader, grown.skips, grown.generation), (joined.member, 0, joined.generation + 1))
+
+    def test_a_commit_outlasts_the_records(self):
+        self.topic("freed")
+        wire, offsets = self.wire(), {"plain": ("freed", 0, 2, ""), "noted": ("freed", 0, 3, "text")}
+        for group, offset in offsets.items():
+            self.assertEqual(wire.commit(offset, group=group), [0])
+        for first, end in (5, self.server.stop), (6, self.server.kill), (7, self.server.stop):
+            self.server.walrus("trim", "freed", first)
+            for _ in range(2):
+                self.assertEqual({group: self.wire().offsets(group)[0] for group in offsets}, offsets)
+                self.assertEqual(self.cursor("plain", "freed"), first)
+                end()
+                self.server.start()
+        self.assertEqual(self.wire().commit(("freed", 0, 7, ""), group="noted"), [0])
+        self.assertEqual(self.server.walrus("consume", "--group", "plain", "-n", 1, "freed"), "freed-7\n")
+        self.assertEqual([self.wire().offsets(group)[0][2:] for group in offsets], [(8, ""), (7, "")])
+
+    def test_a_join_waits_for_a_job_before_finished_ones(self):
+        def work(*answers):
+            with open(self.server.mount / ".work/@workers/jobs/1", "r+b", buffering=0) as worker:
+                for answer in answers:
+                    worker.readline()
+                    worker.write(answer)
+        self.topic("jobs", partitions=2)
+        self.server.walrus("group", "create", "workers")
+        work(b"nack 1h\n", b"ack\n")
+        wire, protocols = self.wire(), subscription("other", "jobs")
+        wait_until(lambda: wire.join("workers", protocols=protocols).error != rig.NOT_AVAILABLE or
+                   "job 0 of 'jobs/1' is unfinished" in self.server.messages(), "the mount has let go")
+        self.assertEqual(wire.join("workers", protocols=protocols).error, rig.NOT_AVAILABLE)
+        self.assertTrue(self.mount_may_consume("workers", "jobs/1"))
+        wait_until(lambda: wire.commit(("jobs", 0, 0, ""), group="workers") == [0], "the mount has let go")
+        other = wire.form("workers", protocols=subscription("job", "jobs2"))
+        self.assertEqual(self.wire().join("workers", protocols=protocols).error, rig.NOT_AVAILABLE)
+        wire.leave(**other)
+        self.server.walrus("cursor", "set", "--group", "workers", "jobs/1", 2)
+        work(b"ack\n", b"nack 1h\n")
+        wait_until(lambda: wire.join("workers", protocols=protocols).error == 0, "nothing would be repeated")
+        self.assertEqual(wire.offsets("workers", ("jobs", 1)), [("jobs", 1, 3, "")])
+
+    def test_a_list_has_only_utf8(self):
+        self.topic("latin")
+        wire = self.wire()
+        self.assertEqual(wire.commit(("latin", 0, 1, ""), group=b"caf\xe9"), [0])
+        wire.form(b"th\xe9")
+        wire.form("thé", instance=b"one\xff")
+        self.assertEqual([name for name in wire.groups() if not name.isascii()], ["thé"])
+        self.assertEqual(wire.group("thé").members[0].instance, "one")
+        self.assertEqual(wire.delete(b"caf\xe9"), 0)
 
     def test_refusals(self):
         wire = self.wire()

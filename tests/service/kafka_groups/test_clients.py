@@ -116,6 +116,18 @@ class Clients(ServerCase):
         poll_until([member], lambda: sum(value.endswith("-10") for value in member.values) == 2, "it has read the rest")
         self.assertEqual(sorted(member.values), values_of("crash", 2, 11))
 
+    def test_a_clean_restart_repeats_nothing(self):
+        self.topic("restart", partitions=2)
+        member = Member(self, "restart", "restart", enable_auto_commit=False)
+        poll_until([member], lambda: len(member.values) == 20, "the member has read everything")
+        self.server.stop()
+        self.server.start()
+        for index in range(2):
+            self.append(f"restart/{index}", [10])
+        poll_until([member], lambda: sum(value.endswith("-10") for value in member.values) == 2, "it has read the rest")
+        member.consumer.commit(asynchronous=False)
+        self.assertEqual((sorted(member.values), member.revoked), (values_of("restart", 2, 11), []))
+
     def test_a_transactional_producer_fails_at_once(self):
         producer = confluent_kafka.Producer({"bootstrap.servers": self.address, "transactional.id": "t"})
         with self.assertRaises(confluent_kafka.KafkaException) as caught:

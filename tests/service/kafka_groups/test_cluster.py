@@ -8,7 +8,7 @@ import unittest
 
 import group_rig as rig
 from group_rig import Cluster, run_tests, wait_until
-from group_wire import Wire
+from group_wire import Wire, subscription
 
 
 class Coordinator(unittest.TestCase):
@@ -72,7 +72,8 @@ class Coordinator(unittest.TestCase):
         rows = wait_until(lambda: isinstance(rows := second.offsets("g", ("t", 0)), list) and rows, "the offsets come")
         self.assertEqual(rows, [("t", 0, 5, "text")])
         self.assertEqual(second.ask("Heartbeat", **caller)["error"], rig.UNKNOWN_MEMBER)
-        self.commit(second, 9, **second.form("g"))
+        member = second.form("g", session=600_000, rebalance=600_000)
+        self.commit(second, 9, **member)
         old.process.send_signal(signal.SIGCONT)
         self.assertIn(wire.receive().topics[0].partitions[0].error, (rig.NOT_COORDINATOR, rig.TIMED_OUT))
         wait_until(lambda: old.attempt("produce", "t", input="after the commit\n").returncode == 0, "the node is back")
@@ -81,17 +82,21 @@ class Coordinator(unittest.TestCase):
 
         waiting = self.wire(new)
         waiting.start_join("g")
+        wait_until(lambda: len(second.group("g").members) == 2, "the second member waits")
         new.stop()
         last = self.coordinator(self.others(new))
         self.assertEqual(self.wire(last).offsets("g"), [("t", 0, 9, "text")])
-        self.assertEqual(self.wire(last).group("g")["members"], [])
+        self.assertEqual([each.member for each in self.wire(last).group("g").members], [member["member"]])
+        self.commit(self.wire(last), 10, **member)
+        last.walrus("trim", "t", 15)
+        self.assertEqual(self.wire(last).offsets("g"), [("t", 0, 10, "text")])
 
         # Without a majority, the coordinator's copy may be out of date.
         next(node for node in self.others(new) if node is not last).kill()
         alone = self.wire(last)
-        wait_until(lambda: alone.offsets("g", ("t", 0)) in (rig.NOT_AVAILABLE, rig.NOT_COORDINATOR),
-                   "the node gives no offsets")
-        self.assertIn(alone.commit(("t", 0, 1, ""), group="g")[0],
+        refusal = wait_until(lambda: isinstance(got := alone.offsets("g", ("t", 0)), int) and got, "a read fails")
+        self.assertIn(refusal, (rig.LOADING, rig.NOT_COORDINATOR))
+        self.assertIn(alone.commit(("t", 0, 1, ""), **member)[0],
                       (rig.TIMED_OUT, rig.NOT_AVAILABLE, rig.NOT_COORDINATOR))
         wait_until(lambda: alone.ask("Heartbeat", **caller).error == rig.NOT_COORDINATOR, "the node sends members away")
         last.stop()
@@ -111,9 +116,20 @@ class Coordinator(unittest.TestCase):
         ask(lambda wire: wire.commit(*offsets, group="g"), [0] * 7)
         ask(lambda wire: wire.offsets("g"), offsets)
         ask(lambda wire: wire.groups().count("g"), 1)
+        first.walrus("group", "create", "workers")
+        first.walrus("produce", "p/5", input="put off\nfinished\n")
+        with open(first.mount / ".work/@workers/p/5", "r+b", buffering=0) as worker:
+            for answer in b"nack 1h\n", b"ack\n":
+                worker.readline()
+                worker.write(answer)
+        ask(lambda wire: (wire.join("workers", protocols=subscription("p")).error,
+                          any("job 0 of 'p/5' is unfinished" in node.messages() for node in self.nodes)),
+            (rig.NOT_AVAILABLE, True))
         old = self.coordinator(self.nodes)
+        member = self.wire(old).form("members", session=600_000)
         old.stop()
         rest = self.others(old)
+        ask(lambda wire: wire.ask("Heartbeat", **member).error, 0, rest)
         ask(lambda wire: wire.offsets("g", *named, ("p", 6)), [*offsets, ("p", 6, -1, "")], rest)
         ask(lambda wire: wire.delete("g"), 0, rest)
         ask(lambda wire: wire.offsets("g"), [], rest)
