@@ -3,9 +3,10 @@ import socket
 import struct
 import time
 
-PRODUCE, METADATA, OFFSET_COMMIT, OFFSET_FETCH, FIND_COORDINATOR = 0, 3, 8, 9, 10
+PRODUCE, LIST_OFFSETS, METADATA, OFFSET_COMMIT, OFFSET_FETCH, FIND_COORDINATOR = 0, 2, 3, 8, 9, 10
 # A client repeats a request after these error codes: no leader, not the leader, and three about the coordinator.
 RETRIABLE = (5, 6, 14, 15, 16)
+FUTURE_MS = 5 * 10**12  # later than the clock, which gives the other entries their time
 
 
 def string(text):
@@ -47,16 +48,27 @@ def outcome(code, value):
     return f"Kafka error {code}" if code else value
 
 
-def produce(port, topic, partition, value):
+def produce(port, topic, partition, value, later_ms=0):
     """The value has at most 50 bytes, so that each length is a varint of one byte."""
     record = bytes([0, 0, 0, 2]) + b"k" + bytes([2 * len(value)]) + value.encode() + b"\0"
-    checked = struct.pack(">hiqqqhii", 0, 0, 1000, 1000, -1, -1, -1, 1) + bytes([2 * len(record)]) + record
+    time_ms = FUTURE_MS + later_ms
+    checked = struct.pack(">hiqqqhii", 0, 0, time_ms, time_ms, -1, -1, -1, 1) + bytes([2 * len(record)]) + record
     batch = struct.pack(">qiibI", 0, len(checked) + 9, -1, 2, crc32c(checked)) + checked
     body = struct.pack(">hhi", -1, -1, 60_000) + one_partition(topic, partition) + struct.pack(">i", len(batch)) + batch
     while True:
         code, offset = struct.unpack_from(">hq", ask(port, PRODUCE, 3, body), len(one_partition(topic, partition)))
         if code not in RETRIABLE:
             return outcome(code, offset)
+        time.sleep(0.02)
+
+
+def search(port, topic, partition, later_ms):
+    head = one_partition(topic, partition)
+    while True:
+        reply = ask(port, LIST_OFFSETS, 1, struct.pack(">i", -1) + head + struct.pack(">q", FUTURE_MS + later_ms))
+        code, time_ms, offset = struct.unpack_from(">hqq", reply, len(head))
+        if code not in RETRIABLE:
+            return outcome(code, [offset, time_ms])
         time.sleep(0.02)
 
 

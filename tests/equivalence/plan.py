@@ -464,8 +464,8 @@ def retry(plan):
 def kafka(plan):
     topic, _, number = (file := plan.file()).partition("/")
     place = [topic, int(number)] if topic == "parts" else [file, 0]
-    request = plan.pick([["produce", *place, "record"], ["commit", *place, plan.group(), plan.random.randrange(9)],
-                         ["committed", *place, plan.group()]])
+    request = plan.pick([["produce", *place, "record", drawn := plan.random.randrange(9)], ["search", *place, drawn],
+                         ["commit", *place, plan.group(), drawn], ["committed", *place, plan.group()]])
     return "root", "kafka", [plan.random.randrange(12), *request]
 
 

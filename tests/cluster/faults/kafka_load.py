@@ -10,6 +10,7 @@ import sys
 
 from kafka_history import EVENTS, GROUP, PARTITIONS, TOPIC, Commit, Fetched, Produced, check_kafka_history
 from nodes import PATIENCE_SECONDS, expect, wait_until
+from sharded import read_when_possible
 
 ROLES = ("produce", "produce", "consume", "consume", "watch")
 
@@ -94,10 +95,10 @@ class KafkaLoad:
     def judge(self):
         """Lets the clients finish, checks their history, and returns a summary. The cluster must have settled."""
         def contents(node):
-            return [(node.mount / TOPIC / str(index)).read_text().split() for index in range(PARTITIONS)]
+            return [read_when_possible(node.mount / TOPIC / str(index)).decode().split() for index in range(PARTITIONS)]
 
         def cursors():
-            return [int((first.mount / ".cursor" / f"@{GROUP}" / TOPIC / str(index)).read_text())
+            return [int(read_when_possible(first.mount / ".cursor" / f"@{GROUP}" / TOPIC / str(index)))
                     for index in range(PARTITIONS)]
 
         first = self.cluster.nodes[0]

@@ -1,4 +1,5 @@
-python_environment = {'WALRUS': walrus_tool.full_path(), 'PYTHONDONTWRITEBYTECODE': '1'} + node_variables
+python_environment = {'WALRUS': walrus_tool.full_path(), 'PYTHONDONTWRITEBYTECODE': '1',
+  'WALRUS_TEST_KAFKA': have_kafka ? '1' : '0'} + node_variables
 node_programs = [walrusfs, walrus_tool, walrus_cli] + node_libraries
 
 test('cluster history checker', python, args: files('test_history.py'), env: python_environment, suite: 'structure')
@@ -63,7 +64,7 @@ test('cluster stored', python, args: files('stored.py'), env: python_environment
   timeout: 200)
 test('cluster faults', python, args: [files('campaign.py'), '--faults=12'],
   depends: node_programs, suite: 'long', timeout: 400,
-  env: python_environment + {'WALRUS_TEST_KAFKA': have_kafka ? '1' : '0'})
+  env: python_environment)
 
 # Clusters with shards. The slow ones run before a release: meson test -C build-release --suite campaign.
 test('cluster shards faults', python, args: [files('shard_campaign.py'), '--loopback', '--nodes=4', '--shards=3', '--faults=4'],

@@ -19,6 +19,7 @@ import traceback
 from campaign import can_isolate, kill, mount_remotely, one_way_partition, partition, power_cut, stop_cleanly, suspend
 from chores import CLOCK_CHORES, FILE_CHORES
 from damage import HARMS, KINDS, damage_anywhere, expect_running
+from kafka_load import KafkaLoad, has_kafka, serve_kafka
 from nodes import PATIENCE_SECONDS, expect, faketime_library, wait_until
 from shard_load import ShardLoad
 from sharded import await_balanced, await_sound, await_status, convert, folders_of, insist, status_of
@@ -186,6 +187,12 @@ class Sharded(CampaignCluster):
     has_shards = True
     load = operator = None
 
+    def prepare(self, number):
+        node = super().prepare(number)
+        if has_kafka():
+            serve_kafka(node)
+        return node
+
     def settle(self):
         self.load.settle()
 
@@ -233,6 +240,7 @@ def run_round(arguments, seed, count, done):
         cluster.folders = load.folders
         if arguments.isolated:
             mount_remotely(cluster)
+        kafka = KafkaLoad(cluster, cluster.switch or ()) if has_kafka() else None
         load.start()
         for number, fault in enumerate(plan):
             if number % FAULTS_PER_CHANGE == 0 and (change := operator.choose()):
@@ -245,9 +253,11 @@ def run_round(arguments, seed, count, done):
             if number % FAULTS_PER_PROBE == FAULTS_PER_PROBE - 1:
                 load.settle()
         operator.finish_removal()
+        load.settle()
+        kafka_summary = kafka.judge() if kafka else "no Kafka clients"
         summary = load.judge()
         moves = sum(log.read_text(errors="replace").count("deletes its copy") for log in cluster.root.glob("log-*"))
-    print(f"seed {seed}: {count} faults, {moves} moves, {summary}: no finding", flush=True)
+    print(f"seed {seed}: {count} faults, {moves} moves, {summary}, {kafka_summary}: no finding", flush=True)
 
 
 def try_round(arguments, seed, count):
