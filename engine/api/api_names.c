@@ -141,6 +141,20 @@ static enum walrus_code check_settings(const struct walrus_topic_settings *setti
     return code;
 }
 
+static const struct walrus_topic_extras no_extras;
+
+static enum walrus_code check_extras(const struct walrus_topic_settings *settings,
+                                     const struct walrus_topic_extras *extras, unsigned which,
+                                     struct walrus_error *error)
+{
+    bool has_age_limit = settings && settings->retention.mode == WALRUS_RETAIN_AGE;
+    if ((which & WALRUS_SET_RETENTION) && extras->retention_bytes != 0 && !has_age_limit)
+        return error_set(error, WALRUS_E_INVALID, 0, "retention_bytes needs the retention WALRUS_RETAIN_AGE");
+    if ((which & WALRUS_SET_ANNOTATION) && !memchr(extras->annotation, '\0', sizeof(extras->annotation)))
+        return error_set(error, WALRUS_E_INVALID, 0, "an annotation has at most %d bytes", WALRUS_ANNOTATION_MAX);
+    return WALRUS_OK;
+}
+
 void walrus_topic_settings_init(struct walrus_topic_settings *settings)
 {
     *settings = (struct walrus_topic_settings){.attributes = stamp_attributes(0644)};
@@ -150,6 +164,14 @@ enum walrus_code walrus_topic_open(struct walrus_log *log, const char *name, uns
                                    const struct walrus_topic_settings *settings, struct walrus_topic **topic,
                                    struct walrus_error *error)
 {
+    return walrus_topic_open_with_extras(log, name, flags, settings, NULL, topic, error);
+}
+
+enum walrus_code walrus_topic_open_with_extras(struct walrus_log *log, const char *name, unsigned flags,
+                                               const struct walrus_topic_settings *settings,
+                                               const struct walrus_topic_extras *extras, struct walrus_topic **topic,
+                                               struct walrus_error *error)
+{
     enum walrus_code code =
         api_check_flags(flags, (unsigned)WALRUS_CREATE | WALRUS_EXCLUSIVE | WALRUS_CREATE_PARENTS, error);
     if (code == WALRUS_OK)
@@ -158,6 +180,8 @@ enum walrus_code walrus_topic_open(struct walrus_log *log, const char *name, uns
         code = check_settings(settings, ALL_SETTINGS, error);
     if (code == WALRUS_OK && settings)
         code = api_check_attributes(&settings->attributes, error);
+    if (code == WALRUS_OK && extras)
+        code = check_extras(settings, extras, WALRUS_SET_RETENTION | WALRUS_SET_ANNOTATION, error);
     if (code == WALRUS_OK && !topic)
         code = error_set(error, WALRUS_E_INVALID, 0, "the pointer for the topic is NULL");
     if (code != WALRUS_OK)
@@ -165,7 +189,7 @@ enum walrus_code walrus_topic_open(struct walrus_log *log, const char *name, uns
     struct room_wanted wanted = {0};
     struct walrus_error own;
     do
-        code = names_open_topic(log, name, flags, settings, topic, &own);
+        code = names_open_topic(log, name, flags, settings, extras ? extras : &no_extras, topic, &own);
     while (api_retry(log, &wanted, &code, &own));
     return error_pass(error, code, &own);
 }
@@ -173,15 +197,37 @@ enum walrus_code walrus_topic_open(struct walrus_log *log, const char *name, uns
 enum walrus_code walrus_topic_configure(struct walrus_topic *topic, const struct walrus_topic_settings *settings,
                                         unsigned which, struct walrus_error *error)
 {
+    return walrus_topic_configure_with_extras(topic, settings, NULL, which, error);
+}
+
+enum walrus_code walrus_topic_configure_with_extras(struct walrus_topic *topic,
+                                                    const struct walrus_topic_settings *settings,
+                                                    const struct walrus_topic_extras *extras, unsigned which,
+                                                    struct walrus_error *error)
+{
     const unsigned unfinished = WALRUS_SET_UNFINISHED_APPEND | WALRUS_SET_UNFINISHED_DROP;
-    if (!settings || (which & ~(ALL_SETTINGS | unfinished)) != 0)
+    const unsigned known = ALL_SETTINGS | unfinished | (extras ? WALRUS_SET_ANNOTATION : 0);
+    if (!settings || (which & ~known) != 0)
         return error_set(error, WALRUS_E_INVALID, 0, "the settings are NULL, or 'which' has unknown bits");
     if ((which & unfinished) == unfinished)
         return error_set(error, WALRUS_E_INVALID, 0, "'which' asks both to append and to drop an unfinished line");
     enum walrus_code code = check_settings(settings, which, error);
+    if (code == WALRUS_OK && extras)
+        code = check_extras(settings, extras, which, error);
     if (code == WALRUS_OK)
         code = log_check_writable(topic->log, error);
-    return code == WALRUS_OK && which != 0 ? topic_configure(topic, settings, which, error) : code;
+    if (code != WALRUS_OK || which == 0)
+        return code;
+    return topic_configure(topic, settings, extras ? extras : &no_extras, which, error);
+}
+
+enum walrus_code walrus_topic_get_extras(struct walrus_topic *topic, struct walrus_topic_extras *extras,
+                                         struct walrus_error *error)
+{
+    if (!extras)
+        return error_set(error, WALRUS_E_INVALID, 0, "the pointer for the extras is NULL");
+    topic_get_extras(topic, extras);
+    return WALRUS_OK;
 }
 
 void walrus_topic_close(struct walrus_topic *topic)
@@ -213,6 +259,8 @@ enum walrus_code walrus_topic_info(struct walrus_topic *topic, struct walrus_top
     pthread_mutex_lock(&topic->log->names.lock);
     info->settings.framing = topic->framing;
     info->drops_unfinished = topic->drops_unfinished;
+    info->has_size_limit = topic->retention_bytes != 0;
+    info->has_annotation = topic->annotation != NULL;
     info->settings.attributes = topic->attributes;
     info->settings.retention = topic->retention;
     pthread_mutex_unlock(&topic->log->names.lock);

@@ -43,6 +43,8 @@ enum {
     FIELD_PARTITIONS = 24,
     FIELD_TEMPORARY = 25,
     FIELD_ORDERED = 26,
+    FIELD_RETENTION_BYTES = 40,
+    FIELD_ANNOTATION = 41,
 };
 
 static uint32_t checksum(const uint8_t *bytes, size_t size, uint64_t log_id)
@@ -96,6 +98,10 @@ size_t catalog_record_encode(const struct catalog_record *record, uint64_t log_i
             p = put(p, FIELD_DROPS_UNFINISHED, &record->drops_unfinished, 1);
         if (record->partitions)
             p = put_u32(p, FIELD_PARTITIONS, record->partitions);
+        if (record->retention_bytes)
+            p = put_u64(p, FIELD_RETENTION_BYTES, record->retention_bytes);
+        if (record->annotation[0])
+            p = put(p, FIELD_ANNOTATION, record->annotation, strlen(record->annotation));
     }
     if (record->retention_mode != 0) {
         p = put(p, FIELD_RETENTION_MODE, &record->retention_mode, 1);
@@ -177,6 +183,15 @@ static void take(struct catalog_record *record, uint16_t tag, const uint8_t *val
         break;
     case FIELD_RETENTION_LIMIT:
         record->retention_limit = size == 8 ? load_le64(value) : record->retention_limit;
+        break;
+    case FIELD_RETENTION_BYTES:
+        record->retention_bytes = size == 8 ? load_le64(value) : record->retention_bytes;
+        break;
+    case FIELD_ANNOTATION:
+        if (size < sizeof(record->annotation)) {
+            memcpy(record->annotation, value, size);
+            record->annotation[size] = '\0';
+        }
         break;
     case FIELD_CONSISTENCY_MODE:
         record->consistency_mode = size == 1 ? value[0] : record->consistency_mode;

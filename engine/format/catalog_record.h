@@ -11,6 +11,7 @@
 
 #define CATALOG_RECORD_HEADER 24u
 #define CATALOG_BODY_MAX 2048u
+#define CATALOG_ANNOTATION_MAX 831u /* fits in a body beside the longest name and all other fields */
 #define CATALOG_RECORD_MAX (CATALOG_RECORD_HEADER + CATALOG_BODY_MAX)
 
 /* Files and groups are told apart from nodes by the type, not by the number in node_id. */
@@ -56,6 +57,7 @@ struct catalog_record {
     uint8_t retention_mode; /* enum walrus_retention_mode */
     uint32_t sync_interval_ms;
     uint64_t retention_limit;
+    uint64_t retention_bytes; /* topics: a size limit beside an age limit; 0: none */
     uint8_t consistency_mode; /* groups: 0: the log's, else 1 + enum walrus_consistency_mode */
     uint32_t consistency_interval;
     uint32_t job_timeout_ms; /* groups; 0: none */
@@ -72,6 +74,7 @@ struct catalog_record {
     uint64_t undo_bytes;
     struct entry_gap gap;
     char name[1024]; /* created: the whole name, or the group's; group changed: its dead-letter topic */
+    char annotation[CATALOG_ANNOTATION_MAX + 1]; /* topics */
 };
 
 /* Returns the record's bytes, a multiple of 8. */

@@ -17,10 +17,12 @@ static int fill_config(struct request *request, const struct open_file *file, st
 {
     struct walrus_topic_info info;
     struct walrus_error error;
-    if (service_topic_info(file->topic, &info, &error) != WALRUS_OK) {
+    uint64_t size_limit;
+    if (service_topic_info(file->topic, &info, &error) != WALRUS_OK ||
+        topic_config_read_size_limit(file->topic, &info, &size_limit, &error) != WALRUS_OK) {
         return fs_errno(request->fs, &error);
     }
-    topic_config_write(&info, text);
+    topic_config_write(&info, size_limit, text);
     return 0;
 }
 
@@ -31,9 +33,11 @@ static int change(struct request *request, const struct open_file *file)
     struct fs *fs = request->fs;
     struct walrus_topic_settings settings = {0};
     struct walrus_error error;
+    uint64_t size_limit = 0;
     unsigned which;
     char reason[ERROR_TEXT_BYTES];
-    int status = topic_config_parse(request->data, request->size, &settings, &which, reason, sizeof reason);
+    int status = topic_config_parse(request->data, request->size, &settings, &size_limit, &which, reason,
+                                    sizeof reason);
     if (status != 0) {
         fs_note_refusal(request, status, reason);
         return status;
@@ -45,7 +49,7 @@ static int change(struct request *request, const struct open_file *file)
         fs_note_refusal(request, error.system_errno, error.message);
         return error.system_errno;
     }
-    if (service_topic_configure(file->topic, &settings, which, &error) != WALRUS_OK) {
+    if (topic_config_apply(file->topic, &settings, size_limit, which, &error) != WALRUS_OK) {
         fs_note_error(fs, error.system_errno, error.message);
         return error.system_errno;
     }

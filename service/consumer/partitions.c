@@ -93,8 +93,34 @@ uint32_t partitions_of_key(const void *key, size_t length, uint32_t count)
 
 struct model {
     struct walrus_topic_settings settings;
+    struct walrus_topic_extras extras; /* without a version */
     bool drops_unfinished;
 };
+
+/* NULL if they are empty, because an older daemon or cluster level refuses any extras. */
+static const struct walrus_topic_extras *extras_of(const struct model *model)
+{
+    return model->extras.retention_bytes != 0 || model->extras.annotation[0] != '\0' ? &model->extras : NULL;
+}
+
+/* The info and the extras are two reads. Mixing two states could pair a size limit with the wrong rule. */
+static enum walrus_code read_settings(struct service_topic *topic, struct walrus_topic_info *info,
+                                      struct walrus_topic_extras *extras, struct walrus_error *error)
+{
+    enum walrus_code code = service_topic_info(topic, info, error);
+    uint64_t before = 0;
+
+    *extras = (struct walrus_topic_extras){0};
+    while (code == WALRUS_OK && (info->has_size_limit || info->has_annotation || before != 0)) {
+        code = service_topic_get_extras(topic, extras, error);
+        if (code != WALRUS_OK || extras->version == before)
+            break;
+        before = extras->version;
+        code = service_topic_info_current(topic, info, error);
+    }
+    extras->version = 0;
+    return code;
+}
 
 /* Takes the settings of partition 0. If that is missing, `model` stays as it is. */
 static enum walrus_code read_model(const struct partitions *partitions, struct model *model, struct walrus_error *error)
@@ -102,15 +128,16 @@ static enum walrus_code read_model(const struct partitions *partitions, struct m
     char name[WALRUS_NAME_MAX + 1];
     struct service_topic *first = NULL;
     struct walrus_topic_info info;
+    struct walrus_topic_extras extras;
     enum walrus_code code =
         service_topic_open(partitions->service, partitions_name(partitions, 0, name), 0, NULL, &first, error);
 
     if (code == WALRUS_OK)
-        code = service_topic_info(first, &info, error);
+        code = read_settings(first, &info, &extras, error);
     service_topic_close(first);
     if (code != WALRUS_OK)
         return code == WALRUS_E_NOT_FOUND ? WALRUS_OK : code;
-    *model = (struct model){.settings = info.settings, .drops_unfinished = info.drops_unfinished};
+    *model = (struct model){.settings = info.settings, .extras = extras, .drops_unfinished = info.drops_unfinished};
     if (info.sync_inherited)
         model->settings.sync = (struct walrus_sync_policy){.mode = WALRUS_SYNC_INHERIT};
     if (info.retention_inherited)
@@ -139,8 +166,9 @@ static enum walrus_code create_partition(const struct partitions *partitions, ui
 {
     char name[WALRUS_NAME_MAX + 1];
     struct service_topic *topic = NULL;
-    enum walrus_code code = service_topic_open(partitions->service, partitions_name(partitions, index, name),
-                                               WALRUS_CREATE | WALRUS_EXCLUSIVE, &model->settings, &topic, error);
+    enum walrus_code code = service_topic_open_with_extras(
+        partitions->service, partitions_name(partitions, index, name), WALRUS_CREATE | WALRUS_EXCLUSIVE,
+        &model->settings, extras_of(model), &topic, error);
 
     if (code == WALRUS_OK && model->drops_unfinished)
         code = service_topic_configure(topic, &model->settings, WALRUS_SET_UNFINISHED_DROP, error);
@@ -256,10 +284,11 @@ static enum walrus_code impose(const struct partitions *partitions, uint32_t ind
                                struct walrus_error *error)
 {
     struct service_topic *topic = NULL;
+    unsigned which = COPIED_SETTINGS | (extras_of(model) != NULL ? WALRUS_SET_ANNOTATION : 0);
     enum walrus_code code = partitions_open(partitions, index, 0, &topic, error);
 
     if (code == WALRUS_OK)
-        code = service_topic_configure(topic, &model->settings, COPIED_SETTINGS, error);
+        code = service_topic_configure_with_extras(topic, &model->settings, extras_of(model), which, error);
     if (code == WALRUS_OK)
         code =
             service_set_attributes(partitions->service, service_topic_name(topic), &model->settings.attributes, error);
@@ -270,6 +299,13 @@ static enum walrus_code impose(const struct partitions *partitions, uint32_t ind
 enum walrus_code partitions_create(struct service *service, const char *name, uint32_t count,
                                    const struct walrus_topic_settings *settings, struct walrus_error *error)
 {
+    return partitions_create_with_extras(service, name, count, settings, NULL, error);
+}
+
+enum walrus_code partitions_create_with_extras(struct service *service, const char *name, uint32_t count,
+                                               const struct walrus_topic_settings *settings,
+                                               const struct walrus_topic_extras *extras, struct walrus_error *error)
+{
     struct partitions partitions = {.service = service, .name = name, .count = count, .is_directory = true};
     struct model model = {0};
     struct walrus_error own;
@@ -278,6 +314,9 @@ enum walrus_code partitions_create(struct service *service, const char *name, ui
     walrus_topic_settings_init(&model.settings);
     if (settings != NULL)
         model.settings = *settings;
+    if (extras != NULL)
+        model.extras = *extras;
+    model.extras.version = 0;
     enum walrus_code code = partitions_create_directory(service, name, count, model.settings.attributes, error);
     if (code == WALRUS_E_EXISTS) {
         if (partitions_find(service, name, &partitions, &own) != WALRUS_OK || !partitions.is_directory ||
@@ -292,6 +331,9 @@ enum walrus_code partitions_create(struct service *service, const char *name, ui
         code = create_partition(&partitions, i, &model, error);
         if (code == WALRUS_E_EXISTS)
             code = impose(&partitions, i, &model, error);
+        /* Otherwise a producer would finish the topic with other settings. */
+        if (code == WALRUS_E_VERSION && i == 0)
+            (void)service_namespace_remove(service, name, &own);
     }
     return code;
 }

@@ -93,6 +93,15 @@ static enum walrus_code append_once(const struct mutation *mutation, struct walr
     return code;
 }
 
+/* Not inlined, so that an append needs no stack for the extras. */
+__attribute__((noinline)) static enum walrus_code configure_topic(const struct mutation *mutation,
+                                                                  struct walrus_topic *topic)
+{
+    struct walrus_topic_extras extras;
+    return walrus_topic_configure_with_extras(topic, settings_of(mutation), mutation_get_extras(mutation, &extras),
+                                              mutation->flags, mutation->result.error);
+}
+
 static enum walrus_code change_topic(struct service *service, struct mutation *mutation, struct walrus_topic *topic)
 {
     struct walrus_error *error = mutation->result.error;
@@ -108,7 +117,7 @@ static enum walrus_code change_topic(struct service *service, struct mutation *m
         return walrus_append_with_metadata(topic, mutation->slices, mutation->metadata, mutation->count,
                                            mutation->flags, mutation->pending, mutation->result.receipts, error);
     case MUTATION_TOPIC_CONFIGURE:
-        return walrus_topic_configure(topic, settings_of(mutation), mutation->flags, error);
+        return configure_topic(mutation, topic);
     case MUTATION_TOPIC_SYNC:
         return walrus_topic_sync(topic, error);
     case MUTATION_TOPIC_TRIM:
@@ -209,12 +218,14 @@ static enum walrus_code commit_offsets(struct service *service, const struct mut
     return code;
 }
 
-static enum walrus_code create_topic(struct service *service, const struct mutation *mutation)
+__attribute__((noinline)) static enum walrus_code create_topic(struct service *service, const struct mutation *mutation)
 {
     struct walrus_error *error = mutation->result.error;
     struct walrus_topic *topic;
+    struct walrus_topic_extras extras;
     enum walrus_code code =
-        walrus_topic_open(service->log, mutation->name, mutation->flags, settings_of(mutation), &topic, error);
+        walrus_topic_open_with_extras(service->log, mutation->name, mutation->flags, settings_of(mutation),
+                                      mutation_get_extras(mutation, &extras), &topic, error);
     if (code != WALRUS_OK)
         return code;
     if (mutation->result.topic != NULL)

@@ -410,6 +410,8 @@ static enum walrus_code local_query(struct service *service, struct query *query
     case QUERY_TOPIC_INFO:
     case QUERY_TOPIC_INFO_CURRENT:
         return walrus_topic_info(topic, query->row, error);
+    case QUERY_TOPIC_EXTRAS:
+        return walrus_topic_get_extras(topic, query->row, error);
     case QUERY_TOPIC_WAIT:
         return walrus_topic_wait(topic, query->start, query->timeout_ms, error);
     case QUERY_SEEK_SEQUENCE:

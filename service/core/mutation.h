@@ -135,6 +135,10 @@ struct mutation {
     struct walrus_topic_settings settings;
     struct walrus_read_limits limits;
     struct walrus_undo_settings undo;
+    bool has_extras; /* the next three are the fields of struct walrus_topic_extras */
+    uint64_t retention_bytes;
+    uint64_t extras_version;
+    const char *annotation;
 
     /* The rest is not encoded: it has a meaning only in the submitter's process. */
     struct service_cursor *cursor;  /* the handle of `holder`, which saves looking it up */

@@ -66,6 +66,9 @@ static const struct number_field numbers[] = {
     NUMBER(producer.epoch),
     NUMBER(producer.first_number),
     NUMBER(ticket),
+    NUMBER(has_extras),
+    NUMBER(retention_bytes),
+    NUMBER(extras_version),
 };
 
 #define NUMBER_COUNT (sizeof numbers / sizeof numbers[0])
@@ -152,6 +155,8 @@ static size_t put_mutation(const struct mutation *mutation, void *bytes)
         if (values[i] != 0)
             put_number(&output, values[i]);
     }
+    if (mutation->has_extras)
+        put_text(&output, mutation->annotation);
     if ((operation_of(mutation->kind)->fields & FIELD_ENTRIES) != 0) {
         for (uint64_t i = 0; i < mutation->count; i++)
             put_payload(&output, mutation->slices[i].data, mutation->slices[i].length);
@@ -273,6 +278,8 @@ static void get_fields(struct wire_reader *input, uint64_t present, struct decod
             !row_store_number((char *)mutation + numbers[i].offset, numbers[i].bytes, wire_varint(input)))
             input->failed = true;
     }
+    if (mutation->has_extras)
+        mutation->annotation = get_text(input);
     /* Whether a call would wait differs between replicas. */
     if (mutation_haste_flags(mutation) != 0)
         input->failed = true;

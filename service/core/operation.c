@@ -1,6 +1,8 @@
 #include "service/core/operation.h"
 
 #include <errno.h>
+#include <stdio.h>
+#include <string.h>
 #include <unistd.h>
 
 #include <walrus/walrus_metadata.h>
@@ -34,10 +36,12 @@ static const struct operation_type operations[READ_OPERATION(QUERY_KIND_END)] = 
     CHANGE(SET_ATTRIBUTES) = {"set attributes", RIGHT_ADMIN,
                               FIELD_NAME | FIELD_ID | FIELD_FLAGS | FIELD_SETTINGS | FIELD_TICKET, 0, FIELD_TICKET,
                               RULES(ATTRIBUTES, NAME, 1, MAY_KEEP_MORE)},
-    CHANGE(TOPIC_CREATE) = {"create a topic", RIGHT_WRITE, FIELD_NAME | FIELD_FLAGS | FIELD_SETTINGS | FIELD_TICKET,
-                            RESULT_TOPIC, FIELD_SETTINGS | FIELD_TICKET, RULES(CREATE, NEW_NAME, 1, KEEPS_NO_MORE)},
+    CHANGE(TOPIC_CREATE) = {"create a topic", RIGHT_WRITE,
+                            FIELD_NAME | FIELD_FLAGS | FIELD_SETTINGS | FIELD_EXTRAS | FIELD_TICKET, RESULT_TOPIC,
+                            FIELD_SETTINGS | FIELD_EXTRAS | FIELD_TICKET, RULES(CREATE, NEW_NAME, 1, KEEPS_NO_MORE)},
     CHANGE(TOPIC_DELETE) = {"delete a topic", RIGHT_ADMIN, FIELD_NAME, RULES(DELETE, NAME, 1, MAY_KEEP_MORE)},
-    CHANGE(TOPIC_CONFIGURE) = {"configure a topic", RIGHT_ADMIN, FIELD_TOPIC | FIELD_FLAGS | FIELD_SETTINGS,
+    CHANGE(TOPIC_CONFIGURE) = {"configure a topic", RIGHT_ADMIN,
+                               FIELD_TOPIC | FIELD_FLAGS | FIELD_SETTINGS | FIELD_EXTRAS, 0, FIELD_EXTRAS,
                                RULES(WRITE, HANDLE, 1, MAY_KEEP_MORE)},
     CHANGE(TOPIC_SYNC) = {"sync a topic", RIGHT_ANY, FIELD_TOPIC, RULES(REACH, HANDLE, 1, KEEPS_NO_MORE)},
     CHANGE(TOPIC_TRIM) = {"trim a topic", RIGHT_ADMIN, FIELD_TOPIC | FIELD_START,
@@ -182,6 +186,8 @@ static const struct operation_type operations[READ_OPERATION(QUERY_KIND_END)] = 
                      READ_RULES(ROOT, DIRECTORY)},
     READ(REPEATS) = {"find entries that were finished out of order", RIGHT_READ, FIELD_NAME, RESULT_ROWS,
                      .barrier = BARRIER_NAMES, &row_offset, READ_RULES(SURVEY, AVAILABLE)},
+    READ(TOPIC_EXTRAS) = {"get a topic's settings", RIGHT_ANY, FIELD_TOPIC, RESULT_ROW, .barrier = BARRIER_FIGURES,
+                          &row_extras, READ_RULES(REACH, HANDLE)},
 };
 
 bool operation_is_known(uint64_t number)
@@ -202,7 +208,7 @@ unsigned operation_absent_fields(const struct mutation *arguments)
            (arguments->has_consistency ? 0 : FIELD_CONSISTENCY) | (arguments->has_settings ? 0 : FIELD_SETTINGS) |
            (arguments->has_queue ? 0 : FIELD_QUEUE) | (arguments->has_metadata ? 0 : FIELD_METADATA) |
            (arguments->has_producer ? 0 : FIELD_PRODUCER) | (arguments->partitions != 0 ? 0 : FIELD_PARTITIONS) |
-           (arguments->ticket != 0 ? 0 : FIELD_TICKET);
+           (arguments->ticket != 0 ? 0 : FIELD_TICKET) | (arguments->has_extras ? 0 : FIELD_EXTRAS);
 }
 
 static enum walrus_code refuse(const struct operation_type *operation, const char *missing, struct walrus_error *error)
@@ -227,6 +233,17 @@ enum walrus_code operation_check(const struct operation_type *operation, unsigne
 const char *mutation_name(enum mutation_kind kind)
 {
     return operation_of(kind)->name;
+}
+
+const struct walrus_topic_extras *mutation_get_extras(const struct mutation *mutation,
+                                                      struct walrus_topic_extras *extras)
+{
+    if (!mutation->has_extras)
+        return NULL;
+    extras->retention_bytes = mutation->retention_bytes;
+    extras->version = mutation->extras_version;
+    (void)snprintf(extras->annotation, sizeof extras->annotation, "%s", mutation->annotation);
+    return extras;
 }
 
 uint32_t mutation_haste_flags(const struct mutation *mutation)
@@ -290,6 +307,9 @@ enum walrus_code mutation_check(const struct mutation *mutation, struct walrus_e
         return refuse(operation, "data", error);
     if (mutation->has_metadata && lacks_metadata(mutation))
         return refuse(operation, "entry for the metadata", error);
+    if (mutation->has_extras && (mutation->annotation == NULL ||
+                                 strnlen(mutation->annotation, WALRUS_ANNOTATION_MAX + 1) > WALRUS_ANNOTATION_MAX))
+        return refuse(operation, "valid annotation", error);
     return operation_check(operation, operation_absent_fields(mutation), error);
 }
 

@@ -37,6 +37,7 @@ enum operation_field {
     FIELD_PARTITIONS = 1 << 17,
     FIELD_PRODUCER = 1 << 18,
     FIELD_DUE_TIME = 1 << 19, /* has no bytes; a daemon that would ignore walrus.not-before refuses the request */
+    FIELD_EXTRAS = 1 << 24, /* retention_bytes, extras_version and annotation */
     FIELD_TICKET = 1 << 25,
     FIELD_METADATA = 1 << 26, /* of the entries that follow */
     /* Each of these runs to the end of a request, so it has a higher bit than all other fields. */
@@ -133,6 +134,10 @@ unsigned operation_absent_fields(const struct mutation *arguments);
 
 /* WALRUS_E_INVALID if a field that is not optional is in `absent`. */
 enum walrus_code operation_check(const struct operation_type *operation, unsigned absent, struct walrus_error *error);
+
+/* Copies the extras of a mutation that has passed its check into `extras`, and returns that. NULL if it has none. */
+const struct walrus_topic_extras *mutation_get_extras(const struct mutation *mutation,
+                                                      struct walrus_topic_extras *extras);
 
 /* A short constant name for messages, for example "append". */
 const char *mutation_name(enum mutation_kind kind);

@@ -44,6 +44,7 @@ enum query_kind {
     QUERY_GROUP_ORDERED = 36,
     QUERY_MEMBERS = 37,
     QUERY_REPEATS = 38, /* as QUERY_OFFSETS, for the cursors that have finished entries after their offset */
+    QUERY_TOPIC_EXTRAS = 39,
     QUERY_KIND_END
 };
 

@@ -9,6 +9,7 @@
 
 #include <errno.h>
 #include <stdlib.h>
+#include <string.h>
 
 void request_set_operation(struct operation_request *request, unsigned number)
 {
@@ -146,6 +147,10 @@ void request_encode_field(struct buffer *wire, const struct operation_request *r
         return row_put(wire, &row_undo, &arguments->undo);
     case FIELD_DUE_TIME:
         return;
+    case FIELD_EXTRAS:
+        wire_put_number(wire, arguments->retention_bytes);
+        wire_put_number(wire, arguments->extras_version);
+        return row_put_text(wire, arguments->annotation);
     case FIELD_METADATA:
         return put_metadata(wire, arguments);
     case FIELD_NAMES:
@@ -308,6 +313,13 @@ void request_decode_field(struct operation_source *source, struct operation_requ
     case FIELD_UNDO:
         return row_get(reader, &row_undo, &arguments->undo);
     case FIELD_DUE_TIME:
+        return;
+    case FIELD_EXTRAS:
+        arguments->has_extras = true;
+        arguments->retention_bytes = wire_number(reader);
+        arguments->extras_version = wire_number(reader);
+        arguments->annotation = row_get_text(reader);
+        reader->failed |= strlen(arguments->annotation) > WALRUS_ANNOTATION_MAX;
         return;
     case FIELD_METADATA:
         return keep_metadata(reader, request);

@@ -113,6 +113,8 @@ static const struct row_field topic_info_fields[] = {
     NUMBER(gone_entries),
     NUMBER(gone_bytes),
     FLAG(drops_unfinished),
+    FLAG(has_size_limit),
+    FLAG(has_annotation),
 };
 TABLE(topic_info, 368);
 #undef STRUCT
@@ -123,6 +125,11 @@ static const struct row_field settings_fields[] = {
     NUMBER(sync.interval_ms), NUMBER(framing),        NUMBER(retention.mode), NUMBER(retention.limit),
 };
 TABLE(settings, 40);
+#undef STRUCT
+
+#define STRUCT struct walrus_topic_extras
+static const struct row_field extras_fields[] = {NUMBER(retention_bytes), NUMBER(version), CHARACTERS(annotation)};
+TABLE(extras, 848);
 #undef STRUCT
 
 #define STRUCT struct walrus_node

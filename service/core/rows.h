@@ -18,13 +18,14 @@ struct row_type {
 
 extern const struct row_type row_broker, row_consistency, row_cursor, row_deleted, row_error, row_group, row_limits,
     row_log_info, row_node, row_number, row_offset, row_queue, row_receipt, row_report, row_run, row_settings,
-    row_space, row_topic_info, row_undo;
+    row_extras, row_space, row_topic_info, row_undo;
 
 /* Room for the result of any query. */
 union any_row {
     uint64_t number;
     struct walrus_log_info log;
     struct walrus_topic_info topic;
+    struct walrus_topic_extras extras;
     struct walrus_node node;
     struct walrus_run run;
     struct walrus_deleted_topic deleted;

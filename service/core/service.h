@@ -131,6 +131,21 @@ uint64_t service_topic_id(const struct service_topic *topic);
 
 enum walrus_code service_topic_configure(struct service_topic *topic, const struct walrus_topic_settings *settings,
                                          unsigned which, struct walrus_error *error);
+
+/* `extras` may be NULL. Any other gives WALRUS_E_VERSION before cluster level 3, or with a daemon before 0.2.3. */
+enum walrus_code service_topic_open_with_extras(struct service *service, const char *name, unsigned flags,
+                                                const struct walrus_topic_settings *settings,
+                                                const struct walrus_topic_extras *extras, struct service_topic **topic,
+                                                struct walrus_error *error);
+enum walrus_code service_topic_configure_with_extras(struct service_topic *topic,
+                                                     const struct walrus_topic_settings *settings,
+                                                     const struct walrus_topic_extras *extras, unsigned which,
+                                                     struct walrus_error *error);
+
+/* With a daemon before 0.2.3, the extras are all zero. */
+enum walrus_code service_topic_get_extras(struct service_topic *topic, struct walrus_topic_extras *extras,
+                                          struct walrus_error *error);
+
 enum walrus_code service_topic_sync(struct service_topic *topic, struct walrus_error *error);
 enum walrus_code service_topic_trim(struct service_topic *topic, uint64_t sequence, struct walrus_error *error);
 

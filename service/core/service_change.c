@@ -200,6 +200,16 @@ static void set_settings(struct mutation *mutation, const struct walrus_topic_se
         mutation->settings = *settings;
 }
 
+static void set_extras(struct mutation *mutation, const struct walrus_topic_extras *extras)
+{
+    if (extras == NULL)
+        return;
+    mutation->has_extras = true;
+    mutation->retention_bytes = extras->retention_bytes;
+    mutation->extras_version = extras->version;
+    mutation->annotation = extras->annotation;
+}
+
 static void set_attributes(struct mutation *mutation, const struct walrus_attributes *attributes)
 {
     mutation->has_settings = attributes != NULL;
@@ -264,6 +274,14 @@ enum walrus_code service_topic_open(struct service *service, const char *name, u
                                     const struct walrus_topic_settings *settings, struct service_topic **topic,
                                     struct walrus_error *error)
 {
+    return service_topic_open_with_extras(service, name, flags, settings, NULL, topic, error);
+}
+
+enum walrus_code service_topic_open_with_extras(struct service *service, const char *name, unsigned flags,
+                                                const struct walrus_topic_settings *settings,
+                                                const struct walrus_topic_extras *extras, struct service_topic **topic,
+                                                struct walrus_error *error)
+{
     bool creates = (flags & WALRUS_CREATE) != 0;
     if (name == NULL || topic == NULL)
         return service_fail(error, WALRUS_E_INVALID, EINVAL, "cannot open a topic: no name or no result given");
@@ -282,6 +300,7 @@ enum walrus_code service_topic_open(struct service *service, const char *name, u
     }
     struct mutation create = {.kind = MUTATION_TOPIC_CREATE, .name = name, .flags = flags, .result.topic = topic};
     set_settings(&create, settings);
+    set_extras(&create, extras);
     return service_submit(service, &create, error);
 }
 
@@ -316,8 +335,17 @@ enum walrus_code service_topic_delete(struct service *service, const char *name,
 enum walrus_code service_topic_configure(struct service_topic *topic, const struct walrus_topic_settings *settings,
                                          unsigned which, struct walrus_error *error)
 {
+    return service_topic_configure_with_extras(topic, settings, NULL, which, error);
+}
+
+enum walrus_code service_topic_configure_with_extras(struct service_topic *topic,
+                                                     const struct walrus_topic_settings *settings,
+                                                     const struct walrus_topic_extras *extras, unsigned which,
+                                                     struct walrus_error *error)
+{
     struct mutation configure = {.kind = MUTATION_TOPIC_CONFIGURE, .topic = topic, .flags = which};
     set_settings(&configure, settings);
+    set_extras(&configure, extras);
     return service_submit(topic->service, &configure, error);
 }
 

@@ -161,6 +161,17 @@ enum walrus_code service_topic_info(struct service_topic *topic, struct walrus_t
     return service_query(topic->service, &(struct query){QUERY_TOPIC_INFO, .topic = topic, .row = info}, error);
 }
 
+enum walrus_code service_topic_get_extras(struct service_topic *topic, struct walrus_topic_extras *extras,
+                                          struct walrus_error *error)
+{
+    enum walrus_code code =
+        service_query(topic->service, &(struct query){QUERY_TOPIC_EXTRAS, .topic = topic, .row = extras}, error);
+    if (code != WALRUS_E_VERSION)
+        return code;
+    *extras = (struct walrus_topic_extras){0};
+    return WALRUS_OK;
+}
+
 enum walrus_code service_topic_wait(struct service_topic *topic, uint64_t sequence, uint32_t timeout_ms,
                                     struct walrus_error *error)
 {

@@ -75,10 +75,14 @@ static void close_topic(struct service_topic *topic)
 
 /* The topic starts private, so that nobody appends before it has its framing. */
 static enum walrus_code create_topic(struct service *service, const char *name, unsigned flags,
-                                     const struct walrus_topic_settings *settings, struct service_topic **topic,
+                                     const struct walrus_topic_settings *settings,
+                                     const struct walrus_topic_extras *extras, struct service_topic **topic,
                                      struct walrus_error *error)
 {
     struct mounted *mounted = service->own;
+    unsigned which = WALRUS_SET_SYNC | WALRUS_SET_RETENTION | WALRUS_SET_FRAMING;
+    if (extras != NULL)
+        which |= WALRUS_SET_ANNOTATION;
     enum walrus_code code = mounted_check_name(name, error);
     if (code == WALRUS_OK && (flags & WALRUS_CREATE_PARENTS) != 0)
         code = mounted_create_parents(mounted, name, error);
@@ -92,8 +96,7 @@ static enum walrus_code create_topic(struct service *service, const char *name, 
     struct service_topic *made = NULL;
     code = open_topic(service, name, &made, error);
     if (code == WALRUS_OK && settings != NULL)
-        code =
-            service_topic_configure(made, settings, WALRUS_SET_SYNC | WALRUS_SET_RETENTION | WALRUS_SET_FRAMING, error);
+        code = service_topic_configure_with_extras(made, settings, extras, which, error);
     if (code == WALRUS_OK && fchmod(fd, settings != NULL ? settings->attributes.mode : 0644) != 0)
         code = mounted_fail(mounted, errno, "set the mode of", name, error);
     close(fd);
@@ -147,7 +150,7 @@ static enum walrus_code send_moving(struct service *service, struct mutation *mu
         return code;
     const struct walrus_topic_settings settings = {.attributes = source.settings.attributes,
                                                    .framing = source.settings.framing};
-    code = create_topic(service, mutation->other_name, WALRUS_CREATE_PARENTS, &settings, &created, error);
+    code = create_topic(service, mutation->other_name, WALRUS_CREATE_PARENTS, &settings, NULL, &created, error);
     service_topic_close(created);
     return code == WALRUS_OK ? send(service, mutation) : code;
 }
@@ -184,12 +187,13 @@ static enum walrus_code append_topics(struct service *service, const struct muta
 
 static enum walrus_code route(struct service *service, struct mutation *mutation)
 {
+    struct walrus_topic_extras extras;
     enum walrus_code code;
     switch (mutation->kind) {
     case MUTATION_TOPIC_CREATE:
         return create_topic(service, mutation->name, mutation->flags,
-                            mutation->has_settings ? &mutation->settings : NULL, mutation->result.topic,
-                            mutation->result.error);
+                            mutation->has_settings ? &mutation->settings : NULL, mutation_get_extras(mutation, &extras),
+                            mutation->result.topic, mutation->result.error);
     case MUTATION_TOPIC_DELETE:
     case MUTATION_NAMESPACE_REMOVE:
     case MUTATION_GROUP_CREATE:

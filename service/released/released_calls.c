@@ -174,6 +174,8 @@ enum walrus_code released_decode(uint32_t call, struct operation_source *source,
 /* The newest call that carries all fields of the request, or 0. */
 static uint32_t find_call(const struct operation_request *request, uint64_t call_end)
 {
+    if (request->arguments.has_extras)
+        return 0;
     if (request->number == MUTATION_TOPIC_CREATE || request->number == READ(CURSOR_PEEK))
         return request->number == MUTATION_TOPIC_CREATE ? TOPIC_OPEN : CURSOR_READ;
     if (request->number == MUTATION_TOPIC_CONFIGURE &&

@@ -109,7 +109,7 @@ const char *figures_backend(const struct walrus_log_info *info)
  * Prometheus wants the name of a counter to end in _total. The older names that do not are therefore gauges, and rows
  * without a key offer the same value as a counter.
  */
-void figures_from_topic(struct figures *figures, const struct walrus_topic_info *info)
+void figures_from_topic(struct figures *figures, const struct walrus_topic_info *info, uint64_t size_limit)
 {
     const struct walrus_topic_settings *settings = &info->settings;
     (void)snprintf(figures->words[2], sizeof figures->words[2], "%04o", (unsigned)settings->attributes.mode);
@@ -136,8 +136,8 @@ void figures_from_topic(struct figures *figures, const struct walrus_topic_info 
         WORDS("sync", BOTH, walrus_sync_policy_text(&settings->sync, figures->words[0]), .label = "sync",
               .remark = info->sync_inherited ? " (log)" : NULL),
         FLAG("sync_inherited", STAT, info->sync_inherited),
-        WORDS("retention", BOTH, walrus_retention_text(&settings->retention, figures->words[1]), .label = "retention",
-              .remark = info->retention_inherited ? " (log)" : NULL),
+        WORDS("retention", BOTH, topic_config_retention_text(&settings->retention, size_limit, figures->words[1]),
+              .label = "retention", .remark = info->retention_inherited ? " (log)" : NULL),
         FLAG("retention_inherited", STAT, info->retention_inherited),
         WORDS("framing", BOTH, walrus_framing_text(settings->framing), .label = "framing"),
         WORDS("unfinished", BOTH, info->drops_unfinished ? "drop" : "append", .label = "unfinished"),

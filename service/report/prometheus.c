@@ -128,7 +128,7 @@ static void add_topic(const char *name, const struct walrus_topic_info *info, vo
 {
     struct page *page = context;
     struct figures figures;
-    figures_from_topic(&figures, info);
+    figures_from_topic(&figures, info, 0); /* the retention is no metric */
     page->topic = name;
     add_samples(page->of_topics, &figures, name, NULL);
 }

@@ -40,11 +40,12 @@ static enum walrus_code open_topic(const struct execution *run, struct service_t
     const struct mutation *open = &run->request->arguments;
     const struct operation_type *create = operation_of(MUTATION_TOPIC_CREATE);
     bool is_denied = (open->flags & WALRUS_CREATE) != 0 && (create->rights & rights_of(run->caller)) == 0;
+    struct walrus_topic_extras extras;
     enum walrus_code code = WALRUS_E_NOT_FOUND;
     if (!is_denied || (open->flags & WALRUS_EXCLUSIVE) == 0)
-        code = service_topic_open(run->caller->service, open->name,
-                                  is_denied ? open->flags & ~(unsigned)WALRUS_CREATE : open->flags,
-                                  open->has_settings ? &open->settings : NULL, topic, run->error);
+        code = service_topic_open_with_extras(
+            run->caller->service, open->name, is_denied ? open->flags & ~(unsigned)WALRUS_CREATE : open->flags,
+            open->has_settings ? &open->settings : NULL, mutation_get_extras(open, &extras), topic, run->error);
     if (is_denied && code == WALRUS_E_NOT_FOUND)
         return request_require(run->caller, create->rights, create->name, run->error);
     return code;
@@ -154,7 +155,7 @@ static enum walrus_code ask(const struct execution *run)
     else
         query.row = &results->row;
     /* A command must see the settings that an earlier command has changed through another node. */
-    if (query.kind == QUERY_SPACE || query.kind == QUERY_GROUP_QUEUE)
+    if (query.kind == QUERY_SPACE || query.kind == QUERY_GROUP_QUEUE || query.kind == QUERY_TOPIC_EXTRAS)
         query.freshness = BARRIER_NAMES;
     if (query.position != NULL && (operation_of(request->number)->fields & FIELD_POSITION) != 0)
         code = find_position(run, query.position);

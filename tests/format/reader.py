@@ -35,6 +35,7 @@ SEGMENT_MADE, SEGMENT_REMOVED, CURSORS_MADE, JOURNAL_MADE, NAMES_WRITTEN = 6, 7,
 FIELD_NAME, FIELD_RETENTION, FIELD_RETENTION_LIMIT, FIELD_CONSISTENCY, FIELD_INTERVAL = 1, 8, 9, 10, 11
 DEFAULT_GROUP, GROUP_HEAD = 0, 2**64 - 1
 CONSISTENCIES = {0: "as the log", 1: "strict", 2: "at-least-once"}
+FIELD_RETENTION_BYTES, FIELD_ANNOTATION = 40, 41
 RETENTIONS = {0: "default", 1: "consumed", 2: "all", 3: "bytes:{}", 4: "age:{}"}
 AGES_MS = {"d": 86400000, "h": 3600000, "m": 60000, "s": 1000, "ms": 1}  # the largest that fits is said
 DELIMITERS = {0: b"\n", 1: b"", 2: b"\0"}
@@ -268,6 +269,7 @@ class Topic:
         self.log, self.id, self.name = log, topic_id, name
         self.blocks, self.entries, self.pending = [], [], []
         self.next_sequence = 0
+        self.extras = {}
         self.on_record = False  # that it was trimmed
         self.head, self.head_known, self.head_torn = 0, False, False
         self.horizon = 0  # all entries below it were durable
@@ -279,6 +281,13 @@ class Topic:
         self.lost_part = None  # (a sequence, the time) of the last part of a durable batch that is missing here
         self.walked = None  # the block and the place where the walk came to the end
         self.gaps = []  # [first, next, offset of first, offset of next) of entries that are on record as gone
+
+    def take_extras(self, fields):
+        self.extras = {}
+        if fields.get(FIELD_RETENTION) == b"\4" and FIELD_RETENTION_BYTES in fields:
+            self.extras["retention_bytes"] = int.from_bytes(fields[FIELD_RETENTION_BYTES], "little")
+        if FIELD_ANNOTATION in fields:
+            self.extras["annotation"] = fields[FIELD_ANNOTATION].decode(errors="surrogateescape")
 
     def add_gap(self, first, following, offset, next_offset):
         """Those that overlap or touch say it of all together."""
@@ -872,6 +881,8 @@ class Log:
             kind_of = fields.get(FIELD_RETENTION, b"\0")[0]
             unit = next(unit for unit, ms in AGES_MS.items() if ms == 1 or limit and limit % ms == 0)
             self.retention = RETENTIONS[kind_of].format(f"{limit // AGES_MS[unit]}{unit}" if kind_of == 4 else limit)
+        if kind in (TOPIC_CREATED, NODE_CHANGED) and node in self.topics:
+            self.topics[node].take_extras(fields)
         if kind in (NAMESPACE_CREATED, NODE_CHANGED) and node in self.namespaces:
             self.namespaces[node]["count"] = int.from_bytes(fields.get(FIELD_PARTITIONS, b""), "little")
         if kind in (GROUP_CREATED, GROUP_CHANGED) and node in self.groups:
@@ -1034,7 +1045,7 @@ class Log:
                 yield {"kind": "unlinked", "name": topic.name, "id": topic.id, "entries": len(topic.entries)}
                 continue
             yield {"kind": "topic", "name": topic.name, "id": topic.id, "entries": len(topic.entries),
-                   "first_sequence": topic.head, "next_sequence": topic.next_sequence}
+                   "first_sequence": topic.head, "next_sequence": topic.next_sequence, **topic.extras}
             for entry in topic.entries:
                 line = {"kind": "entry", "topic": topic.name, "sequence": entry.sequence, "offset": entry.offset,
                         "time_ns": entry.time, "length": entry.size, **entry.metadata()}

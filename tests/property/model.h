@@ -80,6 +80,7 @@ struct model_topic {
     enum walrus_framing framing;
     struct walrus_sync_policy sync;    /* its own, perhaps INHERIT */
     struct walrus_retention retention; /* likewise */
+    struct walrus_topic_extras extras; /* without a version */
     uint64_t count;
     uint64_t end_offset;
     uint64_t durable; /* entries that must survive a power cut */

@@ -241,6 +241,11 @@ static void check_settings(struct run *run, const struct model_topic *topic, con
         info->settings.retention.mode != retention->mode || info->settings.retention.limit != retention->limit ||
         info->settings.framing != topic->framing)
         differ(run, "%s: its settings are not those that were given", name_of(run, topic));
+    struct walrus_topic_extras extras;
+    if (walrus_topic_get_extras(topic->handle, &extras, NULL) != WALRUS_OK ||
+        extras.retention_bytes != topic->extras.retention_bytes ||
+        strcmp(extras.annotation, topic->extras.annotation) != 0)
+        differ(run, "%s: its extras are not those that were given", name_of(run, topic));
 }
 
 static const char *recovery_note(struct run *run)

@@ -87,6 +87,14 @@ static uint64_t before_age(const struct model_topic *topic, uint64_t age_ms, uin
     return low;
 }
 
+static uint64_t before_both_limits(const struct model_topic *topic, uint64_t age_ms, uint64_t now, bool surely)
+{
+    uint64_t by_age = before_age(topic, age_ms, now, surely);
+    uint64_t size_limit = topic->extras.retention_bytes;
+    uint64_t by_size = size_limit != 0 ? before_newest_bytes(topic, size_limit) : 0;
+    return by_size > by_age ? by_size : by_age;
+}
+
 /* Entries before this one go, as far as they fill blocks. */
 static uint64_t policy_limit(const struct run *run, const struct model_topic *topic, uint64_t now, bool surely)
 {
@@ -97,7 +105,7 @@ static uint64_t policy_limit(const struct run *run, const struct model_topic *to
     case WALRUS_RETAIN_BYTES:
         return before_newest_bytes(topic, retention.limit);
     case WALRUS_RETAIN_AGE:
-        return before_age(topic, retention.limit, now, surely);
+        return before_both_limits(topic, retention.limit, now, surely);
     default:
         return 0;
     }

@@ -104,6 +104,7 @@ static void learn_what_is_left(struct run *run, struct model_topic *topic)
         topic->sync = info.settings.sync;
     if (!info.retention_inherited)
         topic->retention = info.settings.retention;
+    must(run, walrus_topic_get_extras(topic->handle, &topic->extras, NULL), &(struct walrus_error){0}, "extras");
     if (topic->count == 0)
         topic->framing = info.settings.framing;
 }

@@ -37,6 +37,16 @@ static struct walrus_retention some_retention(struct run *run)
     return retention;
 }
 
+static struct walrus_topic_extras some_extras(struct run *run, struct walrus_retention retention)
+{
+    struct walrus_topic_extras extras = {0};
+    if (retention.mode == WALRUS_RETAIN_AGE && random_percent(&run->random, 50))
+        extras.retention_bytes = 1 + random_below(&run->random, 200000);
+    if (random_percent(&run->random, 30))
+        memset(extras.annotation, 'a', random_below(&run->random, WALRUS_ANNOTATION_MAX + 1));
+    return extras;
+}
+
 static void open_existing(struct run *run, struct model_topic *topic)
 {
     struct walrus_error error = {0};
@@ -62,9 +72,10 @@ static void make_topic(struct run *run, struct model_topic *topic)
     topic->framing = settings.framing;
     topic->sync = settings.sync;
     topic->retention = settings.retention;
+    topic->extras = some_extras(run, settings.retention);
     must(run,
-         walrus_topic_open(run->log, name, WALRUS_CREATE | WALRUS_EXCLUSIVE | WALRUS_CREATE_PARENTS, &settings,
-                           &topic->handle, &error),
+         walrus_topic_open_with_extras(run->log, name, WALRUS_CREATE | WALRUS_EXCLUSIVE | WALRUS_CREATE_PARENTS,
+                                       &settings, &topic->extras, &topic->handle, &error),
          &error, "create topic");
 }
 
@@ -150,7 +161,10 @@ void configure_topic(struct run *run)
                                              .retention = some_retention(run),
                                              .framing = (enum walrus_framing)random_below(&run->random, 3)};
     bool reframes = (which & WALRUS_SET_FRAMING) && settings.framing != topic->framing;
-    enum walrus_code code = walrus_topic_configure(topic->handle, &settings, which, &error);
+    struct walrus_topic_extras extras = some_extras(run, settings.retention);
+    if (random_percent(&run->random, 50))
+        which |= WALRUS_SET_ANNOTATION;
+    enum walrus_code code = walrus_topic_configure_with_extras(topic->handle, &settings, &extras, which, &error);
     if (reframes && topic->count > 0) {
         if (code != WALRUS_E_NOT_EMPTY)
             differ(run, "%s: another framing of a topic with entries is not WALRUS_E_NOT_EMPTY", name_of(run, topic));
@@ -159,8 +173,12 @@ void configure_topic(struct run *run)
     must(run, code, &error, "configure");
     if (which & WALRUS_SET_SYNC)
         topic->sync = settings.sync;
-    if (which & WALRUS_SET_RETENTION)
+    if (which & WALRUS_SET_RETENTION) {
         topic->retention = settings.retention;
+        topic->extras.retention_bytes = extras.retention_bytes;
+    }
+    if (which & WALRUS_SET_ANNOTATION)
+        memcpy(topic->extras.annotation, extras.annotation, sizeof extras.annotation);
     if (which & WALRUS_SET_FRAMING)
         topic->framing = settings.framing;
 }

@@ -77,12 +77,12 @@ void shared_parse_sync(const char *argument, struct argp_state *state, struct wa
         argp_error(state, "--sync: %s", error.message);
 }
 
-void shared_parse_retention(const char *argument, struct argp_state *state, struct walrus_retention *retention)
+void shared_parse_retention(const char *argument, struct argp_state *state, struct walrus_retention *retention,
+                            uint64_t *size_limit)
 {
     struct walrus_error error = {0};
 
-    retention->mode = WALRUS_RETAIN_INHERIT;
-    if (!topic_config_inherits(argument) && walrus_retention_parse(argument, retention, &error) != WALRUS_OK)
+    if (topic_config_parse_retention(argument, retention, size_limit, &error) != WALRUS_OK)
         argp_error(state, "--retention: %s", error.message);
 }
 

@@ -96,7 +96,8 @@ error_t printing_parse(int key, char *argument, struct argp_state *state, struct
 
 /* Each takes the value of the option with its name, and ends the process when it is none. `log` is WALRUS_*_INHERIT. */
 void shared_parse_sync(const char *argument, struct argp_state *state, struct walrus_sync_policy *sync);
-void shared_parse_retention(const char *argument, struct argp_state *state, struct walrus_retention *retention);
+void shared_parse_retention(const char *argument, struct argp_state *state, struct walrus_retention *retention,
+                            uint64_t *size_limit);
 void shared_parse_framing(const char *argument, struct argp_state *state, enum walrus_framing *framing);
 void shared_parse_consistency(const char *argument, struct argp_state *state, struct walrus_consistency *consistency);
 

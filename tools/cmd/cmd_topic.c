@@ -145,6 +145,7 @@ const struct command cmd_topic_ls = {
 struct create {
     struct cli *cli;
     struct walrus_topic_settings settings;
+    struct walrus_topic_extras extras;
     uint32_t partitions; /* 0: a plain topic */
     char *with;          /* or NULL */
 };
@@ -178,7 +179,7 @@ static error_t parse_create(int key, char *argument, struct argp_state *state)
         shared_parse_sync(argument, state, &create->settings.sync);
         return 0;
     case CLI_KEY_RETENTION:
-        shared_parse_retention(argument, state, &create->settings.retention);
+        shared_parse_retention(argument, state, &create->settings.retention, &create->extras.retention_bytes);
         return 0;
     case 'm':
         create->settings.attributes.mode = (uint32_t)strtoul(argument, &end, 8);
@@ -206,6 +207,7 @@ static int create_topic(const struct create *create, struct service *log, const 
     struct service_topic *topic = NULL;
     struct topic_report report;
     struct walrus_error error = {0};
+    const struct walrus_topic_extras *extras = create->extras.retention_bytes != 0 ? &create->extras : NULL;
     enum walrus_code code;
 
     if (create->with != NULL && place_with(log, create->with, name, &error) != WALRUS_OK)
@@ -213,10 +215,10 @@ static int create_topic(const struct create *create, struct service *log, const 
     if (create->cli->command == &cmd_topic_grow)
         code = partitions_grow(log, name, create->partitions, &error);
     else if (create->partitions > 0)
-        code = partitions_create(log, name, create->partitions, &create->settings, &error);
+        code = partitions_create_with_extras(log, name, create->partitions, &create->settings, extras, &error);
     else
-        code = service_topic_open(log, name, WALRUS_CREATE | WALRUS_EXCLUSIVE | WALRUS_CREATE_PARENTS,
-                                  &create->settings, &topic, &error);
+        code = service_topic_open_with_extras(log, name, WALRUS_CREATE | WALRUS_EXCLUSIVE | WALRUS_CREATE_PARENTS,
+                                              &create->settings, extras, &topic, &error);
     service_topic_close(topic);
     if (code != WALRUS_OK)
         return cli_fail(create->cli, &error, NULL);
@@ -258,7 +260,7 @@ static const struct argp_option topic_create_options[] = {
     {"with", KEY_WITH, "OTHER", 0, "on a sharded cluster, put the topic on the shard of OTHER, so that one batch can write both", 0},
     FRAMING_OPTION(" (default: line)"),
     SYNC_POLICY_OPTION(" (default: the log's setting)"),
-    RETENTION_OPTION(" (default: the log's setting)"),
+    RETENTION_OPTION("; age:TIME,bytes:SIZE sets both limits (default: the log's setting)"),
     {"mode", 'm', "BITS", 0, "permissions in octal (default: 666 minus the umask)", 0},
     {0},
 };
@@ -330,7 +332,7 @@ static void print_info(const char *name, const struct topic_report *report)
     out_printf(&std_out, "topic             %s\n", name);
     if (report->partitions > 0)
         out_printf(&std_out, "partitions        %" PRIu32 " (sequences and offsets are sums)\n", report->partitions);
-    figures_from_topic(&figures, info);
+    figures_from_topic(&figures, info, report->size_limit);
     for (const struct figure *figure = figures.items; figure < figures.items + figures.count; figure++) {
         const char *value = figure->words;
 

@@ -12,9 +12,11 @@
 struct config {
     struct cli *cli;
     struct walrus_topic_settings settings;
+    uint64_t size_limit;
     unsigned which;
     bool has_shown;
     struct walrus_topic_info shown; /* of the first partition */
+    uint64_t shown_size_limit;
 };
 
 /* name=value, as in .config of a mount. */
@@ -23,7 +25,8 @@ static void take_setting(const char *argument, struct argp_state *state, struct 
     char reason[sizeof(((struct walrus_error *)NULL)->message)] = "expected NAME=VALUE";
     unsigned which;
 
-    if (topic_config_parse(argument, strlen(argument), &config->settings, &which, reason, sizeof(reason)) != 0 ||
+    if (topic_config_parse(argument, strlen(argument), &config->settings, &config->size_limit, &which, reason,
+                           sizeof(reason)) != 0 ||
         which == 0)
         argp_error(state, "invalid setting '%s': %s", argument, reason);
     if ((which & TOPIC_CONFIG_UNFINISHED) != 0)
@@ -42,7 +45,7 @@ static error_t parse(int key, char *argument, struct argp_state *state)
         return 0;
     case CLI_KEY_RETENTION:
         config->which |= WALRUS_SET_RETENTION;
-        shared_parse_retention(argument, state, &config->settings.retention);
+        shared_parse_retention(argument, state, &config->settings.retention, &config->size_limit);
         return 0;
     case CLI_KEY_FRAMING:
         config->which |= WALRUS_SET_FRAMING;
@@ -74,20 +77,23 @@ static int show(struct config *config, const struct topic_part *part)
     struct walrus_topic_info info;
     struct walrus_error error = {0};
     char sync[TIME_TEXT_MAX];
-    char retention[TIME_TEXT_MAX];
+    char retention[TOPIC_RETENTION_TEXT_MAX];
+    uint64_t size_limit;
 
-    if (service_topic_info(part->topic, &info, &error) != WALRUS_OK)
+    if (service_topic_info(part->topic, &info, &error) != WALRUS_OK ||
+        topic_config_read_size_limit(part->topic, &info, &size_limit, &error) != WALRUS_OK)
         return cli_fail(config->cli, &error, NULL);
     topic_config_name_default(&info, topic_config_log_is_default(part->log));
     if (config->has_shown) {
-        if (!has_same_settings(&config->shown, &info))
+        if (!has_same_settings(&config->shown, &info) || size_limit != config->shown_size_limit)
             cli_note(config->cli, "this partition has other settings; a change to '%s' reaches all", part->name);
         return CLI_OK;
     }
     config->has_shown = true;
     config->shown = info;
+    config->shown_size_limit = size_limit;
     walrus_sync_policy_text(&info.settings.sync, sync);
-    walrus_retention_text(&info.settings.retention, retention);
+    topic_config_retention_text(&info.settings.retention, size_limit, retention);
     if (config->cli->json) {
         out_json(&std_out, json_pack("{s:o, s:s, s:b, s:s, s:b, s:s, s:s}", "topic",
                                      json_name(part->name),
@@ -132,7 +138,7 @@ static int configure(const struct topic_part *part, void *args)
             return status;
     }
     if (topic_config_resolve(part->log, &config->settings.retention, &error) != WALRUS_OK ||
-        service_topic_configure(topic, &config->settings, config->which, &error) != WALRUS_OK ||
+        topic_config_apply(topic, &config->settings, config->size_limit, config->which, &error) != WALRUS_OK ||
         service_topic_sync(topic, &error) != WALRUS_OK)
         return cli_fail(config->cli, &error, NULL);
     return CLI_OK;
@@ -149,7 +155,7 @@ static int run_topic_config(struct cli *cli, int argc, char **argv)
 
 static const struct argp_option topic_config_options[] = {
     SYNC_POLICY_OPTION("; log means the log's setting"),
-    RETENTION_OPTION("; log means the log's setting"),
+    RETENTION_OPTION("; age:TIME,bytes:SIZE sets both limits; log means the log's setting"),
     FRAMING_OPTION("; it can be changed only while the topic is empty"),
     {0},
 };

@@ -282,10 +282,12 @@ static void topic_sum_add(struct topic_report *sum, const struct topic_report *p
 {
     const struct topic_extent extent = extent_of(&partition->info);
 
-    if (sum->info.id == 0)
+    if (sum->info.id == 0) {
         sum->info = partition->info;
-    else
+        sum->size_limit = partition->size_limit;
+    } else {
         add_info(&sum->info, &partition->info);
+    }
     for (size_t i = 0; i < partition->group_count; i++) {
         const struct group_report *group = &partition->groups[i];
         const struct service_cursor_report empty = {
@@ -343,6 +345,21 @@ static int take_cursor(const struct service_cursor_report *cursor, void *context
     return take_group(cursor, &portion->items[portion->count - 1].report);
 }
 
+/* A topic that is gone by now is reported without its size limit. */
+static enum walrus_code add_size_limit(struct service *log, const char *name, struct topic_report *report,
+                                       struct walrus_error *error)
+{
+    struct service_topic *topic = NULL;
+
+    if (!report->info.has_size_limit)
+        return WALRUS_OK;
+    enum walrus_code code = service_topic_open(log, name, 0, NULL, &topic, error);
+    if (code == WALRUS_OK)
+        code = topic_config_read_size_limit(topic, &report->info, &report->size_limit, error);
+    service_topic_close(topic);
+    return code == WALRUS_E_NOT_FOUND || code == WALRUS_E_DELETED ? WALRUS_OK : code;
+}
+
 /* Skips the names that are not plain topics. `*stopped`: the visitor has ended the walk. */
 static enum walrus_code visit_plain(struct service *log, char *const *names, size_t name_count, topic_visitor *visit,
                                     void *context, bool *stopped, struct walrus_error *error)
@@ -362,6 +379,8 @@ static enum walrus_code visit_plain(struct service *log, char *const *names, siz
             struct topic_report *report = &portion->items[j].report;
 
             topic_config_name_default(&report->info, log_is_default);
+            if (code == WALRUS_OK && !ended)
+                code = add_size_limit(log, portion->items[j].name, report, error);
             if (code == WALRUS_OK && !ended)
                 code = finish_report(report, error);
             if (code == WALRUS_OK && !ended)
@@ -452,6 +471,8 @@ enum walrus_code topic_report_read(struct service *log, const char *name, struct
     code = service_topic_info(topic, &report->info, error);
     topic_config_name_default(&report->info, topic_config_log_is_default(log));
     if (code == WALRUS_OK)
+        code = topic_config_read_size_limit(topic, &report->info, &report->size_limit, error);
+    if (code == WALRUS_OK)
         code = service_topic_cursor_reports(topic, take_group, report, error);
     if (code == WALRUS_OK)
         code = finish_report(report, error);
@@ -508,7 +529,7 @@ json_t *topic_report_json(const char *name, const struct topic_report *report)
         last_error =
             json_pack("{s:s, s:i, s:o, s:o}", "code", walrus_code_name(info->last_error), "errno", info->last_errno,
                       "time_ns", json_u64(info->last_error_ns), "message", json_name(info->last_error_message));
-    figures_from_topic(&figures, info);
+    figures_from_topic(&figures, info, report->size_limit);
     object = json_with_figures(json_pack("{s:o}", "topic", json_name(name)), &figures);
     rest = json_pack("{s:o, s:o, s:o}", "last_error", last_error, "lag",
                      last != NULL ? json_u64(last->cursor.lag_entries) : json_null(), "groups", groups);

@@ -410,15 +410,47 @@ enum walrus_topic_setting {
     /* What the mount and `walrus produce` do with a last line that has no delimiter. These two carry their value
      * themselves, and exclude each other. A new topic appends the line. */
     WALRUS_SET_UNFINISHED_APPEND = 1 << 3,
-    WALRUS_SET_UNFINISHED_DROP = 1 << 4
+    WALRUS_SET_UNFINISHED_DROP = 1 << 4,
+    WALRUS_SET_ANNOTATION = 1 << 5 /* only for walrus_topic_configure_with_extras() */
 };
 
 /*
  * Atomically changes the settings named in `which` (enum walrus_topic_setting). They apply at once, and become durable
- * with the topic's next sync.
+ * with the topic's next sync. WALRUS_SET_RETENTION replaces the whole rule, so it also removes the size limit of
+ * struct walrus_topic_extras.
  */
 enum walrus_code walrus_topic_configure(struct walrus_topic *topic, const struct walrus_topic_settings *settings,
                                         unsigned which, struct walrus_error *error);
+
+#define WALRUS_ANNOTATION_MAX 831 /* bytes of a topic's annotation, without its NUL */
+
+/* Further settings of a topic. Zeros are the defaults. Versions before 0.2.3 ignore them, and may drop them. */
+struct walrus_topic_extras {
+    /*
+     * A size limit beside the topic's own WALRUS_RETAIN_AGE, or 0. A block is freed when either limit allows it. The
+     * size counts as for WALRUS_RETAIN_BYTES.
+     */
+    uint64_t retention_bytes;
+    /*
+     * A checksum of the topic's own sync policy, retention and extras; never 0 when it is read. A change that carries
+     * another one than the present fails with WALRUS_E_BUSY. With 0, the change is unconditional.
+     */
+    uint64_t version;
+    char annotation[WALRUS_ANNOTATION_MAX + 1]; /* a text that the library only stores; the Kafka port uses it */
+};
+
+/* Returns the topic's extras. Never waits for I/O. */
+enum walrus_code walrus_topic_get_extras(struct walrus_topic *topic, struct walrus_topic_extras *extras,
+                                         struct walrus_error *error);
+
+/*
+ * Like walrus_topic_configure(), in the same atomic change. WALRUS_SET_RETENTION also sets the size limit, and
+ * WALRUS_SET_ANNOTATION sets the annotation. `extras` may be NULL.
+ */
+enum walrus_code walrus_topic_configure_with_extras(struct walrus_topic *topic,
+                                                    const struct walrus_topic_settings *settings,
+                                                    const struct walrus_topic_extras *extras, unsigned which,
+                                                    struct walrus_error *error);
 
 /*
  * Changes the log's sync policy and retention, which topics without their own use. NULL leaves one unchanged. A
@@ -458,6 +490,12 @@ enum walrus_code walrus_topic_open(struct walrus_log *log, const char *name, uns
                                    const struct walrus_topic_settings *settings, struct walrus_topic **topic,
                                    struct walrus_error *error);
 
+/* Like walrus_topic_open(). A topic that it creates has `extras` from the start, without their version. */
+enum walrus_code walrus_topic_open_with_extras(struct walrus_log *log, const char *name, unsigned flags,
+                                               const struct walrus_topic_settings *settings,
+                                               const struct walrus_topic_extras *extras, struct walrus_topic **topic,
+                                               struct walrus_error *error);
+
 /* Closes the handle. The topic stays. NULL is allowed. */
 void walrus_topic_close(struct walrus_topic *topic);
 
@@ -475,6 +513,8 @@ struct walrus_topic_info {
     bool deleted;
     bool refuses_appends;      /* after a failed sync, until the log is reopened */
     bool drops_unfinished;     /* WALRUS_SET_UNFINISHED_DROP; this was padding before version 0.2.2 */
+    bool has_size_limit;       /* in its struct walrus_topic_extras; this was padding before version 0.2.3 */
+    bool has_annotation;       /* likewise */
     uint64_t first_sequence;   /* of the first retained entry */
     uint64_t next_sequence;    /* one past the last entry that readers see */
     uint64_t first_offset;     /* stream offset of the first retained entry */

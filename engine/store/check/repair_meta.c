@@ -42,17 +42,19 @@ static void plan_retention(struct repair *repair)
         if (!node->is_topic || node->deleted || record->retention_mode == WALRUS_RETAIN_INHERIT ||
             record->retention_mode == WALRUS_RETAIN_ALL)
             continue;
-        repair_add_record(repair, &(struct catalog_record){.type = CATALOG_CHANGED,
-                                                           .node_id = node->id,
-                                                           .time_ns = clock_realtime_ns(),
-                                                           .mode = record->mode,
-                                                           .uid = record->uid,
-                                                           .gid = record->gid,
-                                                           .framing = record->framing,
-                                                           .drops_unfinished = record->drops_unfinished,
-                                                           .sync_mode = record->sync_mode,
-                                                           .sync_interval_ms = record->sync_interval_ms,
-                                                           .retention_mode = WALRUS_RETAIN_ALL});
+        struct catalog_record keeps_all = {.type = CATALOG_CHANGED,
+                                           .node_id = node->id,
+                                           .time_ns = clock_realtime_ns(),
+                                           .mode = record->mode,
+                                           .uid = record->uid,
+                                           .gid = record->gid,
+                                           .framing = record->framing,
+                                           .drops_unfinished = record->drops_unfinished,
+                                           .sync_mode = record->sync_mode,
+                                           .sync_interval_ms = record->sync_interval_ms,
+                                           .retention_mode = WALRUS_RETAIN_ALL};
+        strcpy(keeps_all.annotation, record->annotation ? record->annotation : "");
+        repair_add_record(repair, &keeps_all);
     }
 }
 

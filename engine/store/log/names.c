@@ -160,7 +160,8 @@ static enum walrus_code parent_locked(struct walrus_log *log, const char *name, 
 }
 
 static enum walrus_code create_topic_locked(struct walrus_log *log, const char *name, unsigned flags,
-                                            const struct walrus_topic_settings *settings, struct walrus_topic **topic,
+                                            const struct walrus_topic_settings *settings,
+                                            const struct walrus_topic_extras *extras, struct walrus_topic **topic,
                                             struct walrus_error *error)
 {
     struct table_node *parent;
@@ -175,7 +176,12 @@ static enum walrus_code create_topic_locked(struct walrus_log *log, const char *
         return code;
     struct walrus_topic *made =
         topic_create(log, stamp_id(log->names.next_id), name, settings ? settings->framing : WALRUS_FRAMING_LINE);
-    struct table_node *node = made ? table_node_create(name, made) : NULL;
+    if (made && settings) {
+        topic_set_sync(made, settings->sync);
+        made->retention = settings->retention;
+    }
+    bool is_whole = made && topic_take_extras(made, extras->retention_bytes, extras->annotation);
+    struct table_node *node = is_whole ? table_node_create(name, made) : NULL;
     if (!node) {
         if (made)
             topic_release(made);
@@ -183,10 +189,6 @@ static enum walrus_code create_topic_locked(struct walrus_log *log, const char *
     }
     node->id = made->id;
     made->attributes = settings ? settings->attributes : stamp_attributes(0644);
-    if (settings) {
-        topic_set_sync(made, settings->sync);
-        made->retention = settings->retention;
-    }
     made->created_ns = made->visible.time_ns = made->writer.append_ns = stamp_time_ns();
     uint64_t ticket = 0;
     code = create_locked(log, node, parent, &ticket, error);
@@ -199,7 +201,8 @@ static enum walrus_code create_topic_locked(struct walrus_log *log, const char *
 }
 
 enum walrus_code names_open_topic(struct walrus_log *log, const char *name, unsigned flags,
-                                  const struct walrus_topic_settings *settings, struct walrus_topic **topic,
+                                  const struct walrus_topic_settings *settings,
+                                  const struct walrus_topic_extras *extras, struct walrus_topic **topic,
                                   struct walrus_error *error)
 {
     enum walrus_code code = WALRUS_OK;
@@ -215,7 +218,7 @@ enum walrus_code names_open_topic(struct walrus_log *log, const char *name, unsi
     else if (!(flags & WALRUS_CREATE))
         code = error_set(error, WALRUS_E_NOT_FOUND, 0, "no topic '%s'", name);
     else if ((code = log_check_writable(log, error)) == WALRUS_OK)
-        code = create_topic_locked(log, name, flags, settings, &found, error);
+        code = create_topic_locked(log, name, flags, settings, extras, &found, error);
     if (code == WALRUS_OK) {
         topic_acquire(found);
         *topic = found;

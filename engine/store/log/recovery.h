@@ -105,6 +105,8 @@ struct node_record {
     uint32_t partitions;
     uint32_t sync_interval_ms;
     uint64_t retention_limit;
+    uint64_t retention_bytes;
+    char *annotation; /* owned, or NULL */
     const char *name; /* owned; empty if nothing says it */
 };
 

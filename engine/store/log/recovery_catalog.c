@@ -77,11 +77,12 @@ static enum walrus_code take_group(struct recovery *recovery, const struct catal
     return code;
 }
 
-static void take_settings(struct found_node *node, const struct catalog_record *record)
+/* False when out of memory. */
+static bool take_settings(struct found_node *node, const struct catalog_record *record)
 {
     struct node_record *into = &node->record;
     if (record->number < node->settings_number)
-        return; /* it stands in the wrong place */
+        return true; /* it stands in the wrong place */
     node->settings_number = record->number;
     into->mode = record->mode;
     into->uid = record->uid;
@@ -93,6 +94,10 @@ static void take_settings(struct found_node *node, const struct catalog_record *
     into->sync_interval_ms = record->sync_interval_ms;
     into->retention_mode = record->retention_mode;
     into->retention_limit = record->retention_limit;
+    into->retention_bytes = record->retention_bytes;
+    free(into->annotation);
+    into->annotation = record->annotation[0] ? strdup(record->annotation) : NULL;
+    return into->annotation || !record->annotation[0];
 }
 
 /* False when out of memory. */
@@ -185,7 +190,8 @@ enum walrus_code recovery_take_record(const struct catalog_record *record, void 
         node->is_topic = record->type == CATALOG_TOPIC_CREATED;
         node->has_created = true;
         node->record.time_ns = record->time_ns;
-        take_settings(node, record);
+        if (!take_settings(node, record))
+            return error_system(error, -ENOMEM, "recovery");
         return recovery_name_node(node, record->name) ? WALRUS_OK : error_system(error, -ENOMEM, "recovery");
     case CATALOG_TOPIC_DELETED:
     case CATALOG_NAMESPACE_REMOVED:
@@ -194,7 +200,8 @@ enum walrus_code recovery_take_record(const struct catalog_record *record, void 
         recovery->dead_records += 2;
         break;
     case CATALOG_CHANGED:
-        take_settings(node, record);
+        if (!take_settings(node, record))
+            return error_system(error, -ENOMEM, "recovery");
         recovery->dead_records++;
         break;
     case CATALOG_TOPIC_TRIMMED:

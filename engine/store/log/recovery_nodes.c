@@ -59,6 +59,7 @@ void recovery_free_nodes(struct recovery *recovery)
         struct found_node *next = node->next;
         if (node->record.name != no_name)
             free((char *)(uintptr_t)node->record.name);
+        free(node->record.annotation);
         free(node->blocks);
         free(node->cursors);
         gaps_free(&node->gaps);

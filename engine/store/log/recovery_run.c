@@ -87,6 +87,10 @@ static enum walrus_code find_topic(struct recovery *recovery, struct found_node 
     topic->attributes = (struct walrus_attributes){node->record.mode, node->record.uid, node->record.gid};
     topic_take_settings(topic, (struct walrus_sync_policy){node->record.sync_mode, node->record.sync_interval_ms},
                         (struct walrus_retention){node->record.retention_mode, node->record.retention_limit});
+    if (!topic_take_extras(topic, node->record.retention_bytes, node->record.annotation)) {
+        topic_release(topic);
+        return no_memory(error);
+    }
     topic->drops_unfinished = node->record.drops_unfinished == 1;
     topic->created_ns = node->record.time_ns;
     node->topic = topic;

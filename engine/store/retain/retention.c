@@ -34,10 +34,10 @@ static uint64_t latest_ns(const struct walrus_topic *topic, size_t block, uint64
     return end_of_life_ns(first->newest_ns ? first->newest_ns : topic->blocks.items[block + 1]->created_ns, limit_ms);
 }
 
-/* The first block that stays; *unsure: whether that one stays is told only by its entries. */
-static size_t keep_by_age_locked(const struct walrus_topic *topic, uint64_t limit_ms, uint64_t now_ns, bool *unsure)
+/* The first block that stays, from `keep` on; *unsure: whether that one stays is told only by its entries. */
+static size_t keep_by_age_locked(const struct walrus_topic *topic, size_t keep, uint64_t limit_ms, uint64_t now_ns,
+                                 bool *unsure)
 {
-    size_t keep = 0;
     while (keep + 1 < topic->blocks.count && latest_ns(topic, keep, limit_ms) < now_ns)
         keep++;
     *unsure = keep + 1 < topic->blocks.count && topic->blocks.items[keep]->newest_ns == 0 &&
@@ -145,6 +145,14 @@ static size_t keep_by_bytes_locked(const struct walrus_topic *topic, uint64_t by
     return low > 0 ? low - 1 : 0;
 }
 
+/* The size limit in force, alone or beside an age limit. UINT64_MAX if there is none. */
+static uint64_t size_limit_locked(const struct walrus_topic *topic, struct walrus_retention retention)
+{
+    if (retention.mode == WALRUS_RETAIN_BYTES)
+        return retention.limit;
+    return topic->retention_bytes != 0 ? topic->retention_bytes : UINT64_MAX;
+}
+
 /* ---- the look ---- */
 
 /* When the system's clock will find the topic's to be there. */
@@ -216,13 +224,14 @@ static size_t keep_locked(struct walrus_topic *topic, uint64_t now_ns, uint64_t 
     }
     if (!may_free_locked(topic))
         return 0;
+    size_t by_size = keep_by_bytes_locked(topic, size_limit_locked(topic, retention));
     switch (retention.mode) {
     case WALRUS_RETAIN_CONSUMED:
         return consumed_blocks_locked(topic, hold);
     case WALRUS_RETAIN_BYTES:
-        return within_limit_locked(topic, keep_by_bytes_locked(topic, retention.limit));
+        return within_limit_locked(topic, by_size);
     case WALRUS_RETAIN_AGE:
-        return within_limit_locked(topic, keep_by_age_locked(topic, retention.limit, now_ns, unsure));
+        return within_limit_locked(topic, keep_by_age_locked(topic, by_size, retention.limit, now_ns, unsure));
     default:
         return 0;
     }
@@ -346,9 +355,9 @@ void retention_done(struct walrus_topic *topic, bool failed, uint64_t *look_ns)
     /* What is due and cannot go would have somebody look again at once, and for ever: after a failure time does. */
     bool stuck = failed || (atomic_load(&topic->refuses) &&
                             (!may_go || topic->blocks.items[1]->first_sequence > limit_locked(topic)));
-    if (may_go && !stuck && retention.mode == WALRUS_RETAIN_BYTES && !topic->log->is_replica &&
-        retention.limit < UINT64_MAX - topic->blocks.items[1]->first_offset)
-        full_offset = topic->blocks.items[1]->first_offset + retention.limit;
+    uint64_t size_limit = size_limit_locked(topic, retention);
+    if (may_go && !stuck && !topic->log->is_replica && size_limit < UINT64_MAX - topic->blocks.items[1]->first_offset)
+        full_offset = topic->blocks.items[1]->first_offset + size_limit;
     if (frees && !stuck && retention.mode == WALRUS_RETAIN_AGE && (may_go || filled))
         *look_ns = by_the_clock_locked(topic, due_by_age_locked(topic, retention.limit));
     if (!topic->log->is_replica)

@@ -157,6 +157,8 @@ struct walrus_topic {
     /* names lock of the log */
     struct walrus_attributes attributes;
     struct walrus_retention retention; /* may be INHERIT; changed under `lock` too, so that either will do to look */
+    uint64_t retention_bytes;          /* likewise; a size limit beside the topic's own age limit, or 0 */
+    char *annotation;                  /* owned; NULL if it is empty */
 
     pthread_mutex_t trim_lock;
     /* trim_lock */

@@ -100,6 +100,7 @@ void topic_release(struct walrus_topic *topic)
     }
     free(topic->blocks.items);
     free(topic->dirty.items);
+    free(topic->annotation);
     topic_faults_free(topic->faults);
     gaps_free(&topic->gaps);
     pthread_mutex_destroy(&topic->lock);

@@ -47,9 +47,14 @@ void topic_set_framing(struct walrus_topic *topic, enum walrus_framing framing);
 void topic_settings_to_record(const struct walrus_topic *topic, struct catalog_record *record);
 void topic_take_settings(struct walrus_topic *topic, struct walrus_sync_policy sync, struct walrus_retention retention);
 
-/* walrus_topic_configure(), arguments checked. */
+/* For a topic that has its retention and that nobody else knows yet. False when out of memory. */
+bool topic_take_extras(struct walrus_topic *topic, uint64_t retention_bytes, const char *annotation);
+
+void topic_get_extras(struct walrus_topic *topic, struct walrus_topic_extras *extras);
+
+/* walrus_topic_configure_with_extras(), arguments checked and not NULL. */
 enum walrus_code topic_configure(struct walrus_topic *topic, const struct walrus_topic_settings *settings,
-                                 unsigned which, struct walrus_error *error);
+                                 const struct walrus_topic_extras *extras, unsigned which, struct walrus_error *error);
 
 /* ---- time (topic_clock.c) ---- */
 

@@ -5,13 +5,18 @@
  * all. It is in force when the call returns, and durable with the topic's next sync.
  */
 #include <inttypes.h>
+#include <stdlib.h>
 #include <string.h>
 
+#include "base/checksum.h"
 #include "base/error.h"
+#include "base/random.h"
 #include "store/state/log_state.h"
 #include "store/topic/retention_notes.h"
 #include "store/topic/table_node.h"
 #include "store/topic/topic.h"
+
+_Static_assert(WALRUS_ANNOTATION_MAX == CATALOG_ANNOTATION_MAX, "an annotation is one field of a catalog record");
 
 /* One word, so that an append reads mode and interval as one without a lock. */
 void topic_set_sync(struct walrus_topic *topic, struct walrus_sync_policy policy)
@@ -49,6 +54,8 @@ void topic_settings_to_record(const struct walrus_topic *topic, struct catalog_r
     record->sync_interval_ms = sync.interval_ms;
     record->retention_mode = (uint8_t)topic->retention.mode;
     record->retention_limit = topic->retention.limit;
+    record->retention_bytes = topic->retention_bytes;
+    strcpy(record->annotation, topic->annotation ? topic->annotation : "");
 }
 
 void topic_take_settings(struct walrus_topic *topic, struct walrus_sync_policy sync, struct walrus_retention retention)
@@ -60,14 +67,57 @@ void topic_take_settings(struct walrus_topic *topic, struct walrus_sync_policy s
         topic->retention = retention;
 }
 
+/* An empty annotation is NULL. False when out of memory. */
+static bool copy_annotation(const char *annotation, char **copy)
+{
+    bool is_empty = !annotation || annotation[0] == '\0';
+    *copy = is_empty ? NULL : strdup(annotation);
+    return is_empty || *copy;
+}
+
+bool topic_take_extras(struct walrus_topic *topic, uint64_t retention_bytes, const char *annotation)
+{
+    topic->retention_bytes = topic->retention.mode == WALRUS_RETAIN_AGE ? retention_bytes : 0;
+    return copy_annotation(annotation, &topic->annotation);
+}
+
+/* Replicas compare versions, so this uses only what the catalog stores, and may change only with a cluster level. */
+static uint64_t version_locked(const struct walrus_topic *topic)
+{
+    struct walrus_sync_policy sync = topic_own_sync(topic);
+    const char *annotation = topic->annotation ? topic->annotation : "";
+    const uint64_t parts[] = {sync.mode,
+                              sync.mode == WALRUS_SYNC_EVERY ? sync.interval_ms : 0,
+                              topic->retention.mode,
+                              topic->retention.mode >= WALRUS_RETAIN_BYTES ? topic->retention.limit : 0,
+                              topic->retention_bytes,
+                              crc32c(0, annotation, strlen(annotation))};
+    uint64_t version = 0;
+    for (size_t i = 0; i < sizeof(parts) / sizeof(parts[0]); i++)
+        version = random_mix(version + RANDOM_STEP) ^ parts[i];
+    return random_mix(version) | 1;
+}
+
+void topic_get_extras(struct walrus_topic *topic, struct walrus_topic_extras *extras)
+{
+    pthread_mutex_lock(&topic->log->names.lock);
+    *extras = (struct walrus_topic_extras){.retention_bytes = topic->retention_bytes, .version = version_locked(topic)};
+    strcpy(extras->annotation, topic->annotation ? topic->annotation : "");
+    pthread_mutex_unlock(&topic->log->names.lock);
+}
+
 /* Names lock and append_lock are held. */
 static enum walrus_code change_locked(struct walrus_topic *topic, const struct walrus_topic_settings *settings,
-                                      unsigned which, struct walrus_error *error)
+                                      const struct walrus_topic_extras *extras, unsigned which,
+                                      struct walrus_error *error)
 {
     struct walrus_log *log = topic->log;
     struct table_node *node = table_find(&log->names, topic->name, strlen(topic->name));
     if (!node || node->topic != topic)
         return error_set(error, WALRUS_E_DELETED, 0, "configure '%s': the topic was deleted", topic->name);
+    if (extras->version != 0 && extras->version != version_locked(topic))
+        return error_set(error, WALRUS_E_BUSY, 0, "configure '%s': its settings have changed since they were read",
+                         topic->name);
     bool reframed = (which & WALRUS_SET_FRAMING) && settings->framing != topic->framing;
     if (reframed && topic->writer.next_sequence > 0)
         return error_set(error, WALRUS_E_NOT_EMPTY, 0,
@@ -84,15 +134,25 @@ static enum walrus_code change_locked(struct walrus_topic *topic, const struct w
     if (which & WALRUS_SET_RETENTION) {
         record.retention_mode = (uint8_t)settings->retention.mode;
         record.retention_limit = settings->retention.limit;
+        record.retention_bytes = extras->retention_bytes;
     }
+    if (which & WALRUS_SET_ANNOTATION)
+        strcpy(record.annotation, extras->annotation);
     if (reframed)
         record.framing = (uint8_t)settings->framing;
     if (which & (WALRUS_SET_UNFINISHED_APPEND | WALRUS_SET_UNFINISHED_DROP))
         record.drops_unfinished = (which & WALRUS_SET_UNFINISHED_DROP) != 0;
+    char *annotation;
+    if (!copy_annotation(record.annotation, &annotation))
+        return error_set(error, WALRUS_E_NO_MEMORY, 0, "configure '%s': out of memory", topic->name);
     enum walrus_code code = catalog_append(&log->catalog, &record, &ticket, error);
-    if (code != WALRUS_OK)
+    if (code != WALRUS_OK) {
+        free(annotation);
         return error_prefix(error, code, "configure '%s'", topic->name);
+    }
 
+    free(topic->annotation);
+    topic->annotation = annotation;
     topic_raise_catalog_ticket(topic, ticket);
     topic->drops_unfinished = record.drops_unfinished;
     if (which & WALRUS_SET_SYNC)
@@ -100,6 +160,7 @@ static enum walrus_code change_locked(struct walrus_topic *topic, const struct w
     pthread_mutex_lock(&topic->lock);
     if (which & WALRUS_SET_RETENTION) {
         topic->retention = settings->retention;
+        topic->retention_bytes = extras->retention_bytes;
         retention_note_growth_locked(topic);
     }
     pthread_mutex_unlock(&topic->lock);
@@ -111,7 +172,7 @@ static enum walrus_code change_locked(struct walrus_topic *topic, const struct w
 }
 
 enum walrus_code topic_configure(struct walrus_topic *topic, const struct walrus_topic_settings *settings,
-                                 unsigned which, struct walrus_error *error)
+                                 const struct walrus_topic_extras *extras, unsigned which, struct walrus_error *error)
 {
     struct topic_table *names = &topic->log->names;
     pthread_mutex_lock(&names->lock);
@@ -122,7 +183,7 @@ enum walrus_code topic_configure(struct walrus_topic *topic, const struct walrus
         pthread_mutex_unlock(&topic->append_lock);
         pthread_mutex_lock(&names->lock);
     }
-    enum walrus_code code = change_locked(topic, settings, which, error);
+    enum walrus_code code = change_locked(topic, settings, extras, which, error);
     pthread_mutex_unlock(&topic->append_lock);
     pthread_mutex_unlock(&names->lock);
     if (code == WALRUS_OK && (which & WALRUS_SET_RETENTION))

@@ -41,7 +41,8 @@ enum walrus_code topic_table_emit(struct topic_table *table, struct catalog *int
 
 /* The calls of walrus.h, arguments checked. */
 enum walrus_code names_open_topic(struct walrus_log *log, const char *name, unsigned flags,
-                                  const struct walrus_topic_settings *settings, struct walrus_topic **topic,
+                                  const struct walrus_topic_settings *settings,
+                                  const struct walrus_topic_extras *extras, struct walrus_topic **topic,
                                   struct walrus_error *error);
 enum walrus_code names_delete_topic(struct walrus_log *log, const char *name, struct walrus_error *error);
 /* *kept: whether the call kept the topic for undo, or tried to. */

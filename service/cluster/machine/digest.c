@@ -55,6 +55,17 @@ static int add_cursor(const struct walrus_cursor_info *cursor, void *context)
     return 0;
 }
 
+/* Only level 3 sets extras, so the digest of an earlier level stays the same. */
+static void add_extras(struct walk *walk, struct walrus_topic *topic, const struct walrus_topic_info *info)
+{
+    struct walrus_topic_extras extras;
+    if (!info->has_size_limit && !info->has_annotation)
+        return;
+    walk->code = walrus_topic_get_extras(topic, &extras, walk->error);
+    if (walk->code == WALRUS_OK)
+        walk->sum += DIGEST_OF(digest_name(extras.annotation), info->id, extras.retention_bytes);
+}
+
 static int add_topic(const struct walrus_node *node, void *context)
 {
     struct walk *walk = context;
@@ -63,6 +74,8 @@ static int add_topic(const struct walrus_node *node, void *context)
     walk->code = walrus_topic_open(walk->log, node->name, 0, NULL, &topic, walk->error);
     if (walk->code == WALRUS_OK)
         walk->code = walrus_topic_info(topic, &info, walk->error);
+    if (walk->code == WALRUS_OK)
+        add_extras(walk, topic, &info);
     if (walk->code == WALRUS_OK) {
         const struct walrus_topic_settings *settings = &info.settings;
         walk->sum +=

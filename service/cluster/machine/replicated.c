@@ -198,6 +198,10 @@ static enum walrus_code check_level(const struct service *service, const struct 
         needed = LEVEL_RECOVERY;
         action = "deliver an entry later";
     }
+    if (mutation->has_extras) {
+        action = "store Kafka's topic configs, or both an age limit and a size limit,";
+        needed = LEVEL_RECOVERY;
+    }
     if (needed == LEVEL_FIRST || level == NULL || *level >= needed)
         return WALRUS_OK;
     return service_fail(mutation->result.error, WALRUS_E_VERSION, EOPNOTSUPP,

@@ -45,6 +45,8 @@ static void assert_same_record(const struct catalog_record *a, const struct cata
     assert_int_equal(a->sync_mode, b->sync_mode);
     assert_int_equal(a->sync_interval_ms, b->sync_interval_ms);
     assert_string_equal(a->name, b->name);
+    assert_int_equal(a->retention_bytes, b->retention_bytes);
+    assert_string_equal(a->annotation, b->annotation);
 }
 
 static void catalog_records_have_the_written_bytes(void **state)
@@ -96,6 +98,9 @@ static void catalog_record_bounds_hold(void **state)
     struct catalog_record record = some_topic, decoded;
     memset(record.name, 'n', 1023);
     record.name[1023] = '\0';
+    memset(record.annotation, 'a', CATALOG_ANNOTATION_MAX);
+    record.retention_mode = record.drops_unfinished = 1;
+    record.retention_bytes = record.partitions = 7;
     size_t size = catalog_record_encode(&record, LOG_ID, bytes);
     assert_true(size <= CATALOG_RECORD_MAX);
     assert_int_equal(catalog_record_decode(bytes, size, LOG_ID, &decoded), size);

@@ -42,6 +42,7 @@ void expect_stream(struct service_topic *of, const char *wanted);
 void test_names(void **state);
 void test_attributes(void **state);
 void test_settings(void **state);
+void test_extras(void **state);
 void test_appends(void **state);
 void test_append_in_two_steps(void **state);
 void test_batches_over_topics(void **state);

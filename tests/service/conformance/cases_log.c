@@ -99,6 +99,45 @@ void test_settings(void **state)
     service_log_release_memory(service);
 }
 
+static struct walrus_topic_extras extras_of(struct service_topic *of)
+{
+    struct walrus_topic_extras extras;
+    OK(service_topic_get_extras(of, &extras, &error));
+    assert_int_equal(info_of(of).has_size_limit, extras.retention_bytes != 0);
+    assert_int_equal(info_of(of).has_annotation, extras.annotation[0] != '\0');
+    return extras;
+}
+
+void test_extras(void **state)
+{
+    const unsigned both = WALRUS_SET_RETENTION | WALRUS_SET_ANNOTATION;
+    struct walrus_topic_settings settings = {.attributes.mode = 0644, .retention = {WALRUS_RETAIN_ALL}};
+    struct walrus_topic_extras extras = {.retention_bytes = 1 << 20, .annotation = "first"};
+    struct service_topic *made = NULL;
+    (void)state;
+    FAILS(WALRUS_E_INVALID, service_topic_configure_with_extras(topic, &settings, &extras, both, &error));
+    FAILS(WALRUS_E_INVALID, service_topic_configure(topic, &settings, WALRUS_SET_ANNOTATION, &error));
+    settings.retention = (struct walrus_retention){WALRUS_RETAIN_AGE, 3600000};
+    OK(service_topic_open_with_extras(service, "made", WALRUS_CREATE, &settings, &extras, &made, &error));
+    extras = extras_of(made);
+    assert_int_equal(extras.retention_bytes, 1 << 20);
+    assert_string_equal(extras.annotation, "first");
+
+    /* A program that knows one limit writes back what it has read. The topic then keeps more, never less. */
+    settings = info_of(made).settings;
+    OK(service_topic_configure(made, &settings, WALRUS_SET_RETENTION, &error));
+    assert_int_equal(info_of(made).settings.retention.limit, 3600000);
+    assert_int_equal(extras_of(made).retention_bytes, 0);
+    assert_string_equal(extras_of(made).annotation, "first");
+
+    memset(extras.annotation, 'a', WALRUS_ANNOTATION_MAX);
+    FAILS(WALRUS_E_BUSY, service_topic_configure_with_extras(made, &settings, &extras, both, &error));
+    extras.version = extras_of(made).version;
+    OK(service_topic_configure_with_extras(made, &settings, &extras, both, &error));
+    assert_int_equal(strlen(extras_of(made).annotation), WALRUS_ANNOTATION_MAX);
+    service_topic_close(made);
+}
+
 void test_appends(void **state)
 {
     static const struct walrus_slice too_many[WALRUS_BATCH_ENTRIES_MAX + 1];

@@ -123,6 +123,8 @@ static void change_everything(void)
     (void)service_topic_open(service, "u", WALRUS_CREATE | WALRUS_EXCLUSIVE, &settings, &(struct service_topic *){NULL},
                              NULL);
     (void)service_topic_configure(&topic, &settings, WALRUS_SET_SYNC, NULL);
+    (void)service_topic_configure_with_extras(&topic, &settings, &(struct walrus_topic_extras){5, 6, "note"},
+                                              WALRUS_SET_ANNOTATION, NULL);
     (void)service_topic_sync(&topic, NULL);
     (void)service_topic_trim(&topic, 10, NULL);
     (void)service_topic_delete(service, "u", NULL);

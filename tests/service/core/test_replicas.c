@@ -115,6 +115,12 @@ static void choose_settings(struct mutation *mutation)
     mutation->settings.attributes.uid = (uint32_t)below(3);
     mutation->settings.framing = (enum walrus_framing)below(3);
     mutation->settings.retention = PICK(retentions);
+    mutation->has_extras = below(3) == 0;
+    if (mutation->has_extras) {
+        mutation->retention_bytes = below(2);
+        mutation->extras_version = below(8) == 0;
+        mutation->annotation = PICK(names);
+    }
 }
 
 static void choose_consistency(struct mutation *mutation)
@@ -177,7 +183,7 @@ static void choose_for_topic(struct mutation *mutation)
         mutation->sequence = below(next_sequence + 2);
     } else if (mutation->kind == MUTATION_TOPIC_CONFIGURE) {
         choose_settings(mutation);
-        mutation->flags = (uint32_t)below(24);
+        mutation->flags = (uint32_t)below(24) | (below(2) == 0 ? WALRUS_SET_ANNOTATION : 0);
     } else {
         mutation->name = PICK(groups);
     }

@@ -59,6 +59,21 @@ consume_and_move() {
     expect "$t: trim" "4 2 2 2" "$(walrus trim --json "$t" -1 | jq .entries | xargs)"
 }
 
+both_limits() {
+    local t=$1-limited value
+    expect "$t: create" age:1h,bytes:1024 "$(walrus topic create --json --partitions 1 --retention 'bytes:1K, age:60m' "$t" | jq -r .retention)"
+    walrus topic grow --partitions 2 "$t"
+    expect "$t: new partition" age:1h,bytes:1024 "$(walrus topic info --json "$t/1" | jq -r .retention)"
+    for value in age:1h,age:2h all,bytes:1 'age:1h,' age:1h,bytes:0 age:1h,bytes:1,bytes:2; do
+        expect "$t: $value" 64 "$(code_of walrus topic config "$t" "retention=$value")"
+    done
+    for value in age:2h,bytes:5 age:3h; do
+        walrus topic config "$t" "retention=$value"
+        expect "$t: $value" "retention=$value" "$(walrus topic config "$t/1" | grep retention)"
+    done
+    walrus topic rm "$t"
+}
+
 change_and_remove() {
     local t=$1
     walrus topic config "$t" sync=each unfinished=drop
@@ -99,6 +114,7 @@ everything() {
     produce_and_read "$1"
     consume_and_move "$1"
     change_and_remove "$1"
+    both_limits "$1"
 }
 
 WAY=(./walrus -D "$DATA")
@@ -146,6 +162,9 @@ expect "notes name the partition" 3 "$(grep -c '^walrus consume: jobs/[0-2]: ent
 set_count() { python3 -c 'import os, sys; os.setxattr(sys.argv[1], "user.walrus.partitions", sys.argv[2].encode())' "$@"; }
 mkdir mnt/orders
 set_count mnt/orders 4
+echo retention=age:1h,bytes:1M >mnt/.config/orders/3
+expect "both limits" "retention=age:1h,bytes:1048576 retention age:1h,bytes:1048576" \
+    "$(grep -h '^retention[= ]' mnt/.config/orders/3 mnt/.stat/orders/3 | xargs)"
 echo x >>mnt/orders/3
 seq 2 >>mnt/orders/1
 expect "cat" "1 2 x" "$(cat mnt/orders/* | xargs)"
