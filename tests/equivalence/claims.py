@@ -44,13 +44,13 @@ STEPS = {
     },
     "cluster": {
         "expire": changes("EXPIRE"),
-        "kafka": changes("OFFSETS_COMMIT") + reads("OFFSETS BROKERS LOOKUP_CURRENT"),
+        "kafka": changes("OFFSETS_COMMIT") + reads("OFFSETS BROKERS LOOKUP_CURRENT TOPIC_EXTRAS TOPIC_INFO_CURRENT"),
     },
 }
 
 WITHOUT_STEP = {name: reason for reason, names in {
     "a daemon does this by itself": changes("RELOADED BROKER_ANNOUNCE FENCE GROUPS_EXPIRE RETIRE MEMBERS_STORE") +
-    reads("RELEASE_MEMORY TOPIC_INFO_CURRENT MEMBERS"),
+    reads("RELEASE_MEMORY MEMBERS"),
     "needs a damaged log, and a cluster heals one": changes("CURSOR_SKIP") + reads("SKIP_DAMAGE"),
     "needs members in a Kafka group, whose EBUSY can outlast them by 30 seconds": changes("GROUP_RESERVE") +
     reads("REPEATS"),

@@ -4,6 +4,7 @@ import struct
 import time
 
 PRODUCE, LIST_OFFSETS, METADATA, OFFSET_COMMIT, OFFSET_FETCH, FIND_COORDINATOR = 0, 2, 3, 8, 9, 10
+DESCRIBE_CONFIGS, INCREMENTAL_ALTER_CONFIGS = 32, 44
 # A client repeats a request after these error codes: no leader, not the leader, and three about the coordinator.
 RETRIABLE = (5, 6, 14, 15, 16)
 FUTURE_MS = 5 * 10**12  # later than the clock, which gives the other entries their time
@@ -70,6 +71,29 @@ def search(port, topic, partition, later_ms):
         if code not in RETRIABLE:
             return outcome(code, [offset, time_ms])
         time.sleep(0.02)
+
+
+def ask_about_topic(port, key, topic, rest):
+    """Returns the error code, and the reply from there on."""
+    while True:
+        reply = ask(port, key, 0, struct.pack(">ib", 1, 2) + string(topic) + rest)[8:]
+        code, = struct.unpack_from(">h", reply)
+        if code not in RETRIABLE:
+            return code, reply
+        time.sleep(0.02)
+
+
+def alter(port, topic, name, value):
+    """No value deletes the config."""
+    change = string(name) + (b"\1\xff\xff" if value is None else b"\0" + string(value))
+    code, _ = ask_about_topic(port, INCREMENTAL_ALTER_CONFIGS, topic, struct.pack(">i", 1) + change + b"\0")
+    return outcome(code, None)
+
+
+def configs(port, topic, *names):
+    keys = struct.pack(">i", len(names)) + b"".join(map(string, names))
+    code, reply = ask_about_topic(port, DESCRIBE_CONFIGS, topic, keys)
+    return outcome(code, reply.decode("latin-1"))
 
 
 def commit(port, topic, partition, group, offset):

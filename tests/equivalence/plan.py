@@ -22,8 +22,11 @@ WITH_COMMANDS = ["root", "root", "ann", "bob", "guest", "guest", "app", "reader"
 ADMINISTRATORS = ["root"] * 6 + ["ann", "guest", "app"]
 
 # No time or size here is reached during a test. The steps "retention" and "expire" reach them on purpose.
-TOPIC_SETTINGS = {"sync": ["log", "each", "none", "every:50ms"], "retention": ["log", "all", "bytes:1G", "age:7d"],
+TOPIC_SETTINGS = {"sync": ["log", "each", "none", "every:50ms"],
+                  "retention": ["log", "all", "bytes:1G", "age:7d", "age:7d,bytes:1G"],
                   "framing": ["line", "line", "write", "nul"], "unfinished": ["append", "drop", "drop"]}
+KAFKA_CONFIGS = {"cleanup.policy": ["compact", "compact,delete"], "retention.ms": ["-1", "86400000"],
+                 "retention.bytes": ["1073741824"], "max.message.bytes": ["1000"], "segment.ms": ["1", "never"]}
 GROUP_SETTINGS = {"consistency": ["strict", "at-least-once:3", "log"], "job-timeout": ["1h", "none"],
                   "max-deliveries": ["1", "2", "none"], "dead-letter": LETTER_TOPICS + [""], "backoff": ["1h", "none"],
                   "ordered": ["yes", "yes", "no"], "unordered": ["yes", "no"]}
@@ -464,8 +467,11 @@ def retry(plan):
 def kafka(plan):
     topic, _, number = (file := plan.file()).partition("/")
     place = [topic, int(number)] if topic == "parts" else [file, 0]
+    config = plan.pick(list(KAFKA_CONFIGS))
     request = plan.pick([["produce", *place, "record", drawn := plan.random.randrange(9)], ["search", *place, drawn],
-                         ["commit", *place, plan.group(), drawn], ["committed", *place, plan.group()]])
+                         ["commit", *place, plan.group(), drawn], ["committed", *place, plan.group()],
+                         ["configs", place[0], *KAFKA_CONFIGS],
+                         ["alter", place[0], config, plan.pick([None, *KAFKA_CONFIGS[config]])]])
     return "root", "kafka", [plan.random.randrange(12), *request]
 
 

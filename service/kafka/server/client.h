@@ -22,6 +22,7 @@ struct kafka_shared {
     sem_t decoders;      /* a batch is counted only once it is decoded, so only a few are decoded at a time */
     atomic_uint waiting; /* connections that wait for the budget; the others then keep no buffers */
     atomic_bool is_stopping;
+    _Atomic uint64_t config_changes; /* requests so far that may have changed a topic's configs */
 };
 
 enum login_state { LOGIN_NONE, LOGIN_IN_REQUESTS, LOGIN_IN_BARE_TOKENS, LOGIN_DONE };

@@ -1,226 +1,187 @@
-/*
- * configs.c - retention and flushing have settings in walrus. Configs that only tune Kafka's storage are accepted and
- * dropped, because many applications set them. A config that would change what clients read is refused.
- */
+/* configs.c - each partition stores the configs of its topic. Those of partition 0 are described, and change last. */
 #include "service/kafka/server/configs.h"
 
 #include <errno.h>
-#include <inttypes.h>
 #include <stdio.h>
-#include <stdlib.h>
-#include <sys/param.h>
 
-#include "service/kafka/wire/topics.h"
+#include "service/base/say.h"
+#include "service/core/broker.h"
 
-#define WEEK_MS ((int64_t)7 * 24 * 3600 * 1000)
-#define AGE_MS_MAX (WEEK_MS * 5200) /* a longer retention means for ever */
-#define SYNC_MS_MAX 3600000
-#define UNLIMITED (-1)
-#define NOT_GIVEN INT64_MIN
-#define NUMBER_BYTES 24
+#define RULE_NAME "walrus.retention" /* a config of our own, which can only be read */
+#define CHANGE_ATTEMPTS 50           /* each one that fails means that another change has succeeded */
+#define LIMIT_FRESH_MS 1000
 
 enum { RESOURCE_TOPIC = 2, RESOURCE_BROKER = 4 };
-enum { OPERATION_SET, OPERATION_DELETE };
 enum { SOURCE_TOPIC = 1, SOURCE_DEFAULT = 5 };
-enum { TYPE_STRING = 2, TYPE_LONG = 5 };
 
-static const char *const dropped_names[] = {"compression.type",
-                                            "delete.retention.ms",
-                                            "file.delete.delay.ms",
-                                            "index.interval.bytes",
-                                            "max.compaction.lag.ms",
-                                            "max.message.bytes",
-                                            "message.format.version",
-                                            "min.cleanable.dirty.ratio",
-                                            "min.compaction.lag.ms",
-                                            "min.insync.replicas",
-                                            "preallocate",
-                                            "segment.bytes",
-                                            "segment.index.bytes",
-                                            "segment.jitter.ms",
-                                            "segment.ms",
-                                            "unclean.leader.election.enable"};
+/* ---- reading a request ---- */
 
-struct walrus_topic_settings kafka_default_settings(void)
+#define REFUSE(configs, code, ...)                                                                                     \
+    ((configs)->error = (code), (void)service_fail(&(configs)->failure, WALRUS_E_INVALID, EINVAL, __VA_ARGS__))
+
+static void take_config(const struct kafka_request *request, struct kafka_configs *configs, struct walrus_slice name,
+                        int operation, struct walrus_slice value)
 {
-    struct walrus_topic_settings settings;
-    walrus_topic_settings_init(&settings);
-    settings.retention = (struct walrus_retention){WALRUS_RETAIN_AGE, WEEK_MS};
-    return settings;
-}
-
-/* ---- reading ---- */
-
-#define REFUSE(configs, ...)                                                                                           \
-    ((configs)->error = KAFKA_E_INVALID_CONFIG,                                                                        \
-     (void)service_fail(&(configs)->failure, WALRUS_E_INVALID, EINVAL, __VA_ARGS__))
-
-/* Gives `fallback` for a config that is deleted. */
-static int64_t parse_number(struct kafka_configs *configs, const char *name, const char *value, int64_t fallback)
-{
-    char *end = NULL;
-    if (value == NULL)
-        return fallback;
-    errno = 0;
-    int64_t number = strtoll(value, &end, 10);
-    if (errno != 0 || end == value || *end != '\0' || number < UNLIMITED)
-        REFUSE(configs, "%s must be a number from -1 up", name);
-    return number;
-}
-
-static void set_sync(struct kafka_configs *configs, struct walrus_sync_policy sync)
-{
-    if (!configs->has_sync || configs->sync.mode == WALRUS_SYNC_INHERIT || sync.mode == WALRUS_SYNC_EACH)
-        configs->sync = sync;
-    configs->has_sync = true;
-}
-
-static bool is_dropped(const char *name)
-{
-    for (size_t i = 0; i < sizeof dropped_names / sizeof dropped_names[0]; i++) {
-        if (strcmp(name, dropped_names[i]) == 0)
-            return true;
-    }
-    return false;
-}
-
-static void set_config(struct kafka_configs *configs, const char *name, const char *value)
-{
-    if (strcmp(name, "retention.ms") == 0) {
-        configs->retention_ms = parse_number(configs, name, value, WEEK_MS);
-    } else if (strcmp(name, "retention.bytes") == 0) {
-        configs->retention_bytes = parse_number(configs, name, value, UNLIMITED);
-    } else if (strcmp(name, "flush.ms") == 0) {
-        int64_t ms = parse_number(configs, name, value, UNLIMITED);
-        set_sync(configs, ms == 0                       ? (struct walrus_sync_policy){WALRUS_SYNC_EACH}
-                          : ms > 0 && ms <= SYNC_MS_MAX ? (struct walrus_sync_policy){WALRUS_SYNC_EVERY, (uint32_t)ms}
-                                                        : (struct walrus_sync_policy){WALRUS_SYNC_INHERIT});
-    } else if (strcmp(name, "flush.messages") == 0) {
-        bool is_each = parse_number(configs, name, value, UNLIMITED) == 1;
-        set_sync(configs, (struct walrus_sync_policy){is_each ? WALRUS_SYNC_EACH : WALRUS_SYNC_INHERIT});
-    } else if (strcmp(name, "cleanup.policy") == 0) {
-        if (value != NULL && strcmp(value, "delete") != 0)
-            REFUSE(configs, "walrus does not support compaction; cleanup.policy must be 'delete'");
-    } else if (strcmp(name, "message.timestamp.type") == 0) {
-        if (value != NULL && strcmp(value, "CreateTime") != 0)
-            REFUSE(configs, "walrus returns the producer's time; message.timestamp.type must be 'CreateTime'");
-    } else if (!is_dropped(name)) {
-        REFUSE(configs, "walrus does not support the topic config '%s'", name);
+    enum kafka_config config = kafka_config_find(name);
+    bool creates = request->key == KAFKA_CREATE_TOPICS;
+    char text[128];
+    (void)kafka_copy_string(name, text, sizeof text);
+    if (operation < CONFIG_SET || operation > CONFIG_SUBTRACT) {
+        REFUSE(configs, KAFKA_E_INVALID_REQUEST, "unknown operation %d for the config '%s'", operation, text);
+    } else if (config == CONFIG_NONE) {
+        /* As in Kafka, deleting an unknown config is no error. Tools write our own one back with all the others. */
+        if (operation != CONFIG_DELETE && strcmp(text, RULE_NAME) != 0)
+            REFUSE(configs, KAFKA_E_INVALID_CONFIG, "walrus does not support the topic config '%s'", text);
+    } else if (operation != CONFIG_DELETE && value.data == NULL) {
+        REFUSE(configs, creates ? KAFKA_E_INVALID_CONFIG : KAFKA_E_INVALID_REQUEST, "the config '%s' has no value",
+               text);
+    } else if (configs->changes.of[config].is_named && !creates) {
+        REFUSE(configs, KAFKA_E_INVALID_REQUEST, "the config '%s' is given twice", text);
+    } else {
+        configs->changes.of[config].is_named = true;
+        configs->changes.of[config].operation = (enum kafka_config_operation)operation;
+        configs->changes.of[config].value = value;
     }
 }
 
-void kafka_configs_read(struct kafka_reader *in, bool has_operations, struct kafka_configs *configs)
+void kafka_configs_read(struct kafka_request *request, struct kafka_configs *configs)
 {
-    *configs = (struct kafka_configs){.retention_ms = NOT_GIVEN, .retention_bytes = NOT_GIVEN};
+    struct kafka_reader *in = &request->in;
+    *configs = (struct kafka_configs){.changes.resets_others = request->key == KAFKA_ALTER_CONFIGS};
     for (int32_t count = kafka_get_array(in); count > 0; count--) {
-        char name[128];
-        char text[128];
-        (void)kafka_copy_string(kafka_get_string(in), name, sizeof name);
-        int operation = has_operations ? kafka_get_i8(in) : OPERATION_SET;
+        struct walrus_slice name = kafka_get_string(in);
+        int operation = request->key == KAFKA_INCREMENTAL_ALTER_CONFIGS ? kafka_get_i8(in) : CONFIG_SET;
         struct walrus_slice value = kafka_get_string(in);
         kafka_get_tags(in);
-        (void)kafka_copy_string(value, text, sizeof text);
-        if (configs->error != KAFKA_E_NONE)
-            continue;
-        if (operation != OPERATION_SET && operation != OPERATION_DELETE && strcmp(name, "cleanup.policy") != 0)
-            REFUSE(configs, "the config '%s' is not a list", name);
-        else
-            set_config(configs, name, value.data != NULL && operation != OPERATION_DELETE ? text : NULL);
+        if (configs->error == KAFKA_E_NONE)
+            take_config(request, configs, name, operation, value);
     }
-    if (configs->error == KAFKA_E_NONE && configs->retention_bytes >= 0 && configs->retention_ms >= 0 &&
-        configs->retention_ms <= AGE_MS_MAX)
-        REFUSE(configs, "a walrus topic has one retention limit; set retention.ms or retention.bytes to -1");
 }
 
-/* A new limit replaces the other one. Lifting a limit that the topic does not have changes nothing. */
-void kafka_configs_apply(const struct kafka_configs *configs, struct walrus_topic_settings *settings)
+/* ---- the limit of a batch ---- */
+
+enum walrus_code kafka_slot_read_limit(struct kafka_slot *slot, struct walrus_error *error)
 {
-    struct walrus_retention *retention = &settings->retention;
-    if (configs->retention_bytes >= 0)
-        *retention = (struct walrus_retention){WALRUS_RETAIN_BYTES, (uint64_t)MAX(configs->retention_bytes, 1)};
-    else if (configs->retention_ms >= 0 && configs->retention_ms <= AGE_MS_MAX)
-        *retention = (struct walrus_retention){WALRUS_RETAIN_AGE, (uint64_t)MAX(configs->retention_ms, 1)};
-    else if ((retention->mode == WALRUS_RETAIN_BYTES ? configs->retention_bytes : configs->retention_ms) != NOT_GIVEN)
-        *retention = (struct walrus_retention){WALRUS_RETAIN_ALL};
-    if (configs->has_sync)
-        settings->sync = configs->sync;
+    uint64_t changes = slot->client->shared->config_changes;
+    if (slot->used_ms < slot->limit_until_ms && slot->config_changes == changes)
+        return WALRUS_OK;
+    struct walrus_topic_info info;
+    struct walrus_topic_extras extras;
+    struct kafka_topic_configs configs;
+    /* A barrier for each partition would hold up a producer's pipeline. */
+    bool may_wait = service_thread_may_wait(false);
+    enum walrus_code code = service_topic_info(slot->topic, &info, error);
+    if (code == WALRUS_OK && info.has_annotation)
+        code = service_topic_get_extras(slot->topic, &extras, error);
+    (void)service_thread_may_wait(may_wait);
+    if (code != WALRUS_OK)
+        return code;
+    slot->batch_bytes_max = SIZE_MAX;
+    if (info.has_annotation) {
+        kafka_configs_load(&configs, &info, &extras);
+        slot->batch_bytes_max = (size_t)kafka_configs_number(&configs, CONFIG_MAX_MESSAGE_BYTES);
+    }
+    slot->config_changes = changes;
+    slot->limit_until_ms = slot->used_ms + LIMIT_FRESH_MS;
+    return WALRUS_OK;
 }
 
 /* ---- describing ---- */
 
 struct description {
     struct kafka_request *request;
-    struct kafka_reader keys; /* at the array of the names that are wanted */
+    struct kafka_reader keys; /* for DescribeConfigs: at the array of the names that are wanted */
     size_t count;
 };
 
-static void put_config(struct description *description, const char *name, const char *value, int type, bool is_default)
+static bool is_wanted(const struct description *description, const char *name)
+{
+    struct kafka_reader keys = description->keys;
+    int32_t count = description->request->key == KAFKA_DESCRIBE_CONFIGS ? kafka_get_array(&keys) : 0;
+    bool is_found = count <= 0;
+    for (; count > 0 && !is_found; count--)
+        is_found = kafka_string_is(kafka_get_string(&keys), name);
+    return is_found;
+}
+
+static void put_config(struct description *description, const char *name, const char *value,
+                       enum kafka_config_type type, bool is_default)
 {
     struct kafka_writer *out = &description->request->out;
     int16_t version = description->request->version;
-    struct kafka_reader keys = description->keys;
-    int32_t count = kafka_get_array(&keys);
-    bool is_wanted = count <= 0;
-    for (; count > 0 && !is_wanted; count--)
-        is_wanted = kafka_string_is(kafka_get_string(&keys), name);
-    if (!is_wanted)
+    bool describes = description->request->key == KAFKA_DESCRIBE_CONFIGS;
+    if (!is_wanted(description, name))
         return;
     description->count++;
     kafka_put_text(out, name);
     kafka_put_text(out, value);
-    kafka_put_bool(out, false); /* read-only */
-    kafka_put_i8(out, (int8_t)(version == 0 ? is_default : is_default ? SOURCE_DEFAULT : SOURCE_TOPIC));
+    kafka_put_bool(out, strcmp(name, RULE_NAME) == 0); /* read-only */
+    if (version == 0)
+        kafka_put_bool(out, is_default);
+    else
+        kafka_put_i8(out, is_default ? SOURCE_DEFAULT : SOURCE_TOPIC);
     kafka_put_bool(out, false); /* sensitive */
-    if (version >= 1)
+    if (describes && version >= 1)
         kafka_put_array(out, 0); /* synonyms */
-    if (version >= 3) {
+    if (describes && version >= 3) {
         kafka_put_i8(out, (int8_t)type);
         kafka_put_text(out, NULL);
     }
     kafka_put_tags(out);
 }
 
-static void put_number(struct description *description, const char *name, int64_t value, bool is_default)
+/* A topic that frees consumed entries promises no time, and -1 would promise for ever. */
+static void put_topic_configs(struct description *description, const struct kafka_topic_configs *configs)
 {
-    char text[NUMBER_BYTES];
-    (void)snprintf(text, sizeof text, "%" PRId64, value);
-    put_config(description, name, text, TYPE_LONG, is_default);
+    for (enum kafka_config config = CONFIG_NONE + 1; config < CONFIG_END; config++) {
+        const struct kafka_config_row *row = &kafka_config_rows[config];
+        const char *value = config == CONFIG_RETENTION_MS && configs->frees_consumed ? "0" : configs->of[config].value;
+        put_config(description, row->name, value, row->type, configs->of[config].origin == ORIGIN_DEFAULT);
+    }
+    if (configs->frees_consumed)
+        put_config(description, RULE_NAME, "consumed", CONFIG_TYPE_STRING, true);
 }
 
-static void put_topic_configs(struct description *description, const struct walrus_topic_info *info)
+void kafka_configs_put(struct kafka_request *request, const struct kafka_topic_configs *configs)
 {
-    const struct walrus_retention *retention = &info->settings.retention;
-    const struct walrus_sync_policy *sync = &info->settings.sync;
-    int64_t ms = retention->mode == WALRUS_RETAIN_AGE ? (int64_t)retention->limit : UNLIMITED;
-    int64_t bytes = retention->mode == WALRUS_RETAIN_BYTES ? (int64_t)retention->limit : UNLIMITED;
-    put_config(description, "cleanup.policy", "delete", TYPE_STRING, true);
-    put_number(description, "flush.ms", sync->mode == WALRUS_SYNC_NONE ? INT64_MAX : sync->interval_ms,
-               info->sync_inherited);
-    put_number(description, "max.message.bytes", KAFKA_BATCH_BYTES_MAX, true);
-    put_config(description, "message.timestamp.type", "CreateTime", TYPE_STRING, true);
-    put_number(description, "retention.bytes", bytes, info->retention_inherited || bytes == UNLIMITED);
-    put_number(description, "retention.ms", ms, info->retention_inherited || ms == WEEK_MS);
+    struct description description = {.request = request};
+    size_t mark = kafka_begin_length(&request->out);
+    put_topic_configs(&description, configs);
+    kafka_end_length(&request->out, mark, description.count);
+}
+
+static void put_broker_default(struct description *description, const char *name, enum kafka_config config)
+{
+    put_config(description, name, kafka_config_rows[config].fallback, kafka_config_rows[config].type, true);
 }
 
 static void put_broker_configs(struct description *description)
 {
-    put_config(description, "auto.create.topics.enable", "true", TYPE_STRING, true);
-    put_config(description, "log.cleanup.policy", "delete", TYPE_STRING, true);
-    put_number(description, "log.retention.ms", WEEK_MS, true);
-    put_number(description, "message.max.bytes", KAFKA_BATCH_BYTES_MAX, true);
-    put_number(description, "num.partitions", 1, true);
+    put_config(description, "auto.create.topics.enable", "true", CONFIG_TYPE_BOOLEAN, true);
+    put_broker_default(description, "log.cleanup.policy", CONFIG_CLEANUP_POLICY);
+    put_broker_default(description, "log.retention.bytes", CONFIG_RETENTION_BYTES);
+    put_broker_default(description, "log.retention.ms", CONFIG_RETENTION_MS);
+    put_broker_default(description, "message.max.bytes", CONFIG_MAX_MESSAGE_BYTES);
+    put_config(description, "min.insync.replicas", "1", CONFIG_TYPE_INT, true);
+    put_config(description, "num.partitions", "1", CONFIG_TYPE_INT, true);
 }
 
-static enum kafka_error read_settings(struct kafka_request *request, const struct kafka_topic *topic,
-                                      struct walrus_topic_info *info)
+static enum kafka_error read_configs(struct kafka_request *request, const struct kafka_topic *topic,
+                                     struct kafka_topic_configs *configs)
 {
     struct service_topic *first = NULL;
+    struct walrus_topic_info info;
+    struct walrus_topic_extras extras = {0};
     enum kafka_error error = kafka_partition_open(request, topic, 0, &first);
     if (error == KAFKA_E_NONE &&
         !kafka_may(request, READ_OPERATION(QUERY_TOPIC_INFO), &(struct mutation){.topic = first}))
         error = KAFKA_E_TOPIC_AUTHORIZATION_FAILED;
     if (error == KAFKA_E_NONE)
-        error = kafka_error_of(service_topic_info(first, info, NULL));
+        error = kafka_error_of(service_topic_info_current(first, &info, NULL));
+    if (error == KAFKA_E_NONE && (info.has_annotation || info.has_size_limit))
+        error = kafka_error_of(service_topic_get_extras(first, &extras, NULL));
+    if (error == KAFKA_E_NONE)
+        kafka_configs_load(configs, &info, &extras);
     service_topic_close(first);
     return error;
 }
@@ -228,7 +189,7 @@ static enum kafka_error read_settings(struct kafka_request *request, const struc
 static void describe_resource(struct kafka_client *client, struct kafka_request *request)
 {
     struct kafka_writer *out = &request->out;
-    struct walrus_topic_info info = {0};
+    struct kafka_topic_configs configs;
     struct kafka_topic topic;
     int8_t type = kafka_get_i8(&request->in);
     struct walrus_slice name = kafka_get_string(&request->in);
@@ -238,7 +199,7 @@ static void describe_resource(struct kafka_client *client, struct kafka_request 
     enum kafka_error error = type == RESOURCE_BROKER ? KAFKA_E_NONE : KAFKA_E_INVALID_REQUEST;
     if (type == RESOURCE_TOPIC && !client->is_trial) {
         (void)kafka_topic_find(request, name, &topic);
-        error = read_settings(request, &topic, &info);
+        error = read_configs(request, &topic, &configs);
     }
     kafka_put_i16(out, error);
     kafka_put_text(out, error == KAFKA_E_INVALID_REQUEST ? "only topics and brokers have configs" : NULL);
@@ -246,7 +207,7 @@ static void describe_resource(struct kafka_client *client, struct kafka_request 
     kafka_put_string(out, name);
     size_t mark = kafka_begin_length(out);
     if (error == KAFKA_E_NONE && type == RESOURCE_TOPIC)
-        put_topic_configs(&description, &info);
+        put_topic_configs(&description, &configs);
     else if (error == KAFKA_E_NONE)
         put_broker_configs(&description);
     kafka_end_length(out, mark, description.count);
@@ -264,44 +225,126 @@ void kafka_describe_configs(struct kafka_client *client, struct kafka_request *r
 
 /* ---- altering ---- */
 
-static enum kafka_error alter_partition(struct kafka_request *request, struct service_topic *topic,
-                                        struct kafka_configs *configs, bool only_checks)
+void kafka_log_unstored(const struct kafka_request *request, const char *topic)
 {
+    say(SAY_WARN,
+        "topic '%s': of the configs from the Kafka client at %s, only one retention limit and the sync policy are "
+        "stored before cluster level 3; run 'walrus cluster upgrade'",
+        topic, request->host);
+}
+
+/* One partition's settings after the change. */
+struct plan {
+    struct kafka_topic_configs configs;
+    struct walrus_topic_settings settings;
+    struct walrus_topic_extras extras;
+};
+
+/* A rule from outside Kafka has no known default. On a log that keeps everything, seven days would be a surprise. */
+static enum walrus_code find_default_rule(struct service *service, struct kafka_topic_configs *configs,
+                                          const struct kafka_config_changes *changes, struct walrus_error *error)
+{
+    struct walrus_log_info log;
+    bool may_replace = changes->of[CONFIG_RETENTION_MS].is_named || changes->of[CONFIG_CLEANUP_POLICY].is_named;
+    if (!may_replace || configs->of[CONFIG_RETENTION_MS].origin != ORIGIN_SETTING)
+        return WALRUS_OK;
+    enum walrus_code code = service_log_info(service, &log, error);
+    if (code == WALRUS_OK && log.retention.mode == WALRUS_RETAIN_ALL)
+        configs->default_rule = (struct kafka_default_rule){true, log.retention};
+    return code;
+}
+
+/* The extras are read first, so their version also reveals a change of the info. */
+static enum walrus_code make_plan(struct kafka_request *request, struct service_topic *topic,
+                                  struct kafka_configs *given, struct plan *plan)
+{
+    struct walrus_error *error = &given->failure;
     struct walrus_topic_info info;
-    if (!kafka_may(request, MUTATION_TOPIC_CONFIGURE, &(struct mutation){.topic = topic}))
-        return KAFKA_E_TOPIC_AUTHORIZATION_FAILED;
-    /* AlterConfigs replaces all configs, so what it does not name returns to its default. */
-    bool replaces = request->key == KAFKA_ALTER_CONFIGS;
-    bool sets_retention = configs->retention_ms != NOT_GIVEN || configs->retention_bytes != NOT_GIVEN;
-    unsigned which =
-        (replaces || sets_retention ? WALRUS_SET_RETENTION : 0) | (replaces || configs->has_sync ? WALRUS_SET_SYNC : 0);
-    enum walrus_code code = service_topic_info(topic, &info, &configs->failure);
-    if (code != WALRUS_OK || only_checks || which == 0)
-        return kafka_error_of(code);
-    if (replaces)
-        info.settings = kafka_default_settings();
-    kafka_configs_apply(configs, &info.settings);
-    return kafka_error_of(service_topic_configure(topic, &info.settings, which, &configs->failure));
+    enum walrus_code code = service_topic_get_extras(topic, &plan->extras, error);
+    if (code == WALRUS_OK)
+        code = service_topic_info_current(topic, &info, error);
+    if (code != WALRUS_OK)
+        return code;
+    plan->settings = info.settings;
+    kafka_configs_load(&plan->configs, &info, &plan->extras);
+    code = find_default_rule(request->site->service, &plan->configs, &given->changes, error);
+    if (code == WALRUS_OK)
+        code = kafka_configs_change(&plan->configs, &given->changes, error);
+    return code == WALRUS_OK ? kafka_configs_store(&plan->configs, &plan->settings, &plan->extras, error) : code;
+}
+
+static enum walrus_code apply_plan(struct kafka_request *request, struct service_topic *topic, const struct plan *plan,
+                                   struct walrus_error *error)
+{
+    unsigned which = plan->configs.changed;
+    enum walrus_code code = service_topic_configure_with_extras(topic, &plan->settings, &plan->extras,
+                                                                which | WALRUS_SET_ANNOTATION, error);
+    /* Before level 3, a cluster goes on accepting what version 0.2.2 did, unless that would drop a limit. */
+    if (code == WALRUS_E_VERSION && plan->extras.retention_bytes == 0 &&
+        !kafka_configs_need_annotation(&plan->configs)) {
+        if (plan->extras.annotation[0] != '\0')
+            kafka_log_unstored(request, service_topic_name(topic));
+        code = service_topic_configure(topic, &plan->settings, which, error);
+    }
+    /* A crash must not bring back a rule that deletes more. A replicated change is durable already. */
+    return code == WALRUS_OK && !request->site->is_cluster ? service_topic_sync(topic, error) : code;
+}
+
+static enum kafka_error alter_partition(struct kafka_request *request, const struct kafka_topic *topic, uint32_t index,
+                                        struct kafka_configs *given, bool only_checks)
+{
+    struct service_topic *opened = NULL;
+    struct plan plan;
+    enum walrus_code code = WALRUS_E_BUSY;
+    enum kafka_error error = kafka_partition_open(request, topic, (int32_t)index, &opened);
+    if (error == KAFKA_E_NONE && !kafka_may(request, MUTATION_TOPIC_CONFIGURE, &(struct mutation){.topic = opened}))
+        error = KAFKA_E_TOPIC_AUTHORIZATION_FAILED;
+    for (int attempt = 0; error == KAFKA_E_NONE && code == WALRUS_E_BUSY && attempt < CHANGE_ATTEMPTS; attempt++) {
+        code = make_plan(request, opened, given, &plan);
+        if (code == WALRUS_OK && !only_checks)
+            code = apply_plan(request, opened, &plan, &given->failure);
+    }
+    service_topic_close(opened);
+    if (error != KAFKA_E_NONE || code == WALRUS_OK) {
+        given->failure.code = WALRUS_OK;
+        return error;
+    }
+    return code == WALRUS_E_INVALID || code == WALRUS_E_VERSION ? KAFKA_E_INVALID_CONFIG : kafka_error_of(code);
+}
+
+/*
+ * After an interruption, partition 0 still shows the old configs, so a tool repeats its request. Partitions that were
+ * added meanwhile have copied those, and get the change afterwards.
+ */
+static enum kafka_error alter_topic(struct kafka_request *request, struct walrus_slice name,
+                                    struct kafka_configs *given, bool only_checks)
+{
+    struct kafka_topic topic;
+    enum kafka_error error = kafka_topic_find(request, name, &topic);
+    uint32_t count = topic.partition_count;
+    if (error == KAFKA_E_NONE && count > 1)
+        error = alter_partition(request, &topic, 0, given, true);
+    for (uint32_t left = count; error == KAFKA_E_NONE && left > 0; left--)
+        error = alter_partition(request, &topic, left - 1, given, only_checks);
+    if (error == KAFKA_E_NONE)
+        error = kafka_topic_find(request, name, &topic);
+    for (uint32_t index = count; error == KAFKA_E_NONE && index < topic.partition_count; index++)
+        error = alter_partition(request, &topic, index, given, only_checks);
+    return error;
 }
 
 static void alter_resource(struct kafka_client *client, struct kafka_request *request, bool only_checks)
 {
     struct kafka_configs configs;
-    struct kafka_topic topic = {0};
     int8_t type = kafka_get_i8(&request->in);
     struct walrus_slice name = kafka_get_string(&request->in);
-    kafka_configs_read(&request->in, request->key == KAFKA_INCREMENTAL_ALTER_CONFIGS, &configs);
+    kafka_configs_read(request, &configs);
     if (type != RESOURCE_TOPIC)
-        REFUSE(&configs, "only the configs of a topic can change");
+        REFUSE(&configs, KAFKA_E_INVALID_CONFIG, "only the configs of a topic can change");
     enum kafka_error error = configs.error;
-    if (error == KAFKA_E_NONE && !client->is_trial)
-        error = kafka_topic_find(request, name, &topic);
-    for (uint32_t i = 0; error == KAFKA_E_NONE && i < topic.partition_count; i++) {
-        struct service_topic *opened = NULL;
-        error = kafka_partition_open(request, &topic, (int32_t)i, &opened);
-        if (error == KAFKA_E_NONE)
-            error = alter_partition(request, opened, &configs, only_checks);
-        service_topic_close(opened);
+    if (error == KAFKA_E_NONE && !client->is_trial) {
+        error = alter_topic(request, name, &configs, only_checks);
+        client->shared->config_changes++;
     }
     kafka_put_i16(&request->out, error);
     kafka_put_text(&request->out, configs.failure.code != WALRUS_OK ? configs.failure.message : NULL);

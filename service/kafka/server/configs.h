@@ -2,26 +2,27 @@
 #ifndef WALRUS_KAFKA_CONFIGS_H
 #define WALRUS_KAFKA_CONFIGS_H
 
-#include "service/kafka/server/client.h"
-
-/* For a topic that a Kafka client creates. Such clients expect to replay a week, and many never commit. */
-struct walrus_topic_settings kafka_default_settings(void);
+#include "service/kafka/server/slots.h"
+#include "service/kafka/server/topic_configs.h"
 
 /* The configs that a request gives for one topic. */
 struct kafka_configs {
     enum kafka_error error;
     struct walrus_error failure; /* with an error, its message says why */
-    int64_t retention_ms;
-    int64_t retention_bytes;
-    struct walrus_sync_policy sync;
-    bool has_sync;
+    struct kafka_config_changes changes;
 };
 
-/* Reads a whole array of configs, also if it refuses one. */
-void kafka_configs_read(struct kafka_reader *in, bool has_operations, struct kafka_configs *configs);
+/* Reads a whole array of configs, also if it refuses one. The values are checked by kafka_configs_change(). */
+void kafka_configs_read(struct kafka_request *request, struct kafka_configs *configs);
 
-/* Changes the settings that the configs name. */
-void kafka_configs_apply(const struct kafka_configs *configs, struct walrus_topic_settings *settings);
+/* Writes the array of configs of a reply to CreateTopics. */
+void kafka_configs_put(struct kafka_request *request, const struct kafka_topic_configs *configs);
+
+/* Logs that a cluster below level 3 has accepted configs without storing them. */
+void kafka_log_unstored(const struct kafka_request *request, const char *topic);
+
+/* Brings slot->batch_bytes_max up to date. A change through another node takes up to a second. */
+enum walrus_code kafka_slot_read_limit(struct kafka_slot *slot, struct walrus_error *error);
 
 kafka_handler kafka_describe_configs;
 kafka_handler kafka_alter_configs;

@@ -1,5 +1,6 @@
 service_sources += files(
   'client.c',
+  'config_table.c',
   'configs.c',
   'connection.c',
   'dispatch.c',
@@ -16,4 +17,5 @@ service_sources += files(
   'spread.c',
   'time_index.c',
   'topic_admin.c',
+  'topic_configs.c',
 )

@@ -102,7 +102,7 @@ static void put_topic(struct metadata *metadata, struct walrus_slice name, const
     if (version >= 10)
         kafka_put_raw(out, topic->uuid, KAFKA_UUID_BYTES);
     if (version >= 1)
-        kafka_put_bool(out, false); /* internal */
+        kafka_put_bool(out, kafka_topic_is_internal(topic->name));
     uint8_t chosen[WALRUS_PARTITIONS_MAX];
     if (count > 0)
         kafka_leaders_choose(&metadata->leaders, topic, chosen);
@@ -154,8 +154,7 @@ static void put_by_name(struct metadata *metadata, struct walrus_slice name, boo
     struct walrus_error failure;
     if (kafka_topic_find(request, name, &topic) == KAFKA_E_UNKNOWN_TOPIC_OR_PARTITION && creates &&
         name.length <= PORTABLE_NAME_MAX && strspn(topic.name, PORTABLE_CHARACTERS) == name.length) {
-        struct walrus_topic_settings settings = kafka_default_settings();
-        enum kafka_error error = kafka_topic_create(request, topic.name, 1, &settings, &failure);
+        enum kafka_error error = kafka_topic_create(request, topic.name, 1, NULL, &failure);
         if (error == KAFKA_E_NONE || error == KAFKA_E_TOPIC_ALREADY_EXISTS) {
             (void)kafka_topic_find(request, name, &topic);
         } else if ((request->user->rights & RIGHT_WRITE) != 0) { /* a reader waits for the topic instead */

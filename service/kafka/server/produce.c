@@ -11,6 +11,7 @@
 
 #include "service/base/clock.h"
 #include "service/core/broker.h"
+#include "service/kafka/server/configs.h"
 #include "service/kafka/server/slots.h"
 
 #define ACKS_ALL (-1)
@@ -154,6 +155,14 @@ static enum kafka_error append(struct produce *produce, struct kafka_slot *slot,
         service_topic_info_current(slot->topic, &(struct walrus_topic_info){0}, &produce->error) != WALRUS_OK) {
         produce->problem = produce->error.message;
         return error_of(slot, produce->error.code);
+    }
+    if (kafka_slot_read_limit(slot, &produce->error) != WALRUS_OK) {
+        produce->problem = produce->error.message;
+        return error_of(slot, produce->error.code);
+    }
+    if (records.length > slot->batch_bytes_max) {
+        produce->problem = "the batch is larger than the topic's max.message.bytes";
+        return KAFKA_E_MESSAGE_TOO_LARGE;
     }
     enum kafka_error error = decode(produce, records);
     return error == KAFKA_E_NONE ? start(produce, slot) : error;

@@ -23,6 +23,9 @@ struct kafka_slot {
     bool has_first_batch;  /* a batch of another stream has started */
     bool has_timed_out;    /* its last batch did */
     uint64_t used_ms;
+    size_t batch_bytes_max;  /* max.message.bytes; see kafka_slot_read_limit() */
+    uint64_t limit_until_ms; /* it is valid until then, */
+    uint64_t config_changes; /* and while the port's count is this */
     UT_hash_handle hh;
     uint8_t key[];
 };

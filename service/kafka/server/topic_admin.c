@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <stdio.h>
+#include <string.h>
 
 #include "service/consumer/partitions.h"
 #include "service/core/broker.h"
@@ -38,31 +39,87 @@ static void put_outcome(struct kafka_request *request, enum kafka_error error, c
 
 /* ---- CreateTopics ---- */
 
+bool kafka_topic_is_internal(const char *name)
+{
+    return strcmp(name, "__consumer_offsets") == 0 || strcmp(name, "__transaction_state") == 0;
+}
+
+/* Everything that is known before the topic is created. This fills in the settings and the extras. */
+static enum kafka_error prepare(const struct kafka_request *request, const struct kafka_topic_configs *configs,
+                                struct mutation *create, struct walrus_topic_extras *extras,
+                                struct walrus_error *failure)
+{
+    if (kafka_topic_is_internal(create->name))
+        return refuse(failure, KAFKA_E_INVALID_TOPIC,
+                      "walrus does not have Kafka's internal topics; use ListGroups and OffsetFetch for offsets");
+    create->has_settings = true;
+    walrus_topic_settings_init(&create->settings);
+    if (kafka_configs_store(configs, &create->settings, extras, failure) != WALRUS_OK)
+        return KAFKA_E_INVALID_CONFIG;
+    return check(request, MUTATION_TOPIC_CREATE, create, failure);
+}
+
+static enum walrus_code create_partitions(struct service *service, const struct mutation *create, uint32_t partitions,
+                                          const struct walrus_topic_extras *extras, struct walrus_error *failure)
+{
+    struct service_topic *topic = NULL;
+    if (partitions > 1)
+        return partitions_create_with_extras(service, create->name, partitions, &create->settings, extras, failure);
+    enum walrus_code code =
+        service_topic_open_with_extras(service, create->name, WALRUS_CREATE | WALRUS_EXCLUSIVE | WALRUS_CREATE_PARENTS,
+                                       &create->settings, extras, &topic, failure);
+    service_topic_close(topic);
+    return code;
+}
+
+/* Before level 3, a cluster goes on accepting what version 0.2.2 did. There, a size limit replaces the seven days. */
+static enum walrus_code create_without_extras(const struct kafka_request *request, struct mutation *create,
+                                              uint32_t partitions, uint64_t size_limit,
+                                              struct kafka_topic_configs *configs, struct walrus_error *failure)
+{
+    if (kafka_configs_need_annotation(configs) ||
+        (size_limit != 0 && configs->of[CONFIG_RETENTION_MS].origin != ORIGIN_DEFAULT))
+        return WALRUS_E_VERSION;
+    if (size_limit != 0)
+        create->settings.retention = (struct walrus_retention){WALRUS_RETAIN_BYTES, size_limit};
+    kafka_log_unstored(request, create->name);
+    struct walrus_topic_info info = {.settings = create->settings,
+                                     .sync_inherited = create->settings.sync.mode == WALRUS_SYNC_INHERIT};
+    if (info.sync_inherited)
+        info.settings.sync.mode = WALRUS_SYNC_NONE;
+    kafka_configs_load(configs, &info, &(struct walrus_topic_extras){0});
+    return create_partitions(request->site->service, create, partitions, NULL, failure);
+}
+
 enum kafka_error kafka_topic_create(const struct kafka_request *request, const char *name, uint32_t partitions,
-                                    const struct walrus_topic_settings *settings, struct walrus_error *failure)
+                                    struct kafka_topic_configs *configs, struct walrus_error *failure)
 {
     struct service *service = request->site->service;
-    struct mutation create = {.name = name, .has_settings = true, .settings = *settings};
-    struct service_topic *topic = NULL;
-    enum kafka_error error = check(request, MUTATION_TOPIC_CREATE, &create, failure);
+    struct mutation create = {.name = name};
+    struct walrus_topic_extras extras = {0};
+    struct kafka_topic_configs defaults;
+    if (configs == NULL) {
+        kafka_configs_init(&defaults);
+        configs = &defaults;
+    }
+    enum kafka_error error = prepare(request, configs, &create, &extras, failure);
     if (error != KAFKA_E_NONE)
         return error;
+    bool has_extras = extras.annotation[0] != '\0';
     enum walrus_code code = access_create_parents(service, request->user, name, failure);
-    if (code == WALRUS_OK && partitions > 1)
-        code = partitions_create(service, name, partitions, &create.settings, failure);
-    else if (code == WALRUS_OK)
-        code = service_topic_open(service, name, WALRUS_CREATE | WALRUS_EXCLUSIVE | WALRUS_CREATE_PARENTS,
-                                  &create.settings, &topic, failure);
-    service_topic_close(topic);
+    if (code == WALRUS_OK)
+        code = create_partitions(service, &create, partitions, has_extras ? &extras : NULL, failure);
+    if (code == WALRUS_E_VERSION && has_extras)
+        code = create_without_extras(request, &create, partitions, extras.retention_bytes, configs, failure);
+    if (code == WALRUS_E_VERSION && has_extras)
+        return KAFKA_E_INVALID_CONFIG;
     return code == WALRUS_E_NOT_TOPIC || code == WALRUS_E_NOT_NAMESPACE ? KAFKA_E_INVALID_TOPIC : kafka_error_of(code);
 }
 
 static enum kafka_error create_topic(struct kafka_client *client, struct kafka_request *request,
-                                     struct walrus_slice name, int32_t partitions, struct kafka_configs *configs,
-                                     struct kafka_topic *topic)
+                                     struct walrus_slice name, int32_t partitions, struct kafka_topic_configs *configs,
+                                     struct kafka_topic *topic, struct walrus_error *failure)
 {
-    struct walrus_topic_settings settings = kafka_default_settings();
-    struct walrus_error *failure = &configs->failure;
     if (partitions < 1 || partitions > (int32_t)PARTITIONS_MAX)
         return refuse_count(failure);
     enum kafka_error error = kafka_topic_find(request, name, topic);
@@ -74,9 +131,9 @@ static enum kafka_error create_topic(struct kafka_client *client, struct kafka_r
     if (error != KAFKA_E_NONE && error != KAFKA_E_UNKNOWN_TOPIC_OR_PARTITION)
         return error;
     if (client->only_validates)
-        return check(request, MUTATION_TOPIC_CREATE, &(struct mutation){.name = topic->name}, failure);
-    kafka_configs_apply(configs, &settings);
-    error = kafka_topic_create(request, topic->name, (uint32_t)partitions, &settings, failure);
+        return prepare(request, configs, &(struct mutation){.name = topic->name}, &(struct walrus_topic_extras){0},
+                       failure);
+    error = kafka_topic_create(request, topic->name, (uint32_t)partitions, configs, failure);
     if (error == KAFKA_E_NONE)
         (void)kafka_topic_find(request, name, topic);
     return error;
@@ -88,6 +145,7 @@ static void create_one(struct kafka_client *client, struct kafka_request *reques
     struct kafka_reader *in = &request->in;
     struct kafka_topic topic = {0};
     struct kafka_configs configs;
+    struct kafka_topic_configs wanted;
     struct walrus_slice name = kafka_echo_string(request);
     int32_t partitions = kafka_get_i32(in);
     int16_t replicas = kafka_get_i16(in);
@@ -97,15 +155,18 @@ static void create_one(struct kafka_client *client, struct kafka_request *reques
         kafka_skip_numbers(in);
         kafka_get_tags(in);
     }
-    kafka_configs_read(in, false, &configs);
+    kafka_configs_read(request, &configs);
+    kafka_configs_init(&wanted);
+    if (configs.error == KAFKA_E_NONE && kafka_configs_change(&wanted, &configs.changes, &configs.failure) != WALRUS_OK)
+        configs.error = KAFKA_E_INVALID_CONFIG;
     if (partitions == BY_DEFAULT)
         partitions = assignments > 0 ? assignments : 1;
     enum kafka_error error = configs.error;
     if (replicas < 1 && replicas != BY_DEFAULT)
         error = refuse(&configs.failure, KAFKA_E_INVALID_REPLICATION_FACTOR, "the replication factor must be positive");
     if (error == KAFKA_E_NONE && !client->is_trial)
-        error = create_topic(client, request, name, partitions, &configs, &topic);
-    if (configs.error != KAFKA_E_NONE && !client->is_trial)
+        error = create_topic(client, request, name, partitions, &wanted, &topic, &configs.failure);
+    if (error == KAFKA_E_INVALID_CONFIG && !client->is_trial)
         kafka_log_refusal(request, "%s", configs.failure.message);
     if (request->version >= 7)
         kafka_put_raw(&request->out, topic.uuid, KAFKA_UUID_BYTES);
@@ -113,7 +174,10 @@ static void create_one(struct kafka_client *client, struct kafka_request *reques
     if (request->version >= 5) {
         kafka_put_i32(&request->out, error == KAFKA_E_NONE ? partitions : -1);
         kafka_put_i16(&request->out, error == KAFKA_E_NONE ? 1 : -1);
-        kafka_put_array(&request->out, 0); /* its configs */
+        if (error == KAFKA_E_NONE && !client->is_trial)
+            kafka_configs_put(request, &wanted);
+        else
+            kafka_put_array(&request->out, 0);
     }
     kafka_echo_tags(request);
 }

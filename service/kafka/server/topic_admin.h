@@ -5,9 +5,12 @@
 #include "service/kafka/server/configs.h"
 #include "service/kafka/wire/topics.h"
 
-/* Checks the user's rights, and creates a file for one partition or a directory for several. */
+/* Kafka keeps its own state in topics of these names. An empty one would tell their readers that there is none. */
+bool kafka_topic_is_internal(const char *name);
+
+/* Checks the user's rights, and creates a file for one partition or a directory for several. `configs` may be NULL. */
 enum kafka_error kafka_topic_create(const struct kafka_request *request, const char *name, uint32_t partitions,
-                                    const struct walrus_topic_settings *settings, struct walrus_error *failure);
+                                    struct kafka_topic_configs *configs, struct walrus_error *failure);
 
 kafka_handler kafka_create_topics;
 kafka_handler kafka_delete_topics;

@@ -13,6 +13,7 @@ from sharded import await_balanced, convert, name_on_each_shard, places
 
 FIXTURES = pathlib.Path(__file__).resolve().parent.parent / "fixtures"
 LOG_FIXTURES = FIXTURES.parents[1] / "format" / "fixtures"
+KAFKA_LEVELS = FIXTURES.parents[1] / "service" / "kafka" / "configs_by_level.py"
 # The deleted topic must stay restorable for as long as the fixture is in use.
 FLAGS = ["--election-timeout", "400ms", "--write-timeout", "60s", "--claim-timeout", "1h", "-o", "undo=36500d"]
 GROUPS = ("default", "audit", "workers")
@@ -228,6 +229,22 @@ class Stored(unittest.TestCase):
             for words in changes:
                 node.walrus(*words)
             self.assertIn("group.default.delayed 1", (node.mount / ".stat" / "jobs").read_text())
+
+    def test_stored_configs_wait_for_the_upgrade(self):
+        with Cluster(*FLAGS) as cluster:
+            open_kafka_ports(prepare(cluster))
+            node = unpack(cluster, FIXTURES / "0.2.2.tar.zst")[0]
+            limits = ("--retention", "age:1h,bytes:1M")
+            changes = (("topic", "config", "jobs", *limits), ("topic", "create", "--partitions", "2", *limits, "both"))
+            for words in changes:
+                self.assertRaisesRegex(RuntimeError, "level 3; run 'walrus cluster upgrade'", node.walrus, *words)
+            self.assertNotIn("both", node.walrus("topic", "ls").split())
+            run(*node.enter, sys.executable, "-B", KAFKA_LEVELS, "before", 9000 + node.id)
+            self.assertIn("only one retention limit and the sync policy are stored", node.messages())
+            node.walrus("cluster", "upgrade")
+            for words in changes:
+                node.walrus(*words)
+            run(*node.enter, sys.executable, "-B", KAFKA_LEVELS, "after", 9000 + node.id)
 
 
 def require_namespaces():

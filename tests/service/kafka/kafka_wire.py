@@ -37,7 +37,7 @@ SCHEMAS = {
         "topics:[name:str count:i32 replicas:i16 assigned:[index:i32 nodes:[_:i32]] configs:[name:str value:str]] "
         "timeout:i32 validates@1:i8",
         "throttle@2:i32 topics:[name:str id@7:uuid error:i16 message@1:str count@5:i32 replicas@5:i16 "
-        "configs@5:[name:str]]"),
+        "configs@5:[name:str value:str fixed:i8 source:i8 secret:i8]]"),
     "DeleteTopics": (
         20, 4,
         "topics@0-5:[_:str] named@6:[name:str id:uuid] timeout:i32",

@@ -5,6 +5,8 @@ kafka_tests = {
   'data': [files('test_protocol.py'), 'Data'],
   'administration and options': [files('test_protocol.py'), 'Administration', 'Options'],
   'bad input': [files('test_protocol.py'), 'BadInput'],
+  'configs': [files('test_configs.py'), 'Single'],
+  'configs on shards': [files('test_configs.py'), 'Shards'],
   'clients': [files('test_clients.py'), 'Clients'],
   'logins': [files('test_clients.py'), 'Logins'],
   'on a cluster': [files('test_clients.py'), 'Cluster'],

@@ -84,9 +84,9 @@ class Clients(Case):
         admin.create_partitions([confluent_kafka.admin.NewPartitions("p", 3)])["p"].result()
         resource = confluent_kafka.admin.ConfigResource("topic", "p")
         self.assertEqual(admin.describe_configs([resource])[resource].result()["retention.ms"].value, "3600000")
-        with self.assertRaisesRegex(confluent_kafka.KafkaException, "does not support compaction"):
-            admin.create_topics([confluent_kafka.admin.NewTopic("c", 1, 1, config={"cleanup.policy":
-                                                                                   "compact"})])["c"].result()
+        with self.assertRaisesRegex(confluent_kafka.KafkaException, "supports: CreateTime"):
+            admin.create_topics([confluent_kafka.admin.NewTopic("c", 1, 1, config={"message.timestamp.type":
+                                                                                   "LogAppendTime"})])["c"].result()
         producer, failures = confluent_kafka.Producer(settings), []
         sent = {(number % 3, b"k%d" % number, b"v" if number else None, 5000 + number) for number in range(30)}
         for partition, key, value, time_ms in sent:

@@ -315,9 +315,8 @@ class Administration(Served):
     def test_refused_creations(self):
         self.assertEqual(self.kafka.create("u", validates=1).error, 0)
         for reply, error, words in [
-                (self.kafka.create("u", cleanup_policy="compact,delete"), 40, "does not support compaction"),
+                (self.kafka.create("u", cleanup_policy="keep"), 40, "compact,delete"),
                 (self.kafka.create("u", retention_ms="soon"), 40, "must be a number"),
-                (self.kafka.create("u", retention_ms=1, retention_bytes=1), 40, "one retention limit"),
                 (self.kafka.create("u", no_such=1), 40, "'no.such'"), (self.kafka.create("u", 0), 37, "1 to 1024"),
                 (self.kafka.create("u", 1 << 30), 37, "1 to 1024"), (self.kafka.create("@u"), INVALID_TOPIC, "name"),
                 (self.kafka.create("t/u"), INVALID_TOPIC, ""), (self.kafka.create("t", 2), 36, "exists")]:
@@ -338,12 +337,12 @@ class Administration(Served):
         for version in self.versions("DescribeConfigs"):
             self.assertEqual(self.configs("p", version, ["retention.bytes", "other"]), {"retention.bytes": "4096"})
         self.assertEqual(alter("IncrementalAlterConfigs", 0, retention_ms="-1"), (0, "-1", "4096", "70"))
-        self.assertEqual(alter("IncrementalAlterConfigs", 1, retention_ms="60000"), (0, "60000", "-1", "70"))
-        self.assertIn("retention=age:1m", self.server.walrus("topic", "config", "p/1").stdout)
-        self.assertEqual(alter("IncrementalAlterConfigs", 1, 1, retention_ms="5"), (0, "60000", "-1", "70"))
-        self.assertEqual(alter("IncrementalAlterConfigs", 1, cleanup_policy="compact", flush_ms="1"),
-                         (40, "60000", "-1", "70"))
-        self.assertEqual(alter("IncrementalAlterConfigs", 1, retention_ms=None), (0, "604800000", "-1", "70"))
+        self.assertEqual(alter("IncrementalAlterConfigs", 1, retention_ms="60000"), (0, "60000", "4096", "70"))
+        self.assertIn("retention=age:1m,bytes:4096", self.server.walrus("topic", "config", "p/1").stdout)
+        self.assertEqual(alter("IncrementalAlterConfigs", 1, 1, retention_ms="5"), (0, "60000", "4096", "70"))
+        self.assertEqual(alter("IncrementalAlterConfigs", 1, cleanup_policy="keep", flush_ms="1"),
+                         (40, "60000", "4096", "70"))
+        self.assertEqual(alter("IncrementalAlterConfigs", 1, retention_ms=None), (0, "604800000", "4096", "70"))
         self.assertEqual(alter("AlterConfigs", 0, retention_ms="-1", flush_messages="1"), (0, "-1", "-1", "0"))
         self.assertEqual(alter("AlterConfigs", 2), (0, "604800000", "-1", "200"))
 

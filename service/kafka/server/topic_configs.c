@@ -1,0 +1,324 @@
+/* topic_configs.c - an annotation is a list of NUMBER=VALUE, each with a newline. Number 0 is the default rule. */
+#include "service/kafka/server/topic_configs.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "service/core/failure.h"
+#include "service/kafka/wire/records.h"
+
+#define WEEK_MS ((int64_t)7 * 24 * 3600 * 1000)
+#define AGE_MS_MAX (WEEK_MS * 5200) /* a longer retention means for ever */
+#define SYNC_MS_MAX 3600000
+#define UNLIMITED (-1)
+#define MESSAGE_BYTES_OF_KAFKA 1048588 /* its default for max.message.bytes */
+
+static const struct kafka_default_rule one_week = {.retention = {WALRUS_RETAIN_AGE, WEEK_MS}};
+
+int64_t kafka_configs_number(const struct kafka_topic_configs *configs, enum kafka_config config)
+{
+    return strtoll(configs->of[config].value, NULL, 10);
+}
+
+static void put_text(struct kafka_topic_configs *configs, enum kafka_config config, enum kafka_config_origin origin,
+                     const char *value)
+{
+    configs->of[config].origin = origin;
+    (void)snprintf(configs->of[config].value, KAFKA_CONFIG_VALUE_BYTES, "%s", value);
+}
+
+static void put_number(struct kafka_topic_configs *configs, enum kafka_config config, enum kafka_config_origin origin,
+                       int64_t value)
+{
+    configs->of[config].origin = origin;
+    (void)snprintf(configs->of[config].value, KAFKA_CONFIG_VALUE_BYTES, "%" PRId64, value);
+}
+
+/* ---- from configs to settings ---- */
+
+/* The engine's limit for a value of retention.ms or retention.bytes; 0: none. */
+static uint64_t limit_of(enum kafka_config config, int64_t value)
+{
+    if (value < 0 || (config == CONFIG_RETENTION_MS && value > AGE_MS_MAX))
+        return 0;
+    return (uint64_t)MAX(value, 1);
+}
+
+/* The value of retention.ms or retention.bytes under a rule. */
+static int64_t value_under(enum kafka_config config, struct walrus_retention rule)
+{
+    enum walrus_retention_mode mode = config == CONFIG_RETENTION_MS ? WALRUS_RETAIN_AGE : WALRUS_RETAIN_BYTES;
+    return rule.mode == mode ? (int64_t)MIN(rule.limit, INT64_MAX) : UNLIMITED;
+}
+
+static bool keeps_everything(const struct kafka_topic_configs *configs)
+{
+    return !kafka_list_has(configs->of[CONFIG_CLEANUP_POLICY].value, "delete");
+}
+
+static bool has_default_rule(const struct kafka_topic_configs *configs)
+{
+    enum kafka_config size = CONFIG_RETENTION_BYTES;
+    if (keeps_everything(configs) || configs->of[CONFIG_RETENTION_MS].origin != ORIGIN_DEFAULT)
+        return false;
+    /* A topic that frees consumed entries has no size limit, so retention.bytes=-1 asks for nothing new. */
+    if (configs->default_rule.retention.mode == WALRUS_RETAIN_CONSUMED)
+        return limit_of(size, kafka_configs_number(configs, size)) == 0;
+    return configs->of[size].origin == ORIGIN_DEFAULT;
+}
+
+static struct walrus_retention retention_of(const struct kafka_topic_configs *configs, uint64_t *size_limit)
+{
+    uint64_t ms = limit_of(CONFIG_RETENTION_MS, kafka_configs_number(configs, CONFIG_RETENTION_MS));
+    uint64_t bytes = limit_of(CONFIG_RETENTION_BYTES, kafka_configs_number(configs, CONFIG_RETENTION_BYTES));
+    *size_limit = 0;
+    if (has_default_rule(configs) && configs->default_rule.is_inherited)
+        return (struct walrus_retention){WALRUS_RETAIN_INHERIT};
+    if (has_default_rule(configs))
+        return configs->default_rule.retention;
+    if (keeps_everything(configs) || (ms == 0 && bytes == 0))
+        return (struct walrus_retention){WALRUS_RETAIN_ALL};
+    if (ms == 0)
+        return (struct walrus_retention){WALRUS_RETAIN_BYTES, bytes};
+    *size_limit = bytes;
+    return (struct walrus_retention){WALRUS_RETAIN_AGE, ms};
+}
+
+static struct walrus_sync_policy sync_of(const struct kafka_topic_configs *configs)
+{
+    bool has_ms = configs->of[CONFIG_FLUSH_MS].origin != ORIGIN_DEFAULT;
+    int64_t ms = has_ms ? kafka_configs_number(configs, CONFIG_FLUSH_MS) : INT64_MAX;
+    if (ms == 0 || kafka_configs_number(configs, CONFIG_FLUSH_MESSAGES) == 1)
+        return (struct walrus_sync_policy){WALRUS_SYNC_EACH};
+    if (ms <= SYNC_MS_MAX)
+        return (struct walrus_sync_policy){WALRUS_SYNC_EVERY, (uint32_t)ms};
+    return (struct walrus_sync_policy){WALRUS_SYNC_INHERIT};
+}
+
+static bool annotate(struct walrus_topic_extras *extras, enum kafka_config config, const char *value)
+{
+    size_t length = strlen(extras->annotation);
+    size_t room = sizeof extras->annotation - length;
+    return (size_t)snprintf(extras->annotation + length, room, "%u=%s\n", (unsigned)config, value) < room;
+}
+
+enum walrus_code kafka_configs_store(const struct kafka_topic_configs *configs, struct walrus_topic_settings *settings,
+                                     struct walrus_topic_extras *extras, struct walrus_error *error)
+{
+    const struct kafka_default_rule *rule = &configs->default_rule;
+    char text[KAFKA_CONFIG_VALUE_BYTES];
+    bool fits = true;
+    settings->sync = sync_of(configs);
+    settings->retention = retention_of(configs, &extras->retention_bytes);
+    extras->annotation[0] = '\0';
+    (void)snprintf(text, sizeof text, "%d %u %" PRIu64, rule->is_inherited, rule->retention.mode,
+                   rule->retention.limit);
+    if (!has_default_rule(configs) && (rule->is_inherited || rule->retention.mode == WALRUS_RETAIN_CONSUMED))
+        fits = annotate(extras, CONFIG_NONE, text);
+    for (enum kafka_config config = CONFIG_NONE + 1; config < CONFIG_END; config++) {
+        enum kafka_config_origin origin = configs->of[config].origin;
+        bool is_limit = config == CONFIG_RETENTION_MS || config == CONFIG_RETENTION_BYTES;
+        /* While the topic keeps everything, only the annotation remembers its limits. */
+        if (origin == ORIGIN_CLIENT || (origin == ORIGIN_SETTING && is_limit && keeps_everything(configs)))
+            fits = fits && annotate(extras, config, configs->of[config].value);
+    }
+    if (!fits)
+        return service_fail(error, WALRUS_E_INVALID, EINVAL,
+                            "the values of a topic's configs may take about %d bytes in all", WALRUS_ANNOTATION_MAX);
+    return WALRUS_OK;
+}
+
+bool kafka_configs_need_annotation(const struct kafka_topic_configs *configs)
+{
+    int64_t message_bytes = kafka_configs_number(configs, CONFIG_MAX_MESSAGE_BYTES);
+    return strcmp(configs->of[CONFIG_CLEANUP_POLICY].value, "delete") != 0 ||
+           (message_bytes < (int64_t)KAFKA_BATCH_BYTES_MAX && message_bytes != MESSAGE_BYTES_OF_KAFKA);
+}
+
+/* ---- from settings to configs ---- */
+
+static void reset(struct kafka_topic_configs *configs, enum kafka_config config)
+{
+    if (config == CONFIG_RETENTION_MS || config == CONFIG_RETENTION_BYTES)
+        put_number(configs, config, ORIGIN_DEFAULT, value_under(config, configs->default_rule.retention));
+    else
+        put_text(configs, config, ORIGIN_DEFAULT, kafka_config_rows[config].fallback);
+}
+
+void kafka_configs_init(struct kafka_topic_configs *configs)
+{
+    *configs = (struct kafka_topic_configs){.default_rule = one_week};
+    for (enum kafka_config config = CONFIG_NONE + 1; config < CONFIG_END; config++)
+        reset(configs, config);
+}
+
+static void read_default_rule(struct kafka_topic_configs *configs, const char *text)
+{
+    char *end = NULL;
+    bool is_inherited = strtoul(text, &end, 10) == 1;
+    unsigned long mode = strtoul(end, &end, 10);
+    uint64_t limit = strtoull(end, &end, 10);
+    if (*end == '\n' && (mode == WALRUS_RETAIN_CONSUMED || (is_inherited && mode <= WALRUS_RETAIN_AGE)))
+        configs->default_rule = (struct kafka_default_rule){is_inherited, {(enum walrus_retention_mode)mode, limit}};
+}
+
+/* Any program can write an annotation, so lines that are not valid are skipped. */
+static void read_annotation(struct kafka_topic_configs *configs, const char *line)
+{
+    for (const char *end = strchr(line, '\n'); end != NULL; line = end + 1, end = strchr(line, '\n')) {
+        char value[KAFKA_CONFIG_VALUE_BYTES];
+        char *sign = NULL;
+        unsigned long number = strtoul(line, &sign, 10);
+        if (sign == line || sign >= end || *sign != '=' || number >= CONFIG_END)
+            continue;
+        enum kafka_config config = (enum kafka_config)number;
+        struct walrus_slice given = {sign + 1, (size_t)(end - sign - 1)};
+        if (config == CONFIG_NONE)
+            read_default_rule(configs, given.data);
+        else if (kafka_config_check(config, given, value, NULL) == WALRUS_OK)
+            put_text(configs, config, ORIGIN_CLIENT, value);
+    }
+}
+
+static void load_limit(struct kafka_topic_configs *configs, enum kafka_config config, int64_t in_force,
+                       bool is_inherited)
+{
+    bool is_from_client = configs->of[config].origin == ORIGIN_CLIENT;
+    bool agrees = limit_of(config, kafka_configs_number(configs, config)) == limit_of(config, in_force);
+    if (is_from_client && (keeps_everything(configs) || (agrees && !is_inherited)))
+        return;
+    reset(configs, config);
+    if (!keeps_everything(configs) && in_force != kafka_configs_number(configs, config))
+        put_number(configs, config, ORIGIN_SETTING, in_force);
+}
+
+static void load_retention(struct kafka_topic_configs *configs, const struct walrus_topic_info *info,
+                           uint64_t size_limit)
+{
+    struct walrus_retention rule = info->settings.retention;
+    configs->frees_consumed = rule.mode == WALRUS_RETAIN_CONSUMED;
+    if (info->retention_inherited || configs->frees_consumed)
+        configs->default_rule = (struct kafka_default_rule){info->retention_inherited, rule};
+    /* Somebody has given a compacted topic another rule, so it deletes now. */
+    if (info->retention_inherited || rule.mode != WALRUS_RETAIN_ALL)
+        (void)kafka_list_add(configs->of[CONFIG_CLEANUP_POLICY].value, "delete");
+    int64_t bytes = size_limit != 0 ? (int64_t)MIN(size_limit, INT64_MAX) : value_under(CONFIG_RETENTION_BYTES, rule);
+    load_limit(configs, CONFIG_RETENTION_MS, value_under(CONFIG_RETENTION_MS, rule),
+               info->retention_inherited || configs->frees_consumed);
+    load_limit(configs, CONFIG_RETENTION_BYTES, bytes, info->retention_inherited && !configs->frees_consumed);
+}
+
+static void load_sync(struct kafka_topic_configs *configs, const struct walrus_topic_info *info)
+{
+    struct walrus_sync_policy sync = info->settings.sync;
+    struct walrus_sync_policy stored = sync_of(configs);
+    int64_t ms = sync.mode == WALRUS_SYNC_EVERY ? sync.interval_ms : 0;
+    bool agrees = info->sync_inherited ? stored.mode == WALRUS_SYNC_INHERIT
+                                       : stored.mode == sync.mode && stored.interval_ms == ms;
+    if (sync.mode == WALRUS_SYNC_NONE)
+        ms = INT64_MAX;
+    if (!agrees) {
+        reset(configs, CONFIG_FLUSH_MESSAGES);
+        put_number(configs, CONFIG_FLUSH_MS, info->sync_inherited ? ORIGIN_DEFAULT : ORIGIN_SETTING, ms);
+    } else if (configs->of[CONFIG_FLUSH_MS].origin == ORIGIN_DEFAULT) {
+        put_number(configs, CONFIG_FLUSH_MS, ORIGIN_DEFAULT, ms);
+    }
+}
+
+void kafka_configs_load(struct kafka_topic_configs *configs, const struct walrus_topic_info *info,
+                        const struct walrus_topic_extras *extras)
+{
+    kafka_configs_init(configs);
+    read_annotation(configs, extras->annotation);
+    load_retention(configs, info, extras->retention_bytes);
+    load_sync(configs, info);
+}
+
+/* ---- changes ---- */
+
+static void note_change(struct kafka_topic_configs *configs, enum kafka_config config)
+{
+    if (config == CONFIG_CLEANUP_POLICY || config == CONFIG_RETENTION_MS || config == CONFIG_RETENTION_BYTES)
+        configs->changed |= WALRUS_SET_RETENTION;
+    if (config == CONFIG_FLUSH_MS || config == CONFIG_FLUSH_MESSAGES)
+        configs->changed |= WALRUS_SET_SYNC;
+}
+
+static void unset(struct kafka_topic_configs *configs, enum kafka_config config)
+{
+    if (configs->of[config].origin == ORIGIN_DEFAULT)
+        return;
+    reset(configs, config);
+    note_change(configs, config);
+}
+
+/* Tools write back what they have read. That must not turn the description of a rule into another rule. */
+static void set(struct kafka_topic_configs *configs, enum kafka_config config, const char *value)
+{
+    if (configs->of[config].origin != ORIGIN_DEFAULT && strcmp(value, configs->of[config].value) == 0)
+        return;
+    if (config == CONFIG_RETENTION_MS && configs->frees_consumed && strcmp(value, "0") == 0)
+        return;
+    put_text(configs, config, ORIGIN_CLIENT, value);
+    note_change(configs, config);
+}
+
+/* A request that does not even name a setting from outside Kafka must not cost entries or durability. */
+static bool is_reset_by_omission(const struct kafka_topic_configs *configs, enum kafka_config config)
+{
+    if (configs->of[config].origin != ORIGIN_SETTING)
+        return true;
+    if (config != CONFIG_RETENTION_MS && config != CONFIG_RETENTION_BYTES)
+        return false;
+    uint64_t limit = limit_of(config, kafka_configs_number(configs, config));
+    uint64_t by_default = limit_of(config, value_under(config, configs->default_rule.retention));
+    if (configs->default_rule.retention.mode == WALRUS_RETAIN_CONSUMED)
+        return false;
+    return by_default == 0 || (limit != 0 && limit <= by_default);
+}
+
+static enum walrus_code change_one(struct kafka_topic_configs *configs, enum kafka_config config,
+                                   enum kafka_config_operation operation, struct walrus_slice given,
+                                   struct walrus_error *error)
+{
+    const struct kafka_config_row *row = &kafka_config_rows[config];
+    char value[KAFKA_CONFIG_VALUE_BYTES];
+    char list[KAFKA_CONFIG_VALUE_BYTES];
+    if (operation == CONFIG_DELETE) {
+        unset(configs, config);
+        return WALRUS_OK;
+    }
+    if (operation != CONFIG_SET && row->type != CONFIG_TYPE_LIST)
+        return service_fail(error, WALRUS_E_INVALID, EINVAL, "the config '%s' is not a list", row->name);
+    enum walrus_code code = kafka_config_check(config, given, value, error);
+    if (code != WALRUS_OK)
+        return code;
+    memcpy(list, configs->of[config].value, sizeof list);
+    if (operation == CONFIG_SUBTRACT)
+        kafka_list_remove(list, value);
+    if (operation == CONFIG_APPEND && !kafka_list_add(list, value))
+        return service_fail(error, WALRUS_E_INVALID, EINVAL, "%s may have at most %d bytes", row->name,
+                            KAFKA_CONFIG_VALUE_BYTES - 1);
+    set(configs, config, operation == CONFIG_SET ? value : list);
+    return WALRUS_OK;
+}
+
+enum walrus_code kafka_configs_change(struct kafka_topic_configs *configs, const struct kafka_config_changes *changes,
+                                      struct walrus_error *error)
+{
+    enum walrus_code code = WALRUS_OK;
+    for (enum kafka_config config = CONFIG_NONE + 1; code == WALRUS_OK && config < CONFIG_END; config++) {
+        if (changes->of[config].is_named)
+            code = change_one(configs, config, changes->of[config].operation, changes->of[config].value, error);
+        else if (changes->resets_others && is_reset_by_omission(configs, config))
+            unset(configs, config);
+    }
+    if (code == WALRUS_OK && kafka_configs_number(configs, CONFIG_MIN_COMPACTION_LAG) >
+                                 kafka_configs_number(configs, CONFIG_MAX_COMPACTION_LAG))
+        return service_fail(error, WALRUS_E_INVALID, EINVAL, "min.compaction.lag.ms exceeds max.compaction.lag.ms");
+    return code;
+}

@@ -1,0 +1,38 @@
+"""What a cluster answers before and after level 3: configs_by_level.py before|after PORT"""
+import sys
+
+from kafka_wire import Connection
+
+INVALID_CONFIG = 40
+
+
+def alter(kafka, topic, name, value):
+    resource = {"type": 2, "name": topic, "configs": [{"name": name, "value": value}]}
+    return kafka.call("IncrementalAlterConfigs", 1, resources=[resource]).resources[0]
+
+
+def limits(kafka, topic):
+    resource = {"type": 2, "name": topic, "keys": ["retention.ms", "retention.bytes"]}
+    return [row.value for row in kafka.call("DescribeConfigs", 4, resources=[resource]).resources[0].configs]
+
+
+def main(phase, port):
+    kafka = Connection(int(port))
+    if phase == "before":
+        assert kafka.create("tuned", 2, segment_ms=5, retention_ms=60000).error == 0
+        assert kafka.create("sized", retention_bytes=99).error == 0
+        assert alter(kafka, "tuned", "retention.ms", "70000").error == 0
+        assert [limits(kafka, "tuned"), limits(kafka, "sized")] == [["70000", "-1"], ["-1", "99"]]
+    for reply in (kafka.create("compacted", 2, cleanup_policy="compact"),
+                  alter(kafka, "sized", "retention.ms", "70000"),
+                  kafka.create("limited", retention_ms=70000, retention_bytes=99),
+                  alter(kafka, "tuned", "max.message.bytes", "1000")):
+        if phase == "before":
+            assert reply.error == INVALID_CONFIG and "walrus cluster upgrade" in reply.message, reply
+        else:
+            assert reply.error == 0, reply
+    assert limits(kafka, "sized") == ["-1" if phase == "before" else "70000", "99"]
+
+
+if __name__ == "__main__":
+    main(*sys.argv[1:])
