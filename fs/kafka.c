@@ -81,6 +81,7 @@ int kafka_prepare(const struct serve_settings *settings, const struct link_key *
         return EX_USAGE;
     }
     config->site.is_cluster = settings->cluster.node_id != 0;
+    config->site.partitions = (uint32_t)own->partitions;
     config->certificate = kafka.certificate;
     config->cluster_key = cluster_key;
     config->requires_login = !is_open || settings->requires_credential;

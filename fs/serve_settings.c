@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "service/base/say.h"
+#include "service/consumer/partitions.h"
 
 #define HOUR_MS UINT64_C(3600000)
 #define ZONE_CHARACTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-"
@@ -38,6 +39,7 @@ const char *const serve_option_names[] = {"serve",
                                           "kafka-advertise-host",
                                           "kafka-cert",
                                           "kafka-key",
+                                          "kafka-partitions",
                                           NULL};
 
 enum unit { UNIT_COUNT, UNIT_BYTES, UNIT_SECONDS, UNIT_MS }; /* of a bare number; times are stored in ms */
@@ -161,7 +163,8 @@ static enum walrus_code read_cluster(const struct fs_options *options, uint64_t 
 static enum walrus_code read_kafka(const struct fs_options *options, struct kafka_settings *kafka,
                                    struct walrus_error *error)
 {
-    static const char *const flags[] = {"kafka-host", "kafka-advertise-host", "kafka-cert", "kafka-key"};
+    static const char *const flags[] = {"kafka-host", "kafka-advertise-host", "kafka-cert", "kafka-key",
+                                        "kafka-partitions"};
     uint64_t port = 0;
     if (options_extra(options, "kafka-port") == NULL) {
         for (size_t i = 0; i < sizeof flags / sizeof flags[0]; i++) {
@@ -177,6 +180,9 @@ static enum walrus_code read_kafka(const struct fs_options *options, struct kafk
     if ((kafka->certificate_path == NULL) != (kafka->key_path == NULL))
         return service_fail(error, WALRUS_E_INVALID, EINVAL, "--kafka-cert and --kafka-key need each other");
     enum walrus_code code = read_number(options, &(struct number){"kafka-port", UNIT_COUNT, 0, 65535, 0, &port}, error);
+    const struct number partitions = {"kafka-partitions", UNIT_COUNT, 1, PARTITIONS_MAX, 1, &kafka->partitions};
+    if (code == WALRUS_OK)
+        code = read_number(options, &partitions, error);
     address_join(kafka->host, (unsigned)port, kafka->address);
     return code;
 }

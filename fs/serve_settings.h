@@ -15,6 +15,7 @@ struct kafka_settings {
     const char *advertised_host; /* this and the two paths may be NULL */
     const char *certificate_path;
     const char *key_path;
+    uint64_t partitions;
 };
 
 struct serve_settings {

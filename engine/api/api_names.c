@@ -1,5 +1,6 @@
 /* api_names.c - topics and namespaces by name. */
 #include <walrus/walrus.h>
+#include <walrus/walrus_broker.h>
 
 #include <string.h>
 
@@ -92,6 +93,17 @@ enum walrus_code walrus_partitions_grow(struct walrus_log *log, const char *name
     if (code == WALRUS_OK)
         code = log_check_writable(log, error);
     return code == WALRUS_OK ? names_grow_partitions(log, name, partitions, error) : code;
+}
+
+enum walrus_code walrus_topic_split(struct walrus_log *log, const char *name, uint32_t partitions,
+                                    struct walrus_error *error)
+{
+    enum walrus_code code = api_check_name(name, error);
+    if (code == WALRUS_OK)
+        code = check_partitions(partitions, error);
+    if (code == WALRUS_OK)
+        code = log_check_writable(log, error);
+    return code == WALRUS_OK ? names_split_topic(log, name, partitions, error) : code;
 }
 
 enum walrus_code walrus_namespace_remove(struct walrus_log *log, const char *name, struct walrus_error *error)

@@ -45,6 +45,7 @@ enum {
     FIELD_ORDERED = 26,
     FIELD_RETENTION_BYTES = 40,
     FIELD_ANNOTATION = 41,
+    FIELD_NAMESPACE_ID = 42,
 };
 
 static uint32_t checksum(const uint8_t *bytes, size_t size, uint64_t log_id)
@@ -143,6 +144,13 @@ size_t catalog_record_encode(const struct catalog_record *record, uint64_t log_i
     }
     if (record->type == CATALOG_TOPIC_RESTORED)
         p = put(p, FIELD_NAME, record->name, strlen(record->name));
+    if (record->type == CATALOG_TOPIC_RESTORED && record->namespace_id) {
+        p = put_u64(p, FIELD_NAMESPACE_ID, record->namespace_id);
+        p = put_u32(p, FIELD_MODE, record->mode);
+        p = put_u32(p, FIELD_UID, record->uid);
+        p = put_u32(p, FIELD_GID, record->gid);
+        p = put_u32(p, FIELD_PARTITIONS, record->partitions);
+    }
     size_t body = (size_t)(p - bytes) - AT_BODY;
     size_t total = round_up(AT_BODY + body, 8);
     memset(p, 0, total - AT_BODY - body);
@@ -186,6 +194,9 @@ static void take(struct catalog_record *record, uint16_t tag, const uint8_t *val
         break;
     case FIELD_RETENTION_BYTES:
         record->retention_bytes = size == 8 ? load_le64(value) : record->retention_bytes;
+        break;
+    case FIELD_NAMESPACE_ID:
+        record->namespace_id = size == 8 ? load_le64(value) : record->namespace_id;
         break;
     case FIELD_ANNOTATION:
         if (size < sizeof(record->annotation)) {

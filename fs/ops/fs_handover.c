@@ -12,6 +12,7 @@
 #include "fs/views/kinds.h"
 #include "fs/views/notifier.h"
 #include "fs/views/view.h"
+#include "service/core/broker.h"
 #include "service/core/handover.h"
 
 static bool reply_stale(struct request *request, bool may_wait)
@@ -161,7 +162,7 @@ static int reopen_topic(struct fs *fs, struct open_file *file, const struct hand
     if (name == NULL) {
         return 0;
     }
-    if (service_topic_open(fs->log, name, 0, NULL, &topic, &error) != WALRUS_OK ||
+    if (service_topic_reopen(fs->log, name, &topic, &error) != WALRUS_OK ||
         service_topic_info(topic, &info, &error) != WALRUS_OK) {
         bool gone = error.code == WALRUS_E_NOT_FOUND || error.code == WALRUS_E_NOT_TOPIC ||
                     error.code == WALRUS_E_NOT_NAMESPACE;

@@ -44,15 +44,15 @@ static int open_topic_of(struct request *request, struct service_topic **topic)
     return service_topic_id(*topic) == node->id ? 0 : ESTALE;
 }
 
-/* Finds the namespace that the request's node stands for. 0, ENODATA for anything else, or another errno. */
-static int find_directory(struct request *request, const char **name, struct walrus_node *found)
+/* Finds the topic or namespace that the request's node stands for. 0, ENODATA for anything else, or another errno. */
+static int find_name(struct request *request, const char **name, struct walrus_node *found)
 {
     const struct node *node = node_table_find(&request->fs->nodes, request->node_id);
     struct walrus_error error;
     if (node == NULL) {
         return ESTALE;
     }
-    if (node->view != VIEW_TOPICS || node->kind != WALRUS_NODE_NAMESPACE || node->name[0] == '\0') {
+    if (node->view != VIEW_TOPICS || node->name[0] == '\0') {
         return ENODATA;
     }
     *name = node->name;
@@ -66,7 +66,7 @@ static int describe_partitions(struct request *request, struct buffer *value)
 {
     struct walrus_node directory = {0};
     const char *name;
-    int status = strcmp(request->name, PARTITIONS_XATTR) == 0 ? find_directory(request, &name, &directory) : ENODATA;
+    int status = strcmp(request->name, PARTITIONS_XATTR) == 0 ? find_name(request, &name, &directory) : ENODATA;
     buffer_printf(value, "%u", (unsigned)directory.partitions);
     return status == 0 && directory.partitions == 0 ? ENODATA : status;
 }
@@ -77,9 +77,9 @@ static bool handle_set_partitions(struct request *request, bool may_wait)
     struct walrus_node directory;
     const char *name = NULL;
     (void)may_wait;
-    int status = find_directory(request, &name, &directory);
+    int status = find_name(request, &name, &directory);
     if (status == ENODATA) {
-        status = refusal(request, NULL, EPERM, "cannot add partitions: only a directory of topics can have them");
+        status = refusal(request, NULL, EPERM, "cannot add partitions: only a topic or a directory can have them");
     } else if (status == 0) {
         status = partition_names_set_count(request, name, &directory, (uint32_t)request->size);
     }

@@ -100,9 +100,9 @@ int partition_names_set_count(struct request *request, const char *name, const s
     struct walrus_error error;
     enum walrus_code code = WALRUS_OK;
     if (uid != 0 && uid != directory->attributes.uid) {
-        return refusal(request, NULL, EPERM, "cannot add partitions: only the directory's owner may");
+        return refusal(request, NULL, EPERM, "cannot add partitions: only the owner may");
     }
-    if (directory->partitions == 0) {
+    if (directory->kind == WALRUS_NODE_NAMESPACE && directory->partitions == 0) {
         code = service_partitions_grow(fs->log, name, count, &error);
     }
     if (code == WALRUS_OK) {

@@ -266,7 +266,8 @@ static int listen_and_run(struct notifier *notifier)
         MUTATION_BIT(MUTATION_APPEND) | MUTATION_BIT(MUTATION_APPEND_TOPICS) | MUTATION_BIT(MUTATION_RELOADED);
     const uint64_t name_changes = MUTATION_BIT(MUTATION_SET_ATTRIBUTES) | MUTATION_BIT(MUTATION_NAMESPACE_CREATE) |
                                   MUTATION_BIT(MUTATION_NAMESPACE_REMOVE) | MUTATION_BIT(MUTATION_TOPIC_CREATE) |
-                                  MUTATION_BIT(MUTATION_TOPIC_DELETE) | MUTATION_BIT(MUTATION_TOPIC_UNLINK);
+                                  MUTATION_BIT(MUTATION_TOPIC_DELETE) | MUTATION_BIT(MUTATION_TOPIC_UNLINK) |
+                                  MUTATION_BIT(MUTATION_TOPIC_SPLIT);
     struct walrus_error error;
     notifier->wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
     notifier->stop_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);

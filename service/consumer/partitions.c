@@ -338,19 +338,32 @@ enum walrus_code partitions_create_with_extras(struct service *service, const ch
     return code;
 }
 
+/* Another caller may have been faster, and with another count. */
+static enum walrus_code split(struct partitions *partitions, uint32_t count, struct walrus_error *error)
+{
+    struct walrus_node node = {.partitions = count};
+    enum walrus_code code = check_count(partitions->name, count, error);
+
+    if (code == WALRUS_OK)
+        code = service_topic_split(partitions->service, partitions->name, count, error);
+    if (code == WALRUS_E_NOT_TOPIC && service_lookup(partitions->service, partitions->name, &node, NULL) == WALRUS_OK &&
+        node.partitions != 0)
+        code = WALRUS_OK;
+    partitions->count = node.partitions;
+    partitions->is_directory = true;
+    return code;
+}
+
 enum walrus_code partitions_grow(struct service *service, const char *name, uint32_t count, struct walrus_error *error)
 {
     struct partitions partitions;
     uint32_t created;
     enum walrus_code code = partitions_find(service, name, &partitions, error);
 
-    if (code != WALRUS_OK)
+    if (code == WALRUS_OK && !partitions.is_directory && count > 1)
+        code = split(&partitions, count, error);
+    if (code != WALRUS_OK || (!partitions.is_directory && count == 1))
         return code;
-    if (!partitions.is_directory)
-        return service_fail(error, WALRUS_E_INVALID, EINVAL,
-                            "cannot add partitions to '%s': it is a plain topic, and a file cannot become a directory; "
-                            "create a partitioned topic and copy the entries",
-                            name);
     if (count < partitions.count)
         return service_fail(error, WALRUS_E_INVALID, EINVAL,
                             "topic '%s' has %" PRIu32 " partitions, and a partition cannot be removed", name,

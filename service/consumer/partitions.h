@@ -57,7 +57,7 @@ enum walrus_code partitions_create_with_extras(struct service *service, const ch
 
 /*
  * Raises the count, and creates the missing partitions with the settings of partition 0. The present count is allowed.
- * WALRUS_E_INVALID for a lower count, and for a plain topic, because a file cannot become a directory.
+ * A plain topic becomes partition 0, in one atomic step with the count. WALRUS_E_INVALID for a lower count.
  */
 enum walrus_code partitions_grow(struct service *service, const char *name, uint32_t count, struct walrus_error *error);
 

@@ -43,25 +43,12 @@ static const struct walrus_consistency *consistency_of(const struct mutation *mu
 static enum walrus_code find_topic(struct service *service, const struct service_topic *topic,
                                    struct walrus_topic **engine, struct walrus_error *error)
 {
-    struct walrus_topic_info info;
-    struct walrus_topic *found = NULL;
     if (topic->engine != NULL) {
         assert(topic->service == service); /* the change would go to another log */
         *engine = topic->engine;
         return WALRUS_OK;
     }
-    enum walrus_code code = walrus_topic_open(service->log, topic->name, 0, NULL, &found, error);
-    if (code == WALRUS_OK)
-        code = walrus_topic_info(found, &info, error);
-    if (code == WALRUS_OK && info.id == topic->id) {
-        *engine = found;
-        return WALRUS_OK;
-    }
-    walrus_topic_close(found);
-    if (mutation_failed_locally(code))
-        return code;
-    (void)service_fail(error, WALRUS_E_DELETED, ESTALE, "topic '%s' was deleted", topic->name);
-    return WALRUS_E_DELETED;
+    return local_find_topic(service->log, topic, engine, error);
 }
 
 static void release_topic(const struct service_topic *topic, struct walrus_topic *engine)
@@ -346,6 +333,8 @@ static enum walrus_code execute(struct service *service, struct mutation *mutati
                                                                     mutation->partitions, error);
     case MUTATION_PARTITIONS_GROW:
         return walrus_partitions_grow(log, mutation->name, mutation->partitions, error);
+    case MUTATION_TOPIC_SPLIT:
+        return walrus_topic_split(log, mutation->name, mutation->partitions, error);
     case MUTATION_NAMESPACE_REMOVE:
     case MUTATION_SET_ATTRIBUTES:
         return change_node(log, mutation);

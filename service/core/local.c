@@ -43,6 +43,34 @@ enum walrus_code local_wrap_topic(struct service *service, struct walrus_topic *
     return WALRUS_OK;
 }
 
+/*
+ * A restore can also take a topic to NAME/0, and replicas of level 2 do not follow it there. Only a split gives the
+ * namespace the topic's own creation time.
+ */
+enum walrus_code local_find_topic(struct walrus_log *log, const struct service_topic *topic,
+                                  struct walrus_topic **engine, struct walrus_error *error)
+{
+    char first[WALRUS_NAME_MAX + 1];
+    struct walrus_topic_info info;
+    struct walrus_node above = {0};
+    struct walrus_topic *found = NULL;
+    enum walrus_code code = walrus_topic_open(log, topic->name, 0, NULL, &found, error);
+    if (code == WALRUS_E_NOT_TOPIC && walrus_lookup(log, topic->name, &above, NULL) == WALRUS_OK &&
+        above.partitions != 0)
+        code = walrus_topic_open(log, split_topic_name(topic->name, first), 0, NULL, &found, error);
+    if (code == WALRUS_OK)
+        code = walrus_topic_info(found, &info, error);
+    if (code == WALRUS_OK && info.id == topic->id && (above.partitions == 0 || above.created_ns == info.created_ns)) {
+        *engine = found;
+        return WALRUS_OK;
+    }
+    walrus_topic_close(found);
+    if (mutation_failed_locally(code))
+        return code;
+    (void)service_fail(error, WALRUS_E_DELETED, ESTALE, "topic '%s' was deleted", topic->name);
+    return WALRUS_E_DELETED;
+}
+
 static enum walrus_code open_topic(struct service *service, const struct query *query, struct walrus_error *error)
 {
     struct walrus_topic *engine;

@@ -24,6 +24,10 @@ enum walrus_code mutation_apply(struct service *service, struct mutation *mutati
 enum walrus_code local_wrap_topic(struct service *service, struct walrus_topic *engine, struct service_topic **topic,
                                   struct walrus_error *error);
 
+/* Opens the engine's topic with the name and the id of `topic`, also after a split. Otherwise WALRUS_E_DELETED. */
+enum walrus_code local_find_topic(struct walrus_log *log, const struct service_topic *topic,
+                                  struct walrus_topic **engine, struct walrus_error *error);
+
 /* Names a directory on the log's file system, for service_space_info(). Call it once, before the service is used. */
 void local_set_directory(struct service *service, const char *directory);
 

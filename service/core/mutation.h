@@ -65,6 +65,7 @@ enum mutation_kind {
     MUTATION_RETIRE = 49, /* ends the assignment of a name to this shard; number: the least ticket from now on */
     MUTATION_GROUP_SET_ORDERED = 50, /* flags: 1 if the group is ordered, else 0 */
     MUTATION_MEMBERS_STORE = 51,     /* sequence: the epoch; slices: one, or none to remove the members */
+    MUTATION_TOPIC_SPLIT = 52,
     MUTATION_KIND_END
 };
 

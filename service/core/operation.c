@@ -116,6 +116,8 @@ static const struct operation_type operations[READ_OPERATION(QUERY_KIND_END)] = 
                                  FIELD_TICKET, RULES(ROOT, SETTING, 3, KEEPS_NO_MORE)},
     CHANGE(MEMBERS_STORE) = {"store the members of Kafka groups", 0, FIELD_START | FIELD_ENTRIES,
                              RULES(ROOT, DIRECTORY, 3, KEEPS_NO_MORE)},
+    CHANGE(TOPIC_SPLIT) = {"add partitions to a plain topic", RIGHT_ADMIN, FIELD_NAME | FIELD_PARTITIONS,
+                           RULES(OWNER, NAME, 3, MAY_KEEP_MORE)},
 
     READ(LOOKUP) = {"look a name up", RIGHT_ANY, FIELD_NAME, RESULT_ROW, .barrier = BARRIER_NAMES, &row_node,
                     READ_RULES(REACH, NAME)},

@@ -2,6 +2,7 @@
 #include "service/core/broker.h"
 
 #include <errno.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/random.h>
@@ -30,6 +31,30 @@ enum walrus_code service_partitions_grow(struct service *service, const char *na
 {
     struct mutation grow = {.kind = MUTATION_PARTITIONS_GROW, .name = name, .partitions = partitions};
     return service_submit(service, &grow, error);
+}
+
+enum walrus_code service_topic_split(struct service *service, const char *name, uint32_t partitions,
+                                     struct walrus_error *error)
+{
+    struct mutation split = {.kind = MUTATION_TOPIC_SPLIT, .name = name, .partitions = partitions};
+    return service_submit(service, &split, error);
+}
+
+const char *split_topic_name(const char *name, char first[WALRUS_NAME_MAX + 1])
+{
+    if (snprintf(first, WALRUS_NAME_MAX + 1, "%s/0", name) > (int)WALRUS_NAME_MAX)
+        first[0] = '\0';
+    return first;
+}
+
+enum walrus_code service_topic_reopen(struct service *service, const char *name, struct service_topic **topic,
+                                      struct walrus_error *error)
+{
+    char first[WALRUS_NAME_MAX + 1];
+    enum walrus_code code = service_topic_open(service, name, 0, NULL, topic, error);
+    if (code != WALRUS_E_NOT_TOPIC || !walrus_name_is_valid(split_topic_name(name, first)))
+        return code;
+    return service_topic_open(service, first, 0, NULL, topic, error);
 }
 
 /* ---- reads that are never stale ---- */

@@ -201,6 +201,7 @@ static enum walrus_code route(struct service *service, struct mutation *mutation
         return change_name(service->own, mutation);
     case MUTATION_NAMESPACE_CREATE:
     case MUTATION_PARTITIONS_GROW:
+    case MUTATION_TOPIC_SPLIT:
     case MUTATION_SET_ATTRIBUTES:
         return mounted_shape(service->own, mutation);
     case MUTATION_APPEND_TOPICS:

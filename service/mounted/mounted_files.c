@@ -207,7 +207,7 @@ enum walrus_code mounted_shape(struct mounted *mounted, const struct mutation *m
     int status;
     if (mounted_check_name(name, mutation->result.error) != WALRUS_OK)
         return WALRUS_E_INVALID;
-    if (mutation->kind == MUTATION_PARTITIONS_GROW) {
+    if (mutation->kind == MUTATION_PARTITIONS_GROW || mutation->kind == MUTATION_TOPIC_SPLIT) {
         action = "add partitions to";
         status = set_partitions(mounted, name, mutation->partitions);
     } else if (mutation->kind == MUTATION_SET_ATTRIBUTES) {

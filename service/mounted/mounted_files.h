@@ -32,7 +32,7 @@ enum walrus_code mounted_create_parents(struct mounted *mounted, const char *nam
 enum walrus_code mounted_lookup(struct mounted *mounted, const char *name, struct walrus_node *node,
                                 struct walrus_error *error);
 
-/* Applies MUTATION_NAMESPACE_CREATE, MUTATION_PARTITIONS_GROW, or the mode of a MUTATION_SET_ATTRIBUTES. */
+/* Applies MUTATION_NAMESPACE_CREATE, a change of the partitions, or the mode of a MUTATION_SET_ATTRIBUTES. */
 enum walrus_code mounted_shape(struct mounted *mounted, const struct mutation *mutation);
 
 /* Lists the directory of `name` if that may be a partition. The mount then accepts an unlink, as from rm -r. */

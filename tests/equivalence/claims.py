@@ -29,6 +29,7 @@ STEPS = {
         "unlink": changes("TOPIC_UNLINK"),
         "group_create": changes("GROUP_CREATE GROUP_DELETE") + reads("GROUP_FIND"),
         "grow": changes("PARTITIONS_GROW"),
+        "split": changes("TOPIC_SPLIT"),
         "trim": changes("TOPIC_TRIM") + reads("SEEK_OFFSET"),
         "cat": reads("SEEK_SEQUENCE TOPIC_CLOSE"),
         "consume": changes("END_SESSION"),

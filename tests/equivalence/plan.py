@@ -340,6 +340,15 @@ def grow(plan):
     return command(plan.pick(ADMINISTRATORS), ["topic", "grow", "--partitions", str(plan.partitions), "parts"])
 
 
+@kind(6)
+def split(plan):
+    """The other steps know each topic as a file or as a directory, so this one has a topic of its own."""
+    produce = command("root", ["produce", "--entry-key", f"k{plan.random.randrange(9)}", "sprout"], text=plan.lines())
+    grow = command(plan.pick(ADMINISTRATORS), ["topic", "grow", "--partitions", "3", "sprout"])
+    return plan.pick([produce, produce, grow, grow, command("root", ["cat", "sprout"]),
+                      command("root", ["topic", "rm", "sprout"])])
+
+
 @kind(5)
 def trim(plan):
     if plan.chance(0.3):

@@ -35,7 +35,7 @@ SEGMENT_MADE, SEGMENT_REMOVED, CURSORS_MADE, JOURNAL_MADE, NAMES_WRITTEN = 6, 7,
 FIELD_NAME, FIELD_RETENTION, FIELD_RETENTION_LIMIT, FIELD_CONSISTENCY, FIELD_INTERVAL = 1, 8, 9, 10, 11
 DEFAULT_GROUP, GROUP_HEAD = 0, 2**64 - 1
 CONSISTENCIES = {0: "as the log", 1: "strict", 2: "at-least-once"}
-FIELD_RETENTION_BYTES, FIELD_ANNOTATION = 40, 41
+FIELD_RETENTION_BYTES, FIELD_ANNOTATION, FIELD_NAMESPACE = 40, 41, 42
 RETENTIONS = {0: "default", 1: "consumed", 2: "all", 3: "bytes:{}", 4: "age:{}"}
 AGES_MS = {"d": 86400000, "h": 3600000, "m": 60000, "s": 1000, "ms": 1}  # the largest that fits is said
 DELIMITERS = {0: b"\n", 1: b"", 2: b"\0"}
@@ -847,7 +847,11 @@ class Log:
             self.unlinked.add(node)
         elif kind == TOPIC_RESTORED and node in self.topics:
             self.unlinked.discard(node)
-            self.topics[node].name = fields[FIELD_NAME].decode(errors="surrogateescape")
+            self.topics[node].name = name = fields[FIELD_NAME].decode(errors="surrogateescape")
+            if FIELD_NAMESPACE in fields:
+                self.namespaces[int.from_bytes(fields[FIELD_NAMESPACE], "little")] = {
+                    "kind": "partitions", "name": name.rpartition("/")[0],
+                    "count": int.from_bytes(fields.get(FIELD_PARTITIONS, b""), "little")}
         elif kind == NAMESPACE_CREATED:
             name = fields.get(FIELD_NAME, b"").decode(errors="surrogateescape")
             self.namespaces[node] = {"kind": "partitions", "name": name}

@@ -50,12 +50,41 @@ void topic_set_close(struct topic_set *set)
     cli_set_subject(NULL);
 }
 
+/* A failure only delays this, because the open topic goes on working. */
+static void notice_split(struct topic_set *set)
+{
+    struct partitions found = set->found;
+    struct service_topic *first = NULL;
+    struct walrus_topic_info own;
+    struct walrus_topic_info other;
+    struct walrus_error ignored;
+    struct walrus_node node;
+
+    set->found_ns = monotonic_ns();
+    if (set->topics[0] == NULL || service_lookup(found.service, found.name, &node, &ignored) != WALRUS_OK ||
+        node.partitions == 0 || node.partitions > PARTITIONS_MAX)
+        return;
+    found.count = node.partitions;
+    found.is_directory = true;
+    if (partitions_open(&found, 0, 0, &first, &ignored) == WALRUS_OK &&
+        service_topic_info(first, &other, &ignored) == WALRUS_OK &&
+        service_topic_info(set->topics[0], &own, &ignored) == WALRUS_OK && own.id == other.id) {
+        set->found = found;
+        allow_files(set);
+    }
+    service_topic_close(first);
+}
+
 enum walrus_code topic_set_refresh(struct topic_set *set, struct walrus_error *error)
 {
     struct partitions found;
 
-    if (!set->found.is_directory || monotonic_ns() - set->found_ns < REFRESH_NS)
+    if (monotonic_ns() - set->found_ns < REFRESH_NS)
         return WALRUS_OK;
+    if (!set->found.is_directory) {
+        notice_split(set);
+        return WALRUS_OK;
+    }
     enum walrus_code code = partitions_find(set->found.service, set->found.name, &found, error);
     set->found_ns = monotonic_ns();
     if (code == WALRUS_OK && found.count > set->found.count) {

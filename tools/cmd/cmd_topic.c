@@ -302,8 +302,9 @@ const struct command cmd_topic_grow = {
     .arguments_min = 1,
     .arguments_max = 1,
     .doc = "Raises the number of partitions of TOPIC. The new ones get the settings of partition 0. A topic that was "
-           "created without --partitions cannot grow.\vEntries stay where they are, but most keys get another "
-           "partition from now on. Running producers and consumers notice within a second.\n--json prints one object, "
+           "created without --partitions becomes a directory, and its file becomes TOPIC/0.\vEntries stay where they "
+           "are, but most keys get another partition from now on. Running producers and consumers notice within a "
+           "second. A writer that has opened the topic as a file goes on with partition 0.\n--json prints one object, "
            "like `topic info --json`.",
     .options = topic_grow_options,
     .run = run_topic_grow,

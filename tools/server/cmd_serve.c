@@ -55,6 +55,8 @@ static const struct argp_option serve_options[] = {
      "address or name that Kafka clients use (default: --kafka-host)", 0},
     {"kafka-cert", KEY_PASSED + 33, "FILE", 0, "use TLS on the Kafka port, with this PEM certificate chain", 0},
     {"kafka-key", KEY_PASSED + 34, "FILE", 0, "the PEM private key of that certificate", 0},
+    {"kafka-partitions", KEY_PASSED + 35, "N", 0, "partitions of a topic that a client creates on demand (default: 1)",
+     0},
     {NULL, 0, NULL, 0, "Daemon:", 5},
     {"log-file", KEY_LOG_FILE, "FILE", 0, "append messages to FILE instead of standard error; SIGHUP reopens it", 0},
     {"options", 'o', "OPTION[,OPTION...]", 0, "options of the daemon; `walrusfs --help` lists them", 0},

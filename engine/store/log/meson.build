@@ -18,4 +18,5 @@ store_sources += files(
   'recovery_run.c',
   'recovery_topic.c',
   'recovery_windows.c',
+  'split.c',
 )

@@ -86,7 +86,7 @@ static enum walrus_code check_quota_locked(const struct walrus_log *log, uint64_
     return log_quota_error(error, code, 0);
 }
 
-static enum walrus_code check_room_locked(const struct walrus_log *log, uint64_t more, struct walrus_error *error)
+enum walrus_code names_check_room_locked(const struct walrus_log *log, uint64_t more, struct walrus_error *error)
 {
     return log->is_replica ? WALRUS_OK : check_quota_locked(log, more, error);
 }
@@ -114,7 +114,7 @@ static enum walrus_code make_namespace_locked(struct walrus_log *log, const char
                                               const struct walrus_attributes *attributes, uint32_t partitions,
                                               uint64_t *ticket, struct table_node **made, struct walrus_error *error)
 {
-    enum walrus_code code = check_room_locked(log, 1, error);
+    enum walrus_code code = names_check_room_locked(log, 1, error);
     if (code != WALRUS_OK)
         return code;
     struct table_node *node = table_node_create(name, NULL);
@@ -167,11 +167,12 @@ static enum walrus_code create_topic_locked(struct walrus_log *log, const char *
     struct table_node *parent;
     bool with_parents = (flags & WALRUS_CREATE_PARENTS) != 0;
     /* For all of them at once: a topic that is refused leaves no namespaces behind. */
-    enum walrus_code code = with_parents ? check_room_locked(log, names_needed_locked(log, name), error) : WALRUS_OK;
+    enum walrus_code code =
+        with_parents ? names_check_room_locked(log, names_needed_locked(log, name), error) : WALRUS_OK;
     if (code == WALRUS_OK)
         code = parent_locked(log, name, with_parents, NULL, &parent, error);
     if (code == WALRUS_OK)
-        code = check_room_locked(log, 1, error);
+        code = names_check_room_locked(log, 1, error);
     if (code != WALRUS_OK)
         return code;
     struct walrus_topic *made =
@@ -371,7 +372,7 @@ static enum walrus_code relink_locked(struct table_node *node, struct topic_name
     struct walrus_topic *topic = node->topic;
     struct walrus_log *log = topic->log;
     struct table_node *parent = NULL;
-    enum walrus_code code = check_room_locked(log, names_needed_locked(log, node->name), error);
+    enum walrus_code code = names_check_room_locked(log, names_needed_locked(log, node->name), error);
     if (code == WALRUS_OK)
         code = parent_locked(log, node->name, true, &topic->undo.parent, &parent, error);
     if (code == WALRUS_OK)

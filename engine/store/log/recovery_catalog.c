@@ -1,5 +1,6 @@
 /* recovery_catalog.c - step 1 of recovery: what the catalog's records say. */
 #include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -124,6 +125,23 @@ static bool take_link(struct recovery *recovery, struct found_node *node, const 
     return !node->has_created || name_check(record->name) != NAME_OK || recovery_name_node(node, record->name);
 }
 
+/* The namespace that the record of a split creates above its topic (split.c). False when out of memory. */
+static bool take_split(struct recovery *recovery, const struct catalog_record *record)
+{
+    char name[sizeof(record->name)];
+    const char *slash = strrchr(record->name, '/');
+    if (record->type != CATALOG_TOPIC_RESTORED || record->namespace_id <= ROOT_NODE_ID || !slash ||
+        name_check(record->name) != NAME_OK || recovery_find_node(recovery, record->namespace_id))
+        return true;
+    struct found_node *node = recovery_node(recovery, record->namespace_id);
+    if (!node)
+        return false;
+    node->in_catalog = node->has_created = true;
+    node->record.time_ns = record->time_ns;
+    snprintf(name, sizeof(name), "%.*s", (int)(slash - record->name), record->name);
+    return take_settings(node, record) && recovery_name_node(node, name);
+}
+
 enum walrus_code recovery_take_record(const struct catalog_record *record, void *context, struct walrus_error *error)
 {
     struct recovery *recovery = context;
@@ -175,7 +193,9 @@ enum walrus_code recovery_take_record(const struct catalog_record *record, void 
     if (!node)
         return error_system(error, -ENOMEM, "recovery");
     if (record->type == CATALOG_TOPIC_UNLINKED || record->type == CATALOG_TOPIC_RESTORED)
-        return take_link(recovery, node, record) ? WALRUS_OK : error_system(error, -ENOMEM, "recovery");
+        return take_link(recovery, node, record) && take_split(recovery, record)
+                   ? WALRUS_OK
+                   : error_system(error, -ENOMEM, "recovery");
     /* Those two say nothing of owner and mode. */
     if (record->type != CATALOG_TOPIC_TRIMMED && record->type != CATALOG_ENTRIES_GONE)
         node->in_catalog = true;

@@ -39,11 +39,16 @@ void topic_table_set_root(struct topic_table *table, const struct walrus_attribu
 enum walrus_code topic_table_emit(struct topic_table *table, struct catalog *into, uint64_t highest_id,
                                   struct walrus_error *error);
 
+/* Fails if `more` names would exceed topics_max. A replica has no such limit. */
+enum walrus_code names_check_room_locked(const struct walrus_log *log, uint64_t more, struct walrus_error *error);
+
 /* The calls of walrus.h, arguments checked. */
 enum walrus_code names_open_topic(struct walrus_log *log, const char *name, unsigned flags,
                                   const struct walrus_topic_settings *settings,
                                   const struct walrus_topic_extras *extras, struct walrus_topic **topic,
                                   struct walrus_error *error);
+enum walrus_code names_split_topic(struct walrus_log *log, const char *name, uint32_t partitions,
+                                   struct walrus_error *error);
 enum walrus_code names_delete_topic(struct walrus_log *log, const char *name, struct walrus_error *error);
 /* *kept: whether the call kept the topic for undo, or tried to. */
 enum walrus_code names_unlink_topic(struct walrus_log *log, const char *name, bool *kept, struct walrus_error *error);

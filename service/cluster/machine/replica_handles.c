@@ -87,18 +87,6 @@ static void topic_close(struct service_topic *topic)
     points_leave_log(service->points);
 }
 
-/* NULL unless the topic's name still stands for it. */
-static struct walrus_topic *open_again(const struct service_topic *topic)
-{
-    struct walrus_topic *engine = NULL;
-    struct walrus_topic_info info;
-    if (walrus_topic_open(topic->service->log, topic->name, 0, NULL, &engine, NULL) == WALRUS_OK &&
-        walrus_topic_info(engine, &info, NULL) == WALRUS_OK && info.id == topic->id)
-        return engine;
-    walrus_topic_close(engine);
-    return NULL;
-}
-
 static void watch_destroy(void *own)
 {
     struct replica_watch *watch = own;
@@ -168,7 +156,7 @@ void replica_handles_attach(struct service *service)
     struct replica_handles *handles = handles_of(service);
     for (struct service_topic *topic = handles->topics; topic != NULL; topic = topic->next) {
         INVARIANT(topic->engine == NULL); /* it would point into the log that was closed */
-        topic->engine = open_again(topic);
+        (void)local_find_topic(service->log, topic, &topic->engine, NULL);
     }
     for (struct replica_watch *watch = handles->watches; watch != NULL; watch = watch->next) {
         if (watch->topic->engine != NULL)

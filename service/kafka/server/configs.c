@@ -150,6 +150,11 @@ void kafka_configs_put(struct kafka_request *request, const struct kafka_topic_c
     kafka_end_length(&request->out, mark, description.count);
 }
 
+uint32_t kafka_default_partitions(const struct kafka_site *site)
+{
+    return site->partitions != 0 ? site->partitions : 1;
+}
+
 static void put_broker_default(struct description *description, const char *name, enum kafka_config config)
 {
     put_config(description, name, kafka_config_rows[config].fallback, kafka_config_rows[config].type, true);
@@ -157,13 +162,15 @@ static void put_broker_default(struct description *description, const char *name
 
 static void put_broker_configs(struct description *description)
 {
+    char partitions[16];
+    (void)snprintf(partitions, sizeof partitions, "%u", (unsigned)kafka_default_partitions(description->request->site));
     put_config(description, "auto.create.topics.enable", "true", CONFIG_TYPE_BOOLEAN, true);
     put_broker_default(description, "log.cleanup.policy", CONFIG_CLEANUP_POLICY);
     put_broker_default(description, "log.retention.bytes", CONFIG_RETENTION_BYTES);
     put_broker_default(description, "log.retention.ms", CONFIG_RETENTION_MS);
     put_broker_default(description, "message.max.bytes", CONFIG_MAX_MESSAGE_BYTES);
     put_config(description, "min.insync.replicas", "1", CONFIG_TYPE_INT, true);
-    put_config(description, "num.partitions", "1", CONFIG_TYPE_INT, true);
+    put_config(description, "num.partitions", partitions, CONFIG_TYPE_INT, true);
 }
 
 static enum kafka_error read_configs(struct kafka_request *request, const struct kafka_topic *topic,

@@ -18,6 +18,9 @@ void kafka_configs_read(struct kafka_request *request, struct kafka_configs *con
 /* Writes the array of configs of a reply to CreateTopics. */
 void kafka_configs_put(struct kafka_request *request, const struct kafka_topic_configs *configs);
 
+/* Of a topic whose creator names no number. */
+uint32_t kafka_default_partitions(const struct kafka_site *site);
+
 /* Logs that a cluster below level 3 has accepted configs without storing them. */
 void kafka_log_unstored(const struct kafka_request *request, const char *topic);
 

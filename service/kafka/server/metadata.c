@@ -154,7 +154,8 @@ static void put_by_name(struct metadata *metadata, struct walrus_slice name, boo
     struct walrus_error failure;
     if (kafka_topic_find(request, name, &topic) == KAFKA_E_UNKNOWN_TOPIC_OR_PARTITION && creates &&
         name.length <= PORTABLE_NAME_MAX && strspn(topic.name, PORTABLE_CHARACTERS) == name.length) {
-        enum kafka_error error = kafka_topic_create(request, topic.name, 1, NULL, &failure);
+        uint32_t partitions = kafka_default_partitions(request->site);
+        enum kafka_error error = kafka_topic_create(request, topic.name, partitions, NULL, &failure);
         if (error == KAFKA_E_NONE || error == KAFKA_E_TOPIC_ALREADY_EXISTS) {
             (void)kafka_topic_find(request, name, &topic);
         } else if ((request->user->rights & RIGHT_WRITE) != 0) { /* a reader waits for the topic instead */

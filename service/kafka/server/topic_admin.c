@@ -160,7 +160,7 @@ static void create_one(struct kafka_client *client, struct kafka_request *reques
     if (configs.error == KAFKA_E_NONE && kafka_configs_change(&wanted, &configs.changes, &configs.failure) != WALRUS_OK)
         configs.error = KAFKA_E_INVALID_CONFIG;
     if (partitions == BY_DEFAULT)
-        partitions = assignments > 0 ? assignments : 1;
+        partitions = assignments > 0 ? assignments : (int32_t)kafka_default_partitions(request->site);
     enum kafka_error error = configs.error;
     if (replicas < 1 && replicas != BY_DEFAULT)
         error = refuse(&configs.failure, KAFKA_E_INVALID_REPLICATION_FACTOR, "the replication factor must be positive");
@@ -260,12 +260,10 @@ static enum kafka_error grow_topic(struct kafka_client *client, struct kafka_req
         return refuse_count(failure);
     if (count <= (int32_t)topic.partition_count)
         return refuse(failure, KAFKA_E_INVALID_PARTITIONS, "the topic already has that many partitions, or more");
-    if (!topic.is_directory)
-        return refuse(failure, KAFKA_E_INVALID_PARTITIONS,
-                      "a topic with one partition is a file and cannot grow; create it with two or more partitions");
     if (client->only_validates)
         return KAFKA_E_NONE;
-    return kafka_error_of(partitions_grow(request->site->service, topic.name, (uint32_t)count, failure));
+    enum walrus_code code = partitions_grow(request->site->service, topic.name, (uint32_t)count, failure);
+    return code == WALRUS_E_VERSION ? KAFKA_E_INVALID_PARTITIONS : kafka_error_of(code);
 }
 
 void kafka_create_partitions(struct kafka_client *client, struct kafka_request *request)

@@ -22,10 +22,11 @@ static bool creates(enum mutation_kind kind)
            kind == MUTATION_TOPIC_RESTORE;
 }
 
+/* A split takes the name away from its topic too. */
 static bool deletes(enum mutation_kind kind)
 {
     return kind == MUTATION_TOPIC_DELETE || kind == MUTATION_TOPIC_UNLINK || kind == MUTATION_NAMESPACE_REMOVE ||
-           kind == MUTATION_GROUP_DELETE;
+           kind == MUTATION_GROUP_DELETE || kind == MUTATION_TOPIC_SPLIT;
 }
 
 /* 0 if the name stands for nothing. */
@@ -155,7 +156,7 @@ static enum trace find_run(struct service *service, const struct run *run, uint6
 {
     struct service_topic *topic = NULL;
     struct walrus_position position;
-    if (service_topic_open(service, run->name, 0, NULL, &topic, NULL) != WALRUS_OK)
+    if (service_topic_reopen(service, run->name, &topic, NULL) != WALRUS_OK)
         return TRACE_UNKNOWN;
     enum trace trace = topic->id == run->id ? find_entry(topic, sequence, time_ns) : TRACE_UNKNOWN;
     /* The client may have asked for a sync, which the crash has prevented. */

@@ -101,8 +101,13 @@ enum walrus_code routed_topic_on_route(struct service_topic *topic, struct route
     *inner = *place;
     if (*inner != NULL)
         return WALRUS_OK;
-    enum walrus_code code = route_ask(route, &(struct query){QUERY_TOPIC_OPEN, .name = topic->name, .opened = &opened},
-                                      BARRIER_NAMES, error);
+    char first[WALRUS_NAME_MAX + 1];
+    struct query open = {QUERY_TOPIC_OPEN, .name = topic->name, .opened = &opened};
+    enum walrus_code code = route_ask(route, &open, BARRIER_NAMES, error);
+    if (code == WALRUS_E_NOT_TOPIC) {
+        open.name = split_topic_name(topic->name, first);
+        code = route_ask(route, &open, BARRIER_NAMES, error);
+    }
     if (mutation_failed_locally(code))
         return code;
     bool is_same = code == WALRUS_OK && opened != NULL && is_same_topic(topic, opened);

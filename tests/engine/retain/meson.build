@@ -6,5 +6,6 @@ on_backends += {
   'undo': [files('test_undo.c'), ['unit', 'threads']],
 }
 on_memory += {
+  'split_crash': files('test_split_crash.c'),
   'undo_crash': files('test_undo_crash.c'),
 }

@@ -63,6 +63,7 @@ void test_reports(void **state);
 
 /* cases_broker.c */
 void test_partitions(void **state);
+void test_split(void **state);
 void test_producers(void **state);
 void test_pipelined_batches(void **state);
 void test_commits(void **state);

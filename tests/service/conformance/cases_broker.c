@@ -55,6 +55,26 @@ void test_partitions(void **state)
     assert_int_equal(sum, 3);
 }
 
+void test_split(void **state)
+{
+    struct service_topic *other = NULL;
+    (void)state;
+    append_letters(topic, "ab");
+    FAILS(WALRUS_E_NOT_FOUND, service_topic_split(service, "missing", 2, &error));
+    FAILS(WALRUS_E_INVALID, service_topic_split(service, "t", WALRUS_PARTITIONS_MAX + 1, &error));
+    OK(service_topic_split(service, "t", 2, &error));
+    FAILS(WALRUS_E_NOT_TOPIC, service_topic_split(service, "t", 3, &error));
+    FAILS(WALRUS_E_INVALID, service_topic_split(service, "t/0", 2, &error));
+    FAILS(WALRUS_E_NOT_TOPIC, service_topic_open(service, "t", WALRUS_CREATE, NULL, &other, &error));
+    append_letters(topic, "c"); /* through the handle with the old name */
+    OK(service_topic_reopen(service, "t", &other, &error));
+    assert_string_equal(service_topic_name(other), "t/0");
+    assert_int_equal(info_of(other).id, info_of(topic).id);
+    assert_int_equal(info_of(other).next_sequence, 3);
+    assert_int_equal(partitions_of("t"), 2);
+    service_topic_close(other);
+}
+
 /* One entry for each letter. */
 static enum walrus_code produce(struct service_producer producer, const char *letters, uint64_t *sequence)
 {

@@ -135,7 +135,7 @@ int conformance_run(const struct conformance_backend *backend)
     const struct CMUnitTest of_brokers[] = {
         CASE(test_partitions), CASE(test_producers),    CASE(test_pipelined_batches),
         CASE(test_commits),    CASE(test_reservations), CASE(test_brokers),
-        CASE(test_extras),
+        CASE(test_extras),     CASE(test_split),
     };
     tested = backend;
     print_message("back end: %s\n", backend->name);

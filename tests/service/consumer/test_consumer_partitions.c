@@ -114,7 +114,8 @@ static void test_names(void **state)
     assert_int_equal(info_of("t", 0, 0).next_sequence, RIG_ENTRIES);
     assert_int_equal(partitions_open(&found, 1, WALRUS_CREATE, &(struct service_topic *){NULL}, &error),
                      WALRUS_E_RANGE);
-    assert_int_equal(partitions_grow(rig_log, "t", 2, &error), WALRUS_E_INVALID);
+    assert_int_equal(partitions_grow(rig_log, "t", 0, &error), WALRUS_E_INVALID);
+    OK(partitions_grow(rig_log, "t", 1, &error));
     assert_int_equal(partitions_create(rig_log, "t", 2, NULL, &error), WALRUS_E_EXISTS);
     assert_int_equal(partitions_create(rig_log, "o", 0, NULL, &error), WALRUS_E_INVALID);
     assert_int_equal(partitions_create(rig_log, "o", PARTITIONS_MAX + 1, NULL, &error), WALRUS_E_INVALID);

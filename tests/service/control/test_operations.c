@@ -92,6 +92,7 @@ static void change_broker_state(struct service *service)
     (void)service_batch_start(&batch, NULL);
     (void)service_partitions_create(service, "p", NULL, 23, NULL);
     (void)service_partitions_grow(service, "p", 24, NULL);
+    (void)service_topic_split(service, "s", 25, NULL);
     (void)service_offsets_commit(service, "g", 25, &(struct service_commit){&topic, 26, "text"}, 1, NULL);
     (void)service_offsets_fence(&topic, 27, NULL);
     (void)service_group_reserve(service, "r", 28, 29, NULL);

@@ -26,7 +26,7 @@
 #define COUNT_OF(array) (sizeof(array) / sizeof(array)[0])
 #define PICK(array) ((array)[random_below(&random_source, COUNT_OF(array))])
 
-static const char *const names[] = {"a", "a", "b", "b", "n/c", "n", "dead", ".invalid"};
+static const char *const names[] = {"a", "a", "b", "b", "n/c", "n", "dead", ".invalid", "s"};
 static const char *const groups[] = {"default", "default", "g", "h"};
 
 static struct random_source random_source;
@@ -227,6 +227,12 @@ static void choose_members(struct mutation *mutation)
     mutation->count = below(2);
 }
 
+static void choose_split(struct mutation *mutation)
+{
+    mutation->name = below(8) == 0 ? ".invalid" : "s";
+    mutation->partitions = (uint32_t)below(4) + 1;
+}
+
 static void choose_for_broker(struct mutation *mutation)
 {
     static uint8_t payloads[2][COMMIT_OFFSET_BYTES + 1];
@@ -294,6 +300,7 @@ static const struct {
     {MUTATION_GROUP_SET_ORDERED, 4, choose_for_group},
     {MUTATION_NAMESPACE_CREATE, 1, choose_for_broker},
     {MUTATION_PARTITIONS_GROW, 1, choose_for_broker},
+    {MUTATION_TOPIC_SPLIT, 1, choose_split},
     {MUTATION_OFFSETS_COMMIT, 15, choose_for_broker},
     {MUTATION_GROUP_RESERVE, 4, choose_for_broker},
     {MUTATION_GROUPS_EXPIRE, 2, choose_for_broker},

@@ -32,6 +32,8 @@ def every_change(client):
     yield "TOPIC_UNLINK", dict(name="v")
     yield "TOPIC_RESTORE", dict(name="v", id=0)
     yield "TOPIC_DELETE", dict(name="v")
+    client.create("s")
+    yield "TOPIC_SPLIT", dict(name="s", partitions=2)
     client.create("w")
     client.change("TOPIC_UNLINK", name="w")
     yield "TOPIC_PURGE", dict(name="w", id=0)

@@ -3,7 +3,7 @@ import sys
 
 from kafka_wire import Connection
 
-INVALID_CONFIG = 40
+INVALID_PARTITIONS, INVALID_CONFIG = 37, 40
 
 
 def alter(kafka, topic, name, value):
@@ -17,8 +17,8 @@ def limits(kafka, topic):
 
 
 def main(phase, port):
-    kafka = Connection(int(port))
-    if phase == "before":
+    kafka, before = Connection(int(port)), phase == "before"
+    if before:
         assert kafka.create("tuned", 2, segment_ms=5, retention_ms=60000).error == 0
         assert kafka.create("sized", retention_bytes=99).error == 0
         assert alter(kafka, "tuned", "retention.ms", "70000").error == 0
@@ -27,11 +27,13 @@ def main(phase, port):
                   alter(kafka, "sized", "retention.ms", "70000"),
                   kafka.create("limited", retention_ms=70000, retention_bytes=99),
                   alter(kafka, "tuned", "max.message.bytes", "1000")):
-        if phase == "before":
+        if before:
             assert reply.error == INVALID_CONFIG and "walrus cluster upgrade" in reply.message, reply
         else:
             assert reply.error == 0, reply
-    assert limits(kafka, "sized") == ["-1" if phase == "before" else "70000", "99"]
+    reply = kafka.call("CreatePartitions", 3, topics=[{"name": "sized", "count": 2}]).topics[0]
+    assert (reply.error, "walrus cluster upgrade" in (reply.message or "")) == (INVALID_PARTITIONS * before, before)
+    assert limits(kafka, "sized") == ["-1" if before else "70000", "99"]
 
 
 if __name__ == "__main__":

@@ -7,6 +7,7 @@ kafka_tests = {
   'bad input': [files('test_protocol.py'), 'BadInput'],
   'configs': [files('test_configs.py'), 'Single'],
   'configs on shards': [files('test_configs.py'), 'Shards'],
+  'growth': [files('test_growth.py'), 'Growth'],
   'clients': [files('test_clients.py'), 'Clients'],
   'logins': [files('test_clients.py'), 'Logins'],
   'on a cluster': [files('test_clients.py'), 'Cluster'],

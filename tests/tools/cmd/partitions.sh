@@ -74,6 +74,38 @@ both_limits() {
     walrus topic rm "$t"
 }
 
+grow_plain() {
+    local t=$1-plain
+    walrus topic create --retention all "$t"
+    seq 3 | walrus produce "$t"
+    walrus consume -n 1 "$t" >/dev/null
+    expect "$t: grow" "3 3" "$(walrus topic grow --json --partitions 3 "$t" | jq -r '"\(.partitions) \(.entries)"')"
+    echo 4 | walrus produce "$t/2"
+    expect "$t: entries and cursor" "1 2 3, 2 3 4" "$(walrus cat "$t/0" | xargs), $(walrus consume "$t" | sorted)"
+    expect "$t: settings" retention=all "$(walrus topic config "$t/2" | grep retention)"
+    expect "$t: a partition cannot grow" 64 "$(code_of walrus topic grow --partitions 2 "$t/1")"
+    walrus topic rm "$t"
+}
+
+# Files that were open before go on with partition 0, also in the middle of a job. "$@" runs after the growth.
+files_outlast_growth() {
+    local t=$1 job
+    shift
+    echo one >>"mnt/$t"
+    exec 5>>"mnt/$t" 6<>"mnt/.work/$t"
+    exec 7<"mnt/$t"
+    read -r job <&6
+    walrus topic grow --partitions 2 "$t"
+    "$@"
+    eventually test -d "mnt/$t"
+    { echo two >&5 && echo ack >&6; } || fail "$t: a write failed"
+    exec 5>&- 6>&-
+    eventually has_lines 2 "mnt/$t/0"
+    expect "$t: open files" "one, one two, two" "$job, $(xargs <&7), $(xargs <"mnt/.drain/$t/0")"
+    exec 7<&-
+    refused "Is a directory" bash -c "echo three >>mnt/$t"
+}
+
 change_and_remove() {
     local t=$1
     walrus topic config "$t" sync=each unfinished=drop
@@ -92,7 +124,7 @@ change_and_remove() {
 # The followers run from before the topic grows until it is deleted.
 follow_growth() {
     local t=$1 tail consumer
-    walrus topic create --partitions 2 --retention all "$t"
+    walrus topic create "${@:2}" --retention all "$t"
     seq 2 | walrus produce "$t"
     "${WAY[@]}" tail -f "$t" >tailed 2>&1 &
     tail=$!
@@ -115,13 +147,14 @@ everything() {
     consume_and_move "$1"
     change_and_remove "$1"
     both_limits "$1"
+    grow_plain "$1"
 }
 
 WAY=(./walrus -D "$DATA")
 everything alone
+follow_growth alone --partitions 2
 follow_growth alone
 walrus topic create plain
-expect "a plain topic cannot grow" 64 "$(code_of walrus topic grow --partitions 2 plain)"
 expect "counts" "64 64" "$(code_of walrus topic create --partitions 0 x) $(code_of walrus topic create --partitions 1025 x)"
 
 if [ "$(id -u)" -eq 0 ] && command -v setpriv >/dev/null; then
@@ -133,12 +166,17 @@ if [ "$(id -u)" -eq 0 ] && command -v setpriv >/dev/null; then
     expect "owner and modes" "4242:750 4242:640" "$(stat -c %u:%a mnt/shared/own mnt/shared/own/1 | xargs)"
     ./walrus topic create --partitions 2 -m 666 ./mnt/shared/roots
     expect "another's topic" "77 77" "$(code_of walrus topic rm shared/roots) $(code_of walrus topic grow --partitions 3 shared/roots)"
+    ./walrus topic create -m 666 ./mnt/shared/file
+    expect "another's file" 77 "$(code_of walrus topic grow --partitions 3 shared/file)"
 else
     start -o undo=1h
 fi
 WAY=(./walrus -D "$DATA")
 everything served
+follow_growth served --partitions 2
 follow_growth served
+files_outlast_growth opened true
+files_outlast_growth restarted ./walrus restart mnt
 
 # ---- a running producer notices growth
 walrus topic create --partitions 1 growing
@@ -171,7 +209,8 @@ expect "cat" "1 2 x" "$(cat mnt/orders/* | xargs)"
 expect ".drain" x "$(cat mnt/.drain/orders/3)"
 refused "Invalid argument" set_count mnt/orders 3
 refused "Invalid argument" set_count mnt/orders 5x
-refused "Operation not permitted" set_count mnt/plain 2
+set_count mnt/plain 2
+expect "a file becomes a directory" "0 1" "$(cd mnt/plain && echo *)"
 refused "Operation not permitted" touch mnt/orders/4
 refused "Operation not permitted" mkdir mnt/orders/sub
 explained "holds only the partitions 0 to 3"
@@ -196,6 +235,7 @@ if [ -n "${WALRUS_TEST_CLUSTER-}" ]; then
     WALRUS_TEST_REMOTE=1 start
     WAY=(./walrus -D "walrus://127.0.0.1:$(sed -n 's/.*listening for clients on [^ ]*:\([0-9]*\).*/\1/p' server)" --credential credential)
     everything remote
+    files_outlast_growth distant true
     walrus topic create --partitions 2 far
     seq 4 | walrus produce far
     refused "Operation not permitted" rm mnt/far/0
