@@ -295,7 +295,7 @@ class Administration(Served):
                 self.assertEqual(len(self.kafka.describe(f"c{version}").parts), count)
         self.assertEqual(self.kafka.produce("c0", batch(b"last"), 4).error, 0)
         self.assertEqual(self.server.walrus("cat", "c0/4").stdout, "last\n")
-        wrong = [{"name": name, "count": count} for name, count in (("c0", 5), ("c0", 1025), ("t", 2), ("u", 2))]
+        wrong = [{"name": name, "count": count} for name, count in (("c0", 5), ("c0", 1025), ("t", 1), ("u", 2))]
         self.assertEqual([row.error for row in self.kafka.call("CreatePartitions", 3, topics=wrong).topics],
                          [37, 37, 37, 3])
         for version in self.versions("DeleteTopics"):
