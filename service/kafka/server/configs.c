@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <stdio.h>
+#include <string.h>
 
 #include "service/base/say.h"
 #include "service/core/broker.h"
@@ -30,7 +31,9 @@ static void take_config(const struct kafka_request *request, struct kafka_config
         REFUSE(configs, KAFKA_E_INVALID_REQUEST, "unknown operation %d for the config '%s'", operation, text);
     } else if (config == CONFIG_NONE) {
         /* As in Kafka, deleting an unknown config is no error. Tools write our own one back with all the others. */
-        if (operation != CONFIG_DELETE && strcmp(text, RULE_NAME) != 0)
+        if (strcmp(text, RULE_NAME) == 0)
+            configs->changes.zero_means_consumed |= operation == CONFIG_SET;
+        else if (operation != CONFIG_DELETE)
             REFUSE(configs, KAFKA_E_INVALID_CONFIG, "walrus does not support the topic config '%s'", text);
     } else if (operation != CONFIG_DELETE && value.data == NULL) {
         REFUSE(configs, creates ? KAFKA_E_INVALID_CONFIG : KAFKA_E_INVALID_REQUEST, "the config '%s' has no value",
@@ -173,22 +176,28 @@ static void put_broker_configs(struct description *description)
     put_config(description, "num.partitions", partitions, CONFIG_TYPE_INT, true);
 }
 
+enum walrus_code kafka_configs_of(struct service_topic *partition, struct kafka_topic_configs *configs)
+{
+    struct walrus_topic_info info;
+    struct walrus_topic_extras extras = {0};
+    enum walrus_code code = service_topic_info_current(partition, &info, NULL);
+    if (code == WALRUS_OK && (info.has_annotation || info.has_size_limit))
+        code = service_topic_get_extras(partition, &extras, NULL);
+    if (code == WALRUS_OK)
+        kafka_configs_load(configs, &info, &extras);
+    return code;
+}
+
 static enum kafka_error read_configs(struct kafka_request *request, const struct kafka_topic *topic,
                                      struct kafka_topic_configs *configs)
 {
     struct service_topic *first = NULL;
-    struct walrus_topic_info info;
-    struct walrus_topic_extras extras = {0};
     enum kafka_error error = kafka_partition_open(request, topic, 0, &first);
     if (error == KAFKA_E_NONE &&
         !kafka_may(request, READ_OPERATION(QUERY_TOPIC_INFO), &(struct mutation){.topic = first}))
         error = KAFKA_E_TOPIC_AUTHORIZATION_FAILED;
     if (error == KAFKA_E_NONE)
-        error = kafka_error_of(service_topic_info_current(first, &info, NULL));
-    if (error == KAFKA_E_NONE && (info.has_annotation || info.has_size_limit))
-        error = kafka_error_of(service_topic_get_extras(first, &extras, NULL));
-    if (error == KAFKA_E_NONE)
-        kafka_configs_load(configs, &info, &extras);
+        error = kafka_error_of(kafka_configs_of(first, configs));
     service_topic_close(first);
     return error;
 }
@@ -261,8 +270,11 @@ static enum walrus_code find_default_rule(struct service *service, struct kafka_
     return code;
 }
 
-/* The extras are read first, so their version also reveals a change of the info. */
-static enum walrus_code make_plan(struct kafka_request *request, struct service_topic *topic,
+/*
+ * The extras are read first, so their version also reveals a change of the info. The client has seen partition 0, so
+ * its request means the same for the others. That includes one that an older program has added without an annotation.
+ */
+static enum walrus_code make_plan(struct kafka_request *request, struct service_topic *topic, uint32_t index,
                                   struct kafka_configs *given, struct plan *plan)
 {
     struct walrus_error *error = &given->failure;
@@ -273,7 +285,12 @@ static enum walrus_code make_plan(struct kafka_request *request, struct service_
     if (code != WALRUS_OK)
         return code;
     plan->settings = info.settings;
+    if (index == 0)
+        memcpy(given->first_annotation, plan->extras.annotation, sizeof given->first_annotation);
+    else if (plan->extras.annotation[0] == '\0')
+        memcpy(plan->extras.annotation, given->first_annotation, sizeof given->first_annotation);
     kafka_configs_load(&plan->configs, &info, &plan->extras);
+    given->changes.zero_means_consumed |= index == 0 && plan->configs.frees_consumed;
     code = find_default_rule(request->site->service, &plan->configs, &given->changes, error);
     if (code == WALRUS_OK)
         code = kafka_configs_change(&plan->configs, &given->changes, error);
@@ -307,7 +324,7 @@ static enum kafka_error alter_partition(struct kafka_request *request, const str
     if (error == KAFKA_E_NONE && !kafka_may(request, MUTATION_TOPIC_CONFIGURE, &(struct mutation){.topic = opened}))
         error = KAFKA_E_TOPIC_AUTHORIZATION_FAILED;
     for (int attempt = 0; error == KAFKA_E_NONE && code == WALRUS_E_BUSY && attempt < CHANGE_ATTEMPTS; attempt++) {
-        code = make_plan(request, opened, given, &plan);
+        code = make_plan(request, opened, index, given, &plan);
         if (code == WALRUS_OK && !only_checks)
             code = apply_plan(request, opened, &plan, &given->failure);
     }

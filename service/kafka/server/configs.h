@@ -10,10 +10,14 @@ struct kafka_configs {
     enum kafka_error error;
     struct walrus_error failure; /* with an error, its message says why */
     struct kafka_config_changes changes;
+    char first_annotation[WALRUS_ANNOTATION_MAX + 1]; /* of partition 0, before the change */
 };
 
 /* Reads a whole array of configs, also if it refuses one. The values are checked by kafka_configs_change(). */
 void kafka_configs_read(struct kafka_request *request, struct kafka_configs *configs);
+
+/* The present configs of one partition. */
+enum walrus_code kafka_configs_of(struct service_topic *partition, struct kafka_topic_configs *configs);
 
 /* Writes the array of configs of a reply to CreateTopics. */
 void kafka_configs_put(struct kafka_request *request, const struct kafka_topic_configs *configs);

@@ -292,13 +292,18 @@ void kafka_create_partitions(struct kafka_client *client, struct kafka_request *
 static enum kafka_error trim(struct kafka_request *request, struct service_topic *topic, int64_t offset, int64_t *first)
 {
     struct walrus_topic_info info;
+    struct kafka_topic_configs configs;
     if (!kafka_may(request, MUTATION_TOPIC_TRIM, &(struct mutation){.topic = topic}))
         return KAFKA_E_TOPIC_AUTHORIZATION_FAILED;
     if (offset < TO_THE_END)
         return KAFKA_E_OFFSET_OUT_OF_RANGE;
-    enum walrus_code code = service_topic_info_current(topic, &info, NULL);
+    enum walrus_code code = kafka_configs_of(topic, &configs);
+    if (code == WALRUS_OK)
+        code = service_topic_info_current(topic, &info, NULL);
     if (code != WALRUS_OK)
         return kafka_error_of(code);
+    if (kafka_configs_keep_everything(&configs))
+        return KAFKA_E_POLICY_VIOLATION;
     uint64_t sequence = offset == TO_THE_END ? info.next_sequence : (uint64_t)offset;
     code = service_topic_trim(topic, sequence, NULL);
     if (code == WALRUS_OK)

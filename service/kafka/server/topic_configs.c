@@ -1,4 +1,7 @@
-/* topic_configs.c - an annotation is a list of NUMBER=VALUE, each with a newline. Number 0 is the default rule. */
+/*
+ * topic_configs.c - an annotation is a list of NUMBER=VALUE, each with a newline. Number 0 is the default rule. A limit
+ * that was set outside Kafka is NUMBER:VALUE.
+ */
 #include "service/kafka/server/topic_configs.h"
 
 #include <errno.h>
@@ -55,7 +58,7 @@ static int64_t value_under(enum kafka_config config, struct walrus_retention rul
     return rule.mode == mode ? (int64_t)MIN(rule.limit, INT64_MAX) : UNLIMITED;
 }
 
-static bool keeps_everything(const struct kafka_topic_configs *configs)
+bool kafka_configs_keep_everything(const struct kafka_topic_configs *configs)
 {
     return !kafka_list_has(configs->of[CONFIG_CLEANUP_POLICY].value, "delete");
 }
@@ -63,7 +66,7 @@ static bool keeps_everything(const struct kafka_topic_configs *configs)
 static bool has_default_rule(const struct kafka_topic_configs *configs)
 {
     enum kafka_config size = CONFIG_RETENTION_BYTES;
-    if (keeps_everything(configs) || configs->of[CONFIG_RETENTION_MS].origin != ORIGIN_DEFAULT)
+    if (kafka_configs_keep_everything(configs) || configs->of[CONFIG_RETENTION_MS].origin != ORIGIN_DEFAULT)
         return false;
     /* A topic that frees consumed entries has no size limit, so retention.bytes=-1 asks for nothing new. */
     if (configs->default_rule.retention.mode == WALRUS_RETAIN_CONSUMED)
@@ -80,7 +83,7 @@ static struct walrus_retention retention_of(const struct kafka_topic_configs *co
         return (struct walrus_retention){WALRUS_RETAIN_INHERIT};
     if (has_default_rule(configs))
         return configs->default_rule.retention;
-    if (keeps_everything(configs) || (ms == 0 && bytes == 0))
+    if (kafka_configs_keep_everything(configs) || (ms == 0 && bytes == 0))
         return (struct walrus_retention){WALRUS_RETAIN_ALL};
     if (ms == 0)
         return (struct walrus_retention){WALRUS_RETAIN_BYTES, bytes};
@@ -99,11 +102,13 @@ static struct walrus_sync_policy sync_of(const struct kafka_topic_configs *confi
     return (struct walrus_sync_policy){WALRUS_SYNC_INHERIT};
 }
 
-static bool annotate(struct walrus_topic_extras *extras, enum kafka_config config, const char *value)
+static bool annotate(struct walrus_topic_extras *extras, enum kafka_config config, enum kafka_config_origin origin,
+                     const char *value)
 {
+    char sign = origin == ORIGIN_SETTING ? ':' : '=';
     size_t length = strlen(extras->annotation);
     size_t room = sizeof extras->annotation - length;
-    return (size_t)snprintf(extras->annotation + length, room, "%u=%s\n", (unsigned)config, value) < room;
+    return (size_t)snprintf(extras->annotation + length, room, "%u%c%s\n", (unsigned)config, sign, value) < room;
 }
 
 enum walrus_code kafka_configs_store(const struct kafka_topic_configs *configs, struct walrus_topic_settings *settings,
@@ -118,13 +123,14 @@ enum walrus_code kafka_configs_store(const struct kafka_topic_configs *configs, 
     (void)snprintf(text, sizeof text, "%d %u %" PRIu64, rule->is_inherited, rule->retention.mode,
                    rule->retention.limit);
     if (!has_default_rule(configs) && (rule->is_inherited || rule->retention.mode == WALRUS_RETAIN_CONSUMED))
-        fits = annotate(extras, CONFIG_NONE, text);
+        fits = annotate(extras, CONFIG_NONE, ORIGIN_DEFAULT, text);
+    /* A topic that keeps everything has its limits only here. A default rule counts only while all limits are here. */
+    bool notes_limits = kafka_configs_keep_everything(configs) || extras->annotation[0] != '\0';
     for (enum kafka_config config = CONFIG_NONE + 1; config < CONFIG_END; config++) {
         enum kafka_config_origin origin = configs->of[config].origin;
         bool is_limit = config == CONFIG_RETENTION_MS || config == CONFIG_RETENTION_BYTES;
-        /* While the topic keeps everything, only the annotation remembers its limits. */
-        if (origin == ORIGIN_CLIENT || (origin == ORIGIN_SETTING && is_limit && keeps_everything(configs)))
-            fits = fits && annotate(extras, config, configs->of[config].value);
+        if (origin == ORIGIN_CLIENT || (origin == ORIGIN_SETTING && is_limit && notes_limits))
+            fits = fits && annotate(extras, config, origin, configs->of[config].value);
     }
     if (!fits)
         return service_fail(error, WALRUS_E_INVALID, EINVAL,
@@ -173,27 +179,38 @@ static void read_annotation(struct kafka_topic_configs *configs, const char *lin
         char value[KAFKA_CONFIG_VALUE_BYTES];
         char *sign = NULL;
         unsigned long number = strtoul(line, &sign, 10);
-        if (sign == line || sign >= end || *sign != '=' || number >= CONFIG_END)
+        if (sign == line || sign >= end || (*sign != '=' && *sign != ':') || number >= CONFIG_END)
             continue;
         enum kafka_config config = (enum kafka_config)number;
         struct walrus_slice given = {sign + 1, (size_t)(end - sign - 1)};
         if (config == CONFIG_NONE)
             read_default_rule(configs, given.data);
         else if (kafka_config_check(config, given, value, NULL) == WALRUS_OK)
-            put_text(configs, config, ORIGIN_CLIENT, value);
+            put_text(configs, config, *sign == '=' ? ORIGIN_CLIENT : ORIGIN_SETTING, value);
     }
 }
 
 static void load_limit(struct kafka_topic_configs *configs, enum kafka_config config, int64_t in_force,
                        bool is_inherited)
 {
-    bool is_from_client = configs->of[config].origin == ORIGIN_CLIENT;
+    bool is_annotated = configs->of[config].origin != ORIGIN_DEFAULT;
     bool agrees = limit_of(config, kafka_configs_number(configs, config)) == limit_of(config, in_force);
-    if (is_from_client && (keeps_everything(configs) || (agrees && !is_inherited)))
+    if (is_annotated && (kafka_configs_keep_everything(configs) || (agrees && !is_inherited)))
         return;
     reset(configs, config);
-    if (!keeps_everything(configs) && in_force != kafka_configs_number(configs, config))
+    if (!kafka_configs_keep_everything(configs) && in_force != kafka_configs_number(configs, config))
         put_number(configs, config, ORIGIN_SETTING, in_force);
+}
+
+static bool explains_rule(struct kafka_topic_configs *configs, struct walrus_retention rule, uint64_t size_limit)
+{
+    uint64_t stored_size_limit;
+    for (enum kafka_config config = CONFIG_RETENTION_MS; config <= CONFIG_RETENTION_BYTES; config++) {
+        if (configs->of[config].origin == ORIGIN_DEFAULT)
+            reset(configs, config);
+    }
+    struct walrus_retention stored = retention_of(configs, &stored_size_limit);
+    return stored.mode == rule.mode && stored.limit == rule.limit && stored_size_limit == size_limit;
 }
 
 static void load_retention(struct kafka_topic_configs *configs, const struct walrus_topic_info *info,
@@ -203,6 +220,8 @@ static void load_retention(struct kafka_topic_configs *configs, const struct wal
     configs->frees_consumed = rule.mode == WALRUS_RETAIN_CONSUMED;
     if (info->retention_inherited || configs->frees_consumed)
         configs->default_rule = (struct kafka_default_rule){info->retention_inherited, rule};
+    else if (!explains_rule(configs, rule, size_limit))
+        configs->default_rule = one_week; /* a rule from outside has ended the way back to the former one */
     /* Somebody has given a compacted topic another rule, so it deletes now. */
     if (info->retention_inherited || rule.mode != WALRUS_RETAIN_ALL)
         (void)kafka_list_add(configs->of[CONFIG_CLEANUP_POLICY].value, "delete");
@@ -257,11 +276,12 @@ static void unset(struct kafka_topic_configs *configs, enum kafka_config config)
 }
 
 /* Tools write back what they have read. That must not turn the description of a rule into another rule. */
-static void set(struct kafka_topic_configs *configs, enum kafka_config config, const char *value)
+static void set(struct kafka_topic_configs *configs, enum kafka_config config, const char *value,
+                bool zero_means_consumed)
 {
     if (configs->of[config].origin != ORIGIN_DEFAULT && strcmp(value, configs->of[config].value) == 0)
         return;
-    if (config == CONFIG_RETENTION_MS && configs->frees_consumed && strcmp(value, "0") == 0)
+    if (config == CONFIG_RETENTION_MS && (zero_means_consumed || configs->frees_consumed) && strcmp(value, "0") == 0)
         return;
     put_text(configs, config, ORIGIN_CLIENT, value);
     note_change(configs, config);
@@ -276,15 +296,16 @@ static bool is_reset_by_omission(const struct kafka_topic_configs *configs, enum
         return false;
     uint64_t limit = limit_of(config, kafka_configs_number(configs, config));
     uint64_t by_default = limit_of(config, value_under(config, configs->default_rule.retention));
-    if (configs->default_rule.retention.mode == WALRUS_RETAIN_CONSUMED)
+    /* The log's rule can change. */
+    if (configs->default_rule.is_inherited || configs->default_rule.retention.mode == WALRUS_RETAIN_CONSUMED)
         return false;
     return by_default == 0 || (limit != 0 && limit <= by_default);
 }
 
 static enum walrus_code change_one(struct kafka_topic_configs *configs, enum kafka_config config,
-                                   enum kafka_config_operation operation, struct walrus_slice given,
-                                   struct walrus_error *error)
+                                   const struct kafka_config_changes *changes, struct walrus_error *error)
 {
+    enum kafka_config_operation operation = changes->of[config].operation;
     const struct kafka_config_row *row = &kafka_config_rows[config];
     char value[KAFKA_CONFIG_VALUE_BYTES];
     char list[KAFKA_CONFIG_VALUE_BYTES];
@@ -294,7 +315,7 @@ static enum walrus_code change_one(struct kafka_topic_configs *configs, enum kaf
     }
     if (operation != CONFIG_SET && row->type != CONFIG_TYPE_LIST)
         return service_fail(error, WALRUS_E_INVALID, EINVAL, "the config '%s' is not a list", row->name);
-    enum walrus_code code = kafka_config_check(config, given, value, error);
+    enum walrus_code code = kafka_config_check(config, changes->of[config].value, value, error);
     if (code != WALRUS_OK)
         return code;
     memcpy(list, configs->of[config].value, sizeof list);
@@ -303,7 +324,7 @@ static enum walrus_code change_one(struct kafka_topic_configs *configs, enum kaf
     if (operation == CONFIG_APPEND && !kafka_list_add(list, value))
         return service_fail(error, WALRUS_E_INVALID, EINVAL, "%s may have at most %d bytes", row->name,
                             KAFKA_CONFIG_VALUE_BYTES - 1);
-    set(configs, config, operation == CONFIG_SET ? value : list);
+    set(configs, config, operation == CONFIG_SET ? value : list, changes->zero_means_consumed);
     return WALRUS_OK;
 }
 
@@ -313,7 +334,7 @@ enum walrus_code kafka_configs_change(struct kafka_topic_configs *configs, const
     enum walrus_code code = WALRUS_OK;
     for (enum kafka_config config = CONFIG_NONE + 1; code == WALRUS_OK && config < CONFIG_END; config++) {
         if (changes->of[config].is_named)
-            code = change_one(configs, config, changes->of[config].operation, changes->of[config].value, error);
+            code = change_one(configs, config, changes, error);
         else if (changes->resets_others && is_reset_by_omission(configs, config))
             unset(configs, config);
     }

@@ -41,7 +41,8 @@ struct kafka_config_changes {
         enum kafka_config_operation operation;
         struct walrus_slice value;
     } of[CONFIG_END];
-    bool resets_others; /* as AlterConfigs does */
+    bool resets_others;       /* as AlterConfigs does */
+    bool zero_means_consumed; /* retention.ms=0 is the description of that rule, which a tool writes back */
 };
 
 /* For a topic that a Kafka client creates. Such clients expect to replay a week, and many never commit. */
@@ -60,6 +61,9 @@ enum walrus_code kafka_configs_store(const struct kafka_topic_configs *configs, 
 
 /* True if a client would notice a missing annotation by more than a config that is not read back. */
 bool kafka_configs_need_annotation(const struct kafka_topic_configs *configs);
+
+/* True if cleanup.policy lacks `delete`. */
+bool kafka_configs_keep_everything(const struct kafka_topic_configs *configs);
 
 int64_t kafka_configs_number(const struct kafka_topic_configs *configs, enum kafka_config config);
 

@@ -10,7 +10,7 @@ from kafka_rig import WALRUS, Case, until
 from kafka_wire import batch, gzip_batch, record
 
 SET, DELETE, APPEND, SUBTRACT = range(4)
-UNKNOWN_TOPIC, TOO_LARGE, INVALID_TOPIC, INVALID_CONFIG, INVALID_REQUEST = 3, 10, 17, 40, 42
+UNKNOWN_TOPIC, TOO_LARGE, INVALID_TOPIC, INVALID_CONFIG, INVALID_REQUEST, POLICY_VIOLATION = 3, 10, 17, 40, 42, 44
 OF_TOPIC, WEEK, NEVER = 1, "604800000", str(2**63 - 1)
 READER = os.path.join(os.path.dirname(__file__), "../../format/reader.py")
 DEFAULTS_OF_KAFKA = dict(pair.split("=") for pair in f"""
@@ -123,6 +123,58 @@ class Single(Case):
             self.assertEqual((self.admin.change(own, retention_bytes=9), rule(self.server, own)), (0, "age:1m,bytes:9"))
             self.assertEqual((self.admin.delete(own, "retention_ms"), rule(self.server, own)), (0, "bytes:9"))
             self.assertEqual((self.admin.delete(own, "retention_bytes"), rule(self.server, own)), (0, "log"))
+
+    def test_a_rule_from_outside_replaces_the_remembered_one(self):
+        self.start()
+        walrus(self.server, "topic", "create", "t")
+        self.assertEqual(self.admin.change("t", retention_ms=3600000), 0)
+        walrus(self.server, "topic", "config", "t", "retention=all")
+        self.assertEqual(self.admin.own("t"), {"retention.ms": "-1"})
+        self.assertEqual((self.admin.change("t", cleanup_policy="delete"), rule(self.server, "t")), (0, "all"))
+        self.assertEqual((self.admin.change("t", retention_bytes=9), self.admin.delete("t", "retention_bytes")), (0, 0))
+        self.assertEqual(rule(self.server, "t"), "all")
+
+    def test_omission_keeps_a_rule_from_outside_after_other_changes(self):
+        for log in "default", "all":
+            self.start("-o", "retention=" + log)
+            for own in "all", "age:30d":
+                topic = f"{log}-{own}"
+                walrus(self.server, "topic", "create", "--retention", own, topic)
+                for policy, after in ("delete", own), ("compact", "all"), ("compact", "all"), ("delete", own):
+                    self.assertEqual((self.admin.replace(topic, {"cleanup.policy": policy}), rule(self.server, topic)),
+                                     (0, after))
+            self.server.stop()
+
+    def test_the_description_of_consumed_never_becomes_an_age_limit(self):
+        self.start()
+        walrus(self.server, "topic", "create", "--partitions", "2", "p")
+        walrus(self.server, "topic", "config", "p/1", "retention=all")
+        described = self.admin.all("p")
+        self.assertEqual((self.admin.change("p", retention_ms=described["retention.ms"]), rule(self.server, "p/1")),
+                         (0, "all"))
+        walrus(self.server, "topic", "config", "p", "retention=all")
+        self.assertEqual((self.admin.replace("p", described), rule(self.server, "p")), (0, "all"))
+        self.assertEqual((self.kafka.create("copy", **described).error, rule(self.server, "copy")), (0, "age:7d"))
+        self.assertEqual((self.admin.change("copy", retention_ms=0), rule(self.server, "copy")), (0, "age:1ms"))
+
+    def test_a_partition_without_configs_follows_partition_0(self):
+        """Version 0.2.2 adds such partitions."""
+        self.start("-o", "topics_max=2")
+        self.kafka.create("p", cleanup_policy="compact", max_message_bytes=1000)
+        self.assertIn("topics_max", self.server.walrus("topic", "grow", "--partitions", "2", "p").stderr)
+        self.server.stop()
+        self.start()
+        walrus(self.server, "topic", "create", "--retention", "all", "p/1")
+        self.assertEqual((self.admin.change("p", retention_ms=5), rule(self.server, "p/1")), (0, "all"))
+        self.assertEqual(self.kafka.produce("p", batch(b"x" * 5000), 1).error, TOO_LARGE)
+
+    def test_records_of_a_compacted_topic_are_not_deleted(self):
+        self.start()
+        for policy, error, first in ("compact", POLICY_VIOLATION, 0), ("compact,delete", 0, 1):
+            self.kafka.create(policy, cleanup_policy=policy)
+            self.kafka.produce(policy, batch(b"a", b"b"))
+            reply = self.kafka.call("DeleteRecords", 2, topics=[{"name": policy, "parts": [{"offset": 1}]}])
+            self.assertEqual((reply.topics[0].parts[0].error, self.kafka.offset(policy, -2).offset), (error, first))
 
     def test_both_limits_apply(self):
         self.start()
