@@ -95,6 +95,38 @@ enum walrus_code walrus_partitions_grow(struct walrus_log *log, const char *name
     return code == WALRUS_OK ? names_grow_partitions(log, name, partitions, error) : code;
 }
 
+struct letter_check {
+    struct walrus_log *log;
+    const char *topic;
+    struct walrus_error *error;
+    enum walrus_code code;
+};
+
+static int refuse_if_dead_letter(const struct walrus_group_info *group, void *context)
+{
+    struct letter_check *check = context;
+    struct walrus_queue_settings queue;
+    if (walrus_group_get_queue(check->log, group->name, &queue, NULL) != WALRUS_OK ||
+        strcmp(queue.dead_letter, check->topic) != 0)
+        return 0;
+    check->code = error_set(check->error, WALRUS_E_INVALID, 0,
+                            "cannot add partitions to the dead-letter topic of group '%s'; first change that setting "
+                            "to '%s/0'",
+                            group->name, check->topic);
+    return 1;
+}
+
+/* A namespace takes no dead letters, so all queues of the group would stop at their next failed job. */
+static enum walrus_code check_no_dead_letters(struct walrus_log *log, const char *name, struct walrus_error *error)
+{
+    struct letter_check check = {log, name, error, WALRUS_OK};
+    struct walrus_node node;
+    if (walrus_lookup(log, name, &node, NULL) != WALRUS_OK || node.kind != WALRUS_NODE_TOPIC)
+        return WALRUS_OK;
+    enum walrus_code code = walrus_group_list(log, refuse_if_dead_letter, &check, error);
+    return code == WALRUS_OK ? check.code : code;
+}
+
 enum walrus_code walrus_topic_split(struct walrus_log *log, const char *name, uint32_t partitions,
                                     struct walrus_error *error)
 {
@@ -103,6 +135,8 @@ enum walrus_code walrus_topic_split(struct walrus_log *log, const char *name, ui
         code = check_partitions(partitions, error);
     if (code == WALRUS_OK)
         code = log_check_writable(log, error);
+    if (code == WALRUS_OK)
+        code = check_no_dead_letters(log, name, error);
     return code == WALRUS_OK ? names_split_topic(log, name, partitions, error) : code;
 }
 

@@ -19,7 +19,8 @@ extern "C" {
  * Renames the topic NAME to NAME/0, in a new namespace NAME with that number of partitions. It creates no other topic.
  * The change is atomic, and durable on return. The topic keeps its id, entries, settings, cursors and producers, and
  * its handles stay valid. The namespace gets the topic's owner and creation time, and admits those whom the topic's
- * mode admits. WALRUS_E_NOT_TOPIC for a namespace, and WALRUS_E_INVALID for a partition.
+ * mode admits. WALRUS_E_NOT_TOPIC for a namespace, and WALRUS_E_INVALID for a partition or for a group's dead-letter
+ * topic.
  */
 enum walrus_code walrus_topic_split(struct walrus_log *log, const char *name, uint32_t partitions,
                                     struct walrus_error *error);

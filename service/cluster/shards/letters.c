@@ -43,6 +43,21 @@ static enum walrus_code find_path(struct service *router, const char *name, stru
     return WALRUS_OK;
 }
 
+/* A letter names its target for good, so it follows a split. Only that gives a namespace its topic's creation time. */
+static enum walrus_code follow_split(struct service *router, const char *name, struct target *target,
+                                     struct walrus_error *error)
+{
+    char first[WALRUS_NAME_MAX + 1];
+    struct walrus_node above;
+    struct walrus_node node;
+    if (service_lookup_current(router, name, &above, NULL) != WALRUS_OK || above.partitions == 0 ||
+        service_lookup_current(router, split_topic_name(name, first), &node, NULL) != WALRUS_OK ||
+        node.created_ns != above.created_ns)
+        return WALRUS_E_NOT_TOPIC;
+    enum walrus_code code = find_path(router, first, target, error);
+    return code == WALRUS_OK ? service_topic_open(router, first, 0, NULL, &target->topic, error) : code;
+}
+
 static enum walrus_code open_target(struct service *router, const struct walrus_letter *letter, struct target *target,
                                     struct walrus_error *error)
 {
@@ -57,7 +72,7 @@ static enum walrus_code open_target(struct service *router, const struct walrus_
     if (code == WALRUS_OK)
         code = service_topic_open(router, letter->target, WALRUS_CREATE | WALRUS_CREATE_PARENTS, &settings,
                                   &target->topic, error);
-    return code;
+    return code == WALRUS_E_NOT_TOPIC ? follow_split(router, letter->target, target, error) : code;
 }
 
 static bool are_equal(struct walrus_slice a, struct walrus_slice b)

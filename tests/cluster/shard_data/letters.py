@@ -128,6 +128,16 @@ class ThreeCopies(Letters):
         node.walrus("topic", "rm", "split")
         self.await_letters(jobs)
 
+    def test_target_grows_while_letters_wait(self):
+        node = self.nodes[0]
+        jobs = self.hold_back("grown", 3)
+        node.walrus("group", "config", self.group, "--dead-letter", f"{self.target}/0")
+        wait_until(lambda: node.attempt("topic", "grow", "--partitions", 2, self.target).returncode == 0,
+                   "the target's shard has the group's new setting")
+        self.target += "/0"
+        self.let_go()
+        wait_until(lambda: insist(node, "cat", self.target) == jobs, "the letters have arrived")
+
     def test_kills_on_the_way(self):
         jobs = self.hold_back("killed", 400)
         victim = self.leader_of(2)

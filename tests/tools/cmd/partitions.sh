@@ -106,6 +106,39 @@ files_outlast_growth() {
     refused "Is a directory" bash -c "echo three >>mnt/$t"
 }
 
+waits_or_has_ended() { [ ! -s awaited ] || return 0; grep -q 'fuse\|request_wait' "/proc/$1/wchan"; }
+
+# The worker waits for the first time after the growth.
+worker_waits_after_growth() {
+    local t=$1 worker job
+    touch "mnt/$t"
+    exec 6<>"mnt/.work/$t"
+    walrus topic grow --partitions 2 "$t"
+    rm -f awaited
+    { read -r job <&6 && echo "$job"; } >awaited 2>&1 &
+    worker=$!
+    eventually waits_or_has_ended "$worker"
+    eventually test -d "mnt/$t"
+    echo late >>"mnt/$t/0"
+    wait "$worker"
+    expect "$t: a waiting worker" late "$(cat awaited)"
+    exec 6<&-
+}
+
+# A directory takes no dead letters, so its growth would stop the group's queues.
+dead_letter_topic_grows() {
+    local t=$1-dead
+    walrus topic create "$t"
+    walrus group create "$1" --max-deliveries 1 --dead-letter "$t"
+    refused "group '$1'" walrus topic grow --partitions 2 "$t"
+    walrus group config "$1" --dead-letter "$t/0"
+    walrus topic grow --partitions 2 "$t"
+    echo bad | walrus produce "$t-jobs"
+    walrus consume --group "$1" --exec false "$t-jobs" 2>said
+    expect "$t: the letter" bad "$(walrus cat "$t")"
+    walrus group rm "$1"
+}
+
 change_and_remove() {
     local t=$1
     walrus topic config "$t" sync=each unfinished=drop
@@ -175,6 +208,8 @@ WAY=(./walrus -D "$DATA")
 everything served
 follow_growth served --partitions 2
 follow_growth served
+dead_letter_topic_grows served
+worker_waits_after_growth waiting
 files_outlast_growth opened true
 files_outlast_growth restarted ./walrus restart mnt
 
@@ -236,6 +271,7 @@ if [ -n "${WALRUS_TEST_CLUSTER-}" ]; then
     WAY=(./walrus -D "walrus://127.0.0.1:$(sed -n 's/.*listening for clients on [^ ]*:\([0-9]*\).*/\1/p' server)" --credential credential)
     everything remote
     files_outlast_growth distant true
+    worker_waits_after_growth far-waiting
     walrus topic create --partitions 2 far
     seq 4 | walrus produce far
     refused "Operation not permitted" rm mnt/far/0
