@@ -95,6 +95,7 @@ struct description {
     struct kafka_request *request;
     struct kafka_reader keys; /* for DescribeConfigs: at the array of the names that are wanted */
     size_t count;
+    bool frees_consumed; /* retention.ms is then read-only, so that tools do not copy its 0 to another topic */
 };
 
 static bool is_wanted(const struct description *description, const char *name)
@@ -113,12 +114,14 @@ static void put_config(struct description *description, const char *name, const 
     struct kafka_writer *out = &description->request->out;
     int16_t version = description->request->version;
     bool describes = description->request->key == KAFKA_DESCRIBE_CONFIGS;
+    bool is_read_only = description->frees_consumed &&
+                        (strcmp(name, RULE_NAME) == 0 || strcmp(name, kafka_config_rows[CONFIG_RETENTION_MS].name) == 0);
     if (!is_wanted(description, name))
         return;
     description->count++;
     kafka_put_text(out, name);
     kafka_put_text(out, value);
-    kafka_put_bool(out, strcmp(name, RULE_NAME) == 0); /* read-only */
+    kafka_put_bool(out, is_read_only);
     if (version == 0)
         kafka_put_bool(out, is_default);
     else
@@ -136,6 +139,7 @@ static void put_config(struct description *description, const char *name, const 
 /* A topic that frees consumed entries promises no time, and -1 would promise for ever. */
 static void put_topic_configs(struct description *description, const struct kafka_topic_configs *configs)
 {
+    description->frees_consumed = configs->frees_consumed;
     for (enum kafka_config config = CONFIG_NONE + 1; config < CONFIG_END; config++) {
         const struct kafka_config_row *row = &kafka_config_rows[config];
         const char *value = config == CONFIG_RETENTION_MS && configs->frees_consumed ? "0" : configs->of[config].value;

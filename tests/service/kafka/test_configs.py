@@ -155,7 +155,14 @@ class Single(Case):
         walrus(self.server, "topic", "config", "p", "retention=all")
         self.assertEqual((self.admin.replace("p", described), rule(self.server, "p")), (0, "all"))
         self.assertEqual((self.kafka.create("copy", **described).error, rule(self.server, "copy")), (0, "age:7d"))
-        self.assertEqual((self.admin.change("copy", retention_ms=0), rule(self.server, "copy")), (0, "age:1ms"))
+        self.assertEqual((self.admin.change("copy", retention_ms="0"), rule(self.server, "copy")), (0, "age:1ms"))
+
+    def test_tools_do_not_copy_the_description_of_consumed(self):
+        """MirrorMaker and others leave out what is read-only. On another broker, the 0 would delete at once."""
+        self.start()
+        for own, fixed in ("log", {"retention.ms", "walrus.retention"}), ("age:1h", set()):
+            walrus(self.server, "topic", "create", "--retention", own, own)
+            self.assertEqual({row.name for row in self.admin.rows(own) if row.fixed}, fixed)
 
     def test_a_partition_without_configs_follows_partition_0(self):
         """Version 0.2.2 adds such partitions."""
