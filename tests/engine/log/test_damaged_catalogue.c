@@ -170,7 +170,9 @@ static void an_old_record_in_the_wrong_place_changes_nothing(void **state)
     OK(walrus_topic_configure(topic, &some, WALRUS_SET_RETENTION, &failure));
     walrus_topic_close(topic);
     topic = line_topic(temp, "empty");
-    OK(walrus_topic_configure(topic, &some, WALRUS_SET_RETENTION, &failure));
+    struct walrus_topic_extras extras = {.annotation = "kept"};
+    OK(walrus_topic_configure_with_extras(topic, &some, &extras, WALRUS_SET_RETENTION | WALRUS_SET_ANNOTATION,
+                                          &failure));
     walrus_topic_close(topic);
     temp_log_close(temp);
     size_t size = find_record(temp, CATALOG_TOPIC_CREATED, &place);
@@ -183,6 +185,8 @@ static void an_old_record_in_the_wrong_place_changes_nothing(void **state)
             topic = line_topic(temp, empty ? "empty" : "t");
             assert_int_equal(info_of(topic).settings.retention.mode,
                              repaired ? WALRUS_RETAIN_ALL : WALRUS_RETAIN_BYTES);
+            OK(walrus_topic_get_extras(topic, &extras, &failure));
+            assert_string_equal(extras.annotation, empty ? "kept" : "");
             assert_int_equal(info_of(topic).retention_inherited, 0);
             walrus_topic_close(topic);
         }

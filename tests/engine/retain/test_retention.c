@@ -200,6 +200,23 @@ static void the_newest_bytes_stay(void **state)
     temp_log_close(temp);
 }
 
+static void a_size_limit_works_beside_an_age_limit(void **state)
+{
+    struct temp_log *temp = *state;
+    const struct walrus_topic_settings settings = {.retention = {WALRUS_RETAIN_AGE, 24 * 3600 * 1000}};
+    const struct walrus_topic_extras extras = {.retention_bytes = 50000};
+    open_with(temp, WALRUS_RETAIN_ALL, 0);
+    struct walrus_topic *topic = line_topic(temp, "t");
+    OK(walrus_topic_configure_with_extras(topic, &settings, &extras, WALRUS_SET_RETENTION, &failure));
+    append_keyed(topic, ENTRY_BYTES, 52);
+    let_it_be(temp);
+    assert_kept_from(topic, 0, 52);
+    append_keyed(topic, ENTRY_BYTES, 1); /* it needs no new block, so only the size can start retention */
+    EVENTUALLY(first_of(topic) == 3);
+    walrus_topic_close(topic);
+    temp_log_close(temp);
+}
+
 static void what_is_old_goes(void **state)
 {
     struct temp_log *temp = *state;
@@ -563,6 +580,7 @@ int main(void)
         LOG_TEST(an_open_handle_holds_back_what_it_may_read),
         LOG_TEST(all_keeps_all),
         LOG_TEST(the_newest_bytes_stay),
+        LOG_TEST(a_size_limit_works_beside_an_age_limit),
         LOG_TEST(what_is_old_goes),
         LOG_TEST(times_never_go_back),
         LOG_TEST(emptied_files_go),

@@ -341,6 +341,17 @@ class Single(Case):
                           for owner, cursor in ((client, closed), (client, kept), (gone, ended))],
                          ["DELETED", "OK", "DELETED"])
 
+    def test_a_handle_outlasts_growth_and_a_restart(self):
+        server = self.single()
+        client = self.client(server)
+        topic = client.create("t")
+        client.append(topic, b"old")
+        client.change("TOPIC_SPLIT", name="t", partitions=2)
+        server.kill()
+        client.connect(server.start())
+        client.append(topic, b"new")
+        self.assertEqual(server.walrus("cat", "t/0").stdout, "old\nnew\n")
+
     def test_an_old_serial_and_an_old_connection_change_nothing(self):
         server = self.single()
         client = self.client(server)
