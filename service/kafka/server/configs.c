@@ -114,8 +114,8 @@ static void put_config(struct description *description, const char *name, const 
     struct kafka_writer *out = &description->request->out;
     int16_t version = description->request->version;
     bool describes = description->request->key == KAFKA_DESCRIBE_CONFIGS;
-    bool is_read_only = description->frees_consumed &&
-                        (strcmp(name, RULE_NAME) == 0 || strcmp(name, kafka_config_rows[CONFIG_RETENTION_MS].name) == 0);
+    bool is_read_only = description->frees_consumed && (strcmp(name, RULE_NAME) == 0 ||
+                                                        strcmp(name, kafka_config_rows[CONFIG_RETENTION_MS].name) == 0);
     if (!is_wanted(description, name))
         return;
     description->count++;
@@ -209,7 +209,7 @@ static enum kafka_error read_configs(struct kafka_request *request, const struct
 static void describe_resource(struct kafka_client *client, struct kafka_request *request)
 {
     struct kafka_writer *out = &request->out;
-    struct kafka_topic_configs configs;
+    struct kafka_topic_configs configs = {0};
     struct kafka_topic topic;
     int8_t type = kafka_get_i8(&request->in);
     struct walrus_slice name = kafka_get_string(&request->in);
