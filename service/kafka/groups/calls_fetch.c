@@ -58,6 +58,18 @@ static bool may_see(const struct kafka_request *request, const char *file)
     return kafka_may(request, READ_OPERATION(QUERY_LIST), &(struct mutation){.name = file});
 }
 
+/*
+ * Other clients act on the group's error. But librdkafka gives a partition up after that error, until its next
+ * rebalance, unless the partition has this code.
+ */
+static enum kafka_error for_partition(const struct kafka_request *request, enum kafka_error error)
+{
+    bool may_pass = error == KAFKA_E_NOT_COORDINATOR || error == KAFKA_E_COORDINATOR_NOT_AVAILABLE;
+    if (may_pass && request->version >= 7)
+        return KAFKA_E_UNSTABLE_OFFSET_COMMIT;
+    return kafka_error_for(KAFKA_OFFSET_FETCH, error);
+}
+
 static void put_partition(struct kafka_request *request, int32_t index, const struct row *row, enum kafka_error error)
 {
     struct kafka_writer *out = &request->out;
@@ -66,7 +78,7 @@ static void put_partition(struct kafka_request *request, int32_t index, const st
     if (request->version >= 5)
         kafka_put_i32(out, -1); /* the leader's epoch */
     kafka_put_text(out, row != NULL ? row->text : "");
-    put_error(request, kafka_error_for(KAFKA_OFFSET_FETCH, error));
+    put_error(request, for_partition(request, error));
     kafka_put_tags(out);
 }
 
