@@ -121,7 +121,6 @@ class Clients(Case):
                          [(sent.partition, 0, b"paid", [("trace", b"a1")]), (sent.partition, 1, b"shipped", [])])
         consumer.close()
 
-    @unittest.skipUnless(shutil.which("rsyslogd", path="/usr/sbin"), "needs rsyslog-kafka")
     def test_producers_wait_for_a_full_disk(self):
         disk = f"{self.work}/disk"
         os.mkdir(disk)
@@ -149,6 +148,7 @@ class Clients(Case):
         self.assertEqual((second.flush(PATIENCE), outcomes), (0, [None] * 3))
         self.assertEqual(connection.offset("t", -1).offset, stored + 4)
 
+    @unittest.skipUnless(shutil.which("rsyslogd", path="/usr/sbin"), "needs rsyslog-kafka")
     def test_rsyslog(self):
         server = self.broker().start()
         with open(f"{self.work}/app.log", "w") as log, open(f"{self.work}/rsyslog.conf", "w") as config:
