@@ -1,15 +1,21 @@
-/* fuzz_kafka.c - a connection to the Kafka port. Any bytes get whole replies, in the order of the requests. */
+/*
+ * fuzz_kafka.c - a connection to the Kafka port. Any bytes get whole replies, in the order of the requests.
+ * An input that starts with MEMBERS_MARK has a frame with the groups of a former coordinator before its requests.
+ */
 #include <sys/socket.h>
 #include <unistd.h>
 
 #include "fault/corrupt_sample.h"
 #include "fuzz.h"
+#include "service/base/clock.h"
 #include "service/base/say.h"
+#include "service/core/broker.h"
 #include "service/core/local.h"
 #include "service/kafka/server/port.h"
 #include "service/net/tls.h"
 
 #define INPUT_MAX 65536 /* fits into the socket */
+#define MEMBERS_MARK (-1)
 
 struct reader {
     int fd;
@@ -51,6 +57,23 @@ static void check_replies(const uint8_t *data, size_t size, const struct buffer 
     }
 }
 
+/* Returns the number of bytes that it has used. */
+static size_t store_members(struct service *service, const uint8_t *data, size_t size)
+{
+    struct kafka_reader input = {.wire = {.at = data, .left = size}};
+    struct buffer bytes = {0};
+    int32_t mark = kafka_get_i32(&input);
+    struct walrus_slice groups = kafka_get_bytes(&input);
+    if (mark != MEMBERS_MARK || groups.length == 0 || input.wire.failed)
+        return 0;
+    wire_put_number(&bytes, 1);
+    wire_put_number(&bytes, realtime_ns() / 1000000);
+    buffer_append(&bytes, groups.data, groups.length);
+    MUST(service_members_store(service, 0, (struct walrus_slice){bytes.bytes, bytes.length}, NULL) == WALRUS_OK);
+    buffer_free(&bytes);
+    return size - input.wire.left;
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     static const struct service_backend backend = {.reads = &local_reads, .applies_inline = true};
@@ -70,6 +93,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     config.cluster_key = key;
     MUST(sample_open(disk, &log, &error) == WALRUS_OK &&
          service_create(&backend, NULL, log, 1, &config.site.service, &error) == WALRUS_OK);
+    size_t used = store_members(config.site.service, data, size);
+    data += used;
+    size -= used;
     MUST(kafka_port_start(&config, &port, &error) == WALRUS_OK);
     MUST(socketpair(AF_UNIX, SOCK_STREAM, 0, fds) == 0);
     MUST(write(fds[0], data, size) == (ssize_t)size && shutdown(fds[0], SHUT_WR) == 0);

@@ -171,6 +171,7 @@ enum walrus_code walrus_broker_list(struct walrus_log *log,
 /*
  * Replaces the bytes that a coordinator leaves for its successor; durable on return. Empty `bytes` remove them. After a
  * failure the log may have the old bytes, the new ones or none. `epoch` is checked as by walrus_coordinator_fence().
+ * A backup lacks them, unless the log is a replica.
  */
 enum walrus_code walrus_members_store(struct walrus_log *log, uint64_t epoch, struct walrus_slice bytes,
                                       struct walrus_error *error);

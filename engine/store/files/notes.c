@@ -179,7 +179,7 @@ uint64_t notes_digest(struct notes *notes)
 
 /* ---- writing ---- */
 
-static uint8_t *copy_locked(const struct notes *notes, size_t *size)
+static uint8_t *copy_locked(const struct notes *notes, bool has_members, size_t *size)
 {
     uint8_t *bytes = malloc(FILE_HEADER_BYTES + notes->table_bytes);
     if (!bytes)
@@ -187,7 +187,8 @@ static uint8_t *copy_locked(const struct notes *notes, size_t *size)
     file_header_encode(&(struct file_header){.kind = FILE_NOTES, .log_id = notes->log_id}, bytes);
     *size = FILE_HEADER_BYTES;
     for (const struct stored_note *stored = notes->table; stored; stored = stored->hh.next) {
-        size_t length = is_stored(notes, &stored->key) ? note_record_length(stored->record) : 0;
+        bool is_copied = is_stored(notes, &stored->key) && (has_members || stored->key.kind != NOTE_MEMBERS);
+        size_t length = is_copied ? note_record_length(stored->record) : 0;
         memcpy(bytes + *size, stored->record, length);
         *size += length;
     }
@@ -200,7 +201,8 @@ int notes_copy(struct notes *notes, uint8_t **bytes, uint64_t *size)
     size_t length = 0;
     pthread_mutex_lock(&notes->lock);
     bool is_empty = notes->table == NULL;
-    *bytes = is_empty ? NULL : copy_locked(notes, &length);
+    /* By the time that a backup is restored, the members have read on. */
+    *bytes = is_empty ? NULL : copy_locked(notes, notes->is_replica, &length);
     pthread_mutex_unlock(&notes->lock);
     *size = length;
     return is_empty ? -ENOENT : *bytes ? 0 : -ENOMEM;
@@ -243,7 +245,7 @@ static int write_changes(struct notes *notes)
     bool appends = notes->file && notes->has_all_changes &&
                    notes->end < max_u64(COMPACT_MIN_BYTES, COMPACT_FACTOR * notes->table_bytes);
     size_t size = notes->change_bytes;
-    uint8_t *bytes = appends ? notes->changes : copy_locked(notes, &size);
+    uint8_t *bytes = appends ? notes->changes : copy_locked(notes, true, &size);
     if (!appends)
         free(notes->changes);
     notes->changes = NULL;

@@ -71,7 +71,7 @@ enum walrus_code notes_sync(struct notes *notes, struct walrus_error *error);
 /* The same for the end of a log, also on a replica. */
 enum walrus_code notes_close(struct notes *notes, struct walrus_error *error);
 
-/* The bytes of a file with the present notes, from malloc(). -ENOENT if there are none, or -ENOMEM. */
+/* The bytes of a file for a backup or a snapshot, from malloc(). -ENOENT if there are no notes, or -ENOMEM. */
 int notes_copy(struct notes *notes, uint8_t **bytes, uint64_t *size);
 
 /* A checksum that does not depend on the order of the notes. */

@@ -24,6 +24,13 @@
 #define EXPIRE_EVERY_MS 3600000
 #define LONG_WAIT_MS 3600000
 
+/*
+ * Members go on from where they are, so nobody may have moved their cursors meanwhile. In a cluster, a handover counts
+ * only while the reservations ensure that. A single server compares the offsets instead.
+ */
+#define HANDOVER_CLUSTER_MS (RESERVE_LEASE_MS - RESERVE_EVERY_MS * 3 / 2)
+#define HANDOVER_ALONE_MS (2 * (uint64_t)SESSION_TIMEOUT_MS_MAX)
+
 static uint64_t earlier(uint64_t a_ms, uint64_t b_ms)
 {
     return a_ms < b_ms ? a_ms : b_ms;
@@ -108,8 +115,10 @@ static void leave_groups(struct kafka_groups *groups)
     pthread_mutex_lock(&groups->mutex);
     uint64_t epoch = groups->epoch;
     for (const struct group_entry *entry = groups->entries; entry != NULL; entry = entry->hh.next) {
+        struct handover_label label = {.uid = entry->uid, .offsets_sum = entry->offsets_sum};
+        memcpy(label.name, entry->name, sizeof label.name);
         if (entry->group.state != GROUP_EMPTY)
-            handover_add(&handover, entry->name, entry->uid, &entry->group);
+            handover_add(&handover, &label, &entry->group);
     }
     pthread_mutex_unlock(&groups->mutex);
     handover_leave(&handover, groups->site->service, epoch);
@@ -129,6 +138,7 @@ static void resume_groups_locked(struct kafka_groups *groups, const struct buffe
         if (entry == NULL || entry->group.members != NULL || !handover_get_group(&from, &entry->group, monotonic_ms()))
             break;
         entry->uid = label.uid;
+        entry->offsets_sum = label.offsets_sum;
         entry->may_repeat = entry->is_reserved = true;
         entry->renew_ms = 0;
     }
@@ -379,7 +389,7 @@ static void *run_announcer(void *context)
         pthread_mutex_unlock(&groups->mutex);
         code = kafka_brokers_announce(groups->site, resigns ? 0 : BROKER_LEASE_MS, &epoch, &error);
         if (code == WALRUS_OK && !resigns && epoch != 0 && epoch != present)
-            code = handover_take(groups->site->service, epoch, &members, &error);
+            code = handover_take(groups->site->service, epoch, HANDOVER_CLUSTER_MS, &members, &error);
         if (code != WALRUS_OK && code != WALRUS_E_TIMED_OUT && code != before)
             say(SAY_WARN, "cannot announce this node to Kafka clients: %s", error.message);
         pthread_mutex_lock(&groups->mutex);
@@ -412,16 +422,45 @@ static int start_thread(struct kafka_groups *groups, struct coordinator_thread *
     return status;
 }
 
+/* No other thread uses the groups, and they are reserved. */
+static void drop_moved_groups(struct kafka_groups *groups)
+{
+    for (struct group_entry *entry = groups->entries; entry != NULL; entry = entry->hh.next) {
+        uint64_t sum = 0;
+        if (entry->group.state == GROUP_EMPTY ||
+            (handover_sum_offsets(groups->site->service, entry->name, &sum) && sum == entry->offsets_sum))
+            continue;
+        say(SAY_INFO, "the members of the Kafka group '%s' must join again, because its offsets have changed",
+            entry->name);
+        group_clear(&entry->group, KAFKA_E_UNKNOWN_MEMBER_ID);
+    }
+}
+
 /* The groups are reserved before the start returns. On a read-only or full disk, their members join again. */
 static void resume_alone(struct kafka_groups *groups)
 {
     struct buffer members = {0};
-    (void)handover_take(groups->site->service, 0, &members, NULL);
+    (void)handover_take(groups->site->service, 0, HANDOVER_ALONE_MS, &members, NULL);
     pthread_mutex_lock(&groups->mutex);
     resume_groups_locked(groups, &members);
     keep_entries_locked(groups);
     pthread_mutex_unlock(&groups->mutex);
     buffer_free(&members);
+    drop_moved_groups(groups);
+    pthread_mutex_lock(&groups->mutex);
+    keep_entries_locked(groups);
+    pthread_mutex_unlock(&groups->mutex);
+}
+
+/* No other thread uses the groups. */
+static void leave_alone(struct kafka_groups *groups)
+{
+    for (struct group_entry *entry = groups->entries; entry != NULL; entry = entry->hh.next) {
+        if (entry->group.state != GROUP_EMPTY &&
+            !handover_sum_offsets(groups->site->service, entry->name, &entry->offsets_sum))
+            group_clear(&entry->group, KAFKA_E_NOT_COORDINATOR);
+    }
+    leave_groups(groups);
 }
 
 enum walrus_code coordinator_start(const struct kafka_site *site, struct kafka_groups **groups,
@@ -470,7 +509,7 @@ void coordinator_stop(struct kafka_groups *groups)
             pthread_join(threads[i]->id, NULL);
     }
     if (!groups->site->is_cluster)
-        leave_groups(groups);
+        leave_alone(groups);
     pthread_mutex_lock(&groups->mutex);
     /* In a cluster the members move to the next coordinator, so their reservations stay. */
     if (!groups->site->is_cluster) {

@@ -26,7 +26,8 @@ struct group_entry {
     atomic_bool may_repeat; /* a cursor has finished entries after its offset, so each join is checked */
     /* The mutex guards the rest. */
     struct group group;
-    uint32_t uid; /* of the login that joined first */
+    uint32_t uid;         /* of the login that joined first */
+    uint64_t offsets_sum; /* on a single server: as it was at the last stop */
     unsigned visits;
     bool is_reserved;
     uint64_t renew_ms;

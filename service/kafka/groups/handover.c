@@ -1,5 +1,7 @@
 #include "service/kafka/groups/handover.h"
 
+#include <sys/param.h>
+
 #include <walrus/walrus_broker.h>
 
 #include "service/base/clock.h"
@@ -8,8 +10,22 @@
 
 #define HANDOVER_VERSION 1
 #define NS_PER_MS 1000000
-/* A backup may hold older members, which would only keep the mount and new members waiting. */
-#define AGE_MS_MAX (2 * (uint64_t)SESSION_TIMEOUT_MS_MAX)
+#define HEAD_BYTES (2 * sizeof(uint64_t))
+
+static int add_to_sum(const struct service_offset *offset, void *sum)
+{
+    uint64_t hash = (uint64_t)offset->offset + 1;
+    for (const char *at = offset->topic; *at != '\0'; at++)
+        hash = (hash ^ hash >> 32) * UINT64_C(0x9e3779b97f4a7c15) + (uint8_t)*at;
+    *(uint64_t *)sum += (hash ^ hash >> 32) * UINT64_C(0x9e3779b97f4a7c15);
+    return 0;
+}
+
+bool handover_sum_offsets(struct service *service, const char *name, uint64_t *sum)
+{
+    *sum = 0;
+    return service_offsets_list(service, name, NULL, add_to_sum, sum, NULL) == WALRUS_OK;
+}
 
 /* ---- leaving ---- */
 
@@ -36,7 +52,7 @@ static void put_member(struct buffer *to, const struct group_member *member)
     }
 }
 
-void handover_add(struct handover *handover, const char *name, uint32_t uid, const struct group *group)
+void handover_add(struct handover *handover, const struct handover_label *label, const struct group *group)
 {
     struct buffer *to = &handover->bytes;
     if (to->length == 0) {
@@ -44,8 +60,9 @@ void handover_add(struct handover *handover, const char *name, uint32_t uid, con
         wire_put_number(to, realtime_ns() / NS_PER_MS);
     }
     size_t start = to->length;
-    put_slice(to, slice_of_text(name));
-    wire_put_number(to, uid);
+    put_slice(to, slice_of_text(label->name));
+    wire_put_number(to, label->uid);
+    wire_put_number(to, label->offsets_sum);
     wire_put_number(to, (uint64_t)group->generation);
     put_slice(to, group_protocol(group));
     put_slice(to, slice_of_text(group->state == GROUP_STABLE ? group->leader->id : ""));
@@ -77,7 +94,15 @@ void handover_leave(struct handover *handover, struct service *service, uint64_t
 
 /* ---- taking ---- */
 
-enum walrus_code handover_take(struct service *service, uint64_t epoch, struct buffer *bytes,
+static bool is_usable(struct wire_reader from, uint64_t age_ms_max)
+{
+    uint64_t version = wire_number(&from);
+    uint64_t left_ms = wire_number(&from);
+    uint64_t now_ms = realtime_ns() / NS_PER_MS;
+    return !from.failed && version == HANDOVER_VERSION && MAX(now_ms, left_ms) - MIN(now_ms, left_ms) <= age_ms_max;
+}
+
+enum walrus_code handover_take(struct service *service, uint64_t epoch, uint64_t age_ms_max, struct buffer *bytes,
                                struct walrus_error *error)
 {
     size_t size = 0;
@@ -85,8 +110,12 @@ enum walrus_code handover_take(struct service *service, uint64_t epoch, struct b
     if (place == NULL)
         return service_fail_memory(error, "load the members of the Kafka groups");
     enum walrus_code code = service_members_load(service, place, &size, error);
-    if (code == WALRUS_OK && size > 0)
-        code = service_members_store(service, epoch, (struct walrus_slice){0}, error);
+    if (code != WALRUS_OK || size == 0)
+        return code;
+    bool is_used = is_usable((struct wire_reader){.at = place, .left = size}, age_ms_max);
+    code = service_members_store(service, epoch, (struct walrus_slice){0}, error);
+    if (!is_used) /* such bytes may stay, as they must in a cluster below level 3 */
+        return WALRUS_OK;
     if (code == WALRUS_OK)
         bytes->length = size;
     return code;
@@ -117,8 +146,7 @@ static bool adopt_member(struct wire_reader *from, struct group *group, uint64_t
 struct wire_reader handover_open(const struct buffer *bytes)
 {
     struct wire_reader from = {.at = bytes->bytes, .left = bytes->length};
-    if (wire_number(&from) != HANDOVER_VERSION || wire_number(&from) + AGE_MS_MAX < realtime_ns() / NS_PER_MS)
-        from.left = 0;
+    (void)wire_take(&from, HEAD_BYTES);
     return from;
 }
 
@@ -126,6 +154,7 @@ bool handover_get_label(struct wire_reader *from, struct handover_label *label)
 {
     wire_text(from, label->name, sizeof label->name);
     label->uid = (uint32_t)wire_number(from);
+    label->offsets_sum = wire_number(from);
     return !from->failed && walrus_name_is_valid(label->name);
 }
 

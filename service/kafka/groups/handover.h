@@ -20,21 +20,25 @@ struct handover {
 struct handover_label {
     char name[WALRUS_NAME_COMPONENT_MAX + 1];
     uint32_t uid;
+    uint64_t offsets_sum; /* 0 in a cluster */
 };
 
-void handover_add(struct handover *handover, const char *name, uint32_t uid, const struct group *group);
+/* A checksum of the group's offsets. False if they cannot be read. */
+bool handover_sum_offsets(struct service *service, const char *name, uint64_t *sum);
+
+void handover_add(struct handover *handover, const struct handover_label *label, const struct group *group);
 
 /* Stores the groups. After a failure, which it logs, their members join again. */
 void handover_leave(struct handover *handover, struct service *service, uint64_t epoch);
 
 /*
  * Removes the members from the log, because they are outdated once this coordinator has answered a request. `*bytes`
- * has them only after a success. Free it in any case.
+ * has them only after a success, and not if they are too old or of another version. Free it in any case.
  */
-enum walrus_code handover_take(struct service *service, uint64_t epoch, struct buffer *bytes,
+enum walrus_code handover_take(struct service *service, uint64_t epoch, uint64_t age_ms_max, struct buffer *bytes,
                                struct walrus_error *error);
 
-/* A reader of those bytes. It is empty if they are too old, or of another version. */
+/* A reader of the groups in those bytes. */
 struct wire_reader handover_open(const struct buffer *bytes);
 
 /* Call these two in turn until one fails. `group` must be empty, and stays so after a failure. */

@@ -4,6 +4,7 @@ import contextlib
 import errno
 import os
 import random
+import shutil
 import signal
 import socket
 
@@ -175,6 +176,38 @@ class Calls(ServerCase):
         self.assertEqual(self.wire().ask("Heartbeat", **stable)["error"], rig.UNKNOWN_MEMBER)
         self.assertEqual(self.wire().offsets("stopped"), [offset])
 
+    def test_members_join_again_if_their_offsets_changed_during_a_stop(self):
+        changes = {"trimmed": ("trim", "trimmed", 7), "moved": ("cursor", "set", "--group", "moved", "moved", 1),
+                   "consumed": ("consume", "--group", "consumed", "-n", 2, "consumed"),
+                   "deleted": ("group", "rm", "deleted"), "removed": ("topic", "rm", "removed")}
+        wire, callers = self.wire(), {}
+        for name in changes:
+            self.topic(name)
+            callers[name] = wire.form(name, session=600_000)
+            self.assertEqual(wire.commit((name, 0, 5, ""), **callers[name]), [0])
+        self.server.stop()
+        for words in changes.values():
+            self.server.walrus(*words)
+        self.server.start()
+        self.assertEqual({name: self.wire().commit((name, 0, 6, ""), **caller)[0] for name, caller in callers.items()},
+                         dict.fromkeys(changes, rig.UNKNOWN_MEMBER) | {"trimmed": 0})
+        self.assertEqual([self.cursor(name, name) for name in ("moved", "consumed")], [1, 7])
+        self.assertTrue(self.mount_may_consume("moved", "moved"))
+
+    def test_a_backup_has_no_members(self):
+        self.topic("restored")
+        caller, copy = self.wire().form("restored", session=600_000), self.cluster.root / "copy"
+        self.server.stop()
+        self.server.walrus("backup", copy)
+        self.server.start()
+        self.append("restored", range(10))
+        self.assertEqual(self.wire().commit(("restored", 0, 20, ""), **caller), [0])
+        self.server.stop()
+        shutil.rmtree(self.server.data)
+        copy.rename(self.server.data)
+        self.server.start()
+        self.assertEqual(self.wire().commit(("restored", 0, 20, ""), **caller), [rig.UNKNOWN_MEMBER])
+
     def test_a_member_that_does_not_return_after_a_stop_is_removed(self):
         self.topic("absent")
         self.server.walrus("group", "create", "absent")
@@ -226,8 +259,12 @@ class Calls(ServerCase):
         wait_until(lambda: wire.commit(("jobs", 0, 0, ""), group="workers") == [0], "the mount has let go")
         other = wire.form("workers", protocols=subscription("job", "jobs2"))
         self.assertEqual(self.wire().join("workers", protocols=protocols).error, rig.NOT_AVAILABLE)
+        self.server.stop()
+        self.server.start()
+        wire = self.wire()
+        self.assertEqual(wire.join("workers", protocols=protocols, rebalance=100).error, rig.NOT_AVAILABLE)
         wire.leave(**other)
-        self.server.walrus("cursor", "set", "--group", "workers", "jobs/1", 2)
+        self.assertEqual(wire.commit(("jobs", 1, 2, ""), group="workers"), [0])
         work(b"ack\n", b"nack 1h\n")
         wait_until(lambda: wire.join("workers", protocols=protocols).error == 0, "nothing would be repeated")
         self.assertEqual(wire.offsets("workers", ("jobs", 1)), [("jobs", 1, 3, "")])

@@ -9,15 +9,23 @@ import unittest
 import group_rig as rig
 from group_rig import Cluster, run_tests, wait_until
 from group_wire import Wire, subscription
+from nodes import faketime_library
+
+try:
+    import confluent_kafka
+except ImportError:
+    confluent_kafka = None
 
 
 class Coordinator(unittest.TestCase):
-    def start(self, *flags):
+    def start(self, *flags, count=3, has_clock=False):
         self.cluster = self.enterContext(Cluster("--election-timeout", "300ms", *flags))
-        for node in self.cluster.prepare_peers(1, 2, 3):
+        for node in self.cluster.prepare_peers(*range(1, count + 1)):
+            if has_clock:
+                node.set_clock(0)
             node.kafka_port = self.cluster.reserve_port()
             node.flags += ["--kafka-port", node.kafka_port]
-        self.nodes = self.cluster.found()
+        self.nodes = self.cluster.found(count)
         self.nodes[0].walrus("topic", "create", "t", "--retention", "all")
         self.nodes[0].walrus("produce", "t", input="entry\n" * 20)
 
@@ -100,6 +108,36 @@ class Coordinator(unittest.TestCase):
                       (rig.TIMED_OUT, rig.NOT_AVAILABLE, rig.NOT_COORDINATOR))
         wait_until(lambda: alone.ask("Heartbeat", **caller).error == rig.NOT_COORDINATOR, "the node sends members away")
         last.stop()
+
+    @unittest.skipUnless(confluent_kafka, "needs python3-confluent-kafka")
+    def test_librdkafka_gets_its_offset_after_asking_a_former_coordinator(self):
+        self.start()
+        old = self.coordinator(self.nodes)
+        self.commit(self.wire(old), 5, group="g")
+        consumer = confluent_kafka.Consumer({"bootstrap.servers": f"127.0.0.1:{old.kafka_port}", "group.id": "g",
+                                             "enable.auto.commit": False, "log_level": 0})
+        self.addCleanup(consumer.close)
+
+        def knows_coordinator():
+            with contextlib.suppress(confluent_kafka.KafkaException):
+                return consumer.committed([confluent_kafka.TopicPartition("t", 0)], 5)[0].offset == 5
+        wait_until(knows_coordinator, "the consumer has found the coordinator")
+        old.process.send_signal(signal.SIGSTOP)
+        self.coordinator(self.others(old))
+        old.process.send_signal(signal.SIGCONT)
+        consumer.assign([confluent_kafka.TopicPartition("t", 0)])
+        read = wait_until(lambda: [each for each in consumer.consume(1, 0.1) if not each.error()], "the consumer reads")
+        self.assertEqual(read[0].offset(), 5)
+
+    @unittest.skipUnless(faketime_library(), "needs libfaketime")
+    def test_members_do_not_outlast_their_reservation(self):
+        self.start(count=1, has_clock=True)
+        node = self.coordinator(self.nodes)
+        caller = self.wire(node).form("g", session=600_000)
+        node.stop()
+        node.set_clock(40)
+        node.start()
+        self.assertEqual(self.wire(self.coordinator(self.nodes)).ask("Heartbeat", **caller).error, rig.UNKNOWN_MEMBER)
 
     def test_offsets_on_several_shards(self):
         self.start()

@@ -57,12 +57,19 @@ class Rights(ServerCase):
             self.topic(name)
             os.chmod(self.server.mount / name, mode)
         offsets = [(name, 0, 1, "") for name in modes]
-        ann, bob, root = (self.login("read,write,admin", f"--uid={uid}") for uid in (4711, 4712, 0))
+
+        def log_in():
+            return (self.login("read,write,admin", f"--uid={uid}") for uid in (4711, 4712, 0))
+        ann, bob, root = log_in()
         self.assertEqual(ann.commit(*offsets, group="u"), [rig.TOPIC_DENIED, 0, rig.TOPIC_DENIED])
         self.assertEqual(root.commit(*offsets, group="u"), [0, 0, 0])
         self.assertEqual((ann.offsets("u"), ann.offsets("u", ("hidden", 0))), (offsets[1:], rig.TOPIC_DENIED))
         self.assertEqual((self.forget(ann, "u", "open"), ann.delete("u")), (rig.TOPIC_DENIED, rig.GROUP_DENIED))
-        caller = ann.form("u")
+        caller = ann.form("u", session=600_000)
+        self.server.stop()
+        self.server.start()
+        ann, bob, root = log_in()
+        self.assertEqual(ann.ask("Heartbeat", **caller).error, 0)
         self.assertEqual([bob.join("u").error, bob.leave(**caller), bob.group("u").error,
                           *bob.commit(offsets[1], **caller)], [rig.GROUP_DENIED] * 4)
         self.assertEqual(root.leave(**caller), 0)
