@@ -11,12 +11,18 @@
 #include <unistd.h>
 
 #include "service/base/say.h"
+#include "service/remote/client/mistaken_url.h"
 
 /* How long to wait for the lock of a predecessor that is still closing the log after its mount is gone. */
 #define LOCK_WAIT_MS 3000
 
 int data_dir_prepare(struct fs_options *options, bool *created)
 {
+    struct walrus_error error;
+    if (mistaken_url_check(options->data_dir, &error) != WALRUS_OK) {
+        report("%s", error.message);
+        return EX_USAGE;
+    }
     *created = mkdir(options->data_dir, 0700) == 0;
     if (!*created && errno != EEXIST) {
         int status = errno;

@@ -10,6 +10,7 @@
 #include "service/base/say.h"
 #include "service/cluster/node/cluster_node.h"
 #include "service/kafka/server/port.h"
+#include "service/net/listener.h"
 #include "service/net/tls.h"
 #include "service/report/prometheus.h"
 
@@ -70,9 +71,10 @@ int kafka_prepare(const struct serve_settings *settings, const struct link_key *
         return server_exit_code(&error);
     }
     if (address_listen(own->address, &config->fd, &is_loopback, &error) != WALRUS_OK) {
-        report("%s", error.message);
+        report("%s; choose another address for the Kafka port with --kafka-port or --kafka-host", error.message);
         return EX_UNAVAILABLE;
     }
+    config->twin_fd = listener_open_twin(config->fd, own->is_default_host ? NULL : own->host);
     bool is_open = is_loopback || settings->insecure;
     if (!is_open && (kafka.certificate == NULL || cluster_key == NULL)) {
         report("other machines can reach the Kafka port %s; use --kafka-cert, --kafka-key and --cluster-key to protect "
@@ -140,5 +142,7 @@ void kafka_finish(void)
 {
     if (kafka.config.fd >= 0)
         close(kafka.config.fd);
+    if (kafka.config.twin_fd > 0)
+        close(kafka.config.twin_fd);
     link_key_free(kafka.certificate);
 }

@@ -129,6 +129,17 @@ static int start(struct fs_options *options)
     return code;
 }
 
+/* `walrus serve` puts this option first. Messages about the other options already need its name. */
+static bool is_server(int argc, char **argv)
+{
+    for (int i = 1; i + 1 < argc; i++) {
+        if (strcmp(argv[i], "-o") == 0) {
+            return strcmp(argv[i + 1], "serve") == 0 || strncmp(argv[i + 1], "serve,", strlen("serve,")) == 0;
+        }
+    }
+    return false;
+}
+
 int main(int argc, char **argv)
 {
     struct options_source source = {.argument_count = argc, .arguments = argv, .is_extra = extension_has_option};
@@ -138,6 +149,9 @@ int main(int argc, char **argv)
     reclaim_tune_malloc();
     allow_many_descriptors();
     say_to_stderr();
+    if (is_server(argc, argv)) {
+        say_as_server();
+    }
     notify_init();
     spawn_init();
     switch (options_parse(&options, &source)) {

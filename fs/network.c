@@ -19,6 +19,7 @@
 #include "service/cluster/machine/segments.h"
 #include "service/cluster/node/cluster_node.h"
 #include "service/cluster/node/shard_metrics.h"
+#include "service/net/listener.h"
 
 /* A daemon serves one log, so it has one of these. */
 static struct network {
@@ -52,11 +53,11 @@ static int check_build(const struct fs_options *options)
     return kafka_check_build(options);
 }
 
-static int open_port(const char *what, const char *address, int *fd, bool *is_loopback)
+static int open_port(const char *what, const char *flag, const char *address, int *fd, bool *is_loopback)
 {
     struct walrus_error error;
     if (address_listen(address, fd, is_loopback, &error) != WALRUS_OK) {
-        report("%s", error.message);
+        report("%s; choose another address for the %s port with --%s-port or --%s-host", error.message, what, flag, flag);
         return EX_UNAVAILABLE;
     }
     if (*is_loopback || network.key != NULL || network.settings.insecure)
@@ -90,7 +91,9 @@ static int prepare(struct server *server, struct sandbox_rules *rules)
         if (settings->text.connections_max > files.rlim_max / 2)
             settings->text.connections_max = (unsigned)(files.rlim_max / 2);
     }
-    int status = open_port("client", settings->client_address, &settings->text.fd, &is_loopback);
+    int status = open_port("client", "client", settings->client_address, &settings->text.fd, &is_loopback);
+    if (status == 0)
+        settings->text.twin_fd = listener_open_twin(settings->text.fd, options_extra(server->options, "client-host"));
     settings->text.key = network.key;
     settings->text.admits_plain = (is_loopback || settings->insecure) && !settings->requires_credential;
     settings->text.explains_refusal = settings->requires_credential;
@@ -103,7 +106,7 @@ static int prepare(struct server *server, struct sandbox_rules *rules)
     /* All replicas share libuv's pool, and a sync occupies one of its threads. */
     (void)setenv("UV_THREADPOOL_SIZE", "16", 0);
     settings->cluster.key = network.key;
-    return open_port("Raft", settings->raft_address, &settings->cluster.listen_fd, &is_loopback);
+    return open_port("Raft", "raft", settings->raft_address, &settings->cluster.listen_fd, &is_loopback);
 }
 
 static void finish(struct server *server)
@@ -111,6 +114,8 @@ static void finish(struct server *server)
     (void)server;
     if (network.settings.text.fd >= 0)
         close(network.settings.text.fd);
+    if (network.settings.text.twin_fd > 0)
+        close(network.settings.text.twin_fd);
     if (network.settings.cluster.listen_fd >= 0)
         close(network.settings.cluster.listen_fd);
     kafka_finish();

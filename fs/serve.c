@@ -23,6 +23,7 @@
 #include "service/base/clock.h"
 #include "service/base/say.h"
 #include "service/core/backup.h"
+#include "service/host/log_features.h"
 
 struct daemon {
     struct server server;
@@ -51,12 +52,19 @@ static void announce(struct daemon *daemon, bool is_first)
     char text[PATH_MAX + sizeof transport];
     if (daemon->mounted != NULL) {
         transport_describe(&daemon->mounted->fs.transport, transport, sizeof transport);
+        /* That is the kernel's default for io_uring, and reads as if the mount were off. .walrus/options has it. */
+        char *usual = strstr(transport, " (switched off");
+        if (usual != NULL) {
+            *usual = '\0';
+        }
         snprintf(text, sizeof text, "serving %s through %s", options->mountpoint, transport);
     } else {
         snprintf(text, sizeof text, "serving %s without a mount", options->data_dir);
     }
     if (is_first && options->foreground) {
-        report_note("%s", text);
+        report_ready(text);
+    } else if (is_first && options_extra(options, "serve") != NULL) {
+        (void)dprintf(STDOUT_FILENO, "%ld\n", (long)getpid());
     }
     if (is_first) {
         daemon_ready();
@@ -315,7 +323,12 @@ static int serve_log(struct daemon *daemon)
     if (code != 0) {
         return code;
     }
+    uint32_t features = log_features_read(server->directory_fd, "catalog");
     code = serve_extensions(daemon, extension_next(server->options, NULL));
+    const char *change = log_features_change(features, log_features_read(server->directory_fd, "catalog"));
+    if (change != NULL && !server->options->log.quiet) {
+        report_note("%s", change);
+    }
     if (server->directory_fd >= 0) {
         close(server->directory_fd);
     }
@@ -384,6 +397,7 @@ int serve(struct fs_options *options)
     restart_init(&daemon.restart, &daemon.server, daemon.mounted, daemon.metrics.fd);
     bool handed_over = false;
     if (code == 0) {
+        say_server_runs();
         signals_block();
         handed_over = serve_across_restarts(&daemon, &code);
     }

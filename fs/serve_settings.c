@@ -174,6 +174,7 @@ static enum walrus_code read_kafka(const struct fs_options *options, struct kafk
         return WALRUS_OK;
     }
     kafka->host = text_or(options, "kafka-host", "127.0.0.1");
+    kafka->is_default_host = options_extra(options, "kafka-host") == NULL;
     kafka->advertised_host = options_extra(options, "kafka-advertise-host");
     kafka->certificate_path = options_extra(options, "kafka-cert");
     kafka->key_path = options_extra(options, "kafka-key");

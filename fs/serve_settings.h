@@ -12,6 +12,7 @@ extern const char *const serve_option_names[];
 struct kafka_settings {
     char address[ADDRESS_MAX]; /* to listen on; empty without --kafka-port */
     const char *host;
+    bool is_default_host;
     const char *advertised_host; /* this and the two paths may be NULL */
     const char *certificate_path;
     const char *key_path;

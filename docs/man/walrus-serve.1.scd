@@ -31,15 +31,18 @@ secret; see *walrus-credential*(1). *--require-credential* demands a login on lo
 Serve one log on port 8080, and mount it too:
 
 ```
+mkdir -p mnt
 walrus serve -D data --mount mnt
 ```
 
 Produce with a Kafka client, and read the file:
 
 ```
-walrus serve -D data --mount mnt --kafka-port 9092 &
+mkdir -p mnt
+walrus serve -D data --mount mnt --kafka-port 9092 --background
 echo hello | kcat -b localhost:9092 -P -t greetings
 cat mnt/greetings
+walrus umount mnt
 ```
 
 Found a cluster on the host 10.0.0.1, then add a node on 10.0.0.2. Both need the same key file.

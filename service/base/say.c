@@ -17,6 +17,7 @@
 #define PROGRAM "walrusfs"
 
 static _Atomic enum { TO_STDERR, TO_JOURNAL, TO_SYSLOG } destination;
+static _Atomic enum { AS_MOUNT, AS_STARTING_SERVER, AS_SERVER } voice;
 static enum say_level most = SAY_INFO;
 static pthread_mutex_t copy_mutex = PTHREAD_MUTEX_INITIALIZER; /* held by the copier, which alone uses `copy` */
 static _Atomic pthread_t copier;
@@ -76,13 +77,31 @@ int say_of_shard(int shard)
     return before;
 }
 
-void say(enum say_level level, const char *format, ...)
+void say_as_server(void)
+{
+    voice = AS_STARTING_SERVER;
+}
+
+void say_server_runs(void)
+{
+    if (voice == AS_STARTING_SERVER)
+        voice = AS_SERVER;
+}
+
+static void begin_event(enum say_level level, char *prefix, size_t size)
 {
     static const char *const names[] = {"ERROR", "WARN", "INFO", "DEBUG"};
+    const struct timespec now = timespec_of(realtime_ns());
+    struct tm parts;
+    size_t length = strftime(prefix, size, "%Y-%m-%dT%H:%M:%S", gmtime_r(&now.tv_sec, &parts));
+    (void)snprintf(prefix + length, size - length, ".%03ldZ %s ", now.tv_nsec / 1000000, names[level]);
+}
+
+void say(enum say_level level, const char *format, ...)
+{
     static const int priorities[] = {LOG_ERR, LOG_WARNING, LOG_INFO, LOG_DEBUG};
     char text[800];
     char prefix[64];
-    struct tm parts;
     va_list arguments;
     if (level > most)
         return;
@@ -93,10 +112,8 @@ void say(enum say_level level, const char *format, ...)
         if (at[0] < 0x20 || at[0] == 0x7f || (at[0] == 0xc2 && at[1] >= 0x80 && at[1] < 0xa0))
             *at = '?';
     }
-    const struct timespec now = timespec_of(realtime_ns());
-    size_t length = strftime(prefix, sizeof prefix, "%Y-%m-%dT%H:%M:%S", gmtime_r(&now.tv_sec, &parts));
-    (void)snprintf(prefix + length, sizeof prefix - length, ".%03ldZ %s ", now.tv_nsec / 1000000, names[level]);
-    length = strlen(prefix);
+    begin_event(level, prefix, sizeof prefix);
+    size_t length = strlen(prefix);
     if (thread_shard >= 0 || (thread_shard == SAY_ONLY_SHARD && has_shards))
         (void)snprintf(prefix + length, sizeof prefix - length, "shard %d: ", thread_shard >= 0 ? thread_shard : 1);
     write_line(priorities[level], prefix, text);
@@ -121,7 +138,7 @@ __attribute__((format(printf, 2, 0))) static void report_with(int priority, cons
 {
     char raw[1024];
     char text[2048];
-    char prefix[16] = PROGRAM ": ";
+    char prefix[64] = PROGRAM ": ";
     (void)vsnprintf(raw, sizeof raw, format, arguments);
     escape_string(raw, text, sizeof text);
     if (priority == LOG_ERR && pthread_equal(copier, pthread_self())) {
@@ -130,7 +147,18 @@ __attribute__((format(printf, 2, 0))) static void report_with(int priority, cons
     }
     if (destination == TO_JOURNAL)
         (void)snprintf(prefix, sizeof prefix, "<%d>", priority);
+    else if (voice == AS_STARTING_SERVER)
+        (void)snprintf(prefix, sizeof prefix, "walrus serve: ");
+    else if (voice == AS_SERVER)
+        begin_event(priority == LOG_ERR ? SAY_ERROR : SAY_INFO, prefix, sizeof prefix);
     write_line(priority, prefix, text);
+}
+
+void report_ready(const char *text)
+{
+    char escaped[2048];
+    escape_string(text, escaped, sizeof escaped);
+    write_line(LOG_NOTICE, destination == TO_JOURNAL ? "<5>" : PROGRAM ": ", escaped);
 }
 
 void report(const char *format, ...)

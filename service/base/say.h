@@ -35,6 +35,13 @@ __attribute__((format(printf, 1, 2))) void report(const char *format, ...);
 /* As report(), for a message that is not a failure. */
 __attribute__((format(printf, 1, 2))) void report_note(const char *format, ...);
 
+/* For `walrus serve`: report() starts its lines with that name, and after say_server_runs() writes them as events. */
+void say_as_server(void);
+void say_server_runs(void);
+
+/* The line that scripts wait for. It starts with "walrusfs: " in a server too. */
+void report_ready(const char *text);
+
 /* Also collects the failures that this thread reports in `text`, until it is called with NULL. */
 void report_copy_to(char *text, size_t size);
 

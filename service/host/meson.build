@@ -1,4 +1,5 @@
 service_sources += files(
   'budget.c',
+  'log_features.c',
   'mount_table.c',
 )

@@ -13,6 +13,8 @@
 
 #include "service/core/operation.h"
 #include "service/net/tls.h"
+#include "service/parse/config_file.h"
+#include "service/parse/words.h"
 
 #define NAME_CHARACTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-"
 #define SECRET_DIGITS ((size_t)2 * TLS_SECRET_BYTES)
@@ -32,7 +34,7 @@ bool credential_parse_rights(const char *text, unsigned *rights)
         size_t length = strcspn(text, ",");
         unsigned found = 0;
         for (unsigned i = 0; i < 3; i++)
-            found |= strlen(right_names[i]) == length && strncmp(text, right_names[i], length) == 0 ? 1U << i : 0;
+            found |= word_is(text, length, right_names[i]) ? 1U << i : 0;
         *rights |= found;
         text += length;
         if (found == 0 || *text == '\0')
@@ -109,6 +111,38 @@ enum walrus_code credential_issue(const struct credential *credential, const str
     return is_made && !text->failed ? WALRUS_OK : service_fail_memory(error, "create a credential");
 }
 
+/* Returns NULL, or what is wrong. The message never quotes the file, which holds a secret. */
+static const char *read_fields(const char *file, size_t length, char identity[TLS_IDENTITY_MAX + 1],
+                               char digits[SECRET_DIGITS + 2])
+{
+    struct config_reader reader;
+    bool is_mixed = false;
+    /* Both fields may also stand on one line, as `echo $(cat FILE)` leaves them. */
+    if (sscanf(file, " identity=%160[^\"' \t\r\n] secret=%65[0-9a-fA-F]", identity, digits) == 2)
+        length = 0;
+    else
+        identity[0] = digits[0] = '\0';
+    config_begin(&reader, file, length);
+    while (config_next(&reader)) {
+        bool is_identity = strcmp(reader.key, "identity") == 0;
+        if (reader.value == NULL || (!is_identity && strcmp(reader.key, "secret") != 0))
+            continue;
+        char *field = is_identity ? identity : digits;
+        is_mixed |= field[0] != '\0' && strcmp(field, reader.value) != 0;
+        (void)snprintf(field, is_identity ? TLS_IDENTITY_MAX + 1 : SECRET_DIGITS + 2, "%s", reader.value);
+    }
+    explicit_bzero(reader.buffer, sizeof reader.buffer);
+    if (reader.problem != NULL)
+        return reader.problem;
+    if (is_mixed)
+        return "it has several identities or secrets";
+    if (identity[0] == '\0')
+        return "it has no line identity=...";
+    if (strlen(digits) != SECRET_DIGITS || strspn(digits, "0123456789abcdefABCDEF") != SECRET_DIGITS)
+        return "it has no line secret=... with 64 hexadecimal digits";
+    return NULL;
+}
+
 enum walrus_code credential_load(const char *path, struct credential *credential, struct link_key **key,
                                  struct walrus_error *error)
 {
@@ -119,10 +153,13 @@ enum walrus_code credential_load(const char *path, struct credential *credential
     struct credential parsed;
     size_t length = 0;
     enum walrus_code code = link_read_secret_file(path, "credential", file, &length, error);
-    if (code == WALRUS_OK && (sscanf(file, " identity=%160s secret=%65[0-9a-f]", identity, digits) != 2 ||
-                              strlen(digits) != SECRET_DIGITS || !parse_identity(identity, &parsed)))
+    const char *problem = read_fields(file, length, identity, digits);
+    if (problem == NULL && !parse_identity(identity, &parsed))
+        problem = "its identity was changed";
+    if (code == WALRUS_OK && problem != NULL)
         code = service_fail(error, WALRUS_E_INVALID, EINVAL,
-                            "'%s' is not a credential; create one with 'walrus credential create'", path);
+                            "'%s' is not a credential: %s; create one with 'walrus credential create'", path,
+                            problem);
     for (size_t i = 0; code == WALRUS_OK && i < sizeof secret; i++)
         secret[i] = (uint8_t)strtoul((char[]){digits[2 * i], digits[2 * i + 1], '\0'}, NULL, 16);
     if (code == WALRUS_OK && credential != NULL)

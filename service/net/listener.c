@@ -10,6 +10,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/eventfd.h>
@@ -19,6 +20,7 @@
 #include <utlist.h>
 
 #include "service/base/clock.h"
+#include "service/base/say.h"
 #include "service/core/failure.h"
 #include "service/net/address.h"
 
@@ -117,11 +119,15 @@ static void admit(struct listener *listener, int fd)
 static void *accept_all(void *argument)
 {
     struct listener *listener = argument;
-    struct pollfd fds[2] = {{.fd = listener->config.fd, .events = POLLIN}, {.fd = listener->stop_fd, .events = POLLIN}};
+    struct pollfd fds[] = {{.fd = listener->config.fd, .events = POLLIN},
+                           {.fd = listener->config.twin_fd > 0 ? listener->config.twin_fd : -1, .events = POLLIN},
+                           {.fd = listener->stop_fd, .events = POLLIN}};
+    unsigned turn = 0;
     (void)pthread_setname_np(pthread_self(), listener->config.name);
-    while (poll(fds, 2, -1) < 0 || fds[1].revents == 0) {
+    while (poll(fds, 3, -1) < 0 || fds[2].revents == 0) {
         struct sockaddr peer = {0};
-        int fd = accept4(fds[0].fd, &peer, &(socklen_t){sizeof peer}, SOCK_CLOEXEC);
+        turn = fds[1 - turn].revents != 0 ? 1 - turn : turn; /* neither socket starves the other */
+        int fd = accept4(fds[turn].fd, &peer, &(socklen_t){sizeof peer}, SOCK_CLOEXEC);
         if (fd >= 0 && peer.sa_family != AF_UNIX)
             address_tune(fd);
         if (fd >= 0)
@@ -130,6 +136,27 @@ static void *accept_all(void *argument)
             sleep_ms(RETRY_MS);
     }
     return NULL;
+}
+
+int listener_open_twin(int fd, const char *host)
+{
+    char bound[ADDRESS_MAX];
+    char address[ADDRESS_MAX];
+    struct walrus_error error;
+    bool is_loopback = false;
+    int twin_fd = 0;
+    address_of(fd, false, bound);
+    bool is_ipv4 = strncmp(bound, "127.0.0.1:", strlen("127.0.0.1:")) == 0;
+    if ((host != NULL && strcmp(host, "localhost") != 0) || (!is_ipv4 && strncmp(bound, "[::1]:", strlen("[::1]:")) != 0))
+        return 0;
+    (void)snprintf(address, sizeof address, "%s%s", is_ipv4 ? "[::1]" : "127.0.0.1", strrchr(bound, ':'));
+    if (address_listen(address, &twin_fd, &is_loopback, &error) == WALRUS_OK) {
+        (void)fcntl(twin_fd, F_SETFL, O_NONBLOCK);
+        return twin_fd;
+    }
+    if (error.system_errno == EADDRINUSE)
+        say(SAY_WARN, "another program has %s, and may get the clients of localhost; give them %s", address, bound);
+    return 0;
 }
 
 enum walrus_code listener_start(const struct listener_config *config, struct listener **listener,

@@ -11,6 +11,7 @@ typedef void listener_serve(int fd, void *context);
 
 struct listener_config {
     int fd;           /* a listening socket, which stays the caller's */
+    int twin_fd;      /* likewise, from listener_open_twin(); 0: none */
     const char *name; /* of the threads; at most 15 characters */
     unsigned connections_max;
     size_t stack_bytes; /* of a connection's thread; 0: the default */
@@ -19,6 +20,12 @@ struct listener_config {
     void (*refuse)(int fd, void *context);
     void *context;
 };
+
+/*
+ * A client may take "localhost" for 127.0.0.1 or ::1. If `fd` listens on one of them, and `host` is NULL or "localhost",
+ * returns a socket on the same port of the other. Else, and on a machine without that address, returns 0.
+ */
+int listener_open_twin(int fd, const char *host);
 
 enum walrus_code listener_start(const struct listener_config *config, struct listener **listener,
                                 struct walrus_error *error);

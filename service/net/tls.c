@@ -21,6 +21,7 @@
 #include <openssl/sha.h>
 #include <openssl/ssl.h>
 
+#include "service/base/say.h"
 #include "service/core/service.h"
 
 struct link_key {
@@ -147,6 +148,15 @@ static enum walrus_code refuse_file(const char *what, const char *path, struct w
                                     : "it must be in PEM format, without a password, and strong enough for OpenSSL");
 }
 
+/* The server starts all the same, since its other ports work and a client may not check. */
+static void warn_of_dates(const X509 *certificate, const char *path)
+{
+    if (X509_cmp_current_time(X509_get0_notAfter(certificate)) < 0)
+        say(SAY_WARN, "the certificate '%s' has expired, so clients will refuse it; renew it", path);
+    else if (X509_cmp_current_time(X509_get0_notBefore(certificate)) > 0)
+        say(SAY_WARN, "the certificate '%s' is not valid yet, so clients will refuse it; check the clock", path);
+}
+
 enum walrus_code tls_key_load_certificate(const char *chain_path, const char *key_path, struct link_key **key,
                                           struct walrus_error *error)
 {
@@ -176,6 +186,8 @@ enum walrus_code tls_key_load_certificate(const char *chain_path, const char *ke
     else if (stat(key_path, &status) == 0 && (status.st_mode & S_IRWXO) != 0)
         code = service_fail(error, WALRUS_E_PERMISSION, EPERM,
                             "every user has access to the private key '%s'; run chmod 600 on it", key_path);
+    if (code == WALRUS_OK)
+        warn_of_dates(SSL_CTX_get0_certificate(context), chain_path);
     if (code == WALRUS_OK)
         *key = made;
     else

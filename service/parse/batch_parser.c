@@ -450,6 +450,11 @@ static bool take_text(struct batch_parser *parser, const uint8_t **at, const uin
         return false;
     }
     if (stop != NULL) {
+        /* A Windows line end is no part of a key or a header. The form with a length keeps a CR. */
+        if (parser->field_length > 0 && parser->data[parser->data_length - 1] == '\r') {
+            parser->field_length--;
+            parser->data_length--;
+        }
         if (parser->field_kind != 0 && !end_field(parser)) {
             return false;
         }

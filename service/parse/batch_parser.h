@@ -10,7 +10,7 @@
  *   COMMIT NL                              the staged entries are to be appended as one batch
  *   ABORT NL                               drops them
  *
- * @key, @header and @time also have the form with a length, for any bytes.
+ * @key, @header and @time also have the form with a length, for any bytes, such as a CR at the end.
  *
  * Commands may have any letter case, and white space or a # comment around them. Blank lines, comment lines without a
  * TAB, and a byte order mark at the start of a batch are skipped. A CR before NL belongs to the payload of a text

@@ -255,6 +255,7 @@ enum walrus_code text_server_start(const struct text_server_config *config, stru
         return service_fail_memory(error, "start the server");
     made->config = *config;
     const struct listener_config listening = {.fd = config->fd,
+                                              .twin_fd = config->twin_fd,
                                               .name = "walrus-client",
                                               .connections_max = config->connections_max,
                                               .serve = serve,

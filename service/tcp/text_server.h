@@ -11,6 +11,7 @@ struct text_server;
 /* What the pointers refer to must outlive the server. */
 struct text_server_config {
     int fd;
+    int twin_fd; /* see listener.h */
     struct service *service;
     const struct link_key *key; /* NULL: no TLS */
     bool admits_plain;          /* with a key: a client may do without TLS */

@@ -44,7 +44,7 @@ static error_t parse_global(int key, char *argument, struct argp_state *state)
 static const struct argp_option global_options[] = {
     {"data-dir", 'D', "DIR", 0,
      "data directory or mount point of the log, or walrus://HOST:PORT,... (default: $WALRUS_DATA_DIR, or else "
-     "wal_files)",
+     "wal_files; for serve, data)",
      90},
     {"credential", CLI_KEY_CREDENTIAL, "FILE", 0, "credential for a walrus:// log (default: $WALRUS_CREDENTIAL)", 90},
     {"remote-timeout", CLI_KEY_REMOTE_TIMEOUT, "TIME", 0,

@@ -10,6 +10,7 @@
 #include "service/mounted/mounted.h"
 #include "service/parse/words.h"
 #include "service/base/escape.h"
+#include "service/remote/client/mistaken_url.h"
 #include "tools/cli/cli.h"
 #include "tools/cli/location.h"
 #include "tools/cli/log_notes.h"
@@ -121,6 +122,9 @@ enum walrus_code cli_read_options(const struct cli *cli, struct walrus_options *
         options->data_dir = cli->data_dir;
     if (cli->instance_key != NULL)
         options->instance_key = cli->instance_key;
+    if (location.root[0] == '\0' && !client_is_url(options->data_dir) &&
+        mistaken_url_check(options->data_dir, error) != WALRUS_OK)
+        return error->code;
     if (cli->only_reads)
         options->access = cli->may_configure ? WALRUS_READ_UNTIL_CHANGED : WALRUS_READ_ONLY;
     if (cli->only_reads)
@@ -194,6 +198,7 @@ enum walrus_code cli_connect(const struct walrus_options *options, bool only_ser
         return service_open_mounted(location.root, log, error);
     if (client_is_url(options->data_dir))
         return remote_log_open(options, cli_stop_signal, log, error);
+    log_watch_format(options);
     return only_served ? service_open_served(options, log, error) : service_open(options, log, error);
 }
 

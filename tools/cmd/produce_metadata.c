@@ -4,6 +4,7 @@
 
 #include "service/base/clock.h"
 #include "service/core/failure.h"
+#include "service/parse/words.h"
 
 static void add_header(struct produce_metadata *metadata, const char *argument, struct argp_state *state)
 {
@@ -109,7 +110,10 @@ static struct walrus_slice take_key(const struct produce_metadata *metadata, str
     size_t length = (size_t)(separator - start);
 
     *entry = (struct walrus_slice){separator + 1, entry->length - length - 1};
-    return (struct walrus_slice){start, length};
+    /* Each of several files that are concatenated may start with a byte order mark. */
+    size_t mark = word_bom_length(start, length);
+
+    return (struct walrus_slice){start + mark, length - mark};
 }
 
 static struct walrus_field due_header(const struct produce_metadata *metadata)

@@ -82,13 +82,13 @@ static void print_nodes(const json_t *status)
     const json_t *nodes = json_object_get(status, "nodes");
     int address_width = width_of(nodes, "address", "ADDRESS");
     int zone_width = width_of(nodes, "zone", "ZONE");
-    out_printf(&std_out, "\n%-5s %-*s  %-*s  %-8s %6s %5s %6s %6s  %s\n", "NODE", address_width, "ADDRESS", zone_width,
+    out_printf(&std_out, "\n%-4s %-*s  %-*s  %-8s %6s %5s %6s %6s  %s\n", "NODE", address_width, "ADDRESS", zone_width,
                "ZONE", "DUTY", "SHARDS", "LEADS", "BYTES", "FREE", "CLIENTS");
     for (size_t i = 0; i < json_array_size(nodes); i++) {
         const json_t *node = json_array_get(nodes, i);
         char bytes[NUMBER_TEXT_MAX];
         char free_bytes[NUMBER_TEXT_MAX];
-        out_printf(&std_out, "%-5lld %-*s  %-*s  %-8s ", number_of(node, "id"), address_width, text_of(node, "address"),
+        out_printf(&std_out, "%-4lld %-*s  %-*s  %-8s ", number_of(node, "id"), address_width, text_of(node, "address"),
                    zone_width, text_of(node, "zone"), text_of(node, "duty"));
         if (!node_answers(node)) {
             out_printf(&std_out, "%s\n", json_object_get(node, "shards") != NULL ? "starting" : "unreachable");
@@ -279,12 +279,11 @@ static void print_advice(const json_t *status)
         out_printf(&std_out, "\nIf a majority is lost for good or has lost its files, run 'walrus cluster recover'.\n");
 }
 
-/* The list of topics may be long, so it comes first and what matters stays on the screen. */
 void print_sharded_status(const json_t *status)
 {
     print_heading(status);
-    print_topics(status);
     print_nodes(status);
     print_shards(status);
+    print_topics(status);
     print_advice(status);
 }

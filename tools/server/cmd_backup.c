@@ -8,6 +8,7 @@
 
 #include "service/remote/client/client.h"
 #include "service/core/backup.h"
+#include "service/remote/client/mistaken_url.h"
 #include "tools/cli/output.h"
 #include "tools/cli/progress.h"
 #include "tools/server/backup_shards.h"
@@ -113,6 +114,11 @@ static int check_destination(const struct backup *backup)
     const char *destination = backup->cli->arguments[0];
     char mounted[PATH_MAX];
     const char *problem = NULL;
+    if (mistaken_url_check(destination, NULL) != WALRUS_OK)
+        return cli_error(backup->cli, CLI_USAGE,
+                         "cannot back up to '%s': it looks like an address; give a server as -D walrus://HOST:PORT, "
+                         "and a directory of that name as ./%s",
+                         destination, destination);
     if (cli_is_in_mount(destination, mounted))
         problem = "it is inside a walrus mount, where every file is a topic";
     else if (is_inside_log(destination, &backup->options))

@@ -222,6 +222,8 @@ static int run_upgrade(struct cli *cli, int argc, char **argv)
 {
     json_t *levels = NULL;
     cli_parse(cli, argc, argv, NULL);
+    if (cli->argument_count > 0)
+        cli->data_dir = cli->arguments[0];
     int status = cluster_ask(cli, CLUSTER_UPGRADE_REQUEST, "", &levels);
     if (status == CLI_OK && cli->json)
         out_json(&std_out, json_incref(levels));
@@ -240,6 +242,8 @@ static int run_upgrade(struct cli *cli, int argc, char **argv)
 const struct command cmd_cluster_upgrade = {
     .name = "cluster upgrade",
     .summary = "turn on the features that all nodes support",
+    .arguments = "[DIR]",
+    .arguments_max = 1,
     .doc = "Raises the feature level of the cluster to the newest that all nodes support. Run it after every node "
            "was restarted with the new version. It fails while a node supports no higher level or does not answer. "
            "Shards follow by themselves, and the command waits for those that have a leader. The level cannot "

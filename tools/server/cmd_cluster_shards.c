@@ -104,6 +104,8 @@ static int run_balance(struct cli *cli, int argc, char **argv)
     struct arguments arguments = {0};
     json_t *status = NULL;
     cli_parse(cli, argc, argv, &arguments);
+    if (cli->argument_count > 0)
+        cli->data_dir = cli->arguments[0];
     int code = cluster_ask(cli, CLUSTER_STATUS_REQUEST, CLUSTER_NODES_ONLY, &status);
     bool has_shards = json_object_get(status, "shards") != NULL;
     if (code == CLI_OK && has_shards && arguments.waits)
@@ -121,6 +123,8 @@ static int run_balance(struct cli *cli, int argc, char **argv)
 const struct command cmd_cluster_balance = {
     .name = "cluster balance",
     .summary = "say whether shards are still moving, or wait for the end",
+    .arguments = "[DIR]",
+    .arguments_max = 1,
     .options = (const struct argp_option[]){{"wait", KEY_WAIT, NULL, 0, "wait until nothing is left to move", 0},
                                             TIMEOUT_OPTION,
                                             {0}},

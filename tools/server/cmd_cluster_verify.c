@@ -248,6 +248,8 @@ static int run_verify(struct cli *cli, int argc, char **argv)
 {
     json_t *status = NULL;
     cli_parse(cli, argc, argv, NULL);
+    if (cli->argument_count > 0)
+        cli->data_dir = cli->arguments[0];
     int code = cluster_ask(cli, CLUSTER_STATUS_REQUEST, CLUSTER_NODES_ONLY, &status);
     const json_t *shards = json_object_get(status, "shards");
     if (code == CLI_OK)
@@ -263,6 +265,8 @@ static int run_verify(struct cli *cli, int argc, char **argv)
 const struct command cmd_cluster_verify = {
     .name = "cluster verify",
     .summary = "check every node's files, compare the nodes and wait for repairs",
+    .arguments = "[DIR]",
+    .arguments_max = 1,
     .doc = "Makes every node read all its entries and files at full speed, and then compares the digests of their "
            "state. A node that finds damage repairs itself from its peers, and the command waits for that. It prints "
            "one result for each node. In a cluster with shards, it checks the directory and then each shard.\v"

@@ -190,6 +190,9 @@ static int run_revoke(struct cli *cli, int argc, char **argv)
         status = cluster_ask(cli, GATEWAY_REVOKE_REQUEST, name, NULL);
     if (status == CLI_OK && !cli->json)
         out_printf(&std_out, "revoked every credential named '%s'\n", name);
+    if (status == CLI_OK && !cli->json)
+        cli_note(cli, "servers keep no list of credentials, so a misspelt name is accepted too; compare it with "
+                      "`walrus credential show FILE`");
     return status;
 }
 

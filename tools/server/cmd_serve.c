@@ -12,7 +12,7 @@
 #include "tools/server/commands.h"
 
 /* The flags from KEY_PASSED on go to the daemon, which checks them, as options of the same name. */
-enum { KEY_MOUNT = CLI_KEY_PRIVATE, KEY_LOG_FILE, KEY_PASSED, KEY_NODE_ID = KEY_PASSED };
+enum { KEY_MOUNT = CLI_KEY_PRIVATE, KEY_LOG_FILE, KEY_BACKGROUND, KEY_PASSED, KEY_NODE_ID = KEY_PASSED };
 
 static const struct argp_option serve_options[] = {
     {NULL, 0, NULL, 0, "Clients:", 1},
@@ -58,6 +58,7 @@ static const struct argp_option serve_options[] = {
     {"kafka-partitions", KEY_PASSED + 35, "N", 0, "partitions of a topic that a client creates on demand (default: 1)",
      0},
     {NULL, 0, NULL, 0, "Daemon:", 5},
+    {"background", KEY_BACKGROUND, NULL, 0, "return once the server is ready, and print its process id", 0},
     {"log-file", KEY_LOG_FILE, "FILE", 0, "append messages to FILE instead of standard error; SIGHUP reopens it", 0},
     {"options", 'o', "OPTION[,OPTION...]", 0, "options of the daemon; `walrusfs --help` lists them", 0},
     {0},
@@ -68,6 +69,7 @@ struct serve {
     const char *mount;
     const char *log_file;
     const char *node_id;
+    bool in_background;
 };
 
 static void pass_option(struct buffer *options, const char *name, const char *value)
@@ -91,6 +93,8 @@ static error_t parse(int key, char *argument, struct argp_state *state)
         serve->mount = argument;
     else if (key == KEY_LOG_FILE)
         serve->log_file = argument;
+    else if (key == KEY_BACKGROUND)
+        serve->in_background = true;
     else if (key == 'o')
         buffer_printf(&serve->options, ",%s", argument);
     else
@@ -115,15 +119,18 @@ static const char *choose_directory(const struct cli *cli, const struct serve *s
     return path;
 }
 
-static int redirect_messages(const struct cli *cli, const char *path, struct buffer *options)
+/* A server that goes into the background takes the file once it is ready, so that its caller sees a failure. */
+static int redirect_messages(const struct cli *cli, struct serve *serve)
 {
+    const char *path = serve->log_file;
     char directory[PATH_MAX] = "";
     char absolute[2 * PATH_MAX];
     int fd = open(path, O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, 0640);
-    if (fd < 0 || dup2(fd, STDERR_FILENO) < 0 || (path[0] != '/' && getcwd(directory, sizeof directory) == NULL))
+    if (fd < 0 || (!serve->in_background && dup2(fd, STDERR_FILENO) < 0) ||
+        (path[0] != '/' && getcwd(directory, sizeof directory) == NULL))
         return cli_error(cli, CLI_IO, "cannot open the log file '%s': %s", path, strerror(errno));
     (void)snprintf(absolute, sizeof absolute, "%s%s%s", directory, path[0] != '/' ? "/" : "", path);
-    pass_option(options, "log_file", absolute);
+    pass_option(&serve->options, "log_file", absolute);
     return CLI_OK;
 }
 
@@ -131,8 +138,12 @@ static int run_daemon(const struct cli *cli, const struct serve *serve)
 {
     char program[PATH_MAX];
     char directory[PATH_MAX];
-    const char *arguments[10] = {"walrusfs", "-f", "-o", serve->options.chars};
-    size_t count = 4;
+    const char *arguments[10] = {"walrusfs"};
+    size_t count = 1;
+    if (!serve->in_background)
+        arguments[count++] = "-f";
+    arguments[count++] = "-o";
+    arguments[count++] = serve->options.chars;
     if (serve->mount == NULL)
         arguments[count++] = "--no-mount";
     arguments[count++] = "--";
@@ -150,7 +161,7 @@ static int run_serve(struct cli *cli, int argc, char **argv)
     cli_parse(cli, argc, argv, &serve);
     if (cli->instance_key != NULL)
         pass_option(&serve.options, "key", cli->instance_key);
-    int status = serve.log_file != NULL ? redirect_messages(cli, serve.log_file, &serve.options) : CLI_OK;
+    int status = serve.log_file != NULL ? redirect_messages(cli, &serve) : CLI_OK;
     buffer_append(&serve.options, "", 1);
     if (status == CLI_OK && serve.options.failed)
         status = cli_error(cli, CLI_UNAVAILABLE, "out of memory");
@@ -164,9 +175,11 @@ const struct command cmd_serve = {
     .name = "serve",
     .summary = "serve a log over TCP, alone or as a cluster node",
     .parse = parse,
-    .doc = "Serves a log with the TCP protocol of Distributed Walrus, in the foreground, until SIGTERM or SIGINT. With "
+    .doc = "Serves a log to remote mounts, commands, walrus-cli and Kafka clients, until SIGTERM or SIGINT. With "
            "--node-id the log is replicated: the first start founds a cluster, or joins one with --join, and later "
-           "starts resume. The default data directory is ./data, or ./data/node_ID for a new node.\v"
+           "starts resume. Without -D and WALRUS_DATA_DIR, the log is in ./data, or in ./data/node_ID for a new node.\v"
+           "The client port is always open, and also speaks the TCP protocol of Distributed Walrus. With --background, "
+           "later messages go to --log-file, or else to the system log.\n\n"
            "WALRUS_MAX_SEGMENT_ENTRIES sets the size of a topic segment when the cluster is founded (default: "
            "1000000). WALRUS_MONITOR_CHECK_MS sets how often the leader applies retention (default: 10000). RUST_LOG "
            "sets the level of messages: error, warn, info or debug.",

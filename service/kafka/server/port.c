@@ -51,6 +51,7 @@ enum walrus_code kafka_port_start(const struct kafka_port_config *config, struct
     time_indexes_init(&made->shared.times, &time_limits);
     sem_init(&made->shared.decoders, 0, DECODERS);
     const struct listener_config listening = {.fd = config->fd,
+                                              .twin_fd = config->twin_fd,
                                               .name = "walrus-kafka",
                                               .connections_max = config->connections_max,
                                               .stack_bytes = STACK_BYTES,

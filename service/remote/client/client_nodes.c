@@ -4,6 +4,7 @@
 #include <stdio.h>
 
 #include "service/core/rows.h"
+#include "service/parse/words.h"
 
 bool client_is_url(const char *text)
 {
@@ -26,7 +27,9 @@ enum walrus_code client_nodes_parse(struct client_nodes *nodes, const char *url,
     nodes->count = nodes->next = 0;
     for (const char *at = is_valid ? url + strlen(CLIENT_SCHEME) : url; is_valid; at++) {
         size_t length = strcspn(at, ",/");
-        (void)snprintf(address, sizeof address, "%.*s", (int)length, at);
+        size_t kept = length;
+        const char *start = word_trim(at, &kept);
+        (void)snprintf(address, sizeof address, "%.*s", (int)kept, start);
         is_valid = length < ADDRESS_MAX && address_check(address, NULL) == WALRUS_OK;
         if (nodes->count == CLIENT_NODES_MAX / 2)
             return service_fail(error, WALRUS_E_INVALID, EINVAL, "give at most %u addresses; the others are learned",

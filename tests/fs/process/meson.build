@@ -43,6 +43,10 @@ foreach name : ['log_file', 'refusals', 'settings', 'successor_names']
   test('mount ' + name, python, args: ['-B', files(name + '.py')], env: fs_environment, depends: [walrusfs, walrus_tool],
     suite: 'asan', timeout: 180)
 endforeach
+if have_cluster and have_kafka
+  test('mount first_steps', python, args: ['-B', files('first_steps.py')], env: fs_environment, depends: [walrusfs, walrus_tool],
+    suite: 'fs', timeout: 180)
+endif
 if microhttpd.found()
   test('mount metrics over HTTP', python, args: ['-B', files('metrics_http.py')], env: fs_environment, depends: [walrusfs, walrus_tool],
     suite: 'asan', timeout: 180)

@@ -1,0 +1,32 @@
+#include "service/host/log_features.h"
+
+#include <endian.h>
+#include <fcntl.h>
+#include <stddef.h>
+#include <unistd.h>
+
+/* See docs/internals/format.md. */
+#define FEATURES_OFFSET 16
+#define FEATURE_METADATA 0x8U
+#define FEATURE_PARTITIONS 0x10U
+#define LOCKED_OUT ", so its format has changed: versions before 0.2.2 cannot open it"
+
+uint32_t log_features_read(int directory_fd, const char *path)
+{
+    uint32_t features = 0;
+    int fd = openat(directory_fd, path, O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK);
+    if (fd < 0)
+        return 0;
+    ssize_t got = pread(fd, &features, sizeof features, FEATURES_OFFSET);
+    close(fd);
+    return got == sizeof features ? le32toh(features) : 0;
+}
+
+const char *log_features_change(uint32_t before, uint32_t after)
+{
+    if (before == 0 || (before & (FEATURE_METADATA | FEATURE_PARTITIONS)) != 0)
+        return NULL;
+    if ((after & FEATURE_METADATA) != 0)
+        return "the log now has an entry with a key or headers, as every dead letter has" LOCKED_OUT;
+    return (after & FEATURE_PARTITIONS) != 0 ? "the log now has a partitioned topic" LOCKED_OUT : NULL;
+}

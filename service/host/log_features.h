@@ -1,0 +1,13 @@
+/* log_features.h - notices that a log has begun to use a feature for which older versions refuse it. */
+#ifndef WALRUS_SERVICE_LOG_FEATURES_H
+#define WALRUS_SERVICE_LOG_FEATURES_H
+
+#include <stdint.h>
+
+/* The incompatible features in the header of the catalog at `path`, as for openat(). 0 if it cannot be read. */
+uint32_t log_features_read(int directory_fd, const char *path);
+
+/* A constant sentence if `after` locks out a version that `before` did not. NULL otherwise, and if `before` is 0. */
+const char *log_features_change(uint32_t before, uint32_t after);
+
+#endif
