@@ -57,7 +57,8 @@ static int open_port(const char *what, const char *flag, const char *address, in
 {
     struct walrus_error error;
     if (address_listen(address, fd, is_loopback, &error) != WALRUS_OK) {
-        report("%s; choose another address for the %s port with --%s-port or --%s-host", error.message, what, flag, flag);
+        report("%s; choose another address for the %s port with --%s-port or --%s-host", error.message, what, flag,
+               flag);
         return EX_UNAVAILABLE;
     }
     if (*is_loopback || network.key != NULL || network.settings.insecure)

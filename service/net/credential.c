@@ -158,8 +158,7 @@ enum walrus_code credential_load(const char *path, struct credential *credential
         problem = "its identity was changed";
     if (code == WALRUS_OK && problem != NULL)
         code = service_fail(error, WALRUS_E_INVALID, EINVAL,
-                            "'%s' is not a credential: %s; create one with 'walrus credential create'", path,
-                            problem);
+                            "'%s' is not a credential: %s; create one with 'walrus credential create'", path, problem);
     for (size_t i = 0; code == WALRUS_OK && i < sizeof secret; i++)
         secret[i] = (uint8_t)strtoul((char[]){digits[2 * i], digits[2 * i + 1], '\0'}, NULL, 16);
     if (code == WALRUS_OK && credential != NULL)

@@ -147,7 +147,8 @@ int listener_open_twin(int fd, const char *host)
     int twin_fd = 0;
     address_of(fd, false, bound);
     bool is_ipv4 = strncmp(bound, "127.0.0.1:", strlen("127.0.0.1:")) == 0;
-    if ((host != NULL && strcmp(host, "localhost") != 0) || (!is_ipv4 && strncmp(bound, "[::1]:", strlen("[::1]:")) != 0))
+    if ((host != NULL && strcmp(host, "localhost") != 0) ||
+        (!is_ipv4 && strncmp(bound, "[::1]:", strlen("[::1]:")) != 0))
         return 0;
     (void)snprintf(address, sizeof address, "%s%s", is_ipv4 ? "[::1]" : "127.0.0.1", strrchr(bound, ':'));
     if (address_listen(address, &twin_fd, &is_loopback, &error) == WALRUS_OK) {

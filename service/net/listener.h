@@ -22,8 +22,8 @@ struct listener_config {
 };
 
 /*
- * A client may take "localhost" for 127.0.0.1 or ::1. If `fd` listens on one of them, and `host` is NULL or "localhost",
- * returns a socket on the same port of the other. Else, and on a machine without that address, returns 0.
+ * A client may take "localhost" for 127.0.0.1 or ::1. If `fd` listens on one of them, and `host` is NULL or
+ * "localhost", returns a socket on the same port of the other. Else, and on a machine without that address, returns 0.
  */
 int listener_open_twin(int fd, const char *host);
 

@@ -511,6 +511,9 @@ static int produce_all(struct produce *produce)
     for (unsigned i = 1; status == CLI_OK && i < produce->cli->argument_count; i++)
         status = produce_file(produce, produce->cli->arguments[i]);
     progress_end(&produce->progress);
+    if (produce->metadata.has_odd_key)
+        cli_note(produce->cli, "some keys have quotes or spaces around them, which count as part of the key; remove "
+                               "them from the input if that is not meant");
     int synced = make_durable(produce);
     return status == CLI_OK ? synced : status;
 }

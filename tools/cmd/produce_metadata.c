@@ -116,6 +116,13 @@ static struct walrus_slice take_key(const struct produce_metadata *metadata, str
     return (struct walrus_slice){start + mark, length - mark};
 }
 
+static bool is_odd_key(struct walrus_slice key)
+{
+    const char *text = key.data;
+
+    return key.length > 0 && (text[0] == ' ' || text[0] == '"' || text[key.length - 1] == ' ');
+}
+
 static struct walrus_field due_header(const struct produce_metadata *metadata)
 {
     return (struct walrus_field){.kind = WALRUS_FIELD_HEADER,
@@ -132,6 +139,8 @@ enum walrus_code produce_metadata_add(struct produce_metadata *metadata, size_t 
     size_t length = metadata->header_bytes;
     enum walrus_code code = WALRUS_OK;
 
+    if (key.value.data != metadata->key && is_odd_key(key.value))
+        metadata->has_odd_key = true;
     if (index == 0)
         buffer_clear(&metadata->bytes);
     /* The input may last for days, so the delay starts anew with each batch. */

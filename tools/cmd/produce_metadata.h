@@ -25,6 +25,7 @@ struct produce_metadata {
     const char *key;
     bool has_separator;
     char separator;
+    bool has_odd_key; /* a key of the input began or ended with a space or a quote */
     bool has_time;
     uint64_t time_ns;
     bool empty_is_null;

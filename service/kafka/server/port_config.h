@@ -11,7 +11,7 @@
 struct kafka_port_config {
     struct kafka_site site;
     int fd;                             /* a listening socket, which stays the caller's; -1: none */
-    int twin_fd; /* see listener.h */
+    int twin_fd;                        /* see listener.h */
     uint64_t cluster_id;                /* the same on all nodes, and after a restart */
     const struct link_key *certificate; /* NULL: no TLS */
     const struct link_key *cluster_key; /* NULL: no logins */

@@ -28,7 +28,7 @@ class FirstSteps(rig.MountTest):
         except OSError:
             self.skipTest("no IPv6")
         for host in "127.0.0.1", "::1":
-            for port, request in (client, b"\7\0\0\0METRICS"), (kafka, bytes.fromhex("0000000a 0012 0000 00000001 ffff")):
+            for port, request in (client, b"\7\0\0\0METRICS"), (kafka, bytes.fromhex("0000000a0012000000000001ffff")):
                 with socket.create_connection((host, port), 90) as connection:
                     connection.sendall(request)
                     self.assertTrue(connection.recv(4))
@@ -47,6 +47,7 @@ class FirstSteps(rig.MountTest):
         done = self.tool("batch", given=b"@key\tann\r\nt\t2\r\n@key =2\nb\r\nt\t3\nCOMMIT\r\n")
         self.assertNotIn(b"0.2.2", done.stderr)
         self.assertEqual(self.tool("cat", "-f", "%k=%s;", "t").stdout, b"ann=1\r;ann=2\r;b\r=3;")
+        self.assertIn(b"quotes", self.tool("produce", "--key-separator=,", "t", given=b'"ann",1\n').stderr)
 
     def test_a_credential_as_an_editor_saves_it(self):
         self.tool("cluster", "key", "key")
