@@ -26,10 +26,9 @@
 static void bytes_at_random_are_read_safely(void **state)
 {
     (void)state;
-    static const struct row_type *const tables[] = {
-        &row_error,   &row_log_info,    &row_topic_info, &row_settings,
-        &row_node,    &row_consistency, &row_group, &row_cursor,
-        &row_receipt, &row_limits};
+    static const struct row_type *const tables[] = {&row_error,   &row_log_info,    &row_topic_info, &row_settings,
+                                                    &row_node,    &row_consistency, &row_group,      &row_cursor,
+                                                    &row_receipt, &row_limits};
     struct random_source seed = rig_seed();
     for (unsigned round = 0; round < 20000; round++) {
         size_t length = random_below(&seed, 200);
@@ -61,8 +60,8 @@ static void bytes_at_random_are_read_safely(void **state)
 /* ---- fuzzing ----------------------------------------------------------------------------------------------------- */
 
 /* What each call takes: h a topic, k a cursor, n a number, t a text, f a number of flags, s settings, c a consistency
- * behind its flag, l limits, e entries with their lengths, E with their topics too, p payload, T a text behind its flag,
- * o any operation with its fields. */
+ * behind its flag, l limits, e entries with their lengths, E with their topics too, p payload, T a text behind its
+ * flag, o any operation with its fields. */
 static const char *const shapes[CONTROL_CALL_END] = {
     [CONTROL_HELLO] = "n",
     [CONTROL_LOG_INFO] = "",
@@ -174,9 +173,10 @@ static void put_any(struct buffer *body, struct random_source *seed, char kind);
 
 static void put_any_operation(struct buffer *body, struct random_source *seed)
 {
-    static const char *const field_shapes[32] = {"h", "k", "t", "t", "n", "f", "n", "n", "f", "nn", "l", "l", "s", "s",
-                                                 "fft", "l", "f", "f", "nff", "",
-                                                 [25] = "n", [26] = "m", [27] = "t", [28] = "e", [29] = "E"};
+    static const char *const field_shapes[32] = {
+        "h",   "k", "t",          "t",        "n",        "f",        "n",        "n",       "f",
+        "nn",  "l", "l",          "s",        "s",        "fft",      "l",        "f",       "f",
+        "nff", "",  [24] = "nnt", [25] = "n", [26] = "m", [27] = "t", [28] = "e", [29] = "E"};
     uint64_t number = random_below(seed, 2) * READ_OPERATION(0) + random_below(seed, MUTATION_KIND_END + 1);
     uint64_t fields = operation_of(number)->fields & (random_below(seed, 4) == 0 ? random_next(seed) : UINT64_MAX);
     if (random_below(seed, 2) == 0) {
