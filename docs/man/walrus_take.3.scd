@@ -2,7 +2,8 @@ walrus_take(3)
 
 # NAME
 
-walrus\_cursor\_take, walrus\_cursor\_acknowledge, walrus\_cursor\_give\_back, walrus\_cursor\_take\_jobs,
+walrus\_cursor\_take, walrus\_cursor\_acknowledge, walrus\_cursor\_acknowledge\_start,
+walrus\_cursor\_give\_back, walrus\_cursor\_take\_jobs,
 walrus\_cursor\_deliveries, walrus\_cursor\_reject, walrus\_cursor\_release, walrus\_cursor\_dead\_letter,
 walrus\_cursor\_claim, walrus\_cursor\_find\_run, walrus\_cursor\_delay, walrus\_cursor\_extend,
 walrus\_group\_set\_backoff, walrus\_group\_get\_backoff, walrus\_backoff\_delay\_ms, walrus\_group\_set\_ordered, walrus\_group\_get\_ordered,
