@@ -271,6 +271,7 @@ static void work(struct run *run, uint64_t calls, void (*call)(struct run *run))
         call(run);
     }
     /* Just before the end, no later sync can hide a missing one. */
+    run->call = "acknowledge_newest";
     for (unsigned i = 0; calls > 0 && i < 3; i++)
         acknowledge_newest(run);
     end(run);

@@ -38,13 +38,20 @@ static bool is_synced(const struct walrus_cursor *handle)
 
 /* ---- a round ---- */
 
+/* Whether the slot lags behind entries that no round has finished, such as those of an at-least-once handle. */
+static bool has_other_lag_locked(const struct group_cursor *cursor)
+{
+    uint64_t expected = max_u64(atomic_load(&cursor->durable_sequence), cursor->checkpoint.due_place.sequence);
+    return group_cursor_low_locked(cursor).sequence > expected;
+}
+
 /* The entries must be one range, so that one set of terms can restore them. */
 static bool can_share_locked(const struct group_cursor *cursor, const struct queued_ack *ack)
 {
     const struct outstanding_range *range = outstanding_from(&cursor->claims.outstanding, ack->first);
     bool has_unsaved = cursor->queue.unsaved_end > atomic_load(&cursor->durable_sequence);
-    return is_synced(ack->handle) && !has_unsaved && range && range->first <= ack->first &&
-           ack->count <= range->end - ack->first;
+    return is_synced(ack->handle) && !has_unsaved && !has_other_lag_locked(cursor) && range &&
+           range->first <= ack->first && ack->count <= range->end - ack->first;
 }
 
 /* Passes the entries from the handle to the round. False: the acknowledgement has failed. */

@@ -324,6 +324,22 @@ static void the_slot_follows_a_round_that_wrote_records(void **state)
     close_crew(&crew);
 }
 
+static void a_lone_acknowledgement_leaves_the_slot_no_lag(void **state)
+{
+    const struct walrus_consistency lax = at_least_once(1000);
+    struct temp_log *temp = *state;
+    struct jobs jobs = open_jobs(temp, JOBS);
+    struct walrus_cursor *other = open_cursor(jobs.topic, &lax);
+    take_expect(other, 4, 0, 0, 4);
+    acknowledge(other, 0, 3);
+    take_expect(jobs.cursor, 1, 0, 4, 1);
+    assert_int_equal(durable(jobs.topic), 0);
+    acknowledge(jobs.cursor, 4, 1);
+    assert_int_equal(durable(jobs.topic), 3);
+    close_cursor(other);
+    close_jobs(temp, jobs);
+}
+
 static bool is_slot_settled(struct group_cursor *cursor)
 {
     pthread_mutex_lock(&cursor->lock);
@@ -404,6 +420,7 @@ int main(void)
         LOG_TEST(a_job_keeps_its_backoff_through_a_failed_round),
         LOG_TEST(a_round_succeeds_on_a_full_disk),
         LOG_TEST(the_slot_follows_a_round_that_wrote_records),
+        LOG_TEST(a_lone_acknowledgement_leaves_the_slot_no_lag),
         LOG_TEST(the_slot_does_not_follow_a_round_after_a_move_back),
         LOG_TEST(the_slot_does_not_pass_an_entry_that_a_reader_gave_back),
         LOG_TEST(a_take_at_hand_does_no_io),
