@@ -93,7 +93,7 @@ class Clients(Case):
             producer.produce("p", value, key, partition, timestamp=time_ms, headers=[("a", key), ("a", None)])
         self.assertEqual(producer.flush(PATIENCE), 0)
         producer.produce("p", b"v", bytes(70000), on_delivery=lambda error, _: failures.append(error.code()))
-        self.assertEqual((producer.flush(PATIENCE), failures), (0, [confluent_kafka.KafkaError.MSG_SIZE_TOO_LARGE]))
+        self.assertEqual((producer.flush(PATIENCE), failures), (0, [confluent_kafka.KafkaError.INVALID_RECORD]))
         consumer = confluent_kafka.Consumer({**settings, "group.id": "g", "auto.offset.reset": "earliest"})
         consumer.subscribe(["p"])
         found = read_all(consumer, len(sent))
