@@ -1,7 +1,23 @@
-# The commands of the pages, and how many lines of each at least say what they print.
-foreach page, count : {'README': 4, 'docs/cookbook': 20, 'docs/consuming': 12, 'docs/metadata': 4, 'docs/partitions': 8, 'docs/undo': 6, 'docs/backup': 2, 'docs/mount': 18, 'docs/command-line': 12, 'docs/running': 2, 'docs/durability': 4}
-  test('mount page ' + page, python, args: [files('pages.py', '../../' + page + '.md'), count.to_string()], env: soak_environment,
-    depends: [walrusfs, walrus_tool], suite: 'long', timeout: 200)
+# The pages whose examples run, and how many lines of each at least say what they print.
+example_pages = {
+  'README': 4,
+  'docs/backup': 2,
+  'docs/command-line': 12,
+  'docs/consuming': 12,
+  'docs/cookbook': 20,
+  'docs/durability': 4,
+  'docs/metadata': 4,
+  'docs/mount': 18,
+  'docs/partitions': 8,
+  'docs/recovery': 2,
+  'docs/running': 2,
+  'docs/undo': 6,
+}
+page_environment = {'WALRUS': walrus_tool.full_path(), 'WALRUSFS': walrusfs.full_path(), 'WALRUS_CLI': walrus_cli.full_path()}
+page_flags = have_cluster and have_kafka and microhttpd.found() ? [] : ['--no-servers']
+foreach page, count : example_pages
+  test('mount page ' + page, python, args: [files('pages.py', '../../' + page + '.md'), count.to_string(), page_flags],
+    env: page_environment, depends: [walrusfs, walrus_tool, walrus_cli], suite: 'long', timeout: 300)
 endforeach
 test('mount quickstart', bash, args: files('quickstart.sh'), env: fs_environment, depends: [walrusfs, walrus_tool], suite: 'long')
 test('mount demo', bash, args: ['-c', 'mkdir -p "$1" && ln -sf "$WALRUSFS" "$WALRUS" "$1" && PATH=$1:$PATH exec python3 "$2" --check', 'demo',

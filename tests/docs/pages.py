@@ -1,18 +1,34 @@
 #!/usr/bin/env python3
-"""Runs the commands of a page of the docs, each block in an empty directory; what a line says that it prints is compared.
+"""Runs the shell examples of a page, each in an empty directory, and compares what a line says that it prints.
 
-pages.py PAGE COUNT      at least COUNT lines must say what they print. WALRUS and WALRUSFS are the programs. Exit code 77 without
-                         /dev/fuse or a program that the page needs.
+pages.py PAGE COUNT [--no-servers]
+
+At least COUNT lines must say what they print. WALRUS, WALRUSFS and WALRUS_CLI are the programs. The page gets a
+network namespace of its own, so its examples can use fixed ports. Without one, or with --no-servers, the examples that
+open a port are left out. The exit code is then 77, as it is without /dev/fuse or a program that the page needs.
 """
+import contextlib
+import ctypes
+import fcntl
 import os
 import pathlib
 import re
 import shutil
+import signal
+import socket
 import stat
+import struct
 import subprocess
 import sys
 import tempfile
 import time
+
+sys.dont_write_bytecode = True
+from blocks import blocks_of
+
+CLONE_NEWNET, SIOCSIFFLAGS, IFF_UP = 0x40000000, 0x8914, 1
+OPENS_A_PORT = re.compile(r"walrus serve|cluster up|metrics=")
+TOOLS = ("jq", "rsync", "xfs_io", "fusermount3", "kcat", "openssl", "curl")
 
 # What the page reads and no test machine has.
 JOURNALCTL = """#!/bin/sh
@@ -24,13 +40,13 @@ ACCESS_LOG = """1.2.3.4 - - [24/Nov/2026:12:00:00 +0000] "GET / HTTP/1.1" 200 51
 """
 
 
-def blocks(page):
-    for name, block in re.findall(r"^#+ ([^\n]+)$|^```sh\n(.*?)^```$|^```.*?^```$", page, re.M | re.S):
-        if name:
-            heading, number = name, 0
-        elif block:
-            number += 1
-            yield f"{heading} ({number})", block
+def enter_private_network():
+    """Takes no mount namespace, because its copies of other tests' mounts would keep their daemons running."""
+    if ctypes.CDLL(None).unshare(CLONE_NEWNET) != 0:
+        return False
+    with socket.socket() as any_socket:
+        fcntl.ioctl(any_socket, SIOCSIFFLAGS, struct.pack("16sH22x", b"lo", IFF_UP))
+    return True
 
 
 def script_of(block, bin_dir):
@@ -49,11 +65,11 @@ def script_of(block, bin_dir):
 
 def still_running(folder):
     """Programs that the block started and that run yet: they have the environment that it was given."""
-    mark, found = f"TMPDIR={folder}".encode(), []
+    mark, found = f"TMPDIR={folder}".encode(), {}
     for process in pathlib.Path("/proc").glob("[0-9]*"):
         try:
             if mark in (process / "environ").read_bytes().split(b"\0"):
-                found.append((process / "comm").read_text().strip())
+                found[int(process.name)] = (process / "comm").read_text().strip()
         except OSError:
             pass
     return found
@@ -65,6 +81,22 @@ def wait_for_daemons(folder):
     while (left := still_running(folder)) and time.monotonic() < until:
         time.sleep(0.02)
     return left
+
+
+def mounts_below(folder):
+    places = (line.split()[4] for line in pathlib.Path("/proc/self/mountinfo").read_text(errors="replace").splitlines())
+    return [place for place in places if place.startswith(f"{os.path.realpath(folder)}/")]
+
+
+def clean_up(folder):
+    """Ends what a failed example has left. A keeper can start another daemon meanwhile."""
+    while running := still_running(folder):
+        for pid in running:
+            with contextlib.suppress(ProcessLookupError):
+                os.kill(pid, signal.SIGKILL)
+        time.sleep(0.02)
+    for place in mounts_below(folder):
+        subprocess.run(["fusermount3", "-u", "-z", "-q", place])
 
 
 def run(name, block, programs):
@@ -79,31 +111,42 @@ def run(name, block, programs):
         (bin_dir / "access.log").write_text(ACCESS_LOG)
         environment = {key: value for key, value in os.environ.items() if not key.startswith("WALRUS")}
         environment.update(PATH=f"{bin_dir}:{environment['PATH']}", TMPDIR=folder, LC_ALL="C")
+        output = pathlib.Path(folder, "output")  # a pipe would stay open in a daemon that is left
         try:
-            done = subprocess.run(["bash", "-c", script_of(block, bin_dir)], cwd=work, env=environment, capture_output=True,
-                                  text=True, timeout=100)
-            left = os.path.ismount(work / "mnt")
+            with output.open("w") as file:
+                code = subprocess.run(["bash", "-c", script_of(block, bin_dir)], cwd=work, env=environment, timeout=150,
+                                      stdin=subprocess.DEVNULL, stdout=file, stderr=file).returncode
+            if code != 0:
+                return [f"{name}: ended with {code}: {output.read_text(errors='replace')[-2000:]}"]
+            found = [f"{name}: {program} does not end" for program in wait_for_daemons(folder).values()]
+            return found + [f"{name}: leaves the mount {place}" for place in mounts_below(folder)]
+        except subprocess.TimeoutExpired:
+            return [f"{name}: does not end: {output.read_text(errors='replace')[-2000:]}"]
         finally:
-            subprocess.run(["fusermount3", "-u", "-z", "-q", work / "mnt"], stderr=subprocess.DEVNULL)
-            running = wait_for_daemons(folder)
-        if done.returncode != 0:
-            return [f"{name}: ended with {done.returncode}: {done.stderr}{done.stdout[-500:]}"]
-        return ([f"{name}: leaves a mount"] if left else []) + [f"{name}: {program} does not end" for program in running]
+            clean_up(folder)
 
 
 def main():
-    programs = {"walrus": os.path.abspath(os.environ["WALRUS"]), "walrusfs": os.path.abspath(os.environ["WALRUSFS"])}
-    page = pathlib.Path(sys.argv[1]).read_text()
-    missing = [program for program in ("jq", "rsync", "xfs_io", "fusermount3") if program in page and not shutil.which(program)]
+    variables = {"walrus": "WALRUS", "walrusfs": "WALRUSFS", "walrus-cli": "WALRUS_CLI"}
+    programs = {name: os.path.abspath(os.environ[key]) for name, key in variables.items() if key in os.environ}
+    examples = [block for block in blocks_of(pathlib.Path(sys.argv[1]).read_text()) if block.runs]
+    commands = "".join(block.text for block in examples)
+    missing = [program for program in TOOLS if program in commands and not shutil.which(program)]
     if missing or not os.access("/dev/fuse", os.W_OK):
         print(f"skipped: no {', '.join(missing) or '/dev/fuse'}", file=sys.stderr)
         return 77
-    found, count = [], 0
-    for name, block in blocks(page):
-        found += run(name, block, programs)
-        count += block.count("# prints ")
-    if count < int(sys.argv[2]):
+    servers = enter_private_network() and "--no-servers" not in sys.argv[3:]
+    found, left_out = [], 0
+    for number, block in enumerate(examples, 1):
+        if servers or not OPENS_A_PORT.search(block.text):
+            found += run(f"example {number} ({block.heading})", block.text, programs)
+        else:
+            left_out += 1
+    if (count := commands.count("# prints ")) < int(sys.argv[2]):
         found.append(f"only {count} lines say what they print")
+    if left_out and not found:
+        print(f"skipped: {left_out} examples need a network namespace and a build with all features", file=sys.stderr)
+        return 77
     print("\n".join(found) or "ok")
     return 1 if found else 0
 

@@ -58,8 +58,6 @@ if have_kafka
   test('cluster stored with Kafka', python, args: files('stored_kafka.py'), env: python_environment,
     depends: node_programs, suite: 'long', timeout: 200)
 endif
-test('mount page docs/recovery', python, args: [files('../../docs/pages.py', '../../../docs/recovery.md'), '2'],
-  env: soak_environment, depends: node_programs, suite: 'long', timeout: 200)
 test('cluster stored', python, args: files('stored.py'), env: python_environment, depends: node_programs, suite: 'cluster',
   timeout: 200)
 test('cluster faults', python, args: [files('campaign.py'), '--faults=12'],
