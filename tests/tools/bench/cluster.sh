@@ -16,7 +16,8 @@ if command -v nats-server >/dev/null; then
     json 'o[2]["side"].startswith("NATS") and o[2]["ratio"] > 0'
 fi
 if [ -w /dev/fuse ]; then
-    expect 0 "$WALRUS" bench cluster "${few[@]}" --no-nats jobs-single
+    expect 0 "$WALRUS" bench cluster "${few[@]}" --no-nats --csv="$tmp/jobs.csv" jobs-single
+    [ "$(grep -c '"walrus .work",jobs per second' "$tmp/jobs.csv")" = 3 ] || fail "the CSV file lacks a rate"
     json '[row["threads"] for row in o if row["side"] == "walrus .work"] == [1, 8, 64]'
     json 'all(row["entries_per_second"] > 0 for row in o)'
     ! command -v redis-server >/dev/null || json 'sum(row["side"].startswith("Redis") for row in o) == 3'
@@ -26,6 +27,7 @@ if [ -w /dev/fuse ]; then
 fi
 expect 64 "$WALRUS" bench cluster --delay=2ms single
 expect 64 "$WALRUS" bench cluster --delay=2s remote
+expect 64 "$WALRUS" bench cluster --csv="$tmp/both.csv" scale jobs-single
 expect 64 "$WALRUS" bench cluster nonsense
 expect 69 "$WALRUS" bench cluster "${few[@]}" --election-timeout=1ms --no-nats failover
 err_has "a server exited"

@@ -293,21 +293,20 @@ static int run_scale(struct cluster_bench *cluster)
 
 /* ---- jobs ---- */
 
-static int run_workers(struct cluster_bench *cluster, int (*run)(struct bench *bench))
-{
-    if (access("/dev/fuse", W_OK) != 0)
-        return cli_error(cluster->bench.cli, CLI_UNAVAILABLE, "the rows jobs and jobs-single need /dev/fuse");
-    return run(&cluster->bench);
-}
-
 static int run_jobs(struct cluster_bench *cluster)
 {
-    return run_workers(cluster, workers_against_writers);
+    if (access("/dev/fuse", W_OK) != 0)
+        return cli_error(cluster->bench.cli, CLI_UNAVAILABLE, "the row jobs needs /dev/fuse");
+    return workers_against_writers(&cluster->bench);
 }
 
 static int run_jobs_single(struct cluster_bench *cluster)
 {
-    return run_workers(cluster, workers_against_redis);
+    if (access("/dev/fuse", W_OK) != 0)
+        return cli_error(cluster->bench.cli, CLI_UNAVAILABLE, "the row jobs-single needs /dev/fuse");
+    int status = workers_against_redis(&cluster->bench, &cluster->bars);
+    return bars_end(cluster->bench.cli, status, cluster->options.csv_path, cluster->options.plot_path,
+                    "Jobs taken and durably acknowledged (longer is better)", &cluster->bars);
 }
 
 /* ---- the rows ---- */
@@ -370,18 +369,20 @@ static void check_rows(const struct cluster_bench *cluster, struct argp_state *s
 {
     const struct cli *cli = cluster->bench.cli;
     bool has_scale = false;
+    bool has_jobs_single = false;
     bool has_remote = cli->argument_count == 0;
 
     for (unsigned i = 0; i < cli->argument_count; i++) {
         if (find_row(cli->arguments[i]) == NULL)
             argp_error(state, "unknown row '%s'; --help lists the rows", cli->arguments[i]);
         has_scale = has_scale || strcmp(cli->arguments[i], "scale") == 0;
+        has_jobs_single = has_jobs_single || strcmp(cli->arguments[i], "jobs-single") == 0;
         has_remote = has_remote || strcmp(cli->arguments[i], "remote") == 0;
     }
     if (!has_remote && cluster->delay_ns != 0)
         argp_error(state, "--delay needs the row remote");
-    if (!has_scale && (cluster->options.csv_path != NULL || cluster->options.plot_path != NULL))
-        argp_error(state, "--csv and --plot need the row scale");
+    if (has_scale == has_jobs_single && (cluster->options.csv_path != NULL || cluster->options.plot_path != NULL))
+        argp_error(state, "--csv and --plot need the row scale or jobs-single, and not both");
 }
 
 static error_t parse(int key, char *argument, struct argp_state *state)
@@ -488,7 +489,7 @@ static const struct argp_option bench_cluster_options[] = {
     {"no-nats", KEY_NO_NATS, NULL, 0, "do not measure NATS, even if it is installed", 0},
     {"nodes", KEY_NODES, "N", 0, "the largest cluster of the row scale, 3 to 15 (default 9)", 0},
     {"shards", KEY_SHARDS, "N", 0, "shards of the row scale, 1 to 96 (default 12)", 0},
-    BENCH_CSV_OPTION("write the busiest node's costs in the row scale to FILE"),
+    BENCH_CSV_OPTION("write the busiest node's costs in the row scale, or the rates of jobs-single, to FILE"),
     BENCH_PLOT_OPTION,
     BENCH_DIR_OPTION,
     {0},

@@ -197,9 +197,22 @@ static int finish_writers(struct bench *bench)
 
 /* ---- the rows ---- */
 
-/* `other` may be NULL. */
+static void add_bars(struct bars *bars, unsigned workers, unsigned runs, const struct bench_scenario *scenario)
+{
+    char group[32];
+
+    snprintf(group, sizeof(group), "%u worker%s", workers, workers == 1 ? "" : "s");
+    for (unsigned i = 0; i < scenario->side_count; i++) {
+        double low, high;
+        double rate = bench_median(scenario->sides[i].rates, runs, &low, &high);
+
+        (void)bars_add(bars, group, scenario->sides[i].name, "jobs per second", rate, low, high);
+    }
+}
+
+/* `other` and `bars` may be NULL. */
 static int compare(struct bench *bench, const char *name, unsigned node, int (*prepare)(struct bench *bench),
-                   const struct bench_side *other)
+                   const struct bench_side *other, struct bars *bars)
 {
     static struct bench_scenario scenario;
     const struct bench_options *given = bench->options;
@@ -216,10 +229,12 @@ static int compare(struct bench *bench, const char *name, unsigned node, int (*p
     bench->options = &options;
     int status = bench_scenario_run(bench, &scenario);
     bench->options = given;
+    if (status == CLI_OK && bars != NULL)
+        add_bars(bars, bench->threads, given->runs, &scenario);
     return status;
 }
 
-int workers_against_redis(struct bench *bench)
+int workers_against_redis(struct bench *bench, struct bars *bars)
 {
     const struct bench_side redis = jobs_redis_side();
     const unsigned most = bench->threads;
@@ -229,7 +244,7 @@ int workers_against_redis(struct bench *bench)
     if (!has_redis)
         cli_note(bench->cli, "redis is not installed (apt-get install redis-server); skipping it");
     for (bench->threads = 1; status == CLI_OK && bench->threads <= most; bench->threads *= 8)
-        status = compare(bench, "jobs, one server", 0, prepare_single, has_redis ? &redis : NULL);
+        status = compare(bench, "jobs, one server", 0, prepare_single, has_redis ? &redis : NULL, bars);
     bench->threads = most;
     return status;
 }
@@ -238,7 +253,7 @@ int workers_against_writers(struct bench *bench)
 {
     static const struct bench_side writers = {
         .name = "walrus appends", .prepare = prepare_writers, .work = run_writer, .finish = finish_writers};
-    int status = compare(bench, "jobs, on the leader", 0, prepare_workers, &writers);
+    int status = compare(bench, "jobs, on the leader", 0, prepare_workers, &writers, NULL);
 
-    return status == CLI_OK ? compare(bench, "jobs, on a follower", 1, prepare_workers, &writers) : status;
+    return status == CLI_OK ? compare(bench, "jobs, on a follower", 1, prepare_workers, &writers, NULL) : status;
 }

@@ -2,10 +2,11 @@
 #ifndef WALRUS_BENCH_WORKERS_H
 #define WALRUS_BENCH_WORKERS_H
 
+#include "tools/bench/common/bars.h"
 #include "tools/bench/compare/bench.h"
 
 /* Each prints its results or why it failed, and returns an exit code. */
-int workers_against_redis(struct bench *bench);   /* on a single server */
-int workers_against_writers(struct bench *bench); /* on the leader of three nodes, and on a follower */
+int workers_against_redis(struct bench *bench, struct bars *bars); /* on a single server; adds a bar for each rate */
+int workers_against_writers(struct bench *bench);                  /* on the leader of three nodes, and on a follower */
 
 #endif
