@@ -31,7 +31,8 @@ export PATH=$root/usr/bin:$PATH WALRUS=$root/usr/bin/walrus WALRUSFS=$root/usr/b
 expect "version" "walrus $(dpkg-deb -f walrus-tools_*.deb Version)" "$(walrus --version)"
 grep -q '^Architecture:.* \(any\|i386\|armhf\)' "$top/debian/control" && fail "a package claims 32-bit architectures"
 
-python3 "$top/tests/docs/pages.py" "$top/README.md" 1 || fail "the README's examples"
+# 77: this machine lacks kcat or network namespaces, and pages.py has said so.
+python3 "$top/tests/docs/pages.py" "$top/README.md" 1 || [ $? = 77 ] || fail "the README's examples"
 
 samples=("${WALRUS_TEST_DATA:-/nonexistent}"/*.log)
 if [ ! -f "${samples[0]}" ]; then
