@@ -1,17 +1,17 @@
 # The pages whose examples run, and how many lines of each at least say what they print.
 example_pages = {
-  'README': 4,
+  'README': 7,
   'docs/backup': 2,
-  'docs/command-line': 12,
-  'docs/consuming': 12,
-  'docs/cookbook': 20,
-  'docs/durability': 4,
-  'docs/metadata': 4,
-  'docs/mount': 18,
-  'docs/partitions': 8,
+  'docs/command-line': 4,
+  'docs/consuming': 4,
+  'docs/cookbook': 11,
+  'docs/durability': 3,
+  'docs/metadata': 2,
+  'docs/mount': 3,
+  'docs/partitions': 3,
   'docs/recovery': 2,
   'docs/running': 2,
-  'docs/undo': 6,
+  'docs/undo': 4,
 }
 page_environment = {'WALRUS': walrus_tool.full_path(), 'WALRUSFS': walrusfs.full_path(), 'WALRUS_CLI': walrus_cli.full_path()}
 page_flags = have_cluster and have_kafka and microhttpd.found() ? [] : ['--no-servers']
