@@ -316,7 +316,8 @@ enum walrus_code cursor_find_run(struct walrus_cursor *handle, enum walrus_run_k
 
 enum walrus_code cursor_allow_unsaved(const struct group_cursor *cursor, struct walrus_error *error)
 {
-    if (!group_is_ordered(cursor->group))
+    /* A replica does not rely on its records after a crash, and a failure would stop it. */
+    if (!group_is_ordered(cursor->group) || cursor->topic->log->is_replica)
         return WALRUS_OK;
     return error_set(error, WALRUS_E_NO_SPACE, ENOSPC,
                      "the disk is full, so the ordered group '%s' can acknowledge only its oldest job of '%s'",

@@ -203,6 +203,20 @@ static void a_full_disk_fails_the_acknowledgements_that_need_a_record(void **sta
     close_jobs(temp, jobs);
 }
 
+/* The other replicas succeed, and after a crash it gets its state from them. */
+static void a_full_replica_acknowledges_in_memory(void **state)
+{
+    struct temp_log *temp = *state;
+    OK(log_open_replica_on(memory_disk_open(temp->disk), &temp->options, &temp->log, &failure));
+    walrus_replica_schedule_jobs(temp->log);
+    struct jobs jobs = open_ordered(temp, "abb");
+    take_expect(jobs.cursor, 9, 0, 0, 2);
+    memory_disk_fail(temp->disk, MEMORY_DISK_WRITE, 1, ENOSPC, MEMORY_FAULT_ONCE);
+    acknowledge(jobs.cursor, 1, 1);
+    take_expect(jobs.cursor, 9, 0, 2, 1);
+    close_jobs(temp, jobs);
+}
+
 static void a_dead_letter_saves_what_a_full_disk_left_of_its_key(void **state)
 {
     struct temp_log *temp = *state;
@@ -409,6 +423,7 @@ int main(void)
                                        LOG_TEST(room_below_the_limit_wakes_the_workers_even_if_no_key_is_free),
                                        LOG_TEST(retention_frees_a_key_and_wakes_the_workers),
                                        LOG_TEST(a_full_disk_fails_the_acknowledgements_that_need_a_record),
+                                       LOG_TEST(a_full_replica_acknowledges_in_memory),
                                        LOG_TEST(a_dead_letter_saves_what_a_full_disk_left_of_its_key),
                                        LOG_TEST(many_workers_keep_the_order_and_miss_no_wake_up)};
     return cmocka_run_group_tests(tests, NULL, NULL);
