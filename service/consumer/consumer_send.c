@@ -260,6 +260,9 @@ static enum walrus_code read_claimed_locked(struct consumer *consumer, struct wa
     if (consumer->is_sending && sequence != shared->claimed_sequence) { /* that has happened after the peek */
         consumer->is_sending = false;
         code = service_cursor_give_back(consumer->cursor, sequence, 1, error);
+    } else if (consumer->is_sending) {
+        /* A kept entry holds back retention. Any give-back ends that, and this one names no entry. */
+        (void)service_cursor_give_back(consumer->cursor, UINT64_MAX - 1, 1, NULL);
     }
     if (code != WALRUS_OK || sequence >= shared->claimed_sequence)
         return code;

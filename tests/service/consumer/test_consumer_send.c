@@ -248,6 +248,19 @@ static void a_lost_claim_consumes_nothing(void **state)
     OK(consumer_close(reader, NULL));
 }
 
+/* An entry that can still be given back holds back retention, and the reader may never read again. */
+static void a_consumed_claim_is_not_kept(void **state)
+{
+    (void)state;
+    struct consumer *reader = rig_open(CONSUMER_SHARES);
+    OK(consumer_send_fitting(reader, rig_topic, small, &rig_entries, NULL));
+    OK(consumer_send_claimed(reader, NULL));
+    consumer_sent(reader, true);
+    assert_int_equal(service_cursor_give_back(consumer_cursor(reader), 0, 1, NULL), WALRUS_E_RANGE);
+    assert_int_equal(rig_report().cursor.lag_entries, RIG_ENTRIES - 1);
+    OK(consumer_close(reader, NULL));
+}
+
 static void an_empty_read_notes_the_entries_that_are_due_later(void **state)
 {
     (void)state;
@@ -392,6 +405,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         RIG_TEST(an_earlier_job_does_not_disturb_a_claim),
+        RIG_TEST(a_consumed_claim_is_not_kept),
         RIG_TEST(an_empty_read_notes_the_entries_that_are_due_later),
         RIG_TEST(every_call_that_may_sync_waits_for_replies),
         RIG_TEST(only_the_same_group_and_topic_wait),
