@@ -231,7 +231,7 @@ void cursor_worker_note_leases(struct group_cursor *cursor)
     }
     uint64_t end_ns = outstanding_next_lease_end(set);
     if (set->later_entries > 0 && !cursor->topic->log->is_replica)
-        end_ns = min_u64(end_ns, clock_monotonic_ns() + CLOCK_LOOK_NS);
+        end_ns = min_u64(end_ns, cursor->schedule.clock_looked_ns + CLOCK_LOOK_NS);
     cursor_worker_note_lease(cursor, is_open ? end_ns : NO_LEASE);
 }
 

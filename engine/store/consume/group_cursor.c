@@ -33,6 +33,7 @@ struct group_cursor *group_cursor_create(struct walrus_topic *topic, struct grou
     cursor->schedule.runs_max = WALRUS_PASSED_RUNS_MAX;
     cursor->schedule.joins_from = LATER_JOINS_FROM;
     cursor->schedule.clock_offset_ns = group_cursor_clock_offset_ns(topic->log);
+    cursor->schedule.clock_looked_ns = clock_monotonic_ns();
     pthread_mutex_init(&cursor->lock, NULL);
     pthread_cond_init(&cursor->checkpoint.ended, NULL);
     pthread_mutex_init(&cursor->acks.lock, NULL);
@@ -228,6 +229,7 @@ void group_cursor_follow_clock_locked(struct group_cursor *cursor)
         cursor->wake_due = true;
     }
     cursor->schedule.clock_offset_ns = offset_ns;
+    cursor->schedule.clock_looked_ns = clock_monotonic_ns();
 }
 
 void group_cursor_expire_locked(struct group_cursor *cursor)

@@ -211,6 +211,29 @@ static void a_waiter_is_woken_after_the_clock_has_jumped_ahead(void **state)
     close_jobs(temp, jobs);
 }
 
+static uint64_t next_look_ns(struct group_cursor *cursor)
+{
+    struct cursor_worker *worker = log_cursor_worker(cursor->topic->log);
+    pthread_mutex_lock(&worker->thread.lock);
+    uint64_t look_ns = cursor->lease_end_ns;
+    pthread_mutex_unlock(&worker->thread.lock);
+    return look_ns;
+}
+
+static void a_long_job_does_not_put_off_the_look_at_the_clock(void **state)
+{
+    struct temp_log *temp = *state;
+    memory_disk_knobs(temp->disk)->threads = false;
+    struct jobs jobs = open_jobs(temp, 1);
+    append_job(jobs.topic, NULL, clock_realtime_ns() + 24 * HOUR_NS);
+    take_job(jobs.cursor, NULL, 0, 1);
+    take_none(jobs.cursor);
+    uint64_t look_ns = next_look_ns(jobs.cursor->shared);
+    OK(walrus_cursor_extend(jobs.cursor, 0, 1, 3600000, &failure));
+    assert_int_equal(next_look_ns(jobs.cursor->shared), look_ns);
+    close_jobs(temp, jobs);
+}
+
 static void a_dead_letter_is_not_delayed_again(void **state)
 {
     struct temp_log *temp = *state;
@@ -299,6 +322,7 @@ int main(void)
                                        LOG_TEST(a_job_wakes_its_group_when_it_is_due),
                                        LOG_TEST(a_clock_that_jumps_ahead_makes_jobs_due),
                                        LOG_TEST(a_waiter_is_woken_after_the_clock_has_jumped_ahead),
+                                       LOG_TEST(a_long_job_does_not_put_off_the_look_at_the_clock),
                                        LOG_TEST(a_dead_letter_is_not_delayed_again),
                                        LOG_TEST(plain_reads_keep_their_guarantees_behind_a_job_that_is_due_later),
                                        LOG_TEST(no_way_of_reading_gets_a_job_early)};
