@@ -5,12 +5,18 @@ example_pages = {
   'docs/command-line': 4,
   'docs/consuming': 4,
   'docs/cookbook': 11,
+  'docs/credentials': 2,
   'docs/durability': 3,
+  'docs/kafka': 4,
   'docs/metadata': 2,
+  'docs/monitoring': 1,
   'docs/mount': 3,
   'docs/partitions': 3,
   'docs/recovery': 2,
+  'docs/remote': 1,
   'docs/running': 2,
+  'docs/shards': 1,
+  'docs/tcp-protocol': 1,
   'docs/undo': 4,
 }
 page_environment = {'WALRUS': walrus_tool.full_path(), 'WALRUSFS': walrusfs.full_path(), 'WALRUS_CLI': walrus_cli.full_path()}

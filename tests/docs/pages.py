@@ -16,7 +16,6 @@ import re
 import shutil
 import signal
 import socket
-import stat
 import struct
 import subprocess
 import sys
@@ -30,15 +29,6 @@ CLONE_NEWNET, SIOCSIFFLAGS, IFF_UP = 0x40000000, 0x8914, 1
 OPENS_A_PORT = re.compile(r"walrus serve|cluster up|metrics=")
 TOOLS = ("jq", "rsync", "xfs_io", "fusermount3", "kcat", "openssl", "curl")
 
-# What the page reads and no test machine has.
-JOURNALCTL = """#!/bin/sh
-echo '{"_SYSTEMD_UNIT":"ssh.service","MESSAGE":"Accepted publickey"}'
-echo '{"_SYSTEMD_UNIT":"cron.service","MESSAGE":"session opened"}'
-"""
-ACCESS_LOG = """1.2.3.4 - - [24/Nov/2026:12:00:00 +0000] "GET / HTTP/1.1" 200 512 "-" "curl"
-1.2.3.4 - - [24/Nov/2026:12:00:01 +0000] "GET /none HTTP/1.1" 404 12 "-" "curl"
-"""
-
 
 def enter_private_network():
     """Takes no mount namespace, because its copies of other tests' mounts would keep their daemons running."""
@@ -49,8 +39,7 @@ def enter_private_network():
     return True
 
 
-def script_of(block, bin_dir):
-    block = block.replace("/var/log/nginx/access.log", f"{bin_dir}/access.log")
+def script_of(block):
     out, inside = [], False
     for number, line in enumerate(block.splitlines()):
         said = re.match(r"(.*?)\s+# prints (.*)$", line)
@@ -106,15 +95,12 @@ def run(name, block, programs):
         work.mkdir()
         for program, path in programs.items():
             (bin_dir / program).symlink_to(path)
-        (bin_dir / "journalctl").write_text(JOURNALCTL)
-        (bin_dir / "journalctl").chmod(stat.S_IRWXU)
-        (bin_dir / "access.log").write_text(ACCESS_LOG)
-        environment = {key: value for key, value in os.environ.items() if not key.startswith("WALRUS")}
+        environment = {key: value for key, value in os.environ.items() if not re.match(r"WALRUS|.*_PROXY$", key.upper())}
         environment.update(PATH=f"{bin_dir}:{environment['PATH']}", TMPDIR=folder, LC_ALL="C")
         output = pathlib.Path(folder, "output")  # a pipe would stay open in a daemon that is left
         try:
             with output.open("w") as file:
-                code = subprocess.run(["bash", "-c", script_of(block, bin_dir)], cwd=work, env=environment, timeout=150,
+                code = subprocess.run(["bash", "-c", script_of(block)], cwd=work, env=environment, timeout=150,
                                       stdin=subprocess.DEVNULL, stdout=file, stderr=file).returncode
             if code != 0:
                 return [f"{name}: ended with {code}: {output.read_text(errors='replace')[-2000:]}"]

@@ -19,7 +19,7 @@ DIFFERENCES = {
     "closed cursor": "cluster.md: deleting a topic ends its consuming files at once, and their jobs go back",
     "trimmed job": "running.md: a held entry that a trim has removed does not carry over a restart",
     "each request": "credentials.md: the modes hold for a credential at each request, not only when it opens a file",
-    "sync": "cluster.md: the sync setting has no effect",
+    "sync": "cluster.md: a write is on the disks of a majority, whatever `sync` says",
     "jobs go back": "remote.md: a single server gives held jobs back when it restarts",
     "stored cursor": "consuming.md: a crash can repeat what was consumed after the stored cursor",
     "files close": "cluster.md: the restart of a node closes its open files",

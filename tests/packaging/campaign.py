@@ -20,6 +20,9 @@ import tempfile
 from machines import Failure, bootstrap, copy_tree, in_chroot, kept_tree, run, start_machines, wait_for
 
 TOP = pathlib.Path(__file__).resolve().parents[2]
+sys.path.insert(0, str(TOP / "tests/docs"))
+from blocks import blocks_of
+
 SOURCES = "/root/walrus"
 AS_NOBODY = "setpriv --reuid=nobody --regid=nogroup --clear-groups"
 
@@ -29,11 +32,10 @@ class Page:
 
     def __init__(self, name):
         self.name, self.text = name, (TOP / "docs" / name).read_text()
-        self.sections, heading = {}, None
-        for title, language, block in re.findall(r"^#+ ([^\n]+)$|^```(\w*)\n(.*?)^```$", self.text, re.M | re.S):
-            heading = title or heading
-            if block and language != "sh":  # tests/docs/pages.py runs those
-                self.sections.setdefault(heading, []).append(re.sub(r"\s*\\\n\s*", " ", block))
+        self.sections = {}
+        for block in blocks_of(self.text):
+            if not block.runs:  # tests/docs/pages.py runs the others
+                self.sections.setdefault(block.heading, []).append(re.sub(r"\s*\\\n\s*", " ", block.text))
         self.unused = set(self.sections)
 
     def blocks(self, heading):
@@ -146,7 +148,7 @@ def try_examples(machine):
 
 def try_unit(machine):
     step("running.md: systemd")
-    start, add_user, settings = RUNNING.blocks("systemd")
+    start, settings = RUNNING.blocks("systemd")
     unit, topic = "walrusfs@orders", "/srv/walrus/orders/new"
     machine.sh(f"echo 'retention = all' >/etc/walrus/walrusfs.conf; {start}")
     machine.sh(f"echo one >>{topic}")
@@ -165,7 +167,7 @@ def try_unit(machine):
     expect("the unit's main process", keeper, main_pid(machine, unit))
 
     step("running.md: another user")
-    machine.sh(add_user)
+    machine.sh(RUNNING.quoted("useradd --system walrus"))
     edit_unit(machine, unit, settings)
     machine.sh(f"systemctl restart {unit}; chmod 666 {topic}; {AS_NOBODY} sh -c 'echo four >>{topic}'")
     expect("the daemon's user", "walrus", machine.sh(f"stat -c %U /proc/{main_pid(machine, unit)}/"))
@@ -193,7 +195,7 @@ def try_fstab(machine):
     machine.sh(f"mount -o remount,rw {place}; echo two >>{place}/orders; walrus umount {place}")
     overlay, = RUNNING.blocks("Read-only mounts")
     expect("consumed from an overlay", "two", machine.sh(overlay.replace("SNAPSHOT/DATADIR", line.split()[0])))
-    machine.sh(f"umount open; rm -r {line.split()[0]}")
+    machine.sh(f"rm -r {line.split()[0]}")
 
 
 def for_node(machine, text):
@@ -218,38 +220,35 @@ def try_cluster_by_hand(machines):
     first.sh(CLUSTER.quoted("walrus cluster down DIR").replace("DIR", "demo"))
 
     step("cluster.md: setting up")
-    commands = "".join(CLUSTER.blocks("Setting up")).splitlines()
-    serves = [command for command in commands if command.startswith("walrus serve")]
-    for command in commands:
-        if command.startswith("walrus cluster key"):
-            key = command.split()[-1]
-            first.sh(command)
-            for machine in machines[1:]:
-                shutil.copy(first.root / key[1:], machine.root / key[1:])
-        elif command not in serves:
-            on_all(machines, lambda machine: machine.sh(command))
+    key = "etc/walrus/cluster.key"
+    first.sh(CLUSTER.quoted(f"walrus cluster key /{key}"))
+    for machine in machines[1:]:
+        shutil.copy(first.root / key, machine.root / key)
+    mkdir, serve = CLUSTER.blocks("Setting up")[0].splitlines()
+    on_all(machines, lambda machine: machine.sh(mkdir))
 
-    def start(machine, flags=""):
-        command = f"{for_node(machine, serves[0])} {flags}"
+    def start(machine):
+        """In the foreground of a unit, which the steps can watch and stop."""
+        command = for_node(machine, serve).replace(" --background", "")
         machine.sh(f"systemd-run --collect --unit=by-hand -p KillMode=mixed sh -c {shlex.quote('exec ' + command)}")
 
-    data, place = (re.search(rf" {flag} (\S+)", serves[0])[1] for flag in ("-D", "--mount"))
+    data, place = (re.search(rf" {flag} (\S+)", serve)[1] for flag in ("-D", "--mount"))
     on_all(machines, start)
     check_cluster(machines, place, "one")
 
     step("cluster.md: watching it, and looking for damage")
-    status = f"walrus -D {data} cluster status"
+    status = CLUSTER.quoted("walrus cluster status DATADIR").replace("DATADIR", data)
     wait_for(lambda: len(re.findall(r":6000 .*(leader|follower)", first.sh(status))) == 3, "three voters")
-    for line in "".join(CLUSTER.blocks("Watching it") + CLUSTER.blocks("Damage and healing")).splitlines():
-        if line.startswith(("$ ", "walrus ")):
-            first.sh(f"export WALRUS_DATA_DIR={data}; {line.removeprefix('$ ')}")
+    columns = CLUSTER.blocks("Watching it")[0].splitlines()[0]
+    expect("the status has the page's columns", True, columns in first.sh(status))
+    first.sh(f"WALRUS_DATA_DIR={data} {CLUSTER.quoted('walrus cluster verify')}")
 
     step("cluster.md: changing the nodes")
 
     def control(command, node=""):
         return first.sh(f"WALRUS_DATA_DIR={data} {CLUSTER.quoted(command).replace('ID', str(node))}")
 
-    control("walrus cluster upgrade")
+    first.sh(f"WALRUS_DATA_DIR={data} {Page('upgrading.md').quoted('walrus cluster upgrade')}")
     control("walrus cluster transfer ID", 2)
     wait_for(lambda: "led by node 2" in first.sh(status), "node 2 to lead")
     control("walrus cluster remove ID", 3)
@@ -270,8 +269,9 @@ def try_cluster_by_hand(machines):
 
 
 def try_node_unit(machines):
-    step("running.md: cluster nodes")
-    settings, start = RUNNING.blocks("Cluster nodes")
+    step("running.md: servers and nodes")
+    settings, = RUNNING.blocks("Servers and nodes")
+    start = RUNNING.quoted("systemctl enable --now walrus-node@main")
     unit = re.search(r"walrus-node@\w+", start)[0]
     place = f"/srv/walrus/{unit.split('@')[1]}"
     on_all(machines, lambda machine: edit_unit(machine, unit, for_node(machine, settings)))
@@ -296,7 +296,7 @@ def try_outage(server, client):
     wait_for(lambda: client.succeeds(f"walrus -D {url} --credential {credential} topic ls"), "the server")
     edit_unit(client, unit, f'[Service]\nEnvironment="WALRUS_URL={url}"\n')
     client.sh("cat >>/etc/fstab", input=f"{url} {other} walrusfs credential={credential},_netdev,nofail,revive 0 0\n")
-    client.sh(f"mkdir {other}; apt-get install plocate; {REMOTE.blocks('Keeping updatedb out')[0]}")
+    client.sh(f"mkdir {other}; apt-get install plocate; {REMOTE.blocks('At boot')[0].splitlines()[-1]}")
 
     def status():
         return client.sh(f"systemctl show --value -p StatusText {unit}")
@@ -337,8 +337,7 @@ def try_purge(machine):
     step(f"running.md: removing the packages from machine {machine.number}")
     kept = "find /var/lib/walrus /etc/walrus -mindepth 1 -maxdepth 1 | sort"
     before = machine.sh(kept)
-    purge, = RUNNING.blocks("Removing the packages")
-    machine.sh(purge)
+    machine.sh(RUNNING.quoted("apt-get purge walrusfs walrus-tools"))
     expect("logs and keys", before, machine.sh(kept))
     expect("daemons", "", machine.sh("grep -sl walrus /proc/[0-9]*/comm || true"))
     expect("mounts", "", machine.sh("findmnt -t fuse.walrusfs || true"))

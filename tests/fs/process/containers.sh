@@ -17,13 +17,16 @@ ln -s "$(readlink -f "$WALRUS")" "$place/bin/walrus"
 export PATH=$place/bin:$PATH
 unset WALRUS_DATA_DIR
 
-count=$(grep -c '^```sh$' "$page")
+# The examples without a line that says what they need.
+awk -v place="$place" '/^```/ { inside = $0 == "```sh"; first = 1; next }
+    inside && first { first = 0; inside = !/^# Needs /; count += inside }
+    inside { print >(place "/block" count) }' "$page"
+count=$(find "$place" -name 'block*' | wc -l)
 [ "$count" = 3 ] || { echo "$count blocks" >&2; exit 1; }
 failed=0
 for number in 1 2 3; do
     mkdir "$place/$number"
-    awk -v wanted="$number" '$0 == "```sh" { inside = ++count == wanted; next } /^```/ { inside = 0 } inside' "$page" >"$place/block"
-    printed=$(cd "$place/$number" && timeout 100 bash -eu "$place/block" 2>"$place/said" | tail -n 1)
+    printed=$(cd "$place/$number" && timeout 100 bash -eu "$place/block$number" 2>"$place/said" | tail -n 1)
     [ "$printed" = hello ] || { echo "block $number printed '$printed': $(cat "$place/said")" >&2; failed=1; }
 done
 exit $failed

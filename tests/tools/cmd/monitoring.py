@@ -81,7 +81,6 @@ def main():
     found = []
     with tempfile.TemporaryDirectory() as folder:
         os.makedirs(f"{folder}/bin")
-        os.makedirs(f"{folder}/textfiles")
         os.symlink(WALRUS, f"{folder}/bin/walrus")
         environment = {name: value for name, value in os.environ.items() if not name.startswith("WALRUS")}
         environment["PATH"] = f"{folder}/bin:{environment['PATH']}"
@@ -100,8 +99,8 @@ def main():
             wrong["panels"][0]["targets"][0].update(json.loads("{" + mistake + '"}'))
             if not check_dashboard(wrong, printed):
                 found.append(f"not noticed: {mistake}")
-        run(["bash", "-euc", recipes[0]])
-        if metrics_of(pathlib.Path(folder, "textfiles/walrus.prom").read_text()).keys() != printed.keys():
+        run(["bash", "-euc", recipes[-1]])
+        if metrics_of(pathlib.Path(folder, "walrus.prom").read_text()).keys() != printed.keys():
             found.append("the textfile has other metrics")
     print("\n".join(found) or "ok")
     return bool(found)

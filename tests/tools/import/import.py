@@ -259,7 +259,7 @@ def page(folder):
         if number == 0:
             crate.read_to(b"orders", block, block["used"], True)
     crate.write_index()
-    commands = (pathlib.Path(__file__).parents[3] / "docs/migrating.md").read_text().split("```\n")[1]
+    commands = (pathlib.Path(__file__).parents[3] / "docs/migrating.md").read_text().split("```")[1].removeprefix("sh\n")
     os.symlink(os.path.abspath(WALRUS), f"{folder}/page/walrus")
     run = subprocess.run(["bash", "-eu", "-c", commands], cwd=f"{folder}/page", capture_output=True, text=True,
                          env=os.environ | {"PATH": f"{folder}/page:{os.environ['PATH']}"})
