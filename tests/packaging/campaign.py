@@ -21,7 +21,7 @@ from machines import Failure, bootstrap, copy_tree, in_chroot, kept_tree, run, s
 
 TOP = pathlib.Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(TOP / "tests/docs"))
-from blocks import blocks_of
+from blocks import blocks_of  # noqa: E402
 
 SOURCES = "/root/walrus"
 AS_NOBODY = "setpriv --reuid=nobody --regid=nogroup --clear-groups"

@@ -10,7 +10,7 @@ import sys
 
 sys.dont_write_bytecode = True
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / 'docs'))
-from blocks import NEEDS, blocks_of
+from blocks import NEEDS, blocks_of  # noqa: E402
 
 OTHER_LANGUAGES = ('text', 'ini', 'yaml', 'json', 'c', 'meson')
 COMMAND = re.compile(r'^(\w*\$ |(walrus|walrusfs|walrus-cli|systemctl|kcat|mkdir|echo) )', re.M)
@@ -20,8 +20,8 @@ OWN_TESTS = {'docs/containers.md': 'tests/fs/process/containers.sh', 'docs/embed
 
 def tested_pages(root):
     listed = re.findall(r"^  '([\w/-]+)': \d+,$", (root / 'tests/docs/meson.build').read_text(), re.M)
-    return {f'{page}.md' for page in listed} | {page for page, test in OWN_TESTS.items()
-                                               if page in (root / test).read_text()}
+    others = {page for page, test in OWN_TESTS.items() if page in (root / test).read_text()}
+    return {f'{page}.md' for page in listed} | others
 
 
 def faults(text, tested):
