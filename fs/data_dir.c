@@ -16,12 +16,29 @@
 /* How long to wait for the lock of a predecessor that is still closing the log after its mount is gone. */
 #define LOCK_WAIT_MS 3000
 
+static enum url_suspicion suspicion_of(const struct fs_options *options)
+{
+    if (options_extra(options, "credential") == NULL) {
+        return SUSPECT_LOG;
+    }
+    /* The configuration file also applies to local logs. */
+    for (int i = 1; i < options->source.argument_count; i++) {
+        if (strstr(options->source.arguments[i], "credential=") != NULL) {
+            return SUSPECT_TYPED_CREDENTIAL;
+        }
+    }
+    return SUSPECT_SET_CREDENTIAL;
+}
+
 int data_dir_prepare(struct fs_options *options, bool *created)
 {
     struct walrus_error error;
-    if (mistaken_url_check(options->data_dir, &error) != WALRUS_OK) {
+    if (mistaken_url_check(options->data_dir, suspicion_of(options), &error) != WALRUS_OK) {
         report("%s", error.message);
         return EX_USAGE;
+    }
+    if (mistaken_url_was_created(options->data_dir, suspicion_of(options))) {
+        report_note(MISTAKEN_URL_WARNING, options->data_dir);
     }
     *created = mkdir(options->data_dir, 0700) == 0;
     if (!*created && errno != EEXIST) {

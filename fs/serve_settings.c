@@ -7,6 +7,7 @@
 
 #include "service/base/say.h"
 #include "service/consumer/partitions.h"
+#include "service/net/address_list.h"
 
 #define HOUR_MS UINT64_C(3600000)
 #define ZONE_CHARACTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-"
@@ -89,28 +90,46 @@ static const char *text_or(const struct fs_options *options, const char *name, c
     return text != NULL ? text : fallback;
 }
 
-static enum walrus_code read_seeds(const struct fs_options *options, struct cluster_config *cluster,
-                                   struct walrus_error *error)
+static enum walrus_code add_seed(struct serve_settings *settings, const char *address, struct walrus_error *error)
 {
-    for (const struct extra_option *extra = options->extras; extra != NULL; extra = extra->next) {
-        if (strcmp(extra->name, "join") != 0 && strcmp(extra->name, "initial-peer") != 0)
-            continue;
-        if (cluster->node_id == 0)
-            return service_fail(error, WALRUS_E_INVALID, EINVAL, "--%s needs --node-id", extra->name);
-        enum walrus_code code = address_check(extra->value, error);
-        if (code != WALRUS_OK)
-            return code;
-        bool is_self = strcmp(extra->value, cluster->address) == 0;
-        cluster->lists_self |= is_self;
-        cluster->must_join |= strcmp(extra->name, "join") == 0;
-        if (is_self)
-            continue;
-        if (cluster->seed_count < CLUSTER_SEEDS_MAX)
-            cluster->seeds[cluster->seed_count++] = extra->value;
-        else
-            cluster->must_join = true; /* a peer that is never asked may have a cluster */
+    struct cluster_config *cluster = &settings->cluster;
+    enum walrus_code code = address_check(address, error);
+    if (code != WALRUS_OK)
+        return code;
+    if (strchr(address, '/') != NULL)
+        return service_fail(error, WALRUS_E_INVALID, EINVAL,
+                            "invalid address '%s' (expected HOST:PORT, with the Raft port of a node)", address);
+    if (strcmp(address, cluster->address) == 0) {
+        cluster->lists_self = true;
+    } else if (cluster->seed_count < CLUSTER_SEEDS_MAX) {
+        char *seed = settings->seeds[cluster->seed_count];
+        memcpy(seed, address, strlen(address) + 1);
+        cluster->seeds[cluster->seed_count++] = seed;
+    } else {
+        cluster->must_join = true; /* a peer that is never asked may have a cluster */
     }
     return WALRUS_OK;
+}
+
+static enum walrus_code read_seeds(const struct fs_options *options, struct serve_settings *settings,
+                                   struct walrus_error *error)
+{
+    enum walrus_code code = WALRUS_OK;
+    for (const struct extra_option *extra = options->extras; extra != NULL && code == WALRUS_OK; extra = extra->next) {
+        const char *list = extra->value;
+        char address[ADDRESS_MAX];
+        if (strcmp(extra->name, "join") != 0 && strcmp(extra->name, "initial-peer") != 0)
+            continue;
+        if (settings->cluster.node_id == 0)
+            return service_fail(error, WALRUS_E_INVALID, EINVAL, "--%s needs --node-id", extra->name);
+        settings->cluster.must_join |= strcmp(extra->name, "join") == 0;
+        /* An empty list is refused, since the node would found a cluster of its own. */
+        (void)address_list_next(&list, address);
+        do {
+            code = add_seed(settings, address, error);
+        } while (code == WALRUS_OK && address_list_next(&list, address));
+    }
+    return code;
 }
 
 static void warn_of_cluster_flags(const struct fs_options *options)
@@ -157,7 +176,7 @@ static enum walrus_code read_cluster(const struct fs_options *options, uint64_t 
         return service_fail(error, WALRUS_E_INVALID, EINVAL,
                             "--recover needs --node-id, and the cluster's id as 'walrus cluster status' shows it");
     cluster->recover_from = recover != NULL ? strtoull(recover, NULL, 16) : 0;
-    return read_seeds(options, cluster, error);
+    return read_seeds(options, settings, error);
 }
 
 static enum walrus_code read_kafka(const struct fs_options *options, struct kafka_settings *kafka,

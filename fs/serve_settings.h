@@ -21,6 +21,7 @@ struct kafka_settings {
 
 struct serve_settings {
     char client_address[ADDRESS_MAX];
+    char seeds[CLUSTER_SEEDS_MAX][ADDRESS_MAX]; /* `cluster` points here */
     char raft_address[ADDRESS_MAX]; /* to listen on */
     const char *key_path;           /* or NULL */
     bool insecure;

@@ -1,5 +1,6 @@
 service_sources += files(
   'address.c',
+  'address_list.c',
   'credential.c',
   'link.c',
   'listener.c',

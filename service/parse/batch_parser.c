@@ -8,6 +8,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "service/parse/field_doubt.h"
 #include "service/parse/time_text.h"
 #include "service/parse/words.h"
 
@@ -190,6 +191,11 @@ static bool end_field(struct batch_parser *parser)
     if (!read_field(parser, (struct walrus_slice){end - parser->field_length, parser->field_length}, &field)) {
         return false;
     }
+    if (parser->doubt == NULL && parser->state == BATCH_IN_TEXT) {
+        parser->doubt = field_doubt(&field);
+        parser->doubt_kind = field.kind;
+        parser->doubt_line = parser->line;
+    }
     enum walrus_code code = walrus_metadata_add(end, room, &length, &field, &error);
     if (code != WALRUS_OK) {
         return code == WALRUS_E_TOO_LARGE ? fail_for_metadata_size(parser) : fail(parser, EINVAL, "%s", error.message);
@@ -325,7 +331,8 @@ static bool stage_entry(struct batch_parser *parser, size_t length)
 /* Starts the field or the entry that the first `length` bytes of the head name. */
 static bool stage_line(struct batch_parser *parser, size_t length)
 {
-    for (unsigned kind = WALRUS_FIELD_KEY; parser->head[0] == '@' && kind <= WALRUS_FIELD_PRODUCER_TIME; kind++) {
+    bool may_be_field = parser->head[0] == '@' || parser->head[0] == ' ';
+    for (unsigned kind = WALRUS_FIELD_KEY; may_be_field && kind <= WALRUS_FIELD_PRODUCER_TIME; kind++) {
         if (word_is(parser->head, length, field_words[kind])) {
             parser->field_kind = (enum walrus_field_kind)kind;
             parser->head_length = 0;
@@ -434,7 +441,7 @@ static bool take_head(struct batch_parser *parser, const uint8_t **at, const uin
         }
         parser->head[parser->head_length++] = (char)byte;
         /* Each of several files that are concatenated may start with a byte order mark. */
-        if (parser->entry_count == 0 && word_bom_length(parser->head, parser->head_length) > 0) {
+        if (byte == 0xbf && word_bom_length(parser->head, parser->head_length) > 0) {
             parser->head_length = 0;
         }
     }

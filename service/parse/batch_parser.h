@@ -13,7 +13,7 @@
  * @key, @header and @time also have the form with a length, for any bytes, such as a CR at the end.
  *
  * Commands may have any letter case, and white space or a # comment around them. Blank lines, comment lines without a
- * TAB, and a byte order mark at the start of a batch are skipped. A CR before NL belongs to the payload of a text
+ * TAB, and a byte order mark at the start of a line are skipped. A CR before NL belongs to the payload of a text
  * entry, and is ignored elsewhere.
  *
  * The entries of a batch may be for any number of topics. After an error nothing more is staged and every further input
@@ -84,6 +84,10 @@ struct batch_parser {
     char reason[240]; /* with the number of the line */
     /* after BATCH_ABORT */
     size_t aborted_count;
+    /* the first key or header in the text form for which field_doubt() had a phrase; a reset keeps it */
+    const char *doubt;
+    enum walrus_field_kind doubt_kind;
+    uint64_t doubt_line;
 
     /* private, except to a restart, which saves and sets state, line, head and bytes_left, and reads the next two */
     enum walrus_field_kind field_kind; /* of the field that is being read, or 0 */

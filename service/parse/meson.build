@@ -1,6 +1,7 @@
 service_sources += files(
   'batch_parser.c',
   'config_file.c',
+  'field_doubt.c',
   'job_answer.c',
   'offset_text.c',
   'time_text.c',

@@ -10,7 +10,6 @@
 #include "service/mounted/mounted.h"
 #include "service/parse/words.h"
 #include "service/base/escape.h"
-#include "service/remote/client/mistaken_url.h"
 #include "tools/cli/cli.h"
 #include "tools/cli/location.h"
 #include "tools/cli/log_notes.h"
@@ -123,7 +122,7 @@ enum walrus_code cli_read_options(const struct cli *cli, struct walrus_options *
     if (cli->instance_key != NULL)
         options->instance_key = cli->instance_key;
     if (location.root[0] == '\0' && !client_is_url(options->data_dir) &&
-        mistaken_url_check(options->data_dir, error) != WALRUS_OK)
+        mistaken_url_check(options->data_dir, remote_log_suspicion(), error) != WALRUS_OK)
         return error->code;
     if (cli->only_reads)
         options->access = cli->may_configure ? WALRUS_READ_UNTIL_CHANGED : WALRUS_READ_ONLY;
@@ -246,8 +245,10 @@ static void note_opened(const struct cli *cli, const struct walrus_options *opti
 
 int cli_fail_remote(const struct cli *cli, const struct walrus_error *error)
 {
-    return cli_error(cli, error->code == WALRUS_E_IO ? CLI_UNAVAILABLE : cli_exit_code(error->code), "%s",
-                     error->message);
+    /* A credential that has too many sessions is admitted again when one of them ends. */
+    bool may_pass = error->code == WALRUS_E_IO || error->system_errno == EUSERS;
+
+    return cli_error(cli, may_pass ? CLI_UNAVAILABLE : cli_exit_code(error->code), "%s", error->message);
 }
 
 static int fail_to_open(const struct cli *cli, const struct walrus_options *options, const struct walrus_error *error)
@@ -291,6 +292,8 @@ static int open_log(const struct cli *cli, bool create, pid_t *holder, struct se
     bool is_new = create && !log_has_file(&options, "catalog");
     bool is_second = is_new && log_is_new_beside_another(&options);
     if (cli_connect(&options, false, log, &error) == WALRUS_OK) {
+        if (!client_is_url(options.data_dir) && mistaken_url_was_created(options.data_dir, remote_log_suspicion()))
+            cli_note(cli, MISTAKEN_URL_WARNING, options.data_dir);
         if (!options.quiet && !service_is_remote(*log))
             note_opened(cli, &options, *log, is_new, is_second);
         return CLI_OK;

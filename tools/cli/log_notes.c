@@ -25,13 +25,20 @@ static void note_format(void)
 
 void log_watch_format(const struct walrus_options *options)
 {
-    if (watched.process != 0 || options->quiet)
+    if (watched.process != 0 || options->quiet || options->access == WALRUS_READ_ONLY)
         return;
     (void)snprintf(watched.catalog, sizeof watched.catalog, "%s/%s/catalog", options->data_dir,
                    options->instance_key != NULL ? options->instance_key : "");
     watched.features = log_features_read(AT_FDCWD, watched.catalog);
     watched.process = getpid();
     (void)atexit(note_format);
+}
+
+bool log_wants_notes(void)
+{
+    struct walrus_options options;
+    struct walrus_error error;
+    return walrus_options_init(&options, &error) == WALRUS_OK && !options.quiet;
 }
 
 bool log_has_file(const struct walrus_options *options, const char *name)

@@ -12,6 +12,9 @@ bool log_has_file(const struct walrus_options *options, const char *name);
 /* True if the options have an instance key whose log does not exist yet, and the data directory holds another log. */
 bool log_is_new_beside_another(const struct walrus_options *options);
 
+/* False with WALRUS_QUIET. */
+bool log_wants_notes(void);
+
 /* From the first call on: says at the exit if the log has changed so that older versions refuse it. */
 void log_watch_format(const struct walrus_options *options);
 

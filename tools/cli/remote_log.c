@@ -35,6 +35,13 @@ const char *remote_log_credential(void)
     return option_or_variable(credential_path, "WALRUS_CREDENTIAL");
 }
 
+enum url_suspicion remote_log_suspicion(void)
+{
+    if (remote_log_credential() == NULL)
+        return SUSPECT_LOG;
+    return credential_path != NULL ? SUSPECT_TYPED_CREDENTIAL : SUSPECT_SET_CREDENTIAL;
+}
+
 const char *remote_log_timeout(void)
 {
     return option_or_variable(timeout_text, "WALRUS_REMOTE_TIMEOUT");

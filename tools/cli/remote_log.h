@@ -3,6 +3,7 @@
 #define WALRUS_TOOLS_REMOTE_LOG_H
 
 #include "service/remote/client/client.h"
+#include "service/remote/client/mistaken_url.h"
 
 /* Take the values of --credential and --remote-timeout. The texts must outlive the process's use of the log. */
 void remote_log_set_credential(const char *path);
@@ -18,5 +19,8 @@ const char *remote_log_timeout(void);
  * waiting. */
 enum walrus_code remote_log_open(const struct walrus_options *options, int (*stop_signal)(void), struct service **log,
                                  struct walrus_error *error);
+
+/* How much the credential, if there is one, suggests that -D means a server. */
+enum url_suspicion remote_log_suspicion(void);
 
 #endif

@@ -16,6 +16,8 @@
 #include "tools/cli/output.h"
 #include "tools/cli/pipe_input.h"
 #include "service/parse/batch_parser.h"
+#include "service/parse/field_doubt.h"
+#include "tools/cli/log_notes.h"
 
 #define IDLE_MS 200
 #define LOST (-1)
@@ -26,6 +28,7 @@ struct batch {
     char **command; /* whose output it is, and without whose success nothing is committed; or NULL */
     bool durable;
     bool reads_standard_input;
+    bool has_noted_doubt;
     struct pipe_input standard_input;
     struct service *log;
     struct batch_parser parser;
@@ -176,6 +179,10 @@ static int commit(struct batch *batch)
 
     if (batch->parser.entry_count == 0)
         return CLI_OK;
+    if (batch->parser.doubt != NULL && !batch->has_noted_doubt && log_wants_notes())
+        cli_note(batch->cli, "line %" PRIu64 ": " FIELD_DOUBT_FORMAT, batch->parser.doubt_line,
+                 field_noun(batch->parser.doubt_kind), batch->parser.doubt);
+    batch->has_noted_doubt = batch->parser.doubt != NULL;
     do {
         status = try_to_commit(batch);
     } while (status == LOST);

@@ -15,6 +15,8 @@
 
 #include "service/base/clock.h"
 #include "service/parse/words.h"
+#include "service/parse/field_doubt.h"
+#include "tools/cli/log_notes.h"
 #include "tools/cmd/commands.h"
 #include "tools/cmd/produce_metadata.h"
 #include "tools/cmd/produce_route.h"
@@ -36,6 +38,7 @@ struct produce {
     const char *topic_name;
     char delimiter;
     bool nul;
+    bool has_noted_doubt;
     bool whole_file;
     bool one_by_one;
     enum produce_sync sync;
@@ -237,6 +240,17 @@ static int append(struct produce *produce)
                                    : append_to(produce, 0, produce->slices, metadata, count);
 }
 
+/* At once, because the input may never end. */
+static void note_doubt(struct produce *produce)
+{
+    produce->has_noted_doubt = true;
+    if (!log_wants_notes())
+        return;
+    progress_hide(&produce->progress);
+    cli_note(produce->cli, "entry %" PRIu64 ": " FIELD_DOUBT_FORMAT, produce->entries + produce->slice_count + 1,
+             field_noun(produce->metadata.doubt_kind), produce->metadata.doubt);
+}
+
 __attribute__((noinline)) static int add_with_metadata(struct produce *produce, struct walrus_slice entry)
 {
     struct walrus_error error;
@@ -246,6 +260,8 @@ __attribute__((noinline)) static int add_with_metadata(struct produce *produce, 
 
         return status == CLI_OK ? fail(produce, &error) : status;
     }
+    if (produce->metadata.doubt != NULL && !produce->has_noted_doubt)
+        note_doubt(produce);
     produce->slices[produce->slice_count++] = entry;
     if (produce->slice_count == WALRUS_BATCH_ENTRIES_MAX || produce->metadata.bytes.length >= METADATA_BYTES)
         return append(produce);
@@ -390,6 +406,7 @@ static int produce_fd(struct produce *produce, int fd, const char *file)
     produce->scanned = 0;
     produce->done = 0;
     produce->fd = fd;
+    produce->metadata.skips_mark = !produce->whole_file && produce->delimiter == '\n';
     for (;;) {
         ssize_t got;
 
@@ -511,9 +528,6 @@ static int produce_all(struct produce *produce)
     for (unsigned i = 1; status == CLI_OK && i < produce->cli->argument_count; i++)
         status = produce_file(produce, produce->cli->arguments[i]);
     progress_end(&produce->progress);
-    if (produce->metadata.has_odd_key)
-        cli_note(produce->cli, "some keys have quotes or spaces around them, which count as part of the key; remove "
-                               "them from the input if that is not meant");
     int synced = make_durable(produce);
     return status == CLI_OK ? synced : status;
 }
@@ -592,8 +606,8 @@ const struct command cmd_produce = {
            "Creates the topic and its namespaces if needed.\vLines are appended as they arrive, in batches of up to "
            "2,000. A last line without a newline is an entry too, unless a signal interrupted the input or the topic "
            "has unfinished=drop.\n\nIn a partitioned topic, the hash of an entry's key selects its partition, as in "
-           "Kafka's Java client. A byte order mark is no part of a key. Entries without a key "
-           "take turns. To choose a partition, name it: TOPIC/3.\n\nAn "
+           "Kafka's Java client. A byte order mark that starts a file of lines is no part of a key. Entries without a "
+           "key take turns. To choose a partition, name it: TOPIC/3.\n\nAn "
            "entry's key and headers may have 60 KiB together. Versions before 0.2.2 cannot open a log that has "
            "any.\n\n--delay and --at set the header walrus.not-before, at most ten years ahead. The entry is in the topic "
            "at once, and each group gets it when it is due. A cluster needs level 3.\n\nIf the upstream command holds the log's lock, as in `walrus consume a | walrus produce b` without "

@@ -4,7 +4,16 @@
 
 #include "service/base/clock.h"
 #include "service/core/failure.h"
+#include "service/parse/field_doubt.h"
 #include "service/parse/words.h"
+
+static void examine(struct produce_metadata *metadata, const struct walrus_field *field)
+{
+    if (metadata->doubt != NULL)
+        return;
+    metadata->doubt = field_doubt(field);
+    metadata->doubt_kind = field->kind;
+}
 
 static void add_header(struct produce_metadata *metadata, const char *argument, struct argp_state *state)
 {
@@ -19,6 +28,7 @@ static void add_header(struct produce_metadata *metadata, const char *argument, 
     const struct walrus_field header = {
         .kind = WALRUS_FIELD_HEADER, .name = {argument, name_length}, .value = {value, strlen(value)}};
 
+    examine(metadata, &header);
     if (walrus_metadata_add(metadata->headers, sizeof(metadata->headers), &metadata->header_bytes, &header, &error) !=
         WALRUS_OK)
         argp_error(state, "invalid --header: %s", error.message);
@@ -110,17 +120,10 @@ static struct walrus_slice take_key(const struct produce_metadata *metadata, str
     size_t length = (size_t)(separator - start);
 
     *entry = (struct walrus_slice){separator + 1, entry->length - length - 1};
-    /* Each of several files that are concatenated may start with a byte order mark. */
-    size_t mark = word_bom_length(start, length);
+    /* A later mark stays, because `walrus cat` prints stored keys that have one, and a copy must keep its partition. */
+    size_t mark = metadata->skips_mark ? word_bom_length(start, length) : 0;
 
     return (struct walrus_slice){start + mark, length - mark};
-}
-
-static bool is_odd_key(struct walrus_slice key)
-{
-    const char *text = key.data;
-
-    return key.length > 0 && (text[0] == ' ' || text[0] == '"' || text[key.length - 1] == ' ');
 }
 
 static struct walrus_field due_header(const struct produce_metadata *metadata)
@@ -139,8 +142,8 @@ enum walrus_code produce_metadata_add(struct produce_metadata *metadata, size_t 
     size_t length = metadata->header_bytes;
     enum walrus_code code = WALRUS_OK;
 
-    if (key.value.data != metadata->key && is_odd_key(key.value))
-        metadata->has_odd_key = true;
+    examine(metadata, &key);
+    metadata->skips_mark = false;
     if (index == 0)
         buffer_clear(&metadata->bytes);
     /* The input may last for days, so the delay starts anew with each batch. */

@@ -25,7 +25,9 @@ struct produce_metadata {
     const char *key;
     bool has_separator;
     char separator;
-    bool has_odd_key; /* a key of the input began or ended with a space or a quote */
+    bool skips_mark;   /* the next entry starts a file of lines; set by the caller */
+    const char *doubt; /* the first phrase of field_doubt(), or NULL */
+    enum walrus_field_kind doubt_kind;
     bool has_time;
     uint64_t time_ns;
     bool empty_is_null;

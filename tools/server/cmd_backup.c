@@ -114,7 +114,7 @@ static int check_destination(const struct backup *backup)
     const char *destination = backup->cli->arguments[0];
     char mounted[PATH_MAX];
     const char *problem = NULL;
-    if (mistaken_url_check(destination, NULL) != WALRUS_OK)
+    if (mistaken_url_check(destination, SUSPECT_BACKUP, NULL) != WALRUS_OK)
         return cli_error(backup->cli, CLI_USAGE,
                          "cannot back up to '%s': it looks like an address; give a server as -D walrus://HOST:PORT, "
                          "and a directory of that name as ./%s",

@@ -1,4 +1,4 @@
-/* walrus serve - runs the daemon in the foreground with a TCP port, alone or as a cluster node. */
+/* walrus serve - runs the daemon with a TCP port, alone or as a cluster node. */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -25,8 +25,8 @@ static const struct argp_option serve_options[] = {
     {"request-timeout", KEY_PASSED + 5, "TIME", 0, "time limit to receive a request or send a reply (default: 30s)", 0},
     {NULL, 0, NULL, 0, "Cluster:", 2},
     {"node-id", KEY_NODE_ID, "ID", 0, "run as this node of a cluster; a positive number", 0},
-    {"join", KEY_PASSED + 6, "HOST:PORT", 0, "join through the Raft address of any member", 0},
-    {"initial-peer", KEY_PASSED + 7, "HOST:PORT", 0, "the Raft address of a node; give every node the same list", 0},
+    {"join", KEY_PASSED + 6, "HOST:PORT,...", 0, "join through the Raft address of any member", 0},
+    {"initial-peer", KEY_PASSED + 7, "HOST:PORT,...", 0, "Raft addresses of nodes; give every node the same ones", 0},
     {"raft-host", KEY_PASSED + 8, "HOST", 0, "address to listen on for peers (default: 127.0.0.1)", 0},
     {"raft-port", KEY_PASSED + 9, "PORT", 0, "port to listen on for peers (default: 6000)", 0},
     {"raft-advertise-host", KEY_PASSED + 10, "HOST", 0, "address or name that peers use (default: --raft-host)", 0},
@@ -179,7 +179,8 @@ const struct command cmd_serve = {
            "--node-id the log is replicated: the first start founds a cluster, or joins one with --join, and later "
            "starts resume. Without -D and WALRUS_DATA_DIR, the log is in ./data, or in ./data/node_ID for a new node.\v"
            "The client port is always open, and also speaks the TCP protocol of Distributed Walrus. With --background, "
-           "later messages go to --log-file, or else to the system log.\n\n"
+           "later messages go to --log-file, or else to the system log. A new node is ready once it has a cluster, so "
+           "start node 1 first.\n\n"
            "WALRUS_MAX_SEGMENT_ENTRIES sets the size of a topic segment when the cluster is founded (default: "
            "1000000). WALRUS_MONITOR_CHECK_MS sets how often the leader applies retention (default: 10000). RUST_LOG "
            "sets the level of messages: error, warn, info or debug.",

@@ -17,6 +17,7 @@
 
 #include "service/control/client_connection.h"
 #include "service/parse/config_file.h"
+#include "service/remote/client/mistaken_url.h"
 
 #define PORTS_FILE "ports"
 #define NEW_PORTS_FILE "ports.new"
@@ -144,6 +145,12 @@ int local_nodes_open(struct local_nodes *local, const struct cli *cli, const cha
                      unsigned count)
 {
     *local = (struct local_nodes){.cli = cli, .directory_fd = -1};
+    if (create && mistaken_url_check(directory, SUSPECT_LOG, NULL) != WALRUS_OK) {
+        return cli_error(cli, CLI_USAGE,
+                         "'%s' looks like an address, but the nodes choose their own ports; give a directory for their "
+                         "data, such as demo or ./%s",
+                         directory, directory);
+    }
     if (create && mkdir(directory, 0755) != 0 && errno != EEXIST) {
         return fail(local, "create", directory);
     }

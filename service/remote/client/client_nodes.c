@@ -4,7 +4,7 @@
 #include <stdio.h>
 
 #include "service/core/rows.h"
-#include "service/parse/words.h"
+#include "service/net/address_list.h"
 
 bool client_is_url(const char *text)
 {
@@ -20,29 +20,31 @@ static void add(struct client_nodes *nodes, const char *address)
     (void)snprintf(nodes->addresses[nodes->count++], ADDRESS_MAX, "%s", address);
 }
 
+/* Each item of a list may be a whole URL, with a slash at its end. */
+static const char *bare_address(char *item)
+{
+    size_t length = strlen(item);
+    if (length > 0 && item[length - 1] == '/')
+        item[length - 1] = '\0';
+    return client_is_url(item) ? item + strlen(CLIENT_SCHEME) : item;
+}
+
 enum walrus_code client_nodes_parse(struct client_nodes *nodes, const char *url, struct walrus_error *error)
 {
-    char address[ADDRESS_MAX];
+    char item[ADDRESS_MAX];
     bool is_valid = client_is_url(url);
+    const char *list = is_valid ? url + strlen(CLIENT_SCHEME) : url;
     nodes->count = nodes->next = 0;
-    for (const char *at = is_valid ? url + strlen(CLIENT_SCHEME) : url; is_valid; at++) {
-        size_t length = strcspn(at, ",/");
-        size_t kept = length;
-        const char *start = word_trim(at, &kept);
-        (void)snprintf(address, sizeof address, "%.*s", (int)kept, start);
-        is_valid = length < ADDRESS_MAX && address_check(address, NULL) == WALRUS_OK;
+    while (is_valid && address_list_next(&list, item)) {
+        const char *address = bare_address(item);
+        is_valid = strchr(address, '/') == NULL && address_check(address, NULL) == WALRUS_OK;
         if (nodes->count == CLIENT_NODES_MAX / 2)
             return service_fail(error, WALRUS_E_INVALID, EINVAL, "give at most %u addresses; the others are learned",
                                 CLIENT_NODES_MAX / 2);
         add(nodes, address);
-        at += length;
-        if (*at != ',') {
-            is_valid = is_valid && (*at == '\0' || at[1] == '\0');
-            break;
-        }
     }
     nodes->given_count = nodes->count;
-    if (is_valid)
+    if (is_valid && nodes->count > 0)
         return WALRUS_OK;
     return service_fail(error, WALRUS_E_INVALID, EINVAL,
                         "invalid address '%.200s' (expected " CLIENT_SCHEME "HOST:PORT[,HOST:PORT...])", url);

@@ -2,9 +2,23 @@
 #ifndef WALRUS_SERVICE_MISTAKEN_URL_H
 #define WALRUS_SERVICE_MISTAKEN_URL_H
 
+#include <stdbool.h>
+
 #include <walrus/walrus.h>
 
-/* WALRUS_E_INVALID if `path` does not exist and reads like HOST:PORT or a URL. The message has the right forms. */
-enum walrus_code mistaken_url_check(const char *path, struct walrus_error *error);
+/* What else speaks for a server. Each level also suspects what the ones before it do. */
+enum url_suspicion {
+    SUSPECT_BACKUP,          /* a URL, and HOST:PORT with a telling host or port: not backup-2026-01-31:1200 */
+    SUSPECT_LOG,             /* an IP address or localhost without a port */
+    SUSPECT_SET_CREDENTIAL,  /* any NAME:PORT, since the environment or a configuration file names a credential */
+    SUSPECT_TYPED_CREDENTIAL /* any name without a slash, since the command line does */
+};
+
+/* WALRUS_E_INVALID if `path` reads like an address and its first part does not exist. The message has both forms. */
+enum walrus_code mistaken_url_check(const char *path, enum url_suspicion suspicion, struct walrus_error *error);
+
+/* True for a directory that such a mistake has probably created. It keeps working, with this warning. */
+bool mistaken_url_was_created(const char *path, enum url_suspicion suspicion);
+#define MISTAKEN_URL_WARNING "ignoring the credential: '%s' is a local directory; for a server, put walrus:// before it"
 
 #endif

@@ -157,6 +157,7 @@ static void test_text_as_editors_save_it(void **state)
     CHECK("\n  \r\na\tb\n\n# comment\n commit \r\n", "commit a: [62]\n");
     CHECK("a\tb\nCOMMIT # done\nAbort\n", "commit a: [62]\nabort 0\n");
     CHECK("\xef\xbb\xbfx\tb\nCOMMIT\n\xef\xbb\xbfx\tc\nCOMMIT\n", "commit x: [62]\ncommit x: [63]\n");
+    CHECK("\xef\xbb\xbfx\tb\n\xef\xbb\xbfx\tc\nCOMMIT\n", "commit x: [62] [63]\n");
     CHECK("a =1 \r\nb\r\nCOMMIT\r\n", "commit a: [62]\n");
     CHECK("\xff\xfex\0\t\0", "error 22 line 1: the text is UTF-16; save it as UTF-8\n");
     CHECK("\xfe\xff\0x\0\t", "error 22 line 1: the text is UTF-16; save it as UTF-8\n");
