@@ -113,7 +113,8 @@ static int start(struct fs_options *options)
         report("cannot read the options: out of memory");
         return EX_OSERR;
     }
-    int status = daemon_start(options->foreground || options->is_successor);
+    /* A node may wait for its cluster without end, and nobody knows its process id yet. */
+    int status = daemon_start(options->foreground || options->is_successor, options_extra(options, "serve") != NULL);
     if (status == 0 && options->revive && !options->is_successor) {
         status = keeper_start(options);
     }

@@ -208,7 +208,7 @@ bool mounted_run(struct mounted *mounted)
     if (!fs->options->no_colocation) {
         colocation_start(&fs->transport.colocation, mounter_restore_threads, &mounted->mounter);
     }
-    reclaim_start(&mounted->reclaim, fs);
+    reclaim_start(&mounted->reclaim, fs, mounted->server);
     int status = transport_run(&fs->transport);
     reclaim_stop(&mounted->reclaim);
     colocation_stop(&fs->transport.colocation);

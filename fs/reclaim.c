@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <malloc.h>
 
+#include "fs/server.h"
 #include "fs/state/fs_state.h"
 #include "service/base/clock.h"
 
@@ -76,12 +77,14 @@ static void *reclaim_main(void *argument)
         }
         atomic_store(&reclaim->listens, true);
         give_back(reclaim);
+        server_note_format(reclaim->server);
     }
 }
 
-void reclaim_start(struct reclaim *reclaim, struct fs *fs)
+void reclaim_start(struct reclaim *reclaim, struct fs *fs, struct server *server)
 {
     reclaim->fs = fs;
+    reclaim->server = server;
     /* One round in any case, for what opening the log has used. */
     sem_init(&reclaim->wake, 0, 1);
     reclaim->has_thread = pthread_create(&reclaim->thread, NULL, reclaim_main, reclaim) == 0;

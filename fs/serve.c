@@ -23,7 +23,6 @@
 #include "service/base/clock.h"
 #include "service/base/say.h"
 #include "service/core/backup.h"
-#include "service/host/log_features.h"
 
 struct daemon {
     struct server server;
@@ -49,15 +48,12 @@ static void announce(struct daemon *daemon, bool is_first)
 {
     const struct fs_options *options = daemon->server.options;
     char transport[256];
-    char text[PATH_MAX + sizeof transport];
+    char text[PATH_MAX + 2 * sizeof transport];
     if (daemon->mounted != NULL) {
         transport_describe(&daemon->mounted->fs.transport, transport, sizeof transport);
-        /* That is the kernel's default for io_uring, and reads as if the mount were off. .walrus/options has it. */
-        char *usual = strstr(transport, " (switched off");
-        if (usual != NULL) {
-            *usual = '\0';
-        }
-        snprintf(text, sizeof text, "serving %s through %s", options->mountpoint, transport);
+        /* Scripts match these words, which alone read as if the mount were off. */
+        const char *remark = strstr(transport, "(switched off") != NULL ? "; only io_uring is off" : "";
+        snprintf(text, sizeof text, "serving %s through %s%s", options->mountpoint, transport, remark);
     } else {
         snprintf(text, sizeof text, "serving %s without a mount", options->data_dir);
     }
@@ -92,6 +88,12 @@ static void on_stop(void *context)
     server_stop(&daemon->server, 0);
 }
 
+static void on_tick(void *context)
+{
+    struct daemon *daemon = context;
+    server_note_format(&daemon->server);
+}
+
 /* ---- while the log is open ---- */
 
 /* Everything except the walrus command works without the socket, so a failure is only reported. */
@@ -122,7 +124,9 @@ static bool run(struct daemon *daemon)
     struct signal_watch watch;
     /* A daemon in the foreground of a terminal ends with the terminal. */
     bool has_terminal = server->options->foreground && server->options->log_file == NULL && isatty(STDERR_FILENO) != 0;
-    int status = signals_watch(&watch, on_stop, has_terminal ? NULL : on_hangup, daemon);
+    /* A mount looks at the format after its requests. It does not see those of the ports. */
+    bool ticks = options_extra(server->options, "serve") != NULL;
+    int status = signals_watch(&watch, on_stop, has_terminal ? NULL : on_hangup, ticks ? on_tick : NULL, daemon);
     if (status != 0) {
         report("cannot start a thread: %s", strerror(status));
         server_stop(server, EX_OSERR);
@@ -323,12 +327,9 @@ static int serve_log(struct daemon *daemon)
     if (code != 0) {
         return code;
     }
-    uint32_t features = log_features_read(server->directory_fd, "catalog");
+    server_watch_format(server);
     code = serve_extensions(daemon, extension_next(server->options, NULL));
-    const char *change = log_features_change(features, log_features_read(server->directory_fd, "catalog"));
-    if (change != NULL && !server->options->log.quiet) {
-        report_note("%s", change);
-    }
+    server_note_format(server);
     if (server->directory_fd >= 0) {
         close(server->directory_fd);
     }

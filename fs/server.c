@@ -3,6 +3,8 @@
 #include <sysexits.h>
 
 #include "fs/transport/transport.h"
+#include "service/base/say.h"
+#include "service/host/log_features.h"
 
 void server_init(struct server *server, struct fs_options *options)
 {
@@ -63,6 +65,24 @@ void server_set_transport(struct server *server, struct transport *transport)
         transport_interrupt(transport);
     }
     pthread_mutex_unlock(&server->mutex);
+}
+
+void server_watch_format(struct server *server)
+{
+    uint32_t features = server->options->log.quiet ? 0 : log_features_read(server->directory_fd, "catalog");
+    server->watched_features = log_features_may_change(features) ? features : 0;
+}
+
+void server_note_format(struct server *server)
+{
+    uint32_t before = server->watched_features;
+    if (before == 0) {
+        return;
+    }
+    const char *change = log_features_change(before, log_features_read(server->directory_fd, "catalog"));
+    if (change != NULL && atomic_exchange(&server->watched_features, 0) != 0) {
+        report_note("%s", change);
+    }
 }
 
 int server_exit_code(const struct walrus_error *error)

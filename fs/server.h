@@ -6,6 +6,7 @@
 #define WALRUSFS_SERVER_H
 
 #include <pthread.h>
+#include <stdatomic.h>
 #include <stdbool.h>
 #include <stdint.h>
 
@@ -26,6 +27,7 @@ struct server {
     bool log_read_only; /* it could not be opened for writing */
     int directory_fd;   /* of the log: the data directory, or the key's directory in it; -1 if it is remote */
     uint64_t started_ns;
+    _Atomic uint32_t watched_features; /* of the log when it was opened; 0: nothing is left to announce */
     struct control_server control;
 
     pthread_mutex_t mutex; /* guards the rest */
@@ -50,6 +52,10 @@ void server_set_transport(struct server *server, struct transport *transport);
 
 /* Ends transport_run() without a request to stop. Any thread. */
 void server_interrupt(struct server *server);
+
+/* Call it when the log is open. Then server_note_format(), on any thread, says once that older versions refuse it. */
+void server_watch_format(struct server *server);
+void server_note_format(struct server *server);
 
 /* The sysexits code for a failure of the log. */
 int server_exit_code(const struct walrus_error *error);

@@ -14,11 +14,14 @@ See *walrus*(1) for global options, exit codes and environment variables.
 A build without libraft, libuv or OpenSSL refuses *--node-id* and *--cluster-key* with exit code 69. A build without zlib,
 lz4, zstd, snappy or OpenSSL refuses *--kafka-port* likewise.
 
+The unit *walrus-node@*_NAME_ runs this command with the options in *WALRUS_SERVE_OPTIONS*: a cluster node with
+*--node-id*, and a single server without it.
+
 @command serve@
 # KAFKA CLIENTS
 
 With *--kafka-port*, Kafka clients produce to and consume from the same topics. Consumer groups, idempotent producers
-and the administration of topics work. Transactions and compaction are refused.
+and the administration of topics work. Transactions are refused. A compacted topic keeps every record.
 
 Beyond loopback, the port needs *--kafka-cert*, *--kafka-key* and *--cluster-key*, or *--insecure*. Clients then log in
 with SCRAM-SHA-256, SCRAM-SHA-512 or PLAIN. The user name is the identity of a credential, and the password is its
@@ -32,7 +35,9 @@ Serve one log on port 8080, and mount it too:
 
 ```
 mkdir -p mnt
-walrus serve -D data --mount mnt
+walrus serve -D data --mount mnt --background
+echo hello >>mnt/greetings
+walrus umount mnt
 ```
 
 Produce with a Kafka client, and read the file:

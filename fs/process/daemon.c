@@ -17,6 +17,27 @@
 /* The write end of the pipe to the waiting parent, or -1. */
 static int ready_fd = -1;
 
+static volatile sig_atomic_t awaited_child;
+
+static void stop_child(int signal_number)
+{
+    kill(awaited_child, SIGTERM);
+    raise(signal_number);
+}
+
+static void pass_stop_on(pid_t child)
+{
+    static const int numbers[] = {SIGHUP, SIGINT, SIGTERM};
+    const struct sigaction stop = {.sa_handler = stop_child, .sa_flags = (int)SA_RESETHAND};
+    awaited_child = child;
+    for (size_t i = 0; i < sizeof numbers / sizeof numbers[0]; i++) {
+        struct sigaction present;
+        if (sigaction(numbers[i], NULL, &present) == 0 && present.sa_handler != SIG_IGN) {
+            sigaction(numbers[i], &stop, NULL);
+        }
+    }
+}
+
 static void wait_for_child(pid_t child, int fd)
 {
     char byte;
@@ -38,7 +59,7 @@ static void wait_for_child(pid_t child, int fd)
     _exit(EX_SOFTWARE);
 }
 
-int daemon_start(bool foreground)
+int daemon_start(bool foreground, bool passes_stop_on)
 {
     int ends[2];
     signal(SIGCHLD, SIG_DFL); /* where our caller ignores it, no child has an exit code */
@@ -57,6 +78,9 @@ int daemon_start(bool foreground)
     }
     if (child > 0) {
         close(ends[1]);
+        if (passes_stop_on) {
+            pass_stop_on(child);
+        }
         wait_for_child(child, ends[0]);
     }
     close(ends[0]);
@@ -120,11 +144,15 @@ static void *watch_main(void *argument)
 {
     struct signal_watch *watch = argument;
     sigset_t set;
-    int signal_number;
+    const struct timespec tick = {.tv_sec = 2};
     watched_signals(&set);
     while (!atomic_load(&watch->ended)) {
-        sigwait(&set, &signal_number);
-        if (signal_number == SIGHUP && watch->on_hangup != NULL) {
+        int signal_number = sigtimedwait(&set, NULL, watch->on_tick != NULL ? &tick : NULL);
+        if (signal_number < 0) {
+            if (watch->on_tick != NULL) {
+                watch->on_tick(watch->context);
+            }
+        } else if (signal_number == SIGHUP && watch->on_hangup != NULL) {
             watch->on_hangup(watch->context);
         } else if (signal_number != UNWATCH_SIGNAL) {
             watch->on_stop(watch->context);
@@ -134,10 +162,11 @@ static void *watch_main(void *argument)
 }
 
 int signals_watch(struct signal_watch *watch, void (*on_stop)(void *context), void (*on_hangup)(void *context),
-                  void *context)
+                  void (*on_tick)(void *context), void *context)
 {
     watch->on_stop = on_stop;
     watch->on_hangup = on_hangup;
+    watch->on_tick = on_tick;
     watch->context = context;
     atomic_store(&watch->ended, false);
     return pthread_create(&watch->thread, NULL, watch_main, watch);

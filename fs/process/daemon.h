@@ -11,9 +11,10 @@
 /*
  * Goes on in a child, unless `foreground`. The parent waits: it ends with 0 when the child calls daemon_ready(), or
  * with the child's exit code when that ends before. Messages of the child reach the same stderr until then. To be
- * called before any thread is started. 0, or an errno in the parent when there is no child.
+ * called before any thread is started. 0, or an errno in the parent when there is no child. With
+ * `passes_stop_on`, a signal that stops the waiting parent stops the child too.
  */
-int daemon_start(bool foreground);
+int daemon_start(bool foreground, bool passes_stop_on);
 
 /* Tells the parent that the mount answers, and lets go of the terminal. Nothing in the foreground. */
 void daemon_ready(void);
@@ -25,6 +26,7 @@ struct signal_watch {
     pthread_t thread;
     void (*on_stop)(void *context);
     void (*on_hangup)(void *context);
+    void (*on_tick)(void *context);
     void *context;
     atomic_bool ended;
 };
@@ -37,10 +39,10 @@ void signals_block(void);
 
 /*
  * Starts a thread that calls on_stop at SIGINT and SIGTERM. At SIGHUP it calls on_hangup, or on_stop if that is NULL.
- * 0 or an errno.
+ * It calls on_tick every two seconds, unless that is NULL. 0 or an errno.
  */
 int signals_watch(struct signal_watch *watch, void (*on_stop)(void *context), void (*on_hangup)(void *context),
-                  void *context);
+                  void (*on_tick)(void *context), void *context);
 
 /* Ends the thread. */
 void signals_unwatch(struct signal_watch *watch);

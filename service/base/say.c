@@ -145,12 +145,13 @@ __attribute__((format(printf, 2, 0))) static void report_with(int priority, cons
         size_t length = strlen(copy);
         (void)snprintf(copy + length, copy_size - length, "%s%s", length > 0 ? "; " : "", text);
     }
+    size_t used = 0;
     if (destination == TO_JOURNAL)
-        (void)snprintf(prefix, sizeof prefix, "<%d>", priority);
+        used = (size_t)snprintf(prefix, sizeof prefix, "<%d>", priority);
     else if (voice == AS_STARTING_SERVER)
         (void)snprintf(prefix, sizeof prefix, "walrus serve: ");
-    else if (voice == AS_SERVER)
-        begin_event(priority == LOG_ERR ? SAY_ERROR : SAY_INFO, prefix, sizeof prefix);
+    if (voice == AS_SERVER)
+        begin_event(priority == LOG_ERR ? SAY_ERROR : SAY_INFO, prefix + used, sizeof prefix - used);
     write_line(priority, prefix, text);
 }
 

@@ -22,9 +22,14 @@ uint32_t log_features_read(int directory_fd, const char *path)
     return got == sizeof features ? le32toh(features) : 0;
 }
 
+bool log_features_may_change(uint32_t features)
+{
+    return features != 0 && (features & (FEATURE_METADATA | FEATURE_PARTITIONS)) == 0;
+}
+
 const char *log_features_change(uint32_t before, uint32_t after)
 {
-    if (before == 0 || (before & (FEATURE_METADATA | FEATURE_PARTITIONS)) != 0)
+    if (!log_features_may_change(before))
         return NULL;
     if ((after & FEATURE_METADATA) != 0)
         return "the log now has an entry with a key or headers, as every dead letter has" LOCKED_OUT;

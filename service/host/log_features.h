@@ -2,10 +2,14 @@
 #ifndef WALRUS_SERVICE_LOG_FEATURES_H
 #define WALRUS_SERVICE_LOG_FEATURES_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 /* The incompatible features in the header of the catalog at `path`, as for openat(). 0 if it cannot be read. */
 uint32_t log_features_read(int directory_fd, const char *path);
+
+/* False if these features lock out all versions that any change could, and for 0. */
+bool log_features_may_change(uint32_t features);
 
 /* A constant sentence if `after` locks out a version that `before` did not. NULL otherwise, and if `before` is 0. */
 const char *log_features_change(uint32_t before, uint32_t after);

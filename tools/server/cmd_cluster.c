@@ -231,6 +231,9 @@ static int run_upgrade(struct cli *cli, int argc, char **argv)
         out_printf(&std_out, "the cluster is %s at level %lld\n",
                    number_of(levels, "previous_level") < number_of(levels, "level") ? "now" : "already",
                    number_of(levels, "level"));
+    if (status == CLI_OK && !cli->json && number_of(levels, "previous_level") < number_of(levels, "level"))
+        cli_note(cli, "versions that lack level %lld can no longer run a node of this cluster",
+                 number_of(levels, "level"));
     const json_t *behind = json_object_get(levels, "shards_behind");
     for (size_t i = 0; !cli->json && i < json_array_size(behind); i++)
         out_printf(&std_out, "shard %lld is not there yet, and follows by itself when it has a majority\n",

@@ -47,7 +47,8 @@ static void print_plan(const json_t *plan)
     if (flag_of(plan, "sharded"))
         print_list(plan, "lost_shards", "Shards without a copy");
     print_groups(plan);
-    out_printf(&std_out, "\nWrites that only the lost nodes have will be gone.\n");
+    out_printf(&std_out, "\nWrites that only the lost nodes have will be gone.\n"
+                         "The survivors cannot go back to a version before 0.2.3.\n");
 }
 
 static void print_outcome(const json_t *plan, bool was_needed)

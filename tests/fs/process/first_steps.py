@@ -1,67 +1,231 @@
 #!/usr/bin/env python3
 """What a new user meets: a server that says when it is ready, mistaken addresses, and files as editors save them."""
+import os
+import pathlib
+import re
+import resource
+import shlex
+import shutil
+import signal
 import socket
 import subprocess
+import unittest
 
 import rig
 
+SERVE = ("serve", "--background", "-o", "config=none", "--port=0")
+EVENT = r"\d{4}-\d\d-\d\dT[\d:.]+Z (ERROR|WARN|INFO) "
+BOM = b"\xef\xbb\xbf"
 
-class FirstSteps(rig.MountTest):
-    def tool(self, *arguments, given=b"", code=0):
+
+def port_of(done, what="clients"):
+    return int(re.findall(rf"listening for {what}.* on 127\.0\.0\.1:(\d+)", done.stderr.decode())[0])
+
+
+class Tool(rig.MountTest):
+    def tool(self, *arguments, given=b"", code=0, **variables):
         done = subprocess.run([rig.WALRUS, "-D", "data", *arguments], cwd=self.work, input=given, capture_output=True,
-                              check=False)
-        self.assertEqual(done.returncode, code, done.stderr)
+                              check=False, env=os.environ | variables)
+        self.assertEqual(done.returncode, code, (arguments, done.stderr))
         return done
 
-    def test_a_server_is_ready_on_both_loopbacks_and_names_a_taken_port(self):
-        client, kafka = rig.free_port(), rig.free_port()
-        serve = ("serve", "--background", "-o", "config=none")
-        done = self.tool(*serve, f"--port={client}", f"--kafka-port={kafka}", "--mount=mnt", "--claim-timeout=5s")
+    def credential(self):
+        self.tool("cluster", "key", "key")
+        text = self.tool("credential", "create", "app", "--cluster-key=key", "--rights=read, write").stdout.decode()
+        (self.work / "app").touch(0o600)
+        (self.work / "app").write_text(text)
+        return text
+
+
+class Server(Tool):
+    def test_it_is_ready_and_names_a_taken_port(self):
+        done = self.tool(*SERVE, "--kafka-port=0", "--mount=mnt", "--claim-timeout=5s")
         self.assertEqual(int(done.stdout), self.daemon())
         self.assertNotIn(b"ignoring", done.stderr)
         self.assertTrue(self.mnt.is_mount())
-        for flags, named in (((f"--port={client}",), "client"), (("--port=0", f"--kafka-port={kafka}"), "kafka")):
-            said = self.tool(*serve, "-D", "other", *flags, code=69).stderr.decode()
-            self.assertRegex(said, f"^walrus serve: cannot listen .*--{named}-port")
+        taken = port_of(done)
+        for flag, more in ("client", ()), ("kafka", ()), ("raft", ("--node-id=1",)):
+            said = self.tool(*SERVE, "-D", "other", f"--{flag}-port={taken}", *more, code=69).stderr.decode()
+            self.assertRegex(said, f"(?m)^walrus serve: cannot listen .*--{flag}-port")
+
+    def test_localhost_is_both_loopback_addresses(self):
         try:
             socket.create_server(("::1", 0), family=socket.AF_INET6).close()
         except OSError:
             self.skipTest("no IPv6")
-        for host in "127.0.0.1", "::1":
-            for port, request in (client, b"\7\0\0\0METRICS"), (kafka, bytes.fromhex("0000000a0012000000000001ffff")):
-                with socket.create_connection((host, port), 90) as connection:
+        done = self.tool(*SERVE, "--kafka-port=0")
+        requests = {"clients": b"\7\0\0\0METRICS", "Kafka": bytes.fromhex("0000000a0012000000000001ffff")}
+        for host in "127.0.0.1", "::1", "127.0.0.1":
+            for what, request in requests.items():
+                with socket.create_connection((host, port_of(done, what)), 90) as connection:
                     connection.sendall(request)
                     self.assertTrue(connection.recv(4))
 
-    def test_an_address_is_no_new_directory(self):
-        for typed in "127.0.0.1:8080", "localhost:8080,localhost:8081", "walrus:/[::1]:8080", "tcp://localhost:8080":
-            for command in ("produce", "t"), ("mount", "mnt"), ("serve", "--port=0"):
-                self.assertIn(b"walrus://", self.tool("-D", typed, *command, code=64).stderr)
-        for path in "./localhost:8080", "localhost:8080", "log-12:30":
-            self.tool("-D", path, "produce", "t", given=b"a\n")
+    def test_its_log_has_one_format_and_announces_a_new_format_while_it_runs(self):
+        log = self.work / "messages"
+        done = self.tool(*SERVE, "--log-file=messages")
+        self.assertIn(b"before 0.2.2", self.tool("topic", "create", "--partitions=2", "t").stderr)
+        rig.wait_for(lambda: "partitioned topic" in log.read_text(), "the announcement")
+        os.kill(int(done.stdout), signal.SIGTERM)
+        rig.wait_for(lambda: not rig.is_running(int(done.stdout)), "the server to exit")
+        self.assertEqual(log.read_text().count("before 0.2.2"), 1)
+        for line in (done.stderr.decode() + log.read_text()).splitlines():
+            self.assertRegex(line, "^" + EVENT)
 
-    def test_keys_survive_windows_and_the_new_format_is_announced_once(self):
-        self.tool("produce", "plain", given=b"a\n")
-        done = self.tool("produce", "--key-separator=,", "t", given=b"\xef\xbb\xbfann,1\r\n")
-        self.assertIn(b"before 0.2.2", done.stderr)
-        done = self.tool("batch", given=b"@key\tann\r\nt\t2\r\n@key =2\nb\r\nt\t3\nCOMMIT\r\n")
-        self.assertNotIn(b"0.2.2", done.stderr)
-        self.assertEqual(self.tool("cat", "-f", "%k=%s;", "t").stdout, b"ann=1\r;ann=2\r;b\r=3;")
-        self.assertIn(b"quotes", self.tool("produce", "--key-separator=,", "t", given=b'"ann",1\n').stderr)
+    def test_a_node_asks_every_listed_peer_and_stops_with_an_interrupted_start(self):
+        node = (*SERVE, "--node-id=2", f"--raft-port={rig.free_port()}")
+        for wrong in "", " # none", "127.0.0.1", "walrus://127.0.0.1:1":
+            self.assertIn(b"HOST:PORT", self.tool(*node, f"--join={wrong}", code=64).stderr)
+        with socket.create_server(("127.0.0.1", 0)) as first, socket.create_server(("127.0.0.1", 0)) as second:
+            peers = ", ".join(f'"127.0.0.1:{peer.getsockname()[1]}"' for peer in (first, second))
+            start = self.spawn(rig.WALRUS, "-D", "data", *node, f"--join={peers}\r", stdout=subprocess.PIPE)
+            for peer in first, second:
+                peer.settimeout(90)
+                peer.accept()[0].close()
+            start.terminate()
+        # The output ends only when the node has exited too.
+        self.assertEqual((start.communicate(timeout=90)[0], start.returncode), (b"", -signal.SIGTERM))
+
+    @unittest.skipUnless(shutil.which("openssl"), "needs openssl")
+    def test_an_expired_certificate_gets_a_warning(self):
+        for command in ("req -new -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=a -keyout key -out asked",
+                        "x509 -req -in asked -signkey key -days 0 -out chain"):
+            subprocess.run(["openssl", *command.split()], cwd=self.work, check=True, capture_output=True)
+        ended = ["openssl", "x509", "-in", "chain", "-checkend", "0"]
+        rig.wait_for(lambda: b"not" not in subprocess.run(ended, cwd=self.work, check=False, capture_output=True).stdout,
+                     "the certificate to expire")
+        self.assertIn(b"has expired", self.tool(*SERVE, "--kafka-port=0", "--kafka-cert=chain", "--kafka-key=key").stderr)
+
+
+class Addresses(Tool):
+    def test_an_address_is_no_new_directory(self):
+        before = set(self.work.iterdir())
+        for typed in ("127.0.0.1:23981", "localhost:23981,localhost:23982", "walrus:/[::1]:8080", "tcp://localhost:8080",
+                      "node1:8080", "logs.example.com:7000", "a:7000, b:7000", "127.0.0.1", "localhost", "[::1]"):
+            self.assertIn(b"walrus://", self.tool("-D", typed, "produce", "t", code=64).stderr)
+        for command in ("mount", "mnt"), SERVE:
+            self.assertIn(b"walrus://localhost:PORT", self.tool("-D", "localhost", *command, code=64).stderr)
+        self.assertIn(b"address", self.tool("cluster", "up", "127.0.0.1:8080", code=64).stderr)
+        self.assertIn(b"address", self.tool("backup", "127.0.0.1:8080", code=64).stderr)
+        self.assertEqual(set(self.work.iterdir()), before)
+
+    def test_a_credential_is_for_a_server(self):
+        self.tool("-D", "node1", "--credential=app", "produce", "t", code=64)
+        self.tool("-D", "node1:7000", "produce", "t", code=64, WALRUS_CREDENTIAL="app")
+        mount = ["./walrusfs", "-o", "config=conf", "node1", "mnt"]
+        done = subprocess.run([*mount, "-o", "credential=app"], cwd=self.work, check=False, capture_output=True)
+        self.assertEqual((done.returncode, list(self.work.glob("node1*"))), (64, []))
+        self.tool("-D", "local", "produce", "t", WALRUS_CREDENTIAL="app")
+        self.tool("-D", "./localhost:8080", "--credential=app", "produce", "t")
+        said = self.tool("-D", "localhost:8080", "--credential=app", "produce", "t").stderr
+        self.assertIn(b"is a local directory", said)
+        (self.work / "conf").write_text("credential = app\n")
+        self.mount()
+
+    def test_a_local_path_keeps_working(self):
+        for path in "./localhost:8080", "localhost:8080", "localhost:8080/inner", "log-12:30", "run:12345", "data":
+            self.tool("-D", path, "produce", "t", given=b"a\n")
+        for path in "backup-2026-01-31:1200", "orders.bak:2026", "127.0.0.1":
+            self.tool("backup", path)
+
+    def test_a_list_as_an_editor_saves_it(self):
+        self.credential()
+        address = f"127.0.0.1:{port_of(self.tool(*SERVE, '--cluster-key=key'))}"
+        with socket.socket() as closed:
+            closed.bind(("127.0.0.1", 0))
+            down = f"127.0.0.1:{closed.getsockname()[1]}"
+            for typed in (f"{down}, {address}\r", f'\ufeff# nodes\r\n"{down}" # old\r\n"{address}"\r\n',
+                          f"{down}/;walrus://{address}/,"):
+                self.tool("-D", "walrus://" + typed, "--credential=app", "produce", "t", given=b"a\n")
+        self.assertEqual(self.tool("cat", "t").stdout, b"a\n" * 3)
+        for wrong in "", "# none", "127.0.0.1", f"{address}/t", f"{address}, {'a' * 300}:1":
+            said = self.tool("-D", "walrus://" + wrong, "--credential=app", "produce", "t", code=64).stderr
+            self.assertIn(b"invalid address", said)
+
+    def test_the_remote_unit_ends_for_good_without_a_url(self):
+        text = pathlib.Path(os.environ["SYSTEMD_UNIT"]).with_name("walrusfs-remote@.service").read_text()
+        unit = dict(re.findall(r"(?m)^(\w+)=(.*)$", text.replace("\\\n", "")))
+        self.assertNotIn("ExecCondition", unit)  # RestartPreventExitStatus= does not apply to it
+        command = ["echo" if word.endswith("/walrusfs") else word
+                   for word in shlex.split(unit["ExecStart"].replace("$$", "$"))]
+        for url in "", "node1:8080", "/var/lib/walrus/a":
+            done = subprocess.run(command, env=os.environ | {"WALRUS_URL": url}, check=False, capture_output=True)
+            self.assertIn(str(done.returncode), unit["RestartPreventExitStatus"].split())
+        started = subprocess.check_output(command, env=os.environ | {"WALRUS_URL": "walrus://node1:8080"})
+        self.assertIn(b"-- ${WALRUS_URL} /srv/walrus/%i", started)
+
+
+class Files(Tool):
+    def keys(self, topic="t"):
+        return self.tool("cat", "-f", "%k=%s;", topic).stdout
+
+    def test_only_the_mark_that_starts_a_file_is_dropped_from_a_key(self):
+        produce = ("produce", "--key-separator=,")
+        (self.work / "saved").write_bytes(BOM + b"ann,1\r\n")
+        self.assertNotIn(b"key", self.tool(*produce, "t", "saved", "saved").stderr)
+        said = self.tool(*produce, "t", given=b"ann,2\n" + BOM + b"ann,3\n").stderr
+        self.assertIn(b"entry 2: a key has a byte order mark", said)
+        self.tool(*produce, "-d", r"\0", "t", given=BOM + b"ann,4\0")
+        self.assertEqual(self.keys(), b"ann=1\r;ann=1\r;ann=2;" + BOM + b"ann=3;" + BOM + b"ann=4;")
+
+    def test_what_may_be_meant_stays_and_is_named_once(self):
+        self.tool("produce", "--entry-key=a b", "t", given=b"1\n")
+        for option, line, cause in (("--key-separator=,", b'"ann",1\n', b"key has quotes"),
+                                    ("--key-separator=,", b"ann ,1\n", b"key has spaces"),
+                                    ("--key-separator=,", "a,1\n".encode("utf-16"), b"UTF-16"),
+                                    ("--entry-key=ann\r", b"1\n", b"key has a Windows line end"),
+                                    ("--header=trace =a1", b"1\n", b"header has spaces")):
+            self.assertEqual(self.tool("produce", option, "t", given=line * 2).stderr.count(cause), 1, option)
+        self.assertEqual(self.tool("produce", "--key-separator=,", "t", given=b" \1\xff,1\n").stderr, b"")
+        self.assertEqual(self.tool("produce", "--entry-key= a", "t", given=b"1\n", WALRUS_QUIET="1").stderr, b"")
+        said = self.tool("batch", given=b't\t0\n' + b'@key\t"ann"\nb\t1\nCOMMIT\n' * 2).stderr
+        self.assertRegex(said, b"^walrus batch: line 2: a key has quotes[^\n]*\n$")
+        self.assertEqual(self.keys("b"), b'"ann"=1;' * 2)
+
+    def test_a_batch_of_joined_windows_files(self):
+        saved = BOM + b"@key\tann\r\nt\t1\r\n"
+        done = self.tool("batch", given=saved * 2 + BOM + b"t\t2\n  @key\tcy\nt\t3\n@key =2\nb\r\nt\t4\nCOMMIT\r\n")
+        self.assertNotIn(b"key", done.stderr)
+        self.assertEqual(self.keys(), b"ann=1\r;ann=1\r;=2;cy=3;b\r=4;")
+
+    def test_a_new_format_is_announced_once(self):
+        for log in "data", "quiet":
+            self.tool("-D", log, "produce", "t", given=b"a\n")
+        keyed = ("produce", "--entry-key=a", "t")
+        self.assertIn(b"before 0.2.2", self.tool(*keyed, given=b"a\n").stderr)
+        self.assertEqual(self.tool(*keyed, given=b"a\n").stderr, b"")
+        self.assertEqual(self.tool("-D", "quiet", *keyed, given=b"a\n", WALRUS_QUIET="1").stderr, b"")
+
+    def test_a_mount_announces_it_while_it_runs(self):
+        self.mount("-o", f"log_file={self.work}/messages")
+        (self.mnt / ".batch").write_text("@key\ta\nt\t1\nCOMMIT\n")
+        rig.wait_for(lambda: "before 0.2.2" in (self.work / "messages").read_text(), "the announcement")
 
     def test_a_credential_as_an_editor_saves_it(self):
-        self.tool("cluster", "key", "key")
-        text = self.tool("credential", "create", "app", "--cluster-key=key", "--rights=read, write").stdout.decode()
-        saved = self.work / "saved"
-        saved.touch(0o600)
+        text = self.credential()
+        saved = self.work / "app"
         saved.write_text("\ufeff# app\r\n" + text.replace("=", ' = "').replace("\n", '"\r\n'), "utf-8")
-        self.assertIn(b"read,write", self.tool("credential", "show", "saved").stdout)
-        port = rig.free_port()
-        self.tool("serve", "--background", "-o", "config=none", f"--port={port}", "--cluster-key=key")
-        self.tool("-D", f"walrus://127.0.0.1:{port}, localhost:{port}\r", "--credential=saved", "produce", "t")
+        self.assertIn(b"read,write", self.tool("credential", "show", "app").stdout)
+        port = port_of(self.tool(*SERVE, "--cluster-key=key"))
+        self.tool("-D", f"walrus://localhost:{port}", "--credential=app", "produce", "t")
         self.assertIn(b"misspelt", self.tool("credential", "revoke", "ap").stderr)
-        saved.write_text(text, "utf-16")
-        self.assertIn(b"UTF-16", self.tool("credential", "show", "saved", code=64).stderr)
+        for changed, encoding, cause in ((text, "utf-16", b"UTF-16"), (text.strip()[:-1], "utf-8", b"64 hexadecimal"),
+                                         (f"# two\n{text}secret={'0' * 64}\n", "utf-8", b"several")):
+            saved.write_text(changed, encoding)
+            self.assertIn(cause, self.tool("credential", "show", "app", code=64).stderr)
+
+
+class Sessions(Tool):
+    def test_too_many_are_no_usage_error(self):
+        resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
+        self.credential()
+        self.tool("produce", "t", given=b"a\n")
+        done = self.tool(*SERVE, "--cluster-key=key", "--max-connections=4096")
+        remote = ("-D", f"walrus://127.0.0.1:{port_of(done)}", "--credential=app")
+        for _ in range(1024):
+            reader = self.spawn(rig.WALRUS, *remote, "tail", "-f", "t", stdout=subprocess.PIPE)
+            self.assertEqual(reader.stdout.readline(), b"a\n")
+        self.assertIn(b"1024 sessions", self.tool(*remote, "topic", "ls", code=69).stderr)
 
 
 rig.main()

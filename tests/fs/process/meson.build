@@ -44,8 +44,10 @@ foreach name : ['log_file', 'refusals', 'settings', 'successor_names']
     suite: 'asan', timeout: 180)
 endforeach
 if have_cluster and have_kafka
-  test('mount first_steps', python, args: ['-B', files('first_steps.py')], env: fs_environment, depends: [walrusfs, walrus_tool],
-    suite: 'fs', timeout: 180)
+  test('mount first_steps', python, args: ['-B', files('first_steps.py'), 'Server', 'Addresses', 'Files'], env: fs_environment,
+    depends: [walrusfs, walrus_tool], suite: 'fs', timeout: 180)
+  test('mount first_steps, 1024 sessions', python, args: ['-B', files('first_steps.py'), 'Sessions'], env: fs_environment,
+    depends: [walrusfs, walrus_tool], suite: 'campaign', timeout: 600)
 endif
 if microhttpd.found()
   test('mount metrics over HTTP', python, args: ['-B', files('metrics_http.py')], env: fs_environment, depends: [walrusfs, walrus_tool],

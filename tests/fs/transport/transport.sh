@@ -31,7 +31,7 @@ works plain
 stop
 if [ -w "$URING_SWITCH" ]; then
     with_switch N start_here
-    [[ $(through) == /dev/fuse ]] || fail "switched off: $(through)"
+    [[ $(through) == "/dev/fuse (switched off: $URING_SWITCH is N); only io_uring is off" ]] || fail "switched off: $(through)"
     works off
     stop
     with_switch N timeout 20 "$WALRUSFS" "$DATA" "$MNT" -o transport=uring 2>"$WORK/message"

@@ -45,6 +45,7 @@ done
 eventually "all shards are sound" shows "3 shards with 3 copies: 3 ok$"
 expect "lines of more than 80 columns" 0 "$(grep -cE '^[0-9N].{80}' shown)"
 expect "upgrade takes a directory" 0 "$("$WALRUS" cluster upgrade c >/dev/null; echo $?)"
+expect "balance takes a directory" 0 "$("$WALRUS" cluster balance --wait c >/dev/null; echo $?)"
 expect "rows of shards" 3 "$(grep -cE '^[1-3] +ok +3/3 +[1-4] +1 +[0-9.]+[KM]? +[1-4], [1-4], [1-4]$' shown)"
 expect "copies and leaders by node" "9 3" "$(awk '$4 == "serving" { n += $5; led += $6 } END { print n, led }' shown)"
 

@@ -45,7 +45,9 @@ class Metadata(unittest.TestCase):
                 self.assertEqual(letters, [("plain", False)])
                 self.assertFalse(has_feature(node))
 
-            one.walrus("cluster", "upgrade")
+            upgrade = one.attempt("cluster", "upgrade")
+            self.assertEqual(upgrade.returncode, 0, upgrade.stderr)
+            self.assertIn("can no longer run a node", upgrade.stderr)
             one.lead()
             slow.process.send_signal(signal.SIGSTOP)
             try:

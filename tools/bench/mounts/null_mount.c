@@ -170,7 +170,7 @@ static void stop(void *transport)
 static int serve_own(struct fs *fs)
 {
     struct signal_watch watch;
-    int status = signals_watch(&watch, stop, NULL, &fs->transport);
+    int status = signals_watch(&watch, stop, NULL, NULL, &fs->transport);
     if (status == 0) {
         colocation_start(&fs->transport.colocation, restore_threads, NULL);
         status = transport_start(&fs->transport);
