@@ -147,13 +147,26 @@ static void put_by_uuid(struct metadata *metadata, const uint8_t *uuid)
     put_topic(metadata, (struct walrus_slice){has_name ? topic.name : NULL, strlen(topic.name)}, &topic);
 }
 
+/* The topic stays unknown, not invalid, because a consumer may wait until it is created in another way. */
+static bool check_portable(const struct kafka_request *request, const char *name)
+{
+    size_t length = strlen(name);
+    if (length <= PORTABLE_NAME_MAX && strspn(name, PORTABLE_CHARACTERS) == length)
+        return true;
+    kafka_log_refusal(request,
+                      "topic '%s' does not exist, and is not created on demand; that needs a name of at most %d "
+                      "letters, digits, '.', '_' and '-'",
+                      name, PORTABLE_NAME_MAX);
+    return false;
+}
+
 static void put_by_name(struct metadata *metadata, struct walrus_slice name, bool creates)
 {
     struct kafka_request *request = metadata->request;
     struct kafka_topic topic;
     struct walrus_error failure;
     if (kafka_topic_find(request, name, &topic) == KAFKA_E_UNKNOWN_TOPIC_OR_PARTITION && creates &&
-        name.length <= PORTABLE_NAME_MAX && strspn(topic.name, PORTABLE_CHARACTERS) == name.length) {
+        check_portable(request, topic.name)) {
         uint32_t partitions = kafka_default_partitions(request->site);
         enum kafka_error error = kafka_topic_create(request, topic.name, partitions, NULL, &failure);
         if (error == KAFKA_E_NONE || error == KAFKA_E_TOPIC_ALREADY_EXISTS) {

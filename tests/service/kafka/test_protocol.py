@@ -77,6 +77,7 @@ class Data(Served):
                             ("parts/1", INVALID_TOPIC)]:
             self.assertEqual(self.kafka.describe(name, creates=1).error, error, name)
         self.assertEqual(self.configs("new.1_a-b")["retention.ms"], "604800000")
+        self.assertIn("topic 'a b' does not exist, and is not created on demand", self.server.said())
 
     def test_records_come_back_unchanged(self):
         rows = [(b"a\nb", b"k", [(b"h", b"1"), (b"h", None), (b"", b"")], 5), (None, b"", [], -900), (b"", None, [], 0),
