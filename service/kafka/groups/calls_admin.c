@@ -116,7 +116,6 @@ static void put_member(struct kafka_request *request, const struct group *group,
     kafka_put_tags(out);
 }
 
-/* Sent also if the client has not asked, because kafka-python fails on the value for "unknown". */
 static int32_t operations_of(const struct kafka_request *request)
 {
     unsigned rights = request->user->rights;
@@ -161,8 +160,9 @@ static void describe(struct kafka_groups *groups, struct kafka_request *request,
 void handle_describe_groups(struct kafka_groups *groups, struct kafka_request *request)
 {
     struct kafka_reader names = skip_strings(&request->in);
-    if (request->version >= 3)
-        (void)kafka_get_bool(&request->in);
+    bool wants_operations = request->version >= 3 && kafka_get_bool(&request->in);
+    /* kafka-python sends version 3 without asking for them, and fails on the value for "unknown". */
+    wants_operations |= request->version == 3;
     if (!kafka_end_request(request))
         return;
     int32_t count = get_count(&names);
@@ -171,7 +171,7 @@ void handle_describe_groups(struct kafka_groups *groups, struct kafka_request *r
     for (; count > 0 && !request->out.buffer->failed; count--) {
         describe(groups, request, not_null(kafka_get_string(&names)));
         if (request->version >= 3)
-            kafka_put_i32(&request->out, operations_of(request));
+            kafka_put_i32(&request->out, wants_operations ? operations_of(request) : INT32_MIN);
         kafka_put_tags(&request->out);
     }
     kafka_put_tags(&request->out);

@@ -4,6 +4,7 @@
 #include "service/base/clock.h"
 #include "service/core/broker.h"
 #include "service/kafka/groups/calls.h"
+#include "service/kafka/groups/offset_text.h"
 #include "service/kafka/wire/topics.h"
 #include "service/remote/router/router.h"
 
@@ -132,13 +133,13 @@ static size_t check_texts(const struct kafka_request *request, struct partition_
 {
     size_t bytes = 0;
     for (size_t i = 0; i < list->count; i++) {
-        struct walrus_slice text = list->items[i].text;
-        if (text.length > SERVICE_COMMIT_TEXT_MAX || memchr(text.data, 0, text.length) != NULL) {
+        size_t length = offset_text_length(list->items[i].text);
+        if (length > SERVICE_COMMIT_TEXT_MAX) {
             list->items[i].error = KAFKA_E_OFFSET_METADATA_TOO_LARGE;
-            kafka_log_refusal(request, "the metadata of an offset may have at most %u bytes, and no NUL",
+            kafka_log_refusal(request, "the metadata of an offset may have at most %u bytes, or fewer with a NUL",
                               SERVICE_COMMIT_TEXT_MAX);
         } else {
-            bytes += text.length + 1;
+            bytes += length + 1;
         }
     }
     return bytes;
@@ -210,8 +211,7 @@ static void store_on_shard(struct visit *visit, struct partition_list *list, uin
         if (!is_on_shard(partition, shard))
             continue;
         commits[count++] = (struct service_commit){partition->opened, partition->offset,
-                                                   .text = slice_copy_to(&texts, partition->text).data};
-        *texts++ = '\0';
+                                                   .text = offset_text_write(&texts, partition->text)};
     }
     if (service_offsets_commit(visit->groups->site->service, visit->entry->name, visit->epoch, commits, count,
                                &failure) != WALRUS_OK)
@@ -286,22 +286,50 @@ void handle_offset_commit(struct kafka_groups *groups, struct kafka_request *req
 
 /* ---- OffsetDelete ------------------------------------------------------------------------------------------------ */
 
+/* As in Kafka, only consumers can show that they do not read a topic. */
+static enum kafka_error check_members(struct visit *visit, bool *has_members)
+{
+    const struct group *group = &visit->entry->group;
+    enum kafka_error error = visit_lock(visit);
+    *has_members = group->members != NULL;
+    for (const struct group_member *member = group->members; member != NULL; member = member->hh.next) {
+        if (error == KAFKA_E_NONE && !profile_has_subscription(member->profile))
+            error = KAFKA_E_NON_EMPTY_GROUP;
+    }
+    visit_unlock(visit);
+    return error;
+}
+
+static enum kafka_error check_unsubscribed(struct visit *visit, struct walrus_slice topic)
+{
+    enum kafka_error error = visit_lock(visit);
+    for (const struct group_member *member = visit->entry->group.members; member != NULL; member = member->hh.next) {
+        if (error == KAFKA_E_NONE && profile_subscribes_to(member->profile, topic))
+            error = KAFKA_E_GROUP_SUBSCRIBED_TO_TOPIC;
+    }
+    visit_unlock(visit);
+    return error;
+}
+
+/* A join needs the turn, so no member subscribes between the checks and the deletion. */
 static enum kafka_error delete_in_turn(struct visit *visit, struct partition_list *list)
 {
     struct walrus_error failure;
     struct walrus_group_info info;
-    enum kafka_error error = visit_lock(visit);
-    if (error == KAFKA_E_NONE && visit->entry->group.state != GROUP_EMPTY)
-        error = KAFKA_E_NON_EMPTY_GROUP;
-    visit_unlock(visit);
+    bool has_members = false;
+    enum kafka_error error = check_members(visit, &has_members);
     if (error != KAFKA_E_NONE)
         return error;
     enum walrus_code code = service_group_find(visit->groups->site->service, visit->entry->name, &info, &failure);
-    if (code != WALRUS_OK)
-        return code == WALRUS_E_NOT_FOUND ? KAFKA_E_GROUP_ID_NOT_FOUND : visit_error(visit, code, &failure);
+    if (code == WALRUS_E_NOT_FOUND && !has_members)
+        return KAFKA_E_GROUP_ID_NOT_FOUND;
+    if (code != WALRUS_OK && code != WALRUS_E_NOT_FOUND)
+        return visit_error(visit, code, &failure);
     open_partitions(visit->request, list, MUTATION_CURSOR_DELETE);
     for (size_t i = 0; i < list->count; i++) {
         struct partition *partition = &list->items[i];
+        if (partition->error == KAFKA_E_NONE)
+            partition->error = check_unsubscribed(visit, partition->topic);
         if (partition->error != KAFKA_E_NONE)
             continue;
         code = service_cursor_delete(partition->opened, visit->entry->name, NULL);

@@ -6,12 +6,13 @@
 
 #include "service/core/broker.h"
 #include "service/kafka/groups/calls.h"
+#include "service/kafka/groups/offset_text.h"
 #include "service/kafka/wire/topics.h"
 #include "service/remote/router/router.h"
 
 struct row {
     int64_t offset;
-    const char *text;
+    struct walrus_slice metadata;
     bool is_listed;      /* these three are set only for a request for all topics */
     size_t topic_length; /* of the start of `file` that names Kafka's topic */
     int32_t partition;
@@ -33,7 +34,7 @@ static int add_row(const struct service_offset *offset, void *context)
     if (row != NULL) {
         *row = (struct row){.offset = offset->offset};
         memcpy(row->file, offset->topic, file_size);
-        row->text = memcpy(row->file + file_size, offset->text, text_size);
+        row->metadata = offset_text_decode(memcpy(row->file + file_size, offset->text, text_size));
         buffer_append(&listing->memory, &row, sizeof(struct row *));
     }
     if (row == NULL || listing->memory.failed) {
@@ -77,7 +78,7 @@ static void put_partition(struct kafka_request *request, int32_t index, const st
     kafka_put_i64(out, row != NULL ? row->offset : -1);
     if (request->version >= 5)
         kafka_put_i32(out, -1); /* the leader's epoch */
-    kafka_put_text(out, row != NULL ? row->text : "");
+    kafka_put_string(out, row != NULL ? row->metadata : slice_of_text(""));
     put_error(request, for_partition(request, error));
     kafka_put_tags(out);
 }

@@ -90,9 +90,15 @@ bool profiles_have_same_topics(const struct member_profile *a, const struct memb
     return slices_equal(topics_of(of_a->metadata), topics_of(of_b->metadata));
 }
 
+bool profile_has_subscription(const struct member_profile *profile)
+{
+    return profile->protocol_count > 0 && slices_equal(profile->protocol_type, slice_of_text("consumer")) &&
+           topics_of(profile->protocols[0].metadata).length < profile->protocols[0].metadata.length;
+}
+
 bool profile_subscribes_to(const struct member_profile *profile, struct walrus_slice topic)
 {
-    if (profile->protocol_count == 0 || !slices_equal(profile->protocol_type, slice_of_text("consumer")))
+    if (!profile_has_subscription(profile))
         return false;
     struct walrus_slice topics = topics_of(profile->protocols[0].metadata);
     const uint8_t *bytes = topics.data;

@@ -62,6 +62,9 @@ bool profiles_have_same_protocols(const struct member_profile *a, const struct m
 bool profiles_have_same_topics(const struct member_profile *a, const struct member_profile *b,
                                struct walrus_slice protocol);
 
+/* True if the member is a consumer, and its subscription can be read. */
+bool profile_has_subscription(const struct member_profile *profile);
+
 /* True if the member is a consumer whose subscription names the topic. */
 bool profile_subscribes_to(const struct member_profile *profile, struct walrus_slice topic);
 

@@ -9,4 +9,5 @@ service_sources += files(
   'groups.c',
   'handover.c',
   'member.c',
+  'offset_text.c',
 )

@@ -105,7 +105,7 @@ class Calls(ServerCase):
         offsets = [("parts", 0, 4, "é"), ("parts", 2, 1000, "beyond the end"), ("parts.b", 0, 2, "x" * 4096),
                    ("shop/7", 0, 0, "")]
         refused = [("parts", 3, 1, ""), ("parts", -1, 1, ""), ("none", 0, 1, ""), ("parts", 1, 1, "x" * 4097),
-                   ("parts", 1, 1, "a\0b")]
+                   ("parts", 1, 1, "\0" * 4096)]
         self.assertEqual(wire.commit(*offsets, *refused, group="exact"),
                          [0] * 4 + [rig.UNKNOWN_TOPIC] * 3 + [rig.TEXT_TOO_LARGE] * 2)
         self.assertEqual(wire.offsets("exact"), offsets)
@@ -118,6 +118,44 @@ class Calls(ServerCase):
                          topics=[dict(name="parts", partitions=[dict(index=0), dict(index=1)])])
         self.assertEqual([reply["error"], *(each["error"] for each in reply["topics"][0]["partitions"])], [0, 0, 0])
         self.assertEqual(wire.offsets("exact"), offsets[1:])
+
+    def test_metadata_with_a_nul_comes_back(self):
+        self.topic("texts")
+        wire = self.wire()
+        for text in ("c string\0", "\0", "a\0b\\0\\\0\\", "\\0\\\\", "walrus.escaped:", "walrus.escaped:\\0",
+                     "\0" * 2040, "\\" * 4096):
+            offset = ("texts", 0, 3, text)
+            self.assertEqual(wire.commit(offset, group="texts"), [0])
+            self.assertEqual([wire.offsets("texts"), wire.offsets("texts", ("texts", 0))], [[offset]] * 2)
+
+    def test_a_group_with_members_loses_only_offsets_that_none_reads(self):
+        def forget(group):
+            topics = [dict(name=name, partitions=[dict(index=index) for index in range(count)])
+                      for name, count in (("read", 2), ("left", 1), ("none", 1))]
+            reply = wire.ask("OffsetDelete", group=group, topics=topics)
+            return reply.error or [each.error for topic in reply.topics for each in topic.partitions]
+
+        self.topic("read", partitions=2)
+        self.topic("left")
+        wire = self.wire()
+        offsets = [("left", 0, 1, ""), ("read", 0, 2, ""), ("read", 1, 3, "")]
+        expected = [rig.SUBSCRIBED, rig.SUBSCRIBED, 0, rig.UNKNOWN_TOPIC]
+        caller = wire.form("changed", protocols=subscription("none", "read"))
+        self.assertEqual(forget("changed"), expected)
+        self.assertEqual(wire.commit(*offsets, **caller), [0] * 3)
+        self.assertEqual(forget("changed"), expected)
+        self.assertEqual(wire.offsets("changed"), offsets[1:])
+        self.assertEqual(wire.ask("Heartbeat", **caller).error, 0)
+        for group, values in ("connect", dict(type="connect", protocols=subscription("read"))), ("garbled", {}):
+            self.assertEqual(wire.commit(*offsets, **wire.form(group, **values)), [0] * 3)
+            self.assertEqual(forget(group), rig.NOT_EMPTY)
+            self.assertEqual(wire.offsets(group), offsets)
+
+    def test_operations_are_described_on_request(self):
+        unknown, every = -1 << 31, 1 << 3 | 1 << 6 | 1 << 8
+        for version, asks, expected in (3, 0, every), (3, 1, every), (4, 0, unknown), (5, 0, unknown), (5, 1, every):
+            reply = self.wire(version).ask("DescribeGroups", groups=["any"], rights=asks)
+            self.assertEqual(reply.groups[0].rights, expected, (version, asks))
 
     def test_only_a_commit_creates_the_group(self):
         wire = self.wire()

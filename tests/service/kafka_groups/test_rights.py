@@ -42,7 +42,8 @@ class Rights(ServerCase):
                               wire.ask("Heartbeat", **caller).error, *wire.commit(offset, **caller)],
                              [rig.GROUP_DENIED] * 5)
         self.assertEqual((reader.offsets("g"), reader.group("g").state), ([offset], "Stable"))
-        self.assertEqual([wire.group("g").rights for wire in (writer, admin, reader)], [1 << 3, 1 << 6, 1 << 8])
+        described = [wire.ask("DescribeGroups", groups=["g"], rights=1).groups[0] for wire in (writer, admin, reader)]
+        self.assertEqual([group.rights for group in described], [1 << 3, 1 << 6, 1 << 8])
         self.assertIn("g", reader.groups())
         self.assertEqual((writer.offsets("g"), writer.group("g").error, writer.groups()),
                          (rig.GROUP_DENIED, rig.GROUP_DENIED, []))
