@@ -76,6 +76,7 @@ struct model_cursor {
 struct model_topic {
     bool exists;
     bool name_durable;
+    uint32_t partitions;         /* after a split; else 0 */
     struct walrus_topic *handle; /* NULL: not open */
     enum walrus_framing framing;
     struct walrus_sync_policy sync;    /* its own, perhaps INHERIT */
@@ -132,6 +133,7 @@ struct run {
 };
 
 extern const char *const topic_names[TOPICS];
+extern const char *const first_partition_names[TOPICS];
 extern const char *const group_names[GROUPS];
 
 /* Says what is different, with the seed, and ends the process. */
@@ -233,6 +235,14 @@ uint64_t first_unfinished(struct run *run, struct model_topic *topic, unsigned g
 void recover_cursor(struct run *run, struct model_topic *topic, unsigned group, uint64_t at);
 /* Moves a held entry to some topic. False: it was refused, and rightly. */
 bool move_to_dead_letters(struct run *run, struct model_topic *topic, struct walrus_cursor *handle, uint64_t sequence);
+
+/* ---- splits (model_split.c) ---- */
+
+void split_topic(struct run *run);
+/* Compares the names of a topic that is open, whether it was split or not. */
+void check_split(struct run *run, const struct model_topic *topic);
+/* Removes the namespace of a topic that has just been deleted, if it has one. */
+void remove_split(struct run *run, const struct model_topic *topic);
 
 /* ---- keys and due times (model_jobs.c) ---- */
 

@@ -281,7 +281,8 @@ static int note_topic(const struct walrus_node *node, void *context)
 {
     bool *listed = context;
     for (size_t t = 0; t < TOPICS; t++)
-        listed[t] = listed[t] || strcmp(node->name, topic_names[t]) == 0;
+        listed[t] = listed[t] || strcmp(node->name, topic_names[t]) == 0 ||
+                    strcmp(node->name, first_partition_names[t]) == 0;
     return 0;
 }
 

@@ -42,7 +42,7 @@ void must(struct run *run, enum walrus_code code, const struct walrus_error *err
 
 const char *name_of(struct run *run, const struct model_topic *topic)
 {
-    return topic_names[topic - run->topics];
+    return (topic->partitions != 0 ? first_partition_names : topic_names)[topic - run->topics];
 }
 
 /* ---- opening ---- */
@@ -183,6 +183,7 @@ static void compare_with_what_was(struct run *run)
         struct model_topic *topic = &run->topics[t];
         if (!topic->exists)
             continue;
+        check_split(run, topic);
         compare_cursors(run, topic);
         topic->durable = topic->count;
         topic->name_durable = true;
@@ -207,7 +208,7 @@ static void note_promises(struct run *run)
         if (!topic->exists)
             continue;
         if (!topic->handle)
-            must(run, walrus_topic_open(run->log, topic_names[t], 0, NULL, &topic->handle, &error), &error,
+            must(run, walrus_topic_open(run->log, name_of(run, topic), 0, NULL, &topic->handle, &error), &error,
                  "open topic");
         check_topic_info(run, topic);
         check_cursors(run, topic);

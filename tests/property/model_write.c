@@ -127,6 +127,7 @@ static void delete_one(struct run *run, struct model_topic *topic)
     struct walrus_error error = {0};
     const char *name = name_of(run, topic);
     must(run, walrus_topic_delete(run->log, name, &error), &error, "delete");
+    remove_split(run, topic);
     run->tally.deletes++;
     if (walrus_append(topic->handle, "x", 1, 0, NULL, NULL) != WALRUS_E_DELETED)
         differ(run, "%s: append to a deleted topic is not WALRUS_E_DELETED", name);
