@@ -1,7 +1,11 @@
 /*
  * fuzz_kafka.c - a connection to the Kafka port. Any bytes get whole replies, in the order of the requests.
  * An input that starts with MEMBERS_MARK has a frame with the groups of a former coordinator before its requests.
+ *
+ * Each input gets a new server, unless FUZZ_INPUTS_PER_SERVER says otherwise. Long runs need that variable, because a
+ * start is slow, and ASan keeps memory for each thread that has ended. A fault may then need the inputs before it too.
  */
+#include <string.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -12,24 +16,48 @@
 #include "service/core/broker.h"
 #include "service/core/local.h"
 #include "service/kafka/server/port.h"
+#include "service/net/link.h"
 #include "service/net/tls.h"
+#include "support/random.h"
 
 #define INPUT_MAX 65536 /* fits into the socket */
 #define MEMBERS_MARK (-1)
+#define LENGTH_BYTES 4
+#define INPUTS_MIN 100 /* a server that has had fewer stays, and the groups of an input are left out */
+#define TOPICS_MAX 32  /* a server with more is replaced, because each list of topics would be slow */
 
-struct reader {
+static struct {
+    struct memory_disk *disk;
+    struct service *service;
+    struct kafka_port *port;
+    unsigned long inputs;
+} server;
+
+static struct {
     int fd;
     struct buffer replies;
-};
+} client;
 
-static void *read_replies(void *argument)
+/* NOLINTBEGIN(bugprone-reserved-identifier, cert-dcl*, readability-identifier-naming): the linker wants these names */
+__typeof__(link_write_some) __real_link_write_some, __wrap_link_write_some;
+__typeof__(kafka_wait) __real_kafka_wait, __wrap_kafka_wait;
+
+/* The client reads after each write of the server, so it needs no thread. */
+int __wrap_link_write_some(struct link *link, const void *bytes, size_t size, size_t *done, uint64_t deadline_ms)
 {
-    struct reader *reader = argument;
-    uint8_t bytes[4096];
-    for (ssize_t got; (got = read(reader->fd, bytes, sizeof bytes)) > 0;)
-        buffer_append(&reader->replies, bytes, (size_t)got);
-    return NULL;
+    int status = __real_link_write_some(link, bytes, size, done, deadline_ms);
+    MUST(status == 0);
+    void *place = buffer_extend(&client.replies, *done);
+    MUST(place != NULL && recv(client.fd, place, *done, MSG_WAITALL) == (ssize_t)*done);
+    return status;
 }
+
+/* The client has closed its end, which cuts each wait short. But a commit, which only looks, would store nothing. */
+enum kafka_wakeup __wrap_kafka_wait(struct kafka_waiter *waiter, uint64_t deadline_ms)
+{
+    return deadline_ms == 0 ? KAFKA_TIMED_OUT : __real_kafka_wait(waiter, deadline_ms);
+}
+/* NOLINTEND(bugprone-reserved-identifier, cert-dcl*, readability-identifier-naming) */
 
 static struct kafka_reader next_frame(struct kafka_reader *stream)
 {
@@ -57,58 +85,127 @@ static void check_replies(const uint8_t *data, size_t size, const struct buffer 
     }
 }
 
-/* Returns the number of bytes that it has used. */
-static size_t store_members(struct service *service, const uint8_t *data, size_t size)
+static void store_members(struct walrus_slice groups)
 {
-    struct kafka_reader input = {.wire = {.at = data, .left = size}};
     struct buffer bytes = {0};
-    int32_t mark = kafka_get_i32(&input);
-    struct walrus_slice groups = kafka_get_bytes(&input);
-    if (mark != MEMBERS_MARK || groups.length == 0 || input.wire.failed)
-        return 0;
     wire_put_number(&bytes, 1);
     wire_put_number(&bytes, realtime_ns() / 1000000);
     buffer_append(&bytes, groups.data, groups.length);
-    MUST(service_members_store(service, 0, (struct walrus_slice){bytes.bytes, bytes.length}, NULL) == WALRUS_OK);
+    MUST(service_members_store(server.service, 0, (struct walrus_slice){bytes.bytes, bytes.length}, NULL) == WALRUS_OK);
     buffer_free(&bytes);
-    return size - input.wire.left;
 }
 
-int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+/* The topic "u" is as the mount makes one: a file that follows the log's settings. */
+static void start_server(struct walrus_slice groups)
 {
     static const struct service_backend backend = {.reads = &local_reads, .applies_inline = true};
     static const atomic_bool read_only;
     static struct link_key *key;
-    struct kafka_port_config config = {
-        .site.self = {1, 9092, "localhost"}, .fd = -1, .read_only = &read_only, .request_timeout_ms = 30000};
-    struct memory_disk *disk = memory_disk_create();
     struct walrus_log *log = NULL;
-    struct kafka_port *port = NULL;
-    struct walrus_error error;
-    pthread_t thread;
-    int fds[2];
-    size = size < INPUT_MAX ? size : INPUT_MAX;
+    struct walrus_topic *topic = NULL;
     say_configure("error");
-    MUST(key != NULL || tls_key_create("no input knows this", 19, &key, &error) == WALRUS_OK);
-    config.cluster_key = key;
-    MUST(sample_open(disk, &log, &error) == WALRUS_OK &&
-         service_create(&backend, NULL, log, 1, &config.site.service, &error) == WALRUS_OK);
-    size_t used = store_members(config.site.service, data, size);
-    data += used;
-    size -= used;
-    MUST(kafka_port_start(&config, &port, &error) == WALRUS_OK);
+    MUST(key != NULL || tls_key_create("no input knows this", 19, &key, NULL) == WALRUS_OK);
+    server.disk = memory_disk_create();
+    MUST(sample_open(server.disk, &log, NULL) == WALRUS_OK);
+    MUST(walrus_topic_open(log, "u", WALRUS_CREATE, NULL, &topic, NULL) == WALRUS_OK);
+    MUST(walrus_append(topic, "entry", 5, 0, NULL, NULL) == WALRUS_OK);
+    walrus_topic_close(topic);
+    MUST(service_create(&backend, NULL, log, 1, &server.service, NULL) == WALRUS_OK);
+    if (groups.length > 0)
+        store_members(groups);
+    const struct kafka_port_config config = {.site = {.service = server.service, .self = {1, 9092, "localhost"}},
+                                             .fd = -1,
+                                             .cluster_key = key,
+                                             .read_only = &read_only,
+                                             .request_timeout_ms = 30000};
+    MUST(kafka_port_start(&config, &server.port, NULL) == WALRUS_OK);
+}
+
+static void stop_server(void)
+{
+    if (server.port == NULL)
+        return;
+    kafka_port_stop(server.port);
+    MUST(service_close(server.service, NULL) == WALRUS_OK);
+    memory_disk_destroy(server.disk);
+    memset(&server, 0, sizeof server);
+}
+
+static bool is_server_used_up(void)
+{
+    const char *inputs_max = getenv("FUZZ_INPUTS_PER_SERVER");
+    struct walrus_log_info info;
+    MUST(service_log_info(server.service, &info, NULL) == WALRUS_OK);
+    return inputs_max == NULL || server.inputs >= strtoul(inputs_max, NULL, 10) || info.topic_count > TOPICS_MAX;
+}
+
+static void serve(const uint8_t *data, size_t size)
+{
+    int fds[2];
     MUST(socketpair(AF_UNIX, SOCK_STREAM, 0, fds) == 0);
     MUST(write(fds[0], data, size) == (ssize_t)size && shutdown(fds[0], SHUT_WR) == 0);
-    struct reader reader = {.fd = fds[0]};
-    MUST(pthread_create(&thread, NULL, read_replies, &reader) == 0);
-    kafka_port_serve(port, fds[1]);
-    MUST(shutdown(fds[1], SHUT_WR) == 0 && pthread_join(thread, NULL) == 0);
-    check_replies(data, size, &reader.replies);
+    client.fd = fds[0];
+    kafka_port_serve(server.port, fds[1]);
+    server.inputs++;
+    check_replies(data, size, &client.replies);
     close(fds[0]);
     close(fds[1]);
-    kafka_port_stop(port);
-    MUST(service_close(config.site.service, &error) == WALRUS_OK);
-    memory_disk_destroy(disk);
-    buffer_free(&reader.replies);
+    buffer_free(&client.replies);
+}
+
+/* Leaves `input` at the first request. */
+static struct walrus_slice take_groups(struct kafka_reader *input)
+{
+    struct kafka_reader rest = *input;
+    int32_t mark = kafka_get_i32(&rest);
+    struct walrus_slice groups = kafka_get_bytes(&rest);
+    if (mark != MEMBERS_MARK || groups.length == 0 || rest.wire.failed)
+        return (struct walrus_slice){0};
+    *input = rest;
+    return groups;
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    struct kafka_reader input = {.wire = {.at = data, .left = size < INPUT_MAX ? size : INPUT_MAX}};
+    struct walrus_slice groups = take_groups(&input);
+    if (groups.length > 0 && server.inputs >= INPUTS_MIN)
+        stop_server();
+    if (server.port == NULL)
+        start_server(groups);
+    serve(input.wire.at, input.wire.left);
+    if (is_server_used_up())
+        stop_server();
     return 0;
+}
+
+/* ---- mutations ---- */
+
+/* Only libFuzzer has the first of these, and calls the second. */
+__attribute__((weak)) size_t LLVMFuzzerMutate(uint8_t *data, size_t size, size_t size_max);
+size_t LLVMFuzzerCustomMutator(uint8_t *data, size_t size, size_t size_max, unsigned seed);
+
+/* A wrong length ends the connection before any handler runs. So most mutations change one frame, and fix its length.
+ */
+size_t LLVMFuzzerCustomMutator(uint8_t *data, size_t size, size_t size_max, unsigned seed)
+{
+    static uint8_t body[INPUT_MAX];
+    struct random_source random = {seed};
+    struct kafka_reader input = {.wire = {.at = data, .left = size}};
+    struct walrus_slice chosen = {0};
+    for (uint64_t count = 0; input.wire.left >= LENGTH_BYTES && !input.wire.failed;) {
+        struct walrus_slice frame = kafka_get_bytes(&input);
+        if (frame.length > 0 && random_below(&random, ++count) == 0)
+            chosen = frame;
+    }
+    if (chosen.length == 0 || size > size_max || size_max > INPUT_MAX || random_percent(&random, 10))
+        return LLVMFuzzerMutate(data, size, size_max);
+    size_t start = (size_t)((const uint8_t *)chosen.data - data);
+    size_t others = size - chosen.length;
+    memcpy(body, chosen.data, chosen.length);
+    size_t length = LLVMFuzzerMutate(body, chosen.length, size_max - others);
+    memmove(data + start + length, data + start + chosen.length, others - start);
+    memcpy(data + start, body, length);
+    kafka_store32(data + start - LENGTH_BYTES, (uint32_t)length);
+    return others + length;
 }

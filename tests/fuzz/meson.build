@@ -1,6 +1,7 @@
 # Fuzzers. With -Dfuzz=true and clang they are driven by libFuzzer (docs/internals/testing.md); else a small driver hands each the
 # inputs that were kept, which any compiler can build.
 fuzz_log_sources = files('fuzz_log.c', 'fuzz_sums.c', '../fault/corrupt_sample.c', '../fault/sample_standing.c')
+# Each has its sources, its compiler flags, and perhaps linker flags.
 fuzzers = {
   'recovery': [fuzz_log_sources, ['-DFUZZ_FILE=\'s\'', '-DFUZZ_SAMPLE=4']],
   'catalog': [fuzz_log_sources, ['-DFUZZ_FILE=\'c\'', '-DFUZZ_SAMPLE=4']],
@@ -26,14 +27,16 @@ if have_cluster
 endif
 if have_kafka
   fuzzers += {
-    'kafka': [files('fuzz_kafka.c', '../fault/corrupt_sample.c', '../fault/sample_standing.c'), []],
+    'kafka': [files('fuzz_kafka.c', '../fault/corrupt_sample.c', '../fault/sample_standing.c'), [],
+      ['-Wl,--wrap=link_write_some,--wrap=kafka_wait']],
     'records': [files('fuzz_records.c'), []],
   }
 endif
 fuzz_driver = get_option('fuzz') ? [] : files('replay.c')
+fuzz_link_args = get_option('fuzz') ? ['-fsanitize=fuzzer'] : []
 foreach name, parts : fuzzers
   fuzzer = executable('fuzz_' + name, parts[0], fuzz_driver, c_args: parts[1], include_directories: test_includes,
-    link_with: support, link_args: get_option('fuzz') ? ['-fsanitize=fuzzer'] : [], dependencies: service_dep)
+    link_with: support, link_args: parts.get(2, []) + fuzz_link_args, dependencies: service_dep)
   if not get_option('fuzz')
     test('fuzz ' + name + ', what was kept', fuzzer, args: [meson.current_source_dir() / 'corpus' / name], suite: 'fault',
       timeout: 120)
