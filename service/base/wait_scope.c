@@ -34,9 +34,10 @@ static struct timespec next_look(void)
 /* The time before the lock does not count: a read may have waited for an entry for hours. */
 static int reason_to_stop(struct wait_scope *scope, uint64_t since_ms)
 {
-    if (scope->timeout_ms != 0 && monotonic_ms() >= since_ms + scope->timeout_ms && last_timeout_ms >= since_ms)
+    const uint64_t waited_ms = monotonic_ms() - since_ms;
+    if (scope->timeout_ms != 0 && waited_ms >= scope->timeout_ms && last_timeout_ms >= since_ms)
         return ETIMEDOUT;
-    return scope->gives_up != NULL ? scope->gives_up(scope, 0) : 0;
+    return scope->gives_up != NULL ? scope->gives_up(scope, waited_ms) : 0;
 }
 
 static int lock_mutex(void *mutex, const struct timespec *until)

@@ -20,8 +20,9 @@ struct wait_scope {
     uint64_t began_ms;   /* a node's silence counts from here at the earliest, on the monotonic clock */
     uint64_t timeout_ms; /* of each wait for a lock, see wait_scope_note_timeout(); 0: none. A client has its own */
     /*
-     * Returns 0, or the errno that ends the wait. `silent_ms` is how long the node has owed an answer. ESTALE means
-     * that the whole request will be repeated, so it does not count once a change was sent. May be NULL.
+     * Returns 0, or the errno that ends the wait. `silent_ms` is how long the node has owed an answer, or the wait for
+     * a lock has lasted. ESTALE means that the whole request will be repeated, so it does not count once a change was
+     * sent. May be NULL.
      */
     int (*gives_up)(struct wait_scope *scope, uint64_t silent_ms);
     bool is_optional; /* the caller can do without an answer, so it waits only while the node answers */

@@ -24,6 +24,15 @@ static int sees_holder_time_out(struct wait_scope *scope, uint64_t silent_ms)
     return is_interrupted_at_last(scope, silent_ms);
 }
 
+/* As a node's own mount, where a signal counts only after some silence. */
+static int is_interrupted_after_silence(struct wait_scope *scope, uint64_t silent_ms)
+{
+    (void)scope;
+    if (silent_ms >= WAIT_LOOK_MS)
+        return EINTR;
+    return ++look_count == 10 ? EDEADLK : 0;
+}
+
 struct waiter {
     struct wait_scope scope;
     int status;
@@ -57,8 +66,15 @@ static void test_a_lock_times_out_only_with_a_node(void **state)
     assert_int_equal(wait_in_vain(is_interrupted_at_last), EINTR);
 }
 
+static void test_the_wait_for_a_lock_counts_as_silence(void **state)
+{
+    (void)state;
+    assert_int_equal(wait_in_vain(is_interrupted_after_silence), EINTR);
+}
+
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_a_lock_times_out_only_with_a_node)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(test_a_lock_times_out_only_with_a_node),
+                                       cmocka_unit_test(test_the_wait_for_a_lock_counts_as_silence)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
