@@ -22,6 +22,7 @@
 #include "fs/reload.h"
 #include "fs/revive/ledger.h"
 #include "fs/revive/pending.h"
+#include "fs/state/root_cache.h"
 #include "service/base/say.h"
 #include "service/consumer/consumer.h"
 #include "service/core/handover.h"
@@ -158,6 +159,9 @@ int mounted_connect(struct mounted *mounted, const struct handover *state)
     }
     if (mounted->mounter.fd < 0 && state != NULL) {
         mounted->mounter.fd = handover_fd(handover_first(state, "mounter"), "socket");
+    }
+    if (state != NULL) {
+        root_cache_inherit();
     }
     int status = state == NULL ? transport_attach(&fs->transport) : transport_resume(&fs->transport, state);
     if (status == 0) {

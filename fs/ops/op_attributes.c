@@ -17,6 +17,7 @@
 #include "fs/ops/operations.h"
 #include "fs/ops/root_lock.h"
 #include "fs/state/last_known.h"
+#include "fs/state/root_cache.h"
 #include "fs/transport/request.h"
 #include "fs/views/file_append.h"
 #include "fs/ops/listing_walk.h"
@@ -42,8 +43,8 @@ static void reply_attributes(struct request *request, const struct node *node)
     listing_walk_note(request, status == 0 ? &st : NULL);
     if (status == 0 && view_is_root(node)) {
         last_known_keep_root(&st);
-    }
-    if (status == 0) {
+        fuse_reply_attr(request->req, &st, 0); /* only reply_root() lets the kernel cache these */
+    } else if (status == 0) {
         fuse_reply_attr(request->req, &st, attributes_timeout(request->fs, node));
     } else {
         fuse_reply_err(request->req, status);
@@ -57,13 +58,15 @@ static void reply_root(struct request *request, const struct node *root)
     struct stat st;
     bool is_fresh = true;
     int status = root_lock_resume(request);
+    const uint64_t begun = root_cache_begin();
     if (status == 0 && fs->options->is_remote) {
         status = last_known_root(fs, attributes_of_node, &st, &is_fresh);
     } else if (status == 0) {
         status = attributes_of_node(fs, root, &st);
     }
     if (status == 0) {
-        fuse_reply_attr(request->req, &st, root_lock_admit(request, is_fresh) ? attributes_timeout(fs, root) : 0);
+        bool may_cache = root_lock_admit(request, is_fresh) && root_cache_admit(begun);
+        fuse_reply_attr(request->req, &st, may_cache ? attributes_timeout(fs, root) : 0);
     } else {
         fuse_reply_err(request->req, status);
     }

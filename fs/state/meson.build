@@ -18,6 +18,7 @@ fs_sources += files(
   'open_files.c',
   'partition_names.c',
   'replay.c',
+  'root_cache.c',
   'topic_uses.c',
   'waiting.c',
 )

@@ -29,6 +29,7 @@ struct node_entry {
     uint64_t write_opens;  /* ever */
     uint64_t last_lookup_ns;
     pid_t last_caller;
+    struct node_rights rights; /* of the last lookup that had any */
     bool awaits_open; /* no open for writing has followed the last lookup */
     bool stored;
     struct ledger_block *kept;
@@ -238,6 +239,12 @@ struct node *node_table_find(struct node_table *table, uint64_t node_id)
     return entry != NULL ? &entry->node : NULL;
 }
 
+static bool rights_differ(const struct node_rights *one, const struct node_rights *other)
+{
+    return one->mode != 0 && other->mode != 0 &&
+           (one->mode != other->mode || one->uid != other->uid || one->gid != other->gid);
+}
+
 /* May a lookup by `caller` get this node, which others have? */
 static bool may_share(const struct node_entry *entry, const struct node_place *place, pid_t caller,
                       uint64_t looked_up_ns)
@@ -246,6 +253,7 @@ static bool may_share(const struct node_entry *entry, const struct node_place *p
         return false;
     }
     return entry->writer_count == 0 && entry->node.base_offset == place->base_offset &&
+           !rights_differ(&entry->rights, &place->rights) &&
            (entry->last_caller == caller || looked_up_ns - entry->last_lookup_ns > ABOUT_TO_OPEN_NS);
 }
 
@@ -278,6 +286,9 @@ struct node *node_table_look_up(struct node_table *table, const struct node_plac
         entry->last_lookup_ns = looked_up_ns;
         entry->last_caller = caller;
         entry->awaits_open = true;
+        if (place->rights.mode != 0) {
+            entry->rights = place->rights;
+        }
         keep_locked(entry);
     }
     pthread_mutex_unlock(&table->mutex);

@@ -53,6 +53,13 @@ struct node {
     atomic_uint open_count; /* not constant: files that are open through it */
 };
 
+/* What the kernel checks permissions against. */
+struct node_rights {
+    mode_t mode; /* 0: any */
+    uid_t uid;
+    gid_t gid;
+};
+
 /* What a node is to stand for; fields as in struct node. */
 struct node_place {
     unsigned view;
@@ -63,6 +70,7 @@ struct node_place {
     uint64_t group_id;
     uint64_t base_offset;
     bool is_private; /* the caller gets a node that is not open, and that no other caller is about to open */
+    struct node_rights rights; /* a topic's node that was looked up with other ones is not shared */
 };
 
 /* Of a node, for those who have no request that names it. */

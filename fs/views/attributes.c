@@ -9,6 +9,7 @@
 
 #include "fs/state/fs_state.h"
 #include "fs/state/open_files.h"
+#include "fs/state/root_cache.h"
 #include "fs/transport/request.h"
 #include "fs/views/view.h"
 #include "service/base/clock.h"
@@ -59,6 +60,14 @@ int name_join_new(const struct fs *fs, const struct node *parent, const char *na
         note_bad_name(fs, name, status);
     }
     return status;
+}
+
+/* Each open makes the kernel ignore the answers that are under way for its node. Only a new node always gets its mode. */
+static void note_rights(const struct fs *fs, struct node_place *place, const struct stat *st)
+{
+    if (fs->options->is_remote) {
+        place->rights = (struct node_rights){st->st_mode, st->st_uid, st->st_gid};
+    }
 }
 
 static void fill_common(struct stat *st, uint64_t inode_number, uint64_t changed_ns)
@@ -128,6 +137,7 @@ static int find_topic(struct fs *fs, struct node_place *place, struct stat *st, 
         place->base_offset = view->size != NULL && !view->is_absolute ? info.first_offset : 0;
     }
     fill_topic(place, &info, st);
+    note_rights(fs, place, st);
     return 0;
 }
 
@@ -313,7 +323,11 @@ double attributes_lookup_timeout(const struct fs *fs, const struct node *node)
 /* An answer to a lookup that is still on its way then counts for nothing, either: the kernel compares versions. */
 void attributes_withdraw(struct fs *fs, uint64_t node_id)
 {
-    (void)fuse_lowlevel_notify_inval_inode(fs->session, node_id, -1, 0);
+    if (node_id == NODE_ROOT_ID) {
+        root_cache_withdraw(fs);
+    } else {
+        (void)fuse_lowlevel_notify_inval_inode(fs->session, node_id, -1, 0);
+    }
 }
 
 static struct node_place place_of(const struct node *node)

@@ -8,7 +8,7 @@ foreach name, suite : {'Single': 'fs', 'Replaced': 'fs', 'Failover': 'cluster'}
     depends: [walrusfs, walrus_tool] + node_libraries, suite: suite, timeout: 200)
 endforeach
 
-foreach name, classes : {'round trips': ['Counts', 'Spread'], 'reading ahead': ['Listings', 'Reads', 'Jobs']}
+foreach name, classes : {'round trips': ['Counts', 'Spread'], 'reading ahead': ['Listings', 'Modes', 'Reads', 'Jobs']}
   test('remote ' + name, python, args: [files('test_slow_link.py'), classes], env: client_environment,
     depends: [walrusfs, walrus_tool] + node_libraries, suite: 'fs', timeout: 200)
 endforeach

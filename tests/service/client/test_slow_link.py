@@ -6,7 +6,9 @@ import os
 import random
 import re
 import shutil
+import subprocess
 import sys
+import threading
 
 from nodes import PATIENCE_SECONDS, WALRUS, numbered, run, run_tests, wait_until
 from released import require_release
@@ -244,6 +246,51 @@ class Listings(Slow):
             self.assert_fails(errno.EACCES, os.stat, path)
         own.chmod(0o600)
         self.assertEqual(os.stat(path).st_mode & 0o777, 0o600)
+
+
+class Modes(Slow):
+    """The kernel ignores an answer if the mount withdraws the same file's attributes while the answer is on its way."""
+
+    def setUp(self):
+        super().setUp()
+        self.require_other_users()
+        self.way.delay = 0.05
+
+    def keep_doing(self, function, thread_count=1):
+        def repeat():
+            while not ended.wait(random.uniform(0.005, 0.03)):
+                function()
+                rounds.append(True)
+        ended, rounds = threading.Event(), []
+        for each in [self.pool.submit(repeat) for _ in range(thread_count)]:
+            self.cluster.callback(each.result, PATIENCE_SECONDS)
+        self.cluster.callback(ended.set)
+        wait_until(lambda: len(rounds) >= 2 * thread_count, "the load has begun")
+
+    def nobody_may_read(self, path):
+        return subprocess.run(["test", "-r", path], user=NOBODY, group=NOBODY, check=False).returncode == 0
+
+    def test_the_mount_point_while_names_change(self):
+        self.keep_doing(lambda: ((self.own / "t").touch(), (self.own / "t").unlink()))
+        fresh = RemoteMount(self.cluster, self.url, "allow_other", name="fresh")
+        self.assertTrue(self.nobody_may_read(fresh.mount))
+        self.own.chmod(0o700)
+        wait_until(lambda: not self.nobody_may_read(fresh.mount), "the new mode applies")
+
+    def test_a_cached_mount_point_is_still_withdrawn(self):
+        for name in "a", "b", "c":
+            before = [self.own.stat().st_mtime_ns for _ in range(2)]
+            self.server.walrus("topic", "create", name)
+            self.assertNotIn(self.own.stat().st_mtime_ns, before)
+
+    def test_a_topic_that_others_keep_opening(self):
+        (self.own / "t").write_text("1\n")
+        path = self.remote.mount / "t"
+        again = f"/proc/self/fd/{self.open(path, os.O_RDONLY)}"
+        self.keep_doing(lambda: os.close(os.open(again, os.O_RDONLY)), 6)
+        for mode in 0o600, 0o644, 0o600:
+            (self.own / "t").chmod(mode)
+            self.assertEqual(self.nobody_may_read(path), mode == 0o644)
 
 
 class Reads(Slow):
