@@ -72,6 +72,16 @@ class Call:
         return {0: "ok", 254: "a wrong result", **errno.errorcode}.get(self.status, "an exception")
 
 
+class OnceTrue:
+    """For Proxy.loses_replies: asks a function whenever a reply comes."""
+
+    def __init__(self, function):
+        self.function = function
+
+    def __bool__(self):
+        return self.function()
+
+
 def create(path):
     os.close(os.open(path, CREATE))
 
@@ -377,6 +387,15 @@ class Behind(Outage):
         self.assert_outcomes(calls, "ok")
         self.assertEqual(missing.outcome(), "ENOENT")
 
+    def test_a_creation_that_was_sent_is_not_repeated(self):
+        remote, created = self.mount("remote"), self.server.mount / "new"
+        self.way.loses_replies = OnceTrue(created.exists)
+        creation = Call(self, os.open, remote.mount / "new", CREATE | os.O_EXCL)
+        wait_until(lambda: created.exists() and "lost" in remote.messages(), "the mount misses the reply")
+        blocked = Call(self, os.stat, remote.mount / "missing").await_block(12)
+        self.way.cut()
+        self.assertEqual([creation.outcome(), blocked.outcome()], ["ok", "ENOENT"])
+
     def test_a_mkdir_that_blocks_nobody_waits(self):
         remote = self.mount("remote")
         metrics = self.open(remote.mount / ".walrus" / "metrics", os.O_RDONLY)
@@ -387,6 +406,16 @@ class Behind(Outage):
                    "the outage is longer than a failover")
         self.server.start()
         self.assertEqual(making.outcome(), "ok")
+
+    def test_a_mkdir_that_blocks_others_fails_without_an_effect(self):
+        remote = self.mount("remote")
+        self.lose_server(remote)
+        making = Call(self, os.mkdir, remote.mount / "new").await_block()
+        wait_until(lambda: Call(self, os.stat, remote.mount / ".missing").outcome() == "ENOENT" and making.has_ended(),
+                   "the mkdir gives way")
+        self.assertEqual(making.outcome(), "ESTALE")
+        self.server.start()
+        self.assertEqual(os.listdir(remote.mount), [])
 
 
 class Distant(Outage):
@@ -446,6 +475,24 @@ class Refused(Outage):
         wait_until(lambda: "a node answers again" in remote.messages(), "the mount is back")
         os.write(writer, b"2\n")
         self.assertEqual((remote.mount / "t").read_text(), "1\n2\n")
+
+    def test_a_new_key_hides_no_change_and_ends_reading_ahead(self):
+        own, remote = self.server.mount, self.mount("remote")
+        (own / "long").write_text("line\n" * 20_000)
+        writer, reader = self.open(remote.mount / "t", CREATE), self.open(remote.mount / "long", os.O_RDONLY)
+        os.write(writer, b"1\n")
+        for _ in range(3):
+            os.read(reader, 4096)
+        self.way.loses_replies = OnceTrue(lambda: (own / "t").stat().st_size > 2)
+        sent = Call(self, os.write, writer, b"2\n")
+        wait_until(lambda: (own / "t").stat().st_size > 2, "the node has the change")
+        self.way.loses_replies = True
+        self.server.stop()
+        self.way.cut()
+        self.cluster.flags = ["--cluster-key", self.cluster.key("new-key")]
+        self.server.start()
+        self.assertEqual(sent.outcome(), "ETIMEDOUT")
+        self.assert_fails(errno.EACCES, os.read, reader, 4096)
 
     def test_one_stranger_among_the_addresses_fails_no_call(self):
         stranger = Node(self.cluster, 0, "stranger")
