@@ -317,7 +317,7 @@ class Unreachable(EveryCall, Outage):
 
 
 class Behind(Outage):
-    """Calls that need a lock which another call holds."""
+    """Calls that need a lock which another call holds, or what the mount remembers."""
 
     def lose_server(self, remote):
         """Afterwards the kernel has no attributes of the mount point cached."""
@@ -416,6 +416,18 @@ class Behind(Outage):
         self.assertEqual(making.outcome(), "ESTALE")
         self.server.start()
         self.assertEqual(os.listdir(remote.mount), [])
+
+    def test_the_last_mode_is_repeated_and_what_was_read_ahead_is_not(self):
+        own, remote = self.server.mount, self.mount("remote")
+        (own / "long").write_text("line\n" * 20_000)
+        own.chmod(0o711)
+        wait_until(lambda: remote.mount.stat().st_mode & 0o777 == 0o711, "the mount has seen the mode")
+        reader = self.open(remote.mount / "long", os.O_RDONLY)
+        for _ in range(3):
+            os.read(reader, 4000)
+        self.lose_server(remote)
+        self.assertEqual(remote.mount.stat().st_mode & 0o777, 0o711)
+        self.assert_signal_ends(Call(self, os.read, reader, 4000))
 
 
 class Distant(Outage):

@@ -192,10 +192,10 @@ class Spread(Counting, Case):
 class Listings(Slow):
     """A thread that stats what it has listed sees each change that was acknowledged before the call."""
 
-    def walk(self, mount=None):
+    def walk(self, suffix=""):
         """Yields the paths of a listing, once the mount asks ahead for the next one."""
-        self.server.walrus("topic", "create", *(f"d/t{number}" for number in range(12)))
-        listing = self.enterContext(os.scandir((mount or self.remote.mount) / "d"))
+        self.server.walrus("topic", "create", *(f"d/t{number}{suffix}" for number in range(12)))
+        listing = self.enterContext(os.scandir(self.remote.mount / "d"))
         for number, entry in enumerate(listing):
             if number < 3:
                 entry.stat()
@@ -233,6 +233,14 @@ class Listings(Slow):
             os.write(writer, b"one\n")
             self.assertEqual(os.stat(own.name, dir_fd=folder).st_size, 4)
             path, own = next(walk)
+
+    def test_an_early_answer_for_a_directory_is_not_kept_either(self):
+        """No push corrects that one."""
+        walk = self.walk("/t")
+        path, own = next(walk)
+        os.stat(self.remote.mount / "d")  # asks for the next name too
+        own.chmod(0o711)
+        self.assertEqual(os.stat(path).st_mode & 0o777, 0o711)
 
     def test_a_changed_mode(self):
         self.require_other_users()
@@ -464,6 +472,11 @@ class Jobs(Slow):
         self.server.walrus("group", "config", "default", "--job-timeout", "200ms")
         self.assertEqual(os.read(worker, 100), b"job-001\n")
         wait_until(lambda: self.next_job() == b"job-001\n", "the job times out")
+
+    def test_a_take_that_is_repeated_counts_as_one_delivery(self):
+        worker = self.worker()
+        self.server.walrus("group", "config", "default", "--max-deliveries", "1", "--dead-letter", "dead")
+        self.assertEqual(os.read(worker, 100), b"job-001\n")
 
     def test_a_trim_is_reported_with_the_next_job(self):
         worker = self.worker()
