@@ -195,16 +195,18 @@ static int reason_to_stop_locked(struct client *client, const struct call *call,
 static enum walrus_code give_up_locked(struct client *client, struct call *call, int reason, struct walrus_error *error)
 {
     const struct walrus_error *refusal = &client->refusal;
-    bool is_unknown = call->serial != 0;
+    const struct wait_scope *scope = wait_scope_current();
+    bool lacks_shard = refusal->code == WALRUS_OK && (reason == 0 || (reason == ETIMEDOUT && client->doubted_ms != 0));
+    bool is_unknown = call->serial != 0 || (scope != NULL && scope->has_sent_change && !lacks_shard);
     call_abandon_locked(client, call);
-    /* Programs repeat a call after EINTR, which could apply a change twice. */
+    /* Programs repeat a call after EINTR. That could apply a change twice, also an earlier one of the same request. */
     if (is_unknown)
         return service_fail(error, WALRUS_E_TIMED_OUT, ETIMEDOUT,
                             "no node has answered; the change may have been applied%s%s",
                             refusal->code != WALRUS_OK ? "; " : "", refusal->message);
     if (refusal->code != WALRUS_OK)
         return service_fail(error, refusal->code, refusal->system_errno, "%s", refusal->message);
-    if (reason == 0 || (reason == ETIMEDOUT && client->doubted_ms != 0))
+    if (lacks_shard)
         return service_fail(error, WALRUS_E_IO, EIO, "shard %u " OUTAGE_OF_SHARD, (unsigned)client->config.shard);
     return service_fail(error, WALRUS_E_TIMED_OUT, reason, "no node has answered");
 }

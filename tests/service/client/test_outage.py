@@ -439,6 +439,24 @@ class Distant(Outage):
         calls = {f"t{number}": Call(self, create, remote.mount / f"t{number}").await_block(4) for number in range(5)}
         self.assert_outcomes(calls, "ok")
 
+    def test_a_signal_after_the_change_does_not_say_that_nothing_has_changed(self):
+        """The change gets its reply, but the question for the new attributes does not."""
+        def mkdir_with_a_handler(path):
+            signal.signal(signal.SIGALRM, lambda *_: None)
+            os.mkdir(path)
+
+        def is_past_the_reply():
+            if not seen and (self.server.mount / "new").exists():
+                seen.append(time.monotonic())
+            return bool(seen) and time.monotonic() > seen[0] + self.way.delay
+
+        remote, seen = self.mount("remote"), []
+        self.way.delay, self.way.loses_replies = 0.2, OnceTrue(is_past_the_reply)
+        making = Call(self, mkdir_with_a_handler, remote.mount / "new")
+        wait_until(lambda: is_past_the_reply() and "lost" in remote.messages(), "the mount misses a reply")
+        making.send(signal.SIGALRM)
+        self.assertIn(making.outcome(), ["ETIMEDOUT", "ok"])
+
     def test_an_outage_between_two_takes_leaves_the_worker_usable(self):
         """A new setting makes the mount release the job and take it again. The release gets no answer."""
         def attempt():
