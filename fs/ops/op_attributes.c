@@ -82,6 +82,15 @@ static bool would_be_misled(struct request *request, const struct node *node)
            (caller_kinds_of(request->req) & CALLER_READS_BACKWARDS) != 0;
 }
 
+/* The kernel ends an open that has created the topic with a GETATTR. Its failure must not deny the creation. */
+static void note_creation(struct node *node)
+{
+    struct wait_scope *scope = wait_scope_current();
+    if (scope != NULL && atomic_exchange(&node->is_new, false)) {
+        scope->has_sent_change = true;
+    }
+}
+
 static bool handle_getattr(struct request *request, bool may_wait)
 {
     (void)may_wait;
@@ -94,6 +103,7 @@ static bool handle_getattr(struct request *request, bool may_wait)
         fuse_reply_err(request->req, refusal(request, NULL, ESPIPE,
                                              "cannot seek to the end: a control file has no size; use cat FILE | tac"));
     } else {
+        note_creation(node);
         reply_attributes(request, node);
     }
     return true;

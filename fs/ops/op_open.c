@@ -218,6 +218,7 @@ static void reply_create(struct request *request, const char *name, struct open_
     int status = node != NULL ? attributes_of_open_file(fs, node, file, &entry.attr) : ENOMEM;
     if (status == 0) {
         entry.ino = node->node_id;
+        node->is_new = true;
         root_lock_note_node(request, node);
         describe_to_kernel(request, file, node->node_id);
         topic_uses_add(&fs->uses, file->topic_id, file->topic_created_ns, fuse_req_ctx(request->req)->pid,

@@ -51,6 +51,7 @@ struct node {
     uint64_t base_offset; /* stream offset of byte 0, in views that show a topic's bytes; else 0 */
     struct node_file *file;
     atomic_uint open_count; /* not constant: files that are open through it */
+    atomic_bool is_new;     /* not constant: a CREATE has made it, and no GETATTR has followed */
 };
 
 /* What the kernel checks permissions against. */

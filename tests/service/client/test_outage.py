@@ -86,6 +86,12 @@ def create(path):
     os.close(os.open(path, CREATE))
 
 
+def create_once(path):
+    """os.open() would hide an EINTR."""
+    if ctypes.CDLL(None, use_errno=True).open(bytes(path), CREATE | os.O_EXCL, 0o644) < 0:
+        raise OSError(ctypes.get_errno(), "open")
+
+
 def despite_timeouts(function, *arguments):
     """On a slow machine, a short remote_timeout also ends the calls that prepare a test."""
     def attempt():
@@ -439,11 +445,11 @@ class Distant(Outage):
         calls = {f"t{number}": Call(self, create, remote.mount / f"t{number}").await_block(4) for number in range(5)}
         self.assert_outcomes(calls, "ok")
 
-    def test_a_signal_after_the_change_does_not_say_that_nothing_has_changed(self):
-        """The change gets its reply, but the question for the new attributes does not."""
-        def mkdir_with_a_handler(path):
+    def check_a_signal_after_the_change(self, function):
+        """The change gets its reply, but the question for the new attributes does not. EINTR would deny the change."""
+        def with_a_handler(path):
             signal.signal(signal.SIGALRM, lambda *_: None)
-            os.mkdir(path)
+            function(path)
 
         def is_past_the_reply():
             if not seen and (self.server.mount / "new").exists():
@@ -452,10 +458,16 @@ class Distant(Outage):
 
         remote, seen = self.mount("remote"), []
         self.way.delay, self.way.loses_replies = 0.2, OnceTrue(is_past_the_reply)
-        making = Call(self, mkdir_with_a_handler, remote.mount / "new")
+        making = Call(self, with_a_handler, remote.mount / "new")
         wait_until(lambda: is_past_the_reply() and "lost" in remote.messages(), "the mount misses a reply")
         making.send(signal.SIGALRM)
         self.assertIn(making.outcome(), ["ETIMEDOUT", "ok"])
+
+    def test_a_signal_after_a_mkdir(self):
+        self.check_a_signal_after_the_change(os.mkdir)
+
+    def test_a_signal_after_a_creation(self):
+        self.check_a_signal_after_the_change(create_once)
 
     def test_an_outage_between_two_takes_leaves_the_worker_usable(self):
         """A new setting makes the mount release the job and take it again. The release gets no answer."""
