@@ -275,6 +275,8 @@ static void work(struct run *run, uint64_t calls, void (*call)(struct run *run))
     run->call = "acknowledge_newest";
     for (unsigned i = 0; calls > 0 && i < 3; i++)
         acknowledge_newest(run);
+    if (calls > 0 && random_percent(&run->random, 20))
+        split_topic(run);
     end(run);
 }
 
