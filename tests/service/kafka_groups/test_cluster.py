@@ -16,6 +16,8 @@ try:
 except ImportError:
     confluent_kafka = None
 
+UNSTABLE_OFFSET_COMMIT = 88
+
 
 class Coordinator(unittest.TestCase):
     def start(self, *flags, count=3, has_clock=False):
@@ -57,6 +59,9 @@ class Coordinator(unittest.TestCase):
         for other in self.others(old):
             self.assertEqual(self.wire(other).join("g")["error"], rig.NOT_COORDINATOR)
             self.assertEqual(self.wire(other).offsets("g"), rig.NOT_COORDINATOR)
+            for version, error in (1, rig.NOT_COORDINATOR), (6, rig.NOT_COORDINATOR), (7, UNSTABLE_OFFSET_COMMIT):
+                reply = self.wire(other).call("OffsetFetch", version, group="g", topics=[dict(name="t", indexes=[0])])
+                self.assertEqual(reply.topics[0].partitions[0].error, error)
             self.assertEqual(self.wire(other).groups(), [])
             with self.assertRaises(OSError) as caught:
                 os.open(other.mount / ".consume/@g/t", os.O_RDWR | os.O_NONBLOCK)
