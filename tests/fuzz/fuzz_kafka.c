@@ -95,21 +95,36 @@ static void store_members(struct walrus_slice groups)
     buffer_free(&bytes);
 }
 
-/* The topic "u" is as the mount makes one: a file that follows the log's settings. */
+/* As the mount leaves them: the topic "u" follows the log's settings, and the group "jobs" has finished its second job.
+ */
+static void fill_log(struct walrus_log *log)
+{
+    struct walrus_topic *topic = NULL;
+    struct walrus_cursor *cursor = NULL;
+    struct walrus_entries taken = {0};
+    MUST(walrus_topic_open(log, "u", WALRUS_CREATE, NULL, &topic, NULL) == WALRUS_OK);
+    MUST(walrus_group_create(log, "jobs", NULL, NULL) == WALRUS_OK);
+    MUST(walrus_cursor_open(topic, "jobs", NULL, &cursor, NULL) == WALRUS_OK);
+    for (int i = 0; i < 2; i++) {
+        MUST(walrus_append(topic, "entry", 5, 0, NULL, NULL) == WALRUS_OK);
+        MUST(walrus_cursor_take(cursor, &(struct walrus_read_limits){0}, 0, 0, &taken, NULL) == WALRUS_OK);
+    }
+    MUST(walrus_cursor_acknowledge(cursor, 1, 1, NULL) == WALRUS_OK && walrus_cursor_close(cursor, NULL) == WALRUS_OK);
+    walrus_entries_free(&taken);
+    walrus_topic_close(topic);
+}
+
 static void start_server(struct walrus_slice groups)
 {
     static const struct service_backend backend = {.reads = &local_reads, .applies_inline = true};
     static const atomic_bool read_only;
     static struct link_key *key;
     struct walrus_log *log = NULL;
-    struct walrus_topic *topic = NULL;
     say_configure("error");
     MUST(key != NULL || tls_key_create("no input knows this", 19, &key, NULL) == WALRUS_OK);
     server.disk = memory_disk_create();
     MUST(sample_open(server.disk, &log, NULL) == WALRUS_OK);
-    MUST(walrus_topic_open(log, "u", WALRUS_CREATE, NULL, &topic, NULL) == WALRUS_OK);
-    MUST(walrus_append(topic, "entry", 5, 0, NULL, NULL) == WALRUS_OK);
-    walrus_topic_close(topic);
+    fill_log(log);
     MUST(service_create(&backend, NULL, log, 1, &server.service, NULL) == WALRUS_OK);
     if (groups.length > 0)
         store_members(groups);
