@@ -5,7 +5,8 @@ pages.py PAGE COUNT [--no-servers]
 
 At least COUNT lines must say what they print. WALRUS, WALRUSFS and WALRUS_CLI are the programs. The page gets a
 network namespace of its own, so its examples can use fixed ports. Without one, or with --no-servers, the examples that
-open a port are left out. The exit code is then 77, as it is without /dev/fuse or a program that the page needs.
+open a port are left out, and so are those that need a missing program. The others still run. If they pass, the exit
+code is then 77, as it is without /dev/fuse.
 """
 import contextlib
 import ctypes
@@ -37,6 +38,14 @@ def enter_private_network():
     with socket.socket() as any_socket:
         fcntl.ioctl(any_socket, SIOCSIFFLAGS, struct.pack("16sH22x", b"lo", IFF_UP))
     return True
+
+
+def needs_of(block, servers):
+    """What the example needs and this machine lacks."""
+    lacking = [program for program in TOOLS if program in block and not shutil.which(program)]
+    if not servers and OPENS_A_PORT.search(block):
+        lacking.append("a network namespace and a build with all features")
+    return lacking
 
 
 def script_of(block):
@@ -116,22 +125,21 @@ def main():
     variables = {"walrus": "WALRUS", "walrusfs": "WALRUSFS", "walrus-cli": "WALRUS_CLI"}
     programs = {name: os.path.abspath(os.environ[key]) for name, key in variables.items() if key in os.environ}
     examples = [block for block in blocks_of(pathlib.Path(sys.argv[1]).read_text()) if block.runs]
-    commands = "".join(block.text for block in examples)
-    missing = [program for program in TOOLS if program in commands and not shutil.which(program)]
-    if missing or not os.access("/dev/fuse", os.W_OK):
-        print(f"skipped: no {', '.join(missing) or '/dev/fuse'}", file=sys.stderr)
+    if not os.access("/dev/fuse", os.W_OK):
+        print("skipped: no /dev/fuse", file=sys.stderr)
         return 77
-    servers = enter_private_network() and "--no-servers" not in sys.argv[3:]
-    found, left_out = [], 0
+    servers = "--no-servers" not in sys.argv[3:] and enter_private_network()
+    found, left_out = [], []
     for number, block in enumerate(examples, 1):
-        if servers or not OPENS_A_PORT.search(block.text):
-            found += run(f"example {number} ({block.heading})", block.text, programs)
+        name = f"example {number} ({block.heading})"
+        if lacking := needs_of(block.text, servers):
+            left_out.append(f"{name} needs {' and '.join(lacking)}")
         else:
-            left_out += 1
-    if (count := commands.count("# prints ")) < int(sys.argv[2]):
+            found += run(name, block.text, programs)
+    if (count := sum(block.text.count("# prints ") for block in examples)) < int(sys.argv[2]):
         found.append(f"only {count} lines say what they print")
     if left_out and not found:
-        print(f"skipped: {left_out} examples need a network namespace and a build with all features", file=sys.stderr)
+        print(f"skipped: {'; '.join(left_out)}", file=sys.stderr)
         return 77
     print("\n".join(found) or "ok")
     return 1 if found else 0

@@ -31,8 +31,9 @@ export PATH=$root/usr/bin:$PATH WALRUS=$root/usr/bin/walrus WALRUSFS=$root/usr/b
 expect "version" "walrus $(dpkg-deb -f walrus-tools_*.deb Version)" "$(walrus --version)"
 grep -q '^Architecture:.* \(any\|i386\|armhf\)' "$top/debian/control" && fail "a package claims 32-bit architectures"
 
-# 77: this machine lacks kcat or network namespaces, and pages.py has said so.
-python3 "$top/tests/docs/pages.py" "$top/README.md" 1 || [ $? = 77 ] || fail "the README's examples"
+examples=0
+python3 "$top/tests/docs/pages.py" "$top/README.md" 1 || examples=$?
+[ $examples = 0 ] || [ $examples = 77 ] || fail "the README's examples"
 
 samples=("${WALRUS_TEST_DATA:-/nonexistent}"/*.log)
 if [ ! -f "${samples[0]}" ]; then
@@ -105,4 +106,6 @@ libdir=$(dirname "$root"/usr/lib/*/libwalrus.so)
 MANPATH=$root/usr/share/man sh "$top/debian/tests/command-line" >/dev/null || fail "debian/tests/command-line"
 PKG_CONFIG_PATH=$libdir/pkgconfig CPATH=$root/usr/include LIBRARY_PATH=$libdir LD_LIBRARY_PATH=$libdir \
     sh "$top/debian/tests/library" || fail "debian/tests/library"
+# Without kcat or a network namespace, some examples did not run. That is a skip, which `tests/run --strict` fails.
+[ $examples != 77 ] || [ "$FAILURES" != 0 ] || skip "some of the README's examples did not run; the other checks passed"
 finish
