@@ -6,6 +6,7 @@
 
 #include "service/base/clock.h"
 #include "service/cluster/monitor/status.h"
+#include "service/cluster/replica/generation.h"
 
 #define MAJORITY_AFTER_MS 5000
 #define CALLER_PATIENCE_MS 10000
@@ -175,18 +176,20 @@ enum walrus_code discover_none(struct replica *replica, struct walrus_error *err
     return WALRUS_OK;
 }
 
-void discover_later_roster(struct replica *replica)
+enum walrus_code discover_later_roster(struct replica *replica, struct walrus_error *error)
 {
     for (unsigned i = 0; i < replica->config.seed_count && !replica_is_stopping(replica); i++) {
         struct report report;
         struct roster roster;
         uint64_t group_id = 0;
         if (status_fetch(replica, replica->config.seeds[i], 0, &report, &roster, &group_id, NULL) != WALRUS_OK ||
-            group_id != replica->group_id || report.id == replica->config.node_id)
+            group_id != replica->group_id || report.id == replica->config.node_id ||
+            !generation_compare(replica, &report))
             continue;
         pthread_mutex_lock(&replica->mutex);
-        if (report.generation.id == replica->identity.generation.id && roster.index > replica->identity.roster.index)
+        if (roster.index > replica->identity.roster.index)
             replica->identity.roster = roster;
         pthread_mutex_unlock(&replica->mutex);
     }
+    return generation_check_kept(replica, error);
 }

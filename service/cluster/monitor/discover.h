@@ -29,7 +29,10 @@ enum walrus_code discover_cluster(struct replica *replica, bool may_found, struc
 /* For a node that must found a cluster on a backup. Fails if a seed belongs to one, and waits for a slow seed. */
 enum walrus_code discover_none(struct replica *replica, struct walrus_error *error);
 
-/* For a node whose files may be old. It asks each seed once, and takes the latest roster of its own Raft group. */
-void discover_later_roster(struct replica *replica);
+/*
+ * For a node whose files may be old. It asks each seed once, and takes the latest roster of its own Raft group. Fails
+ * if a recovery has given these files up.
+ */
+enum walrus_code discover_later_roster(struct replica *replica, struct walrus_error *error);
 
 #endif

@@ -27,20 +27,21 @@ static bool is_alone(struct replica *replica)
 }
 
 /* Old files of the only voter do not know the nodes that have joined since, but the node's flags may name one. */
-static void ask_seeds(struct replica *replica)
+static enum walrus_code ask_seeds(struct replica *replica, struct walrus_error *error)
 {
     pthread_mutex_lock(&replica->mutex);
     bool has_voters = roster_voters(&replica->identity.roster) > 1;
     pthread_mutex_unlock(&replica->mutex);
-    if (!has_voters && !recovers(replica))
-        discover_later_roster(replica);
+    return has_voters || recovers(replica) ? WALRUS_OK : discover_later_roster(replica, error);
 }
 
 /* The doubt is stored before the files are repaired, because nothing shows it afterwards. */
 static enum walrus_code fall_into_doubt(struct replica *replica, const char *why, bool has_lost,
                                         struct walrus_error *error)
 {
-    ask_seeds(replica);
+    enum walrus_code code = ask_seeds(replica, error);
+    if (code != WALRUS_OK)
+        return code;
     if (is_alone(replica) && has_lost && !recovers(replica))
         return service_fail(error, WALRUS_E_DAMAGED, EBADMSG,
                             "the Raft log is damaged (%s), and the cluster has no other node; --recover %016llx starts "

@@ -105,6 +105,36 @@ class Plain(Case):
             cluster.start_all()
             self.assert_one_cluster(cluster)
 
+    def test_an_old_copy_of_the_only_member_learns_of_a_recovery_from_its_flags(self):
+        with Cluster(*FLAGS) as cluster:
+            one, = cluster.add(1)
+            copy = one.disk / "copy"
+            one.stop()
+            shutil.copytree(one.data, copy)
+            one.start()
+            two, = cluster.add(2)
+            lose(cluster, one)
+            recover(two, "--yes")
+            shutil.rmtree(one.data)
+            copy.rename(one.data)
+            self.assertIn("was given up", one.refusal("--join", two.address))
+            self.assert_given_up(one)
+
+    def test_a_copy_of_the_only_voter_waits_for_a_lost_learner_until_a_recovery(self):
+        with Cluster(*FLAGS) as cluster:
+            one, two = cluster.found(2)
+            one.lead()
+            self.fill(cluster)
+            one.walrus("cluster", "move", two.id, f"127.0.0.1:{cluster.reserve_port()}")  # which makes it a learner
+            lose(cluster, two)
+            one.stop()
+            shutil.copytree(one.data.rename(one.disk / "original"), one.data)
+            one.start()
+            wait_until(lambda: "waiting for node 2" in one.messages_of_this_run(), "node 1 says why it does not lead")
+            self.assertIsNone(one.status()["leader"])
+            self.assertEqual(recover(one, "--yes")["given_up"], [two.id])
+            self.assert_one_cluster(cluster)
+
     def test_a_suspended_leader_is_shut_out_and_a_second_recovery_works(self):
         with Cluster(*FLAGS) as cluster:
             one, two, *suspended = cluster.found(4)
