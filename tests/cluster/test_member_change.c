@@ -4,6 +4,7 @@
 #include <stddef.h>
 #include <stdint.h>
 #include <stdio.h>
+#include <string.h>
 
 #include <cmocka.h>
 
@@ -113,6 +114,7 @@ static void a_removal_needs_new_reports_without_doubt(void **state)
     report.in_doubt = true;
     event.words[1] = member_change_word(&change, &report);
     assert_reply(member_change_step(&change, &event, 4, &error), WALRUS_E_WOULD_BLOCK);
+    assert_non_null(strstr(error.message, "once it has caught up"));
 }
 
 static void a_copy_that_a_removal_keeps_has_reported_no_doubt(void **state)

@@ -100,6 +100,23 @@ static void test_a_peer_that_hangs_delays_no_other(void **state)
     assert_int_equal(rig.actions.probed_slots, 1U << 1);
 }
 
+static void test_a_change_of_members_gets_one_new_report_of_each_peer(void **state)
+{
+    (void)state;
+    answer(0, usual_report(), &rig.replica.identity.roster);
+    rig.replica.reports_due_ms = clocks_ms(rig.now) + 1;
+    wake_after(1);
+    assert_int_equal(rig.actions.probed_slots, 1U << 0);
+    stay_silent(1); /* it was asked before the change */
+    assert_int_equal(monitor_deadline_ms_locked(&rig.monitor, rig.now), clocks_ms(rig.now));
+    wake_after(0);
+    assert_int_equal(rig.actions.probed_slots, 1U << 1);
+    answer(0, usual_report(), &rig.replica.identity.roster);
+    stay_silent(1);
+    wake_after(1);
+    assert_int_equal(rig.actions.probed_slots, 0);
+}
+
 static void test_an_answer_from_an_old_address_does_not_count(void **state)
 {
     (void)state;
@@ -266,6 +283,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(test_a_peer_that_hangs_delays_no_other),
+        TEST(test_a_change_of_members_gets_one_new_report_of_each_peer),
         TEST(test_an_answer_from_an_old_address_does_not_count),
         TEST(test_a_replaced_directory_gives_way_after_a_timeout_but_not_in_a_stop),
         TEST(test_there_is_no_stamp_until_a_majority_has_reported_its_clocks),

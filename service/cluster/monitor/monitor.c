@@ -183,7 +183,8 @@ static uint64_t probe_due_ms_locked(const struct monitor *monitor, unsigned slot
         return UINT64_MAX;
     if (!report->is_asked || peer->is_urgent || clocks_await(replica, report, now))
         return 0;
-    return peer->ended_ms + probe_interval_ms_locked(replica, report);
+    uint64_t due_ms = peer->ended_ms + probe_interval_ms_locked(replica, report);
+    return clocks_ms(peer->asked_at) < replica->reports_due_ms ? MIN(due_ms, replica->reports_due_ms) : due_ms;
 }
 
 static void begin_probes(struct monitor *monitor, struct clock_pair now, struct monitor_actions *actions)

@@ -15,7 +15,7 @@ static struct change_event observe(struct replica *replica, const struct member_
                                    struct replica_view *view)
 {
     struct change_event event = {.view = view, .is_stopping = replica_is_stopping(replica)};
-    /* A quiet replica seldom asks for reports. */
+    /* A quiet replica is slow to ask for reports. */
     replica->applied_ms = monotonic_ms();
     replica_set_quiet(replica, false);
     replica_view(replica, view);
@@ -30,6 +30,15 @@ static struct change_event observe(struct replica *replica, const struct member_
     }
     pthread_mutex_unlock(&replica->mutex);
     return event;
+}
+
+/* With a long election timeout, the regular reports could come after the change's deadline. */
+static void ask_for_reports(struct replica *replica, const struct member_change *change)
+{
+    pthread_mutex_lock(&replica->mutex);
+    if (member_change_needs_reports(change) && replica->reports_due_ms <= change->began_ms)
+        replica->reports_due_ms = change->began_ms + 1;
+    pthread_mutex_unlock(&replica->mutex);
 }
 
 static void ask_leader(struct replica *replica, const struct member_change *change)
@@ -59,11 +68,12 @@ enum walrus_code admin_change(struct replica *replica, const struct greeting *ca
     struct replica_view view;
     struct report report;
     struct walrus_error failure;
+    ask_for_reports(replica, &change);
     struct change_event event = observe(replica, &change, &view);
     for (;;) {
         uint64_t now_ms = monotonic_ms();
         const struct change_action action = member_change_step(&change, &event, now_ms, error);
-        if (action.kind == CHANGE_REPLY)
+        if (action.kind != CHANGE_ASK_LEADER)
             withdraw(replica, &change);
         if (action.kind == CHANGE_REDIRECT)
             buffer_append(reply, action.leader_address, strlen(action.leader_address));

@@ -70,14 +70,14 @@ static enum walrus_code check_others(const struct member_change *change, const s
     if (2 * live > others.voters)
         return WALRUS_OK;
     return service_fail(error, 2 * (live + others.unready) > others.voters ? WALRUS_E_WOULD_BLOCK : WALRUS_E_INVALID,
-                        EINVAL, "cannot %s node %" PRIu64 ": the remaining voters would have no live majority", action,
-                        change->id);
+                        EINVAL, "cannot %s node %" PRIu64 ": the remaining voters would have no live majority%s",
+                        action, change->id, others.unready > 0 ? "; a voter counts only once it has caught up" : "");
 }
 
 /* Whether check_others() has passed only because of voters that have not reported yet. */
 static bool awaits_reports(const struct member_change *change, const struct change_event *event)
 {
-    if (change->operation != CALL_REMOVE && change->operation != CALL_MOVE)
+    if (!member_change_needs_reports(change))
         return false;
     const struct others others = count_others(change, event);
     return others.sound < change->keeps || 2 * others.sound <= others.voters;
@@ -173,6 +173,11 @@ struct member_change member_change_of(const struct greeting *caller, const struc
                                   .election_timeout_ms = config->election_timeout_ms,
                                   .began_ms = now_ms,
                                   .deadline_ms = now_ms + config->write_timeout_ms};
+}
+
+bool member_change_needs_reports(const struct member_change *change)
+{
+    return change->operation == CALL_REMOVE || change->operation == CALL_MOVE;
 }
 
 enum member_word member_change_word(const struct member_change *change, const struct report *report)

@@ -59,6 +59,8 @@ struct change_action {
 struct member_change member_change_of(const struct greeting *caller, const struct peer_call *call,
                                       const struct cluster_config *config, uint64_t now_ms);
 
+bool member_change_needs_reports(const struct member_change *change);
+
 enum member_word member_change_word(const struct member_change *change, const struct report *report);
 
 /* Fills `error` for a CHANGE_REPLY that is a failure. */

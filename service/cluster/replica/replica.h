@@ -154,6 +154,7 @@ struct replica {
     struct identity identity;           /* apart from `in_doubt` */
     char caller_address[ADDRESS_MAX];   /* of a member that has called this node while it had no cluster */
     struct report reports[MEMBERS_MAX]; /* of the other members, in any order */
+    uint64_t reports_due_ms;            /* at this time, the monitor asks each member again */
     struct repair_state repair;
     struct walrus_error failure;
     struct replica_view view;
