@@ -394,6 +394,37 @@ static void a_repeated_request_does_not_clear_the_vote(void **state)
     assert_true(script.sent.request_vote_result.vote_granted);
 }
 
+static struct raft_io files;
+
+static int set_unwitnessed_term(struct raft_io *io, raft_term term)
+{
+    assert_true(script.node.own_snapshot.taking);
+    assert_true(script.node.witness.stored.term < term);
+    return files.set_term(io, term);
+}
+
+static int set_unwitnessed_vote(struct raft_io *io, raft_id vote)
+{
+    assert_int_equal(script.node.witness.stored.vote, 0);
+    return files.set_vote(io, vote);
+}
+
+/* After a crash, a witness that is ahead of the stored term or vote would show sound files as damaged. */
+static void a_snapshot_witnesses_no_vote_before_it_is_stored(void **state)
+{
+    const struct raft_request_vote request = {
+        .term = 2, .candidate_id = 2, .last_log_index = 2, .last_log_term = 1, .disrupt_leader = true};
+    (void)state;
+    begin("123");
+    files = script.node.unguarded;
+    script.node.unguarded.set_term = set_unwitnessed_term;
+    script.node.unguarded.set_vote = set_unwitnessed_vote;
+    script_want_snapshot();
+    script_receive((struct raft_message){.type = RAFT_REQUEST_VOTE, .server_id = 2, .request_vote = request});
+    assert_int_equal(script.node.witness.stored.term, 2);
+    assert_int_equal(script.node.witness.stored.vote, 2);
+}
+
 /* The node is in term 5 with a worse log, so only the candidate can win, and only in a later term. */
 static void a_refused_pre_vote_tells_the_candidate_the_term(void **state)
 {
@@ -781,6 +812,7 @@ int main(int argc, char **argv)
         TEST(a_standby_votes),
         TEST(a_standby_forgets_a_silent_leader),
         TEST(a_repeated_request_does_not_clear_the_vote),
+        TEST(a_snapshot_witnesses_no_vote_before_it_is_stored),
         TEST(a_refused_pre_vote_tells_the_candidate_the_term),
         TEST(no_log_from_before_a_recovery_gets_a_vote),
         TEST(a_promotion_continues_after_a_lack_of_space),

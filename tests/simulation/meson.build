@@ -37,6 +37,7 @@ simulation_sources = files(
   'situations/placement.c',
   'situations/reads.c',
   'situations/recovery.c',
+  'situations/removals.c',
   'situations/sessions.c',
   'situations/situations.c',
   'situations/steward.c',
@@ -66,7 +67,8 @@ foreach name : [
   'fetch_image', 'machine_load', 'machine_save', 'mutation_apply', 'raft_assign', 'raft_transfer', 'replica_receive_chunk',
   'saver_write', 'session_upkeep_step', 'sessions_change',
   # Those of situations/ answer in place of peers and files.
-  'node_call', 'node_files_write_identity', 'node_neighbors', 'peer_dial', 'peer_receive', 'peer_send',
+  'layout_read', 'node_call', 'node_files_write_identity', 'node_neighbors', 'peer_dial', 'peer_receive', 'peer_send',
+  'service_offer',
   # Those of shard_*.c only watch the product, or hold it up.
   'directory_assign', 'directory_retire', 'fence_retire', 'layout_update', 'replica_files_delete',
   'replicated_exchange_holders', 'routed_topic_on_route', 'service_cursor_open', 'steward_facts_of_replica',

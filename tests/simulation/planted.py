@@ -179,6 +179,12 @@ BUGS = {
                                       "last_term >= node->replica->recovery.generation_term", "(last_term || true)"),
     "replica-freezes-twice": ("replica/generation.c", "recovery", "number > identity->promised",
                               "number >= identity->promised"),
+    "unlisted-node-is-not-drained": ("node/node_requests.c", "situations", "member == NULL && request->numbers[1] ==",
+                                     "false && request->numbers[1] =="),
+    "unstored-term-is-witnessed": ("raft/votes.c", "situations", "stored.term = node->replica->term;",
+                                   "stored.term = raft->current_term;"),
+    "unstored-vote-is-witnessed": ("raft/votes.c", "situations", "stored.vote = node->stored_vote;",
+                                   "stored.vote = raft->voted_for;"),
 }
 
 

@@ -74,6 +74,15 @@ struct layout *situation_layout(void)
     return &layout;
 }
 
+struct cluster_node *situation_asker(void)
+{
+    asker.directory = situation_replica();
+    asker.is_marked = true;
+    for (uint64_t id = 1; id <= NODE_COUNT; id++)
+        holders[id] = (struct holder){.answers = true};
+    return &asker;
+}
+
 static void choose_holders(bool are_open)
 {
     struct layout_shard *place = &layout.shards[FIRST_SHARD];

@@ -180,6 +180,7 @@ static const char *run_all(void)
         situations_of_steward();
         situations_of_placement();
         situations_of_lost_shards();
+        situations_of_removals();
         situations_of_recovery();
     }
     return NULL;

@@ -44,6 +44,9 @@ struct report *situation_report(struct replica *replica, uint64_t id);
 /* What layout_update() changes in a situation. */
 struct layout *situation_layout(void);
 
+/* A node with shards. Its neighbors are the nodes 1 to 3, which answer and have no copies. */
+struct cluster_node *situation_asker(void);
+
 void situations_of_votes(void);
 void situations_of_messages(void);
 void situations_of_members(void);
@@ -52,6 +55,7 @@ void situations_of_sessions(void);
 void situations_of_steward(void);
 void situations_of_placement(void);
 void situations_of_lost_shards(void);
+void situations_of_removals(void);
 void situations_of_recovery(void);
 
 #endif

@@ -11,7 +11,7 @@ static int set_term(struct raft_io *io, raft_term term)
 {
     (void)io;
     node.stored_vote = term > stored_term ? 0 : node.stored_vote;
-    stored_term = term;
+    node.replica->term = stored_term = term;
     return 0;
 }
 
@@ -208,6 +208,18 @@ static void judge_catch_up(void)
          "the witness has what libraft has stored");
 }
 
+/* libraft has a new term or vote in its memory before it stores them. */
+static void judge_witness(void)
+{
+    make_node();
+    node.raft.current_term += sim_below(2);
+    if (node.raft.current_term > stored_term || node.stored_vote == 0)
+        node.raft.voted_for = sim_below(3);
+    votes_before_snapshot(&node, SITUATION_INDEX, false);
+    RULE(node.witness.stored.term == stored_term && node.witness.stored.vote == node.stored_vote,
+         "the witness has no term or vote that is not stored");
+}
+
 static void judge_tick(void)
 {
     struct replica *replica = make_node();
@@ -232,5 +244,6 @@ void situations_of_votes(void)
     judge_abstention();
     judge_only_voter();
     judge_catch_up();
+    judge_witness();
     judge_tick();
 }
