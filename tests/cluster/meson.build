@@ -8,6 +8,9 @@ test('cluster member change',
   executable('test_member_change', 'test_member_change.c', dependencies: [service_dep, cmocka]), suite: 'unit')
 test('cluster admin', executable('test_admin', 'test_admin.c', link_args: '-Wl,--wrap=replica_wait',
   dependencies: [service_dep, cmocka]), suite: 'unit')
+test('cluster conversion', executable('test_conversion', 'test_conversion.c',
+  link_args: '-Wl,--wrap=peer_port_borrow,--wrap=peer_port_return,--wrap=outbox_has_begun,--wrap=replicated_command',
+  dependencies: [service_dep, cmocka]), suite: 'unit')
 test('cluster monitor', executable('test_monitor', 'test_monitor.c', dependencies: [service_dep, cmocka]), suite: 'unit')
 test('cluster replica state',
   executable('test_replica_state', 'test_replica_state.c', dependencies: [service_dep, cmocka]), suite: 'unit')

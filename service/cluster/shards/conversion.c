@@ -217,22 +217,16 @@ static enum walrus_code advance(struct cluster_node *node, struct replica *first
     return code == WALRUS_OK ? put_to_use(node, error) : code;
 }
 
-/* The first shard's replica stays open until the node is marked. */
-static struct replica *first_shard(struct cluster_node *node)
-{
-    struct peer_visit visit;
-    struct replica *first = peer_port_borrow(node->port, FIRST_SHARD, &visit);
-    peer_port_return(node->port, &visit);
-    return first;
-}
-
 void conversion_step(struct cluster_node *node)
 {
     struct walrus_error error;
+    struct peer_visit visit;
     pthread_mutex_lock(&node->conversion_mutex);
-    struct replica *first = node->is_marked ? NULL : first_shard(node);
-    if (first != NULL && advance(node, first, &error) != WALRUS_OK && !node->stopping && !node->is_marked)
+    struct replica *first = peer_port_borrow(node->port, FIRST_SHARD, &visit);
+    enum walrus_code code = first != NULL && !node->is_marked ? advance(node, first, &error) : WALRUS_OK;
+    if (code != WALRUS_OK && !node->stopping && !node->is_marked)
         replica_complain(first, "the conversion to shards is waiting: %s", error.message);
+    peer_port_return(node->port, &visit);
     pthread_mutex_unlock(&node->conversion_mutex);
 }
 
@@ -317,13 +311,15 @@ static enum walrus_code begin_locked(struct cluster_node *node, struct wish *wis
 enum walrus_code conversion_begin(struct cluster_node *node, unsigned shard_count, unsigned copies,
                                   struct walrus_error *error)
 {
+    struct peer_visit visit;
     node->converts = true;
     pthread_mutex_lock(&node->conversion_mutex);
     node->converts = false;
-    struct wish wish = {node, node->is_marked ? NULL : first_shard(node), shard_count, copies};
-    enum walrus_code code = wish.first != NULL
+    struct wish wish = {node, peer_port_borrow(node->port, FIRST_SHARD, &visit), shard_count, copies};
+    enum walrus_code code = wish.first != NULL && !node->is_marked
                                 ? begin_locked(node, &wish, error)
                                 : service_fail(error, WALRUS_E_EXISTS, EEXIST, "the cluster has shards already");
+    peer_port_return(node->port, &visit);
     pthread_mutex_unlock(&node->conversion_mutex);
     node_wake_manager(node);
     return code;
