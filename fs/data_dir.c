@@ -11,6 +11,8 @@
 #include <unistd.h>
 
 #include "service/base/say.h"
+#include "service/net/address_list.h"
+#include "service/remote/client/client_nodes.h"
 #include "service/remote/client/mistaken_url.h"
 
 /* How long to wait for the lock of a predecessor that is still closing the log after its mount is gone. */
@@ -30,9 +32,31 @@ static enum url_suspicion suspicion_of(const struct fs_options *options)
     return SUSPECT_SET_CREDENTIAL;
 }
 
+/* The mount shows its URL in files that have one line for each item. The result is never longer. */
+static void join_lines(char *url)
+{
+    char address[ADDRESS_MAX];
+    char *const start = url + strlen(CLIENT_SCHEME);
+    char *end = start;
+    if (strpbrk(start, "\r\n") == NULL) {
+        return;
+    }
+    for (const char *list = start; address_list_next(&list, address);) {
+        if (end > start) {
+            *end++ = ',';
+        }
+        end = mempcpy(end, address, strlen(address));
+    }
+    *end = '\0';
+}
+
 int data_dir_prepare(struct fs_options *options, bool *created)
 {
     struct walrus_error error;
+    if (options->is_remote) {
+        join_lines(options->data_dir);
+        return 0;
+    }
     if (mistaken_url_check(options->data_dir, suspicion_of(options), &error) != WALRUS_OK) {
         report("%s", error.message);
         return EX_USAGE;

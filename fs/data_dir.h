@@ -9,7 +9,9 @@
 
 #include "fs/process/options.h"
 
-/* Creates the directory if it is missing, and makes its path absolute. Returns 0, or reports and returns an exit code.
+/*
+ * Creates the directory if it is missing, and makes its path absolute. Puts a URL on one line. Returns 0, or reports
+ * and returns an exit code.
  */
 int data_dir_prepare(struct fs_options *options, bool *created);
 

@@ -99,7 +99,7 @@ static int start(struct fs_options *options)
     if (code != 0) {
         return code;
     }
-    code = options->is_remote ? 0 : data_dir_prepare(options, &created);
+    code = data_dir_prepare(options, &created);
     if (code == 0 && options->mountpoint != NULL && !options->is_successor) {
         code = prepare_mountpoint(options);
         if (code != 0 && created) {

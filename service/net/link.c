@@ -16,6 +16,7 @@
 #include <unistd.h>
 
 #include "service/base/escape.h"
+#include "service/base/say.h"
 #include "service/core/service.h"
 #include "service/net/address.h"
 #include "service/base/clock.h"
@@ -62,13 +63,27 @@ enum walrus_code link_read_secret_file(const char *path, const char *what, char 
     return WALRUS_OK;
 }
 
+/* Released versions count both as part of the key, so they must stay. Only the copies of a file may differ in them. */
+static bool has_comment_or_quotes(const char *file, size_t file_length, const char *key, size_t length)
+{
+    const char *newline = memchr(file, '\n', file_length);
+    bool has_lines = newline != NULL && newline + 1 < file + file_length;
+    bool has_comment = (has_lines && key[0] == '#') || memmem(file, file_length, "\n#", 2) != NULL ||
+                       memmem(file, file_length, " #", 2) != NULL;
+    bool is_quoted = (key[0] == '"' || key[0] == '\'') && key[length - 1] == key[0];
+    return (has_comment || is_quoted) && escape_plain_length(key, length) == length;
+}
+
 enum walrus_code link_key_load(const char *path, struct link_key **key, struct walrus_error *error)
 {
     char file[LINK_SECRET_FILE_BYTES];
     char text[sizeof file];
     size_t length = 0;
     enum walrus_code code = link_read_secret_file(path, "cluster key", file, &length, error);
+    size_t file_length = length;
     length = extract_key(file, length, text);
+    if (code == WALRUS_OK && length > 0 && has_comment_or_quotes(file, file_length, text, length))
+        say(SAY_WARN, "a comment or quotes in '%s' are part of the cluster key, so every copy needs the same", path);
     if (code == WALRUS_OK && length < KEY_CHARACTERS_MIN)
         code = service_fail(error, WALRUS_E_INVALID, EINVAL,
                             "the cluster key '%s' has fewer than %d characters; create one with 'walrus cluster key'",

@@ -15,7 +15,6 @@
 
 #include "service/base/clock.h"
 #include "service/parse/words.h"
-#include "service/parse/field_doubt.h"
 #include "tools/cli/log_notes.h"
 #include "tools/cmd/commands.h"
 #include "tools/cmd/produce_metadata.h"
@@ -247,8 +246,8 @@ static void note_doubt(struct produce *produce)
     if (!log_wants_notes())
         return;
     progress_hide(&produce->progress);
-    cli_note(produce->cli, "entry %" PRIu64 ": " FIELD_DOUBT_FORMAT, produce->entries + produce->slice_count + 1,
-             field_noun(produce->metadata.doubt_kind), produce->metadata.doubt);
+    cli_note(produce->cli, "entry %" PRIu64 ": %s", produce->entries + produce->slice_count + 1,
+             produce->metadata.remark);
 }
 
 __attribute__((noinline)) static int add_with_metadata(struct produce *produce, struct walrus_slice entry)
@@ -260,7 +259,7 @@ __attribute__((noinline)) static int add_with_metadata(struct produce *produce, 
 
         return status == CLI_OK ? fail(produce, &error) : status;
     }
-    if (produce->metadata.doubt != NULL && !produce->has_noted_doubt)
+    if (produce->metadata.remark[0] != '\0' && !produce->has_noted_doubt)
         note_doubt(produce);
     produce->slices[produce->slice_count++] = entry;
     if (produce->slice_count == WALRUS_BATCH_ENTRIES_MAX || produce->metadata.bytes.length >= METADATA_BYTES)
@@ -406,7 +405,7 @@ static int produce_fd(struct produce *produce, int fd, const char *file)
     produce->scanned = 0;
     produce->done = 0;
     produce->fd = fd;
-    produce->metadata.skips_mark = !produce->whole_file && produce->delimiter == '\n';
+    produce->metadata.starts_lines = !produce->whole_file && produce->delimiter == '\n';
     for (;;) {
         ssize_t got;
 

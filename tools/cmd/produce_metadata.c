@@ -1,5 +1,6 @@
 #include "tools/cmd/produce_metadata.h"
 
+#include <stdio.h>
 #include <string.h>
 
 #include "service/base/clock.h"
@@ -9,10 +10,26 @@
 
 static void examine(struct produce_metadata *metadata, const struct walrus_field *field)
 {
-    if (metadata->doubt != NULL)
+    const char *doubt = metadata->remark[0] == '\0' ? field_doubt(field) : NULL;
+
+    if (doubt != NULL)
+        (void)snprintf(metadata->remark, sizeof(metadata->remark), FIELD_DOUBT_FORMAT, field_noun(field->kind), doubt);
+}
+
+/* Any line may lack a key. If the first one does, the file probably has another separator or a title. */
+static void examine_first_line(struct produce_metadata *metadata, struct walrus_slice line)
+{
+    if (!metadata->has_separator || metadata->remark[0] != '\0' || word_is(line.data, line.length, ""))
         return;
-    metadata->doubt = field_doubt(field);
-    metadata->doubt_kind = field->kind;
+    const char *start = line.data;
+    const char *cr = memchr(start, '\r', line.length);
+    const char *remark = "";
+
+    if (cr != NULL && memchr(cr + 1, metadata->separator, line.length - (size_t)(cr + 1 - start)) != NULL)
+        remark = "the lines seem to end in CR alone, so they become one entry; save the text with LF, or use -d";
+    else if (metadata->key == NULL && memchr(start, metadata->separator, line.length) == NULL)
+        remark = "the first line lacks the --key-separator, so it has no key";
+    (void)snprintf(metadata->remark, sizeof(metadata->remark), "%s", remark);
 }
 
 static void add_header(struct produce_metadata *metadata, const char *argument, struct argp_state *state)
@@ -121,7 +138,7 @@ static struct walrus_slice take_key(const struct produce_metadata *metadata, str
 
     *entry = (struct walrus_slice){separator + 1, entry->length - length - 1};
     /* A later mark stays, because `walrus cat` prints stored keys that have one, and a copy must keep its partition. */
-    size_t mark = metadata->skips_mark ? word_bom_length(start, length) : 0;
+    size_t mark = metadata->starts_lines ? word_bom_length(start, length) : 0;
 
     return (struct walrus_slice){start + mark, length - mark};
 }
@@ -137,13 +154,16 @@ enum walrus_code produce_metadata_add(struct produce_metadata *metadata, size_t 
                                       struct walrus_error *error)
 {
     const size_t size = WALRUS_METADATA_BUFFER_BYTES;
+    const struct walrus_slice line = *entry;
     const struct walrus_field key = {.kind = WALRUS_FIELD_KEY, .value = take_key(metadata, entry)};
     const struct walrus_field time = {.kind = WALRUS_FIELD_PRODUCER_TIME, .time_ns = metadata->time_ns};
     size_t length = metadata->header_bytes;
     enum walrus_code code = WALRUS_OK;
 
     examine(metadata, &key);
-    metadata->skips_mark = false;
+    if (metadata->starts_lines)
+        examine_first_line(metadata, line);
+    metadata->starts_lines = false;
     if (index == 0)
         buffer_clear(&metadata->bytes);
     /* The input may last for days, so the delay starts anew with each batch. */

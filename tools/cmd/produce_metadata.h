@@ -25,9 +25,8 @@ struct produce_metadata {
     const char *key;
     bool has_separator;
     char separator;
-    bool skips_mark;   /* the next entry starts a file of lines; set by the caller */
-    const char *doubt; /* the first phrase of field_doubt(), or NULL */
-    enum walrus_field_kind doubt_kind;
+    bool starts_lines; /* the next entry starts a file of lines; set by the caller */
+    char remark[160];  /* about the first thing in the input that may not be meant; empty if there is none */
     bool has_time;
     uint64_t time_ns;
     bool empty_is_null;

@@ -138,6 +138,9 @@ class Addresses(Tool):
                           f"{down}/;walrus://{address}/,"):
                 self.tool("-D", "walrus://" + typed, "--credential=app", "produce", "t", given=b"a\n")
         self.assertEqual(self.tool("cat", "t").stdout, b"a\n" * 3)
+        self.tool("-D", f"walrus://# nodes\r\n{address}\n{down}\n", "--credential=app", "mount", "-o", "config=none", "mnt")
+        self.assertIn(f"data_dir=walrus://{address},{down}\n", (self.mnt / ".walrus/options").read_text())
+        self.tool("umount", "mnt")
         for wrong in "", "# none", "127.0.0.1", f"{address}/t", f"{address}, {'a' * 300}:1":
             said = self.tool("-D", "walrus://" + wrong, "--credential=app", "produce", "t", code=64).stderr
             self.assertIn(b"invalid address", said)
@@ -173,10 +176,12 @@ class Files(Tool):
         for option, line, cause in (("--key-separator=,", b'"ann",1\n', b"key has quotes"),
                                     ("--key-separator=,", b"ann ,1\n", b"key has spaces"),
                                     ("--key-separator=,", "a,1\n".encode("utf-16"), b"UTF-16"),
+                                    ("--key-separator=,", b"ann;1\n", b"lacks the --key-separator"),
+                                    ("--key-separator=,", b"ann,1\r", b"CR alone"),
                                     ("--entry-key=ann\r", b"1\n", b"key has a Windows line end"),
                                     ("--header=trace =a1", b"1\n", b"header has spaces")):
             self.assertEqual(self.tool("produce", option, "t", given=line * 2).stderr.count(cause), 1, option)
-        self.assertEqual(self.tool("produce", "--key-separator=,", "t", given=b" \1\xff,1\n").stderr, b"")
+        self.assertEqual(self.tool("produce", "--key-separator=,", "t", given=b" \1\xff,1\n2\n").stderr, b"")
         self.assertEqual(self.tool("produce", "--entry-key= a", "t", given=b"1\n", WALRUS_QUIET="1").stderr, b"")
         said = self.tool("batch", given=b't\t0\n' + b'@key\t"ann"\nb\t1\nCOMMIT\n' * 2).stderr
         self.assertRegex(said, b"^walrus batch: line 2: a key has quotes[^\n]*\n$")
@@ -201,6 +206,14 @@ class Files(Tool):
         (self.mnt / ".batch").write_text("@key\ta\nt\t1\nCOMMIT\n")
         rig.wait_for(lambda: "before 0.2.2" in (self.work / "messages").read_text(), "the announcement")
 
+    def test_a_cluster_key_keeps_its_comment_and_says_so(self):
+        plain = self.credential()
+        key = (self.work / "key").read_text()
+        for text, differs in ((f"\ufeff{key}\r\n", False), (f"# mine\n{key}", True), (f'"{key.strip()}"\n', True)):
+            (self.work / "key").write_text(text, "utf-8")
+            done = self.tool("credential", "create", "app", "--cluster-key=key", "--rights=read,write")
+            self.assertEqual((done.stdout.decode() != plain, b"part of the cluster key" in done.stderr), (differs,) * 2)
+
     def test_a_credential_as_an_editor_saves_it(self):
         text = self.credential()
         saved = self.work / "app"
@@ -215,17 +228,18 @@ class Files(Tool):
             self.assertIn(cause, self.tool("credential", "show", "app", code=64).stderr)
 
 
-class Sessions(Tool):
+class Connections(Tool):
     def test_too_many_are_no_usage_error(self):
         resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
         self.credential()
         self.tool("produce", "t", given=b"a\n")
-        done = self.tool(*SERVE, "--cluster-key=key", "--max-connections=4096")
+        done = self.tool(*SERVE, "--cluster-key=key", "--claim-timeout=1h")
         remote = ("-D", f"walrus://127.0.0.1:{port_of(done)}", "--credential=app")
-        for _ in range(1024):
+        for _ in range(512):
             reader = self.spawn(rig.WALRUS, *remote, "tail", "-f", "t", stdout=subprocess.PIPE)
             self.assertEqual(reader.stdout.readline(), b"a\n")
-        self.assertIn(b"1024 sessions", self.tool(*remote, "topic", "ls", code=69).stderr)
+            reader.send_signal(signal.SIGSTOP)  # it keeps its connection, and asks for nothing
+        self.assertIn(b"512 connections", self.tool(*remote, "topic", "ls", code=69).stderr)
 
 
 rig.main()

@@ -46,7 +46,7 @@ endforeach
 if have_cluster and have_kafka
   test('mount first_steps', python, args: ['-B', files('first_steps.py'), 'Server', 'Addresses', 'Files'], env: fs_environment,
     depends: [walrusfs, walrus_tool], suite: 'fs', timeout: 180)
-  test('mount first_steps, 1024 sessions', python, args: ['-B', files('first_steps.py'), 'Sessions'], env: fs_environment,
+  test('mount first_steps, 512 connections', python, args: ['-B', files('first_steps.py'), 'Connections'], env: fs_environment,
     depends: [walrusfs, walrus_tool], suite: 'campaign', timeout: 600)
 endif
 if microhttpd.found()
