@@ -22,8 +22,8 @@ struct kafka_settings {
 struct serve_settings {
     char client_address[ADDRESS_MAX];
     char seeds[CLUSTER_SEEDS_MAX][ADDRESS_MAX]; /* `cluster` points here */
-    char raft_address[ADDRESS_MAX]; /* to listen on */
-    const char *key_path;           /* or NULL */
+    char raft_address[ADDRESS_MAX];             /* to listen on */
+    const char *key_path;                       /* or NULL */
     bool insecure;
     bool requires_credential;
     struct kafka_settings kafka;

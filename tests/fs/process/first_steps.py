@@ -61,6 +61,19 @@ class Server(Tool):
                     connection.sendall(request)
                     self.assertTrue(connection.recv(4))
 
+    def test_a_numeric_host_is_only_that_address(self):
+        done = self.tool(*SERVE, "--client-host=127.0.0.1")
+        # The kernel's row for a socket that listens on ::1.
+        self.assertNotIn(f"{'0' * 24}01000000:{port_of(done):04X} {'0' * 32}:0000 0A",
+                         "".join(table.read_text() for table in pathlib.Path("/proc/net").glob("tcp6")))
+
+    def test_a_quiet_one_does_not_announce_a_new_format(self):
+        pid = int(self.tool(*SERVE, "--log-file=messages", WALRUS_QUIET="1").stdout)
+        self.tool("topic", "create", "--partitions=2", "t")
+        os.kill(pid, signal.SIGTERM)
+        rig.wait_for(lambda: not rig.is_running(pid), "the server to exit")
+        self.assertEqual((self.work / "messages").read_text(), "")
+
     def test_its_log_has_one_format_and_announces_a_new_format_while_it_runs(self):
         log = self.work / "messages"
         done = self.tool(*SERVE, "--log-file=messages")
@@ -88,19 +101,19 @@ class Server(Tool):
 
     @unittest.skipUnless(shutil.which("openssl"), "needs openssl")
     def test_an_expired_certificate_gets_a_warning(self):
-        for command in ("req -new -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=a -keyout key -out asked",
+        for command in ("req -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=a -keyout key -out asked",
                         "x509 -req -in asked -signkey key -days 0 -out chain"):
             subprocess.run(["openssl", *command.split()], cwd=self.work, check=True, capture_output=True)
-        ended = ["openssl", "x509", "-in", "chain", "-checkend", "0"]
-        rig.wait_for(lambda: b"not" not in subprocess.run(ended, cwd=self.work, check=False, capture_output=True).stdout,
-                     "the certificate to expire")
-        self.assertIn(b"has expired", self.tool(*SERVE, "--kafka-port=0", "--kafka-cert=chain", "--kafka-key=key").stderr)
+        valid = ["openssl", "x509", "-in", self.work / "chain", "-checkend", "0"]
+        rig.wait_for(lambda: b"not" not in subprocess.run(valid, check=False, capture_output=True).stdout, "its end")
+        done = self.tool(*SERVE, "--kafka-port=0", "--kafka-cert=chain", "--kafka-key=key")
+        self.assertIn(b"has expired", done.stderr)
 
 
 class Addresses(Tool):
     def test_an_address_is_no_new_directory(self):
         before = set(self.work.iterdir())
-        for typed in ("127.0.0.1:23981", "localhost:23981,localhost:23982", "walrus:/[::1]:8080", "tcp://localhost:8080",
+        for typed in ("127.0.0.1:23981", "localhost:23981,localhost:2", "walrus:/[::1]:8080", "tcp://localhost:8080",
                       "node1:8080", "logs.example.com:7000", "a:7000, b:7000", "127.0.0.1", "localhost", "[::1]"):
             self.assertIn(b"walrus://", self.tool("-D", typed, "produce", "t", code=64).stderr)
         for command in ("mount", "mnt"), SERVE:
@@ -138,7 +151,8 @@ class Addresses(Tool):
                           f"{down}/;walrus://{address}/,"):
                 self.tool("-D", "walrus://" + typed, "--credential=app", "produce", "t", given=b"a\n")
         self.assertEqual(self.tool("cat", "t").stdout, b"a\n" * 3)
-        self.tool("-D", f"walrus://# nodes\r\n{address}\n{down}\n", "--credential=app", "mount", "-o", "config=none", "mnt")
+        lines = f"walrus://# nodes\r\n{address}\n{down}\n"
+        self.tool("-D", lines, "--credential=app", "mount", "-o", "config=none", "mnt")
         self.assertIn(f"data_dir=walrus://{address},{down}\n", (self.mnt / ".walrus/options").read_text())
         self.tool("umount", "mnt")
         for wrong in "", "# none", "127.0.0.1", f"{address}/t", f"{address}, {'a' * 300}:1":
