@@ -349,7 +349,9 @@ static const char *find_trouble(const struct sim_replica *own)
         return "it has no leader";
     if (view.stale || !outbox_has_begun(own->replica->outbox) || outbox_pending_bytes(own->replica->outbox) > 0)
         return "its commands do not get through";
-    if (view.applied_index != raft_last_index(&leader->raft->raft) || own->raft->raft.last_stored < view.applied_index)
+    /* A follower applies a last, empty entry only with the next heartbeat, and a session's reports keep adding one. */
+    if (view.applied_index < leader->replica->last_change_index ||
+        own->raft->raft.last_stored != raft_last_index(&leader->raft->raft))
         return "it is behind";
     if (!view.membership_settled || view_member(&view, view.id) == NULL)
         return "its members are changing";
