@@ -180,6 +180,19 @@ static enum kafka_error join(struct visit *visit, struct walrus_slice member_id,
     return error;
 }
 
+/*
+ * A client may ignore the answer to its first join, as librdkafka does after a change of its subscription. Without its
+ * id it would join as a second member, and the group would wait for the first until its session ends.
+ */
+static enum kafka_error offer_id(struct visit *visit, const struct member_profile *profile, char id[MEMBER_ID_SIZE])
+{
+    enum kafka_error error = visit_lock(visit);
+    if (error == KAFKA_E_NONE)
+        member_id_offer(&visit->groups->pool.ids, profile, id);
+    visit_unlock(visit);
+    return error == KAFKA_E_NONE ? KAFKA_E_MEMBER_ID_REQUIRED : error;
+}
+
 static void put_join_reply(struct kafka_request *request, enum kafka_error error, const struct group_answer *answer,
                            struct walrus_slice member_id)
 {
@@ -234,12 +247,14 @@ void handle_join_group(struct kafka_groups *groups, struct kafka_request *reques
     struct visit visit;
     struct pending_answer pending = {.answer = {wake, .can_skip_assignment = request->version >= 9},
                                      .waiter = request->waiter};
+    char offered[MEMBER_ID_SIZE] = "";
+    bool needs_id = request->version >= 4 && member_id.length == 0 && profile.instance_id.length == 0;
     enum kafka_error error = visit_begin(&visit, groups, request, name, RIGHT_WRITE);
     if (error == KAFKA_E_NONE) {
-        error = join(&visit, member_id, &profile, &pending);
+        error = needs_id ? offer_id(&visit, &profile, offered) : join(&visit, member_id, &profile, &pending);
         visit_end(&visit);
     }
-    put_join_reply(request, error, &pending.answer, member_id);
+    put_join_reply(request, error, &pending.answer, needs_id ? slice_of_text(offered) : member_id);
     group_answer_free(&pending.answer);
 }
 

@@ -476,7 +476,7 @@ enum walrus_code coordinator_start(const struct kafka_site *site, struct kafka_g
     *made =
         (struct kafka_groups){.site = site,
                               .mutex = PTHREAD_MUTEX_INITIALIZER,
-                              .pool = {GROUP_MEMBERS_MAX, ALL_MEMBERS_MAX, ALL_BYTES_MAX, GATHER_MS, .id_salt = salt},
+                              .pool = {GROUP_MEMBERS_MAX, ALL_MEMBERS_MAX, ALL_BYTES_MAX, GATHER_MS, .ids.salt = salt},
                               .must_resign = true, /* an epoch of this node's last run must not go on */
                               .timer.wake = PTHREAD_COND_INITIALIZER,
                               .renewer.wake = PTHREAD_COND_INITIALIZER,

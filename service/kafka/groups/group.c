@@ -1,11 +1,7 @@
 #include "service/kafka/groups/group.h"
 
 #include <assert.h>
-#include <inttypes.h>
-#include <stdio.h>
 #include <stdlib.h>
-
-#define ID_PREFIX_BYTES_MAX 48
 
 static uint64_t earlier(uint64_t a_ms, uint64_t b_ms)
 {
@@ -82,7 +78,7 @@ static void answer_member(struct group *group, struct group_member *member, cons
     answer->protocol_type = slice_copy_to(&end, member->profile->protocol_type);
     answer->protocol = slice_copy_to(&end, group_protocol(group));
     answer->assignment = slice_copy_to(&end, member->assignment);
-    member->knows_id = true;
+    member->was_answered = true;
     finish(answer, KAFKA_E_NONE);
 }
 
@@ -151,19 +147,6 @@ static void remove_member(struct group *group, struct group_member *member, enum
     free(member);
 }
 
-/* Assignors sort the members by id, so the id starts with the client's name, which lasts across restarts. */
-static void issue_id(struct group_pool *pool, const struct member_profile *profile, char id[MEMBER_ID_SIZE])
-{
-    struct walrus_slice name = profile->instance_id.length > 0 ? profile->instance_id : profile->client_id;
-    size_t length = name.length < ID_PREFIX_BYTES_MAX ? name.length : ID_PREFIX_BYTES_MAX;
-    for (size_t i = 0; i < length; i++) {
-        char letter = ((const char *)name.data)[i];
-        id[i] = (char)(letter > ' ' && letter <= '~' ? letter : '_');
-    }
-    (void)snprintf(id + length, MEMBER_ID_SIZE - length, "-%016" PRIx64 "-%08" PRIx64, pool->id_salt,
-                   ++pool->ids_issued);
-}
-
 /* An empty `id` is replaced by a new one. */
 static struct group_member *add_member(struct group *group, struct walrus_slice id,
                                        const struct member_profile *profile)
@@ -174,7 +157,7 @@ static struct group_member *add_member(struct group *group, struct walrus_slice 
     if (id.length > 0)
         memcpy(member->id, id.data, id.length);
     else
-        issue_id(group->pool, profile, member->id);
+        member_id_issue(&group->pool->ids, profile, member->id);
     member->profile = profile_copy(profile);
     if (member->profile != NULL)
         HASH_ADD_STR(group->members, id, member);
@@ -443,10 +426,10 @@ void group_join(struct group *group, struct walrus_slice member_id, const struct
 {
     struct group_member *former = NULL;
     enum kafka_error error = check_profile(profile);
-    if (error == KAFKA_E_NONE && member_id.length > 0)
-        error = identify(group, member_id, profile->instance_id, &former);
-    else if (error == KAFKA_E_NONE)
+    if (member_id.length == 0)
         former = find_instance(group, profile->instance_id);
+    else if (error == KAFKA_E_NONE && !member_id_accept(&group->pool->ids, profile, member_id))
+        error = identify(group, member_id, profile->instance_id, &former);
     if (error == KAFKA_E_NONE)
         error = check_join(group, profile, former);
     if (error != KAFKA_E_NONE) {
@@ -560,7 +543,7 @@ void group_abandon(struct group *group, struct group_answer *answer, uint64_t no
     if (member == NULL)
         return;
     finish(answer, KAFKA_E_COORDINATOR_NOT_AVAILABLE);
-    if (member->knows_id)
+    if (member->was_answered)
         keep_alive(group, member, now_ms);
     else
         expel(group, member, now_ms);
@@ -582,7 +565,7 @@ bool group_adopt(struct group *group, struct walrus_slice id, const struct membe
     struct group_member *member = add_member(group, id, profile);
     if (member == NULL)
         return false;
-    member->knows_id = true;
+    member->was_answered = true;
     keep_alive(group, member, now_ms);
     return store_assignment(group, member, assignment) == KAFKA_E_NONE;
 }

@@ -9,10 +9,9 @@
 #define HASH_NONFATAL_OOM 1
 #include <uthash.h>
 
-#include "service/kafka/groups/member.h"
+#include "service/kafka/groups/member_ids.h"
 #include "service/kafka/wire/errors.h"
 
-#define MEMBER_ID_SIZE 88 /* with its NUL */
 #define SESSION_TIMEOUT_MS_MIN 100
 #define SESSION_TIMEOUT_MS_MAX (30 * 60 * 1000)
 #define GROUP_NEVER UINT64_MAX
@@ -30,8 +29,7 @@ struct group_pool {
     size_t members_max;
     size_t bytes_max;
     uint32_t gather_ms; /* an empty group waits so long after each new member, so that one rebalance takes them all */
-    uint64_t id_salt;   /* random, so that no other run issues the same member id */
-    uint64_t ids_issued;
+    struct member_ids ids;
     size_t members;
     size_t bytes;
 };
@@ -69,7 +67,7 @@ struct group_member {
     struct member_profile *profile;
     struct walrus_slice assignment; /* from malloc() */
     struct group_answer *waiting;   /* a join while the group is joining, else a sync */
-    bool knows_id;                  /* a join has been answered */
+    bool was_answered;              /* a join has been answered */
     uint64_t expires_ms;            /* applies only while nothing is waiting */
     UT_hash_handle hh;
 };
@@ -108,7 +106,7 @@ struct group_sync {
     size_t assignment_count;
 };
 
-/* An empty `member_id` adds a member, or replaces the static member with the same instance id. */
+/* An empty or offered `member_id` adds a member. An empty one replaces the static member with the same instance id. */
 void group_join(struct group *group, struct walrus_slice member_id, const struct member_profile *profile,
                 struct group_answer *answer, uint64_t now_ms);
 void group_sync(struct group *group, const struct group_sync *sync, struct group_answer *answer, uint64_t now_ms);
@@ -120,7 +118,7 @@ enum kafka_error group_leave(struct group *group, const struct group_caller *cal
 /* Whether the caller may commit offsets. One without a member id and a generation may do so in an empty group. */
 enum kafka_error group_check_commit(struct group *group, const struct group_caller *caller, uint64_t now_ms);
 
-/* The caller no longer waits for `answer`. A member that never learned its id is removed. */
+/* The caller no longer waits for `answer`. A member is removed if that was its first join. */
 void group_abandon(struct group *group, struct group_answer *answer, uint64_t now_ms);
 
 /*

@@ -9,5 +9,6 @@ service_sources += files(
   'groups.c',
   'handover.c',
   'member.c',
+  'member_ids.c',
   'offset_text.c',
 )

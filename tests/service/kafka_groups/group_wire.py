@@ -73,8 +73,12 @@ class Wire(Connection):
         return reply.get("found", [reply])[0]
 
     def start_join(self, group, **values):
-        self.start("JoinGroup", **dict(group=group, session=30_000, rebalance=30_000, type="consumer",
-                                       protocols=[dict(name="range", metadata=b"topics")]) | values)
+        """A new member that is not static first gets its id. If that fails, so does the join."""
+        values = dict(group=group, session=30_000, rebalance=30_000, type="consumer",
+                      protocols=[dict(name="range", metadata=b"topics")]) | values
+        if self.version >= 4 and not values.get("member") and not values.get("instance"):
+            values["member"] = self.ask("JoinGroup", **values).member
+        self.start("JoinGroup", **values)
 
     def join(self, group, **values):
         self.start_join(group, **values)

@@ -1,7 +1,7 @@
 # The protocol links without the service, because it does no I/O.
 test('kafka group protocol', executable('test_group', 'test_group.c', '../../../service/kafka/groups/group.c',
-  '../../../service/kafka/groups/member.c', include_directories: [test_includes, project_root],
-  dependencies: [walrus_dep, cmocka]), suite: 'unit', timeout: 120)
+  '../../../service/kafka/groups/member.c', '../../../service/kafka/groups/member_ids.c',
+  include_directories: [test_includes, project_root], dependencies: [walrus_dep, cmocka]), suite: 'unit', timeout: 120)
 
 with_clusters = have_cluster ? {'cluster': 'cluster', 'rights': 'tools'} : {}
 if get_option('mount') and get_option('tools')

@@ -85,6 +85,19 @@ class Calls(ServerCase):
         second.close()
         wait_until(lambda: len(first.group("gone")["members"]) == 1, "the second member is removed")
 
+    def test_a_join_whose_answer_is_ignored_leaves_no_second_member(self):
+        """librdkafka ignores the answer if its subscription has changed meanwhile, and joins again."""
+        for version in 4, 9:
+            wire, group = self.wire(version), f"ignored{version}"
+            values = dict(session=30_000, rebalance=30_000, type="consumer", protocols=subscription("a"))
+            offered = wire.ask("JoinGroup", group=group, **values)
+            self.assertEqual((offered.error, wire.group(group).members), (rig.ID_REQUIRED, []))
+            self.assertEqual(wire.join(group, member=offered.member, **values).error, 0)
+            joined = self.wire(version).join(group, member=offered.member, protocols=subscription("a", "b"))
+            self.assertEqual([each.member for each in joined.members], [offered.member])
+            self.assertEqual(wire.leave(group, offered.member), 0)
+            self.assertEqual(wire.join(group, member=offered.member).error, rig.UNKNOWN_MEMBER)
+
     def test_a_commit_whose_client_has_gone_is_dropped(self):
         self.topic("late")
         wire = self.wire()

@@ -358,6 +358,39 @@ static void test_a_client_that_hangs_up(void **state)
     assert_int_equal(a->answer.peer_count, 1);
 }
 
+static void test_an_offered_id_adds_one_member(void **state)
+{
+    (void)state;
+    member_id_offer(&pool.ids, &a->profile, a->id);
+    member_id_offer(&pool.ids, &b->profile, b->id);
+    assert_int_equal(pool.members, 0);
+    join(a);
+    pass_ms(GATHER_MS);
+    join(a);
+    assert_int_equal(outcome(a), KAFKA_E_NONE);
+    assert_int_equal(a->answer.peer_count, 1);
+    pass_ms(SESSION_MS);
+    join(a); /* a removed member must learn that it has lost its partitions */
+    assert_int_equal(outcome(a), KAFKA_E_UNKNOWN_MEMBER_ID);
+
+    b->id[0] ^= 1;
+    join(b);
+    assert_int_equal(outcome(b), KAFKA_E_UNKNOWN_MEMBER_ID);
+    b->id[0] ^= 1;
+    b->profile.instance_id = b->profile.client_id;
+    join(b);
+    assert_int_equal(outcome(b), KAFKA_E_UNKNOWN_MEMBER_ID);
+    b->profile.instance_id = TEXT("");
+
+    while (pool.ids.issued < MEMBER_OFFERS_MAX + 1) /* the last of these has the bit of the first id */
+        member_id_offer(&pool.ids, &c->profile, c->id);
+    join(a);
+    assert_int_equal(outcome(a), KAFKA_E_UNKNOWN_MEMBER_ID);
+    join(b);
+    join(c);
+    assert_int_equal(pool.members, 2);
+}
+
 static void test_bounds(void **state)
 {
     (void)state;
@@ -454,6 +487,7 @@ int main(void)
         TEST(test_a_static_member_restarts_without_a_rebalance),
         TEST(test_a_static_member_outlasts_a_rebalance),
         TEST(test_a_client_that_hangs_up),
+        TEST(test_an_offered_id_adds_one_member),
         TEST(test_bounds),
         TEST(test_random_clients),
     };
