@@ -41,6 +41,10 @@ static void reply_attributes(struct request *request, const struct node *node)
     listing_walk_ask(request);
     int status = attributes_of_request(request, node, &st);
     listing_walk_note(request, status == 0 ? &st : NULL);
+    if (status == 0 && request->fs->options->is_remote) {
+        node_table_note_rights(&request->fs->nodes, node->node_id,
+                               (struct node_rights){st.st_mode, st.st_uid, st.st_gid});
+    }
     if (status == 0 && view_is_root(node)) {
         last_known_keep_root(&st);
         fuse_reply_attr(request->req, &st, 0); /* only reply_root() lets the kernel cache these */

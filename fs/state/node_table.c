@@ -29,7 +29,8 @@ struct node_entry {
     uint64_t write_opens;  /* ever */
     uint64_t last_lookup_ns;
     pid_t last_caller;
-    struct node_rights rights; /* of the last lookup that had any */
+    struct node_rights rights; /* the first that the kernel got */
+    bool has_other_rights;     /* it got others since, and may have either */
     bool awaits_open; /* no open for writing has followed the last lookup */
     bool stored;
     struct ledger_block *kept;
@@ -245,6 +246,24 @@ static bool rights_differ(const struct node_rights *one, const struct node_right
            (one->mode != other->mode || one->uid != other->uid || one->gid != other->gid);
 }
 
+static void note_rights_locked(struct node_entry *entry, const struct node_rights *rights)
+{
+    entry->has_other_rights = entry->has_other_rights || rights_differ(&entry->rights, rights);
+    if (entry->rights.mode == 0) {
+        entry->rights = *rights;
+    }
+}
+
+void node_table_note_rights(struct node_table *table, uint64_t node_id, struct node_rights rights)
+{
+    pthread_mutex_lock(&table->mutex);
+    struct node_entry *entry = find_locked(table, node_id);
+    if (entry != NULL) {
+        note_rights_locked(entry, &rights);
+    }
+    pthread_mutex_unlock(&table->mutex);
+}
+
 /* May a lookup by `caller` get this node, which others have? */
 static bool may_share(const struct node_entry *entry, const struct node_place *place, pid_t caller,
                       uint64_t looked_up_ns)
@@ -253,7 +272,7 @@ static bool may_share(const struct node_entry *entry, const struct node_place *p
         return false;
     }
     return entry->writer_count == 0 && entry->node.base_offset == place->base_offset &&
-           !rights_differ(&entry->rights, &place->rights) &&
+           !entry->has_other_rights && !rights_differ(&entry->rights, &place->rights) &&
            (entry->last_caller == caller || looked_up_ns - entry->last_lookup_ns > ABOUT_TO_OPEN_NS);
 }
 
@@ -286,9 +305,7 @@ struct node *node_table_look_up(struct node_table *table, const struct node_plac
         entry->last_lookup_ns = looked_up_ns;
         entry->last_caller = caller;
         entry->awaits_open = true;
-        if (place->rights.mode != 0) {
-            entry->rights = place->rights;
-        }
+        note_rights_locked(entry, &place->rights);
         keep_locked(entry);
     }
     pthread_mutex_unlock(&table->mutex);

@@ -71,7 +71,7 @@ struct node_place {
     uint64_t group_id;
     uint64_t base_offset;
     bool is_private; /* the caller gets a node that is not open, and that no other caller is about to open */
-    struct node_rights rights; /* a topic's node that was looked up with other ones is not shared */
+    struct node_rights rights; /* a topic's node that has had other ones is not shared */
 };
 
 /* Of a node, for those who have no request that names it. */
@@ -105,6 +105,9 @@ struct node_table {
 /* 0 or ENOMEM. The root of VIEW_TOPICS is in the table for good. */
 int node_table_init(struct node_table *table);
 void node_table_fini(struct node_table *table);
+
+/* The kernel gets these for the node in another answer than that to a lookup. */
+void node_table_note_rights(struct node_table *table, uint64_t node_id, struct node_rights rights);
 
 /* The node that a request names. NULL when the kernel knows one that we do not. */
 struct node *node_table_find(struct node_table *table, uint64_t node_id);

@@ -291,14 +291,24 @@ class Modes(Slow):
             self.server.walrus("topic", "create", name)
             self.assertNotIn(self.own.stat().st_mtime_ns, before)
 
-    def test_a_topic_that_others_keep_opening(self):
-        (self.own / "t").write_text("1\n")
-        path = self.remote.mount / "t"
-        again = f"/proc/self/fd/{self.open(path, os.O_RDONLY)}"
-        self.keep_doing(lambda: os.close(os.open(again, os.O_RDONLY)), 6)
-        for mode in 0o600, 0o644, 0o600:
-            (self.own / "t").chmod(mode)
+    def check_a_topic_that_others_keep_opening(self, modes_before):
+        own, path = self.own / "t", self.remote.mount / "t"
+        own.write_text("1\n")
+        own.chmod(modes_before[0])
+        reader = self.open(path, os.O_RDONLY)
+        for mode in modes_before:
+            own.chmod(mode)
+            os.fstat(reader)
+        self.keep_doing(lambda: os.close(os.open(f"/proc/self/fd/{reader}", os.O_RDONLY)), 6)
+        for mode in 0o600, 0o644:
+            own.chmod(mode)
             self.assertEqual(self.nobody_may_read(path), mode == 0o644)
+
+    def test_a_new_mode_of_a_topic(self):
+        self.check_a_topic_that_others_keep_opening([0o644])
+
+    def test_a_mode_that_a_topic_had_before(self):
+        self.check_a_topic_that_others_keep_opening([0o600, 0o644])
 
 
 class Reads(Slow):
