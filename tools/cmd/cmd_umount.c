@@ -24,6 +24,7 @@
 #include "service/control/client_connection.h"
 #include "service/host/mount_table.h"
 #include "service/remote/client/client_nodes.h"
+#include "tools/cli/log_notes.h"
 #include "tools/cmd/commands.h"
 
 #define ANSWER_MS 3000    /* for a question to the mount */
@@ -130,6 +131,14 @@ static void find_daemon(struct umount *umount)
     /* The daemon of a remote mount has no log to close. */
     if (umount->data_dir[0] == '\0' || client_is_url(umount->data_dir))
         return;
+    /* A node has no instance key, and without a majority a question would wait and keep its mount busy. */
+    if (log_has_file(&(struct walrus_options){.data_dir = umount->data_dir}, "replica") ||
+        log_has_file(&(struct walrus_options){.data_dir = umount->data_dir}, SHARDED_MARKER))
+        umount->daemon = connection_find_daemon(umount->data_dir);
+    if (umount->daemon > 0 && umount->daemon == find_only_daemon(umount->data_dir)) {
+        umount->daemon_fd = (int)syscall(SYS_pidfd_open, umount->daemon, 0);
+        return;
+    }
     if (add_key(umount)) {
         umount->daemon = connection_find_daemon(umount->data_dir);
     } else {

@@ -66,4 +66,13 @@ mkdir other && cp "$dir/ports" other/
 expect "ports in use" 69 "$(code_of cluster up other)"
 grep -q "in use" said || fail "the cause is not shown: $(cat said)"
 expect "after a failed start" "stopped 0" "$("$WALRUS" cluster down other | cut -d' ' -f1,2)"
+
+# The last node has no majority, and unmounts all the same.
+expect "unmounting two nodes" "0 0" "$(code_of umount "$dir/mnt1") $(code_of umount "$dir/mnt2")"
+for _ in $(seq 900); do
+    "$WALRUS" cluster status --json "$dir/data3" | jq -e '.leader == null' >/dev/null && break
+    sleep 0.1
+done
+expect "unmounting without a majority" 0 "$(code_of umount "$dir/mnt3")"
+expect "what it says" "" "$(cat said)"
 finish
