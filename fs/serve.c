@@ -292,7 +292,11 @@ static int open_log(struct daemon *daemon)
     options->log.access = options->read_only ? WALRUS_READ_UNTIL_CHANGED : WALRUS_READ_WRITE;
     if (open_service(daemon, &error) != WALRUS_OK) {
         bool readable = !options->read_only && (error.code == WALRUS_E_READ_ONLY || error.code == WALRUS_E_NO_SPACE);
-        report("%s%s", error.message, readable ? "; use -o ro to read the log" : "");
+        const char *advice = readable ? "; use -o ro to read the log" : "";
+        if (error.code == WALRUS_E_BUSY && strstr(error.message, "(walrusfs)") != NULL) {
+            advice = "; that is a mount, or 'walrus serve', which mounts its log with --mount";
+        }
+        report("%s%s", error.message, advice);
         return options->is_remote && error.code == WALRUS_E_IO ? EX_UNAVAILABLE : server_exit_code(&error);
     }
     data_dir_log_path(&options->log, path);

@@ -9,7 +9,7 @@
 #define FEATURES_OFFSET 16
 #define FEATURE_METADATA 0x8U
 #define FEATURE_PARTITIONS 0x10U
-#define LOCKED_OUT ", so its format has changed: versions before 0.2.2 cannot open it"
+#define LOCKED_OUT "; versions before 0.2.2 cannot open it"
 
 uint32_t log_features_read(int directory_fd, const char *path)
 {
@@ -32,6 +32,6 @@ const char *log_features_change(uint32_t before, uint32_t after)
     if (!log_features_may_change(before))
         return NULL;
     if ((after & FEATURE_METADATA) != 0)
-        return "the log now has an entry with a key or headers, as every dead letter has" LOCKED_OUT;
+        return "the log now has keys, headers or dead letters" LOCKED_OUT;
     return (after & FEATURE_PARTITIONS) != 0 ? "the log now has a partitioned topic" LOCKED_OUT : NULL;
 }

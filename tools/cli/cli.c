@@ -301,6 +301,8 @@ int cli_fail(const struct cli *cli, const struct walrus_error *error, const char
         hint = "the running daemon is a different version; run `walrus umount MOUNTPOINT` and mount the log again";
     if (hint == NULL && error->code == WALRUS_E_VERSION && error->system_errno == EOPNOTSUPP)
         hint = "every node must run this version first; `walrus cluster status` shows the cluster's level";
+    if (hint == NULL && error->code == WALRUS_E_BUSY && strstr(error->message, "has Kafka members") != NULL)
+        hint = "`walrus cat` reads without a group";
     /* EPERM: the message says what to change. */
     if (hint == NULL && !(error->code == WALRUS_E_PERMISSION && error->system_errno == EPERM))
         hint = default_hint(error->code);

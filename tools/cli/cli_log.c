@@ -225,6 +225,16 @@ bool cli_log_is_replica(const struct cli *cli, const struct service *log)
            (client_is_url(options.data_dir) || log_has_file(&options, "replica"));
 }
 
+/* Without ./ before it, a path in a mount is the name of a topic in another log. */
+static void note_unmarked_path(const struct cli *cli)
+{
+    char mounted[PATH_MAX];
+    const char *name = count_names(cli) > 0 ? cli->arguments[0] : "";
+
+    if (location.root[0] == '\0' && strchr(name, '/') != NULL && cli_is_in_mount(name, mounted))
+        cli_note(cli, "for the topic in the mount, write ./%s", name);
+}
+
 static void note_opened(const struct cli *cli, const struct walrus_options *options, struct service *log, bool is_new,
                         bool is_second)
 {
@@ -239,6 +249,8 @@ static void note_opened(const struct cli *cli, const struct walrus_options *opti
                  options->data_dir, key);
     else if (is_new)
         cli_note(cli, "created a new log in '%s%s%s'", options->data_dir, key[0] != '\0' ? "/" : "", key);
+    if (is_new)
+        note_unmarked_path(cli);
     if (service_log_info(log, &info, &error) == WALRUS_OK && info.recovered_damages > 0)
         cli_note(cli, "%s (run `walrus check` for details)", info.recovery_note);
 }
@@ -274,7 +286,11 @@ static int fail_to_open(const struct cli *cli, const struct walrus_options *opti
         errno == ENOENT)
         return cli_fail(cli, error,
                         "you cannot create the log there; choose another directory with -D DIR or WALRUS_DATA_DIR");
-    return cli_fail_log(cli, error, NULL);
+    int status = cli_fail_log(cli, error, NULL);
+
+    if (error->code == WALRUS_E_NOT_FOUND)
+        note_unmarked_path(cli);
+    return status;
 }
 
 /* holder: as cli_try_log(); NULL: waits a while if another process has it, and says so. */

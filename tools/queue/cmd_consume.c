@@ -193,8 +193,9 @@ static const struct argp_option consume_options[] = {
      "use the log only through its daemon; with --follow, wait whenever the daemon is down or its cluster has no "
      "majority",
      0},
-    CONSISTENCY_OPTION("strict: never deliver an entry twice, but a kill can lose entries. at-least-once:N: never lose "
-                       "an entry, but a kill can repeat up to N (default: the group's setting)"),
+    CONSISTENCY_OPTION("strict: without acks, never deliver an entry twice, but a kill can lose entries. "
+                       "at-least-once:N: never lose an entry, but a kill can repeat up to N (default: the "
+                       "group's setting)"),
     {"peek", 'p', NULL, 0, "print the next entries without moving the cursor", 0},
     {"ack", KEY_ACK, "auto|manual", 0,
      "auto (the default): printing an entry consumes it. manual: after each entry, read a line `ack`, `nack`, "

@@ -135,6 +135,12 @@ class Addresses(Tool):
         (self.work / "conf").write_text("credential = app\n")
         self.mount()
 
+    def test_a_mounted_log_is_named_in_the_advice(self):
+        self.mount()
+        for command, code in ("cat", 66), ("produce", 0):
+            self.assertIn(b"write ./mnt/t", self.tool("-D", "other", command, "mnt/t", code=code).stderr)
+        self.assertIn(b"--mount", self.tool(*SERVE, code=75).stderr)
+
     def test_a_local_path_keeps_working(self):
         for path in "./localhost:8080", "localhost:8080", "localhost:8080/inner", "log-12:30", "run:12345", "data":
             self.tool("-D", path, "produce", "t", given=b"a\n")
