@@ -414,6 +414,15 @@ void raft_disk_lose_tail(const char *path, unsigned percent)
         SIM_CHECK(truncate(file, status.st_size * (100 - percent) / 100) == 0, "cannot truncate %s", file);
 }
 
+raft_index raft_disk_last_index(const char *path)
+{
+    char file[PATH_MAX];
+    struct contents contents;
+    name_file(path, file);
+    (void)read_file(file, &contents);
+    return last_index_of(&contents);
+}
+
 REPLACE(int, raft_check, const char *path, uint64_t node_id, const struct raft_position *witness,
         enum witness_state state, bool repairs, struct raft_verdict *verdict)
 {

@@ -31,6 +31,7 @@ const struct raft_buffer *raft_disk_snapshot_members(const struct raft_disk *dis
 
 /* Damages the files of a node that is down: they lose the given share of what was written last. */
 void raft_disk_lose_tail(const char *path, unsigned percent);
+raft_index raft_disk_last_index(const char *path);
 
 /* ---- raft_links.c ---- */
 

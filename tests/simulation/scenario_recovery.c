@@ -22,6 +22,8 @@
 static struct topic {
     const char *name;
     uint64_t shard;
+    uint64_t created_index;        /* in the Raft log, if the cluster has no shards */
+    bool is_destroyed;             /* a fault has cut its creation from the last files that had it */
     uint64_t survived_count;       /* of its entries, on the furthest survivor at the loss */
     uint64_t numbers[ENTRIES_MAX]; /* of the acknowledged appends, by sequence */
     bool must_stay[ENTRIES_MAX];
@@ -103,10 +105,11 @@ static void create_topics(struct sim_node *node, void *argument)
         while (create_topic(node->service, topic->name, &found, &error) != WALRUS_OK)
             SIM_CHECK(error_is_outage(&error), "cannot create topic %s: %s", topic->name, error.message);
         topic->shard = FIRST_SHARD + (found.id >> SHARD_ID_BITS);
+        topic->created_index = drill_replica(node)->machine.applied_index;
     }
 }
 
-/* Returns false if the topic cannot be read now. */
+/* Returns false if the topic cannot be read now. A destroyed topic counts as empty. */
 static bool read_numbers(struct service *service, const struct topic *topic, uint64_t numbers[ENTRIES_MAX],
                          uint64_t *count)
 {
@@ -114,10 +117,11 @@ static bool read_numbers(struct service *service, const struct topic *topic, uin
     struct service_topic *handle = NULL;
     struct walrus_position position;
     struct walrus_entries entries = {0};
-    if (service_topic_open(service, topic->name, 0, NULL, &handle, NULL) != WALRUS_OK)
-        return false;
-    enum walrus_code code = service_seek_sequence(handle, 0, &position, NULL);
     *count = 0;
+    enum walrus_code code = service_topic_open(service, topic->name, 0, NULL, &handle, NULL);
+    if (code != WALRUS_OK)
+        return code == WALRUS_E_NOT_FOUND && topic->is_destroyed;
+    code = service_seek_sequence(handle, 0, &position, NULL);
     while (code == WALRUS_OK &&
            (code = service_read_entries(handle, &position, &limits, &entries, NULL)) == WALRUS_OK &&
            entries.count > 0) {
@@ -300,7 +304,10 @@ static void store_image(struct sim_node *node, void *index)
     applier_save(replica->applier, *(uint64_t *)index);
 }
 
-/* The only survivor has its newest entries in its image, and no longer in its Raft log. */
+/*
+ * The only survivor has its newest entries in its image, and no longer in its Raft log. If it has restarted and found
+ * no leader since, it has not applied its log again. Then the image lacks those entries too, and they are gone.
+ */
 static void shorten_only_log(void)
 {
     struct sim_node *node = node_pick_running();
@@ -316,10 +323,18 @@ static void shorten_only_log(void)
     if (node->end_count != end_count || node->state != NODE_RUNNING || drill_replica(node)->stored_index < index)
         return;
     memcpy(path, drill_replica(node)->files.raft_path, sizeof path);
+    const uint64_t image_index = drill_replica(node)->stored_index;
     node_note_loss(node);
     node_crash(node);
     power_sync_all(node);
     raft_disk_lose_tail(path, 1 + (unsigned)sim_below(30));
+    const uint64_t last_index = raft_disk_last_index(path);
+    FOR_EACH_TOPIC(topic)
+    {
+        topic->is_destroyed = topic->created_index > image_index && topic->created_index > last_index;
+        if (topic->is_destroyed)
+            sim_count("topics cut from their last copy");
+    }
 }
 
 /* The pause before the replica opens again grows with each failure, so a survey may find only its files. */
