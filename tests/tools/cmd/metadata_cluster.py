@@ -10,7 +10,7 @@ import unittest
 
 sys.dont_write_bytecode = True
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "cluster" / "faults"))
-from nodes import Cluster, can_unshare  # noqa: E402
+from nodes import Cluster, can_unshare, wait_until  # noqa: E402
 from stored import FIXTURES, FLAGS, unpack  # noqa: E402
 
 METADATA_FEATURE = 8
@@ -26,6 +26,20 @@ def has_feature(node):
 
 def fail_a_job(node):
     node.walrus("consume", "-n", 2, "--exec", "false", "--max-deliveries", 2, "--dead-letter", "failed", "work")
+
+
+def truncate_raft_logs(*nodes):
+    """Writes until no Raft log of `nodes` holds an entry that exists now."""
+    def snapshot_index(node):
+        return max((int(path.name.split("-")[2]) for path in node.data.glob(".shard-1/raft/snapshot-*")), default=0)
+
+    def are_truncated():
+        with open(nodes[0].mount / "filler", "a") as filler:
+            print("x" * 20_000, file=filler)
+        return all(snapshot_index(node) > goal for node in nodes)
+
+    goal = nodes[0].own_status()["commit_index"] + 40  # a log keeps fewer entries behind its snapshot
+    wait_until(are_truncated, "the Raft logs are truncated")
 
 
 class Metadata(unittest.TestCase):
@@ -56,6 +70,7 @@ class Metadata(unittest.TestCase):
                 (one.mount / ".batch").write_text("@key\tleft\nx\t1\n@null\ny\t\nCOMMIT\n")
                 one.walrus("produce", "--key-separator", ":", "large",
                            input="".join(f"{number:060000}:{number:02000000}\n" for number in range(9)))
+                truncate_raft_logs(one, two)
             finally:
                 slow.process.send_signal(signal.SIGCONT)
             letter = records(slow, "failed")[1]
