@@ -109,13 +109,14 @@ class Single(Served):
                                "--rights", "read"))
         mount = self.cluster.root / "unused"
         mount.mkdir()
-        for code, url, options in ((64, self.url, []), (64, "walrus://", good), (64, f"{self.url},", good),
+        for code, url, options in ((64, self.url, []), (64, "walrus://", good), (64, f"{self.url},x", good),
                                    (64, f"{self.url}/t", good), (64, self.url, [*good, "--remote-timeout", "x"]),
                                    (64, self.url, [*good, "-k", "x"]), (66, self.url, ["--credential", "missing"]),
                                    (77, self.url, ["--credential", foreign]),
                                    (69, url_of(self.cluster.reserve_port()), good)):
             for command in (["topic", "ls"], ["mount", mount]):
                 run(WALRUS, "-D", url, *options, *command, accepted=[code], cwd=mount)
+        run(WALRUS, "-D", f"{self.url},", *good, "topic", "ls")  # a list may end with a comma
         self.walrus("check", accepted=[64])
         self.walrus("produce", "t", input="x\n", rights="read", accepted=[77])
         self.assertEqual(os.listdir(mount), [])
