@@ -216,11 +216,8 @@ daemon=$(grep -o '[0-9]*' "$DATA/lock" | head -n1)
 lives "$daemon" || fail "the daemon went from under who has a file open"
 echo two >&5 || fail "append after walrus umount -z"
 exec 5>&-
-for ((i = 0; i < 500; i++)); do
-    lives "$daemon" || break
-    sleep 0.01
-done
-lives "$daemon" && fail "the daemon did not end when the last file was closed"
+has_ended() { ! lives "$1"; }
+eventually has_ended "$daemon"
 "$WALRUS" -D "$DATA" mount "$WORK/nosuch" 2>/dev/null
 expect "exit code of walrus mount" 66 $?
 "$WALRUS" mount 2>/dev/null
