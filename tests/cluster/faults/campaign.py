@@ -151,7 +151,8 @@ def old_copy(cluster):
         node.data.rename(new)
         old.rename(node.data)
         new.rename(old)
-        start_on_copy(node, may_refuse=node.recoveries_in_copy < cluster.recoveries)
+        predates_recovery = node.recoveries_in_copy < cluster.recoveries
+        start_on_copy(node, may_refuse=predates_recovery, given_up=predates_recovery)
     node.recoveries_in_copy = cluster.recoveries
 
 

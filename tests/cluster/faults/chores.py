@@ -87,10 +87,14 @@ def has_ballast(node):
         return status.st_blocks * 512 >= status.st_size > 0
 
 
-def start_on_copy(node, may_refuse):
-    """The other nodes first take a write that the copy lacks. A node that refuses its files is emptied."""
+def start_on_copy(node, may_refuse, given_up=False):
+    """The other nodes first take a write that the copy lacks. A node that refuses its files is emptied.
+
+    A copy from before a recovery may be `given_up`. Only a peer can tell the node so, and by then it may have mounted.
+    """
     def serves():
-        return "serving" in node.messages_of_this_run()
+        messages = node.messages_of_this_run()
+        return "serving" in messages and (not given_up or "is the leader" in messages)
 
     cluster, member, line = node.cluster, others_of(node)[0], f"{os.urandom(8).hex()}\n"
     probes = [os.path.join(folder, "probe") for folder in cluster.folders]
