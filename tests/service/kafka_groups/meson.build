@@ -3,10 +3,23 @@ test('kafka group protocol', executable('test_group', 'test_group.c', '../../../
   '../../../service/kafka/groups/member.c', '../../../service/kafka/groups/member_ids.c',
   include_directories: [test_includes, project_root], dependencies: [walrus_dep, cmocka]), suite: 'unit', timeout: 120)
 
-with_clusters = have_cluster ? {'cluster': 'cluster', 'rights': 'tools'} : {}
+# Each has its suite, its file and perhaps a class.
+group_tests = {
+  'calls': ['tools', files('test_calls.py')],
+  'clients': ['tools', files('test_clients.py')],
+  'many': ['campaign', files('test_many.py')],
+}
+if have_cluster
+  # libfaketime does not work with the sanitizers, so the test that needs it is in the suite 'long'.
+  group_tests += {
+    'cluster': ['cluster', files('test_cluster.py'), 'Coordinator'],
+    'clock': ['long', files('test_cluster.py'), 'Clock'],
+    'rights': ['tools', files('test_rights.py')],
+  }
+endif
 if get_option('mount') and get_option('tools')
-  foreach name, suite : {'calls': 'tools', 'clients': 'tools', 'many': 'campaign'} + with_clusters
-    test('kafka groups ' + name, python, args: ['-B', files('test_' + name + '.py')], suite: suite, timeout: 300,
+  foreach name, parts : group_tests
+    test('kafka groups ' + name, python, args: ['-B', parts[1], parts.get(2, [])], suite: parts[0], timeout: 300,
       env: {'WALRUS': walrus_tool.full_path()} + node_variables, depends: [walrusfs, walrus_tool] + node_libraries)
   endforeach
 endif

@@ -19,7 +19,7 @@ except ImportError:
 UNSTABLE_OFFSET_COMMIT = 88
 
 
-class Coordinator(unittest.TestCase):
+class Case(unittest.TestCase):
     def start(self, *flags, count=3, has_clock=False):
         self.cluster = self.enterContext(Cluster("--election-timeout", "300ms", *flags))
         for node in self.cluster.prepare_peers(*range(1, count + 1)):
@@ -50,6 +50,8 @@ class Coordinator(unittest.TestCase):
         """A loaded machine may time a commit out."""
         wait_until(lambda: wire.commit(("t", 0, offset, "text"), **caller) == [0], "the commit succeeds")
 
+
+class Coordinator(Case):
     def test_a_failover(self):
         self.start("--write-timeout", "3s")
         old = self.coordinator(self.nodes)
@@ -134,16 +136,6 @@ class Coordinator(unittest.TestCase):
         read = wait_until(lambda: [each for each in consumer.consume(1, 0.1) if not each.error()], "the consumer reads")
         self.assertEqual(read[0].offset(), 5)
 
-    @unittest.skipUnless(faketime_library(), "needs libfaketime")
-    def test_members_do_not_outlast_their_reservation(self):
-        self.start(count=1, has_clock=True)
-        node = self.coordinator(self.nodes)
-        caller = self.wire(node).form("g", session=600_000)
-        node.stop()
-        node.set_clock(40)
-        node.start()
-        self.assertEqual(self.wire(self.coordinator(self.nodes)).ask("Heartbeat", **caller).error, rig.UNKNOWN_MEMBER)
-
     def test_offsets_on_several_shards(self):
         self.start()
         first = self.nodes[0]
@@ -176,6 +168,18 @@ class Coordinator(unittest.TestCase):
         ask(lambda wire: wire.offsets("g", *named, ("p", 6)), [*offsets, ("p", 6, -1, "")], rest)
         ask(lambda wire: wire.delete("g"), 0, rest)
         ask(lambda wire: wire.offsets("g"), [], rest)
+
+
+class Clock(Case):
+    @unittest.skipUnless(faketime_library(), "needs libfaketime")
+    def test_members_do_not_outlast_their_reservation(self):
+        self.start(count=1, has_clock=True)
+        node = self.coordinator(self.nodes)
+        caller = self.wire(node).form("g", session=600_000)
+        node.stop()
+        node.set_clock(40)
+        node.start()
+        self.assertEqual(self.wire(self.coordinator(self.nodes)).ask("Heartbeat", **caller).error, rig.UNKNOWN_MEMBER)
 
 
 if __name__ == "__main__":
