@@ -8,7 +8,7 @@ import subprocess
 import unittest
 
 from remote_rig import (CHANGES, CODES, HELLO, OPERATE, PING, PUSH_CHANGE, PUSH_END, PUSH_TOPIC, REQUEST, UNWATCH,
-                        WALRUS, WATCH, Case, Tls, numbers, operation, row, text, until)
+                        WALRUS, WATCH, Case, Client, Tls, numbers, operation, row, text, until)
 
 NEXT_SEQUENCE = 15  # in a row of topic info, after its length
 
@@ -119,6 +119,19 @@ class Admission(Case):
         self.assertIn(b"was revoked", client.refusal(server.start()))
         self.assertIn("was revoked", self.cli(server, "app", "put", "t", "y"))
         self.assertIn(b"has expired", brief.refusal(server))
+
+    def test_a_command_beyond_the_limit_on_connections(self):
+        server = self.single("--claim-timeout=10m")
+        credential = self.credential("app", "read")
+        for _ in range(512):
+            self.addCleanup(Client(credential).connect(server).close)
+        path = os.path.join(self.work, "app.credential")
+
+        def refused():
+            done = subprocess.run([WALRUS, "-D", f"walrus://127.0.0.1:{server.port}", "--credential", path, "topic",
+                                   "ls"], capture_output=True, text=True)
+            return "512 connections already" in done.stderr and done
+        self.assertEqual(until(refused, "the server refuses a connection").returncode, 64)  # as in 0.2.2
 
     def test_the_text_protocol(self):
         server = self.single("--require-credential")
