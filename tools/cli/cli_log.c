@@ -257,8 +257,10 @@ static void note_opened(const struct cli *cli, const struct walrus_options *opti
 
 int cli_fail_remote(const struct cli *cli, const struct walrus_error *error)
 {
-    return cli_error(cli, error->code == WALRUS_E_IO ? CLI_UNAVAILABLE : cli_exit_code(error->code), "%s",
-                     error->message);
+    /* A credential that has too many sessions is admitted again when one of them ends. */
+    bool may_pass = error->code == WALRUS_E_IO || error->system_errno == EUSERS;
+
+    return cli_error(cli, may_pass ? CLI_UNAVAILABLE : cli_exit_code(error->code), "%s", error->message);
 }
 
 static int fail_to_open(const struct cli *cli, const struct walrus_options *options, const struct walrus_error *error)

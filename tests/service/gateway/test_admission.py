@@ -131,7 +131,7 @@ class Admission(Case):
             done = subprocess.run([WALRUS, "-D", f"walrus://127.0.0.1:{server.port}", "--credential", path, "topic",
                                    "ls"], capture_output=True, text=True)
             return "512 connections already" in done.stderr and done
-        self.assertEqual(until(refused, "the server refuses a connection").returncode, 64)  # as in 0.2.2
+        self.assertEqual(until(refused, "the server refuses a connection").returncode, 69)
 
     def test_the_text_protocol(self):
         server = self.single("--require-credential")
