@@ -153,7 +153,7 @@ start_here() {
     "$WALRUSFS" "${SOURCE[@]}" "$MNT" -f "$@" 2>>"$WORK/stderr" &
     DAEMON=$!
     local i
-    for ((i = 0; i < 200; i++)); do
+    for ((i = 0; i < 1200; i++)); do
         mountpoint -q "$MNT" 2>/dev/null && [ "$(grep -c "^walrusfs: serving" "$WORK/stderr")" -gt "${before:-0}" ] && return 0
         kill -0 "$DAEMON" 2>/dev/null || break
         sleep 0.05

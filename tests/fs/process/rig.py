@@ -1,4 +1,5 @@
 """A scratch directory with a mount, for the tests of the daemon that are written in Python."""
+import atexit
 import contextlib
 import http.client
 import os
@@ -36,9 +37,12 @@ def is_running(pid: int) -> bool:
 
 
 def free_port() -> int:
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        return int(probe.getsockname()[1])
+    """A bound socket keeps the port from everyone except a server that also asks to reuse it."""
+    holder = socket.socket()
+    atexit.register(holder.close)
+    holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+    holder.bind(("127.0.0.1", 0))
+    return int(holder.getsockname()[1])
 
 
 def request(port: int, path: str, method: str = "GET") -> tuple[int, str]:

@@ -57,6 +57,7 @@ for partition in 1 20; do
     echo "new$partition" >>"$MNT/wide/$partition"
     eventually grep -q "new$partition" "$WORK/ran" || fail "the idle worker missed a job in partition $partition"
 done
+eventually grep -qx "group.default.lag 0" "$MNT/.stat/wide/20" # so that the deletion finds the worker idle
 rm -r "${MNT:?}/wide"
 wait "$worker"
 expect "the idle worker after a deletion" 66 $?

@@ -12,6 +12,8 @@ up() { "$WALRUS" cluster up "$@" "$dir" -- --election-timeout=500ms; }
 pids() { up --json | jq .pid | xargs; }
 mounts() { grep -cF "$WORK/" /proc/self/mounts; }
 code_of() { "$WALRUS" "$@" >/dev/null 2>said; echo $?; }
+# shellcheck disable=SC2317 # called by `eventually`
+has_no_leader() { [ "$("$WALRUS" cluster status --json "$1" | jq .leader)" = null ]; }
 
 expect "down without a cluster" 66 "$(code_of cluster down "$WORK")"
 expect "an invalid option" 64 "$(code_of cluster up "$dir" -- --election-timeout=soon)"
@@ -69,10 +71,7 @@ expect "after a failed start" "stopped 0" "$("$WALRUS" cluster down other | cut 
 
 # The last node has no majority, and unmounts all the same.
 expect "unmounting two nodes" "0 0" "$(code_of umount "$dir/mnt1") $(code_of umount "$dir/mnt2")"
-for _ in $(seq 900); do
-    "$WALRUS" cluster status --json "$dir/data3" | jq -e '.leader == null' >/dev/null && break
-    sleep 0.1
-done
+eventually has_no_leader "$dir/data3"
 expect "unmounting without a majority" 0 "$(code_of umount "$dir/mnt3")"
 expect "what it says" "" "$(cat said)"
 finish
