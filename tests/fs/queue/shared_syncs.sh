@@ -45,7 +45,7 @@ rests() { grep -o '^[0-9]* *\(poll\|sendmsg\)' "$WORK/calls" | awk '{ printf "%.
 echo held >>"$MNT/wide/3"
 exec 5<>"$MNT/.work/wide/3"
 read -r _ <&5
-ASAN_OPTIONS=detect_leaks=0 "$WALRUS" consume --follow --exec "cat >>'$WORK/ran'" wide 5>&- 2>"$WORK/worker" &
+ASAN_OPTIONS=detect_leaks=0 "$WALRUS" consume --follow --exec "cat >>'$WORK/ran'" wide 5>&- 2>>"$WORK/stderr" &
 worker=$!
 trace "$worker" -e trace=poll,sendmsg 5>&-
 eventually rests || fail "the idle worker asks too often"
