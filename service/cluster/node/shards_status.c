@@ -102,16 +102,17 @@ static bool is_sound(const json_t *copy)
            health != NULL && strcmp(health, health_name(HEALTH_OK)) == 0;
 }
 
-static const char *judge(const struct layout *layout, const struct layout_shard *place, const struct shard_facts *facts,
-                         unsigned sound)
+static const char *judge(const struct census *census, const struct layout *layout, uint64_t id, unsigned sound)
 {
+    const struct layout_shard *place = &layout->shards[id];
+    const struct shard_facts *facts = &census->facts.shards[id];
     if (place->awaits_restore)
         return "missing";
     if (!place->takes_names)
         return "starting";
     if (facts->leader == 0)
         return "unavailable";
-    if (sound < layout->copies)
+    if (sound < layout->copies || census_has_removed_voter(census, id))
         return "degraded";
     return placement_is_settled(place, facts) ? "ok" : "moving";
 }
@@ -138,7 +139,7 @@ static json_t *describe_shard(const struct census *census, const struct layout *
     overview_add_lags(copies);
     json_t *shard = json_pack("{s:I, s:o, s:o, s:s, s:I, s:I, s:i, s:o}", "id", (json_int_t)id, "group",
                               group_text(place->group_id), "leader", id_or_null(facts->leader), "health",
-                              judge(layout, place, facts, sound), "bytes",
+                              judge(census, layout, id, sound), "bytes",
                               (json_int_t)(facts->voter_count > 0 ? facts->bytes : place->bytes), "topics", topics,
                               "sound_copies", (int)sound, "nodes", copies);
     (void)json_object_set_new(shard, "level", id_or_null(census->levels[id]));
