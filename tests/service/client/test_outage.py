@@ -407,7 +407,8 @@ class Behind(Outage):
         metrics = self.open(remote.mount / ".walrus" / "metrics", os.O_RDONLY)
         self.lose_server(remote)
         making = Call(self, os.mkdir, remote.mount / "new")
-        wait_until(lambda: remote.mount.stat() and
+        # This thread later sleeps in vfork(). After a stat() of its own, the mount could take it for a blocked caller.
+        wait_until(lambda: self.pool.submit(remote.mount.stat).result() and
                    int(re.search(rb"\nwalrus_remote_silent_seconds (\d+)", os.pread(metrics, 9999, 0))[1]) > 4,
                    "the outage is longer than a failover")
         self.server.start()

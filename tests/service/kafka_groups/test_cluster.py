@@ -50,6 +50,10 @@ class Case(unittest.TestCase):
         """A loaded machine may time a commit out."""
         wait_until(lambda: wire.commit(("t", 0, offset, "text"), **caller) == [0], "the commit succeeds")
 
+    def offsets(self, wire, *partitions):
+        """The first answer that is no error. A coordinator refuses while the Raft leader changes."""
+        return wait_until(lambda: isinstance(rows := wire.offsets("g", *partitions), list) and [rows], "an answer")[0]
+
 
 class Coordinator(Case):
     def test_a_failover(self):
@@ -84,8 +88,7 @@ class Coordinator(Case):
         self.cluster.start_all(self.others(old))
         new = self.coordinator(self.others(old))
         second = self.wire(new)
-        rows = wait_until(lambda: isinstance(rows := second.offsets("g", ("t", 0)), list) and rows, "the offsets come")
-        self.assertEqual(rows, [("t", 0, 5, "text")])
+        self.assertEqual(self.offsets(second, ("t", 0)), [("t", 0, 5, "text")])
         self.assertEqual(second.ask("Heartbeat", **caller)["error"], rig.UNKNOWN_MEMBER)
         member = second.form("g", session=600_000, rebalance=600_000)
         self.commit(second, 9, **member)
@@ -93,18 +96,18 @@ class Coordinator(Case):
         self.assertIn(wire.receive().topics[0].partitions[0].error, (rig.NOT_COORDINATOR, rig.TIMED_OUT))
         wait_until(lambda: old.attempt("produce", "t", input="after the commit\n").returncode == 0, "the node is back")
         self.assertIs(self.coordinator(self.nodes), new)
-        self.assertEqual(second.offsets("g"), [("t", 0, 9, "text")])
+        self.assertEqual(self.offsets(second), [("t", 0, 9, "text")])
 
         waiting = self.wire(new)
         waiting.start_join("g")
         wait_until(lambda: len(second.group("g").members) == 2, "the second member waits")
         new.stop()
         last = self.coordinator(self.others(new))
-        self.assertEqual(self.wire(last).offsets("g"), [("t", 0, 9, "text")])
+        self.assertEqual(self.offsets(self.wire(last)), [("t", 0, 9, "text")])
         self.assertEqual([each.member for each in self.wire(last).group("g").members], [member["member"]])
         self.commit(self.wire(last), 10, **member)
-        last.walrus("trim", "t", 15)
-        self.assertEqual(self.wire(last).offsets("g"), [("t", 0, 10, "text")])
+        wait_until(lambda: last.attempt("trim", "t", 15).returncode == 0, "the trim succeeds")
+        self.assertEqual(self.offsets(self.wire(last)), [("t", 0, 10, "text")])
 
         # Without a majority, the coordinator's copy may be out of date.
         next(node for node in self.others(new) if node is not last).kill()
