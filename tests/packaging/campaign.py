@@ -1,12 +1,12 @@
 #!/usr/bin/python3
 """Builds and installs walrus on a stock Debian 12, and runs the commands of running.md and cluster.md there.
+On new machines, it then upgrades the packages of 0.2.2 while they are in use.
 
 It needs root, debootstrap, systemd-container and a Debian mirror. The commands are read from the pages, and a section
 whose commands no step has run fails the campaign. The trees stay in the cache directory with their ccache, so a second
 run downloads nothing. Delete that directory to try the installation of the build's packages again.
 """
 import argparse
-import concurrent.futures
 import contextlib
 import os
 import pathlib
@@ -18,47 +18,12 @@ import sys
 import tempfile
 
 from machines import Failure, bootstrap, copy_tree, in_chroot, kept_tree, run, start_machines, wait_for
-
-TOP = pathlib.Path(__file__).resolve().parents[2]
-sys.path.insert(0, str(TOP / "tests/docs"))
-from blocks import blocks_of  # noqa: E402
+from steps import (CLUSTER, REMOTE, RUNNING, TOP, Page, daemon_pid, edit_unit, expect, for_node, main_pid, on_all,
+                   share_cluster_key, start_node_units, step)
+from upgrade import build_released, try_upgrade
 
 SOURCES = "/root/walrus"
 AS_NOBODY = "setpriv --reuid=nobody --regid=nogroup --clear-groups"
-
-
-class Page:
-    """The code blocks of a page, by section."""
-
-    def __init__(self, name):
-        self.name, self.text = name, (TOP / "docs" / name).read_text()
-        self.sections = {}
-        for block in blocks_of(self.text):
-            if not block.runs:  # tests/docs/pages.py runs the others
-                self.sections.setdefault(block.heading, []).append(re.sub(r"\s*\\\n\s*", " ", block.text))
-        self.unused = set(self.sections)
-
-    def blocks(self, heading):
-        self.unused.discard(heading)
-        return self.sections[heading]
-
-    def quoted(self, command):
-        """A command that the page has in its text."""
-        if f"`{command}`" not in " ".join(self.text.split()):
-            raise Failure(f"{self.name} no longer has `{command}`")
-        return command
-
-
-RUNNING, CLUSTER, REMOTE = Page("running.md"), Page("cluster.md"), Page("remote.md")
-
-
-def step(text):
-    print(f"== {text}", flush=True)
-
-
-def expect(what, wanted, got):
-    if wanted != got:
-        raise Failure(f"{what}: wanted {wanted!r}, got {got!r}")
 
 
 def copy_sources(tree):
@@ -100,7 +65,7 @@ def install_from_source(cache):
                     "/usr/local/share/man/man1/walrus.1; grep -q crc32_ieee /usr/local/bin/walrusfs")
 
 
-def prepare_machine_tree(cache, packages):
+def prepare_machine_tree(cache, packages, released):
     """A stock tree whose apt has downloaded what the packages need, because the machines reach no mirror."""
     tree = kept_tree(cache / "machine", lambda path: copy_tree(cache / "stock", path))
     copy_sources(tree)
@@ -108,35 +73,19 @@ def prepare_machine_tree(cache, packages):
         old.unlink()
     for package in packages.glob("*.deb"):
         shutil.copy(package, tree / "root")
+    shutil.rmtree(tree / "root/released", ignore_errors=True)
+    shutil.copytree(released, tree / "root/released")
     (tree / "etc/apt/apt.conf.d/90yes").write_text('APT::Get::Assume-Yes "true";\n')
     install = RUNNING.blocks("Installing")[0].splitlines()[-1]
-    download = f"{install} --download-only && apt-get install --download-only python3-minimal libpython3-stdlib plocate"
+    commands = (install, install.replace("../", "../released/"),
+                "apt-get install python3-minimal libpython3-stdlib plocate")
+    download = " && ".join(f"{command} --download-only" for command in commands)
     in_chroot(tree, f"cd {SOURCES}; ({download}) || (apt-get update && {download})", network=True)
     return tree
 
 
-def on_all(machines, action):
-    with concurrent.futures.ThreadPoolExecutor(len(machines)) as pool:
-        return list(pool.map(action, machines))
-
-
 def install(machine):
     machine.sh(f"cd {SOURCES}; {RUNNING.blocks('Installing')[0].splitlines()[-1]}")
-
-
-def main_pid(machine, unit):
-    return machine.sh(f"systemctl show --value -p MainPID {unit}")
-
-
-def daemon_pid(machine, name):
-    """The daemon of a local log. The main process of its unit is the keeper."""
-    return machine.sh(f"grep -o '[0-9]*' /var/lib/walrus/{name}/lock | head -n 1")
-
-
-def edit_unit(machine, unit, settings):
-    """What `systemctl edit` does, without its editor."""
-    machine.write(f"/etc/systemd/system/{unit}.service.d/override.conf", settings)
-    machine.sh("systemctl daemon-reload")
 
 
 def try_examples(machine):
@@ -198,12 +147,6 @@ def try_fstab(machine):
     machine.sh(f"rm -r {line.split()[0]}")
 
 
-def for_node(machine, text):
-    """The page's flags with this machine's id and address."""
-    text = re.sub(r"--node-id \d+", f"--node-id {machine.number}", text)
-    return re.sub(r"(--raft-host|--client-host) [\d.]+", rf"\1 {machine.address}", text)
-
-
 def check_cluster(machines, place, entry):
     on_all(machines, lambda machine: wait_for(lambda: machine.succeeds(f"mountpoint {place}"), "a node's mount"))
     machines[0].sh(f"echo {entry} >>{place}/orders")
@@ -220,10 +163,7 @@ def try_cluster_by_hand(machines):
     first.sh(CLUSTER.quoted("walrus cluster down DIR").replace("DIR", "demo"))
 
     step("cluster.md: setting up")
-    key = "etc/walrus/cluster.key"
-    first.sh(CLUSTER.quoted(f"walrus cluster key /{key}"))
-    for machine in machines[1:]:
-        shutil.copy(first.root / key, machine.root / key)
+    share_cluster_key(machines)
     mkdir, serve = CLUSTER.blocks("Setting up")[0].splitlines()
     on_all(machines, lambda machine: machine.sh(mkdir))
 
@@ -270,12 +210,7 @@ def try_cluster_by_hand(machines):
 
 def try_node_unit(machines):
     step("running.md: servers and nodes")
-    settings, = RUNNING.blocks("Servers and nodes")
-    start = RUNNING.quoted("systemctl enable --now walrus-node@main")
-    unit = re.search(r"walrus-node@\w+", start)[0]
-    place = f"/srv/walrus/{unit.split('@')[1]}"
-    on_all(machines, lambda machine: edit_unit(machine, unit, for_node(machine, settings)))
-    on_all(machines, lambda machine: machine.sh(start))
+    place = start_node_units(machines)
     check_cluster(machines, place, "one")
     machines[1].power_off()
     check_cluster(machines[::2], place, "two")
@@ -345,37 +280,52 @@ def try_purge(machine):
     expect("mount points", "", machine.sh("find /srv -mindepth 1"))
 
 
+def try_pages(machines):
+    step("running.md: installing")
+    on_all(machines, install)
+    for part in (try_examples, try_unit, try_fstab):
+        part(machines[0])
+    try_cluster_by_hand(machines)
+    try_node_unit(machines)
+    try_outage(machines[1], machines[0])
+    for machine in machines:
+        try_purge(machine)
+    for page in (RUNNING, CLUSTER):
+        expect(f"sections of {page.name} whose commands were not run", set(), page.unused)
+
+
+PARTS = {"pages": try_pages, "upgrade": try_upgrade}
+
+
+def on_new_machines(part, tree):
+    with contextlib.ExitStack() as stack:
+        work = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory(dir=tree.parent)))
+        step("booting three machines")
+        machines = start_machines(stack, 3, tree, work)
+        try:
+            part(machines)
+        except Failure as failure:
+            print(f"-- {failure}", flush=True)  # a shutdown that fails too would hide it
+            for machine in machines:
+                if machine.init:
+                    print(f"-- journal of machine {machine.number}")
+                    print(machine.sh("journalctl -o cat -n 30 -u 'walrus*' -u by-hand || true"), flush=True)
+            raise
+
+
 def campaign(arguments):
     cache = arguments.cache.resolve()
     cache.mkdir(parents=True, exist_ok=True)
     step("debootstrap")
     kept_tree(cache / "stock", lambda tree: bootstrap(tree, arguments.mirror))
+    released = arguments.released or build_released(cache)
     packages = arguments.packages or build_packages(cache)
     if not arguments.packages:
         install_from_source(cache)
-    tree = prepare_machine_tree(cache, packages)
-    with contextlib.ExitStack() as stack:
-        work = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory(dir=cache)))
-        step("booting three machines")
-        machines = start_machines(stack, 3, tree, work)
-        try:
-            step("running.md: installing")
-            on_all(machines, install)
-            for part in (try_examples, try_unit, try_fstab):
-                part(machines[0])
-            try_cluster_by_hand(machines)
-            try_node_unit(machines)
-            try_outage(machines[1], machines[0])
-            for machine in machines:
-                try_purge(machine)
-        except Failure:
-            for machine in machines:
-                if machine.init:
-                    print(f"-- journal of machine {machine.number}")
-                    print(machine.sh("journalctl -o cat -n 15 -u 'walrus*' -u by-hand || true"), flush=True)
-            raise
-    for page in (RUNNING, CLUSTER):
-        expect(f"sections of {page.name} whose commands were not run", set(), page.unused)
+    tree = prepare_machine_tree(cache, packages, released)
+    for name, part in PARTS.items():
+        if arguments.only in (None, name):
+            on_new_machines(part, tree)
 
 
 def main():
@@ -384,7 +334,11 @@ def main():
                         metavar="DIRECTORY", help="where the trees stay (default: %(default)s)")
     parser.add_argument("--mirror", default="http://deb.debian.org/debian", help="default: %(default)s")
     parser.add_argument("--packages", type=pathlib.Path, metavar="DIRECTORY",
-                        help="build nothing, and install the packages in DIRECTORY")
+                        help="install the packages in DIRECTORY, and do not build these sources")
+    parser.add_argument("--released", type=pathlib.Path, metavar="DIRECTORY",
+                        help="upgrade from the packages of 0.2.2 in DIRECTORY (default: build them from the git "
+                             "history, on this machine)")
+    parser.add_argument("--only", choices=PARTS, help="run one part")
     arguments = parser.parse_args()
     if os.geteuid() != 0 or not all(map(shutil.which, ("debootstrap", "systemd-nspawn", "ip"))):
         print("skipped: needs root and the packages debootstrap, systemd-container and iproute2", file=sys.stderr)

@@ -5,6 +5,7 @@ Only apt reaches the host's network, from a chroot. Machines are joined by a bri
 import contextlib
 import os
 import pathlib
+import select
 import shutil
 import signal
 import subprocess
@@ -12,7 +13,7 @@ import time
 
 ENVIRONMENT = {"PATH": "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", "HOME": "/root",
                "LC_ALL": "C.UTF-8", "DEBIAN_FRONTEND": "noninteractive"}
-PATIENCE = 120
+PATIENCE = 300
 
 
 class Failure(Exception):
@@ -21,8 +22,11 @@ class Failure(Exception):
 
 def run(*command, **options):
     """Returns what the command printed. Raises Failure unless it succeeds."""
-    done = subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, errors="replace",
-                          **({"stdin": subprocess.DEVNULL} if "input" not in options else {}), **options)
+    try:
+        done = subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, errors="replace",
+                              **({"stdin": subprocess.DEVNULL} if "input" not in options else {}), **options)
+    except subprocess.TimeoutExpired as expired:
+        raise Failure(f"{command[-1]}: did not end\n{(expired.output or b'').decode(errors='replace')}") from None
     if done.returncode != 0:
         raise Failure(f"{command[-1]}: exit code {done.returncode}\n{done.stdout[-6000:]}")
     return done.stdout.strip()
@@ -101,6 +105,7 @@ class Machine:
             cgroup.mkdir()
             stack.callback(remove_cgroup, cgroup)
         self.nspawn = self.init = None
+        self.shells = []
         stack.callback(self.power_off)
         self.boot()
 
@@ -118,16 +123,25 @@ class Machine:
         return self.init
 
     def boot(self):
+        self.start()
+        self.await_boot()
+
+    def start(self):
         with open(self.console, "a") as console:
             self.nspawn = subprocess.Popen(
                 ["systemd-nspawn", "--boot", "--register=no", "--keep-unit", "--console=read-only", "--resolv-conf=off",
                  "--link-journal=no", f"--directory={self.root}", f"--network-namespace-path={self.network}",
                  f"--bind={self.fuse}:/dev/fuse"],
                 stdin=subprocess.DEVNULL, stdout=console, stderr=console, preexec_fn=self.enter_cgroups)
+
+    def await_boot(self):
+        """The boot of a cluster node ends only when a majority runs."""
         wait_for(self.find_init, "systemd to start")
         wait_for(lambda: self.succeeds("systemctl is-system-running | grep -xE 'running|degraded'"), "the boot")
 
     def power_off(self):
+        while self.shells:  # systemd is not their parent, and would wait 90 s for their end
+            self.shells.pop().process.stdin.close()
         if self.nspawn is not None and self.nspawn.poll() is None:
             self.nspawn.terminate()
             try:
@@ -142,10 +156,13 @@ class Machine:
         subprocess.run(["chattr", "-R", "-f", "-i", self.root / "srv"], check=False)
         shutil.rmtree(self.root, ignore_errors=True)
 
+    def bash(self):
+        return ["nsenter", f"--target={self.init}", "--mount", "--uts", "--ipc", "--net", "--pid", "--root", "--wd",
+                "bash", "-e"]
+
     def sh(self, script, **options):
         """Runs a shell script as root. Returns what it printed."""
-        return run("nsenter", f"--target={self.init}", "--mount", "--uts", "--ipc", "--net", "--pid", "--root", "--wd",
-                   "bash", "-ec", f"cd /root; {script}", env=ENVIRONMENT, timeout=PATIENCE, **options)
+        return run(*self.bash(), "-c", f"cd /root; {script}", env=ENVIRONMENT, timeout=PATIENCE, **options)
 
     def succeeds(self, script):
         try:
@@ -156,6 +173,31 @@ class Machine:
 
     def write(self, path, text):
         self.sh(f"mkdir -p {os.path.dirname(path)}; cat >{path}", input=text)
+
+
+class Shell:
+    """A shell on a machine that keeps its files open between scripts. It ends with the machine at the latest."""
+
+    END = b"end of the script\n"
+
+    def __init__(self, machine):
+        self.process = subprocess.Popen(machine.bash(), stdin=subprocess.PIPE, stdout=subprocess.PIPE,
+                                        stderr=subprocess.STDOUT, env=ENVIRONMENT, bufsize=0)
+        machine.shells.append(self)
+
+    def sh(self, script):
+        self.process.stdin.write(f"{script}\necho ".encode() + self.END)
+        output = b""
+        while not output.endswith(self.END):
+            if not select.select([self.process.stdout], [], [], PATIENCE)[0]:
+                raise Failure(f"{script}: did not end")
+            if not (piece := self.process.stdout.read(4096)):
+                raise Failure(f"{script}: exit code {self.process.wait()}\n{output.decode(errors='replace')}")
+            output += piece
+        return output.removesuffix(self.END).decode(errors="replace").strip()
+
+    def close(self):
+        self.process.communicate(timeout=PATIENCE)
 
 
 def network_namespace(stack, name):
