@@ -20,6 +20,10 @@ class Failure(Exception):
     pass
 
 
+class Refusal(Failure):
+    """A command has ended with an exit code other than 0."""
+
+
 def run(*command, **options):
     """Returns what the command printed. Raises Failure unless it succeeds."""
     try:
@@ -28,7 +32,7 @@ def run(*command, **options):
     except subprocess.TimeoutExpired as expired:
         raise Failure(f"{command[-1]}: did not end\n{(expired.output or b'').decode(errors='replace')}") from None
     if done.returncode != 0:
-        raise Failure(f"{command[-1]}: exit code {done.returncode}\n{done.stdout[-6000:]}")
+        raise Refusal(f"{command[-1]}: exit code {done.returncode}\n{done.stdout[-6000:]}")
     return done.stdout.strip()
 
 
@@ -167,7 +171,7 @@ class Machine:
     def succeeds(self, script):
         try:
             self.sh(script)
-        except Failure:
+        except Refusal:
             return False
         return True
 
