@@ -132,6 +132,7 @@ static void check_doubt(struct sim_replica *own, struct group *group)
 /*
  * A node that has lost its files must not go back to a term before one that had a leader: it could then help an earlier
  * leader to commit. It asks a majority of the members that it remembers, so this holds only while those stay the same.
+ * A term counts once it is stored. The node has answered nothing in it before, so a crash may still take it away.
  */
 static void check_term_after_loss(struct sim_replica *own, struct group *group)
 {
@@ -143,7 +144,7 @@ static void check_term_after_loss(struct sim_replica *own, struct group *group)
     SIM_CHECK(term >= *led_term,
               "node %" PRIu64 " takes part in term %llu again, though it has known the leader of term %" PRIu64,
               own->node->id, term, *led_term);
-    if (table_get(&group->leaders, term) != 0)
+    if (table_get(&group->leaders, term) != 0 && raft_disk_stored_term(own->disk) == term)
         *led_term = term;
 }
 

@@ -379,6 +379,11 @@ bool raft_disk_work(struct raft_disk *disk, bool cancels)
     return true;
 }
 
+raft_term raft_disk_stored_term(const struct raft_disk *disk)
+{
+    return disk->contents.term;
+}
+
 const struct raft_buffer *raft_disk_snapshot_members(const struct raft_disk *disk)
 {
     return disk->contents.snapshot.index != 0 ? &disk->contents.members : NULL;

@@ -26,6 +26,9 @@ uint64_t raft_disk_due_ns(const struct raft_disk *disk);
 /* Completes one request if it is due, or else returns false. With `cancels`, any is due and has no effect. */
 bool raft_disk_work(struct raft_disk *disk, bool cancels);
 
+/* libraft has a new term in memory while it still waits for the sync. */
+raft_term raft_disk_stored_term(const struct raft_disk *disk);
+
 /* The members of the stored snapshot, or NULL. */
 const struct raft_buffer *raft_disk_snapshot_members(const struct raft_disk *disk);
 
