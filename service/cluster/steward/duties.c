@@ -129,7 +129,7 @@ static bool search_leader(const struct turn *turn)
 /* Until its first command is applied, the replica may have been removed without knowing it. */
 static bool attach(const struct turn *turn)
 {
-    return turn->facts->replica.has_begun && act(turn, STEWARD_ATTACH);
+    return turn->facts->replica.has_begun && !turn->duties->has_failed_to_leave && act(turn, STEWARD_ATTACH);
 }
 
 static bool start_helpers(const struct turn *turn)
@@ -216,6 +216,7 @@ void duties_begin_turn(struct duties *duties)
     duties->next = 0;
     duties->next_member = 0;
     duties->checks_names = false;
+    duties->has_failed_to_leave = false;
 }
 
 bool duties_next(struct steward_state *state, const struct steward_facts *facts, uint64_t now_ms,

@@ -117,6 +117,7 @@ struct duties {
     unsigned next_member;
     bool searches;             /* in this turn */
     bool checks_names;         /* likewise */
+    bool has_failed_to_leave;  /* likewise */
     uint64_t settings_version; /* of the directory at the last copy, plus 1 */
     uint64_t settings_at_ms;   /* when each is due */
     uint64_t names_at_ms;

@@ -212,7 +212,8 @@ static struct steward_action tend(struct steward_state *state, const struct stew
         return wait_while_open(state, facts, true, now_ms);
     if (facts->place.group_id != facts->replica.group_id)
         return handle_unknown_group(state, facts, now_ms);
-    if (duties_may_leave(state, facts)) {
+    /* The duties follow a leave that fails, because it may need one of them: the removal of a silent voter. */
+    if (!state->duties.has_failed_to_leave && duties_may_leave(state, facts)) {
         /* The clients go first, because a replica that is removed cannot complete their requests. */
         if (facts->is_attached || facts->is_served)
             return (struct steward_action){STEWARD_DETACH};
@@ -288,7 +289,8 @@ static void take_result(struct steward_state *state, const struct steward_event 
         take_closing(state, facts, now_ms);
         break;
     case STEWARD_LEAVE:
-        state->ends_turn = true;
+        state->ends_turn = has_succeeded;
+        state->duties.has_failed_to_leave = !has_succeeded;
         if (has_succeeded)
             end_run(state, facts, RUN_REMOVED, now_ms);
         break;

@@ -249,8 +249,43 @@ static void judge_search(void)
     }
 }
 
+/* Node 1 leads and is not wanted. It cannot leave while the lost node 3 votes, because node 2 would be no majority. */
+static void judge_refused_leave(void)
+{
+    struct replica_view *view = &facts->replica.view;
+    uint64_t removed_id = 0;
+    bool checks_names = false;
+    config.node_id = 1;
+    event = (struct steward_event){0};
+    *facts = (struct steward_facts){.is_marked = true,
+                                    .has_place = true,
+                                    .copies = 1,
+                                    .node_count = 2,
+                                    .directory.is_ready = true,
+                                    .is_open = true};
+    facts->place = (struct layout_shard){.group_id = SITUATION_GROUP, .wanted_count = 1, .wanted = {2}};
+    facts->replica = (struct replica_facts){.group_id = SITUATION_GROUP, .has_begun = true};
+    *view = (struct replica_view){.id = 1, .leader = 1, .role = ROLE_LEADER, .health = HEALTH_OK, .member_count = 3};
+    for (unsigned i = 0; i < view->member_count; i++)
+        view->members[i] = (struct member){.id = i + 1, .is_voter = true};
+    view->members[2].silent_ms = 3 * config.election_timeout_ms;
+    facts->replica.health[1] = (struct member_health){.answers = true, .is_sound = true};
+    steward_state_init(&state, &config, FIRST_SHARD, true);
+    for (unsigned i = 0; i < STEPS; i++) {
+        const struct steward_action *action = steward_step(&state, &event, sim_now_ms());
+        RULE(action->verb != STEWARD_ATTACH, "a copy that waits to leave takes no clients");
+        if (action->verb == STEWARD_CHANGE_MEMBER)
+            removed_id = action->call.arguments[0];
+        checks_names |= action->verb == STEWARD_CHECK_NAMES;
+        event.code = action->verb == STEWARD_LEAVE ? WALRUS_E_INVALID : WALRUS_OK;
+    }
+    RULE(removed_id == 3 && checks_names,
+         "a leader that cannot leave removes silent members, and does its other duties");
+}
+
 void situations_of_steward(void)
 {
     judge_life();
     judge_search();
+    judge_refused_leave();
 }
