@@ -9,6 +9,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/resource.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "service/cluster/steward/steward_step.h"
@@ -80,11 +81,52 @@ static void an_empty_folder_is_deleted(void **state)
     assert_int_equal(first_verb(), STEWARD_DELETE);
 }
 
+static void create_file(int dir_fd, const char *name)
+{
+    int fd = openat(dir_fd, name, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
+    assert_true(fd >= 0);
+    close(fd);
+}
+
+static bool has_first_log_at_top(void)
+{
+    char log_dir[PATH_MAX];
+    replica_files_log_dir(dir, FIRST_SHARD, log_dir);
+    return strcmp(log_dir, dir) == 0;
+}
+
+/* A crash has left `.shard-1` without its folder `log`, which a copy from before the conversion lacks too. */
+static void an_unfinished_first_folder_is_no_old_copy(void **state)
+{
+    static const char *const signs[] = {"catalog", ".shard-1/identity", ".shard-1/identity.copy", ".shard-1/image"};
+    struct replica_files files;
+    (void)state;
+    make_folder(NULL);
+    int fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    assert_int_equal(mkdirat(fd, ".shard-1", 0700), 0);
+    assert_int_equal(mkdirat(fd, ".shard-1/raft", 0700), 0);
+    assert_true(has_first_log_at_top());
+    assert_int_equal(replica_files_mark(dir, NULL), WALRUS_OK);
+    assert_false(has_first_log_at_top());
+    replica_files_examine(dir, FIRST_SHARD, &files);
+    assert_false(files.was_member || files.is_unreadable);
+    for (size_t i = 0; i < sizeof signs / sizeof signs[0]; i++) {
+        create_file(fd, signs[i]);
+        assert_true(has_first_log_at_top());
+        assert_int_equal(unlinkat(fd, signs[i], 0), 0);
+    }
+    assert_int_equal(replica_files_delete(dir, FIRST_SHARD, NULL), WALRUS_OK);
+    assert_int_equal(unlinkat(fd, ".sharded", 0), 0);
+    assert_int_equal(unlinkat(fd, "replica", 0), 0);
+    close(fd);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_teardown(a_lack_of_descriptors_deletes_no_member, remove_folder),
         cmocka_unit_test_teardown(an_empty_folder_is_deleted, remove_folder),
+        cmocka_unit_test_teardown(an_unfinished_first_folder_is_no_old_copy, remove_folder),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -34,9 +34,18 @@ static void name_folder(uint64_t id, char name[NAME_BYTES])
     (void)snprintf(name, NAME_BYTES, ".shard-%" PRIu64, id);
 }
 
+/* After the conversion, a crash can leave a new folder without its `log`. That one has none of a replica's files. */
+static bool has_first_log_at_top(const char *dir)
+{
+    if (!has_file(dir, ".shard-1") || has_file(dir, ".shard-1/log"))
+        return false;
+    return !replica_files_are_marked(dir) || has_file(dir, "catalog") || has_file(dir, ".shard-1/identity") ||
+           has_file(dir, ".shard-1/identity.copy") || has_file(dir, ".shard-1/image");
+}
+
 void replica_files_log_dir(const char *dir, uint64_t id, char log_dir[PATH_MAX])
 {
-    if (id == FIRST_SHARD && has_file(dir, ".shard-1") && !has_file(dir, ".shard-1/log"))
+    if (id == FIRST_SHARD && has_first_log_at_top(dir))
         (void)snprintf(log_dir, PATH_MAX, "%s", dir);
     else
         (void)snprintf(log_dir, PATH_MAX, "%s/.shard-%" PRIu64 "/log", dir, id);
