@@ -208,9 +208,24 @@ void handover_put_text(struct handover *state, const char *name, const char *tex
     }
 }
 
+static int copy_fd(int fd)
+{
+    int copy = fcntl(fd, F_DUPFD_CLOEXEC, 0);
+#if defined(__SANITIZE_THREAD__)
+    /*
+     * ThreadSanitizer orders a write to a descriptor before later reads of it, and so a FUSE reply before the requests
+     * that follow it. But it must see where the descriptor came from, and it follows dup3() and not fcntl().
+     */
+    if (copy >= 0) {
+        (void)dup3(fd, copy, O_CLOEXEC);
+    }
+#endif
+    return copy;
+}
+
 void handover_put_fd(struct handover *state, const char *name, int fd)
 {
-    if (fd >= 0 && add_fd(state, fcntl(fd, F_DUPFD_CLOEXEC, 0))) {
+    if (fd >= 0 && add_fd(state, copy_fd(fd))) {
         handover_put_number(state, name, state->fd_count - 1);
     }
 }
@@ -348,7 +363,7 @@ const char *handover_text(const struct handover_record *record, const char *name
 int handover_fd(const struct handover_record *record, const char *name)
 {
     uint64_t index = handover_number(record, name);
-    return index > 0 && index < record->state->fd_count ? fcntl(record->state->fds[index], F_DUPFD_CLOEXEC, 0) : -1;
+    return index > 0 && index < record->state->fd_count ? copy_fd(record->state->fds[index]) : -1;
 }
 
 /* Each descriptor travels with one byte, which says whether another one follows. */

@@ -70,7 +70,8 @@ setup() {
     DATA=$WORK/data
     mkdir "$MNT"
     trap cleanup EXIT
-    trap 'exit 130' INT TERM
+    # A test whose daemon has died may run into its time limit. The daemon's last messages say why.
+    trap 'tail -n 200 "$WORK/stderr" >&2; exit 130' INT TERM
 }
 
 URING_SWITCH=/sys/module/fuse/parameters/enable_uring

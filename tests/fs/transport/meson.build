@@ -1,4 +1,5 @@
 mount_tests += {
+  'thread order': [files('thread_order.sh'), 'threads', 'threads'],
   'transport': [files('transport.sh'), 'asan'],
 }
 
