@@ -54,19 +54,24 @@ def before_kill(pair, node):
     if not pair.tested.node_count:
         # The death of a daemon starts the backoff of each job that has been delivered. Setting a cursor resets that.
         groups = map(json.loads, pair.reference.front.walrus("group", "ls", "--json").splitlines())
-        store_cursors(pair, [group["group"] for group in groups if group["backoff_ms"]])
+        store_cursors(pair, [group["group"] for group in groups if group["backoff_ms"]], pair.unstored_counts)
 
 
-def store_cursors(pair, all_of=()):
-    """Stores the cursors of the groups `all_of`, and each whose stored position does not tell all that is consumed."""
+def store_cursors(pair, all_of=(), unstored_counts=()):
+    """Stores the cursors of the groups `all_of`, and each whose stored position does not tell all that is consumed.
+
+    That resets the delivery counts of a cursor, so it is also done for those in `unstored_counts`.
+    """
     for topic in views.topics(pair.reference):
         both = [views.figures(side, topic) for side in pair.sides]
         for group in views.groups_in(both[0]):
             cursor = both[0][f"group.{group}.cursor"]
             has_gaps = int(cursor) + int(both[0][f"group.{group}.lag"]) != int(both[0]["next_sequence"])
             positions = {each.get(f"group.{group}.{key}") for each in both for key in ("cursor", "durable")}
-            if has_gaps or positions != {cursor} or group in all_of:
-                pair.accept("stored cursor")
+            is_unstored = has_gaps or positions != {cursor} or group in all_of
+            if is_unstored or (group, both[0]["id"]) in unstored_counts:
+                pair.accept("stored cursor" if is_unstored else "unstored count")
+                pair.unstored_counts.discard((group, both[0]["id"]))
                 for position in ("begin", cursor):
                     pair.call(Step("seek", "root", "write", [view_path("cursor", group, topic), position]))
 
@@ -266,7 +271,7 @@ def copy(pair, _):
     """A backup with its restore. A restored cluster is a new one, so its clients mount it again."""
     side = pair.tested
     pair.close_files()
-    store_cursors(pair)
+    store_cursors(pair, unstored_counts=pair.unstored_counts)
     pair.ids_in_backup = None
     take_backup(side)
     for remote in side.remotes.values() if side.node_count else ():
@@ -280,7 +285,7 @@ def copy(pair, _):
 @event
 def backup(pair, _):
     pair.close_files([key for key in list(pair.files) if pair.holds_job(key)])
-    store_cursors(pair)
+    store_cursors(pair, unstored_counts=pair.unstored_counts)
     for side in pair.sides:
         take_backup(side)
     deleted = pair.reference.front.walrus("topic", "ls", "--deleted", "--json").splitlines()

@@ -43,6 +43,7 @@ class Pair:
         self.setup, self.moment_seconds = setup, moment_seconds
         self.files, self.openings = {}, {}
         self.letters = {}
+        self.unstored_counts = set()  # group and topic id, where a delivery was counted only in memory
         self.ids_in_backup = None
         self.accepted = collections.Counter()
 
@@ -66,7 +67,7 @@ class Pair:
     def empty(self):
         """Takes both logs back to the state in which an episode begins."""
         self.close_files()
-        self.openings, self.ids_in_backup = {}, None
+        self.openings, self.unstored_counts, self.ids_in_backup = {}, set(), None
         for side in self.sides:
             root = side.user("root")
             if names := [name for name, _ in views.names(side) if views.whole_topic(side, name) == name]:
@@ -126,6 +127,8 @@ class Pair:
         if step.call == "kafka" and step.arguments[1] == "commit":
             self.close_files([key for key, file in self.files.items() if file.group == step.arguments[4]])
         result = self.call(step)
+        if result and not has_failed(result):
+            self.note_delivery(step)
         if step.kind == "consume" and step.topic == "parts" and refusal_in(result):
             self.consume_singly(step)
         if step.kind.split()[0] in DELETING:
@@ -135,6 +138,18 @@ class Pair:
             if self.tested.node_count:
                 self.end_consumers_of_deleted()
         return result
+
+    def note_delivery(self, step):
+        """--exec stores each count at once. Other workers do so only under a timeout, a limit or a backoff."""
+        if step.call == "get" and (file := self.files[step.user, step.arguments[0]]).view in ("work", "consume"):
+            group, topic_id = file.group, file.topic_id
+        elif step.call == "command" and "--ack=manual" in (words := step.arguments[0]):
+            group, topic_id = words[words.index("-g") + 1], views.figures(self.reference, step.topic)["id"]
+        else:
+            return
+        if any(each["group"] == group and not (each["job_timeout_ms"] or each["max_deliveries"] or each["backoff_ms"])
+               for each in views.groups(self.reference)):
+            self.unstored_counts.add((group, topic_id))
 
     def consume_singly(self, step):
         """A consumer begins with a random partition, so one that is refused another may have consumed any of them."""

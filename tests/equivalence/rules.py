@@ -22,6 +22,7 @@ DIFFERENCES = {
     "sync": "cluster.md: a write is on the disks of a majority, whatever `sync` says",
     "jobs go back": "remote.md: a single server gives held jobs back when it restarts",
     "stored cursor": "consuming.md: a crash can repeat what was consumed after the stored cursor",
+    "unstored count": "consuming.md: a crash or a backup can lose the delivery counts of a group without queue rules",
     "files close": "cluster.md: the restart of a node closes its open files",
 }
 
