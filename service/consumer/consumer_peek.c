@@ -5,14 +5,14 @@
 
 #include "service/base/clock.h"
 
-/* A daemon before 0.2.2 cannot list runs. It shows every entry from the group's next one on. */
-static enum walrus_code find_run(struct consumer *consumer, uint64_t from, struct walrus_run *run,
+/* A daemon before 0.2.2 cannot list runs. It shows every entry from `fallback` on. */
+static enum walrus_code find_run(struct consumer *consumer, uint64_t from, uint64_t fallback, struct walrus_run *run,
                                  struct walrus_error *error)
 {
     enum walrus_code code = service_cursor_find_run(consumer->cursor, WALRUS_RUN_NEXT, from, run, error);
     if (code != WALRUS_E_VERSION)
         return code;
-    *run = (struct walrus_run){from, UINT64_MAX};
+    *run = (struct walrus_run){fallback, UINT64_MAX};
     return WALRUS_OK;
 }
 
@@ -21,8 +21,9 @@ enum walrus_code consumer_peek_begin(struct consumer *consumer, struct consumer_
     uint64_t sequence = 0;
     struct walrus_run run = {0};
     enum walrus_code code = service_cursor_get(consumer->cursor, &sequence, error); /* waits for the other nodes */
+    /* Jobs that wait for their key can lie before the cursor, so the search starts at 0. */
     if (code == WALRUS_OK)
-        code = find_run(consumer, sequence, &run, error);
+        code = find_run(consumer, 0, sequence, &run, error);
     *peek = (struct consumer_peek){.position = {.sequence = run.first}, .run = run};
     return code;
 }
@@ -44,7 +45,7 @@ static enum walrus_code keep_next(struct consumer *consumer, struct walrus_run *
     for (size_t i = 0; i < entries->count && code == WALRUS_OK; i++) {
         uint64_t sequence = entries->items[i].sequence;
         if (sequence >= run->end)
-            code = find_run(consumer, sequence, run, error);
+            code = find_run(consumer, sequence, sequence, run, error);
         if (sequence >= run->first && is_due(&entries->items[i]))
             entries->items[kept++] = entries->items[i];
     }
@@ -59,7 +60,7 @@ enum walrus_code consumer_peek(struct consumer *consumer, struct service_topic *
     for (;;) {
         enum walrus_code code = WALRUS_OK;
         if (peek->position.sequence >= peek->run.end)
-            code = find_run(consumer, peek->position.sequence, &peek->run, error);
+            code = find_run(consumer, peek->position.sequence, peek->position.sequence, &peek->run, error);
         if (code != WALRUS_OK)
             return code;
         if (peek->position.sequence < peek->run.first)

@@ -282,11 +282,11 @@ static const struct outstanding_range *first_of_kind_locked(const struct walrus_
 {
     const struct outstanding *set = &handle->shared->claims.outstanding;
     const struct outstanding_range *range = handle->holder.first;
-    /* Most handles hold one range or none, and most groups have no entry that waits. Neither needs a walk. */
+    /* Most handles hold one range or none, and most groups have no job that waits for its key. Neither needs a walk. */
     if (kind == WALRUS_RUN_HELD && (!range || !range->next))
         return range && range->end > from ? range : NULL;
-    if (kind == WALRUS_RUN_NEXT && !outstanding_first_available(set) && outstanding_waiting_for_key(set) == 0)
-        return NULL;
+    if (kind == WALRUS_RUN_NEXT && outstanding_waiting_for_key(set) == 0)
+        return range_tree_ready_from(set->root, from);
     range = outstanding_from(set, from);
     while (range && !is_of_kind(range, handle, kind))
         range = outstanding_from(set, range->end);

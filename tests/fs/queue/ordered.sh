@@ -54,6 +54,25 @@ eventually gets 6 a1
 echo ack >&6
 expect "the next job of the key" a2 "$(next 6)"
 
+# ---- A peek shows the jobs that wait for their key, whether or not a take has passed over them.
+peeks() {
+    expect "$1: .peek" "$2" "$(xargs <"$MNT/.peek/peeked")"
+    expect "$1: walrus peek" "$2" "$("$WALRUS" peek peeked | xargs)"
+}
+echo a:a1 | "$WALRUS" produce --key-separator : --delay 1h peeked
+produce peeked a2 b1 b2 a3
+peeks "before a take" "a2 b1 b2 a3"
+exec 7<>"$MNT/.work/peeked" 8<>"$MNT/.work/peeked"
+expect "two workers" "b1 none" "$(next 7) $(next 8)"
+for figure in "lag 5" "in_flight 1" "due_later 1" "waiting_for_key 3"; do
+    has peeked "default.$figure" || fail "no $figure: $(cat "$MNT/.stat/peeked")"
+done
+peeks "no job is ready" "a2 b2 a3"
+echo nack >&7
+peeks "a later job is ready" "a2 b1 b2 a3"
+exec 7>&- 8>&-
+expect "the peeks took nothing" "b1 b2" "$(xargs <"$MNT/.drain/peeked")"
+
 # ---- A kill of the daemon keeps the setting, the held job's place and the delayed job's place.
 produce jobs c1 c2 d1
 exec 5<>"$MNT/.work/jobs"
