@@ -25,6 +25,7 @@ extern const struct scenario faults_scenario;
 extern const struct scenario full_disks_scenario;
 extern const struct scenario lost_consumers_scenario;
 extern const struct scenario recovery_scenario;
+extern const struct scenario replaced_peers_scenario;
 extern const struct scenario rollback_scenario;
 extern const struct scenario shards_scenario;
 extern const struct scenario situations_scenario;
@@ -34,7 +35,8 @@ extern const struct scenario wrong_clocks_scenario;
 static const struct scenario *const scenarios[] = {
     &faults_scenario,     &members_scenario,        &damage_scenario,    &difference_scenario,
     &full_disks_scenario, &lost_consumers_scenario, &rollback_scenario,  &wrong_clocks_scenario,
-    &shards_scenario,     &recovery_scenario,       &slow_copy_scenario, &situations_scenario,
+    &shards_scenario,     &recovery_scenario,       &slow_copy_scenario, &replaced_peers_scenario,
+    &situations_scenario,
 };
 
 #define SCENARIO_COUNT (sizeof scenarios / sizeof scenarios[0])

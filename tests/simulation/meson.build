@@ -24,6 +24,7 @@ simulation_sources = files(
   'scenario_lost_consumers.c',
   'scenario_members.c',
   'scenario_recovery.c',
+  'scenario_replaced_peers.c',
   'scenario_rollback.c',
   'scenario_shards.c',
   'scenario_slow_copy.c',
@@ -88,6 +89,8 @@ endforeach
 test('cluster simulation of situations', simulate, args: ['--scenario', 'situations', '--seed', '1', '--seeds', '2'],
   suite: 'long', timeout: 600)
 test('cluster simulation of a slow copy', simulate, args: ['--scenario', 'slow-copy', '--seed', '1', '--seeds', '4'],
+  suite: 'long', timeout: 600)
+test('cluster simulation of replaced peers', simulate, args: ['--scenario', 'replaced-peers', '--seed', '1', '--seeds', '6'],
   suite: 'long', timeout: 600)
 # About one seed in fifteen finds the split, and the test ends there.
 test('cluster simulation finds the split', simulate, args: ['--scenario', 'members', '--seeds', '1000', '--control'],

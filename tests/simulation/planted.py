@@ -21,6 +21,8 @@ SOUND_PROGRAM = "simulate-without-bugs"
 BUGS = {
     "rollback-goes-unnoticed": ("monitor/monitor.c", "rollback", "    check_epoch(replica, report);", ""),
     "any-roster-removes": ("monitor/monitor.c", "members", "report->is_leader && report->is_settled &&", ""),
+    "old-roster-stays": ("monitor/monitor.c", "replaced-peers",
+                         "    begin_inquiry(monitor, clocks_ms(now), actions);", ""),
     "one-peer-outvotes": ("monitor/agreement.c", "difference", "2 * count_digest_locked(replica, theirs) >",
                           "4 * count_digest_locked(replica, theirs) >"),
     "claims-end-early": ("monitor/upkeep.c", "lost-consumers", "member->silent_ms >=", "4 * member->silent_ms >="),

@@ -211,6 +211,24 @@ static void begin_probes(struct monitor *monitor, struct clock_pair now, struct 
     pthread_mutex_unlock(&replica->mutex);
 }
 
+/*
+ * A node in doubt takes no Raft message until the voters have told it the term, so its log cannot tell it who they are.
+ * An answer from before the join would look like a removal.
+ */
+static void begin_inquiry(struct monitor *monitor, uint64_t now_ms, struct monitor_actions *actions)
+{
+    struct replica *replica = monitor->replica;
+    if (!replica_in_doubt(replica) || now_ms < monitor->inquire_at_ms)
+        return;
+    pthread_mutex_lock(&replica->mutex);
+    if (replica->identity.joined && replica_has_unlisted_leader_locked(replica, now_ms)) {
+        actions->inquiry.id = replica->calling_leader.id;
+        memcpy(actions->inquiry.address, replica->calling_leader.address, ADDRESS_MAX);
+        monitor->inquire_at_ms = now_ms + replica->config.election_timeout_ms;
+    }
+    pthread_mutex_unlock(&replica->mutex);
+}
+
 uint64_t monitor_deadline_ms_locked(const struct monitor *monitor, struct clock_pair now)
 {
     const struct replica *replica = monitor->replica;
@@ -334,8 +352,10 @@ void monitor_step(struct monitor *monitor, const struct monitor_event *event, st
         return;
     }
     look(monitor, event, now, actions);
-    if (!replica_is_stopping(monitor->replica))
-        begin_probes(monitor, now, actions);
+    if (replica_is_stopping(monitor->replica))
+        return;
+    begin_probes(monitor, now, actions);
+    begin_inquiry(monitor, clocks_ms(now), actions);
 }
 
 void monitor_work_on_files(struct monitor *monitor, const struct monitor_actions *actions, uint64_t now_ms)

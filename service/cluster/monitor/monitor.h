@@ -37,6 +37,7 @@ struct monitor {
     uint64_t looked_ms;     /* of the last MONITOR_WAKE */
     uint64_t members_index; /* of the view at that time */
     uint64_t store_at_ms;   /* of the identity, after a failure */
+    uint64_t inquire_at_ms; /* the earliest time for the next inquiry */
     bool has_unseated;
 };
 
@@ -59,6 +60,7 @@ struct monitor_event {
 struct monitor_actions {
     uint32_t probed_slots; /* a bit for each slot whose `probe` must be sent */
     uint32_t unused_slots; /* a bit for each slot that needs no connection */
+    struct probe inquiry;  /* if its id is not 0, fetch that node's status for monitor_check_membership() */
     /* The rest is for monitor_work_on_files(). */
     enum ballast_action ballast;
     bool stores_identity; /* if it has changed */

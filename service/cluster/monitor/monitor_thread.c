@@ -38,11 +38,20 @@ struct line {
     struct walrus_slice answer; /* with MONITOR_ANSWER; it is in `peer` */
 };
 
+/* A status call to a node without a slot. */
+struct inquiry {
+    struct probe probe;
+    pthread_t thread;
+    bool has_thread;
+    atomic_bool has_ended;
+};
+
 struct monitor_thread {
     struct monitor monitor;
     pthread_t thread;
     int ended_fd; /* an eventfd that the threads of the lines signal */
     struct line lines[MEMBERS_MAX];
+    struct inquiry inquiry;
 };
 
 /* ---- one line ---- */
@@ -131,6 +140,42 @@ static bool has_probe_ended(struct line *line)
     return true;
 }
 
+/* ---- an inquiry ---- */
+
+static void *run_inquiry(void *argument)
+{
+    struct monitor_thread *thread = argument;
+    struct replica *replica = thread->monitor.replica;
+    const struct probe *probe = &thread->inquiry.probe;
+    struct report report;
+    struct roster roster;
+    if (status_fetch(replica, probe->address, probe->id, &report, &roster, NULL, NULL) == WALRUS_OK && report.answers)
+        monitor_check_membership(replica, &report, &roster);
+    thread->inquiry.has_ended = true;
+    return NULL;
+}
+
+static void join_inquiry(struct inquiry *inquiry)
+{
+    if (inquiry->has_thread)
+        pthread_join(inquiry->thread, NULL);
+    inquiry->has_thread = false;
+}
+
+/* The monitor repeats an inquiry, so one that cannot begin now is left out. */
+static void inquire(struct monitor_thread *thread, const struct probe *probe)
+{
+    struct inquiry *inquiry = &thread->inquiry;
+    if (inquiry->has_ended)
+        join_inquiry(inquiry);
+    if (probe->id == 0 || inquiry->has_thread)
+        return;
+    inquiry->probe = *probe;
+    inquiry->has_ended = false;
+    inquiry->has_thread =
+        replica_start_thread(&inquiry->thread, "walrus-probe", run_inquiry, thread, NULL) == WALRUS_OK;
+}
+
 /* ---- events and actions ---- */
 
 static void step(struct monitor_thread *thread, const struct monitor_event *event)
@@ -146,6 +191,7 @@ static void step(struct monitor_thread *thread, const struct monitor_event *even
         if ((actions.probed_slots & (1U << slot)) != 0)
             send_probe(&thread->lines[slot], &thread->monitor.peers[slot].probe);
     }
+    inquire(thread, &actions.inquiry);
 }
 
 static void end_probe(struct monitor_thread *thread, unsigned slot)
@@ -240,6 +286,7 @@ static void free_thread(struct monitor_thread *thread)
         join_line(line);
         disconnect(line);
     }
+    join_inquiry(&thread->inquiry);
     if (thread->ended_fd >= 0)
         close(thread->ended_fd);
     free(thread);

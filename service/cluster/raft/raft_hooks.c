@@ -215,6 +215,8 @@ static void on_receive(struct raft_io *io, struct raft_message *message)
         if (node->silences[i].id == message->server_id)
             node->silences[i].ms = 0;
     }
+    if (message->type == RAFT_APPEND_ENTRIES || message->type == RAFT_INSTALL_SNAPSHOT)
+        replica_note_leader(node->replica, message->server_id, message->server_address);
     if (!replica_has_failed(node->replica) && votes_admit(node, message))
         raft_receive(node, message, raft_hooks_congested(node));
     else

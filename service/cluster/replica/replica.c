@@ -167,6 +167,27 @@ const struct report *replica_report_locked(const struct replica *replica, uint64
     return &none;
 }
 
+void replica_note_leader(struct replica *replica, uint64_t id, const char *address)
+{
+    struct calling_leader *leader = &replica->calling_leader;
+    if (leader->id != id || strcmp(leader->address, address) != 0) {
+        pthread_mutex_lock(&replica->mutex);
+        leader->id = id;
+        (void)snprintf(leader->address, sizeof leader->address, "%s", address);
+        pthread_mutex_unlock(&replica->mutex);
+    }
+    leader->heard_ms = monotonic_ms();
+}
+
+bool replica_has_unlisted_leader_locked(const struct replica *replica, uint64_t now_ms)
+{
+    const struct calling_leader *leader = &replica->calling_leader;
+    if (leader->id == 0 || now_ms >= leader->heard_ms + 2 * (uint64_t)replica->config.election_timeout_ms)
+        return false;
+    const struct roster_member *member = roster_find(&replica->identity.roster, leader->id);
+    return member == NULL || strcmp(member->address, leader->address) != 0;
+}
+
 void replica_peer_addresses(struct replica *replica, bool answering, struct addresses *addresses)
 {
     const struct roster *roster = &replica->identity.roster;
@@ -178,6 +199,8 @@ void replica_peer_addresses(struct replica *replica, bool answering, struct addr
         if (member->id != replica->config.node_id && (!answering || report->answers || !report->is_asked))
             memcpy(addresses->items[addresses->count++], member->address, ADDRESS_MAX);
     }
+    if (replica_has_unlisted_leader_locked(replica, monotonic_ms()))
+        memcpy(addresses->items[addresses->count++], replica->calling_leader.address, ADDRESS_MAX);
     /* A peer of level 1 sends no roster. A shard may have moved to other nodes altogether. */
     bool uses_seeds = roster->count == 0 || !replica->identity.joined ||
                       (replica->config.order.group_id != 0 && !replica_is_loaded(replica));

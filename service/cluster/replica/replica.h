@@ -96,6 +96,13 @@ struct addresses {
     char items[MEMBERS_MAX + CLUSTER_SEEDS_MAX + 1][ADDRESS_MAX];
 };
 
+/* The last node that has sent this replica entries, a heartbeat or a snapshot. Only the loop writes it. */
+struct calling_leader {
+    uint64_t id; /* it and the address change under the mutex */
+    char address[ADDRESS_MAX];
+    _Atomic uint64_t heard_ms;
+};
+
 struct applier;
 struct current;
 
@@ -154,7 +161,8 @@ struct replica {
     struct identity identity;           /* apart from `in_doubt` */
     char caller_address[ADDRESS_MAX];   /* of a member that has called this node while it had no cluster */
     struct report reports[MEMBERS_MAX]; /* of the other members, in any order */
-    uint64_t reports_due_ms;            /* at this time, the monitor asks each member again */
+    struct calling_leader calling_leader;
+    uint64_t reports_due_ms; /* at this time, the monitor asks each member again */
     struct repair_state repair;
     struct walrus_error failure;
     struct replica_view view;
@@ -255,7 +263,16 @@ bool replica_is_cancelled(struct replica *replica);
 /* Never NULL. It is all zero for a node that is not asked, such as this one. */
 const struct report *replica_report_locked(const struct replica *replica, uint64_t id);
 
-/* The other members, or else the seeds. With `answering`, not the members whose last status call failed. */
+/* For the loop, with each message that only a leader sends. */
+void replica_note_leader(struct replica *replica, uint64_t id, const char *address);
+
+/* Whether the roster lacks a leader that has called lately. All members of so old a roster may be gone. */
+bool replica_has_unlisted_leader_locked(const struct replica *replica, uint64_t now_ms);
+
+/*
+ * The other members and an unlisted leader, or else the seeds. With `answering`, not the members whose last status call
+ * failed.
+ */
 void replica_peer_addresses(struct replica *replica, bool answering, struct addresses *addresses);
 
 enum walrus_code replica_store_identity(struct replica *replica, struct walrus_error *error);
