@@ -754,6 +754,17 @@ static void a_rotation_does_not_wait_for_a_silent_member(void **state)
     assert_true(rotates());
 }
 
+/* After a recovery. The state machine would skip a chunk at any of these indexes. */
+static void a_leader_passes_a_state_that_is_not_stored(void **state)
+{
+    (void)state;
+    begin("123");
+    script.replica.machine.applied_index = 9;
+    elect();
+    work_as_leader();
+    assert_true(raft_last_index(raft) >= 9);
+}
+
 /* Installs a snapshot over the entries 1 to 4, and puts their segment back, as after a crash. */
 static void crash_in_install(raft_index index)
 {
@@ -833,6 +844,7 @@ int main(int argc, char **argv)
         TEST(the_entries_for_a_catch_up_are_bounded),
         TEST(a_rotation_waits_for_the_end_of_a_catch_up),
         TEST(a_rotation_does_not_wait_for_a_silent_member),
+        TEST(a_leader_passes_a_state_that_is_not_stored),
         TEST(a_crash_in_an_install_leaves_no_shorter_log),
         TEST(a_crash_in_an_install_leaves_no_longer_log),
     };

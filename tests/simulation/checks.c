@@ -197,8 +197,9 @@ void check_vote_change(struct sim_replica *own, raft_term old_term, raft_id old_
 void check_new_entry(struct sim_replica *own, raft_index index, const struct raft_entry *entry)
 {
     struct raft *raft = &own->raft->raft;
-    SIM_CHECK(entry->type != RAFT_COMMAND || raft_state(raft) != RAFT_LEADER || index > own->replica->stored_index,
-              "the leader of shard %" PRIu64 " puts a chunk at an index that its image has passed", own->replica->id);
+    SIM_CHECK(entry->type != RAFT_COMMAND || raft_state(raft) != RAFT_LEADER ||
+                  (index > own->replica->stored_index && index > own->replica->machine.applied_index),
+              "the leader of shard %" PRIu64 " puts a chunk at an index that its state has passed", own->replica->id);
     if (entry->type != RAFT_CHANGE || raft_state(raft) != RAFT_LEADER)
         return;
     const struct raft_entry *committed = entry_at(own, raft_commit_index(raft));

@@ -455,8 +455,8 @@ static uint64_t lead(struct raft_node *node, uint64_t now_ms)
     if (leadership->state == LEADER_DRAINING || leadership->state == LEADER_TRANSFERRING)
         return UINT64_MAX;
     uint64_t index_before = raft_last_index(&node->raft);
-    /* After a recovery the image can be ahead of the Raft log, and the state machine would skip those indexes. */
-    for (uint64_t index = index_before; index < node->replica->stored_index; index++)
+    /* After a recovery the state can be ahead of the Raft log, and the state machine would skip those indexes. */
+    for (uint64_t index = index_before; index < replica_state_index(node->replica); index++)
         submit_barrier(node);
     if (leadership->state == LEADER_SETTLING && now_ms >= leadership->settle_at_ms) {
         leadership->settle_at_ms = now_ms + node->raft.election_timeout;

@@ -263,9 +263,12 @@ static bool has_caught_up(struct raft_node *node)
 {
     struct replica *replica = node->replica;
     struct caution *caution = &node->caution;
-    if (caution->begun_index == 0 && outbox_has_begun(replica->outbox))
-        caution->begun_index = raft_last_applied(&node->raft) > replica->stored_index ? raft_last_applied(&node->raft)
-                                                                                      : replica->stored_index;
+    if (caution->begun_index == 0 && outbox_has_begun(replica->outbox)) {
+        /* The command came with an entry or with a peer's image, whose index is set before the outbox hears of it. */
+        const uint64_t state_index = replica_state_index(replica);
+        const uint64_t last_applied = raft_last_applied(&node->raft);
+        caution->begun_index = last_applied > state_index ? last_applied : state_index;
+    }
     return caution->begun_index != 0 && node->raft.last_stored >= caution->begun_index &&
            raft_commit_index(&node->raft) >= caution->begun_index;
 }

@@ -279,6 +279,14 @@ bool suspects_include(const struct suspects *suspects, uint64_t segment)
     return found;
 }
 
+/* A peer's image is loaded before it counts as stored, and even if it cannot be stored. */
+uint64_t replica_state_index(const struct replica *replica)
+{
+    const uint64_t stored_index = replica->stored_index;
+    const uint64_t applied_index = replica->machine.applied_index;
+    return applied_index > stored_index ? applied_index : stored_index;
+}
+
 struct image *replica_image(struct replica *replica)
 {
     pthread_mutex_lock(&replica->mutex);

@@ -282,6 +282,9 @@ bool replica_identity_is_stored(struct replica *replica);
 bool suspects_exist(const struct suspects *suspects);
 bool suspects_include(const struct suspects *suspects, uint64_t segment);
 
+/* The state includes all entries up to this index. It can be ahead of both the Raft log and the stored image. */
+uint64_t replica_state_index(const struct replica *replica);
+
 /* A reference to the stored image. NULL while the node has none that fits its files. */
 struct image *replica_image(struct replica *replica);
 

@@ -192,7 +192,8 @@ static void judge_catch_up(void)
     struct raft *raft = &node.raft;
     const bool has_begun = !seldom();
     replica->state.vote = VOTE_CATCHING_UP;
-    replica->stored_index = around(SITUATION_INDEX - 1);
+    const uint64_t loaded_index = around(SITUATION_INDEX - 1); /* of a peer's image that is not stored yet */
+    replica->machine.applied_index = loaded_index;
     raft->state = seldom() ? RAFT_CANDIDATE : RAFT_FOLLOWER;
     raft->last_applied = around(SITUATION_INDEX - 1);
     raft->commit_index = raft->last_applied + sim_below(2);
@@ -200,7 +201,7 @@ static void judge_catch_up(void)
     if (has_begun)
         situation_begin_run(replica);
     votes_work(&node, sim_now_ms());
-    const uint64_t index = raft->last_applied > replica->stored_index ? raft->last_applied : replica->stored_index;
+    const uint64_t index = raft->last_applied > loaded_index ? raft->last_applied : loaded_index;
     RULE(replica_in_doubt(replica) != (has_begun && raft->last_stored >= index && raft->commit_index >= index),
          "a doubt ends once the node has stored the log up to its own first command");
     RULE(node.witness.stored.last_index == raft->last_stored && node.witness.stored.term == raft->current_term &&
