@@ -65,8 +65,8 @@ foreach name : [
   'uv_check_start', 'uv_close', 'uv_fileno', 'uv_idle_init', 'uv_loop_close', 'uv_loop_init', 'uv_pipe_init',
   'uv_pipe_open', 'uv_poll_init', 'uv_poll_start', 'uv_run', 'uv_timer_init', 'uv_timer_start', 'uv_walk',
   # These watch the product, or make it fail.
-  'fetch_image', 'machine_load', 'machine_save', 'mutation_apply', 'raft_assign', 'raft_transfer', 'replica_receive_chunk',
-  'saver_write', 'session_upkeep_step', 'sessions_change',
+  'fetch_image', 'machine_load', 'machine_save', 'mutation_apply', 'raft_assign', 'raft_transfer', 'replica_load',
+  'replica_receive_chunk', 'replica_unload', 'saver_write', 'session_upkeep_step', 'sessions_change',
   # Those of situations/ answer in place of peers and files.
   'layout_read', 'node_call', 'node_files_write_identity', 'node_neighbors', 'peer_dial', 'peer_receive', 'peer_send',
   'service_offer',

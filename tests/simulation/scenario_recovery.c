@@ -164,8 +164,7 @@ static void check_topics(struct sim_node *node, void *argument)
 static void note_survived(struct sim_replica *own)
 {
     struct replica *replica = own->replica;
-    if (!own->runs_raft || !replica_is_loaded(replica) || replica_is_repairing(replica) ||
-        replica->machine.applied_index > own->raft->raft.last_stored)
+    if (!own->runs_raft || !sim_log_is_readable(own) || replica->machine.applied_index > own->raft->raft.last_stored)
         return;
     FOR_EACH_TOPIC(topic)
     {

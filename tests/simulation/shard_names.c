@@ -221,8 +221,7 @@ void shard_names_follow(void)
         struct replica *replica = own->replica;
         struct holding seen = {replica->group_id, replica->stored_identity.generation.number,
                                replica->machine.applied_index};
-        if (replica->id == DIRECTORY_SHARD || !is_newer(&seen, &holdings[replica->id]) || !replica_is_loaded(replica) ||
-            replica_is_repairing(replica) ||
+        if (replica->id == DIRECTORY_SHARD || !is_newer(&seen, &holdings[replica->id]) || !sim_log_is_readable(own) ||
             (layout->version != 0 && seen.group_id != layout->shards[replica->id].group_id))
             continue;
         note_names(replica, &seen);

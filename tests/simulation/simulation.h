@@ -69,6 +69,7 @@ struct sim_replica {
     struct raft_links *links;
     uint64_t checked_commit;
     bool has_new_members;
+    bool is_replacing_log; /* a thread closes or loads the log, and keeps the product's readers out */
     bool is_checked;       /* since it runs */
     bool answers_old_term; /* it is handling a leader's message of an earlier term */
     uint64_t led_term;     /* the last one in this run */
@@ -223,6 +224,9 @@ struct sim_node *node_pick_running(void);
 
 /* The replica of that shard that leads in the highest term, or NULL. It is valid until the caller blocks. */
 struct sim_replica *sim_leader(uint64_t shard);
+
+/* An observation takes no lock, so it must ask this before it reads the replica's log. */
+bool sim_log_is_readable(const struct sim_replica *own);
 
 /* Waits until the cluster is healthy, and fails after settings.settle_ms. */
 void sim_settle(void);

@@ -2,6 +2,7 @@
 #include <inttypes.h>
 
 #include "service/cluster/machine/digest.h"
+#include "service/cluster/machine/replicated.h"
 #include "tests/simulation/checks.h"
 #include "tests/simulation/groups.h"
 #include "tests/simulation/kernel.h"
@@ -124,6 +125,40 @@ REPLACE(enum walrus_code, sessions_change, struct client_sessions *table, const 
     sim.applied_for_client = sim_own_node();
     sim_wake(&sim.applied_for_client);
     return REAL(sessions_change)(table, change, effects, error);
+}
+
+/* ---- replacing the log ---- */
+
+static void note_replacing(const struct service *service, bool is_replacing)
+{
+    for (struct sim_replica *own = sim.replicas; own != NULL; own = own->next) {
+        if (own->replica->service == service)
+            own->is_replacing_log = is_replacing;
+    }
+}
+
+REPLACE(enum walrus_code, replica_load, struct service *service, struct walrus_slice manifest,
+        const struct replica_rules *rules, enum walrus_code (*loaded)(void *context, struct walrus_error *error),
+        void *context, struct walrus_error *error)
+{
+    note_replacing(service, true);
+    enum walrus_code code = REAL(replica_load)(service, manifest, rules, loaded, context, error);
+    note_replacing(service, false);
+    return code;
+}
+
+REPLACE(void, replica_unload, struct service *service)
+{
+    note_replacing(service, true);
+    REAL(replica_unload)(service);
+    note_replacing(service, false);
+}
+
+/* After a load has failed, the log is gone before the replica's state says so. */
+bool sim_log_is_readable(const struct sim_replica *own)
+{
+    return replica_is_loaded(own->replica) && !replica_is_repairing(own->replica) && !own->is_replacing_log &&
+           own->replica->service->log != NULL;
 }
 
 /* ---- images ---- */
