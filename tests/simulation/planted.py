@@ -75,6 +75,8 @@ BUGS = {
     "copy-leaves-for-unfit-one": ("steward/duties.c", "shards", " || health->in_doubt || !health->is_sound", ""),
     "copy-leaves-for-doubter": ("steward/duties.c", "shards", " || health->in_doubt", ""),
     "removal-keeps-one-copy": ("steward/duties.c", "shards", "{member, count_copies_to_keep(facts)}", "{member, 1}"),
+    "shard-relies-on-removed-node": ("steward/duties.c", "situations", "view->members[i].is_voter && roster_find(",
+                                     "false && roster_find("),
     "silent-member-stays": ("steward/duties.c", "shards", "while (leads(facts) && turn", "while (false && turn"),
     "refused-removal-deletes": ("steward/steward_step.c", "shards",
                                 "= !has_succeeded;\n        if (has_succeeded)",

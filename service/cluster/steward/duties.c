@@ -55,12 +55,27 @@ static uint64_t count_copies_to_keep(const struct steward_facts *facts)
     return facts->place.wanted_count > most ? facts->place.wanted_count : most;
 }
 
+/*
+ * A node that was removed from the cluster can still answer for a moment, and then stops for good. It goes before any
+ * other member, or the shard could be left with a majority that needs it.
+ */
+static bool waits_for_removed_voter(const struct steward_facts *facts, uint64_t id)
+{
+    const struct replica_view *view = &facts->replica.view;
+    const struct roster *nodes = &facts->neighbors.roster;
+    for (unsigned i = 0; i < view->member_count; i++) {
+        if (view->members[i].is_voter && roster_find(nodes, view->members[i].id) == NULL)
+            return roster_find(nodes, id) != NULL;
+    }
+    return false;
+}
+
 bool duties_may_leave(const struct steward_state *state, const struct steward_facts *facts)
 {
     const struct replica_view *view = &facts->replica.view;
     const uint64_t own_id = state->config->node_id;
     unsigned others = 0;
-    if (layout_wants(&facts->place, own_id) || !has_all_wanted(facts, own_id))
+    if (layout_wants(&facts->place, own_id) || !has_all_wanted(facts, own_id) || waits_for_removed_voter(facts, own_id))
         return false;
     for (unsigned i = 0; i < view->member_count; i++) {
         if (view->members[i].is_voter && view->members[i].id != own_id)
@@ -90,7 +105,8 @@ static bool change_silent_member(const struct turn *turn)
             memcpy(turn->action->call.address, known->address, ADDRESS_MAX);
             return true;
         }
-        if (!layout_wants(&facts->place, member->id) && has_all_wanted(facts, turn->config->node_id))
+        if (!layout_wants(&facts->place, member->id) && has_all_wanted(facts, turn->config->node_id) &&
+            !waits_for_removed_voter(facts, member->id))
             return true;
     }
     return false;

@@ -4,7 +4,7 @@
 
 #include "service/cluster/steward/steward_state.h"
 
-/* Whether the layout does not want this replica, and all wanted ones are sound voters. */
+/* Whether the layout does not want this replica, all wanted ones are sound voters, and no other must go first. */
 bool duties_may_leave(const struct steward_state *state, const struct steward_facts *facts);
 
 /* The call that asks the leader to remove a member. */

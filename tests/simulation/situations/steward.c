@@ -283,9 +283,47 @@ static void judge_refused_leave(void)
          "a leader that cannot leave removes silent members, and does its other duties");
 }
 
+/* Only node 2 is wanted, and node 4 is silent. Returns a bit for each member that node 1, the leader, would remove. */
+static unsigned find_removals(uint64_t removed_id)
+{
+    struct replica_view *view = &facts->replica.view;
+    struct roster *roster = &facts->neighbors.roster;
+    unsigned removals = 0;
+    config.node_id = 1;
+    event = (struct steward_event){0};
+    *facts = (struct steward_facts){.is_marked = true, .has_place = true, .copies = 1, .is_open = true};
+    facts->place = (struct layout_shard){.group_id = SITUATION_GROUP, .wanted_count = 1, .wanted = {2}};
+    facts->replica = (struct replica_facts){.group_id = SITUATION_GROUP, .has_begun = true};
+    *view = (struct replica_view){.id = 1, .leader = 1, .role = ROLE_LEADER, .health = HEALTH_OK, .member_count = 4};
+    for (unsigned i = 0; i < view->member_count; i++) {
+        view->members[i] = (struct member){.id = i + 1, .is_voter = true};
+        facts->replica.health[i] = (struct member_health){.answers = i != 3, .is_sound = true};
+        if (i + 1 != removed_id)
+            roster->members[roster->count++].id = i + 1;
+    }
+    facts->node_count = roster->count;
+    view->members[3].silent_ms = 3 * config.election_timeout_ms;
+    steward_state_init(&state, &config, FIRST_SHARD, true);
+    for (unsigned i = 0; i < STEPS; i++) {
+        const struct steward_action *action = steward_step(&state, &event, sim_now_ms());
+        if (action->call.operation == CALL_REMOVE)
+            removals |= 1U << action->call.arguments[0];
+        event.code = action->call.operation == CALL_REMOVE ? WALRUS_E_WOULD_BLOCK : WALRUS_OK;
+    }
+    return removals;
+}
+
+static void judge_removed_voter(void)
+{
+    RULE(find_removals(0) == (1U << 1 | 1U << 4), "the members that are not wanted go");
+    RULE(find_removals(3) == 0, "no member goes while a removed node still votes");
+    RULE(find_removals(4) == 1U << 4, "a removed node goes first");
+}
+
 void situations_of_steward(void)
 {
     judge_life();
     judge_search();
     judge_refused_leave();
+    judge_removed_voter();
 }
