@@ -71,15 +71,25 @@ static enum kafka_error for_partition(const struct kafka_request *request, enum 
     return kafka_error_for(KAFKA_OFFSET_FETCH, error);
 }
 
+/*
+ * If its assignment has changed since the request, librdkafka does not retry UNSTABLE_OFFSET_COMMIT. It starts at the
+ * offset beside the error. With -1 it would apply auto.offset.reset. With its own RD_KAFKA_OFFSET_STORED it asks again.
+ */
+static int64_t missing_offset(enum kafka_error error)
+{
+    return error == KAFKA_E_UNSTABLE_OFFSET_COMMIT ? -1000 : -1;
+}
+
 static void put_partition(struct kafka_request *request, int32_t index, const struct row *row, enum kafka_error error)
 {
     struct kafka_writer *out = &request->out;
+    error = for_partition(request, error);
     kafka_put_i32(out, index);
-    kafka_put_i64(out, row != NULL ? row->offset : -1);
+    kafka_put_i64(out, row != NULL ? row->offset : missing_offset(error));
     if (request->version >= 5)
         kafka_put_i32(out, -1); /* the leader's epoch */
     kafka_put_string(out, row != NULL ? row->metadata : slice_of_text(""));
-    put_error(request, for_partition(request, error));
+    put_error(request, error);
     kafka_put_tags(out);
 }
 

@@ -17,6 +17,7 @@ except ImportError:
     confluent_kafka = None
 
 UNSTABLE_OFFSET_COMMIT = 88
+OFFSET_STORED = -1000
 
 
 class Case(unittest.TestCase):
@@ -65,9 +66,11 @@ class Coordinator(Case):
         for other in self.others(old):
             self.assertEqual(self.wire(other).join("g")["error"], rig.NOT_COORDINATOR)
             self.assertEqual(self.wire(other).offsets("g"), rig.NOT_COORDINATOR)
-            for version, error in (1, rig.NOT_COORDINATOR), (6, rig.NOT_COORDINATOR), (7, UNSTABLE_OFFSET_COMMIT):
+            for version, error, offset in ((1, rig.NOT_COORDINATOR, -1), (6, rig.NOT_COORDINATOR, -1),
+                                           (7, UNSTABLE_OFFSET_COMMIT, OFFSET_STORED)):
                 reply = self.wire(other).call("OffsetFetch", version, group="g", topics=[dict(name="t", indexes=[0])])
-                self.assertEqual(reply.topics[0].partitions[0].error, error)
+                partition = reply.topics[0].partitions[0]
+                self.assertEqual((partition.error, partition.offset), (error, offset))
             self.assertEqual(self.wire(other).groups(), [])
             with self.assertRaises(OSError) as caught:
                 os.open(other.mount / ".consume/@g/t", os.O_RDWR | os.O_NONBLOCK)
@@ -119,13 +122,15 @@ class Coordinator(Case):
         wait_until(lambda: alone.ask("Heartbeat", **caller).error == rig.NOT_COORDINATOR, "the node sends members away")
         last.stop()
 
-    @unittest.skipUnless(confluent_kafka, "needs python3-confluent-kafka")
-    def test_librdkafka_gets_its_offset_after_asking_a_former_coordinator(self):
+    def stall_coordinator_of_consumer(self):
+        """Returns a consumer whose group is at offset 5, and its stopped coordinator, which has a successor."""
         self.start()
+        self.nodes[0].walrus("topic", "create", "empty")
         old = self.coordinator(self.nodes)
         self.commit(self.wire(old), 5, group="g")
         consumer = confluent_kafka.Consumer({"bootstrap.servers": f"127.0.0.1:{old.kafka_port}", "group.id": "g",
-                                             "enable.auto.commit": False, "log_level": 0})
+                                             "enable.auto.commit": False, "auto.offset.reset": "earliest",
+                                             "log_level": 0})
         self.addCleanup(consumer.close)
 
         def knows_coordinator():
@@ -134,10 +139,26 @@ class Coordinator(Case):
         wait_until(knows_coordinator, "the consumer has found the coordinator")
         old.process.send_signal(signal.SIGSTOP)
         self.coordinator(self.others(old))
+        return consumer, old
+
+    def first_offset(self, consumer):
+        read = wait_until(lambda: [each for each in consumer.consume(1, 0.1) if not each.error()], "the consumer reads")
+        return read[0].offset()
+
+    @unittest.skipUnless(confluent_kafka, "needs python3-confluent-kafka")
+    def test_librdkafka_gets_its_offset_after_asking_a_former_coordinator(self):
+        consumer, old = self.stall_coordinator_of_consumer()
         old.process.send_signal(signal.SIGCONT)
         consumer.assign([confluent_kafka.TopicPartition("t", 0)])
-        read = wait_until(lambda: [each for each in consumer.consume(1, 0.1) if not each.error()], "the consumer reads")
-        self.assertEqual(read[0].offset(), 5)
+        self.assertEqual(self.first_offset(consumer), 5)
+
+    @unittest.skipUnless(confluent_kafka, "needs python3-confluent-kafka")
+    def test_librdkafka_gets_its_offset_if_its_assignment_changes_before_a_refusal(self):
+        consumer, old = self.stall_coordinator_of_consumer()
+        consumer.incremental_assign([confluent_kafka.TopicPartition("t", 0)])
+        consumer.incremental_assign([confluent_kafka.TopicPartition("empty", 0)])
+        old.process.send_signal(signal.SIGCONT)
+        self.assertEqual(self.first_offset(consumer), 5)
 
     def test_offsets_on_several_shards(self):
         self.start()
