@@ -1,7 +1,7 @@
 """Cluster nodes as real processes, for tests. WALRUS names the program.
 
 A node runs on loopback, or in a network namespace of its own with its data on a loop-mounted file system.
-If WALRUS_TEST_KEEP names a directory, a cluster that fails leaves the messages of its nodes there.
+If WALRUS_TEST_KEEP names a directory, a cluster that fails leaves its nodes' messages and its clients' events there.
 WALRUS_TEST_PATIENCE sets how many seconds a test waits for a condition.
 """
 import contextlib
@@ -263,7 +263,7 @@ class Cluster(contextlib.ExitStack):
         if error and (keep := os.environ.get("WALRUS_TEST_KEEP")):
             os.makedirs(kept := os.path.join(keep, self.root.name))
             print(f"the messages are in {kept}")
-            for log in self.root.glob("log-*"):
+            for log in [*self.root.glob("log-*"), *self.root.glob("events-*")]:
                 shutil.copy(log, kept)
         reports = [match[0][:8000] for log in self.root.glob("log-*")
                    if (match := SANITIZER_REPORT.search(log.read_text(errors="replace")))]
