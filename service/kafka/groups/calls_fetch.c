@@ -60,7 +60,7 @@ static bool may_see(const struct kafka_request *request, const char *file)
 }
 
 /*
- * Other clients act on the group's error. But librdkafka gives a partition up after that error, until its next
+ * The Java client acts on the group's error. But librdkafka gives a partition up after that error, until its next
  * rebalance, unless the partition has this code.
  */
 static enum kafka_error for_partition(const struct kafka_request *request, enum kafka_error error)
@@ -145,8 +145,8 @@ static enum kafka_error read_partition(struct reading *reading, const struct kaf
     return reading->error;
 }
 
-static enum kafka_error put_named(struct visit *visit, struct kafka_request *request, struct kafka_reader *in,
-                                  int32_t topics, enum kafka_error error)
+static enum kafka_error put_topics(struct visit *visit, struct kafka_request *request, struct kafka_reader *in,
+                                   int32_t topics, enum kafka_error error)
 {
     struct reading reading = {.visit = visit, .error = error};
     struct kafka_topic topic = {0};
@@ -169,6 +169,20 @@ static enum kafka_error put_named(struct visit *visit, struct kafka_request *req
         kafka_put_tags(&request->out);
     }
     return reading.error;
+}
+
+/* An error of the group refuses the partitions that were read before it, too. librdkafka would give them up. */
+static enum kafka_error put_named(struct visit *visit, struct kafka_request *request, struct kafka_reader *in,
+                                  int32_t topics, enum kafka_error error)
+{
+    struct kafka_reader again = *in;
+    size_t start = request->out.buffer->length;
+    enum kafka_error outcome = put_topics(visit, request, in, topics, error);
+    if (outcome != error) {
+        request->out.buffer->length = start;
+        (void)put_topics(visit, request, &again, topics, outcome);
+    }
+    return outcome;
 }
 
 /* ---- all partitions ---------------------------------------------------------------------------------------------- */

@@ -160,6 +160,30 @@ class Coordinator(Case):
         old.process.send_signal(signal.SIGCONT)
         self.assertEqual(self.first_offset(consumer), 5)
 
+    def test_an_unavailable_shard_refuses_all_partitions_of_a_request(self):
+        self.start("--write-timeout", "1s")
+        first = self.nodes[0]
+        first.walrus("cluster", "shards", 3, "--copies", 1)
+        first.walrus("topic", "create", "p", "--partitions", 3, "--retention", "all")
+        offsets = [("p", index, 5, "") for index in range(3)]
+        wait_until(lambda: self.wire(self.coordinator(self.nodes)).commit(*offsets, group="g") == [0] * 3, "a commit")
+
+        def fetch(*indexes):
+            reply = wire.call("OffsetFetch", 7, group="g", topics=[dict(name="p", indexes=list(indexes))])
+            return reply.error, [(each.index, each.offset, each.error) for each in reply.topics[0].partitions]
+
+        def one_of_each():
+            errors = {fetch(index)[0]: index for index in range(3)}
+            return errors.keys() == {0, rig.LOADING} and (errors[0], errors[rig.LOADING])
+
+        coordinator = self.coordinator(self.nodes)
+        coordinator.lead()
+        wire = self.wire(coordinator)
+        self.others(coordinator)[-1].kill()
+        indexes = wait_until(one_of_each, "one partition is available, and one is not")
+        self.assertEqual(fetch(*indexes),
+                         (rig.LOADING, [(index, OFFSET_STORED, UNSTABLE_OFFSET_COMMIT) for index in indexes]))
+
     def test_offsets_on_several_shards(self):
         self.start()
         first = self.nodes[0]
