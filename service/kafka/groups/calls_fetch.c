@@ -171,7 +171,7 @@ static enum kafka_error put_topics(struct visit *visit, struct kafka_request *re
     return reading.error;
 }
 
-/* An error of the group refuses the partitions that were read before it, too. librdkafka would give them up. */
+/* An error of the group also refuses the partitions that were read before it. Otherwise librdkafka may give them up. */
 static enum kafka_error put_named(struct visit *visit, struct kafka_request *request, struct kafka_reader *in,
                                   int32_t topics, enum kafka_error error)
 {

@@ -164,12 +164,17 @@ class Coordinator(Case):
         self.start("--write-timeout", "1s")
         first = self.nodes[0]
         first.walrus("cluster", "shards", 3, "--copies", 1)
+        first.walrus("cluster", "balance", "--wait")
         first.walrus("topic", "create", "p", "--partitions", 3, "--retention", "all")
         offsets = [("p", index, 5, "") for index in range(3)]
         wait_until(lambda: self.wire(self.coordinator(self.nodes)).commit(*offsets, group="g") == [0] * 3, "a commit")
 
         def fetch(*indexes):
-            reply = wire.call("OffsetFetch", 7, group="g", topics=[dict(name="p", indexes=list(indexes))])
+            def ask():
+                with contextlib.closing(Wire(self.coordinator(survivors).kafka_port)) as wire:
+                    reply = wire.call("OffsetFetch", 7, group="g", topics=[dict(name="p", indexes=list(indexes))])
+                return reply.error != rig.NOT_COORDINATOR and reply
+            reply = wait_until(ask, "a coordinator answers")
             return reply.error, [(each.index, each.offset, each.error) for each in reply.topics[0].partitions]
 
         def one_of_each():
@@ -178,8 +183,9 @@ class Coordinator(Case):
 
         coordinator = self.coordinator(self.nodes)
         coordinator.lead()
-        wire = self.wire(coordinator)
-        self.others(coordinator)[-1].kill()
+        victim = self.others(coordinator)[-1]
+        survivors = self.others(victim)
+        victim.kill()
         indexes = wait_until(one_of_each, "one partition is available, and one is not")
         self.assertEqual(fetch(*indexes),
                          (rig.LOADING, [(index, OFFSET_STORED, UNSTABLE_OFFSET_COMMIT) for index in indexes]))
