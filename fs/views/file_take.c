@@ -42,8 +42,10 @@ static int status_at_end(const struct fs *fs, const struct open_file *file)
 {
     struct walrus_topic_info info;
     struct walrus_error error;
-    if (service_topic_info(file->topic, &info, &error) != WALRUS_OK) {
-        return fs_errno(fs, &error);
+    enum walrus_code code = service_topic_info(file->topic, &info, &error);
+    if (code != WALRUS_OK) {
+        /* After a move of its shard or a catch-up, the handle may not find a deleted topic at all. */
+        return code == WALRUS_E_DELETED ? 0 : fs_errno(fs, &error);
     }
     return info.deleted ? 0 : NOTHING_THERE;
 }
