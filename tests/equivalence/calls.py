@@ -6,6 +6,7 @@ compared. A failed system call gives the name of its errno, and a failed command
 import errno
 import json
 import os
+import re
 import select
 import subprocess
 import sys
@@ -28,6 +29,11 @@ def brief(data):
 def expanded(text):
     """A tilde stands for 3,000 bytes, so that steps are short and topics still get several blocks."""
     return text.replace("~", "x" * 3000).encode()
+
+
+def sorted_entries(output):
+    """The framing may end an entry with a newline, a NUL or nothing, so each text of the plan begins a piece too."""
+    return b"".join(sorted(re.split(rb"(?<=[\n\0])|(?=same|unfinished|e\d)", output)))
 
 
 def view_path(view, group, topic):
@@ -159,7 +165,7 @@ class Calls:
                 waiting.poll()
             return arrived.startswith(b"awaited")
 
-    def run(self, words, text="", order=list, members=None, **options):
+    def run(self, words, text="", order=bytes, members=None, **options):
         done = subprocess.run(words, input=expanded(text), capture_output=True, **options)
         self.remark = done.stderr.decode(errors="replace")[-400:]
         if done.returncode != 0:
@@ -168,9 +174,9 @@ class Calls:
             return [[line.get(member) for member in members] for line in without_times(done.stdout)]
         if "--json" in words:
             return brief(json.dumps(without_times(done.stdout)).encode())
-        return brief(b"".join(order(done.stdout.splitlines(keepends=True))))
+        return brief(order(done.stdout))
 
-    def run_program(self, name, words, text="", order=list, members=None):
+    def run_program(self, name, words, text="", order=bytes, members=None):
         """Goes through a descriptor, because the user may not be able to reach the build directory."""
         descriptor = self.programs[name]
         return self.run([name, *words], text, order, members, executable=f"/proc/self/fd/{descriptor}",
@@ -178,7 +184,7 @@ class Calls:
 
     def command(self, words, text=""):
         """There is no order across partitions."""
-        order = sorted if words[0] == "consume" and "parts" in words else list
+        order = sorted_entries if words[0] == "consume" and "parts" in words else bytes
         return self.run_program("walrus", [*self.log_words, *self.credential_words, *words], text, order)
 
     def describe(self, words):
