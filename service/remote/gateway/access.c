@@ -8,6 +8,8 @@
 #include <stdio.h>
 #include <sys/stat.h>
 
+#include "service/core/broker.h"
+
 static bool is_limited(const struct credential *credential)
 {
     return credential->uid != CREDENTIAL_NO_ID && credential->uid != 0;
@@ -19,6 +21,26 @@ static struct user user_of(const struct credential *credential)
 }
 
 /* ---- the owner of a new name ---- */
+
+/* A new partition has the owner and mode of partition 0, whoever adds it. */
+static enum walrus_code follow_first_partition(struct permission_scope scope, const struct user *user,
+                                               struct mutation *create, struct walrus_error *error)
+{
+    char directory[WALRUS_NAME_MAX + 1];
+    char first[WALRUS_NAME_MAX + 1];
+    struct found_name found;
+    const char *slash = strrchr(create->name, '/');
+    if (slash == NULL)
+        return WALRUS_OK;
+    (void)snprintf(directory, sizeof directory, "%.*s", (int)(slash - create->name), create->name);
+    enum walrus_code code = permission_find(scope, user, directory, &found, error);
+    if (code != WALRUS_OK || !found.exists || found.node.partitions == 0)
+        return code;
+    code = permission_find(scope, user, split_topic_name(directory, first), &found, error);
+    if (code == WALRUS_OK && found.exists)
+        create->settings.attributes = found.node.attributes;
+    return code;
+}
 
 static enum walrus_code set_owner(struct permission_scope scope, const struct credential *credential, unsigned number,
                                   struct mutation *create, struct walrus_error *error)
@@ -41,7 +63,8 @@ static enum walrus_code set_owner(struct permission_scope scope, const struct cr
     /* A router copies the namespace of a partitioned topic to each shard of a partition. The copy is not the user's. */
     if (number == MUTATION_NAMESPACE_CREATE && found.exists && found.node.partitions != 0)
         *attributes = found.node.attributes;
-    return WALRUS_OK;
+    return number == MUTATION_TOPIC_CREATE && !found.exists ? follow_first_partition(scope, &user, create, error)
+                                                            : WALRUS_OK;
 }
 
 enum walrus_code access_create_parents(struct service *service, const struct credential *credential, const char *name,
