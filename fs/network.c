@@ -173,6 +173,7 @@ static enum walrus_code open_service(struct server *server, struct service **ser
     if (cluster->node_id == 0)
         return WALRUS_OK;
     describe_client_port(cluster);
+    cluster->has_mount = server->options->mountpoint != NULL;
     cluster->failed = on_failed;
     cluster->is_cancelled = is_cancelled;
     cluster->waits = on_waiting;

@@ -282,7 +282,8 @@ enum walrus_code cluster_node_open(const struct cluster_config *config, const st
                                          .close = stop,
                                          .closed = close_port,
                                          .context = node,
-                                         .timeout_ms = config->write_timeout_ms};
+                                         .timeout_ms = config->write_timeout_ms,
+                                         .gets_listeners = config->has_mount};
     enum walrus_code code = router_open(&router, &node->router, error);
     if (code != WALRUS_OK)
         return code;

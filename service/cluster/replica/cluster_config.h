@@ -53,6 +53,7 @@ struct cluster_config {
     unsigned seed_count;
     bool lists_self; /* its own address was among them */
     bool must_join;
+    bool has_mount;
     /* If the node belongs to the cluster with this id, it leaves and founds a new one with its data. 0: never. */
     uint64_t recover_from;
     uint64_t segment_entries; /* counts only when the cluster is founded; 0: the default */

@@ -128,7 +128,8 @@ enum walrus_code service_open_client(const struct client_config *config, struct 
                                           .context = remote,
                                           .timeout_ms =
                                               config->timeout_ms != 0 ? config->timeout_ms : CONVERSION_WAIT_MS,
-                                          .is_remote = true};
+                                          .is_remote = true,
+                                          .gets_listeners = config->hears_changes};
     enum walrus_code code = router_open(&routing, &router, error);
     if (code != WALRUS_OK) {
         free(remote);

@@ -38,6 +38,7 @@ struct router_config {
     uint64_t timeout_ms; /* for a change that waits for the conversion */
     uint64_t idle_ms;    /* a client without a handle ends after this time without a call; 0: 30 seconds */
     bool is_remote;      /* for service_is_remote(); named requests then go to a node */
+    bool gets_listeners; /* some will be added later, so every client must ask for pushed changes from its start */
 };
 
 /* service_close() ends it. Offer named requests on the router itself; it offers those of a backup already. */

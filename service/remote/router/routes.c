@@ -76,14 +76,15 @@ static enum walrus_code connect_locked(struct route *route, struct walrus_error 
     struct router *router = route->shard->router;
     struct service *client = NULL;
     struct walrus_error own;
-    /* The only client of a log without shards stays, and it is older than the router's listeners. */
+    /* A client keeps its wishes, and may be older than the router's listeners. That of a log without shards is. */
     bool is_sharded = router_has_shards(router);
+    uint64_t heard = is_sharded && !router->config.gets_listeners ? router->service->heard_kinds : UINT64_MAX;
     enum walrus_code code = is_sharded ? start_sweeper(router, &own) : WALRUS_OK;
     if (code == WALRUS_OK)
         code = router->config.connect(router->config.context, route->shard->id, &client, &own);
     if (code == WALRUS_OK) {
         if (route->shard->id != DIRECTORY_SHARD)
-            service_listen_first(client, is_sharded ? router->service->heard_kinds : UINT64_MAX, pass_on, route->shard);
+            service_listen_first(client, heard, pass_on, route->shard);
         route->service = client;
         return WALRUS_OK;
     }
