@@ -247,6 +247,9 @@ class Pair:
         if step.call == "get" and (first := results[1]) == "EAGAIN":
             self.accept("open file")
             self.soon(lambda: repeat(1))
+        if step.call == "open" and step.arguments[1] == "work" and (first := results[1]) == "ENOTDIR":
+            self.accept("late directory")
+            self.soon(lambda: repeat(1))
         if results[0] == results[1]:
             return
         if file and self.name_of(file) is None and step.call == "get" and file.view == "follow":

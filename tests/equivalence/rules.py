@@ -15,6 +15,7 @@ DIFFERENCES = {
     "late letter": "consuming.md: a dead letter for another shard arrives up to a second later",
     "waiting letter": "consuming.md: such a letter waits if its target is too open, and the job stays acknowledged",
     "open file": "cluster.md: a file that is already open sees a write a moment later",
+    "late directory": "remote.md: in .work, an open topic that grows becomes a directory a moment later",
     "deleted topic": "semantics.md, remote.md: files of a deleted topic work only until a restart or failover",
     "closed cursor": "cluster.md: deleting a topic ends its consuming files at once, and their jobs go back",
     "trimmed job": "running.md: a held entry that a trim has removed does not carry over a restart",

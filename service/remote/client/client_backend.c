@@ -39,6 +39,7 @@ static enum walrus_code send_change(struct client *client, const struct mutation
                            code == WALRUS_OK && (operation_of(own.kind)->results & RESULT_ENTRIES) != 0);
     pthread_mutex_lock(&client->mutex); /* the reply can overtake the push of this change */
     stream_note_change_locked(client, own.kind, own.topic != NULL ? own.topic->id : 0);
+    topics_note_change_locked(client, own.kind);
     pthread_mutex_unlock(&client->mutex);
     exchange_end(&exchange);
     return code;

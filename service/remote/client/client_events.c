@@ -40,6 +40,7 @@ static void note_change_locked(struct client *client, const struct buffer *body)
         topic_id = wire_number(&reader);
     }
     stream_note_change_locked(client, kind, topic_id);
+    topics_note_change_locked(client, kind);
 }
 
 void events_add_locked(struct client *client, struct buffer *body)

@@ -226,6 +226,7 @@ enum walrus_code topics_check_locked(const struct mutation *arguments, struct wa
 /* Opens a handle without asking. False if the name is not known. */
 bool topics_open_known(struct client *client, const char *name, struct service_topic **topic);
 void topics_forget_name(struct client *client, const char *name);
+void topics_note_change_locked(struct client *client, uint64_t kind);
 void topics_close(struct service_topic *topic);
 
 /* Notes the infos in the rest of a reply. */

@@ -465,6 +465,15 @@ void topics_forget_name(struct client *client, const char *name)
     pthread_mutex_unlock(&client->mutex);
 }
 
+/* A split keeps the topic and its info, but makes its name a directory. */
+void topics_note_change_locked(struct client *client, uint64_t kind)
+{
+    if (kind != MUTATION_TOPIC_SPLIT && kind != MUTATION_RELOADED)
+        return;
+    for (struct known_topic *known = client->topics; known != NULL; known = known->hh.next)
+        unname_locked(client, known);
+}
+
 struct service_topic *topics_copy(const struct service_topic *topic)
 {
     struct client *client = topic->service->own;

@@ -1,10 +1,12 @@
 #!/usr/bin/env python3
 """Counts the round trips of a remote mount, and checks that what it asks ahead never shows an outdated state."""
 import contextlib
+import ctypes
 import errno
 import os
 import random
 import re
+import select
 import shutil
 import subprocess
 import sys
@@ -20,6 +22,7 @@ LINES = b"".join(b"%d\n" % number for number in range(160_000))  # 1 MB
 BLOCK = (b"x" * 9_999 + b"\n") * 100  # likewise
 AHEAD_BYTES_MAX = 32 << 20
 NOBODY = 65534
+IN_MODIFY = 2
 ONE_WAY_SECONDS = 0.002  # so that a caller always has to wait for its reply
 
 
@@ -182,6 +185,19 @@ class Spread(Counting, Case):
         wait_until(lambda: "first" in os.listdir(self.remote.mount), "the mount reaches the shards")
         self.check_listing("", 30)
         self.check_all("after")
+
+    def test_a_mount_that_starts_with_shards_hears_of_appends_to_each(self):
+        self.begin()
+        node, = self.cluster.found(1)
+        convert(self.cluster, 3, "--copies", 1)
+        insist(node, "topic", "create", "p", "--partitions", 3, done="exists")
+        remote = RemoteMount(self.cluster, url_of(node.port))
+        libc = ctypes.CDLL(None)
+        for index in range(3):
+            self.addCleanup(os.close, events := libc.inotify_init1(0))
+            self.assertGreater(libc.inotify_add_watch(events, bytes(remote.mount / "p" / str(index)), IN_MODIFY), 0)
+            node.walrus("produce", f"p/{index}", input="entry\n")
+            self.assertTrue(select.select([events], [], [], PATIENCE_SECONDS)[0], f"no event for partition {index}")
 
     def check_all(self, folder):
         self.check_listing(folder, 30)
@@ -476,6 +492,22 @@ class Jobs(Slow):
         self.assertEqual(os.read(self.open(path, os.O_RDWR | os.O_CREAT), 100), b"new\n")
         own.unlink()
         self.assert_fails(errno.ENOENT, os.stat, path)
+
+    def check_split(self, split):
+        """The first worker keeps the topic open under its old name."""
+        self.worker()
+        split()
+        worker = self.open(self.remote.mount / ".work" / "jobs" / "0", os.O_RDWR)
+        self.assertEqual(os.read(worker, 100), b"job-001\n")
+
+    def test_a_further_worker_finds_a_topic_that_this_mount_has_split(self):
+        self.check_split(lambda: os.setxattr(self.remote.mount / "jobs", "user.walrus.partitions", b"2"))
+
+    def test_a_further_worker_finds_a_topic_that_another_client_has_split(self):
+        def split():
+            os.setxattr(self.own / "jobs", "user.walrus.partitions", b"2")
+            hear_pushes(self.remote)
+        self.check_split(split)
 
     def test_the_next_take_follows_a_new_timeout(self):
         worker = self.worker()
