@@ -103,6 +103,7 @@ struct client {
     unsigned idle_count;
     struct known_topic *gone;    /* those that a new history lacks, while they have handles */
     unsigned unconfirmed_count;  /* topics that it may lack. No operation is sent meanwhile */
+    uint64_t names_changed_ns;   /* when it last heard that a live topic may have lost its name */
     uint64_t history_connection; /* the number of the first connection to the present history */
     pthread_cond_t topic_changed;
     struct known_cursor *cursors;  /* by holder number */

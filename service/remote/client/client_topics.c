@@ -408,6 +408,8 @@ static enum walrus_code adopt_locked(const struct exchange *exchange, struct cli
     topic->known = join_locked(client, topic->face.name, info);
     if (topic->known == NULL)
         return service_fail_memory(error, "open a topic");
+    if (exchange->asked_ns <= client->names_changed_ns) /* the push may have overtaken the reply */
+        unname_locked(client, topic->known);
     if (is_late && before == NULL)
         set_unconfirmed_locked(client, topic->known, true);
     if (topic->known->created_ns == 0) /* it was deleted when it became known, and has been restored */
@@ -465,11 +467,12 @@ void topics_forget_name(struct client *client, const char *name)
     pthread_mutex_unlock(&client->mutex);
 }
 
-/* A split keeps the topic and its info, but makes its name a directory. */
+/* After a split or a restore, a topic is alive, but its name may be a directory. */
 void topics_note_change_locked(struct client *client, uint64_t kind)
 {
-    if (kind != MUTATION_TOPIC_SPLIT && kind != MUTATION_RELOADED)
+    if (kind != MUTATION_TOPIC_SPLIT && kind != MUTATION_TOPIC_RESTORE && kind != MUTATION_RELOADED)
         return;
+    client->names_changed_ns = monotonic_ns();
     for (struct known_topic *known = client->topics; known != NULL; known = known->hh.next)
         unname_locked(client, known);
 }

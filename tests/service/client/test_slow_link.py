@@ -11,6 +11,7 @@ import shutil
 import subprocess
 import sys
 import threading
+import time
 
 from nodes import PATIENCE_SECONDS, WALRUS, numbered, run, run_tests, wait_until
 from released import require_release
@@ -508,6 +509,30 @@ class Jobs(Slow):
             os.setxattr(self.own / "jobs", "user.walrus.partitions", b"2")
             hear_pushes(self.remote)
         self.check_split(split)
+
+    def test_a_reply_from_before_a_split_does_not_bring_the_name_back(self):
+        """A push can overtake a reply only on a fast link. About one attempt in ten has the right timing."""
+        remote = RemoteMount(self.cluster, url_of(self.server.port), name="near")
+        for name in (f"race-{number}" for number in range(150)):
+            (self.own / name).write_text("job\n")
+            with open(remote.mount / ".work" / name, "r+b", buffering=0):
+                looking = self.pool.submit(os.stat, remote.mount / name)
+                time.sleep(random.random() * 0.0003)
+                os.setxattr(self.own / name, "user.walrus.partitions", b"2")
+                looking.exception()
+                hear_pushes(remote)
+                os.close(os.open(remote.mount / ".work" / name / "0", os.O_RDWR))
+
+    def test_a_further_worker_finds_a_directory_in_the_place_of_a_restored_topic(self):
+        worker = self.worker()
+        (self.own / "jobs").unlink()
+        self.node.walrus("topic", "restore", "jobs", "--as", "old")
+        self.node.walrus("topic", "create", "jobs", "--partitions", 2)
+        self.node.walrus("produce", "old", input="more\n")
+        with contextlib.suppress(OSError):
+            os.read(worker, 100)
+        hear_pushes(self.remote)
+        self.open(self.remote.mount / ".work" / "jobs" / "0", os.O_RDWR)
 
     def test_the_next_take_follows_a_new_timeout(self):
         worker = self.worker()
