@@ -7,6 +7,7 @@
 #include <errno.h>
 #include <stdio.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include "service/core/broker.h"
 
@@ -22,7 +23,10 @@ static struct user user_of(const struct credential *credential)
 
 /* ---- the owner of a new name ---- */
 
-/* A new partition has the owner and mode of partition 0, whoever adds it. */
+/*
+ * A new partition has the owner and mode of partition 0, and the first one has the group of its directory. A user who
+ * may not write partition 0 keeps the new one, because it could not copy the remaining settings otherwise.
+ */
 static enum walrus_code follow_first_partition(struct permission_scope scope, const struct user *user,
                                                struct mutation *create, struct walrus_error *error)
 {
@@ -36,8 +40,11 @@ static enum walrus_code follow_first_partition(struct permission_scope scope, co
     enum walrus_code code = permission_find(scope, user, directory, &found, error);
     if (code != WALRUS_OK || !found.exists || found.node.partitions == 0)
         return code;
+    const uint32_t directory_gid = found.node.attributes.gid;
     code = permission_find(scope, user, split_topic_name(directory, first), &found, error);
-    if (code == WALRUS_OK && found.exists)
+    if (code == WALRUS_OK && !found.exists)
+        create->settings.attributes.gid = directory_gid;
+    else if (code == WALRUS_OK && permission_grants(user, &found.node.attributes, W_OK))
         create->settings.attributes = found.node.attributes;
     return code;
 }

@@ -1,4 +1,5 @@
 """A credential may do what its user may do on a mount: by the topic as it is now, on any shard, and until its end."""
+import json
 import os
 import signal
 import struct
@@ -84,6 +85,25 @@ class Single(Commands):
         self.root.change("NAMESPACE_CREATE", name="team", settings=owned(0o2777, 0, 77))
         info = self.user.read("TOPIC_INFO", topic=self.user.create("team/t"))
         self.assertEqual((info.number(UID), info.number(GID)), (USER, 77))
+
+    def partitions(self, name, count):
+        """The owner, group and setting `unfinished` of each."""
+        infos = (self.succeed(self.server.walrus("topic", "info", "--json", f"{name}/{i}")) for i in range(count))
+        return [(info["uid"], info["gid"], info["unfinished"]) for info in map(json.loads, infos)]
+
+    def test_a_directory_passes_its_group_on_to_partitions(self):
+        self.root.change("NAMESPACE_CREATE", name="team", settings=owned(0o2777, 0, 77))
+        self.succeed(self.as_user(self.server, "topic", "create", "team/p", "--partitions=2"))
+        self.assertEqual(self.partitions("team/p", 2), [(USER, 77, "append")] * 2)
+
+    def test_added_partitions_follow_the_first(self):
+        for name, mode, added in ("open", 0o666, (0, 77, "drop")), ("closed", 0o644, (USER, USER, "drop")):
+            self.succeed(self.server.walrus("topic", "create", name, "--partitions=1"))
+            self.succeed(self.server.walrus("topic", "config", name, "unfinished=drop"))
+            for path, settings in (name, owned(0o755, USER)), (f"{name}/0", owned(mode, 0, 77)):
+                self.root.change("SET_ATTRIBUTES", name=path, id=0, flags=SET_ALL, settings=settings)
+            self.succeed(self.as_user(self.server, "topic", "grow", name, "--partitions=3"))
+            self.assertEqual(self.partitions(name, 3), [(0, 77, "drop"), added, added])
 
     def test_the_dead_letter_topic_of_the_group(self):
         jobs, failed = (self.root.create(name, settings=owned(mode, 0)) for name, mode in (("t", 0o666), ("f", 0o644)))
