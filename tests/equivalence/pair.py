@@ -129,6 +129,10 @@ class Pair:
         result = self.call(step)
         if result and not has_failed(result):
             self.note_delivery(step)
+        if step.kind == "grow" and step.user == "guest" and not has_failed(result) and \
+                not rules.modes_allow(self.reference, USERS["guest"].uid, "parts/0", "w"):
+            self.accept("own partitions")
+            raise Parted
         if step.kind == "consume" and step.topic == "parts" and refusal_in(result):
             self.consume_singly(step)
         if step.kind.split()[0] in DELETING:
@@ -247,6 +251,10 @@ class Pair:
         if step.call == "get" and (first := results[1]) == "EAGAIN":
             self.accept("open file")
             self.soon(lambda: repeat(1))
+        if step.call in ("chmod", "chown") and results == ["EPERM", "ENOENT"]:
+            self.accept("removed directory")
+            first = results[0]
+            self.soon(lambda: repeat(0))
         if step.call == "open" and step.arguments[1] == "work" and (first := results[1]) == "ENOTDIR":
             self.accept("late directory")
             self.soon(lambda: repeat(1))

@@ -16,6 +16,8 @@ DIFFERENCES = {
     "waiting letter": "consuming.md: such a letter waits if its target is too open, and the job stays acknowledged",
     "open file": "cluster.md: a file that is already open sees a write a moment later",
     "late directory": "remote.md: in .work, an open topic that grows becomes a directory a moment later",
+    "own partitions": "credentials.md: a credential that may not write partition 0 owns the partitions that it adds",
+    "removed directory": "semantics.md: for a second after a command has removed a directory, EPERM can replace ENOENT",
     "deleted topic": "semantics.md, remote.md: files of a deleted topic work only until a restart or failover",
     "closed cursor": "cluster.md: deleting a topic ends its consuming files at once, and their jobs go back",
     "trimmed job": "running.md: a held entry that a trim has removed does not carry over a restart",

@@ -76,7 +76,7 @@ static enum walrus_code connect_locked(struct route *route, struct walrus_error 
     struct router *router = route->shard->router;
     struct service *client = NULL;
     struct walrus_error own;
-    /* A client keeps its wishes, and may be older than the router's listeners. That of a log without shards is. */
+    /* A client decides at its start whether it asks for pushes. That can be before the router has listeners. */
     bool is_sharded = router_has_shards(router);
     uint64_t heard = is_sharded && !router->config.gets_listeners ? router->service->heard_kinds : UINT64_MAX;
     enum walrus_code code = is_sharded ? start_sweeper(router, &own) : WALRUS_OK;
