@@ -24,6 +24,11 @@ def await_pass(pair):
         side.front.walrus("topic", "rm", CANARY)
 
 
+def keeps_one_block(pair, topic):
+    """The leader frees by its own blocks. Another node's can begin at other entries, for example after a restore."""
+    return any(int(views.figures(node, topic)["blocks"]) <= 1 for node in [pair.tested, *pair.tested.nodes])
+
+
 def apply(pair, lagging):
     """Each topic gets some blocks, and each group that is not `lagging` catches up where it has a cursor."""
     def call(name, *arguments):
@@ -49,7 +54,7 @@ def apply(pair, lagging):
         passed = min(int(old.get(f"group.{each}.cursor", 0)) for each in users[topic])
         freed = views.figures(pair.reference, topic)["first_sequence"] != old["first_sequence"]
         if freed and all(old.get(f"group.{each}.durable") == old["next_sequence"] for each in users[topic]):
-            demand(pair.soon(lambda: int(views.figures(pair.tested, topic)["blocks"]) <= 1),
+            demand(pair.soon(lambda: keeps_one_block(pair, topic)),
                    "retention keeps what the reference frees", f"{topic} is consumed by {sorted(users[topic])}")
         call("write", f".config/{topic}", settings[topic])
         for side in pair.sides:
