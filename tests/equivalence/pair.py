@@ -126,13 +126,12 @@ class Pair:
             self.close_guest_files(step.arguments[0])
         if step.call == "kafka" and step.arguments[1] == "commit":
             self.close_files([key for key, file in self.files.items() if file.group == step.arguments[4]])
+        if step.kind == "grow" and step.user == "guest" and \
+                not rules.modes_allow(self.reference, USERS["guest"].uid, "parts/0", "w"):
+            return self.grow_as_owner(step)
         result = self.call(step)
         if result and not has_failed(result):
             self.note_delivery(step)
-        if step.kind == "grow" and step.user == "guest" and not has_failed(result) and \
-                not rules.modes_allow(self.reference, USERS["guest"].uid, "parts/0", "w"):
-            self.accept("own partitions")
-            raise Parted
         if step.kind == "consume" and step.topic == "parts" and refusal_in(result):
             self.consume_singly(step)
         if step.kind.split()[0] in DELETING:
@@ -141,6 +140,18 @@ class Pair:
                 file.is_orphan |= not self.name_of(file) or (file.view != "append" and f"@{file.group}" not in groups)
             if self.tested.node_count:
                 self.end_consumers_of_deleted()
+        return result
+
+    def grow_as_owner(self, step):
+        """Checks the owner of the guest's new partitions, and then makes it that of the reference."""
+        before = set(views.topics(self.reference))
+        result = self.call(step)
+        for topic in set(views.topics(self.reference)) - before:
+            expected, got = (os.stat(f"{side.mount}/{topic}") for side in self.sides)
+            if (got.st_uid, got.st_gid) != (expected.st_uid, expected.st_gid):
+                self.accept("own partitions")
+                self.compare("the owner of a new partition", (USERS["guest"].uid,) * 2, (got.st_uid, got.st_gid), topic)
+                os.chown(f"{self.tested.mount}/{topic}", expected.st_uid, expected.st_gid)
         return result
 
     def note_delivery(self, step):

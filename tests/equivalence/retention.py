@@ -26,7 +26,8 @@ def await_pass(pair):
 
 def keeps_one_block(pair, topic):
     """The leader frees by its own blocks. Another node's can begin at other entries, for example after a restore."""
-    return any(int(views.figures(node, topic)["blocks"]) <= 1 for node in [pair.tested, *pair.tested.nodes])
+    seen = [views.figures(node, topic) for node in [pair.tested, *pair.tested.nodes]]
+    return any(int(each["blocks"]) <= 1 and each["first_sequence"] == seen[0]["first_sequence"] for each in seen)
 
 
 def apply(pair, lagging):
