@@ -64,7 +64,9 @@ def can_unshare(kind):
 
 @functools.cache
 def faketime_library():
-    """The path of libfaketime for programs with threads, or None."""
+    """The path of libfaketime for programs with threads, or None. It would hide timed waits from TSan."""
+    if "visible_close" in os.environ.get("LD_PRELOAD", ""):
+        return None
     patterns = (f"/usr/{folder}/faketime/libfaketimeMT.so.1" for folder in ("lib/*", "lib*", "local/lib"))
     return next((path for pattern in patterns for path in glob.glob(pattern)), None)
 
@@ -207,9 +209,8 @@ class Node:
 
     def set_clock(self, offset_seconds):
         """Moves the node's wall clock, also while it runs. The first call must come before the node starts."""
-        preloaded = f"{os.environ.get('LD_PRELOAD', '')} {faketime_library()}".strip()  # TSan needs its own library
         self.environment |= {
-            "LD_PRELOAD": preloaded, "FAKETIME_TIMESTAMP_FILE": str(self.clock), "FAKETIME_NO_CACHE": "1",
+            "LD_PRELOAD": faketime_library(), "FAKETIME_TIMESTAMP_FILE": str(self.clock), "FAKETIME_NO_CACHE": "1",
             "FAKETIME_DONT_FAKE_MONOTONIC": "1", "FAKETIME_FORCE_MONOTONIC_FIX": "0", "NO_FAKE_STAT": "1"}
         new = self.clock.with_suffix(".new")
         new.write_text(f"{offset_seconds:+}\n")
