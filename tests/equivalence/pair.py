@@ -44,6 +44,7 @@ class Pair:
         self.files, self.openings = {}, {}
         self.letters = {}
         self.unstored_counts = set()  # group and topic id, where a delivery was counted only in memory
+        self.kafka_groups = set()  # those that a commit has created
         self.ids_in_backup = None
         self.accepted = collections.Counter()
 
@@ -80,7 +81,7 @@ class Pair:
             os.chmod(side.mount, 0o777)
         if self.reference.configuration.read_text():
             events.log_setting(self, "retention=default")
-        self.letters = {}
+        self.letters, self.kafka_groups = {}, set()
         self.look()
 
     def look(self, without=()):
@@ -125,6 +126,8 @@ class Pair:
         if step.call in ("chmod", "chown"):
             self.close_guest_files(step.arguments[0])
         if step.call == "kafka" and step.arguments[1] == "commit":
+            if not os.path.exists(f"{self.reference.mount}/.consume/@{step.arguments[4]}"):
+                self.kafka_groups.add(step.arguments[4])
             self.close_files([key for key, file in self.files.items() if file.group == step.arguments[4]])
         if step.kind == "grow" and step.user == "guest" and \
                 not rules.modes_allow(self.reference, USERS["guest"].uid, "parts/0", "w"):
@@ -266,6 +269,10 @@ class Pair:
             self.accept("removed directory")
             first = results[0]
             self.soon(lambda: repeat(0))
+        if self.tested.shards and step.user == "reader" and results[1] == "exit 66" and \
+                any(f"no group '{group}'" in users[1].remark for group in self.kafka_groups):
+            self.accept("unspread group")
+            results[1] = results[0]
         if step.call == "open" and step.arguments[1] == "work" and (first := results[1]) == "ENOTDIR":
             self.accept("late directory")
             self.soon(lambda: repeat(1))

@@ -18,6 +18,7 @@ DIFFERENCES = {
     "late directory": "remote.md: in .work, an open topic that grows becomes a directory a moment later",
     "own partitions": "credentials.md: a credential that may not write partition 0 owns the partitions that it adds",
     "removed directory": "semantics.md: for a second after a command has removed a directory, EPERM can replace ENOENT",
+    "unspread group": "shards.md: a read-only credential finds a Kafka client's group only on shards where it was used",
     "deleted topic": "semantics.md, remote.md: files of a deleted topic work only until a restart or failover",
     "closed cursor": "cluster.md: deleting a topic ends its consuming files at once, and their jobs go back",
     "trimmed job": "running.md: a held entry that a trim has removed does not carry over a restart",
