@@ -302,13 +302,30 @@ static bool fuzz_request(int fd, struct random_source *seed, uint64_t *served)
     return goes_on;
 }
 
+/* A random request may have made a directory of "t". The later handles keep their numbers with another topic. */
+static void open_first_topic(int fd)
+{
+    struct buffer request = {0};
+    uint64_t topic;
+    row_put_text(&request, "t");
+    wire_put_number(&request, WALRUS_CREATE);
+    wire_put_number(&request, 0);
+    int code = client_ask(fd, CONTROL_TOPIC_OPEN, &request, &topic);
+    buffer_free(&request);
+    if (code == WALRUS_E_NOT_TOPIC) {
+        (void)client_open_topic(fd, "w");
+    } else {
+        assert_int_equal(code, WALRUS_OK);
+    }
+}
+
 static void *fuzz_client(void *argument)
 {
     struct random_source seed = {.state = *(uint64_t *)argument};
     uint64_t served = 0;
     for (unsigned i = 0; i < FUZZ_CLIENTS || (served <= FUZZ_SERVED && i < FUZZ_CLIENTS_MAX); i++) {
         int fd = client_greet();
-        (void)client_open_topic(fd, "t");
+        open_first_topic(fd);
         (void)client_open_topic(fd, "u");
         uint64_t topic = client_open_topic(fd, "v");
         (void)client_open_cursor(fd, topic,
