@@ -102,7 +102,10 @@ static bool unmount(struct cut_disk *disk, char why[200])
         else
             nanosleep(&(struct timespec){.tv_nsec = 5000000}, NULL);
     }
-    return !disk->mounted || failed(why, "umount");
+    if (disk->mounted)
+        return failed(why, "umount");
+    /* Another process's new mount namespace keeps a copy of the mount, until the mount point is removed. */
+    return (rmdir(disk->where) == 0 && mkdir(disk->where, 0700) == 0) || failed(why, disk->where);
 }
 
 static bool make_image(struct cut_disk *disk, char why[200])

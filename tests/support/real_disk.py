@@ -105,6 +105,7 @@ def mounted(image, kind, place):
         yield place
     finally:
         unmount(place)
+        place.rmdir()  # also unmounts the copies in other processes' mount namespaces
 
 
 class Daemon:
