@@ -251,7 +251,7 @@ static void *check_seeds(void *argument)
     struct peer peer;
     for (unsigned i = 0; i < replica->config.seed_count && !replica_is_stopping(replica); i++) {
         if (peer_dial(replica, replica->config.seeds[i], 0, PURPOSE_CALLS, &peer, &error) == WALRUS_E_PERMISSION &&
-            error.system_errno == EPERM)
+            (error.system_errno == EPERM || error.system_errno == PEER_REFOUNDED))
             say(SAY_WARN, "ignoring the peer %s: %s", replica->config.seeds[i], error.message);
         peer_close(&peer);
     }

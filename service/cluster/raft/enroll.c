@@ -11,6 +11,7 @@
 #include "service/cluster/replica/health.h"
 #include "service/cluster/replica/known_hosts.h"
 #include "service/cluster/raft/raft_files.h"
+#include "service/cluster/raft/refound_check.h"
 #include "service/cluster/replica/replica_files.h"
 #include "service/cluster/monitor/status.h"
 #include "service/remote/router/directory_calls.h"
@@ -228,46 +229,6 @@ static enum walrus_code check_address(struct replica *replica, struct walrus_err
                         config->node_id, identity->address, config->address, config->node_id, config->address);
 }
 
-/* Fails if this peer shows that the Raft group goes on, or has a successor. --recover would then split it in two. */
-static enum walrus_code check_peer_is_stuck(struct replica *replica, const char *address, struct walrus_error *error)
-{
-    struct report report;
-    struct walrus_error own;
-    enum walrus_code code = status_fetch(replica, address, 0, &report, NULL, NULL, &own);
-    if (code != WALRUS_OK && own.system_errno == PEER_REPLACED)
-        return service_fail(error, WALRUS_E_INVALID, EINVAL,
-                            "cannot recover: %s already belongs to a recovered directory; delete this node's folder "
-                            ".shard-0 and nothing else, and start it with --join %s",
-                            address, address);
-    if (code != WALRUS_OK)
-        return WALRUS_OK;
-    if (report.is_leader)
-        return service_fail(error, WALRUS_E_INVALID, EINVAL,
-                            "cannot recover: the cluster still has a leader at %s; start this node without "
-                            "--recover, or first stop all other nodes",
-                            address);
-    if (report.refounds)
-        return service_fail(error, WALRUS_E_INVALID, EINVAL,
-                            "cannot recover: %s is starting with --recover too; give the flag to one node only",
-                            address);
-    if (report.generation.number > replica->identity.generation.number || report.promised > report.generation.number)
-        return service_fail(error, WALRUS_E_INVALID, EINVAL,
-                            "cannot recover: 'walrus cluster recover' has begun on %s; start this node without "
-                            "--recover",
-                            address);
-    return WALRUS_OK;
-}
-
-static enum walrus_code check_leaderless(struct replica *replica, struct walrus_error *error)
-{
-    struct addresses peers;
-    enum walrus_code code = WALRUS_OK;
-    replica_peer_addresses(replica, false, &peers);
-    for (unsigned i = 0; code == WALRUS_OK && i < peers.count; i++)
-        code = check_peer_is_stuck(replica, peers.items[i], error);
-    return code;
-}
-
 enum walrus_code enroll_settle(struct replica *replica, struct walrus_error *error)
 {
     const struct cluster_config *config = &replica->config;
@@ -278,7 +239,7 @@ enum walrus_code enroll_settle(struct replica *replica, struct walrus_error *err
         say(SAY_WARN, "ignoring --recover: this node belongs to cluster %016" PRIx64, replica->group_id);
     enum walrus_code code = replica->group_id == 0 ? begin(replica, error) : check_address(replica, error);
     if (code == WALRUS_OK && config->recover_from != 0 && config->recover_from == replica->group_id)
-        code = check_leaderless(replica, error);
+        code = refound_check(replica, error);
     if (code != WALRUS_OK)
         return code;
     pthread_mutex_lock(&replica->mutex);

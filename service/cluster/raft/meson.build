@@ -19,6 +19,7 @@ if have_cluster
     'raft_segment.c',
     'raft_start.c',
     'raft_transport.c',
+    'refound_check.c',
     'scrub.c',
     'takeover.c',
     'votes.c',

@@ -83,10 +83,14 @@ static enum walrus_code check_generation(struct replica *replica, const struct g
 static enum walrus_code refuse_stranger(struct replica *replica, const struct greeting *greeting,
                                         struct walrus_error *error)
 {
+    int reason = EPERM;
     pthread_mutex_lock(&replica->mutex);
-    bool is_replaced = greeting->group_id != 0 && greeting->group_id == replica->identity.replaced_id;
+    if (greeting->group_id != 0 && greeting->group_id == replica->identity.replaced_id)
+        reason = PEER_REPLACED;
+    else if (greeting->group_id != 0 && greeting->group_id == replica->identity.former_id)
+        reason = PEER_REFOUNDED;
     pthread_mutex_unlock(&replica->mutex);
-    return service_fail(error, WALRUS_E_PERMISSION, is_replaced ? PEER_REPLACED : EPERM,
+    return service_fail(error, WALRUS_E_PERMISSION, reason,
                         "node %" PRIu64 " at %s has the data of cluster %016" PRIx64 ", but node %" PRIu64
                         " at %s belongs to another cluster, %016" PRIx64,
                         greeting->from_id, greeting->address, greeting->group_id, replica->config.node_id,

@@ -12,6 +12,8 @@
 
 /* The errno of a refused greeting, if --recover has replaced the caller's directory by the peer's. */
 #define PEER_REPLACED EOWNERDEAD
+/* The same if the peer has left the caller's Raft group with --recover, and that group is not a directory. */
+#define PEER_REFOUNDED EREMCHG
 
 struct peer {
     struct link link;

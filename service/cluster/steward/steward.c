@@ -10,6 +10,7 @@
 #include "service/base/say.h"
 #include "service/cluster/monitor/monitor.h"
 #include "service/cluster/monitor/status.h"
+#include "service/cluster/raft/refound_check.h"
 #include "service/cluster/shards/backup_points.h"
 #include "service/cluster/shards/janitor.h"
 #include "service/cluster/steward/janitor_rounds.h"
@@ -141,10 +142,28 @@ static void configure(struct steward *steward, struct cluster_config *config)
     config->seed_count = 0;
 }
 
+/* Any node may still have the shard, but the wanted ones are the likeliest. */
+static void add_seeds(struct steward *steward, const struct layout_shard *place, struct cluster_config *config)
+{
+    const struct roster *roster = &steward->seeds.roster;
+    for (int wanted = 1; wanted >= 0; wanted--) {
+        for (unsigned i = 0; i < roster->count; i++) {
+            if (roster->members[i].id != config->node_id && layout_wants(place, roster->members[i].id) == wanted)
+                config->seeds[config->seed_count++] = roster->members[i].address;
+        }
+    }
+}
+
 enum walrus_code steward_recover(struct steward *steward, struct walrus_error *error)
 {
     struct cluster_config config;
     configure(steward, &config);
+    struct peer_visit visit;
+    struct replica *directory = peer_port_borrow(steward->node->port, DIRECTORY_SHARD, &visit);
+    if (directory != NULL)
+        refound_find_nodes(directory, &steward->seeds.roster);
+    peer_port_return(steward->node->port, &visit);
+    add_seeds(steward, &(struct layout_shard){0}, &config);
     config.recover_from = steward->node->config.recover_from;
     int before = say_of_shard((int)steward->id);
     enum walrus_code code = open_with(steward, &config, error);
@@ -154,25 +173,13 @@ enum walrus_code steward_recover(struct steward *steward, struct walrus_error *e
 
 /* ---- the actions for a closed replica ---- */
 
-/* Any node may still have the shard, but the wanted ones are the likeliest. */
-static void add_seeds(struct steward *steward, const struct layout_shard *place, struct cluster_config *config)
-{
-    const struct roster *roster = &steward->seeds.roster;
-    node_neighbors(steward->node, &steward->seeds);
-    for (int wanted = 1; wanted >= 0; wanted--) {
-        for (unsigned i = 0; i < roster->count; i++) {
-            if (roster->members[i].id != config->node_id && layout_wants(place, roster->members[i].id) == wanted)
-                config->seeds[config->seed_count++] = roster->members[i].address;
-        }
-    }
-}
-
 /* A member without a usable copy stays in here until a peer has healed it. */
 static enum walrus_code open_group(struct steward *steward, uint64_t group_id, struct walrus_error *error)
 {
     struct cluster_config config;
     configure(steward, &config);
     config.order.group_id = group_id;
+    node_neighbors(steward->node, &steward->seeds);
     add_seeds(steward, &steward->event.facts.place, &config);
     return open_with(steward, &config, error);
 }

@@ -293,6 +293,13 @@ class TwoOperators(Case):
             self.assert_one_cluster(cluster)
 
 
+def launch_without_elections(nodes):
+    for node in nodes:
+        node.launch("--election-timeout", "60s")
+    for node in nodes:
+        wait_until(lambda: "is running" in node.messages_of_this_run(), "the node answers its peers")
+
+
 class Flag(Case):
     def test_the_flag_makes_no_second_directory(self):
         with Cluster(*FLAGS) as cluster:
@@ -312,6 +319,52 @@ class Flag(Case):
             self.assertIn("already belongs to a recovered directory", third.refusal("--recover", directory))
             first.start()
             self.assert_one_cluster(cluster)
+
+    def test_the_flag_is_refused_beside_a_majority_without_a_leader_and_beside_a_successor(self):
+        with Cluster(*FLAGS) as cluster:
+            *majority, mistaken = cluster.found(3)
+            self.fill(cluster)
+            group = mistaken.status()["cluster"]
+            for node in cluster.nodes:
+                node.kill()
+            launch_without_elections(majority)
+            self.assertIn("still has a majority, 2 of its 3 voters", mistaken.refusal("--recover", group))
+            lose(cluster, majority[0])
+            mistaken.start("--recover", group)  # one running survivor is no majority
+            await_entries([mistaken], self.topics)
+            self.assertIn("has recovered this cluster already", majority[0].refusal("--recover", group))
+
+    def test_the_flag_is_refused_if_new_members_lead(self):
+        with Cluster(*FLAGS) as cluster:
+            known, replaced, mistaken = cluster.found(3)
+            group = mistaken.status()["cluster"]
+            lose(cluster, mistaken)
+            insist(known, "cluster", "remove", mistaken.id, done="has no node")
+            new, _ = cluster.add(4, 5)
+            new.lead()
+            lose(cluster, replaced)
+            self.assertIn("the cluster still has a", mistaken.refusal("--recover", group))
+
+    def test_the_flag_is_refused_on_an_old_copy_of_a_shard_that_has_moved_to_a_new_node(self):
+        with Cluster(*FLAGS) as cluster:
+            old = cluster.found(2)
+            status = convert(cluster, 2, "--copies", 1)
+            mistaken = node_of(cluster, *holders(status, 2))
+            mistaken.stop()
+            run("cp", "-a", mistaken.data, mistaken.disk / "copy")
+            mistaken.start()
+            new, = cluster.add(3)
+            for node in old:
+                insist(new, "cluster", "drain", node.id)
+            await_status(new, lambda now: holders(now, 2) == {new.id}, "the shard has moved")
+            await_balanced(cluster)
+            for node in cluster.nodes:
+                node.kill()
+            shutil.rmtree(mistaken.data)
+            (mistaken.disk / "copy").rename(mistaken.data)
+            launch_without_elections([node for node in cluster.nodes if node is not mistaken])
+            wait_until(lambda: "shard 2: node 3 is the leader" in new.messages_of_this_run(), "the shard runs")
+            self.assertIn("the cluster still has a", mistaken.refusal("--recover", shard_in(status, 2)["group"]))
 
     def test_the_flag_on_one_node_stops_no_majority(self):
         with Cluster(*FLAGS) as cluster:

@@ -1,0 +1,13 @@
+/* refound_check.h - refuses --recover while the Raft group can go on without this replica, or has a successor. */
+#ifndef WALRUS_RAFT_REFOUND_CHECK_H
+#define WALRUS_RAFT_REFOUND_CHECK_H
+
+#include "service/cluster/replica/replica.h"
+
+/* Asks each known member and seed once, and each member that they name. A node that is silent counts as lost. */
+enum walrus_code refound_check(struct replica *replica, struct walrus_error *error);
+
+/* Finds the seeds for the check of a shard in the same way. The directory may be behind, and needs no leader. */
+void refound_find_nodes(struct replica *directory, struct roster *nodes);
+
+#endif
