@@ -57,15 +57,20 @@ void topic_put_info(struct service_topic *topic, struct buffer *to)
 
 /* ---- watches ---- */
 
+static void mark_locked(struct watched_topic *watched)
+{
+    if (!watched->is_changed)
+        DL_APPEND(watched->client->changed, watched);
+    watched->is_changed = true;
+}
+
 static void mark(void *context)
 {
     struct watched_topic *watched = context;
     struct remote_client *client = watched->client;
     pthread_mutex_lock(&client->mutex);
     bool is_first = client->changed == NULL;
-    if (!watched->is_changed)
-        DL_APPEND(client->changed, watched);
-    watched->is_changed = true;
+    mark_locked(watched);
     pthread_mutex_unlock(&client->mutex);
     if (is_first)
         client_wake(client);
@@ -232,10 +237,25 @@ static void tell(struct remote_client *client, const struct mutation *change)
         client_wake(client);
 }
 
+/* New settings wake no watch of the engine. The client needs them for a close that cannot wait for this node. */
+static void push_settings(struct remote_client *client, uint64_t id)
+{
+    struct watched_topic *watched;
+    pthread_mutex_lock(&client->mutex);
+    HASH_FIND(hh, client->watched, &id, sizeof id, watched);
+    if (watched != NULL)
+        mark_locked(watched);
+    pthread_mutex_unlock(&client->mutex);
+    if (watched != NULL)
+        client_wake(client);
+}
+
 static void tell_all(struct served_shard *shard, const struct mutation *change)
 {
     pthread_mutex_lock(&shard->mutex);
     for (struct remote_client *client = shard->clients; client != NULL; client = client->next) {
+        if (change->kind == MUTATION_TOPIC_CONFIGURE && change->topic != NULL)
+            push_settings(client, change->topic->id);
         if ((client->heard_kinds & MUTATION_BIT(change->kind)) != 0)
             tell(client, change);
     }

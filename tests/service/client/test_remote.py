@@ -230,17 +230,26 @@ except OSError as error:
 
     def test_a_killed_writer_leaves_no_half_line_while_the_server_is_silent(self):
         remote = RemoteMount(self.cluster, self.url)
-        (remote.mount / "t").write_text("whole\n")
-        (remote.mount / ".config" / "t").write_text("unfinished=drop\n")
-        writer = self.start("sh", "-c", 'exec 3>&1 >>"$0"; printf half; echo >&3; read -r _', remote.mount / "t",
-                            stdin=subprocess.PIPE, stdout=subprocess.PIPE)
-        writer.stdout.readline()
+        script = "import sys; f = open(sys.argv[1], 'ab', 0); f.write(b'half'); print(flush=True); input()"
+        writers = {}
+        for topic in ("early", "late", "elsewhere"):
+            (remote.mount / topic).write_text("whole\n")
+            if topic == "early":
+                (remote.mount / ".config" / topic).write_text("unfinished=drop\n")
+            writers[topic] = self.start(sys.executable, "-c", script, remote.mount / topic, stdin=subprocess.PIPE,
+                                        stdout=subprocess.PIPE)
+            writers[topic].stdout.readline()
+        (self.server.mount / ".config" / "elsewhere").write_text("unfinished=drop\n")
+        (remote.mount / ".config" / "late").write_text("unfinished=drop\n")
+        (remote.mount / "other").write_text("The pushes arrive before this is answered.\n")
         self.server.process.send_signal(signal.SIGSTOP)
-        writer.kill()
-        writer.wait(PATIENCE_SECONDS)
+        for writer in writers.values():
+            writer.kill()
+            writer.wait(PATIENCE_SECONDS)
         self.server.process.send_signal(signal.SIGCONT)
         remote.stop()
-        self.assertEqual((self.server.mount / "t").read_text(), "whole\n")
+        self.assertEqual({topic: (self.server.mount / topic).read_text() for topic in writers},
+                         dict.fromkeys(writers, "whole\n"))
 
     def test_revoking_ends_waiting_calls(self):
         remote = RemoteMount(self.cluster, self.url)
