@@ -4,6 +4,7 @@ if have_cluster
     'discover.c',
     'monitor.c',
     'monitor_thread.c',
+    'refound_check.c',
     'status.c',
     'status_json.c',
     'upkeep.c',

@@ -13,6 +13,7 @@
 #include "service/cluster/replica/clocks.h"
 #include "service/cluster/monitor/monitor.h"
 #include "service/cluster/monitor/status.h"
+#include "service/remote/router/directory_calls.h"
 
 /* A change of the replica does not end a poll(), so each one is short. */
 #define POLL_MS_MAX 50U
@@ -263,7 +264,9 @@ static void *run(void *argument)
     struct monitor_thread *thread = argument;
     struct replica *replica = thread->monitor.replica;
     pthread_t seed_check;
-    bool checks_seeds = replica->config.order.group_id == 0 &&
+    /* The seeds of a shard come from the steward, not from the operator. */
+    bool checks_seeds = (!replica->config.order.is_placed || replica->id == DIRECTORY_SHARD) &&
+                        replica->config.order.group_id == 0 &&
                         replica_start_thread(&seed_check, "walrus-seeds", check_seeds, replica, NULL) == WALRUS_OK;
     wake(thread);
     while (!replica_is_stopping(replica)) {

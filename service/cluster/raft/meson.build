@@ -19,7 +19,6 @@ if have_cluster
     'raft_segment.c',
     'raft_start.c',
     'raft_transport.c',
-    'refound_check.c',
     'scrub.c',
     'takeover.c',
     'votes.c',

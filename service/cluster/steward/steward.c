@@ -10,7 +10,7 @@
 #include "service/base/say.h"
 #include "service/cluster/monitor/monitor.h"
 #include "service/cluster/monitor/status.h"
-#include "service/cluster/raft/refound_check.h"
+#include "service/cluster/monitor/refound_check.h"
 #include "service/cluster/shards/backup_points.h"
 #include "service/cluster/shards/janitor.h"
 #include "service/cluster/steward/janitor_rounds.h"

@@ -1,4 +1,4 @@
-#include "service/cluster/raft/refound_check.h"
+#include "service/cluster/monitor/refound_check.h"
 
 #include <errno.h>
 
@@ -13,6 +13,7 @@ struct witness {
 
 struct inquiry {
     struct replica *replica;
+    uint64_t generation_number;
     struct roster latest; /* the members may have changed while this node was stopped */
     unsigned count;
     struct witness witnesses[WITNESSES_MAX];
@@ -44,7 +45,7 @@ static void take_roster(struct inquiry *inquiry, const struct roster *roster)
     }
 }
 
-static enum walrus_code check_report(const struct replica *replica, const char *address, const struct report *report,
+static enum walrus_code check_report(const struct inquiry *inquiry, const char *address, const struct report *report,
                                      struct walrus_error *error)
 {
     if (report->is_leader)
@@ -56,7 +57,7 @@ static enum walrus_code check_report(const struct replica *replica, const char *
         return service_fail(error, WALRUS_E_INVALID, EINVAL,
                             "cannot recover: %s is starting with --recover too; give the flag to one node only",
                             address);
-    if (report->generation.number > replica->identity.generation.number || report->promised > report->generation.number)
+    if (report->generation.number > inquiry->generation_number || report->promised > report->generation.number)
         return service_fail(error, WALRUS_E_INVALID, EINVAL,
                             "cannot recover: 'walrus cluster recover' has begun on %s; start this node without "
                             "--recover",
@@ -82,14 +83,14 @@ static enum walrus_code ask(struct inquiry *inquiry, struct witness *witness, st
     if (code != WALRUS_OK && own.system_errno == PEER_REFOUNDED && !replica->config.order.is_placed)
         return service_fail(error, WALRUS_E_INVALID, EINVAL,
                             "cannot recover: %s has recovered this cluster already; start this node with an empty "
-                            "data directory and --join %s, or first stop that node",
+                            "data directory and --join %s, or first stop all other nodes",
                             address, address);
     /* A seed can be an empty node, or this node under another name. */
     if (code != WALRUS_OK || group_id != replica->group_id || report.id == replica->config.node_id)
         return WALRUS_OK;
     witness->can_vote = !report.in_doubt;
     take_roster(inquiry, &roster);
-    return check_report(replica, address, &report, error);
+    return check_report(inquiry, address, &report, error);
 }
 
 /* A working group has no leader during an election, and the lead can pass between two answers. */
@@ -113,6 +114,7 @@ static void begin(struct inquiry *inquiry, struct replica *replica)
 {
     *inquiry = (struct inquiry){.replica = replica};
     pthread_mutex_lock(&replica->mutex);
+    inquiry->generation_number = replica->identity.generation.number;
     take_roster(inquiry, &replica->identity.roster);
     pthread_mutex_unlock(&replica->mutex);
     for (unsigned i = 0; i < replica->config.seed_count; i++)

@@ -1,6 +1,6 @@
 /* refound_check.h - refuses --recover while the Raft group can go on without this replica, or has a successor. */
-#ifndef WALRUS_RAFT_REFOUND_CHECK_H
-#define WALRUS_RAFT_REFOUND_CHECK_H
+#ifndef WALRUS_MONITOR_REFOUND_CHECK_H
+#define WALRUS_MONITOR_REFOUND_CHECK_H
 
 #include "service/cluster/replica/replica.h"
 
