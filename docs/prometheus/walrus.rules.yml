@@ -143,7 +143,7 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "Shard {{ $labels.shard }} lacks copies. Start the node that is down, or remove it."
+          summary: "Shard {{ $labels.shard }} lacks copies. Run walrus cluster status. If a node is down, start it or remove it."
 
       - alert: WalrusDeadLettersStuck
         expr: min without (instance) (walrus_shard_transit_seconds) > 300

@@ -45,20 +45,11 @@ static void a_malformed_answer_names_no_copy(void **state)
     assert_true(needs_third("{\"replicas\": [1, null, {\"shard\": \"1\"}], \"stored\": [[], {}], \"zone\": 1}"));
 }
 
-static void a_removed_node_can_still_be_a_voter(void **state)
-{
-    (void)state;
-    assert_false(census_has_removed_voter(&census, SHARD));
-    census.facts.shards[SHARD + 1] = (struct shard_facts){.voter_count = 4, .voters = {1, 2, 3, 7}};
-    assert_true(census_has_removed_voter(&census, SHARD + 1));
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(only_a_copy_that_can_vote_counts_for_a_majority),
         cmocka_unit_test(a_malformed_answer_names_no_copy),
-        cmocka_unit_test(a_removed_node_can_still_be_a_voter),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -114,6 +114,14 @@ static bool is_up(const json_t *status, long long id)
     return false;
 }
 
+/* A leaving voter still counts for the majority, so its trouble is the shard's. */
+static const char *trouble_of_leaving(const json_t *status, const json_t *copy)
+{
+    if (!is_up(status, number_of(copy, "id")) || flag_of(copy, "wanted") || !flag_of(copy, "voter"))
+        return NULL;
+    return node_answers(copy) ? trouble_of(copy) : "no vote";
+}
+
 /* The state of a copy that is not simply in place, or NULL. */
 static const char *state_of(const json_t *status, const json_t *copy)
 {
@@ -133,9 +141,12 @@ static const char *state_of(const json_t *status, const json_t *copy)
 static void print_copy(const json_t *status, const json_t *copy)
 {
     const char *state = state_of(status, copy);
+    const char *trouble = trouble_of_leaving(status, copy);
     long long total = number_of(copy, "catch_up_total_bytes");
     out_printf(&std_out, "%lld", number_of(copy, "id"));
-    if (state != NULL && total > 0)
+    if (trouble != NULL)
+        out_printf(&std_out, " (%s, %s)", state, trouble);
+    else if (state != NULL && total > 0)
         out_printf(&std_out, " (%s %lld%%)", state, number_of(copy, "catch_up_bytes") * 100 / total);
     else if (state != NULL)
         out_printf(&std_out, " (%s)", state);
@@ -204,6 +215,20 @@ static void advise_on_silent_nodes(const json_t *status)
     buffer_free(&ids);
 }
 
+/* A node that has lost its files has no copy, but can still be a voter. */
+static bool is_in_a_shard(const json_t *status, long long node)
+{
+    const json_t *shards = json_object_get(status, "shards");
+    for (size_t i = 0; i < json_array_size(shards); i++) {
+        const json_t *copies = json_object_get(json_array_get(shards, i), "nodes");
+        for (size_t k = 0; k < json_array_size(copies); k++) {
+            if (number_of(json_array_get(copies, k), "id") == node)
+                return true;
+        }
+    }
+    return false;
+}
+
 static void advise_on_duties(const json_t *status)
 {
     const json_t *nodes = json_object_get(status, "nodes");
@@ -212,7 +237,8 @@ static void advise_on_duties(const json_t *status)
         const json_t *node = json_array_get(nodes, i);
         long long id = number_of(node, "id");
         serving += has_text(node, "duty", "serving");
-        if (node_answers(node) && has_text(node, "duty", "draining") && number_of(node, "shards") == 0)
+        if (node_answers(node) && has_text(node, "duty", "draining") && number_of(node, "shards") == 0 &&
+            !is_in_a_shard(status, id))
             out_printf(&std_out, "\nNode %lld is empty. Remove it, or run 'walrus cluster drain --cancel %lld'.\n", id,
                        id);
     }

@@ -4,6 +4,7 @@
 
 #include "service/base/clock.h"
 #include "service/report/prometheus.h"
+#include "service/cluster/placement/placement.h"
 #include "service/cluster/shards/letters.h"
 #include "service/cluster/shards/node_state.h"
 #include "service/cluster/replica/replica_files.h"
@@ -46,6 +47,7 @@ struct shard_state {
     bool in_doubt;
     bool sees_difference;
     enum node_health health;
+    unsigned voter_count; /* 0 without a replica that votes */
     uint64_t values[FIGURE_COUNT];
 };
 
@@ -67,17 +69,17 @@ static uint64_t lag_of(const struct replica_view *view, bool only_voters)
     return view->commit_index > slowest ? view->commit_index - slowest : 0;
 }
 
-static uint64_t count_voting(struct replica *replica, const struct replica_view *view)
+static void count_voters(struct replica *replica, const struct replica_view *view, struct shard_state *state)
 {
-    uint64_t count = 0;
+    state->values[FIGURE_COPIES] = 0;
     pthread_mutex_lock(&replica->mutex);
     for (const struct member *member = view->members; member < view->members + view->member_count; member++) {
         const struct report *report = replica_report_locked(replica, member->id);
         bool votes = member->id == view->id ? !view->in_doubt : report->answers && !report->in_doubt;
-        count += member->is_voter && votes;
+        state->voter_count += member->is_voter;
+        state->values[FIGURE_COPIES] += member->is_voter && votes;
     }
     pthread_mutex_unlock(&replica->mutex);
-    return count;
 }
 
 static void read_replica(struct replica *replica, struct shard_state *state)
@@ -98,7 +100,7 @@ static void read_replica(struct replica *replica, struct shard_state *state)
     state->values[FIGURE_DAMAGES] = view.damages;
     state->values[FIGURE_REPAIRS] = view.repairs;
     if (state->is_voter)
-        state->values[FIGURE_COPIES] = count_voting(replica, &view);
+        count_voters(replica, &view, state);
 }
 
 static bool was_member(const struct cluster_node *node, uint64_t id, uint64_t group_id)
@@ -115,7 +117,7 @@ static void read_shard(struct cluster_node *node, uint64_t id, const struct neig
     struct peer_visit visit;
     pthread_mutex_lock(&node->mutex);
     const struct layout_shard place = node->layout.shards[id];
-    uint64_t copies = node->layout.copies;
+    unsigned copies = node->layout.copies;
     pthread_mutex_unlock(&node->mutex);
     for (unsigned i = 0; !place.awaits_restore && i < place.wanted_count; i++) {
         int index = neighbors_find(neighbors, place.wanted[i]);
@@ -127,7 +129,8 @@ static void read_shard(struct cluster_node *node, uint64_t id, const struct neig
     bool runs = replica != NULL && replica_is_running(replica);
     peer_port_return(node->port, &visit);
     state->is_stopped = !runs && layout_wants(&place, node->config.node_id) && was_member(node, id, place.group_id);
-    state->values[FIGURE_MISSING] = copies > state->values[FIGURE_COPIES] ? copies - state->values[FIGURE_COPIES] : 0;
+    state->values[FIGURE_MISSING] =
+        placement_count_missing(copies, state->voter_count, (unsigned)state->values[FIGURE_COPIES]);
 }
 
 static void gather(struct cluster_node *node, struct node_report *report)

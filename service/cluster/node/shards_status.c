@@ -112,7 +112,7 @@ static const char *judge(const struct census *census, const struct layout *layou
         return "starting";
     if (facts->leader == 0)
         return "unavailable";
-    if (sound < layout->copies || census_has_removed_voter(census, id))
+    if (placement_count_missing(layout->copies, facts->voter_count, sound) > 0)
         return "degraded";
     return placement_is_settled(place, facts) ? "ok" : "moving";
 }

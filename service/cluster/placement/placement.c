@@ -42,6 +42,12 @@ bool placement_is_settled(const struct layout_shard *shard, const struct shard_f
     return is_settled;
 }
 
+unsigned placement_count_missing(unsigned copies, unsigned voters, unsigned sound)
+{
+    unsigned due = voters > copies ? voters : copies;
+    return due > sound ? due - sound : 0;
+}
+
 bool placement_uses_node(const struct layout *layout, const struct facts *facts, uint64_t node)
 {
     for (unsigned id = 1; id <= layout->shard_count; id++) {

@@ -41,6 +41,12 @@ bool placement_step(struct layout *layout, const struct facts *facts);
 /* Whether the shard has a leader, and exactly the wanted nodes as its members. */
 bool placement_is_settled(const struct layout_shard *shard, const struct shard_facts *facts);
 
+/*
+ * How many copies a shard lacks, if `sound` of its `voters` work. A lost voter raises the majority even if it is
+ * leaving or was removed from the cluster, so it counts although the shard may have `copies` others.
+ */
+unsigned placement_count_missing(unsigned copies, unsigned voters, unsigned sound);
+
 /* Whether a shard is wanted on the node, or has it as a voter. */
 bool placement_uses_node(const struct layout *layout, const struct facts *facts, uint64_t node);
 

@@ -204,13 +204,3 @@ void census_free(struct census *census)
         node_report_free(&census->reports[i]);
     free(census);
 }
-
-bool census_has_removed_voter(const struct census *census, uint64_t shard)
-{
-    const struct shard_facts *facts = &census->facts.shards[shard];
-    for (unsigned i = 0; i < facts->voter_count; i++) {
-        if (roster_find(&census->roster, facts->voters[i]) == NULL)
-            return true;
-    }
-    return false;
-}

@@ -26,7 +26,4 @@ bool census_has_answer(const struct census *census, uint64_t node);
 /* Whether the shard's Raft group would have no majority without the node. */
 bool census_needs_node(const struct census *census, uint64_t shard, uint64_t group_id, uint64_t node);
 
-/* Whether a node that has left the cluster is still a voter of the shard, and so raises its majority. */
-bool census_has_removed_voter(const struct census *census, uint64_t shard);
-
 #endif

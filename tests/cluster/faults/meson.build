@@ -69,6 +69,7 @@ test('cluster shards faults', python, args: [files('shard_campaign.py'), '--loop
   env: python_environment, depends: node_programs, suite: 'long', timeout: 400)
 foreach each : [
   ['shard_moves.py', 'conversion', 'Conversion', 'cluster'],
+  ['shard_moves.py', 'leaving voter', 'LeavingVoter', 'cluster'],
   ['shard_moves.py', 'placement', 'Placement', 'long'],
   ['shard_moves.py', 'crashes in the conversion', 'CrashInConversion', 'campaign'],
   ['shard_moves.py', 'crashes in a move', 'CrashInMove', 'campaign'],

@@ -4,6 +4,7 @@ import contextlib
 import fcntl
 import os
 import re
+import shutil
 import signal
 import subprocess
 import threading
@@ -198,6 +199,46 @@ class CrashInMove(unittest.TestCase):
                 for victim in self.VICTIMS if IS_THOROUGH else [self.VICTIMS[-1 - turn % len(self.VICTIMS)]]:
                     self.move(cluster, step, victim)
             print(load.judge())
+
+
+class LeavingVoter(unittest.TestCase):
+    def test_a_shard_is_degraded_while_it_counts_a_voter_that_has_lost_its_copy(self):
+        """Nodes 1 and 2 leave. Node 4 is chosen first and copies too slowly to finish. Node 5 votes already."""
+        def shows(health, sound, missing):
+            def is_shown(status):
+                shard = shard_in(status, 1)
+                return (holders(status, 1), shard["health"], shard["sound_copies"]) == ({1, 2, 3, 5}, health, sound)
+
+            await_status(stays, is_shown, f"the shard is {health} with {sound} copies")
+            wait_until(lambda: f'walrus_shard_missing_copies{{shard="1"}} {missing}\n' in stays.http("/metrics")[1],
+                       f"the metrics count {missing} missing copies")
+
+        with Cluster(*FLAGS, "--raft-log-bytes", "128K") as cluster:
+            emptied, other, stays = cluster.prepare_peers(1, 2, 3)
+            stays.serve_metrics()
+            bulk = fill(cluster.found()[0], "bulk", 4 << 20)
+            convert(cluster, 1)
+            slow, _ = cluster.add(4, 5)
+            slow.stop()
+            slow.start("--move-rate", "1K")
+            await_balanced(cluster)
+            for node in (emptied, other):
+                insist(stays, "cluster", "drain", node.id, "--no-wait")
+            shows("moving", 4, missing=0)
+            emptied.kill()
+            shutil.rmtree(emptied.data)
+            emptied.start()
+            cluster.await_voters()
+            shows("degraded", 3, missing=1)
+            wait_until(lambda: "1 (leaving, no vote), 2 (leaving), 3, 4 (" in stays.walrus("cluster", "status"),
+                       "the table names the lost copy")
+            self.assertNotIn("Node 1 is empty", stays.walrus("cluster", "status"))
+            slow.stop()
+            slow.start()
+            status = await_balanced(cluster)
+            self.assertEqual((holders(status, 1), shard_in(status, 1)["health"]), ({3, 4, 5}, "ok"))
+            wait_until(lambda: "Node 1 is empty" in stays.walrus("cluster", "status"), "the status advises a removal")
+            self.assertTrue(read_when_possible(emptied.mount / "bulk") == bulk)
 
 
 class Placement(unittest.TestCase):
