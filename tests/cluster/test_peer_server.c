@@ -11,6 +11,7 @@
 #include "service/cluster/raft/peer_server.h"
 #include "service/cluster/replica/peer.h"
 
+#define FORMER_GROUP 6
 #define OLD_GROUP 7
 #define NEW_GROUP 8
 
@@ -72,11 +73,38 @@ static void the_old_group_makes_no_other_call(void **state)
     assert_int_equal(call(OLD_GROUP, CALL_SUSPECT), PEER_REPLACED);
 }
 
+/* Returns the errno with which the replica refuses a greeting that lacks its last bytes. */
+static int greet(uint64_t group_id, size_t missing_bytes)
+{
+    struct greeting greeting = {.purpose = PURPOSE_CALLS, .group_id = group_id, .from_id = 2, .address = "127.0.0.1:1"};
+    struct walrus_error error;
+    struct buffer bytes = {0};
+    greeting_encode(&greeting, &bytes);
+    bytes.length -= missing_bytes;
+    assert_int_equal(greeting_decode(&bytes, &greeting, &error), WALRUS_OK);
+    buffer_free(&bytes);
+    assert_int_equal(peer_server_check(&replica, &greeting, &error), WALRUS_E_PERMISSION);
+    return error.system_errno;
+}
+
+/* The greeting of version 0.2.2 ends before the generation. */
+static void an_older_node_of_another_group_gets_eperm(void **state)
+{
+    (void)state;
+    replica.group_id = NEW_GROUP;
+    replica.identity.former_id = FORMER_GROUP;
+    assert_int_equal(greet(OLD_GROUP, 0), PEER_REPLACED);
+    assert_int_equal(greet(FORMER_GROUP, 0), PEER_REFOUNDED);
+    assert_int_equal(greet(OLD_GROUP, sizeof(uint64_t)), EPERM);
+    assert_int_equal(greet(FORMER_GROUP, sizeof(uint64_t)), EPERM);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_old_group_gets_no_status_of_the_new_one),
         cmocka_unit_test(the_old_group_makes_no_other_call),
+        cmocka_unit_test(an_older_node_of_another_group_gets_eperm),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -366,6 +366,20 @@ class Flag(Case):
             wait_until(lambda: "shard 2: node 3 is the leader" in new.messages_of_this_run(), "the shard runs")
             self.assertIn("the cluster still has a", mistaken.refusal("--recover", shard_in(status, 2)["group"]))
 
+    def test_a_shard_is_recovered_beside_one_survivor_without_a_warning_about_it(self):
+        with Cluster(*FLAGS) as cluster:
+            first, second, third = cluster.found(3)
+            self.fill(cluster, shards=1)
+            group = shard_in(first.status(), 1)["group"]
+            lose(cluster, third)
+            first.stop()
+            await_status(second, lambda status: shard_in(status, 1)["leader"] is None, "the shard has no leader")
+            first.start("--recover", group)
+            await_status(first, lambda status: shard_in(status, 1)["group"] != group and holders(status, 1) == {1, 2},
+                         "both survivors have the recovered shard")
+            await_entries(cluster.nodes, self.topics)
+            self.assertNotIn("ignoring the peer", first.messages_of_this_run())
+
     def test_the_flag_on_one_node_stops_no_majority(self):
         with Cluster(*FLAGS) as cluster:
             *majority, mistaken = cluster.found(3)
