@@ -322,7 +322,7 @@ def run_rounds(arguments):
     with concurrent.futures.ThreadPoolExecutor(arguments.jobs) as pool:
         failed, begun = zip(*pool.map(run_round, range(-(-arguments.faults // arguments.round))))
     print_counts(collections.Counter(itertools.chain(*begun)))
-    print(f"{arguments.faults} faults in {len(failed)} rounds, of which {sum(failed)} had a finding")
+    print(f"{sum(map(len, begun))} faults in {len(failed)} rounds, of which {sum(failed)} had a finding")
     return 1 if any(failed) else 0
 
 

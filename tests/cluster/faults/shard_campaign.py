@@ -300,8 +300,9 @@ def main():
     else:
         with concurrent.futures.ProcessPoolExecutor(arguments.jobs) as pool:
             failed, done = zip(*pool.map(try_round, *zip(*rounds)))
-    print_counts(sum(done, collections.Counter()))
-    print(f"{arguments.faults} faults in {len(rounds)} rounds, of which {sum(failed)} had a finding")
+    print_counts(counts := sum(done, collections.Counter()))
+    begun = sum(counts[fault.__name__] for fault in FAULTS)
+    print(f"{begun} faults in {len(rounds)} rounds, of which {sum(failed)} had a finding")
     return 1 if any(failed) else 0
 
 
