@@ -66,7 +66,7 @@ test('cluster faults', python, args: [files('campaign.py'), '--faults=12'],
 
 # Clusters with shards. The slow ones run before a release: meson test -C build-release --suite campaign.
 test('cluster shards faults', python, args: [files('shard_campaign.py'), '--loopback', '--nodes=4', '--shards=3', '--faults=4'],
-  env: python_environment, depends: node_programs, suite: 'long', timeout: 400)
+  env: python_environment, depends: node_programs, suite: ['long', 'shards'], timeout: 400)
 foreach each : [
   ['shard_moves.py', 'conversion', 'Conversion', 'cluster'],
   ['shard_moves.py', 'leaving voter', 'LeavingVoter', 'cluster'],
@@ -83,6 +83,6 @@ foreach each : [
   ['shard_outages.py', 'space', 'Space', 'campaign'],
   ['shard_outages.py', 'upgrade', 'Upgrade', 'campaign'],
 ]
-  test('cluster shards ' + each[1], python, args: [files(each[0]), each[2]], depends: node_programs, suite: each[3],
+  test('cluster shards ' + each[1], python, args: [files(each[0]), each[2]], depends: node_programs, suite: [each[3], 'shards'],
     env: python_environment + {'WALRUS_TEST_BUILD': meson.project_build_root()}, timeout: each[3] == 'campaign' ? 1800 : 400)
 endforeach

@@ -16,7 +16,7 @@ endforeach
 foreach name, suite : {'Dead': 'fs', 'Behind': 'fs', 'Refused': 'fs', 'Stopped': 'long', 'Unreachable': 'long',
                        'Distant': 'long', 'Shards': 'long'}
   test('remote outage ' + name.to_lower(), python, args: [files('test_outage.py'), name], env: client_environment,
-    depends: [walrusfs, walrus_tool] + node_libraries, suite: suite, timeout: 300)
+    depends: [walrusfs, walrus_tool] + node_libraries, suite: [suite, 'outage'], timeout: 300)
 endforeach
 
 test('remote conformance', executable('test_conformance', 'test_conformance.c', link_with: conformance,
