@@ -1,5 +1,6 @@
 /* cli_log.c - the calls of cli.h that find a log, open it and open its topics. */
 #include <errno.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -149,6 +150,16 @@ bool cli_is_in_mount(const char *dir, char log_dir[PATH_MAX])
     return is_inside;
 }
 
+/* A command may read its options several times. */
+static void note_ignored_credential(const struct cli *cli, const char *data_dir)
+{
+    static atomic_flag has_noted = ATOMIC_FLAG_INIT;
+
+    if (!client_is_url(data_dir) && mistaken_url_is_likely(data_dir, remote_log_suspicion()) &&
+        !atomic_flag_test_and_set(&has_noted))
+        cli_note(cli, MISTAKEN_URL_WARNING, data_dir);
+}
+
 static int read_options(const struct cli *cli, struct walrus_options *options)
 {
     char mounted[PATH_MAX];
@@ -158,6 +169,7 @@ static int read_options(const struct cli *cli, struct walrus_options *options)
         return cli_fail(cli, &error, "correct or unset that environment variable");
     if (cli_read_options(cli, options, &error) != WALRUS_OK)
         return cli_fail_path(cli, &error);
+    note_ignored_credential(cli, options->data_dir);
     if (location.root[0] != '\0' || client_is_url(options->data_dir) || !cli_is_in_mount(options->data_dir, mounted))
         return CLI_OK;
     cli_error(cli, 0, "'%s' is inside a walrus mount, so it cannot be a data directory", options->data_dir);
@@ -308,8 +320,6 @@ static int open_log(const struct cli *cli, bool create, pid_t *holder, struct se
     bool is_new = create && !log_has_file(&options, "catalog");
     bool is_second = is_new && log_is_new_beside_another(&options);
     if (cli_connect(&options, false, log, &error) == WALRUS_OK) {
-        if (!client_is_url(options.data_dir) && mistaken_url_was_created(options.data_dir, remote_log_suspicion()))
-            cli_note(cli, MISTAKEN_URL_WARNING, options.data_dir);
         if (!options.quiet && !service_is_remote(*log))
             note_opened(cli, &options, *log, is_new, is_second);
         return CLI_OK;

@@ -23,6 +23,19 @@ static bool is_ip_or_localhost(const char *text, size_t length)
            inet_pton(AF_INET6, host, &number) == 1;
 }
 
+/* Leaves out the colon of "localhost:", whose port a space has cut off. */
+static size_t host_length(const char *text)
+{
+    size_t length = strlen(text);
+    return length > 1 && text[length - 1] == ':' && text[length - 2] != ':' ? length - 1 : length;
+}
+
+/* As :8080, which many servers take for a port of this machine. */
+static bool is_bare_port(const char *text)
+{
+    return text[0] == ':' && strlen(text + 1) > 2 && strspn(text + 1, "0123456789") == strlen(text + 1);
+}
+
 /* As logs.example.com: two dots, and only letters between the last one and the port. */
 static bool has_domain(const char *address)
 {
@@ -47,8 +60,10 @@ static bool is_address(const char *list, enum url_suspicion suspicion)
     char second[ADDRESS_MAX];
     (void)address_list_next(&list, first);
     first[strcspn(first, "/")] = '\0';
-    if (is_ip_or_localhost(first, strlen(first)))
+    if (is_ip_or_localhost(first, host_length(first)))
         return suspicion >= SUSPECT_LOG;
+    if (is_bare_port(first))
+        return true;
     if (address_check(first, NULL) != WALRUS_OK)
         return false;
     const char *colon = strrchr(first, ':');
@@ -64,7 +79,7 @@ static bool is_address(const char *list, enum url_suspicion suspicion)
 /* The addresses in a text that is meant for a server, or NULL. */
 static const char *find_addresses(const char *path, enum url_suspicion suspicion)
 {
-    const char *text = path + strspn(path, " \"'");
+    const char *text = path + strspn(path, " \"'<");
     const char *colon = text + strcspn(text, ":/");
     const char *rest = *colon == ':' ? colon + 1 + strspn(colon + 1, "/") : colon;
     bool names_walrus = strncasecmp(text, "walrus:", strlen("walrus:")) == 0;
@@ -72,6 +87,9 @@ static const char *find_addresses(const char *path, enum url_suspicion suspicion
         return rest;
     if (strncmp(text, "//", 2) == 0)
         text += 2;
+    size_t user_length = strcspn(text, "@:/");
+    if (text[user_length] == '@')
+        text += user_length + 1;
     return is_address(text, suspicion) ? text : NULL;
 }
 
@@ -81,6 +99,23 @@ static bool first_part_exists(const char *path)
     size_t slashes = strspn(path, "/");
     (void)snprintf(part, sizeof part, "%.*s", (int)(slashes + strcspn(path + slashes, "/")), path);
     return access(part, F_OK) == 0;
+}
+
+/* What belongs after walrus:// for these addresses. */
+static void suggest(const char *addresses, char *form, size_t size)
+{
+    char typed[80];
+    (void)snprintf(typed, sizeof typed, "%.*s", (int)strcspn(addresses, "/\"'>\r\n"), addresses);
+    char *cut = strstr(typed, ": ");
+    if (cut != NULL)
+        *cut = '\0';
+    typed[host_length(typed)] = '\0';
+    bool has_colon = strchr(typed, ':') != NULL;
+    bool is_host = !has_colon || is_ip_or_localhost(typed, strlen(typed));
+    if (is_host && has_colon && typed[0] != '[')
+        (void)snprintf(form, size, "[%s]:PORT", typed);
+    else
+        (void)snprintf(form, size, "%s%s%s", is_bare_port(typed) ? "localhost" : "", typed, is_host ? ":PORT" : "");
 }
 
 enum walrus_code mistaken_url_check(const char *path, enum url_suspicion suspicion, struct walrus_error *error)
@@ -94,15 +129,15 @@ enum walrus_code mistaken_url_check(const char *path, enum url_suspicion suspici
                             "a credential is for a server, but '%.60s' would be a new directory; write "
                             "walrus://HOST:PORT for a server, or ./%.60s for a directory",
                             path, path);
-    char shown[80];
-    (void)snprintf(shown, sizeof shown, "%.*s", (int)strcspn(addresses, "/\"'\r\n"), addresses);
-    bool lacks_port = strchr(shown, ':') == NULL || is_ip_or_localhost(shown, strlen(shown));
+    char form[100];
+    suggest(addresses, form, sizeof form);
     return service_fail(error, WALRUS_E_INVALID, EINVAL,
-                        "'%.60s' looks like an address; write walrus://%s%s for a server, or ./%.60s for a directory",
-                        path, shown, lacks_port ? ":PORT" : "", path);
+                        "'%.60s' looks like an address; write walrus://%s for a server, or ./%.60s for a directory",
+                        path, form, path);
 }
 
-bool mistaken_url_was_created(const char *path, enum url_suspicion suspicion)
+bool mistaken_url_is_likely(const char *path, enum url_suspicion suspicion)
 {
-    return suspicion >= SUSPECT_SET_CREDENTIAL && find_addresses(path, SUSPECT_LOG) != NULL;
+    return suspicion == SUSPECT_TYPED_CREDENTIAL ||
+           (suspicion == SUSPECT_SET_CREDENTIAL && find_addresses(path, SUSPECT_LOG) != NULL);
 }

@@ -17,8 +17,8 @@ enum url_suspicion {
 /* WALRUS_E_INVALID if `path` reads like an address and its first part does not exist. The message has both forms. */
 enum walrus_code mistaken_url_check(const char *path, enum url_suspicion suspicion, struct walrus_error *error);
 
-/* True for a directory that such a mistake has probably created. It keeps working, with this warning. */
-bool mistaken_url_was_created(const char *path, enum url_suspicion suspicion);
-#define MISTAKEN_URL_WARNING "ignoring the credential: '%s' is a local directory; for a server, put walrus:// before it"
+/* Whether a server was probably meant, although `path` has passed that check. It keeps working, with this warning. */
+bool mistaken_url_is_likely(const char *path, enum url_suspicion suspicion);
+#define MISTAKEN_URL_WARNING "ignoring the credential: '%s' is a local directory; a server is walrus://HOST:PORT"
 
 #endif
