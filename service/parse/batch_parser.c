@@ -142,6 +142,16 @@ static bool stage_bytes(struct batch_parser *parser, const uint8_t *bytes, size_
     return add_data(parser, bytes, length);
 }
 
+/* A program writes the form with a length, so only the text form raises a doubt. */
+static void keep_first_doubt(struct batch_parser *parser, const char *noun, const char *doubt)
+{
+    if (parser->doubt == NULL && parser->state == BATCH_IN_TEXT) {
+        parser->doubt = doubt;
+        parser->doubt_noun = noun;
+        parser->doubt_line = parser->line;
+    }
+}
+
 /* ---- metadata ---- */
 
 static bool read_time(struct batch_parser *parser, struct walrus_slice text, uint64_t *time_ns)
@@ -191,11 +201,7 @@ static bool end_field(struct batch_parser *parser)
     if (!read_field(parser, (struct walrus_slice){end - parser->field_length, parser->field_length}, &field)) {
         return false;
     }
-    if (parser->doubt == NULL && parser->state == BATCH_IN_TEXT) {
-        parser->doubt = field_doubt(&field);
-        parser->doubt_kind = field.kind;
-        parser->doubt_line = parser->line;
-    }
+    keep_first_doubt(parser, field_noun(field.kind), field_doubt(&field));
     enum walrus_code code = walrus_metadata_add(end, room, &length, &field, &error);
     if (code != WALRUS_OK) {
         return code == WALRUS_E_TOO_LARGE ? fail_for_metadata_size(parser) : fail(parser, EINVAL, "%s", error.message);
@@ -278,6 +284,7 @@ static bool find_topic(struct batch_parser *parser, const char *name, size_t *in
         budget_give_back(parser->share, size);
         return fail_for_memory(parser);
     }
+    keep_first_doubt(parser, "topic's name", field_doubt_of_topic(name));
     *index = parser->topic_count;
     parser->topics[parser->topic_count++] = copy;
     return true;

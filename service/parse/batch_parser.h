@@ -84,9 +84,9 @@ struct batch_parser {
     char reason[240]; /* with the number of the line */
     /* after BATCH_ABORT */
     size_t aborted_count;
-    /* the first key or header in the text form for which field_doubt() had a phrase; a reset keeps it */
+    /* the first key, header or topic in the text form for which field_doubt.h had a phrase; a reset keeps it */
     const char *doubt;
-    enum walrus_field_kind doubt_kind;
+    const char *doubt_noun;
     uint64_t doubt_line;
 
     /* private, except to a restart, which saves and sets state, line, head and bytes_left, and reads the next two */

@@ -37,3 +37,9 @@ const char *field_doubt(const struct walrus_field *field)
     const char *doubt = doubt_of(field->name);
     return doubt != NULL ? doubt : doubt_of(field->value);
 }
+
+const char *field_doubt_of_topic(const char *name)
+{
+    return strncmp(name, "# ", 2) == 0 ? "a comment sign before it"
+                                       : doubt_of((struct walrus_slice){name, strlen(name)});
+}

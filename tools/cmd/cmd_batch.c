@@ -181,7 +181,7 @@ static int commit(struct batch *batch)
         return CLI_OK;
     if (batch->parser.doubt != NULL && !batch->has_noted_doubt && log_wants_notes())
         cli_note(batch->cli, "line %" PRIu64 ": " FIELD_DOUBT_FORMAT, batch->parser.doubt_line,
-                 field_noun(batch->parser.doubt_kind), batch->parser.doubt);
+                 batch->parser.doubt_noun, batch->parser.doubt);
     batch->has_noted_doubt = batch->parser.doubt != NULL;
     do {
         status = try_to_commit(batch);

@@ -122,6 +122,28 @@ class Addresses(Tool):
         self.assertIn(b"address", self.tool("backup", "127.0.0.1:8080", code=64).stderr)
         self.assertEqual(set(self.work.iterdir()), before)
 
+    def test_the_refusal_shows_a_form_that_works(self):
+        before = set(self.work.iterdir())
+        for typed, form in ((":8080", "localhost:8080"), ("app@localhost:7000", "localhost:7000"),
+                            ("app@node1:8080", "node1:8080"), ("<walrus://node1:7000>", "node1:7000"),
+                            ("localhost: 8080", "localhost:PORT"), ("::1", "[::1]:PORT"), ("[::1]", "[::1]:PORT")):
+            said = self.tool("-D", typed, "produce", "t", code=64).stderr.decode()
+            self.assertIn(f"write walrus://{form} for a server", said)
+        self.assertEqual(set(self.work.iterdir()), before)
+
+    def test_a_typed_credential_is_not_ignored_in_silence(self):
+        (self.work / "data").mkdir(exist_ok=True)
+        self.assertIn(b"ignoring the credential", self.tool("--credential=app", "produce", "t").stderr)
+        self.assertIn(b"ignoring the credential", self.tool("--credential=app", "cat", "t").stderr)
+        self.assertEqual(self.tool("produce", "t", WALRUS_CREDENTIAL="app").stderr, b"")
+        said = self.tool("--credential=app", "mount", "-o", "config=none", "mnt").stderr
+        self.tool("umount", "mnt")
+        self.assertEqual(said.count(b"ignoring the credential"), 1)
+        mount = ["./walrusfs", "-o", "config=none,credential=app", "data", "mnt"]
+        said = subprocess.run(mount, cwd=self.work, check=True, capture_output=True).stderr
+        self.tool("umount", "mnt")
+        self.assertIn(b"ignoring the credential", said)
+
     def test_a_credential_is_for_a_server(self):
         self.tool("-D", "node1", "--credential=app", "produce", "t", code=64)
         self.tool("-D", "node1:7000", "produce", "t", code=64, WALRUS_CREDENTIAL="app")
@@ -143,6 +165,8 @@ class Addresses(Tool):
 
     def test_a_local_path_keeps_working(self):
         for path in "./localhost:8080", "localhost:8080", "localhost:8080/inner", "log-12:30", "run:12345", "data":
+            self.tool("-D", path, "produce", "t", given=b"a\n")
+        for path in "orders@2", "orders@12:30", ":a", "run: 12345":
             self.tool("-D", path, "produce", "t", given=b"a\n")
         for path in "backup-2026-01-31:1200", "orders.bak:2026", "127.0.0.1":
             self.tool("backup", path)
@@ -206,6 +230,13 @@ class Files(Tool):
         said = self.tool("batch", given=b't\t0\n' + b'@key\t"ann"\nb\t1\nCOMMIT\n' * 2).stderr
         self.assertRegex(said, b"^walrus batch: line 2: a key has quotes[^\n]*\n$")
         self.assertEqual(self.keys("b"), b'"ann"=1;' * 2)
+
+    def test_a_doubtful_topic_of_a_batch_stays_and_is_named_once(self):
+        for name, cause in (("t ", "spaces"), (" t", "spaces"), ('"t"', "quotes"), ("# topic", "a comment sign")):
+            said = self.tool("batch", given=f"t\t0\n{name}\t1\nCOMMIT\n{name}\t2\n".encode()).stderr.decode()
+            self.assertRegex(said, f"^walrus batch: line 2: a topic's name has {cause}[^\n]*\n(?!.*name has)")
+            self.assertEqual(self.tool("cat", name).stdout, b"1\n2\n")
+        self.assertEqual(self.tool("batch", given=b'#general\t1\na b\t2\n"t" =1\n3\n').stderr, b"")
 
     def test_a_batch_of_joined_windows_files(self):
         saved = BOM + b"@key\tann\r\nt\t1\r\n"
