@@ -218,6 +218,8 @@ static int feed(struct batch *batch, const void *data, size_t length)
             break;
         case BATCH_ABORT:
             cli_note(batch->cli, "ABORT: %zu entries discarded", batch->parser.aborted_count);
+            if (!batch->has_noted_doubt)
+                batch->parser.doubt = NULL;
             break;
         case BATCH_FAILED:
             status = reject(batch, batch->parser.reason, batch->parser.failed_errno);

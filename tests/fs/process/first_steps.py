@@ -238,6 +238,10 @@ class Files(Tool):
             self.assertEqual(self.tool("cat", name).stdout, b"1\n2\n")
         self.assertEqual(self.tool("batch", given=b'#general\t1\na b\t2\n"t" =1\n3\n').stderr, b"")
 
+    def test_an_aborted_line_does_not_use_up_the_note(self):
+        said = self.tool("batch", given=b'"t"\t1\nABORT\nt \t2\n').stderr
+        self.assertEqual(re.findall(rb"line (\d): a topic's name has (\w+)", said), [(b"3", b"spaces")])
+
     def test_a_batch_of_joined_windows_files(self):
         saved = BOM + b"@key\tann\r\nt\t1\r\n"
         done = self.tool("batch", given=saved * 2 + BOM + b"t\t2\n  @key\tcy\nt\t3\n@key =2\nb\r\nt\t4\nCOMMIT\r\n")
