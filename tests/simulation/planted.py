@@ -32,6 +32,8 @@ BUGS = {
     "room-ignores-majority": ("replica/space.c", "full-disks", "    if (report->level < LEVEL_DIGESTS)\n",
                               "    if (true)\n"),
     "outvoted-node-keeps-blocks": ("replica/fetch.c", "difference", ".keeps_nothing = order->keeps_nothing,", ""),
+    "outvoted-node-keeps-image": ("replica/heal.c", "difference", "if (order_for(healer).keeps_nothing) {",
+                                  "if (false) {"),
     "snapshot-before-image": ("raft/raft_hooks.c", "faults",
                               "own->request == NULL || node->replica->stored_index < own->snapshot.index",
                               "own->request == NULL"),

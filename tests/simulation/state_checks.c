@@ -177,7 +177,8 @@ REPLACE(enum walrus_code, machine_save, struct machine *machine, uint64_t index,
 void check_image_to_load(const struct machine *machine, const struct image *image)
 {
     const struct sim_replica *own = find_own(machine);
-    SIM_CHECK(own == NULL || replica_is_running(own->replica) || !own->replica->identity.keeps_nothing,
+    /* Once Raft has started, images come from peers. One may still arrive while the replica stops. */
+    SIM_CHECK(own == NULL || own->replica->state.phase != PHASE_OPENING || !own->replica->identity.keeps_nothing,
               "a node that was outvoted starts from its own image");
     SIM_CHECK(own == NULL || image->index >= own->lost_index,
               "an image at index %" PRIu64 " is loaded, though entry %" PRIu64 " has failed and does not come again",
