@@ -24,6 +24,7 @@ static struct raft_uv_transport transport;
 static struct raft_io files; /* libraft's own functions */
 static raft_io_recv_cb guarded_receive;
 static raft_io_tick_cb guarded_tick;
+static struct raft_io_send *held_request;
 static const struct raft_heap *usual_heap;
 static uint8_t batch[ENTRIES_MAX * ENTRY_BYTES_MAX];
 
@@ -79,14 +80,39 @@ static int start_io(struct raft_io *io, unsigned tick_ms, raft_io_tick_cb tick, 
     return files.start(io, 1, ignore_tick, receive);
 }
 
+/* A follower drops a snapshot whose content does not match its message. */
+static void note_snapshot(const struct raft_install_snapshot *install)
+{
+    assert_int_equal(install->data.len, SNAPSHOT_BYTES);
+    assert_int_equal(wire_load64(install->data.base), install->last_index);
+    assert_int_equal(wire_load64((const uint8_t *)install->data.base + 8), install->last_term);
+    (void)snprintf(script.sent_members, sizeof script.sent_members, "%s", script_members(&install->conf));
+}
+
 static int note_message(struct raft_io *io, struct raft_io_send *request, const struct raft_message *message,
                         raft_io_send_cb sent)
 {
     (void)io;
     script.sent = *message;
     script.sent_count++;
+    if (message->type == RAFT_APPEND_ENTRIES && message->server_id == 3)
+        script.probed_index = message->append_entries.prev_log_index;
+    if (message->type == RAFT_INSTALL_SNAPSHOT)
+        note_snapshot(&message->install_snapshot);
+    if (script.holds_entries && message->type == RAFT_APPEND_ENTRIES && message->append_entries.n_entries > 0) {
+        script.holds_entries = false;
+        script.held = message->append_entries;
+        held_request = request;
+        held_request->cb = sent;
+        return 0;
+    }
     sent(request, 0);
     return 0;
+}
+
+void script_release_entries(void)
+{
+    held_request->cb(held_request, 0);
 }
 
 static raft_time tell_time(struct raft_io *io)

@@ -18,7 +18,11 @@ struct script {
     bool holds_image;         /* the node's own snapshot waits for its image */
     struct raft_message sent; /* the last one, without its pointers */
     unsigned sent_count;
-    unsigned batch_frees; /* how often the bytes of the last received entries were freed */
+    raft_index probed_index;                /* the one before the entries of the last message to node 3 */
+    char sent_members[2 * MEMBERS_MAX + 1]; /* of the last snapshot that was sent */
+    bool holds_entries;                     /* the next message with entries waits for its connection */
+    struct raft_append_entries held;        /* that message; its bytes are libraft's */
+    unsigned batch_frees;                   /* how often the bytes of the last received entries were freed */
 };
 
 extern struct script script;
@@ -43,6 +47,9 @@ void script_tick(unsigned ms);
 
 /* Passes the message through the guards, and settles. */
 void script_receive(struct raft_message message);
+
+/* The held message has been sent. */
+void script_release_entries(void);
 
 /* On some errors libraft loses one entry's memory. LeakSanitizer ignores what is allocated while this is on. */
 void script_excuse_leaks(bool excused);

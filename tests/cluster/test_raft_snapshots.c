@@ -1,5 +1,7 @@
 /* Real libraft takes, sends and installs snapshots. docs/internals/libraft.md names the defect of each test. */
 #include <fcntl.h>
+#include <glob.h>
+#include <malloc.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -7,6 +9,7 @@
 
 #include <cmocka.h>
 
+#include "service/cluster/raft/raft_hooks.h"
 #include "tests/cluster/scripted_peers.h"
 
 static void a_snapshot_is_dropped_while_the_node_takes_its_own(void **state)
@@ -62,8 +65,7 @@ static raft_index offer_snapshot(void)
     write_and_take_snapshot();
     script_tick(raft->heartbeat_timeout);
     receive_result(3, script.node.snapshot_index, 0, UINT16_MAX);
-    while (script.sent.type != RAFT_INSTALL_SNAPSHOT)
-        script_settle();
+    assert_int_equal(script.sent.type, RAFT_INSTALL_SNAPSHOT);
     return script.sent.install_snapshot.last_index;
 }
 
@@ -129,6 +131,96 @@ static void a_rotation_does_not_wait_for_a_silent_member(void **state)
     assert_true(rotates());
 }
 
+/* Node 3 has an empty log. */
+static void assert_offer(raft_index index, raft_term term, const char *members, raft_index members_index)
+{
+    const struct raft_install_snapshot *install = &script.sent.install_snapshot;
+    receive_result(3, script.probed_index, 0, UINT16_MAX);
+    assert_int_equal(script.sent.type, RAFT_INSTALL_SNAPSHOT);
+    assert_int_equal(install->last_index, index);
+    assert_int_equal(install->last_term, term);
+    assert_string_equal(script.sent_members, members);
+    assert_int_equal(install->conf_index, members_index);
+}
+
+static void harm_snapshots(int (*harm)(const char *path))
+{
+    char pattern[100];
+    glob_t found;
+    (void)snprintf(pattern, sizeof pattern, "%s/snapshot-*.meta", script.path);
+    assert_int_equal(glob(pattern, 0, NULL, &found), 0);
+    for (size_t i = 0; i < found.gl_pathc; i++)
+        assert_int_equal(harm(found.gl_pathv[i]), 0);
+    globfree(&found);
+}
+
+static int cut_short(const char *path)
+{
+    return truncate(path, 10);
+}
+
+/* The node leads, and has installed a snapshot at index 9. */
+static void lead_after_install(bool restarts)
+{
+    begin("123");
+    script_receive(script_snapshot(2, 9, "1234s", 7));
+    if (restarts)
+        script_restart();
+    lead();
+}
+
+static void an_installed_snapshot_is_sent_although_its_files_are_damaged(void **state)
+{
+    (void)state;
+    lead_after_install(false);
+    harm_snapshots(cut_short);
+    assert_offer(9, 2, "1234s", 7);
+}
+
+static void a_loaded_snapshot_is_sent_although_its_files_are_gone(void **state)
+{
+    (void)state;
+    lead_after_install(true);
+    harm_snapshots(unlink);
+    assert_offer(9, 2, "1234s", 7);
+}
+
+static void a_snapshot_that_is_being_stored_is_sent_with_its_own_term(void **state)
+{
+    (void)state;
+    lead_after_install(false);
+    script.holds_image = true;
+    script_want_snapshot();
+    script_tick(0);
+    script.replica.stored_index = raft_commit_index(raft);
+    raft_hooks_work(&script.node, 0);
+    script.holds_image = false;
+    assert_int_equal(raft->trail.snapshot.index, 9);
+    assert_offer(10, 3, "1234s", 7);
+}
+
+static void a_waiting_message_keeps_entries_that_a_snapshot_drops(void **state)
+{
+    static const uint8_t zeros[32];
+    (void)state;
+    begin("123");
+    for (raft_index last = 1; last < 61; last += 10)
+        APPEND(.term = 1, .after = last, .after_term = 1, .entries = "- - - - - - - - - -");
+    script_restart();
+    lead();
+    script.holds_entries = true;
+    receive_result(3, script.probed_index, 1, UINT16_MAX);
+    assert_int_equal(script.held.prev_log_index, 1);
+    assert_in_range(script.held.n_entries, 1, 59);
+    (void)mallopt(M_PERTURB, 0x55);
+    write_and_take_snapshot();
+    (void)mallopt(M_PERTURB, 0);
+    assert_false(has_entry(61));
+    for (unsigned i = 0; i < script.held.n_entries; i++)
+        assert_memory_equal(script.held.entries[i].buf.base, zeros, sizeof zeros);
+    script_release_entries();
+}
+
 /* After a recovery. The state machine would skip a chunk at any of these indexes. */
 static void a_leader_passes_a_state_that_is_not_stored(void **state)
 {
@@ -183,6 +275,10 @@ int main(int argc, char **argv)
         TEST(the_entries_for_a_catch_up_are_bounded),
         TEST(a_rotation_waits_for_the_end_of_a_catch_up),
         TEST(a_rotation_does_not_wait_for_a_silent_member),
+        TEST(an_installed_snapshot_is_sent_although_its_files_are_damaged),
+        TEST(a_loaded_snapshot_is_sent_although_its_files_are_gone),
+        TEST(a_snapshot_that_is_being_stored_is_sent_with_its_own_term),
+        TEST(a_waiting_message_keeps_entries_that_a_snapshot_drops),
         TEST(a_leader_passes_a_state_that_is_not_stored),
         TEST(a_crash_in_an_install_leaves_no_shorter_log),
         TEST(a_crash_in_an_install_leaves_no_longer_log),

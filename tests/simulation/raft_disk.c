@@ -44,9 +44,8 @@ struct request {
     struct request *prev, *next;
     uint64_t due_ns;
     struct buffer records;
-    struct raft_io_append *append; /* at most one of these three is set */
+    struct raft_io_append *append; /* at most one of these two is set */
     struct raft_io_snapshot_put *put;
-    struct raft_io_snapshot_get *get;
 };
 
 struct raft_disk {
@@ -341,13 +340,6 @@ static int put_snapshot(struct raft_io *io, unsigned trailing, struct raft_io_sn
     return 0;
 }
 
-static int get_snapshot(struct raft_io *io, struct raft_io_snapshot_get *asked, raft_io_snapshot_get_cb got)
-{
-    asked->cb = got;
-    submit(disk_of(io))->get = asked;
-    return 0;
-}
-
 uint64_t raft_disk_due_ns(const struct raft_disk *disk)
 {
     return disk->requests != NULL ? disk->requests->due_ns : SIM_NEVER;
@@ -371,9 +363,6 @@ bool raft_disk_work(struct raft_disk *disk, bool cancels)
         request->append->cb(request->append, status);
     if (request->put != NULL)
         request->put->cb(request->put, status);
-    /* libraft's own back end also finishes a read while it closes. */
-    if (request->get != NULL)
-        request->get->cb(request->get, copy_snapshot(&disk->contents), 0);
     buffer_free(&request->records);
     free(request);
     return true;
@@ -405,7 +394,6 @@ void raft_disk_open(struct sim_replica *own, struct raft_io *io, const char *pat
     io->append = append;
     io->truncate = truncate_log;
     io->snapshot_put = put_snapshot;
-    io->snapshot_get = get_snapshot;
 }
 
 /* ---- damage, in place of raft_check.c ---- */

@@ -148,7 +148,13 @@ static int store_snapshot(struct raft_node *node, unsigned trailing, struct raft
     RAFT_INVARIANT(node, snapshot->bufs[0].len == SNAPSHOT_BYTES);
     RAFT_INVARIANT(node, wire_load64(snapshot->bufs[0].base) == snapshot->index);
     RAFT_INVARIANT(node, wire_load64((const uint8_t *)snapshot->bufs[0].base + 8) == snapshot->term);
+    (void)stop_on_error(node, laggards_keep_snapshot(node, snapshot));
     return node->unguarded.snapshot_put(&node->io, trailing, request, snapshot, stored);
+}
+
+static int get_snapshot(struct raft_io *io, struct raft_io_snapshot_get *request, raft_io_snapshot_get_cb got)
+{
+    return laggards_get_snapshot(node_of(io), request, got);
 }
 
 /* With no trailing entries it is the leader's snapshot, whose image is stored already. */
@@ -277,8 +283,11 @@ static int send_message(struct raft_io *io, struct raft_io_send *request, const 
             result->term = raft_current_term(&node->raft);
     }
     check_message(node, message);
-    if (message->type == RAFT_INSTALL_SNAPSHOT)
+    if (message->type == RAFT_INSTALL_SNAPSHOT) {
+        /* Guard: if the snapshot is newer than libraft expects, it corrects only the index. */
+        ((struct raft_message *)message)->install_snapshot.last_term = node->newest_snapshot.term;
         laggards_add(node, message->server_id);
+    }
     if (message->server_id == TAKEOVER_SENDER) {
         sent(request, 0);
         return 0;
@@ -364,12 +373,34 @@ static int append_entries(struct raft_io *io, struct raft_io_append *request, co
     return stop_on_error(node, status);
 }
 
-static void free_loaded(struct raft_snapshot *snapshot, struct raft_entry entries[], size_t count)
+/* The entries of a segment share one allocation, their batch. It goes with the last of them. */
+static void free_loaded_bytes(const struct raft_entry entries[], size_t count, size_t i)
+{
+    if (entries[i].batch == NULL)
+        raft_free(entries[i].buf.base);
+    else if (i + 1 == count || entries[i].batch != entries[i + 1].batch)
+        raft_free(entries[i].batch);
+}
+
+/* Guard: libraft frees a batch when its last entry leaves the log, even if a message still has an earlier one. */
+static int separate_entries(struct raft_entry entries[], size_t count)
 {
     for (size_t i = 0; i < count; i++) {
-        if (i + 1 == count || entries[i].batch != entries[i + 1].batch)
-            raft_free(entries[i].batch);
+        void *own = raft_malloc(entries[i].buf.len > 0 ? entries[i].buf.len : 1);
+        if (own == NULL)
+            return RAFT_NOMEM;
+        memcpy(own, entries[i].buf.base, entries[i].buf.len);
+        free_loaded_bytes(entries, count, i);
+        entries[i].buf.base = own;
+        entries[i].batch = NULL;
     }
+    return 0;
+}
+
+static void free_loaded(struct raft_snapshot *snapshot, struct raft_entry entries[], size_t count)
+{
+    for (size_t i = 0; i < count; i++)
+        free_loaded_bytes(entries, count, i);
     if (entries != NULL)
         raft_free(entries);
     if (snapshot == NULL)
@@ -450,7 +481,11 @@ static int load(struct raft_io *io, raft_term *term, raft_id *vote, struct raft_
     }
     if (status != 0)
         return status;
-    status = load_members(node, *snapshot, *start_index, *entries, *count);
+    status = separate_entries(*entries, *count);
+    if (status == 0 && *snapshot != NULL)
+        status = laggards_keep_snapshot(node, *snapshot);
+    if (status == 0)
+        status = load_members(node, *snapshot, *start_index, *entries, *count);
     if (status == 0)
         status = guard_only_voter(node, term, vote);
     if (status != 0) {
@@ -478,6 +513,7 @@ void raft_hooks_install(struct raft_node *node)
     node->io.truncate = truncate_log;
     node->io.append = append_entries;
     node->io.snapshot_put = put_snapshot;
+    node->io.snapshot_get = get_snapshot;
     node->fsm = (struct raft_fsm){.version = 2,
                                   .data = node,
                                   .apply = on_apply,
@@ -567,4 +603,5 @@ void raft_hooks_finish(struct raft_node *node)
     if (node->catch_up.running)
         raft_receive_drop(&node->catch_up.message);
     raft_members_free(&node->members);
+    raft_members_free(&node->newest_snapshot.members);
 }

@@ -28,6 +28,13 @@ struct own_snapshot {
     unsigned trailing;
 };
 
+/* The newest snapshot that libraft has loaded or was given to store. See laggards.h. */
+struct newest_snapshot {
+    uint64_t index;
+    uint64_t term;
+    struct raft_members members;
+};
+
 /* An InstallSnapshot that is held back while the state is fetched. */
 struct catch_up {
     bool running;
@@ -104,6 +111,7 @@ struct raft_node {
     struct raft_members members;
     uint64_t frozen_for; /* the last recovery for which the loop has frozen */
     struct own_snapshot own_snapshot;
+    struct newest_snapshot newest_snapshot;
     struct catch_up catch_up;
     struct leadership leadership;
     struct peer_silence silences[MEMBERS_MAX];
