@@ -11,7 +11,7 @@
 #include <sanitizer/lsan_interface.h>
 #endif
 
-#include "service/cluster/raft/raft_files.h"
+#include "service/cluster/raft_log/raft_files.h"
 #include "service/cluster/raft/raft_hooks.h"
 
 #define ENTRIES_MAX 64

@@ -9,8 +9,8 @@
 #include <cmocka.h>
 #include <isa-l/crc.h>
 
-#include "service/cluster/raft/raft_check.h"
-#include "service/cluster/raft/raft_files.h"
+#include "service/cluster/raft_log/raft_check.h"
+#include "service/cluster/raft_log/raft_files.h"
 #include "service/cluster/machine/chunk.h"
 
 #define FILES_MAX 6

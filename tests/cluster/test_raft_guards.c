@@ -8,7 +8,7 @@
 
 #include <cmocka.h>
 
-#include "service/cluster/raft/raft_files.h"
+#include "service/cluster/raft_log/raft_files.h"
 #include "tests/cluster/scripted_peers.h"
 #include "tests/support/test_seed.h"
 

@@ -10,7 +10,7 @@
 #include "service/cluster/replica/generation.h"
 #include "service/cluster/replica/health.h"
 #include "service/cluster/replica/known_hosts.h"
-#include "service/cluster/raft/raft_files.h"
+#include "service/cluster/raft_log/raft_files.h"
 #include "service/cluster/monitor/refound_check.h"
 #include "service/cluster/replica/replica_files.h"
 #include "service/cluster/monitor/status.h"

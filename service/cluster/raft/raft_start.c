@@ -8,8 +8,8 @@
 #include "service/cluster/monitor/discover.h"
 #include "service/cluster/raft/enroll.h"
 #include "service/cluster/replica/health.h"
-#include "service/cluster/raft/raft_check.h"
-#include "service/cluster/raft/raft_files.h"
+#include "service/cluster/raft_log/raft_check.h"
+#include "service/cluster/raft_log/raft_files.h"
 #include "service/cluster/raft/raft_hooks.h"
 
 static bool recovers(const struct replica *replica)

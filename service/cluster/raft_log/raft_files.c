@@ -1,4 +1,4 @@
-#include "service/cluster/raft/raft_files.h"
+#include "service/cluster/raft_log/raft_files.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -1,6 +1,6 @@
 /* raft_segment.h - reads one of libraft's segment files, which is a format number and then batches of entries. */
-#ifndef WALRUS_RAFT_RAFT_SEGMENT_H
-#define WALRUS_RAFT_RAFT_SEGMENT_H
+#ifndef WALRUS_RAFT_LOG_RAFT_SEGMENT_H
+#define WALRUS_RAFT_LOG_RAFT_SEGMENT_H
 
 #include "service/cluster/replica/witness.h"
 

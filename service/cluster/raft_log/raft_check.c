@@ -1,4 +1,4 @@
-#include "service/cluster/raft/raft_check.h"
+#include "service/cluster/raft_log/raft_check.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -9,8 +9,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "service/cluster/raft/raft_files.h"
-#include "service/cluster/raft/raft_segment.h"
+#include "service/cluster/raft_log/raft_files.h"
+#include "service/cluster/raft_log/raft_segment.h"
 
 #define METADATA_BYTES 32U
 #define SNAPSHOT_HEAD_BYTES 32U

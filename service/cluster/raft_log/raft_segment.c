@@ -1,4 +1,4 @@
-#include "service/cluster/raft/raft_segment.h"
+#include "service/cluster/raft_log/raft_segment.h"
 
 #include <isa-l/crc.h>
 

@@ -2,8 +2,8 @@
  * raft_files.h - cleans up after crashes that libraft 0.22.1 does not recover from. Only the names of its files matter:
  * a closed segment is FIRST-LAST, and a snapshot is snapshot-TERM-INDEX-TIME. An int result is 0 or an errno.
  */
-#ifndef WALRUS_RAFT_RAFT_FILES_H
-#define WALRUS_RAFT_RAFT_FILES_H
+#ifndef WALRUS_RAFT_LOG_RAFT_FILES_H
+#define WALRUS_RAFT_LOG_RAFT_FILES_H
 
 #include <dirent.h>
 #include <stdbool.h>

@@ -8,8 +8,8 @@
  * A copy that deletes nothing also leaves files that libraft has since renamed or removed, and they are sound. Such a
  * file shows by an overlap, by terms or stamps that go back, or by a contradiction to the witness.
  */
-#ifndef WALRUS_RAFT_RAFT_CHECK_H
-#define WALRUS_RAFT_RAFT_CHECK_H
+#ifndef WALRUS_RAFT_LOG_RAFT_CHECK_H
+#define WALRUS_RAFT_LOG_RAFT_CHECK_H
 
 #include "service/cluster/replica/witness.h"
 
