@@ -137,7 +137,7 @@ BUGS = {
                                  "false && message->type"),
     "earlier-snapshot-is-answered": ("raft/raft_receive.c", "faults",
                                      " && install->term >= raft_current_term(&node->raft)", ""),
-    "only-voter-keeps-term": ("raft/raft_hooks.c", "faults", "!may_lead || !leads_standbys", "true"),
+    "only-voter-keeps-term": ("raft/raft_load.c", "faults", "!may_lead || !leads_standbys", "true"),
     "doubter-is-promoted": ("raft/leader.c", "members", "report.answers && !report.in_doubt", "report.answers"),
     "suspend-counts-as-silence": ("raft/raft_loop.c", "faults", "2 * replica_pace_ms(node->replica, TICK_MS);",
                                   "UINT64_MAX;"),

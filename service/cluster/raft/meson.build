@@ -11,6 +11,7 @@ if have_cluster
     'peer_port.c',
     'peer_server.c',
     'raft_hooks.c',
+    'raft_load.c',
     'raft_loop.c',
     'raft_members.c',
     'raft_receive.c',
