@@ -13,6 +13,7 @@
 
 #include "service/cluster/raft_log/raft_files.h"
 #include "service/cluster/raft/raft_hooks.h"
+#include "service/cluster/raft/raft_writes.h"
 
 #define ENTRIES_MAX 64
 #define ENTRY_BYTES_MAX 256
@@ -234,6 +235,7 @@ void script_settle(void)
     do {
         raft_hooks_work(&script.node, 0);
         (void)uv_run(&script.node.loop, UV_RUN_ONCE);
+        raft_writes_check(&script.node);
     } while (!replica_has_failed(&script.replica) && is_writing(&script.node));
 }
 

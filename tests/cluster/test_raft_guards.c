@@ -1,13 +1,16 @@
 /* Real libraft gets scripted messages through the guards. docs/internals/libraft.md names the defect of each test. */
 #include <fcntl.h>
 #include <setjmp.h>
+#include <signal.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/resource.h>
 #include <unistd.h>
 
 #include <cmocka.h>
 
+#include "service/cluster/raft/raft_writes.h"
 #include "service/cluster/raft_log/raft_files.h"
 #include "tests/cluster/scripted_peers.h"
 #include "tests/support/test_seed.h"
@@ -519,6 +522,68 @@ static void a_failed_write_stops_the_node(void **state)
     assert_true(replica_has_failed(&script.replica));
 }
 
+static void a_write_that_fails_later_stops_the_node(void **state)
+{
+    struct rlimit usual;
+    (void)state;
+    begin("123");
+    unsigned sent_count = script.sent_count;
+    assert_int_equal(getrlimit(RLIMIT_FSIZE, &usual), 0);
+    assert_ptr_not_equal(signal(SIGXFSZ, SIG_IGN), SIG_ERR);
+    assert_int_equal(setrlimit(RLIMIT_FSIZE, &(struct rlimit){0, usual.rlim_max}), 0);
+    APPEND(.term = 1, .after = 1, .after_term = 1, .entries = "-");
+    assert_int_equal(setrlimit(RLIMIT_FSIZE, &usual), 0);
+    assert_true(replica_has_failed(&script.replica));
+    assert_int_equal(script.sent_count, sent_count);
+    script_restart();
+    assert_int_equal(raft_last_index(raft), 1);
+}
+
+static struct raft_io_append *waiting_append;
+
+static int keep_entries(struct raft_io *io, struct raft_io_append *request, const struct raft_entry entries[],
+                        unsigned count, raft_io_append_cb appended)
+{
+    (void)io, (void)entries, (void)count;
+    request->cb = appended;
+    waiting_append = request;
+    return 0;
+}
+
+/* As when libraft gets no descriptor for the writer of a new segment. */
+static void an_append_that_fails_later_stops_the_node(void **state)
+{
+    struct raft_barrier request;
+    (void)state;
+    begin("123");
+    lead();
+    script.node.unguarded.append = keep_entries;
+    assert_int_equal(raft_barrier(raft, &request, NULL), 0);
+    waiting_append->cb(waiting_append, RAFT_IOERR);
+    assert_true(replica_has_failed(&script.replica));
+    script_stop();
+}
+
+static void a_failed_node_closes_only_between_writes(void **state)
+{
+    struct raft_barrier request;
+    (void)state;
+    begin("123");
+    lead();
+    assert_int_equal(raft_barrier(raft, &request, NULL), 0);
+    assert_false(raft_writes_delay_close(&script.node));
+    (void)raft_writes_stop_on_error(&script.node, RAFT_IOERR);
+    assert_true(raft_writes_delay_close(&script.node));
+    raft_index stored = raft->last_stored;
+    while (raft_writes_delay_close(&script.node))
+        script_settle();
+    assert_int_equal(raft->last_stored, stored);
+    unsigned sent_count = script.sent_count;
+    script_tick(raft->heartbeat_timeout);
+    assert_int_equal(script.sent_count, sent_count);
+    script_stop();
+}
+
 /* ---- results ---- */
 
 static void the_answer_to_an_earlier_term_claims_no_entry(void **state)
@@ -610,6 +675,9 @@ int main(int argc, char **argv)
         TEST(a_second_leader_of_the_term_stops_the_node),
         TEST(entries_are_freed_once_after_an_error),
         TEST(a_failed_write_stops_the_node),
+        TEST(a_write_that_fails_later_stops_the_node),
+        TEST(an_append_that_fails_later_stops_the_node),
+        TEST(a_failed_node_closes_only_between_writes),
         TEST(the_answer_to_an_earlier_term_claims_no_entry),
         TEST(a_snapshot_of_an_earlier_term_gets_no_answer),
         TEST(a_result_beyond_the_log_commits_nothing),

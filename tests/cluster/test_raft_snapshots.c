@@ -37,6 +37,23 @@ static void a_snapshot_with_the_term_of_another_is_dropped(void **state)
     assert_int_equal(raft_last_index(raft), 1);
 }
 
+static int fail_to_store(struct raft_io *io, unsigned trailing, struct raft_io_snapshot_put *request,
+                         const struct raft_snapshot *snapshot, raft_io_snapshot_put_cb stored)
+{
+    (void)io, (void)trailing, (void)snapshot;
+    stored(request, RAFT_IOERR);
+    return 0;
+}
+
+static void a_failed_install_stops_the_node(void **state)
+{
+    (void)state;
+    begin("123");
+    script.node.unguarded.snapshot_put = fail_to_store;
+    script_receive(script_snapshot(1, 9, "123", 1));
+    assert_true(replica_has_failed(&script.replica));
+}
+
 /* The leader commits 100 entries with node 2 and takes a snapshot. They count as four times the budget of its log. */
 static void write_and_take_snapshot(void)
 {
@@ -271,6 +288,7 @@ int main(int argc, char **argv)
     const struct CMUnitTest tests[] = {
         TEST(a_snapshot_is_dropped_while_the_node_takes_its_own),
         TEST(a_snapshot_with_the_term_of_another_is_dropped),
+        TEST(a_failed_install_stops_the_node),
         TEST(the_leader_keeps_the_entries_after_an_offered_snapshot),
         TEST(the_entries_for_a_catch_up_are_bounded),
         TEST(a_rotation_waits_for_the_end_of_a_catch_up),

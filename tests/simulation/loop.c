@@ -254,6 +254,11 @@ REPLACE(void, raft_uv_set_disk_retry, struct raft_io *io, unsigned ms)
     (void)io, (void)ms;
 }
 
+REPLACE(void, raft_uv_set_tracer, struct raft_io *io, struct raft_tracer *tracer)
+{
+    (void)io, (void)tracer;
+}
+
 /* ---- running ---- */
 
 static uint64_t earlier(uint64_t a_ns, uint64_t b_ns)

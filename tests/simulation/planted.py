@@ -175,7 +175,7 @@ BUGS = {
     "settling-leader-changes-members": ("raft/leader.c", "members", "leadership->state != LEADER_READY || node",
                                         "leadership->state > LEADER_READY || node"),
     "snapshot-keeps-old-members": ("raft/raft_hooks.c", "faults",
-                                   "(void)stop_on_error(node, raft_members_restore(&node->members, snapshot));", ""),
+                                   "raft_members_restore(&node->members, snapshot)", "0"),
     "image-forgets-settings-version": ("machine/image.c", "faults", "machine->policy_version = wire_number",
                                        "(void)wire_number"),
     "earlier-run-keeps-handles": ("machine/machine.c", "faults", "return ended != 0 ?", "return false ?"),

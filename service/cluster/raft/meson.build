@@ -17,6 +17,7 @@ if have_cluster
     'raft_receive.c',
     'raft_start.c',
     'raft_transport.c',
+    'raft_writes.c',
     'scrub.c',
     'takeover.c',
     'votes.c',

@@ -1,7 +1,5 @@
 #include "service/cluster/raft/raft_hooks.h"
 
-#include <errno.h>
-
 #include "service/cluster/replica/clocks.h"
 #include "service/cluster/replica/health.h"
 #include "service/cluster/raft/laggards.h"
@@ -9,6 +7,7 @@
 #include "service/cluster/raft_log/raft_files.h"
 #include "service/cluster/raft/raft_load.h"
 #include "service/cluster/raft/raft_receive.h"
+#include "service/cluster/raft/raft_writes.h"
 #include "service/cluster/raft/takeover.h"
 #include "service/cluster/raft/votes.h"
 #include "service/base/clock.h"
@@ -22,17 +21,6 @@
 static struct raft_node *node_of(const struct raft_io *io)
 {
     return ((struct raft *)io->data)->data;
-}
-
-/* Guard: libraft goes on after a failed write, although its memory is then ahead of its files. Returns `status`. */
-static int stop_on_error(struct raft_node *node, int status)
-{
-    struct walrus_error error;
-    if (status != 0 && !replica_is_stopping(node->replica)) {
-        (void)service_fail(&error, WALRUS_E_IO, EIO, "cannot write the Raft log: %s", raft_strerror(status));
-        replica_fail(node->replica, &error);
-    }
-    return status;
 }
 
 /* ---- the state machine ---- */
@@ -148,7 +136,9 @@ static int store_snapshot(struct raft_node *node, unsigned trailing, struct raft
     RAFT_INVARIANT(node, snapshot->bufs[0].len == SNAPSHOT_BYTES);
     RAFT_INVARIANT(node, wire_load64(snapshot->bufs[0].base) == snapshot->index);
     RAFT_INVARIANT(node, wire_load64((const uint8_t *)snapshot->bufs[0].base + 8) == snapshot->term);
-    (void)stop_on_error(node, laggards_keep_snapshot(node, snapshot));
+    (void)raft_writes_stop_on_error(node, laggards_keep_snapshot(node, snapshot));
+    if (trailing == 0)
+        return raft_writes_install(node, request, snapshot, stored);
     return node->unguarded.snapshot_put(&node->io, trailing, request, snapshot, stored);
 }
 
@@ -168,7 +158,7 @@ static int put_snapshot(struct raft_io *io, unsigned trailing, struct raft_io_sn
         node->last_term = snapshot->term;
         node->append_index = snapshot->index + 1;
         node->replica->last_change_index = snapshot->index;
-        (void)stop_on_error(node, raft_members_restore(&node->members, snapshot));
+        (void)raft_writes_stop_on_error(node, raft_members_restore(&node->members, snapshot));
         return store_snapshot(node, trailing, request, snapshot, stored);
     }
     RAFT_INVARIANT(node, own->taking && own->request == NULL);
@@ -232,6 +222,8 @@ static void on_receive(struct raft_io *io, struct raft_message *message)
 static void on_tick(struct raft_io *io)
 {
     struct raft_node *node = node_of(io);
+    if (replica_has_failed(node->replica))
+        return;
     votes_before_tick(node);
     node->tick(io);
 }
@@ -306,7 +298,7 @@ static int set_term(struct raft_io *io, raft_term term)
     RAFT_INVARIANT(node, term > node->replica->term);
     node->replica->term = term;
     node->stored_vote = 0;
-    return stop_on_error(node, node->unguarded.set_term(io, term));
+    return raft_writes_stop_on_error(node, node->unguarded.set_term(io, term));
 }
 
 static int set_vote(struct raft_io *io, raft_id vote)
@@ -315,7 +307,7 @@ static int set_vote(struct raft_io *io, raft_id vote)
     /* A second vote in one term could elect a second leader. */
     RAFT_INVARIANT(node, node->stored_vote == 0 || node->stored_vote == vote);
     node->stored_vote = vote;
-    return stop_on_error(node, node->unguarded.set_vote(io, vote));
+    return raft_writes_stop_on_error(node, node->unguarded.set_vote(io, vote));
 }
 
 static void note_entries(struct raft_node *node, const struct raft_entry entries[], size_t count)
@@ -355,7 +347,7 @@ static int truncate_log(struct raft_io *io, raft_index index)
         node->replica->last_change_index = index - 1;
     node->append_index = index;
     raft_members_truncate(&node->members, index);
-    return stop_on_error(node, node->unguarded.truncate(io, index));
+    return raft_writes_stop_on_error(node, node->unguarded.truncate(io, index));
 }
 
 static int append_entries(struct raft_io *io, struct raft_io_append *request, const struct raft_entry entries[],
@@ -369,8 +361,8 @@ static int append_entries(struct raft_io *io, struct raft_io_append *request, co
     votes_before_append(node, entries, count);
     note_entries(node, entries, count);
     if (status == 0)
-        status = node->unguarded.append(io, request, entries, count, appended);
-    return stop_on_error(node, status);
+        status = raft_writes_append(node, request, entries, count, appended);
+    return raft_writes_stop_on_error(node, status);
 }
 
 static int load(struct raft_io *io, raft_term *term, raft_id *vote, struct raft_snapshot **snapshot,
@@ -392,6 +384,7 @@ static int load(struct raft_io *io, raft_term *term, raft_id *vote, struct raft_
 
 void raft_hooks_install(struct raft_node *node)
 {
+    raft_writes_watch(node);
     node->unguarded = node->io;
     node->io.start = start_io;
     node->io.send = send_message;

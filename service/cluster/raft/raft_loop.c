@@ -9,6 +9,7 @@
 #include "service/cluster/raft/leader.h"
 #include "service/cluster/raft/raft_hooks.h"
 #include "service/cluster/raft/raft_start.h"
+#include "service/cluster/raft/raft_writes.h"
 #include "service/cluster/raft/takeover.h"
 #include "service/cluster/raft/votes.h"
 #include "service/base/clock.h"
@@ -143,8 +144,11 @@ static void turn(struct raft_loop *loop)
 {
     struct raft_node *node = &loop->node;
     uint64_t now_ms = monotonic_ms();
+    raft_writes_check(node);
     if (replica_is_stopping(node->replica)) {
-        close_all(loop);
+        node->replica->leading_term = 0;
+        if (!raft_writes_delay_close(node))
+            close_all(loop);
         return;
     }
     if (now_ms != loop->turn_ms) {

@@ -42,6 +42,14 @@ struct catch_up {
     char address[ADDRESS_MAX];
 };
 
+/* libraft writes entries one write at a time. See raft_writes.h. */
+struct raft_writes {
+    enum { WRITE_NONE, WRITE_RUNNING, WRITE_ENDED /* and no append has succeeded since */ } state;
+    struct raft_tracer tracer;
+    struct raft_io_snapshot_put install;          /* of a leader's snapshot */
+    struct raft_io_snapshot_put *install_request; /* libraft's request for that */
+};
+
 /* See votes.h. */
 struct caution {
     uint64_t started_ms;
@@ -108,6 +116,7 @@ struct raft_node {
     uint64_t throttled_ms;
     uint64_t led_term;     /* of the last message from a leader */
     bool answers_old_term; /* libraft is handling entries of an earlier term */
+    struct raft_writes writes;
     struct raft_members members;
     uint64_t frozen_for; /* the last recovery for which the loop has frozen */
     struct own_snapshot own_snapshot;

@@ -75,6 +75,22 @@ def power_cut(cluster):
     cluster.start_all(nodes)
 
 
+def failing_disk(cluster):
+    """The node's disk answers EIO, and the node must exit with the reason. With shards, only the directory stops it."""
+    def has_stopped():
+        others_of(node)[0].attempt("topic", "create", f"name-{os.urandom(4).hex()}")
+        return not node.is_running()
+
+    cluster.await_current()
+    node = victim(cluster)
+    node.cut_power()
+    wait_until(has_stopped, f"node {node.id} stops")
+    expect(node.process.returncode > 0 and "must stop" in node.messages_of_this_run(),
+           f"node {node.id} exited with {node.process.returncode}: {node.messages_of_this_run()[-2000:]}")
+    node.restore_power()
+    node.start()
+
+
 def partition(cluster):
     node = victim(cluster)
     others = others_of(node)
@@ -247,9 +263,10 @@ def disks_fill_together(cluster):
         wait_until(lambda: succeeds("trim", "bulk", "end"), "a trim succeeds on full disks")
 
 
-FAULTS = [kill, suspend, restart_all, stop_cleanly, power_cut, partition, one_way_partition, crash_during_install,
-          transfer, *map(damage_of, KINDS), old_copy, emptied_directory, clock_ahead, clock_behind, full_disk,
-          disks_fill_together, *FILE_CHORES, *CLOCK_CHORES, *SLIPS, *(KAFKA_FAULTS if has_kafka() else ())]
+FAULTS = [kill, suspend, restart_all, stop_cleanly, power_cut, failing_disk, partition, one_way_partition,
+          crash_during_install, transfer, *map(damage_of, KINDS), old_copy, emptied_directory, clock_ahead,
+          clock_behind, full_disk, disks_fill_together, *FILE_CHORES, *CLOCK_CHORES, *SLIPS,
+          *(KAFKA_FAULTS if has_kafka() else ())]
 
 
 # ---- running ----

@@ -28,6 +28,7 @@ PATIENCE_SECONDS = int(os.environ.get("WALRUS_TEST_PATIENCE", 90))
 WALRUS = os.environ.get("WALRUS", "walrus")
 SHUTDOWN_IOCTL = 0x8004587D
 WITHOUT_LOG_FLUSH = 2
+CRASHES = (signal.SIGABRT, signal.SIGBUS, signal.SIGFPE, signal.SIGILL, signal.SIGSEGV, signal.SIGSYS)
 SANITIZER_REPORT = re.compile(r"((WARNING|ERROR): \w+Sanitizer|runtime error:)(?s:.*)")
 
 
@@ -166,7 +167,9 @@ class Node:
     def kill(self):
         if self.process is not None:
             self.process.kill()
-            self.process.wait()
+            if -self.process.wait() in CRASHES:
+                self.cluster.crashes[self.process.pid] = (f"node {self.id} has crashed with {self.process.returncode}: "
+                                                          f"{self.messages_of_this_run()[-2000:]}")
             self.remove_clock_memory()
         subprocess.run(["fusermount3", "-uzq", self.mount], stderr=subprocess.DEVNULL)
 
@@ -256,6 +259,7 @@ class Cluster(contextlib.ExitStack):
         self.nodes = []
         self.names = 0
         self.switch = None
+        self.crashes = {}  # by process id; of nodes that were dead already when a test killed them
         self.clock_shifts = []  # when each change of all clocks began and ended
 
     def __exit__(self, kind, error, trace):
@@ -272,6 +276,7 @@ class Cluster(contextlib.ExitStack):
         suppressed = super().__exit__(kind, error, trace)
         # A cluster outlives the node that a sanitizer stops, so a scenario may not notice.
         expect(not reports, "\n".join(["a sanitizer reported:", *reports]))
+        expect(not self.crashes, "\n".join(self.crashes.values()))
         return suppressed
 
     def reserve_port(self):

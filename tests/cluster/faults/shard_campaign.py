@@ -16,7 +16,8 @@ import sys
 import time
 import traceback
 
-from campaign import can_isolate, kill, mount_remotely, one_way_partition, partition, power_cut, stop_cleanly, suspend
+from campaign import (can_isolate, failing_disk, kill, mount_remotely, one_way_partition, partition, power_cut,
+                      stop_cleanly, suspend)
 from chores import CLOCK_CHORES, FILE_CHORES
 from damage import HARMS, KINDS, damage_anywhere, expect_running
 from kafka_load import KafkaLoad, has_kafka, serve_kafka
@@ -100,7 +101,7 @@ def damaged_file(cluster):
 
 
 COMMON = [kill, kill_mover, suspend, stop_cleanly, transfer, kill_several]
-ISOLATED = [partition, one_way_partition, power_cut]
+ISOLATED = [partition, one_way_partition, power_cut, failing_disk]
 DESTRUCTIVE = [emptied_node, deleted_replica, damaged_file]
 FAULTS = COMMON + ISOLATED + DESTRUCTIVE + FILE_CHORES + CLOCK_CHORES + SLIPS
 

@@ -1,0 +1,92 @@
+#include "service/cluster/raft/raft_writes.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+struct append {
+    struct raft_io_append own;
+    struct raft_node *node;
+    struct raft_io_append *request;
+};
+
+int raft_writes_stop_on_error(struct raft_node *node, int status)
+{
+    struct walrus_error error;
+    if (status != 0 && !replica_is_stopping(node->replica)) {
+        (void)service_fail(&error, WALRUS_E_IO, EIO, "cannot write the Raft log: %s", raft_strerror(status));
+        replica_fail(node->replica, &error);
+    }
+    return status;
+}
+
+/* The events of a write come from the loop's thread. Any thread may emit the others, which serve LIBRAFT_TRACE. */
+static void on_event(struct raft_tracer *tracer, int type, const void *info)
+{
+    struct raft_node *node = tracer->impl;
+    if (type == RAFT_UV_TRACER_WRITE_SUBMIT)
+        node->writes.state = WRITE_RUNNING;
+    else if (type == RAFT_UV_TRACER_WRITE_COMPLETE)
+        node->writes.state = WRITE_ENDED;
+    else if (node->raft.tracer != NULL)
+        node->raft.tracer->emit(node->raft.tracer, type, info);
+}
+
+void raft_writes_watch(struct raft_node *node)
+{
+    node->writes.tracer = (struct raft_tracer){.impl = node, .version = 2, .emit = on_event};
+    raft_uv_set_tracer(&node->io, &node->writes.tracer);
+}
+
+/* libraft calls this at once for each append of a write that has succeeded. A failed replica acknowledges nothing. */
+static void on_appended(struct raft_io_append *own, int status)
+{
+    const struct append append = *(struct append *)own->data;
+    struct raft_node *node = append.node;
+    free(own->data);
+    if (raft_writes_stop_on_error(node, status) == 0 && node->writes.state == WRITE_ENDED)
+        node->writes.state = WRITE_NONE;
+    append.request->cb(append.request, replica_has_failed(node->replica) ? RAFT_CANCELED : status);
+}
+
+int raft_writes_append(struct raft_node *node, struct raft_io_append *request, const struct raft_entry entries[],
+                       unsigned count, raft_io_append_cb appended)
+{
+    struct append *append = malloc(sizeof *append);
+    if (append == NULL)
+        return RAFT_NOMEM;
+    *append = (struct append){.own.data = append, .node = node, .request = request};
+    request->cb = appended;
+    int status = node->unguarded.append(&node->io, &append->own, entries, count, on_appended);
+    if (status != 0)
+        free(append);
+    return status;
+}
+
+/* After a failure libraft would stay in its install for good. */
+static void on_installed(struct raft_io_snapshot_put *own, int status)
+{
+    struct raft_node *node = own->data;
+    struct raft_io_snapshot_put *request = node->writes.install_request;
+    request->cb(request, raft_writes_stop_on_error(node, status));
+}
+
+int raft_writes_install(struct raft_node *node, struct raft_io_snapshot_put *request,
+                        const struct raft_snapshot *snapshot, raft_io_snapshot_put_cb stored)
+{
+    request->cb = stored;
+    node->writes.install_request = request;
+    node->writes.install.data = node;
+    return node->unguarded.snapshot_put(&node->io, 0, &node->writes.install, snapshot, on_installed);
+}
+
+void raft_writes_check(struct raft_node *node)
+{
+    if (node->writes.state == WRITE_ENDED)
+        (void)raft_writes_stop_on_error(node, RAFT_IOERR);
+}
+
+/* A replica that has failed takes no further entries, so its writes come to an end. */
+bool raft_writes_delay_close(const struct raft_node *node)
+{
+    return node->writes.state == WRITE_RUNNING && replica_has_failed(node->replica);
+}
