@@ -236,7 +236,7 @@ void script_settle(void)
         raft_hooks_work(&script.node, 0);
         (void)uv_run(&script.node.loop, UV_RUN_ONCE);
         raft_writes_check(&script.node);
-    } while (!replica_has_failed(&script.replica) && is_writing(&script.node));
+    } while (!replica_is_stopping(&script.replica) && is_writing(&script.node));
 }
 
 void script_want_snapshot(void)

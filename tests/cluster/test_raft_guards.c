@@ -516,10 +516,24 @@ static void a_failed_write_stops_the_node(void **state)
     assert_true(replica_has_failed(&script.replica));
     script_restart();
     script.node.unguarded.append = refuse_entries;
-    script_excuse_leaks(true);
     APPEND(.term = 2, .after = 1, .after_term = 1, .entries = "-");
-    script_excuse_leaks(false);
     assert_true(replica_has_failed(&script.replica));
+}
+
+/* As when libraft gets no descriptor for the writer of a segment. The leader's turn goes on with its next entry. */
+static void a_leader_outlives_an_append_that_fails_at_once(void **state)
+{
+    struct raft_barrier requests[2];
+    (void)state;
+    begin("123");
+    lead();
+    script.node.unguarded.append = refuse_entries;
+    for (size_t i = 0; i < 2; i++)
+        (void)raft_barrier(raft, &requests[i], NULL);
+    assert_true(replica_has_failed(&script.replica));
+    assert_int_equal(raft->last_stored, 2);
+    script_restart();
+    assert_int_equal(raft_last_index(raft), 2);
 }
 
 static void a_write_that_fails_later_stops_the_node(void **state)
@@ -550,7 +564,7 @@ static int keep_entries(struct raft_io *io, struct raft_io_append *request, cons
     return 0;
 }
 
-/* As when libraft gets no descriptor for the writer of a new segment. */
+/* The same, if the append has waited for its segment. */
 static void an_append_that_fails_later_stops_the_node(void **state)
 {
     struct raft_barrier request;
@@ -564,15 +578,14 @@ static void an_append_that_fails_later_stops_the_node(void **state)
     script_stop();
 }
 
-static void a_failed_node_closes_only_between_writes(void **state)
+static void a_node_closes_only_between_writes(void **state)
 {
     struct raft_barrier request;
     (void)state;
     begin("123");
     lead();
     assert_int_equal(raft_barrier(raft, &request, NULL), 0);
-    assert_false(raft_writes_delay_close(&script.node));
-    (void)raft_writes_stop_on_error(&script.node, RAFT_IOERR);
+    (void)replica_note(&script.replica, PHASE_STOP_BEGAN);
     assert_true(raft_writes_delay_close(&script.node));
     raft_index stored = raft->last_stored;
     while (raft_writes_delay_close(&script.node))
@@ -580,7 +593,9 @@ static void a_failed_node_closes_only_between_writes(void **state)
     assert_int_equal(raft->last_stored, stored);
     unsigned sent_count = script.sent_count;
     script_tick(raft->heartbeat_timeout);
+    APPEND(.term = 9, .after = 1, .after_term = 1, .entries = "-");
     assert_int_equal(script.sent_count, sent_count);
+    assert_false(raft_writes_delay_close(&script.node));
     script_stop();
 }
 
@@ -675,9 +690,10 @@ int main(int argc, char **argv)
         TEST(a_second_leader_of_the_term_stops_the_node),
         TEST(entries_are_freed_once_after_an_error),
         TEST(a_failed_write_stops_the_node),
+        TEST(a_leader_outlives_an_append_that_fails_at_once),
         TEST(a_write_that_fails_later_stops_the_node),
         TEST(an_append_that_fails_later_stops_the_node),
-        TEST(a_failed_node_closes_only_between_writes),
+        TEST(a_node_closes_only_between_writes),
         TEST(the_answer_to_an_earlier_term_claims_no_entry),
         TEST(a_snapshot_of_an_earlier_term_gets_no_answer),
         TEST(a_result_beyond_the_log_commits_nothing),

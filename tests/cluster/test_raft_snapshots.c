@@ -4,12 +4,15 @@
 #include <malloc.h>
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdatomic.h>
 #include <stdio.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 #include <cmocka.h>
 
 #include "service/cluster/raft/raft_hooks.h"
+#include "service/cluster/raft/raft_receive.h"
 #include "tests/cluster/scripted_peers.h"
 
 static void a_snapshot_is_dropped_while_the_node_takes_its_own(void **state)
@@ -35,6 +38,48 @@ static void a_snapshot_with_the_term_of_another_is_dropped(void **state)
     message.install_snapshot.last_term = 1;
     script_receive(message);
     assert_int_equal(raft_last_index(raft), 1);
+}
+
+static atomic_bool holds_links;
+static atomic_bool has_held_link;
+
+/* libraft gives a snapshot's files their names with this call, on another thread. */
+/* NOLINTNEXTLINE(readability-inconsistent-declaration-parameter-name) */
+__attribute__((visibility("default"))) int linkat(int from_fd, const char *from, int to_fd, const char *to, int flags)
+{
+    for (; holds_links; usleep(1000))
+        has_held_link = true;
+    return (int)syscall(SYS_linkat, from_fd, from, to_fd, to, flags);
+}
+
+static void no_entry_is_replaced_while_the_node_stores_its_snapshot(void **state)
+{
+    (void)state;
+    begin("123");
+    APPEND(.term = 1, .after = 1, .after_term = 1, .commit = 3, .entries = "- -");
+    script.holds_image = true;
+    holds_links = true;
+    script_want_snapshot();
+    script_tick(0);
+    script.replica.stored_index = 3;
+    while (!has_held_link)
+        script_settle();
+    APPEND(.term = 1, .after = 3, .after_term = 1, .commit = 3, .entries = "- - -");
+    while (raft->last_stored < 6)
+        script_settle();
+    const struct script_entries replacement = {.term = 2, .after = 4, .after_term = 1, .commit = 5, .entries = "-"};
+    script_append(replacement);
+    raft_index commit_index = raft_commit_index(raft);
+    raft_term term = raft_term_at(raft, 5);
+    script.holds_image = false;
+    holds_links = false;
+    script_settle();
+    script_append(replacement);
+    assert_int_equal(script.sent.append_entries_result.last_log_index, 5);
+    script_restart();
+    assert_int_equal(raft_last_index(raft), 5);
+    assert_int_equal(raft_term_at(raft, 5), 2);
+    assert_true(commit_index < 5 || term == 2);
 }
 
 static int fail_to_store(struct raft_io *io, unsigned trailing, struct raft_io_snapshot_put *request,
@@ -288,6 +333,7 @@ int main(int argc, char **argv)
     const struct CMUnitTest tests[] = {
         TEST(a_snapshot_is_dropped_while_the_node_takes_its_own),
         TEST(a_snapshot_with_the_term_of_another_is_dropped),
+        TEST(no_entry_is_replaced_while_the_node_stores_its_snapshot),
         TEST(a_failed_install_stops_the_node),
         TEST(the_leader_keeps_the_entries_after_an_offered_snapshot),
         TEST(the_entries_for_a_catch_up_are_bounded),

@@ -34,6 +34,7 @@ BUGS = {
     "outvoted-node-keeps-blocks": ("replica/fetch.c", "difference", ".keeps_nothing = order->keeps_nothing,", ""),
     "outvoted-node-keeps-image": ("replica/heal.c", "difference", "if (order_for(healer).keeps_nothing) {",
                                   "if (false) {"),
+    "truncation-during-snapshot": ("raft/raft_receive.c", "faults", "raft_stores_own_snapshot(node) &&", "false &&"),
     "snapshot-before-image": ("raft/raft_hooks.c", "faults",
                               "own->request == NULL || node->replica->stored_index < own->snapshot.index",
                               "own->request == NULL"),

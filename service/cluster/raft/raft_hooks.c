@@ -213,7 +213,7 @@ static void on_receive(struct raft_io *io, struct raft_message *message)
     }
     if (message->type == RAFT_APPEND_ENTRIES || message->type == RAFT_INSTALL_SNAPSHOT)
         replica_note_leader(node->replica, message->server_id, message->server_address);
-    if (!replica_has_failed(node->replica) && votes_admit(node, message))
+    if (!replica_is_stopping(node->replica) && votes_admit(node, message))
         raft_receive(node, message, raft_hooks_congested(node));
     else
         raft_receive_drop(message);
@@ -222,7 +222,7 @@ static void on_receive(struct raft_io *io, struct raft_message *message)
 static void on_tick(struct raft_io *io)
 {
     struct raft_node *node = node_of(io);
-    if (replica_has_failed(node->replica))
+    if (replica_is_stopping(node->replica))
         return;
     votes_before_tick(node);
     node->tick(io);
@@ -334,6 +334,7 @@ static int truncate_log(struct raft_io *io, raft_index index)
     RAFT_INVARIANT(node, index > raft_last_applied(&node->raft));
     RAFT_INVARIANT(node, index <= node->append_index);
     RAFT_INVARIANT(node, index == node->append_index || raft_state(&node->raft) != RAFT_LEADER);
+    RAFT_INVARIANT(node, index == node->append_index || !raft_stores_own_snapshot(node));
     /* On a full disk the truncation must go on: it can only be left unguarded. */
     if (index < node->append_index) {
         votes_before_truncation(node, index);
@@ -362,7 +363,10 @@ static int append_entries(struct raft_io *io, struct raft_io_append *request, co
     note_entries(node, entries, count);
     if (status == 0)
         status = raft_writes_append(node, request, entries, count, appended);
-    return raft_writes_stop_on_error(node, status);
+    /* Guard: if this call fails, libraft frees an entry twice, and loses count of its log. */
+    if (raft_writes_stop_on_error(node, status) != 0)
+        appended(request, RAFT_CANCELED);
+    return 0;
 }
 
 static int load(struct raft_io *io, raft_term *term, raft_id *vote, struct raft_snapshot **snapshot,

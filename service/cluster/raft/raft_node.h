@@ -126,6 +126,12 @@ struct raft_node {
     struct peer_silence silences[MEMBERS_MAX];
 };
 
+/* Whether the snapshot's image is durable, and libraft is now writing its own files. */
+static inline bool raft_stores_own_snapshot(const struct raft_node *node)
+{
+    return node->own_snapshot.taking && node->own_snapshot.request == NULL;
+}
+
 /* For an invariant of libraft's state. After a failed write that state is ahead of the files, and the node stops. */
 #define RAFT_INVARIANT(node, condition)                                                                                \
     ((condition) || replica_is_stopping((node)->replica) ? (void)0                                                     \

@@ -139,8 +139,21 @@ static bool stop_if_contradicted(struct raft_node *node, const struct raft_messa
     return true;
 }
 
+static bool replaces_entry(struct raft *raft, const struct raft_append_entries *append)
+{
+    for (unsigned i = 0; i < append->n_entries; i++) {
+        raft_term own = raft_term_at(raft, append->prev_log_index + 1 + i);
+        if (own != 0 && own != append->entries[i].term)
+            return true;
+    }
+    return false;
+}
+
 static bool can_append(struct raft_node *node, const struct raft_append_entries *append)
 {
+    /* Guard: libraft can forget a truncation while it stores a snapshot. The old entries would stay in its files. */
+    if (raft_stores_own_snapshot(node) && replaces_entry(&node->raft, append))
+        return false;
     /* Guard: if a snapshot has replaced entry 1, libraft takes a message that begins with it for new entries. */
     if (append->prev_log_index == 0 && node->raft.trail.offset > 0)
         return false;

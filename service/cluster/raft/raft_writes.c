@@ -37,7 +37,7 @@ void raft_writes_watch(struct raft_node *node)
     raft_uv_set_tracer(&node->io, &node->writes.tracer);
 }
 
-/* libraft calls this at once for each append of a write that has succeeded. A failed replica acknowledges nothing. */
+/* libraft calls this at once for each append of a write that has succeeded. A stopping replica acknowledges none. */
 static void on_appended(struct raft_io_append *own, int status)
 {
     const struct append append = *(struct append *)own->data;
@@ -45,7 +45,7 @@ static void on_appended(struct raft_io_append *own, int status)
     free(own->data);
     if (raft_writes_stop_on_error(node, status) == 0 && node->writes.state == WRITE_ENDED)
         node->writes.state = WRITE_NONE;
-    append.request->cb(append.request, replica_has_failed(node->replica) ? RAFT_CANCELED : status);
+    append.request->cb(append.request, replica_is_stopping(node->replica) ? RAFT_CANCELED : status);
 }
 
 int raft_writes_append(struct raft_node *node, struct raft_io_append *request, const struct raft_entry entries[],
@@ -85,8 +85,8 @@ void raft_writes_check(struct raft_node *node)
         (void)raft_writes_stop_on_error(node, RAFT_IOERR);
 }
 
-/* A replica that has failed takes no further entries, so its writes come to an end. */
+/* A stopping replica takes no further entries, so its writes come to an end. */
 bool raft_writes_delay_close(const struct raft_node *node)
 {
-    return node->writes.state == WRITE_RUNNING && replica_has_failed(node->replica);
+    return node->writes.state == WRITE_RUNNING;
 }
