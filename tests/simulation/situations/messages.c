@@ -78,6 +78,36 @@ static void judge_heartbeat(void)
          "no message takes the commit index back");
 }
 
+/* The log has one entry after its snapshot, and the message has one for the same index. */
+static void judge_replacement(void)
+{
+    static struct raft_io_snapshot_put waiting;
+    (void)make_node();
+    __typeof__(*node.raft.trail.records) records[2] = {{SITUATION_INDEX + 1, SITUATION_TERM}};
+    node.raft.trail.records = records;
+    node.raft.trail.size = 2;
+    node.raft.trail.back = 1;
+    node.raft.state = RAFT_FOLLOWER;
+    node.own_snapshot.taking = sim_percent(70);
+    node.own_snapshot.request = node.own_snapshot.taking && seldom() ? &waiting : NULL;
+    const bool replaces = sim_percent(50);
+    const bool must_wait = replaces && node.own_snapshot.taking && node.own_snapshot.request == NULL;
+    struct raft_entry *entry = raft_calloc(1, sizeof *entry);
+    SIM_CHECK(entry != NULL, "out of memory");
+    *entry = (struct raft_entry){.term = SITUATION_TERM + replaces, .type = RAFT_BARRIER};
+    const struct raft_append_entries append = {.term = SITUATION_TERM + 1,
+                                               .prev_log_index = SITUATION_INDEX,
+                                               .prev_log_term = SITUATION_TERM,
+                                               .entries = entry,
+                                               .n_entries = 1};
+    raft_receive(&node, &(struct raft_message){.type = RAFT_APPEND_ENTRIES, .append_entries = append}, false);
+    const bool has_entry = is_passed && passed.append_entries.n_entries == 1;
+    RULE(has_entry != must_wait, "an entry is replaced unless libraft is storing a snapshot");
+    if (has_entry)
+        raft_free(entry);
+    node.raft.trail = (struct raft_trail){0};
+}
+
 static void judge_result(void)
 {
     const struct raft_append_entries_result result = {.term = SITUATION_TERM + seldom(),
@@ -103,6 +133,7 @@ void situations_of_messages(void)
 {
     judge_snapshot();
     judge_heartbeat();
+    judge_replacement();
     judge_result();
     judge_vote();
 }
