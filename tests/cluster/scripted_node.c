@@ -176,7 +176,7 @@ static void init_shard(struct replica *replica)
     (void)snprintf(replica->files.raft_path, sizeof replica->files.raft_path, "%s", script.path);
 }
 
-int script_start(void)
+void script_prepare(void)
 {
     struct raft_node *node = &script.node;
     init_shard(&script.replica);
@@ -197,7 +197,19 @@ int script_start(void)
     node->has_raft = true;
     raft_set_election_timeout(&node->raft, SCRIPT_ELECTION_MS);
     raft_set_capacity_threshold(&node->raft, 1);
-    return raft_start(&node->raft);
+}
+
+int script_start(void)
+{
+    script_prepare();
+    return raft_start(&script.node.raft);
+}
+
+void script_close(raft_close_cb closed)
+{
+    (void)replica_note(&script.replica, PHASE_STOP_BEGAN);
+    raft_close(&script.node.raft, closed);
+    raft_hooks_cancel(&script.node);
 }
 
 void script_stop(void)
@@ -206,9 +218,8 @@ void script_stop(void)
     if (!node->has_raft)
         return;
     node->has_raft = false;
-    (void)replica_note(&script.replica, PHASE_STOP_BEGAN);
-    raft_close(&node->raft, NULL);
-    raft_hooks_cancel(node);
+    if (!node->raft.legacy.closing)
+        script_close(NULL);
     (void)uv_run(&node->loop, UV_RUN_DEFAULT);
     raft_hooks_finish(node);
     raft_uv_close(&node->io);
@@ -277,7 +288,8 @@ void script_receive(struct raft_message message)
     message.server_address = "peer";
     soil_stack();
     guarded_receive(&script.node.io, &message);
-    script_settle();
+    if (!script.skips_settling)
+        script_settle();
 }
 
 static struct raft_configuration parse_members(const char *text)
@@ -332,7 +344,7 @@ void script_append(struct script_entries message)
         append.entries = raft_calloc(ENTRIES_MAX, sizeof *append.entries);
     for (const char *word = message.entries; word != NULL; word = strchr(word, ' ')) {
         struct raft_entry *entry = &append.entries[append.n_entries];
-        *entry = (struct raft_entry){.term = message.term, .batch = batch};
+        *entry = (struct raft_entry){.term = message.old_term != 0 ? message.old_term : message.term, .batch = batch};
         entry->buf.base = batch + (size_t)append.n_entries++ * ENTRY_BYTES_MAX;
         word += *word == ' ';
         fill_entry(entry, word);

@@ -16,6 +16,7 @@ struct script {
     char path[64];
     raft_time now_ms;
     bool holds_image;         /* the node's own snapshot waits for its image */
+    bool skips_settling;      /* after a message */
     struct raft_message sent; /* the last one, without its pointers */
     unsigned sent_count;
     raft_index probed_index;                /* the one before the entries of the last message to node 3 */
@@ -35,6 +36,10 @@ int script_tear_down(void **state);
 int script_start(void);
 void script_stop(void);
 void script_restart(void);
+
+/* The first halves of script_start() and script_stop(). raft_start() and script_stop() do the rest. */
+void script_prepare(void);
+void script_close(raft_close_cb closed);
 
 /* Waits until the files have all entries and snapshots. */
 void script_settle(void);
@@ -61,6 +66,7 @@ struct script_entries {
     raft_index commit;
     /* Words: "-" is an entry without effect, "?" an invalid change, and any other a change to those members. */
     const char *entries;
+    raft_term old_term; /* of the entries, if it is another */
 };
 
 /* These two come from node 2. */
