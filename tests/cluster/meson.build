@@ -1,6 +1,6 @@
 test('cluster raft files', executable('test_raft_files', 'test_raft_files.c', dependencies: [service_dep, cmocka]), suite: 'unit')
-foreach name : ['guards', 'snapshots']
-  test('cluster raft ' + name, executable('test_raft_' + name, 'test_raft_' + name + '.c', 'scripted_node.c',
+foreach name, more : {'guards': [], 'snapshots': [], 'truncations': 'scripted_pool.c'}
+  test('cluster raft ' + name, executable('test_raft_' + name, 'test_raft_' + name + '.c', 'scripted_node.c', more,
     link_args: ['-Wl,--wrap=applier_save', '-Wl,--wrap=applier_backlog_bytes'], dependencies: [service_dep, cmocka]), suite: 'unit')
 endforeach
 test('cluster peer server', executable('test_peer_server', 'test_peer_server.c', link_args: '-Wl,--wrap=status_gather',

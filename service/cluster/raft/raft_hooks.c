@@ -157,6 +157,7 @@ static int put_snapshot(struct raft_io *io, unsigned trailing, struct raft_io_sn
     if (trailing == 0) {
         node->last_term = snapshot->term;
         node->append_index = snapshot->index + 1;
+        node->truncated_index = 0;
         node->replica->last_change_index = snapshot->index;
         (void)raft_writes_stop_on_error(node, raft_members_restore(&node->members, snapshot));
         return store_snapshot(node, trailing, request, snapshot, stored);
@@ -184,6 +185,9 @@ static void pass_own_snapshot(struct raft_node *node)
 {
     struct own_snapshot *own = &node->own_snapshot;
     if (own->request == NULL || node->replica->stored_index < own->snapshot.index)
+        return;
+    /* Guard: a stop that cancels a snapshot during a truncation closes libraft twice. */
+    if (raft_truncates(node))
         return;
     node->snapshot_index = own->snapshot.index;
     if (store_snapshot(node, own->trailing, own->request, &own->snapshot, own->stored) == 0)
@@ -337,6 +341,7 @@ static int truncate_log(struct raft_io *io, raft_index index)
     RAFT_INVARIANT(node, index == node->append_index || !raft_stores_own_snapshot(node));
     /* On a full disk the truncation must go on: it can only be left unguarded. */
     if (index < node->append_index) {
+        node->truncated_index = index;
         votes_before_truncation(node, index);
         /* Otherwise the next start would take the shorter log for a damaged one. */
         RAFT_INVARIANT(node, node->witness.stored.last_index < index);

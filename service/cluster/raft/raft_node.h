@@ -103,6 +103,7 @@ struct raft_node {
 
     uint64_t stored_vote;        /* in replica->term; both are as libraft's files have them */
     uint64_t append_index;       /* of the next entry on disk */
+    uint64_t truncated_index;    /* of the first entry that the last truncation has replaced; 0 after an install */
     uint64_t last_term;          /* of the last entry */
     uint64_t log_bytes;          /* of all entries applied in this run */
     uint64_t log_entries;        /* likewise */
@@ -130,6 +131,12 @@ struct raft_node {
 static inline bool raft_stores_own_snapshot(const struct raft_node *node)
 {
     return node->own_snapshot.taking && node->own_snapshot.request == NULL;
+}
+
+/* Whether a truncation may be under way. libraft shows its end only by storing the entry that comes after it. */
+static inline bool raft_truncates(const struct raft_node *node)
+{
+    return node->raft.last_stored < node->truncated_index;
 }
 
 /* For an invariant of libraft's state. After a failed write that state is ahead of the files, and the node stops. */

@@ -58,6 +58,8 @@ static void receive_install(struct raft_node *node, struct raft_message *message
                    wire_load64(content + 8) == install->last_term;
     /* Guard: a snapshot that arrives while libraft stores its own crashes it. */
     bool busy = node->own_snapshot.taking || node->raft.snapshot.installing || node->catch_up.running;
+    /* Guard: a stop that cancels a snapshot during a truncation closes libraft twice. */
+    busy |= raft_truncates(node);
     bool has_state =
         install->last_index <= node->replica->stored_index || install->last_index <= raft_last_applied(&node->raft);
     /* Guard: libraft answers a snapshot of an earlier term with a success, and with an index that it has not set. */
@@ -153,6 +155,12 @@ static bool can_append(struct raft_node *node, const struct raft_append_entries 
 {
     /* Guard: libraft can forget a truncation while it stores a snapshot. The old entries would stay in its files. */
     if (raft_stores_own_snapshot(node) && replaces_entry(&node->raft, append))
+        return false;
+    /*
+     * Guard: raft_close() never ends if two segments wait for a truncation. Nor can libraft take back a replaced entry
+     * before its write has ended, which is before the truncation.
+     */
+    if (raft_truncates(node))
         return false;
     /* Guard: if a snapshot has replaced entry 1, libraft takes a message that begins with it for new entries. */
     if (append->prev_log_index == 0 && node->raft.trail.offset > 0)

@@ -1,0 +1,130 @@
+/* Something comes while real libraft truncates its files. docs/internals/libraft.md names the defect of each test. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+
+#include <cmocka.h>
+
+#include "service/cluster/raft/raft_hooks.h"
+#include "service/cluster/raft/raft_receive.h"
+#include "tests/cluster/scripted_peers.h"
+#include "tests/cluster/scripted_pool.h"
+
+#define TEN_ENTRIES "- - - - - - - - - -"
+
+static unsigned closes;
+
+/* The oldest job is the last to end. */
+static void run_jobs(void)
+{
+    (void)uv_run(&script.node.loop, UV_RUN_NOWAIT);
+    while (pool_jobs() > 0) {
+        pool_advance(pool_jobs() - 1);
+        (void)uv_run(&script.node.loop, UV_RUN_NOWAIT);
+    }
+}
+
+/* Entries 1 and 2 are committed, and entry 3 is stored. */
+static void begin_with_pool(void)
+{
+    script.skips_settling = true;
+    script_prepare();
+    raft_uv_set_segment_size(&script.node.io, 4096);
+    assert_int_equal(raft_start(raft), 0);
+    APPEND(.term = 1, .commit = 2, .entries = "12345 - -");
+    run_jobs();
+}
+
+/* Leaves the truncation as the oldest job. The two before it close a segment, and prepare another. */
+static void replace_entry_3(void)
+{
+    APPEND(.term = 2, .after = 2, .after_term = 1, .commit = 2, .entries = "-");
+    assert_int_equal(pool_jobs(), 2);
+    for (unsigned i = 0; i < 4; i++)
+        pool_advance(0);
+}
+
+static void count_close(struct raft *closed)
+{
+    (void)closed;
+    closes++;
+}
+
+static void assert_clean_stop(void)
+{
+    closes = 0;
+    script_close(count_close);
+    run_jobs();
+    assert_int_equal(closes, 1);
+    script_stop();
+}
+
+static void a_stop_ends_after_two_replacements(void **state)
+{
+    (void)state;
+    begin_with_pool();
+    replace_entry_3();
+    APPEND(.term = 3, .after = 2, .after_term = 1, .entries = "-");
+    assert_clean_stop();
+}
+
+static void a_stop_ends_after_a_replacement_and_many_entries(void **state)
+{
+    (void)state;
+    begin_with_pool();
+    replace_entry_3();
+    for (raft_index last = 3; last < 103; last += 10)
+        APPEND(.term = 2, .after = last, .after_term = 2, .entries = TEN_ENTRIES);
+    assert_clean_stop();
+}
+
+static void a_stop_ends_once_after_a_replacement_and_an_install(void **state)
+{
+    (void)state;
+    begin_with_pool();
+    replace_entry_3();
+    script_receive(script_snapshot(2, 9, "12345", 1));
+    assert_clean_stop();
+}
+
+static void a_stop_ends_once_after_a_replacement_and_an_own_snapshot(void **state)
+{
+    (void)state;
+    begin_with_pool();
+    script_want_snapshot();
+    replace_entry_3();
+    assert_true(script.node.own_snapshot.taking);
+    raft_hooks_work(&script.node, 0);
+    assert_clean_stop();
+}
+
+static void an_entry_returns_while_it_is_being_written(void **state)
+{
+    const struct script_entries returned = {.term = 3, .old_term = 1, .after = 3, .after_term = 1, .entries = "-"};
+    (void)state;
+    begin_with_pool();
+    APPEND(.term = 1, .after = 3, .after_term = 1, .entries = "-");
+    APPEND(.term = 2, .after = 3, .after_term = 1, .entries = "-");
+    for (unsigned i = 0; i < 2; i++) {
+        script_append(returned);
+        run_jobs();
+    }
+    assert_false(replica_has_failed(&script.replica));
+    assert_int_equal(raft->last_stored, 4);
+    assert_int_equal(raft_term_at(raft, 4), 1);
+    assert_clean_stop();
+}
+
+int main(int argc, char **argv)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(a_stop_ends_after_two_replacements),
+        TEST(a_stop_ends_after_a_replacement_and_many_entries),
+        TEST(a_stop_ends_once_after_a_replacement_and_an_install),
+        TEST(a_stop_ends_once_after_a_replacement_and_an_own_snapshot),
+        TEST(an_entry_returns_while_it_is_being_written),
+    };
+    if (argc > 1)
+        cmocka_set_test_filter(argv[1]);
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
