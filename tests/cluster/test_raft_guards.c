@@ -10,6 +10,7 @@
 
 #include <cmocka.h>
 
+#include "service/cluster/raft/raft_receive.h"
 #include "service/cluster/raft/raft_writes.h"
 #include "service/cluster/raft_log/raft_files.h"
 #include "tests/cluster/scripted_peers.h"
@@ -536,6 +537,28 @@ static void a_leader_outlives_an_append_that_fails_at_once(void **state)
     assert_int_equal(raft_last_index(raft), 2);
 }
 
+/* The node has led, and its message with entry 3 still waits for a connection. */
+static void an_entry_that_returns_while_it_is_being_sent_stops_the_node(void **state)
+{
+    const struct script_entries returned = {.term = 4, .old_term = 2, .after = 2, .after_term = 2, .entries = "-"};
+    struct raft_barrier request;
+    (void)state;
+    begin("123");
+    lead();
+    script.holds_entries = true;
+    assert_int_equal(raft_barrier(raft, &request, NULL), 0);
+    script_settle();
+    APPEND(.term = 3, .after = 2, .after_term = 2, .entries = "-");
+    script_excuse_leaks(true);
+    script_append(returned);
+    script_excuse_leaks(false);
+    assert_true(replica_has_failed(&script.replica));
+    script_release_entries();
+    script_restart();
+    script_append(returned);
+    assert_int_equal(raft_term_at(raft, 3), 2);
+}
+
 static void a_write_that_fails_later_stops_the_node(void **state)
 {
     struct rlimit usual;
@@ -691,6 +714,7 @@ int main(int argc, char **argv)
         TEST(entries_are_freed_once_after_an_error),
         TEST(a_failed_write_stops_the_node),
         TEST(a_leader_outlives_an_append_that_fails_at_once),
+        TEST(an_entry_that_returns_while_it_is_being_sent_stops_the_node),
         TEST(a_write_that_fails_later_stops_the_node),
         TEST(an_append_that_fails_later_stops_the_node),
         TEST(a_node_closes_only_between_writes),

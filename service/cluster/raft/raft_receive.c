@@ -5,6 +5,7 @@
 
 #include "service/base/clock.h"
 #include "service/base/say.h"
+#include "service/cluster/raft/raft_writes.h"
 
 /* ---- snapshots ---- */
 
@@ -184,6 +185,10 @@ static void pass_entries(struct raft_node *node, struct raft_message *message)
     node->answers_old_term = append->term < raft_current_term(&node->raft);
     node->receive(&node->io, message);
     node->answers_old_term = false;
+    /* Guard: libraft cannot take back an entry that a waiting message still has, but counts it all the same. */
+    raft_index last_index = raft_last_index(&node->raft);
+    if (node->append_index != last_index + 1 || node->last_term != raft_term_at(&node->raft, last_index))
+        (void)raft_writes_stop_on_error(node, RAFT_BUSY);
     RAFT_INVARIANT(node, raft_commit_index(&node->raft) >= commit_index);
     if (batch != NULL)
         raft_free(batch);

@@ -21,7 +21,8 @@ static struct replica *make_node(void)
     node = (struct raft_node){.replica = replica, .receive = receive};
     raft->id = replica->config.node_id;
     raft->state = seldom() ? RAFT_LEADER : RAFT_FOLLOWER;
-    raft->current_term = raft->trail.snapshot.term = SITUATION_TERM;
+    node.last_term = raft->current_term = raft->trail.snapshot.term = SITUATION_TERM;
+    node.append_index = SITUATION_INDEX + 1;
     raft->commit_index = raft->trail.offset = raft->trail.snapshot.index = SITUATION_INDEX;
     is_passed = false;
     return replica;
@@ -87,6 +88,7 @@ static void judge_replacement(void)
     node.raft.trail.records = records;
     node.raft.trail.size = 2;
     node.raft.trail.back = 1;
+    node.append_index++;
     node.raft.state = RAFT_FOLLOWER;
     node.own_snapshot.taking = sim_percent(70);
     node.own_snapshot.request = node.own_snapshot.taking && seldom() ? &waiting : NULL;
