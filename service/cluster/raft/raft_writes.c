@@ -67,7 +67,9 @@ static void on_installed(struct raft_io_snapshot_put *own, int status)
 {
     struct raft_node *node = own->data;
     struct raft_io_snapshot_put *request = node->writes.install_request;
-    request->cb(request, raft_writes_stop_on_error(node, status));
+    (void)raft_writes_stop_on_error(node, status);
+    /* Guard: libraft leaks a snapshot whose install succeeds after raft_close(). */
+    request->cb(request, replica_is_stopping(node->replica) ? RAFT_CANCELED : status);
 }
 
 int raft_writes_install(struct raft_node *node, struct raft_io_snapshot_put *request,
