@@ -522,7 +522,7 @@ static void a_failed_write_stops_the_node(void **state)
 }
 
 /* As when libraft gets no descriptor for the writer of a segment. The leader's turn goes on with its next entry. */
-static void a_leader_outlives_an_append_that_fails_at_once(void **state)
+static void an_append_that_fails_at_once_stops_the_leader(void **state)
 {
     struct raft_barrier requests[2];
     (void)state;
@@ -587,7 +587,7 @@ static int keep_entries(struct raft_io *io, struct raft_io_append *request, cons
     return 0;
 }
 
-/* The same, if the append has waited for its segment. */
+/* As when the append has waited for a segment, and libraft then gets no descriptor for its writer. */
 static void an_append_that_fails_later_stops_the_node(void **state)
 {
     struct raft_barrier request;
@@ -713,7 +713,7 @@ int main(int argc, char **argv)
         TEST(a_second_leader_of_the_term_stops_the_node),
         TEST(entries_are_freed_once_after_an_error),
         TEST(a_failed_write_stops_the_node),
-        TEST(a_leader_outlives_an_append_that_fails_at_once),
+        TEST(an_append_that_fails_at_once_stops_the_leader),
         TEST(an_entry_that_returns_while_it_is_being_sent_stops_the_node),
         TEST(a_write_that_fails_later_stops_the_node),
         TEST(an_append_that_fails_later_stops_the_node),

@@ -1,12 +1,15 @@
 /* Something comes while real libraft truncates its files. docs/internals/libraft.md names the defect of each test. */
 #include <setjmp.h>
+#include <signal.h>
 #include <stdarg.h>
 #include <stddef.h>
+#include <sys/resource.h>
 
 #include <cmocka.h>
 
 #include "service/cluster/raft/raft_hooks.h"
 #include "service/cluster/raft/raft_receive.h"
+#include "service/cluster/raft_log/raft_check.h"
 #include "tests/cluster/scripted_peers.h"
 #include "tests/cluster/scripted_pool.h"
 
@@ -115,6 +118,29 @@ static void an_entry_returns_while_it_is_being_written(void **state)
     assert_clean_stop();
 }
 
+/* The disk has no room for the shorter copy of a segment, but the next segment has its space already. */
+static void a_failed_truncation_stops_the_node(void **state)
+{
+    struct raft_verdict verdict;
+    struct rlimit usual;
+    (void)state;
+    begin_with_pool();
+    replace_entry_3();
+    unsigned sent_count = script.sent_count;
+    assert_int_equal(getrlimit(RLIMIT_FSIZE, &usual), 0);
+    assert_ptr_not_equal(signal(SIGXFSZ, SIG_IGN), SIG_ERR);
+    assert_int_equal(setrlimit(RLIMIT_FSIZE, &(struct rlimit){0, usual.rlim_max}), 0);
+    pool_advance(0);
+    assert_int_equal(setrlimit(RLIMIT_FSIZE, &usual), 0);
+    run_jobs();
+    assert_true(replica_has_failed(&script.replica));
+    assert_int_equal(script.sent_count, sent_count);
+    assert_clean_stop();
+    assert_int_equal(raft_check(script.path, 1, &script.node.witness.stored, WITNESS_SOUND, true, &verdict), 0);
+    assert_string_not_equal(verdict.loss, "");
+    assert_true(verdict.last_index <= 3);
+}
+
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
@@ -123,6 +149,7 @@ int main(int argc, char **argv)
         TEST(a_stop_ends_once_after_a_replacement_and_an_install),
         TEST(a_stop_ends_once_after_a_replacement_and_an_own_snapshot),
         TEST(an_entry_returns_while_it_is_being_written),
+        TEST(a_failed_truncation_stops_the_node),
     };
     if (argc > 1)
         cmocka_set_test_filter(argv[1]);

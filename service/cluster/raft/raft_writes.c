@@ -3,10 +3,13 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "service/cluster/raft_log/raft_files.h"
+
 struct append {
     struct raft_io_append own;
     struct raft_node *node;
     struct raft_io_append *request;
+    bool follows_truncation;
 };
 
 int raft_writes_stop_on_error(struct raft_node *node, int status)
@@ -37,6 +40,20 @@ void raft_writes_watch(struct raft_node *node)
     raft_uv_set_tracer(&node->io, &node->writes.tracer);
 }
 
+/*
+ * Guard: libraft appends after a truncation that has failed. That first write is still in an open segment here. The
+ * stop closes it, so the next start finds the overlap, and the node is in doubt.
+ */
+static void check_truncation(struct raft_node *node)
+{
+    struct walrus_error error;
+    if (raft_files_check_closed_before(node->replica->files.raft_path, node->truncated_index) == 0)
+        return;
+    (void)service_fail(&error, WALRUS_E_IO, EIO,
+                       "cannot remove replaced entries from the Raft log; check the disk and its free space");
+    replica_fail(node->replica, &error);
+}
+
 /* libraft calls this at once for each append of a write that has succeeded. A stopping replica acknowledges none. */
 static void on_appended(struct raft_io_append *own, int status)
 {
@@ -45,6 +62,8 @@ static void on_appended(struct raft_io_append *own, int status)
     free(own->data);
     if (raft_writes_stop_on_error(node, status) == 0 && node->writes.state == WRITE_ENDED)
         node->writes.state = WRITE_NONE;
+    if (append.follows_truncation && raft_truncates(node) && !replica_is_stopping(node->replica))
+        check_truncation(node);
     append.request->cb(append.request, replica_is_stopping(node->replica) ? RAFT_CANCELED : status);
 }
 
@@ -54,7 +73,8 @@ int raft_writes_append(struct raft_node *node, struct raft_io_append *request, c
     struct append *append = malloc(sizeof *append);
     if (append == NULL)
         return RAFT_NOMEM;
-    *append = (struct append){.own.data = append, .node = node, .request = request};
+    *append = (struct append){
+        .own.data = append, .node = node, .request = request, .follows_truncation = raft_truncates(node)};
     request->cb = appended;
     int status = node->unguarded.append(&node->io, &append->own, entries, count, on_appended);
     if (status != 0)

@@ -94,6 +94,20 @@ int raft_files_remove_all(const char *path)
     return status;
 }
 
+int raft_files_check_closed_before(const char *path, uint64_t index)
+{
+    struct raft_listing listing;
+    uint64_t first = 0;
+    uint64_t last = 0;
+    int status = raft_files_list(path, &listing);
+    for (int i = 0; i < listing.count; i++) {
+        if (raft_files_is_closed(listing.entries[i]->d_name, &first, &last) && last >= index)
+            status = EEXIST;
+    }
+    raft_files_free_listing(&listing);
+    return status;
+}
+
 int raft_files_finish_truncation(const char *path, uint64_t index)
 {
     struct raft_listing listing;

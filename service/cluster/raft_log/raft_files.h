@@ -28,6 +28,9 @@ int raft_files_remove_all(const char *path);
 /* Durably removes the closed segments that end at `index` or later, the newest first. */
 int raft_files_remove_from(const char *path, uint64_t index);
 
+/* EEXIST if a closed segment ends at `index` or later. */
+int raft_files_check_closed_before(const char *path, uint64_t index);
+
 /*
  * To truncate its log at `index`, libraft writes a shorter copy of one segment, and then removes the original and the
  * later segments, the oldest first. A crash between these steps leaves an overlap or a gap. This completes the
