@@ -118,20 +118,21 @@ static void an_entry_returns_while_it_is_being_written(void **state)
     assert_clean_stop();
 }
 
-/* The disk has no room for the shorter copy of a segment, but the next segment has its space already. */
-static void a_failed_truncation_stops_the_node(void **state)
+/* Advances the oldest job while the process has none of this resource. */
+static void advance_without(int resource)
+{
+    struct rlimit usual;
+    assert_int_equal(getrlimit(resource, &usual), 0);
+    assert_ptr_not_equal(signal(SIGXFSZ, SIG_IGN), SIG_ERR);
+    assert_int_equal(setrlimit(resource, &(struct rlimit){0, usual.rlim_max}), 0);
+    pool_advance(0);
+    assert_int_equal(setrlimit(resource, &usual), 0);
+}
+
+static void assert_stop_and_doubt(void)
 {
     struct raft_verdict verdict;
-    struct rlimit usual;
-    (void)state;
-    begin_with_pool();
-    replace_entry_3();
     unsigned sent_count = script.sent_count;
-    assert_int_equal(getrlimit(RLIMIT_FSIZE, &usual), 0);
-    assert_ptr_not_equal(signal(SIGXFSZ, SIG_IGN), SIG_ERR);
-    assert_int_equal(setrlimit(RLIMIT_FSIZE, &(struct rlimit){0, usual.rlim_max}), 0);
-    pool_advance(0);
-    assert_int_equal(setrlimit(RLIMIT_FSIZE, &usual), 0);
     run_jobs();
     assert_true(replica_has_failed(&script.replica));
     assert_int_equal(script.sent_count, sent_count);
@@ -139,6 +140,26 @@ static void a_failed_truncation_stops_the_node(void **state)
     assert_int_equal(raft_check(script.path, 1, &script.node.witness.stored, WITNESS_SOUND, true, &verdict), 0);
     assert_string_not_equal(verdict.loss, "");
     assert_true(verdict.last_index <= 3);
+}
+
+/* The disk has no room for the shorter copy of a segment, but the next segment has its space already. */
+static void a_failed_truncation_stops_the_node(void **state)
+{
+    (void)state;
+    begin_with_pool();
+    replace_entry_3();
+    advance_without(RLIMIT_FSIZE);
+    assert_stop_and_doubt();
+}
+
+/* libraft truncates only closed segments. */
+static void a_segment_that_stays_open_stops_the_node(void **state)
+{
+    (void)state;
+    begin_with_pool();
+    APPEND(.term = 2, .after = 2, .after_term = 1, .commit = 2, .entries = "-");
+    advance_without(RLIMIT_NOFILE);
+    assert_stop_and_doubt();
 }
 
 int main(int argc, char **argv)
@@ -150,6 +171,7 @@ int main(int argc, char **argv)
         TEST(a_stop_ends_once_after_a_replacement_and_an_own_snapshot),
         TEST(an_entry_returns_while_it_is_being_written),
         TEST(a_failed_truncation_stops_the_node),
+        TEST(a_segment_that_stays_open_stops_the_node),
     };
     if (argc > 1)
         cmocka_set_test_filter(argv[1]);

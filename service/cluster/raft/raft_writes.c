@@ -41,16 +41,18 @@ void raft_writes_watch(struct raft_node *node)
 }
 
 /*
- * Guard: libraft appends after a truncation that has failed. That first write is still in an open segment here. The
- * stop closes it, so the next start finds the overlap, and the node is in doubt.
+ * Guard: libraft appends after a truncation that has failed. The stop gives the new segment a name with its indexes. So
+ * the next start completes the truncation, or finds an overlap or a gap and is in doubt.
  */
 static void check_truncation(struct raft_node *node)
 {
     struct walrus_error error;
-    if (raft_files_check_closed_before(node->replica->files.raft_path, node->truncated_index) == 0)
+    int status = raft_files_check_truncated(node->replica->files.raft_path, node->truncated_index);
+    if (status == 0)
         return;
-    (void)service_fail(&error, WALRUS_E_IO, EIO,
-                       "cannot remove replaced entries from the Raft log; check the disk and its free space");
+    (void)service_fail(&error, WALRUS_E_IO, status == EEXIST ? EIO : status,
+                       "cannot remove replaced entries from the Raft log: %s",
+                       status == EEXIST ? "check the disk and its free space" : strerror(status));
     replica_fail(node->replica, &error);
 }
 

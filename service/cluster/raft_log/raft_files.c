@@ -94,18 +94,39 @@ int raft_files_remove_all(const char *path)
     return status;
 }
 
-int raft_files_check_closed_before(const char *path, uint64_t index)
+/* A prepared segment is empty or all zeros. libraft removes one that it has failed to prepare. */
+static int count_if_written(int directory_fd, const char *name, unsigned *count)
 {
-    struct raft_listing listing;
+    uint64_t format = 0;
+    int fd = openat(directory_fd, name, O_RDONLY | O_CLOEXEC);
+    if (fd < 0)
+        return errno == ENOENT ? 0 : errno;
+    int status = read(fd, &format, sizeof format) < 0 ? errno : 0;
+    close(fd);
+    *count += format != 0;
+    return status;
+}
+
+int raft_files_check_truncated(const char *path, uint64_t index)
+{
+    struct raft_listing listing = {.count = -1};
     uint64_t first = 0;
     uint64_t last = 0;
+    unsigned written = 0;
+    int fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (fd < 0)
+        return errno;
     int status = raft_files_list(path, &listing);
-    for (int i = 0; i < listing.count; i++) {
-        if (raft_files_is_closed(listing.entries[i]->d_name, &first, &last) && last >= index)
+    for (int i = 0; status == 0 && i < listing.count; i++) {
+        const char *name = listing.entries[i]->d_name;
+        if (raft_files_is_closed(name, &first, &last) && last >= index)
             status = EEXIST;
+        else if (strncmp(name, "open-", 5) == 0)
+            status = count_if_written(fd, name, &written);
     }
     raft_files_free_listing(&listing);
-    return status;
+    close(fd);
+    return status == 0 && written > 1 ? EEXIST : status;
 }
 
 int raft_files_finish_truncation(const char *path, uint64_t index)

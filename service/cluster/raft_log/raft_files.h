@@ -28,8 +28,11 @@ int raft_files_remove_all(const char *path);
 /* Durably removes the closed segments that end at `index` or later, the newest first. */
 int raft_files_remove_from(const char *path, uint64_t index);
 
-/* EEXIST if a closed segment ends at `index` or later. */
-int raft_files_check_closed_before(const char *path, uint64_t index);
+/*
+ * For the moment after the first write that follows a truncation at `index`. EEXIST if replaced entries remain: a
+ * closed segment ends at `index` or later, or a second open one has been written.
+ */
+int raft_files_check_truncated(const char *path, uint64_t index);
 
 /*
  * To truncate its log at `index`, libraft writes a shorter copy of one segment, and then removes the original and the
