@@ -42,7 +42,8 @@ static struct {
     struct raft_position witness; /* for the next start */
     uint64_t slow_job;            /* the job at this place is seldom advanced */
     bool is_killed, is_closed;
-    char copy[80]; /* the directory at the kill */
+    bool was_installing; /* at the kill */
+    char copy[80];       /* the directory at the kill */
 } model;
 
 static unsigned long rounds = 100;
@@ -172,6 +173,7 @@ static void kill_node(void)
     copy_files(script.path, model.copy);
     model.witness = script.node.witness.stored;
     model.is_killed = true;
+    model.was_installing = raft->snapshot.installing;
 }
 
 static void work(void)
@@ -274,7 +276,8 @@ static int check_load(struct raft_io *io, raft_term *term, raft_id *vote, struct
     return status;
 }
 
-/* As raft_start.c does it. No stop and no kill may look like damage. */
+/* As raft_start.c does it. Only a kill may look like damage, and only as in a_crash_late_in_an_install_leaves_a_doubt.
+ */
 static void start(void)
 {
     struct raft_verdict verdict;
@@ -282,7 +285,9 @@ static void start(void)
     uint64_t truncation = node_files_read_truncation(&files);
     assert_int_equal(truncation != 0 ? raft_files_finish_truncation(script.path, truncation) : 0, 0);
     assert_int_equal(raft_check(script.path, 1, &model.witness, WITNESS_SOUND, true, &verdict), 0);
-    assert_string_equal(verdict.loss, "");
+    if (!model.was_installing || strstr(verdict.loss, "does not follow the segment before it") == NULL)
+        assert_string_equal(verdict.loss, "");
+    model.was_installing = false;
     assert_string_equal(verdict.damage, "");
     script_prepare();
     script.replica.files.shard_fd = files.shard_fd;

@@ -13,6 +13,7 @@
 
 #include "service/cluster/raft/raft_hooks.h"
 #include "service/cluster/raft/raft_receive.h"
+#include "service/cluster/raft_log/raft_check.h"
 #include "tests/cluster/scripted_peers.h"
 
 static void a_snapshot_is_dropped_while_the_node_takes_its_own(void **state)
@@ -328,6 +329,29 @@ static void a_crash_in_an_install_leaves_no_longer_log(void **state)
     crash_in_install(3);
 }
 
+/* libraft has deleted the segment that contradicts the snapshot. The next one then cannot be told from damage. */
+static void a_crash_late_in_an_install_leaves_a_doubt(void **state)
+{
+    static const char name[] = "0000000000000004-0000000000000005";
+    struct raft_verdict verdict;
+    (void)state;
+    begin("123");
+    APPEND(.term = 1, .after = 1, .after_term = 1, .commit = 1, .entries = "- -");
+    script_restart();
+    APPEND(.term = 1, .after = 3, .after_term = 1, .commit = 1, .entries = "- -");
+    script_restart();
+    int directory = open(script.path, O_RDONLY | O_DIRECTORY);
+    assert_int_equal(linkat(directory, name, directory, "kept", 0), 0);
+    script_receive(script_snapshot(2, 3, "123", 1));
+    script_stop();
+    assert_int_equal(renameat(directory, "kept", directory, name), 0);
+    close(directory);
+    assert_int_equal(raft_check(script.path, 1, &script.node.witness.stored, WITNESS_SOUND, true, &verdict), 0);
+    assert_non_null(strstr(verdict.loss, "does not follow the segment before it"));
+    assert_int_equal(script_start(), 0);
+    assert_int_equal(raft_last_index(raft), 3);
+}
+
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
@@ -346,6 +370,7 @@ int main(int argc, char **argv)
         TEST(a_leader_passes_a_state_that_is_not_stored),
         TEST(a_crash_in_an_install_leaves_no_shorter_log),
         TEST(a_crash_in_an_install_leaves_no_longer_log),
+        TEST(a_crash_late_in_an_install_leaves_a_doubt),
     };
     if (argc > 1)
         cmocka_set_test_filter(argv[1]);
