@@ -15,7 +15,7 @@
 #include "service/cluster/raft/raft_hooks.h"
 #include "service/cluster/raft/raft_writes.h"
 
-#define ENTRIES_MAX 64
+#define ENTRIES_MAX 128
 #define ENTRY_BYTES_MAX 256
 #define SEGMENT_BYTES (256U * 1024)
 
@@ -176,6 +176,12 @@ static void init_shard(struct replica *replica)
     (void)snprintf(replica->files.raft_path, sizeof replica->files.raft_path, "%s", script.path);
 }
 
+void script_set_segment_bytes(size_t bytes)
+{
+    script.replica.space.segment_bytes = bytes;
+    raft_uv_set_segment_size(&script.node.io, bytes);
+}
+
 void script_prepare(void)
 {
     struct raft_node *node = &script.node;
@@ -185,7 +191,7 @@ void script_prepare(void)
         .version = 1, .init = init_transport, .listen = listen_nowhere, .close = close_transport};
     assert_int_equal(uv_loop_init(&node->loop), 0);
     assert_int_equal(raft_uv_init(&node->io, &node->loop, script.path, &transport), 0);
-    raft_uv_set_segment_size(&node->io, SEGMENT_BYTES);
+    script_set_segment_bytes(SEGMENT_BYTES);
     raft_uv_set_auto_recovery(&node->io, false);
     files = node->io;
     node->io.start = start_io;

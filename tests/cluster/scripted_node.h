@@ -41,6 +41,9 @@ void script_restart(void);
 void script_prepare(void);
 void script_close(raft_close_cb closed);
 
+/* Call it between script_prepare() and raft_start(). */
+void script_set_segment_bytes(size_t bytes);
+
 /* Waits until the files have all entries and snapshots. */
 void script_settle(void);
 

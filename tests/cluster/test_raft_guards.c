@@ -576,6 +576,33 @@ static void a_write_that_fails_later_stops_the_node(void **state)
     assert_int_equal(raft_last_index(raft), 1);
 }
 
+/* The limit on a file's size stands for a full disk. With their headers, 84 entries fill a segment. */
+static void a_long_message_stays_within_its_segment(void **state)
+{
+    struct rlimit usual;
+    char hundred[200] = {0};
+    (void)state;
+    for (size_t i = 0; i < sizeof hundred - 1; i++)
+        hundred[i] = i % 2 == 0 ? '-' : ' ';
+    script_prepare();
+    script_set_segment_bytes(4096);
+    assert_int_equal(raft_start(raft), 0);
+    APPEND(.term = 1, .commit = 1, .entries = "123");
+    assert_int_equal(getrlimit(RLIMIT_FSIZE, &usual), 0);
+    assert_ptr_not_equal(signal(SIGXFSZ, SIG_IGN), SIG_ERR);
+    assert_int_equal(setrlimit(RLIMIT_FSIZE, &(struct rlimit){4096, usual.rlim_max}), 0);
+    APPEND(.term = 1, .after = 1, .after_term = 1, .commit = 101, .entries = hundred);
+    assert_int_equal(setrlimit(RLIMIT_FSIZE, &usual), 0);
+    assert_false(replica_has_failed(&script.replica));
+    assert_int_equal(script.sent.append_entries_result.last_log_index, 85);
+    assert_int_equal(raft_commit_index(raft), 85);
+    APPEND(.term = 1, .after = 85, .after_term = 1, .commit = 86, .entries = "- -");
+    APPEND(.term = 1, .after = 1, .after_term = 1, .commit = 101, .entries = hundred);
+    assert_int_equal(raft_commit_index(raft), 86);
+    script_restart();
+    assert_int_equal(raft_last_index(raft), 87);
+}
+
 static struct raft_io_append *waiting_append;
 
 static int keep_entries(struct raft_io *io, struct raft_io_append *request, const struct raft_entry entries[],
@@ -716,6 +743,7 @@ int main(int argc, char **argv)
         TEST(an_append_that_fails_at_once_stops_the_leader),
         TEST(an_entry_that_returns_while_it_is_being_sent_stops_the_node),
         TEST(a_write_that_fails_later_stops_the_node),
+        TEST(a_long_message_stays_within_its_segment),
         TEST(an_append_that_fails_later_stops_the_node),
         TEST(a_node_closes_only_between_writes),
         TEST(the_answer_to_an_earlier_term_claims_no_entry),

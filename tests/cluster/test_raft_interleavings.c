@@ -296,7 +296,7 @@ static void start(void)
     script.node.unguarded.send = note_answer;
     guarded_load = script.node.io.load;
     script.node.io.load = check_load;
-    raft_uv_set_segment_size(&script.node.io, (size_t)16 * ENTRY_BYTES);
+    script_set_segment_bytes((size_t)16 * ENTRY_BYTES);
     assert_int_equal(raft_start(raft), 0);
     raft_index covered = raft->trail.snapshot.index;
     assert_int_equal(raft_last_index(raft), verdict.last_index);

@@ -32,7 +32,7 @@ static void begin_with_pool(void)
 {
     script.skips_settling = true;
     script_prepare();
-    raft_uv_set_segment_size(&script.node.io, 4096);
+    script_set_segment_bytes(4096);
     assert_int_equal(raft_start(raft), 0);
     APPEND(.term = 1, .commit = 2, .entries = "12345 - -");
     run_jobs();

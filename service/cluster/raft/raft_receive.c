@@ -6,6 +6,7 @@
 #include "service/base/clock.h"
 #include "service/base/say.h"
 #include "service/cluster/raft/raft_writes.h"
+#include "service/cluster/raft_log/raft_segment.h"
 
 /* ---- snapshots ---- */
 
@@ -174,6 +175,20 @@ static bool can_append(struct raft_node *node, const struct raft_append_entries 
     return true;
 }
 
+/*
+ * Guard: libraft writes a message's entries to one segment, even beyond the space that it has allocated. That fails on
+ * a full disk. The node takes the entries that fit, and the leader sends the others again.
+ */
+static void fit_into_segment(const struct raft_node *node, struct raft_append_entries *append)
+{
+    size_t data_bytes = 0;
+    for (unsigned i = 0; i < append->n_entries; i++) {
+        data_bytes += append->entries[i].buf.len;
+        if (i > 0 && raft_segment_bytes(i + 1, data_bytes) > node->replica->space.segment_bytes)
+            append->n_entries = i;
+    }
+}
+
 /* Guard: after most errors libraft frees the entries' bytes twice. It copies what it keeps, so the node frees them. */
 static void pass_entries(struct raft_node *node, struct raft_message *message)
 {
@@ -202,6 +217,7 @@ static void receive_entries(struct raft_node *node, struct raft_message *message
         drop_entries(append);
         return;
     }
+    fit_into_segment(node, append);
     if (append->n_entries > 0 && (is_congested || !can_append(node, append))) {
         drop_entries(append);
         /* Treat the message as a heartbeat. Reply only now and then, because each reply makes the leader resend. */

@@ -9,6 +9,11 @@
 #define BATCH_HEAD_BYTES 16U /* two checksums and the number of entries */
 #define ENTRY_COMMAND 1U
 
+size_t raft_segment_bytes(size_t entries, size_t data_bytes)
+{
+    return sizeof(uint64_t) + BATCH_HEAD_BYTES + entries * ENTRY_HEADER_BYTES + data_bytes;
+}
+
 uint32_t raft_segment_sum(const uint8_t *bytes, size_t size)
 {
     return ~crc32_ieee(~0U, bytes, size);

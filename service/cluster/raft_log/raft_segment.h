@@ -30,6 +30,9 @@ struct segment_prefix {
     bool is_replaced; /* its entry at the snapshot's index has another term */
 };
 
+/* The size of a segment that has these entries as its only batch. */
+size_t raft_segment_bytes(size_t entries, size_t data_bytes);
+
 /* libraft's checksum. */
 uint32_t raft_segment_sum(const uint8_t *bytes, size_t size);
 
