@@ -474,7 +474,8 @@ void *uring_queue_main(void *argument)
     }
     if (stage == URING_REGISTER) {
         stage = uring_group_next_stage(group, URING_REGISTER, register_first(queue));
-        if (stage == URING_SERVE) {
+        /* A thread that wakes late finds URING_DRAIN, and must report that too. */
+        if (stage != URING_STOP) {
             serve(queue);
         }
     }
