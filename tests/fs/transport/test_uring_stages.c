@@ -5,6 +5,7 @@
 #include <stddef.h>
 #include <stdint.h>
 #include <stdio.h>
+#include <string.h>
 #include <unistd.h>
 
 #include <cmocka.h>
@@ -43,8 +44,9 @@ int main(void)
 {
     static const struct request_host host;
     static struct uring_group group;
-    if (uring_group_start(&group, &host, NULL) != 0) {
-        puts("skipped: no FUSE-over-io_uring here");
+    int status = uring_group_start(&group, &host, NULL);
+    if (status != 0) {
+        printf("skipped: no FUSE-over-io_uring here: %s\n", strerror(status));
         return 77;
     }
     const struct CMUnitTest tests[] = {
