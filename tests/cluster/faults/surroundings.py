@@ -111,6 +111,16 @@ class AllClocks(unittest.TestCase):
             entry = json.loads(leader.walrus("tail", "-n", 1, "--json", topic))
             self.assertGreater(entry["time_ns"] / 1e9, earliest - 1, topic)
 
+    def await_time_set_back(self, node, offset_seconds):
+        """The clocks move one by one, so the leader can have the old time until its peers report again."""
+        def has_the_time():
+            topic = f"probe{time.monotonic_ns()}"  # within one topic, the time never goes back
+            node.walrus("produce", topic, input="probe\n")
+            entry = json.loads(node.walrus("tail", "-n", 1, "--json", topic))
+            return entry["time_ns"] / 1e9 < time.time() + offset_seconds + 1
+
+        wait_until(has_the_time, "the cluster has the new time")
+
     def test_an_entry_after_a_suspend_is_new(self):
         one, *_ = self.found()
         for days in (2, 4, 6):
@@ -150,6 +160,7 @@ class AllClocks(unittest.TestCase):
                 node.walrus("produce", topic, input="before\n")
         for node in (single, *self.cluster.nodes):
             node.set_clock(-2 * DAY_SECONDS)
+        self.await_time_set_back(one, -2 * DAY_SECONDS)
         for node in (single, one):
             node.walrus("produce", "kept", input="after\n")
             (node.mount / "deleted").unlink()
@@ -162,7 +173,8 @@ class AllClocks(unittest.TestCase):
                 self.assertGreater(time.monotonic() - began, 1)
         for node in (single, two):
             self.assertEqual(node.walrus("cat", "kept"), "before\nafter\n")
-            wait_until(lambda: "deleted" not in node.walrus("topic", "ls", "--deleted"), "the undo time ends")
+            wait_until(lambda: "deleted" not in node.walrus("topic", "ls", "--deleted"),
+                       f"the undo time ends on node {node.id}")
 
     def test_a_job_times_out_in_an_idle_cluster_after_the_clocks_are_set_back(self):
         one, *_ = self.found()
