@@ -128,7 +128,9 @@ class CrashInConversion(unittest.TestCase):
         with Cluster(*FLAGS) as cluster:
             nodes = cluster.found(3)
             old = [f"old{number}" for number in range(200)]
-            (nodes[0].mount / ".batch").write_text("".join(f"{name}\t{name}\n" for name in old) + "COMMIT\n")
+            for first in range(0, len(old), 20):  # a batch takes two locks for each topic, and TSan allows 64
+                lines = "".join(f"{name}\t{name}\n" for name in old[first:first + 20])
+                (nodes[0].mount / ".batch").write_text(lines + "COMMIT\n")
             (nodes[0].mount / old.pop()).unlink()
             load = ShardLoad(cluster)
             load.use("before")
