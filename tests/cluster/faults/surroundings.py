@@ -160,9 +160,10 @@ class AllClocks(unittest.TestCase):
                 node.walrus("produce", topic, input="before\n")
         for node in (single, *self.cluster.nodes):
             node.set_clock(-2 * DAY_SECONDS)
-        self.await_time_set_back(one, -2 * DAY_SECONDS)
         for node in (single, one):
             node.walrus("produce", "kept", input="after\n")
+        self.await_time_set_back(one, -2 * DAY_SECONDS)
+        for node in (single, one):
             (node.mount / "deleted").unlink()
         for _ in range(2):
             began = time.monotonic()
