@@ -7,6 +7,7 @@ import os
 import signal
 import socket
 import subprocess
+import time
 import unittest
 
 from load import Load
@@ -164,6 +165,8 @@ class Members(unittest.TestCase):
                 client = Client(one)
                 slow.process.send_signal(signal.SIGSTOP)
                 try:
+                    # For one election timeout, the leader would offer a snapshot and then keep its Raft log.
+                    time.sleep(1)
                     for _ in range(300):
                         self.assertEqual(client.ask("PUT t " + "x" * 60_000), "OK")
                 finally:
