@@ -160,7 +160,7 @@ static void test_there_is_no_stamp_until_a_majority_has_reported_its_clocks(void
 static void test_a_peer_of_level_1_needs_no_clock(void **state)
 {
     (void)state;
-    answer(0, (struct report){.answers = true, .level = LEVEL_FIRST}, &(struct roster){0});
+    answer(0, (struct report){.answers = true, .level = LEVEL_1}, &(struct roster){0});
     assert_int_equal(clocks_stamp_at(&rig.replica, rig.now), rig.now.wall_ns);
 }
 

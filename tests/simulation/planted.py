@@ -29,7 +29,7 @@ BUGS = {
     "leases-never-end": ("monitor/upkeep.c", "lost-consumers", "if (end_ns <= time_ns)", "if (false)"),
     "retention-by-own-clock": ("monitor/upkeep.c", "wrong-clocks", "clocks_agreed_ns(upkeep->replica, now)",
                                "(uint64_t)now.wall_ns"),
-    "room-ignores-majority": ("replica/space.c", "full-disks", "    if (report->level < LEVEL_DIGESTS)\n",
+    "room-ignores-majority": ("replica/space.c", "full-disks", "    if (report->level < LEVEL_2)\n",
                               "    if (true)\n"),
     "outvoted-node-keeps-blocks": ("replica/fetch.c", "difference", ".keeps_nothing = order->keeps_nothing,", ""),
     "outvoted-node-keeps-image": ("replica/heal.c", "difference", "if (order_for(healer).keeps_nothing) {",

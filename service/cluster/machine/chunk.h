@@ -41,7 +41,7 @@ enum command_type {
  * A level names what nodes may send and store. A cluster uses the features of a level only after every member has
  * reported it. docs/internals/cluster.md lists them.
  */
-enum cluster_level { LEVEL_FIRST = 1, LEVEL_DIGESTS = 2, LEVEL_RECOVERY = 3, LEVEL_NEWEST = LEVEL_RECOVERY };
+enum cluster_level { LEVEL_1 = 1, LEVEL_2 = 2, LEVEL_3 = 3, LEVEL_NEWEST = LEVEL_3 };
 
 /* From level 2 on, a chunk whose time is this much before the cluster's sets that time back. */
 #define TIME_STEP_NS UINT64_C(10000000000)

@@ -21,8 +21,7 @@ enum walrus_code image_wrap(struct buffer *bytes, struct image **image, struct w
     uint64_t version = wire_number(&from);
     uint64_t index = wire_number(&from);
     struct walrus_slice manifest = wire_block(&from);
-    bool valid =
-        !bytes->failed && version >= LEVEL_FIRST && version <= LEVEL_NEWEST && !from.failed && manifest.length > 0;
+    bool valid = !bytes->failed && version >= LEVEL_1 && version <= LEVEL_NEWEST && !from.failed && manifest.length > 0;
     struct image *made = valid ? malloc(sizeof *made) : NULL;
     if (made != NULL) {
         *made =
@@ -138,7 +137,7 @@ enum walrus_code machine_save(struct machine *machine, uint64_t index, struct im
     wire_put_number(&to, machine->rules.consistency.mode);
     wire_put_number(&to, machine->rules.consistency.interval_entries);
     wire_put_number(&to, machine->rules.batch_entries_max);
-    if (machine->level >= LEVEL_DIGESTS) {
+    if (machine->level >= LEVEL_2) {
         wire_put_number(&to, machine->input_sum);
         wire_put_number(&to, machine->fence.floor);
         wire_put_number(&to, machine->fence.directory_id);
@@ -146,9 +145,9 @@ enum walrus_code machine_save(struct machine *machine, uint64_t index, struct im
     save_sessions(machine, &to);
     segments_save(&machine->segments, &to);
     code = save_consumers(machine, &to, error);
-    if (machine->level >= LEVEL_DIGESTS)
+    if (machine->level >= LEVEL_2)
         sessions_save(&machine->clients, &to);
-    if (machine->level >= LEVEL_RECOVERY)
+    if (machine->level >= LEVEL_3)
         sessions_save_histories(&machine->clients, &to);
     if (code == WALRUS_OK)
         code = image_wrap(&to, image, error);
@@ -242,9 +241,9 @@ static bool load_state(struct machine *machine, struct loading *loading)
     machine->rules.consistency.mode = (enum walrus_consistency_mode)wire_number(&from);
     machine->rules.consistency.interval_entries = (uint32_t)wire_number(&from);
     machine->rules.batch_entries_max = (uint32_t)wire_number(&from);
-    machine->input_sum = machine->level >= LEVEL_DIGESTS ? wire_number(&from) : 0;
-    machine->fence.floor = machine->level >= LEVEL_DIGESTS ? wire_number(&from) : 0;
-    machine->fence.directory_id = machine->level >= LEVEL_DIGESTS ? wire_number(&from) : 0;
+    machine->input_sum = machine->level >= LEVEL_2 ? wire_number(&from) : 0;
+    machine->fence.floor = machine->level >= LEVEL_2 ? wire_number(&from) : 0;
+    machine->fence.directory_id = machine->level >= LEVEL_2 ? wire_number(&from) : 0;
     pthread_mutex_lock(&machine->mutex);
     machine_clear_locked(machine);
     bool valid = load_sessions_locked(machine, &from) && segments_load(&machine->segments, &from);

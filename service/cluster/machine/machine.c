@@ -29,7 +29,7 @@ struct step {
 
 void machine_init(struct machine *machine, struct service *service, struct outbox *outbox)
 {
-    *machine = (struct machine){.service = service, .outbox = outbox, .level = LEVEL_FIRST};
+    *machine = (struct machine){.service = service, .outbox = outbox, .level = LEVEL_1};
     pthread_mutex_init(&machine->mutex, NULL);
     sessions_init(&machine->clients);
 }
@@ -284,7 +284,7 @@ static enum walrus_code apply_mutation(struct step *step, const uint8_t *body, s
         mutation->stamp.first_id = machine->first_id;
     if (!is_expiry && !is_routine(mutation))
         machine->policy_version++;
-    if (mutation->session != 0 && machine->level >= LEVEL_DIGESTS) {
+    if (mutation->session != 0 && machine->level >= LEVEL_2) {
         const struct session_effects effects = effects_of(step);
         code = sessions_change(&machine->clients, mutation, &effects, step->result.error);
     } else {
@@ -396,13 +396,13 @@ static enum walrus_code command_exchange(struct step *step, const uint8_t *body,
 
 void machine_apply_level(struct machine *machine)
 {
-    if (machine->level < LEVEL_DIGESTS)
+    if (machine->level < LEVEL_2)
         return;
     walrus_replica_keep_dead_letters_private(machine->service->log);
     walrus_replica_label_dead_letters(machine->service->log);
     if (machine->fence.floor != 0)
         walrus_replica_forward_dead_letters(machine->service->log);
-    if (machine->level >= LEVEL_RECOVERY)
+    if (machine->level >= LEVEL_3)
         walrus_replica_schedule_jobs(machine->service->log);
 }
 
@@ -607,7 +607,7 @@ static enum walrus_code admit(struct machine *machine, const struct chunk *chunk
 static enum walrus_code set_time(struct machine *machine, uint64_t time_ns, struct walrus_error *error)
 {
     uint64_t back_ns = machine->time_ns > time_ns ? machine->time_ns - time_ns : 0;
-    bool steps_back = machine->level >= LEVEL_DIGESTS && back_ns >= TIME_STEP_NS && time_ns != 0;
+    bool steps_back = machine->level >= LEVEL_2 && back_ns >= TIME_STEP_NS && time_ns != 0;
     machine->time_ns = time_ns > machine->time_ns || steps_back ? time_ns : machine->time_ns + 1;
     walrus_replica_set_time(machine->service->log, machine->time_ns);
     return steps_back ? walrus_replica_step_back(machine->service->log, back_ns, error) : WALRUS_OK;
@@ -629,7 +629,7 @@ enum walrus_code machine_apply(struct machine *machine, uint64_t index, const ui
     const uint64_t floor = machine->fence.floor;
     const uint64_t policy_version = machine->policy_version;
     INVARIANT(machine->service->log != NULL);
-    if (machine->level >= LEVEL_DIGESTS)
+    if (machine->level >= LEVEL_2)
         machine->input_sum = crc64_sum(machine->input_sum, bytes, size);
     enum walrus_code code = set_time(machine, chunk.time_ns, error);
     if (code == WALRUS_OK)

@@ -69,10 +69,10 @@ enum walrus_code replicated_exchange_holders(struct service *service, const stru
 {
     const _Atomic uint64_t *level = config_of(service)->level;
     uint8_t body[4 * sizeof(uint64_t)];
-    if (level != NULL && *level < LEVEL_RECOVERY)
+    if (level != NULL && *level < LEVEL_3)
         return service_fail(error, WALRUS_E_VERSION, EOPNOTSUPP,
                             "cannot move a cursor handle before cluster level %d; run 'walrus cluster upgrade'",
-                            LEVEL_RECOVERY);
+                            LEVEL_3);
     if (outbox_is_stalled(outbox_of(service)))
         return service_fail(error, WALRUS_E_TIMED_OUT, ETIMEDOUT, "this node reaches no majority");
     wire_store64(body, one->session);
@@ -170,7 +170,7 @@ static enum walrus_code check_space(struct service *service, const struct mutati
     return config->check_space(config->context, bytes, mutation->result.error);
 }
 
-/* What the mutation does with the fields that came with LEVEL_DIGESTS, or NULL. */
+/* What the mutation does with the fields that came with LEVEL_2, or NULL. */
 static const char *action_of_newer_fields(const struct mutation *mutation)
 {
     if (mutation->kind == MUTATION_TOPIC_CONFIGURE &&
@@ -189,20 +189,20 @@ static enum walrus_code check_level(const struct service *service, const struct 
     const _Atomic uint64_t *level = config_of(service)->level;
     const char *action = action_of_newer_fields(mutation);
     unsigned needed = operation_of(mutation->kind)->level;
-    if (action != NULL && needed <= LEVEL_DIGESTS)
-        needed = LEVEL_DIGESTS;
+    if (action != NULL && needed <= LEVEL_2)
+        needed = LEVEL_2;
     else
         action = mutation_name(mutation->kind);
     /* An earlier level would store the header, and deliver the entry at once. */
-    if (level != NULL && *level < LEVEL_RECOVERY && mutation_has_due_time(mutation)) {
-        needed = LEVEL_RECOVERY;
+    if (level != NULL && *level < LEVEL_3 && mutation_has_due_time(mutation)) {
+        needed = LEVEL_3;
         action = "deliver an entry later";
     }
     if (mutation->has_extras) {
         action = "store Kafka's topic configs, or both an age limit and a size limit,";
-        needed = LEVEL_RECOVERY;
+        needed = LEVEL_3;
     }
-    if (needed == LEVEL_FIRST || level == NULL || *level >= needed)
+    if (needed == LEVEL_1 || level == NULL || *level >= needed)
         return WALRUS_OK;
     return service_fail(mutation->result.error, WALRUS_E_VERSION, EOPNOTSUPP,
                         "cannot %s before cluster level %u; run 'walrus cluster upgrade'", action, needed);

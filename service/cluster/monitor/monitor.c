@@ -136,8 +136,7 @@ static void take_answer(struct monitor *monitor, const struct monitor_event *eve
         check_membership(replica, report, event->roster);
     /* After the doubt and the roster, because the report can let a vote pass. */
     bool is_kept = keep_report(monitor, event->slot, report, now);
-    if (is_kept && report->is_leader && report->level == LEVEL_FIRST && replica_in_doubt(replica) &&
-        !monitor->has_unseated)
+    if (is_kept && report->is_leader && report->level == LEVEL_1 && replica_in_doubt(replica) && !monitor->has_unseated)
         unseat_old_leader(monitor, peer);
 }
 

@@ -162,25 +162,24 @@ void status_read(const json_t *status, struct report *report, struct roster *ros
     const json_t *digests = json_object_get(peer, "digests");
     const char *role = json_string_value(json_object_get(status, "role"));
     const char *health = json_string_value(json_object_get(status, "health"));
-    *report =
-        (struct report){.id = number_of(peer, "id"),
-                        .is_asked = true,
-                        .answers = !flag_of(peer, "starting"),
-                        .level = number_of(status, "level") > LEVEL_FIRST ? number_of(status, "level") : LEVEL_FIRST,
-                        .is_leader = role != NULL && strcmp(role, role_name(ROLE_LEADER)) == 0,
-                        .is_settled = flag_of(peer, "settled"),
-                        .in_doubt = json_is_false(json_object_get(status, "votes")),
-                        .is_unfit = flag_of(peer, "unfit"),
-                        .is_sound = health != NULL && strcmp(health, health_name(HEALTH_OK)) == 0,
-                        .is_empty = flag_of(peer, "empty"),
-                        .has_log = flag_of(peer, "has_log"),
-                        .run = number_of(peer, "run"),
-                        .term = number_of(status, "term"),
-                        .last_index = number_of(status, "last_index"),
-                        .last_term = number_of(status, "last_term"),
-                        .our_epoch = number_of(peer, "your_epoch"),
-                        .wall_ns = number_of(peer, "clock_ns"),
-                        .room_bytes = number_of(status, "room_bytes")};
+    *report = (struct report){.id = number_of(peer, "id"),
+                              .is_asked = true,
+                              .answers = !flag_of(peer, "starting"),
+                              .level = number_of(status, "level") > LEVEL_1 ? number_of(status, "level") : LEVEL_1,
+                              .is_leader = role != NULL && strcmp(role, role_name(ROLE_LEADER)) == 0,
+                              .is_settled = flag_of(peer, "settled"),
+                              .in_doubt = json_is_false(json_object_get(status, "votes")),
+                              .is_unfit = flag_of(peer, "unfit"),
+                              .is_sound = health != NULL && strcmp(health, health_name(HEALTH_OK)) == 0,
+                              .is_empty = flag_of(peer, "empty"),
+                              .has_log = flag_of(peer, "has_log"),
+                              .run = number_of(peer, "run"),
+                              .term = number_of(status, "term"),
+                              .last_index = number_of(status, "last_index"),
+                              .last_term = number_of(status, "last_term"),
+                              .our_epoch = number_of(peer, "your_epoch"),
+                              .wall_ns = number_of(peer, "clock_ns"),
+                              .room_bytes = number_of(status, "room_bytes")};
     for (size_t i = 0; i < DIGESTS_KEPT; i++) {
         const json_t *digest = json_array_get(digests, i);
         report->digests[i] = (struct digest){(uint64_t)json_integer_value(json_array_get(digest, 0)),

@@ -68,7 +68,7 @@ static struct upkeep_action request_digest(struct upkeep *upkeep, struct clock_p
         return apply_retention(upkeep, now);
     upkeep->digest_ms = clocks_ms(now);
     pthread_mutex_lock(&machine->mutex);
-    bool is_due = machine->level >= LEVEL_DIGESTS && machine->applied_index > machine->digests[0].index;
+    bool is_due = machine->level >= LEVEL_2 && machine->applied_index > machine->digests[0].index;
     pthread_mutex_unlock(&machine->mutex);
     return is_due ? send_command(upkeep, UPKEEP_STAGE_DIGEST, COMMAND_DIGEST) : apply_retention(upkeep, now);
 }

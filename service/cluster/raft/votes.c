@@ -86,7 +86,7 @@ static bool may_support(struct raft_node *node, uint64_t candidate, uint64_t las
         const struct report *report = replica_report_locked(replica, member->id);
         if (!member->is_voter || member->id == candidate || member->id == replica->config.node_id)
             continue;
-        if (report->answers && report->level >= LEVEL_DIGESTS)
+        if (report->answers && report->level >= LEVEL_2)
             supports &=
                 report->last_term < last_term || (report->last_term == last_term && report->last_index <= last_index);
         else

@@ -46,7 +46,7 @@ static bool is_outdated(const struct replica *replica, const struct report *repo
     int64_t passed_ns = now.monotonic_ns - report->asked_at.monotonic_ns;
     int64_t step_ns = now.wall_ns - report->asked_at.wall_ns - passed_ns;
     int64_t passed_max_ns = WRONG_NS + OUTDATED_ELECTIONS * (int64_t)replica->config.election_timeout_ms * 1000000;
-    return report->level >= LEVEL_DIGESTS && (llabs(step_ns) > NEAR_NS || passed_ns > passed_max_ns);
+    return report->level >= LEVEL_2 && (llabs(step_ns) > NEAR_NS || passed_ns > passed_max_ns);
 }
 
 bool clocks_await(const struct replica *replica, const struct report *report, struct clock_pair now)
@@ -67,9 +67,9 @@ static void read_clocks(struct replica *replica, struct clock_pair now, struct r
             continue;
         if (member->id == replica->config.node_id)
             add_reading(readings, readings->own_ns);
-        else if (report->level >= LEVEL_DIGESTS)
+        else if (report->level >= LEVEL_2)
             add_reading(readings, now.monotonic_ns + report->clock_ns);
-        else if (report->level == LEVEL_FIRST)
+        else if (report->level == LEVEL_1)
             readings->without_clock++;
         if (is_outdated(replica, report, now)) {
             readings->outdated++;
@@ -152,7 +152,7 @@ uint64_t clocks_stamp_at(struct replica *replica, struct clock_pair now)
     /* Another thread may have noted a stamp since `now`. */
     uint64_t passed_ns = MAX((uint64_t)now.monotonic_ns, noted_ns) - noted_ns;
     int64_t running_ns = last_ns != 0 ? (int64_t)(last_ns + passed_ns - passed_ns / SLEW_SHARE) : 0;
-    if (replica->machine.level >= LEVEL_DIGESTS && readings.count >= readings.majority) {
+    if (replica->machine.level >= LEVEL_2 && readings.count >= readings.majority) {
         /* A majority's clocks are at or before this time. */
         int64_t latest_ns = readings.times_ns[readings.count - readings.majority];
         if (latest_ns > 0 && (int64_t)last_ns - latest_ns > 2 * (int64_t)TIME_STEP_NS)

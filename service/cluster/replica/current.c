@@ -125,7 +125,7 @@ static enum outcome choose(struct replica *replica, struct quorum *quorum)
         add_member(replica->current, quorum, view, (unsigned)(leader - view->members));
     for (unsigned i = 0; i < view->member_count; i++) {
         voters += view->members[i].is_voter;
-        has_old |= replica_report_locked(replica, view->members[i].id)->level == LEVEL_FIRST;
+        has_old |= replica_report_locked(replica, view->members[i].id)->level == LEVEL_1;
     }
     for (unsigned i = 0; i < view->member_count && 2 * (quorum->count + quorum->includes_self) <= voters; i++) {
         const struct member *member = &view->members[i];

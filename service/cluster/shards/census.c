@@ -87,7 +87,7 @@ static void note_shard(struct census *census, uint64_t id, uint64_t group_id)
         if (copy == NULL || !copy->report.answers)
             continue;
         /* A node of level 2 does not report the level, but no shard is below that one. */
-        uint64_t level = copy->level > LEVEL_DIGESTS ? copy->level : LEVEL_DIGESTS;
+        uint64_t level = copy->level > LEVEL_2 ? copy->level : LEVEL_2;
         if (level > census->levels[id])
             census->levels[id] = level;
         if (knows_better(copy, best))

@@ -265,9 +265,9 @@ static enum walrus_code change_wish(struct layout *layout, void *context, struct
 static enum walrus_code check_members(struct cluster_node *node, struct replica *first, struct walrus_error *error)
 {
     struct neighbors neighbors;
-    if (first->machine.level < LEVEL_DIGESTS)
+    if (first->machine.level < LEVEL_2)
         return service_fail(error, WALRUS_E_VERSION, EOPNOTSUPP,
-                            "cannot add shards before cluster level %d; run 'walrus cluster upgrade'", LEVEL_DIGESTS);
+                            "cannot add shards before cluster level %d; run 'walrus cluster upgrade'", LEVEL_2);
     node_neighbors(node, &neighbors);
     for (unsigned i = 0; i < neighbors.roster.count; i++) {
         if (!neighbors.answers[i])

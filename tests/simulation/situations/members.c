@@ -45,7 +45,7 @@ static void judge_change(void)
     const uint64_t id = 1 + sim_below(view->member_count + 1);
     const struct greeting caller = {.from_id = id, .address = NEW_ADDRESS};
     const struct peer_call call = {operations[sim_below(5)], {id, sim_below(4)}, NEW_ADDRESS};
-    const struct report report = {.answers = true, .level = seldom() ? LEVEL_DIGESTS : LEVEL_NEWEST};
+    const struct report report = {.answers = true, .level = seldom() ? LEVEL_2 : LEVEL_NEWEST};
     struct change_event event = {.view = view, .is_unfit = seldom()};
     struct walrus_error error;
     view->level = LEVEL_NEWEST;
