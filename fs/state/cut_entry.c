@@ -38,7 +38,8 @@ enum walrus_code cut_entry_note(struct cut_entry *cut, struct service_topic *top
                                 const struct walrus_position *position, uint64_t end, uint8_t delimiter,
                                 size_t delimiter_length, bool cached)
 {
-    bool in_entry = position->offset < end;
+    /* A read that found nothing may have reset the position. A delimiter must not be made up for that. */
+    bool in_entry = position->offset < end && end < position->entry_end;
     enum walrus_code code = in_entry ? keep_rest(cut, topic, position, end, cached) : WALRUS_OK;
     if (code == WALRUS_E_WOULD_BLOCK) {
         return code;

@@ -344,6 +344,17 @@ class Local(rig.MountTest):
                 self.assertEqual(os.sendfile(sink.fileno(), topic.fileno(), 0, 1000), 6 * count)
             self.assertEqual(os.pread(sink.fileno(), 1 << 20, 0).replace(b"entry\n", b""), b"")
 
+    def test_a_reader_that_mapped_the_end_goes_on_with_an_entry(self):
+        """The page cache asks beyond the end. That must not leave the reader in the middle of an entry."""
+        self.writer_path("t").write_bytes(b"first\n")
+        with open(self.mnt / "t", "rb", buffering=0) as topic:
+            with mmap.mmap(topic.fileno(), 0, mmap.MAP_PRIVATE, mmap.PROT_READ) as mapping:
+                self.assertEqual(mapping[:], b"first\n")
+            with open(self.writer_path("t"), "ab") as writer:
+                writer.write(b"freed\nleft\n")
+            self.assertEqual(self.walrus("trim", str(self.mnt / "t"), "2").returncode, 0)
+            self.assertIn(os.pread(topic.fileno(), 100, 6), (b"freed\nleft\n", b"left\n"))
+
     def test_downloads_of_a_growing_topic(self):
         context = multiprocessing.get_context("fork")
         is_over, results = context.Event(), context.Queue()
