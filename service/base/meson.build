@@ -1,6 +1,7 @@
 service_sources += files(
   'buffer.c',
   'escape.c',
+  'gate.c',
   'invariant.c',
   'say.c',
   'wait_scope.c',

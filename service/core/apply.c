@@ -15,8 +15,8 @@
 #include <walrus/walrus_broker.h>
 #include <walrus/walrus_metadata.h>
 
+#include "service/base/gate.h"
 #include "service/core/apply_cursor.h"
-#include "service/core/gate.h"
 #include "service/core/holders.h"
 #include "service/core/last_consumers.h"
 

@@ -3,7 +3,6 @@ service_sources += files(
   'apply_cursor.c',
   'backup.c',
   'failure.c',
-  'gate.c',
   'handover.c',
   'holders.c',
   'last_consumers.c',

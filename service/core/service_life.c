@@ -6,7 +6,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "service/core/gate.h"
+#include "service/base/gate.h"
 #include "service/core/holders.h"
 #include "service/core/last_consumers.h"
 #include "service/core/points.h"

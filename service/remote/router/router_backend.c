@@ -6,8 +6,8 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "service/base/gate.h"
 #include "service/core/backup.h"
-#include "service/core/gate.h"
 #include "service/remote/client/client.h"
 
 #define TOGETHER_REQUEST "shards.together"

@@ -9,7 +9,7 @@
 
 #include <cmocka.h>
 
-#include "service/core/gate.h"
+#include "service/base/gate.h"
 
 #define THREADS 3
 

@@ -5,7 +5,7 @@
  * until all counts are 0. If a slow mutation keeps it waiting, the closer opens the gate for a moment and tries again,
  * so that the other mutations are not held up for as long.
  */
-#include "service/core/gate.h"
+#include "service/base/gate.h"
 
 #include <assert.h>
 #include <pthread.h>
