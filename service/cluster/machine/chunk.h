@@ -13,6 +13,8 @@
 
 #include <walrus/walrus.h>
 
+#include "service/core/level.h"
+
 #define CHUNK_VERSION 1
 #define CHUNK_HEADER_BYTES 56
 #define CHUNK_PAYLOAD_MAX ((size_t)256 << 10)
@@ -36,12 +38,6 @@ enum command_type {
     COMMAND_HOLD = 10,    /* u64 ms; each node submits no mutation for so long, or until the next such command */
     COMMAND_EXCHANGE = 11 /* two holder ids, whose cursor handles change places. It needs level 3 */
 };
-
-/*
- * A level names what nodes may send and store. A cluster uses the features of a level only after every member has
- * reported it. docs/internals/cluster.md lists them.
- */
-enum cluster_level { LEVEL_1 = 1, LEVEL_2 = 2, LEVEL_3 = 3, LEVEL_NEWEST = LEVEL_3 };
 
 /* From level 2 on, a chunk whose time is this much before the cluster's sets that time back. */
 #define TIME_STEP_NS UINT64_C(10000000000)

@@ -1,0 +1,12 @@
+/*
+ * level.h - the cluster levels.
+ *
+ * A level names what nodes may send and store. A cluster uses the features of a level only after every member has
+ * reported it. docs/internals/cluster.md lists them.
+ */
+#ifndef WALRUS_SERVICE_LEVEL_H
+#define WALRUS_SERVICE_LEVEL_H
+
+enum cluster_level { LEVEL_1 = 1, LEVEL_2 = 2, LEVEL_3 = 3, LEVEL_NEWEST = LEVEL_3 };
+
+#endif
