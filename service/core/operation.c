@@ -203,14 +203,85 @@ const struct operation_type *operation_of(uint64_t number)
     return operation_is_known(number) ? &operations[number] : &unknown;
 }
 
-unsigned operation_absent_fields(const struct mutation *arguments)
+/* ---- fields ------------------------------------------------------------------------------------------------------ */
+
+#define AT(member) offsetof(struct mutation, member)
+#define BYTES(member) sizeof(((struct mutation *)NULL)->member)
+
+#define FIELD(name) [__builtin_ctz(FIELD_##name)]
+#define NUMBER(member) PART_NUMBER, AT(member), BYTES(member)
+#define TEXT(member) PART_TEXT, AT(member)
+#define SHORT_TEXT(member, limit) PART_TEXT, AT(member), .length_max = (limit)
+#define ROW(member, type) PART_ROW, AT(member), .row = &(type)
+#define PRESENT(test, member) .presence = {PRESENT_##test, AT(member), BYTES(member)}
+
+/* Each row starts with the parts of the field. */
+const struct field_type field_types[FIELD_BITS] = {
+    FIELD(TOPIC) = {{{PART_TOPIC}}, PRESENT(IF_POINTER, topic), .noun = "topic"},
+    FIELD(CURSOR) = {{{PART_CURSOR}}, PRESENT(IF_NONZERO, holder.number), .noun = "cursor"},
+    FIELD(NAME) = {{{TEXT(name)}}, PRESENT(IF_POINTER, name), .noun = "name"},
+    FIELD(OTHER_NAME) = {{{TEXT(other_name)}}, PRESENT(IF_POINTER, other_name), .noun = "name"},
+    FIELD(ID) = {{{NUMBER(id)}}},
+    FIELD(FLAGS) = {{{NUMBER(flags)}}},
+    FIELD(START) = {{{NUMBER(sequence)}}},
+    FIELD(COUNT) = {{{NUMBER(count)}}},
+    FIELD(MILLISECONDS) = {{{NUMBER(lease_ms)}}},
+    FIELD(POSITION) = {{{PART_POSITION}}},
+    FIELD(LIMITS) = {{{ROW(limits, row_limits)}}},
+    FIELD(CONSISTENCY) = {{{ROW(consistency, row_consistency)}}, PRESENT(IF_FLAG, has_consistency)},
+    FIELD(SETTINGS) = {{{ROW(settings, row_settings)}}, PRESENT(IF_FLAG, has_settings), .noun = "settings"},
+    FIELD(DEFAULTS) = {{{ROW(settings, row_settings)}}},
+    FIELD(QUEUE) = {{{NUMBER(lease_ms)}, {NUMBER(max_deliveries)}, {TEXT(other_name)}},
+                    PRESENT(IF_FLAG, has_queue),
+                    .noun = "settings"},
+    FIELD(UNDO) = {{{ROW(undo, row_undo)}}},
+    FIELD(DELAY) = {{{NUMBER(delay_ms)}}},
+    FIELD(PARTITIONS) = {{{NUMBER(partitions)}}, PRESENT(IF_NONZERO, partitions), .need = {LEVEL_2, "make partitions"}},
+    FIELD(PRODUCER) = {{{NUMBER(producer.id)}, {NUMBER(producer.epoch)}, {NUMBER(producer.first_number)}},
+                       PRESENT(IF_FLAG, has_producer),
+                       .need = {LEVEL_2, "append as an idempotent producer"}},
+    /* An earlier level would store the header, and deliver the entry at once. */
+    FIELD(DUE_TIME) = {.presence = {PRESENT_IF_DUE_TIME}, .need = {LEVEL_3, "deliver an entry later"}},
+    /* Its level is in need_of_topic_settings(). */
+    FIELD(EXTRAS) = {{{NUMBER(retention_bytes)},
+                      {NUMBER(extras_version)},
+                      {SHORT_TEXT(annotation, WALRUS_ANNOTATION_MAX)}},
+                     PRESENT(IF_FLAG, has_extras)},
+    FIELD(TICKET) = {{{NUMBER(ticket)}}, PRESENT(IF_NONZERO, ticket)},
+    FIELD(METADATA) = {{{PART_METADATA}}, PRESENT(IF_FLAG, has_metadata), .need = {LEVEL_2, "store keys and headers"}},
+    FIELD(NAMES) = {{{PART_NAMES}}},
+    FIELD(ENTRIES) = {{{PART_SLICES}}},
+    FIELD(BATCH) = {{{PART_BATCH}}},
+};
+
+static inline bool has_field(const struct mutation *arguments, const struct field_type *field)
 {
-    return (arguments->topic == NULL ? FIELD_TOPIC : 0) | (arguments->holder.number == 0 ? FIELD_CURSOR : 0) |
-           (arguments->name == NULL ? FIELD_NAME : 0) | (arguments->other_name == NULL ? FIELD_OTHER_NAME : 0) |
-           (arguments->has_consistency ? 0 : FIELD_CONSISTENCY) | (arguments->has_settings ? 0 : FIELD_SETTINGS) |
-           (arguments->has_queue ? 0 : FIELD_QUEUE) | (arguments->has_metadata ? 0 : FIELD_METADATA) |
-           (arguments->has_producer ? 0 : FIELD_PRODUCER) | (arguments->partitions != 0 ? 0 : FIELD_PARTITIONS) |
-           (arguments->ticket != 0 ? 0 : FIELD_TICKET) | (arguments->has_extras ? 0 : FIELD_EXTRAS);
+    const void *member = (const char *)arguments + field->presence.offset;
+    const void *pointer;
+    switch (field->presence.test) {
+    case PRESENT_ALWAYS:
+        break;
+    case PRESENT_IF_FLAG:
+        return *(const bool *)member;
+    case PRESENT_IF_NONZERO:
+        return row_load_number(member, field->presence.bytes) != 0;
+    case PRESENT_IF_POINTER:
+        memcpy(&pointer, member, sizeof pointer);
+        return pointer != NULL;
+    case PRESENT_IF_DUE_TIME:
+        return mutation_has_due_time(arguments);
+    }
+    return true;
+}
+
+unsigned operation_absent_fields(const struct mutation *arguments, unsigned fields)
+{
+    unsigned absent = 0;
+    for (unsigned left = fields; left != 0; left &= left - 1) {
+        if (!has_field(arguments, field_of(left)))
+            absent |= left & -left;
+    }
+    return absent;
 }
 
 static enum walrus_code refuse(const struct operation_type *operation, const char *missing, struct walrus_error *error)
@@ -221,13 +292,11 @@ static enum walrus_code refuse(const struct operation_type *operation, const cha
 enum walrus_code operation_check(const struct operation_type *operation, unsigned absent, struct walrus_error *error)
 {
     unsigned missing = operation->fields & ~operation->optional & absent;
-    if ((missing & (FIELD_TOPIC | FIELD_CURSOR)) != 0)
-        return refuse(operation, (missing & FIELD_TOPIC) != 0 ? "topic" : "cursor", error);
-    if ((missing & (FIELD_NAME | FIELD_OTHER_NAME)) != 0)
-        return refuse(operation, "name", error);
-    if (missing != 0)
-        return refuse(operation, (missing & (FIELD_SETTINGS | FIELD_QUEUE)) != 0 ? "settings" : "value", error);
-    return WALRUS_OK;
+    for (unsigned left = missing; left != 0; left &= left - 1) {
+        if (field_of(left)->noun != NULL)
+            return refuse(operation, field_of(left)->noun, error);
+    }
+    return missing != 0 ? refuse(operation, "value", error) : WALRUS_OK;
 }
 
 /* ---- mutations --------------------------------------------------------------------------------------------------- */
@@ -312,7 +381,44 @@ enum walrus_code mutation_check(const struct mutation *mutation, struct walrus_e
     if (mutation->has_extras && (mutation->annotation == NULL ||
                                  strnlen(mutation->annotation, WALRUS_ANNOTATION_MAX + 1) > WALRUS_ANNOTATION_MAX))
         return refuse(operation, "valid annotation", error);
-    return operation_check(operation, operation_absent_fields(mutation), error);
+    unsigned absent = operation_absent_fields(mutation, operation->fields & ~operation->optional);
+    return absent != 0 ? operation_check(operation, absent, error) : WALRUS_OK;
+}
+
+/* The level of a topic's settings depends on which of them the mutation changes. */
+static struct level_need need_of_topic_settings(const struct mutation *mutation)
+{
+    if (mutation->has_extras)
+        return (struct level_need){LEVEL_3, "store Kafka's topic configs, or both an age limit and a size limit,"};
+    if (mutation->kind == MUTATION_TOPIC_CONFIGURE &&
+        (mutation->flags & (WALRUS_SET_UNFINISHED_APPEND | WALRUS_SET_UNFINISHED_DROP)) != 0)
+        return (struct level_need){LEVEL_2, "set 'unfinished'"};
+    return (struct level_need){0};
+}
+
+/* The highest level that the mutation needs. Among equal needs, the last one names the action. */
+static struct level_need need_of(const struct mutation *mutation)
+{
+    const struct operation_type *operation = operation_of(mutation->kind);
+    struct level_need need = {operation->level, operation->name};
+    /* The replicated bytes also carry fields that the operation does not use, so every field counts. */
+    for (const struct field_type *field = field_types; field < field_types + FIELD_BITS; field++) {
+        if (field->need.level >= need.level && has_field(mutation, field))
+            need = field->need;
+    }
+    struct level_need of_settings = need_of_topic_settings(mutation);
+    return of_settings.level >= need.level ? of_settings : need;
+}
+
+enum walrus_code mutation_check_level(const struct mutation *mutation, uint64_t level, struct walrus_error *error)
+{
+    if (level >= LEVEL_NEWEST)
+        return WALRUS_OK;
+    struct level_need need = need_of(mutation);
+    if (need.level == LEVEL_1 || need.level <= level)
+        return WALRUS_OK;
+    return service_fail(error, WALRUS_E_VERSION, EOPNOTSUPP,
+                        "cannot %s before cluster level %u; run 'walrus cluster upgrade'", need.action, need.level);
 }
 
 void mutation_resolve(struct mutation *mutation, uint64_t time_ns)

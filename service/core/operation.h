@@ -3,11 +3,13 @@
  * (query.h), with its fields, its results and its rules.
  *
  * The check of a mutation, the bytes of a request (request.h) and of its reply, the barrier before a read, the
- * refusal of a client or a user, and the way to a shard all follow from this table.
+ * refusal of a client or a user, and the way to a shard all follow from this table. A second table describes each
+ * field: its members, when it is present, and its cluster level.
  */
 #ifndef WALRUS_SERVICE_OPERATION_H
 #define WALRUS_SERVICE_OPERATION_H
 
+#include "service/core/level.h"
 #include "service/core/mutation.h"
 #include "service/core/query.h"
 #include "service/core/rows.h"
@@ -45,6 +47,72 @@ enum operation_field {
     FIELD_ENTRIES = 1 << 28, /* slices and count */
     FIELD_BATCH = 1 << 29,   /* batch and count */
 };
+
+#define FIELD_BITS 32
+
+/* How a part of a field travels in a request. */
+enum part_form {
+    PART_NONE,
+    /* These are the member of struct mutation at `offset`. */
+    PART_NUMBER,
+    PART_TEXT, /* NULL travels as "" */
+    PART_ROW,
+    /* Each of these has its own code in request.c. */
+    PART_TOPIC,
+    PART_CURSOR,
+    PART_POSITION,
+    PART_METADATA,
+    PART_NAMES,
+    PART_SLICES,
+    PART_BATCH,
+};
+
+struct field_part {
+    enum part_form form;
+    uint16_t offset;
+    uint8_t bytes;       /* of a number's member; a larger number makes the request malformed */
+    uint32_t length_max; /* of a text; 0: no limit */
+    const struct row_type *row;
+};
+
+enum presence_test {
+    PRESENT_ALWAYS,
+    PRESENT_IF_FLAG,    /* the member is true; decoding the field sets it */
+    PRESENT_IF_NONZERO, /* the member is a number other than 0 */
+    PRESENT_IF_POINTER, /* the member is not NULL */
+    PRESENT_IF_DUE_TIME /* see mutation_has_due_time() */
+};
+
+/* Tells whether a mutation has a field. */
+struct field_presence {
+    enum presence_test test;
+    uint16_t offset; /* of a member of struct mutation */
+    uint8_t bytes;
+};
+
+/* A cluster level, and the words that complete "cannot ... before cluster level N". */
+struct level_need {
+    unsigned level;
+    const char *action;
+};
+
+#define FIELD_PARTS_MAX 3
+
+struct field_type {
+    struct field_part parts[FIELD_PARTS_MAX]; /* in the order of their bytes */
+    struct field_presence presence;
+    const char *noun;       /* completes "no ... given"; NULL: "value" */
+    struct level_need need; /* of a mutation that has the field; level 0: it needs only the level of its operation */
+};
+
+/* The index is the number of the field's bit. */
+extern const struct field_type field_types[FIELD_BITS];
+
+/* The row of the lowest field in `fields`, which must not be empty. */
+static inline const struct field_type *field_of(unsigned fields)
+{
+    return &field_types[__builtin_ctz(fields)];
+}
 
 /* The results, in the order in which a reply has them. */
 enum operation_result {
@@ -128,9 +196,8 @@ static inline bool operation_moves_letters(const struct operation_type *operatio
     return (operation->fields & FIELD_CURSOR) != 0 && (operation->fields & (FIELD_QUEUE | FIELD_OTHER_NAME)) != 0;
 }
 
-/* The handles, names and settings that `arguments` lacks. Of the numbers, only 0 partitions and the ticket 0 are
- * absent. */
-unsigned operation_absent_fields(const struct mutation *arguments);
+/* Those of `fields` that `arguments` lacks. */
+unsigned operation_absent_fields(const struct mutation *arguments, unsigned fields);
 
 /* WALRUS_E_INVALID if a field that is not optional is in `absent`. */
 enum walrus_code operation_check(const struct operation_type *operation, unsigned absent, struct walrus_error *error);
@@ -153,6 +220,12 @@ bool mutation_has_due_time(const struct mutation *mutation);
 
 /* WALRUS_E_INVALID if the kind is unknown or an argument that it needs is missing. Call this before encoding. */
 enum walrus_code mutation_check(const struct mutation *mutation, struct walrus_error *error);
+
+/*
+ * WALRUS_E_VERSION if a replica of this cluster level could not decode the mutation, or would apply it differently. The
+ * mutation must have passed mutation_check().
+ */
+enum walrus_code mutation_check_level(const struct mutation *mutation, uint64_t level, struct walrus_error *error);
 
 /*
  * Makes the decisions that the engine would otherwise make from its own process: the time, and the owner of a new name.

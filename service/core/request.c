@@ -1,5 +1,5 @@
 /*
- * request.c - encodes and decodes requests by the table of operations.
+ * request.c - encodes and decodes requests by the tables of operations and fields.
  *
  * The client puts the fields that its operation has. The server reads them back, and replaces each handle number with
  * the client's handle. The bytes may be anything: a bad field only marks the reader as failed, and request_end()
@@ -66,13 +66,8 @@ struct query request_to_query(const struct operation_request *request)
 
 unsigned request_fields(const struct operation_request *request)
 {
-    unsigned fields = operation_of(request->number)->fields & ~operation_absent_fields(&request->arguments);
-    return mutation_has_due_time(&request->arguments) ? fields : fields & ~(unsigned)FIELD_DUE_TIME;
-}
-
-static enum operation_field lowest(uint64_t fields)
-{
-    return (enum operation_field)(fields & -fields);
+    unsigned fields = operation_of(request->number)->fields;
+    return fields & ~operation_absent_fields(&request->arguments, fields);
 }
 
 /* ---- encoding ---------------------------------------------------------------------------------------------------- */
@@ -97,70 +92,49 @@ static void put_metadata(struct buffer *wire, const struct mutation *append)
         wire_store64(wire->bytes + start, wire->length - start - sizeof(uint64_t));
 }
 
-void request_encode_field(struct buffer *wire, const struct operation_request *request, enum operation_field field)
+static void put_part(struct buffer *wire, const struct operation_request *request, const struct field_part *part)
 {
     const struct mutation *arguments = &request->arguments;
-    switch (field) {
-    case FIELD_TOPIC:
+    const void *member = (const char *)arguments + part->offset;
+    switch (part->form) {
+    case PART_NONE:
+        return;
+    case PART_NUMBER:
+        return wire_put_number(wire, row_load_number(member, part->bytes));
+    case PART_TEXT: {
+        const char *text = *(const char *const *)member;
+        return row_put_text(wire, text != NULL ? text : "");
+    }
+    case PART_ROW:
+        return row_put(wire, part->row, member);
+    case PART_TOPIC:
         return wire_put_number(wire, arguments->topic->number);
-    case FIELD_CURSOR:
+    case PART_CURSOR:
         return wire_put_number(wire, arguments->cursor->number);
-    case FIELD_NAME:
-        return row_put_text(wire, arguments->name);
-    case FIELD_OTHER_NAME:
-        return row_put_text(wire, arguments->other_name);
-    case FIELD_ID:
-        return wire_put_number(wire, arguments->id);
-    case FIELD_FLAGS:
-        return wire_put_number(wire, arguments->flags);
-    case FIELD_START:
-        return wire_put_number(wire, arguments->sequence);
-    case FIELD_COUNT:
-        return wire_put_number(wire, arguments->count);
-    case FIELD_MILLISECONDS:
-        return wire_put_number(wire, arguments->lease_ms);
-    case FIELD_DELAY:
-        return wire_put_number(wire, arguments->delay_ms);
-    case FIELD_TICKET:
-        return wire_put_number(wire, arguments->ticket);
-    case FIELD_PARTITIONS:
-        return wire_put_number(wire, arguments->partitions);
-    case FIELD_PRODUCER:
-        wire_put_number(wire, arguments->producer.id);
-        wire_put_number(wire, arguments->producer.epoch);
-        return wire_put_number(wire, arguments->producer.first_number);
-    case FIELD_POSITION:
+    case PART_POSITION:
         wire_put_number(wire, request->position.sequence);
         return wire_put_number(wire, request->position.offset);
-    case FIELD_LIMITS:
-        return row_put(wire, &row_limits, &arguments->limits);
-    case FIELD_CONSISTENCY:
-        return row_put(wire, &row_consistency, &arguments->consistency);
-    case FIELD_SETTINGS:
-    case FIELD_DEFAULTS:
-        return row_put(wire, &row_settings, &arguments->settings);
-    case FIELD_QUEUE:
-        wire_put_number(wire, arguments->lease_ms);
-        wire_put_number(wire, arguments->max_deliveries);
-        return row_put_text(wire, arguments->other_name != NULL ? arguments->other_name : "");
-    case FIELD_UNDO:
-        return row_put(wire, &row_undo, &arguments->undo);
-    case FIELD_DUE_TIME:
-        return;
-    case FIELD_EXTRAS:
-        wire_put_number(wire, arguments->retention_bytes);
-        wire_put_number(wire, arguments->extras_version);
-        return row_put_text(wire, arguments->annotation);
-    case FIELD_METADATA:
+    case PART_METADATA:
         return put_metadata(wire, arguments);
-    case FIELD_NAMES:
+    case PART_NAMES:
         for (size_t i = 0; i < arguments->count; i++)
             row_put_text(wire, request->names[i]);
         return;
-    case FIELD_ENTRIES:
-    case FIELD_BATCH:
-        return put_lengths(wire, arguments, field == FIELD_BATCH);
+    case PART_SLICES:
+    case PART_BATCH:
+        return put_lengths(wire, arguments, part->form == PART_BATCH);
     }
+}
+
+static void put_field(struct buffer *wire, const struct operation_request *request, const struct field_type *field)
+{
+    for (size_t i = 0; i < FIELD_PARTS_MAX && field->parts[i].form != PART_NONE; i++)
+        put_part(wire, request, &field->parts[i]);
+}
+
+void request_encode_field(struct buffer *wire, const struct operation_request *request, enum operation_field field)
+{
+    put_field(wire, request, field_of(field));
 }
 
 void request_encode(struct buffer *wire, const struct operation_request *request)
@@ -169,7 +143,7 @@ void request_encode(struct buffer *wire, const struct operation_request *request
     wire_put_number(wire, request->number);
     wire_put_number(wire, fields);
     for (; fields != 0; fields &= fields - 1)
-        request_encode_field(wire, request, lowest(fields));
+        put_field(wire, request, field_of(fields));
 }
 
 /* ---- decoding ---------------------------------------------------------------------------------------------------- */
@@ -201,7 +175,6 @@ static void keep_metadata(struct wire_reader *reader, struct operation_request *
 {
     struct walrus_slice list = wire_block(reader);
     request->metadata_list = (struct wire_reader){.at = list.data, .left = list.length};
-    request->arguments.has_metadata = true;
 }
 
 /* Returns false unless the list has one block for each entry. */
@@ -249,89 +222,59 @@ static void get_entries(struct operation_source *source, struct operation_reques
     request->arguments.slices = names_topics ? NULL : slices;
 }
 
-void request_decode_field(struct operation_source *source, struct operation_request *request,
-                          enum operation_field field)
+static void get_part(struct operation_source *source, struct operation_request *request, const struct field_part *part)
 {
     struct wire_reader *reader = &source->reader;
-    struct mutation *arguments = &request->arguments;
-    switch (field) {
-    case FIELD_TOPIC:
-        arguments->topic = get_topic(source, &request->topic_number);
+    void *member = (char *)&request->arguments + part->offset;
+    switch (part->form) {
+    case PART_NONE:
         return;
-    case FIELD_CURSOR:
+    case PART_NUMBER:
+        reader->failed |= !row_store_number(member, part->bytes, wire_number(reader));
+        return;
+    case PART_TEXT: {
+        const char *text = row_get_text(reader);
+        reader->failed |= part->length_max != 0 && strlen(text) > part->length_max;
+        *(const char **)member = text;
+        return;
+    }
+    case PART_ROW:
+        return row_get(reader, part->row, member);
+    case PART_TOPIC:
+        request->arguments.topic = get_topic(source, &request->topic_number);
+        return;
+    case PART_CURSOR:
         return get_cursor(source, request);
-    case FIELD_NAME:
-    case FIELD_OTHER_NAME:
-        *(field == FIELD_NAME ? &arguments->name : &arguments->other_name) = row_get_text(reader);
-        return;
-    case FIELD_ID:
-        arguments->id = wire_number(reader);
-        return;
-    case FIELD_START:
-    case FIELD_COUNT:
-        *(field == FIELD_START ? &arguments->sequence : &arguments->count) = wire_number(reader);
-        return;
-    case FIELD_FLAGS:
-    case FIELD_MILLISECONDS:
-        *(field == FIELD_FLAGS ? &arguments->flags : &arguments->lease_ms) =
-            (uint32_t)row_get_bounded(reader, UINT32_MAX);
-        return;
-    case FIELD_DELAY:
-        arguments->delay_ms = (uint32_t)row_get_bounded(reader, UINT32_MAX);
-        return;
-    case FIELD_TICKET:
-        arguments->ticket = wire_number(reader);
-        return;
-    case FIELD_PARTITIONS:
-        arguments->partitions = (uint32_t)row_get_bounded(reader, UINT32_MAX);
-        return;
-    case FIELD_PRODUCER:
-        arguments->has_producer = true;
-        arguments->producer.id = wire_number(reader);
-        arguments->producer.epoch = (uint32_t)row_get_bounded(reader, UINT32_MAX);
-        arguments->producer.first_number = (uint32_t)row_get_bounded(reader, UINT32_MAX);
-        return;
-    case FIELD_POSITION:
+    case PART_POSITION:
         request->position.sequence = wire_number(reader);
         request->position.offset = wire_number(reader);
         return;
-    case FIELD_LIMITS:
-        return row_get(reader, &row_limits, &arguments->limits);
-    case FIELD_CONSISTENCY:
-        arguments->has_consistency = true;
-        return row_get(reader, &row_consistency, &arguments->consistency);
-    case FIELD_SETTINGS:
-    case FIELD_DEFAULTS:
-        arguments->has_settings = field == FIELD_SETTINGS;
-        return row_get(reader, &row_settings, &arguments->settings);
-    case FIELD_QUEUE:
-        arguments->has_queue = true;
-        arguments->lease_ms = (uint32_t)row_get_bounded(reader, UINT32_MAX);
-        arguments->max_deliveries = (uint32_t)row_get_bounded(reader, UINT32_MAX);
-        arguments->other_name = row_get_text(reader);
-        return;
-    case FIELD_UNDO:
-        return row_get(reader, &row_undo, &arguments->undo);
-    case FIELD_DUE_TIME:
-        return;
-    case FIELD_EXTRAS:
-        arguments->has_extras = true;
-        arguments->retention_bytes = wire_number(reader);
-        arguments->extras_version = wire_number(reader);
-        arguments->annotation = row_get_text(reader);
-        reader->failed |= strlen(arguments->annotation) > WALRUS_ANNOTATION_MAX;
-        return;
-    case FIELD_METADATA:
+    case PART_METADATA:
         return keep_metadata(reader, request);
-    case FIELD_NAMES:
+    case PART_NAMES:
         request->name_list = *reader;
         while (reader->left > 0 && !reader->failed)
             (void)row_get_text(reader);
         return;
-    case FIELD_ENTRIES:
-    case FIELD_BATCH:
-        return get_entries(source, request, field == FIELD_BATCH);
+    case PART_SLICES:
+    case PART_BATCH:
+        return get_entries(source, request, part->form == PART_BATCH);
     }
+}
+
+static void get_field(struct operation_source *source, struct operation_request *request,
+                      const struct field_type *field)
+{
+    if (field->presence.test == PRESENT_IF_FLAG)
+        *(bool *)((char *)&request->arguments + field->presence.offset) = true;
+    for (size_t i = 0; i < FIELD_PARTS_MAX && field->parts[i].form != PART_NONE; i++)
+        get_part(source, request, &field->parts[i]);
+}
+
+void request_decode_field(struct operation_source *source, struct operation_request *request,
+                          enum operation_field field)
+{
+    get_field(source, request, field_of(field));
 }
 
 enum walrus_code request_end(struct operation_source *source, struct operation_request *request,
@@ -365,8 +308,8 @@ enum walrus_code request_decode(struct operation_source *source, struct operatio
     if (!operation_is_known(number) || (fields & ~(uint64_t)operation->fields) != 0)
         return request_fail_too_new(error);
     request_set_operation(request, (unsigned)number);
-    for (uint64_t left = fields; left != 0; left &= left - 1)
-        request_decode_field(source, request, lowest(left));
+    for (unsigned left = (unsigned)fields; left != 0; left &= left - 1)
+        get_field(source, request, field_of(left));
     enum walrus_code code = request_end(source, request, error);
     return code == WALRUS_OK ? operation_check(operation, ~(unsigned)fields, error) : code;
 }

@@ -137,7 +137,7 @@ static enum walrus_code get_query(struct operation_source *source, struct operat
     if (code != WALRUS_OK || kind > QUERY_MISSED)
         return code != WALRUS_OK ? code : request_fail_too_new(error);
     request_set_operation(request, READ_OPERATION((unsigned)kind));
-    unsigned absent = operation_absent_fields(&request->arguments) & (FIELD_TOPIC | FIELD_CURSOR);
+    unsigned absent = operation_absent_fields(&request->arguments, FIELD_TOPIC | FIELD_CURSOR);
     if (kind == 0 || operation_check(operation_of(request->number), absent, NULL) != WALRUS_OK)
         return service_fail(error, WALRUS_E_INVALID, EINVAL, "query %d is unknown or lacks an argument", (int)kind);
     return WALRUS_OK;

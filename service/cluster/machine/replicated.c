@@ -170,42 +170,10 @@ static enum walrus_code check_space(struct service *service, const struct mutati
     return config->check_space(config->context, bytes, mutation->result.error);
 }
 
-/* What the mutation does with the fields that came with LEVEL_2, or NULL. */
-static const char *action_of_newer_fields(const struct mutation *mutation)
-{
-    if (mutation->kind == MUTATION_TOPIC_CONFIGURE &&
-        (mutation->flags & (WALRUS_SET_UNFINISHED_APPEND | WALRUS_SET_UNFINISHED_DROP)) != 0)
-        return "set 'unfinished'";
-    if (mutation->has_metadata)
-        return "store keys and headers";
-    if (mutation->has_producer)
-        return "append as an idempotent producer";
-    return mutation->partitions != 0 ? "make partitions" : NULL;
-}
-
-/* A node of an earlier level could not decode the mutation, or would refuse it. */
 static enum walrus_code check_level(const struct service *service, const struct mutation *mutation)
 {
     const _Atomic uint64_t *level = config_of(service)->level;
-    const char *action = action_of_newer_fields(mutation);
-    unsigned needed = operation_of(mutation->kind)->level;
-    if (action != NULL && needed <= LEVEL_2)
-        needed = LEVEL_2;
-    else
-        action = mutation_name(mutation->kind);
-    /* An earlier level would store the header, and deliver the entry at once. */
-    if (level != NULL && *level < LEVEL_3 && mutation_has_due_time(mutation)) {
-        needed = LEVEL_3;
-        action = "deliver an entry later";
-    }
-    if (mutation->has_extras) {
-        action = "store Kafka's topic configs, or both an age limit and a size limit,";
-        needed = LEVEL_3;
-    }
-    if (needed == LEVEL_1 || level == NULL || *level >= needed)
-        return WALRUS_OK;
-    return service_fail(mutation->result.error, WALRUS_E_VERSION, EOPNOTSUPP,
-                        "cannot %s before cluster level %u; run 'walrus cluster upgrade'", action, needed);
+    return level != NULL ? mutation_check_level(mutation, *level, mutation->result.error) : WALRUS_OK;
 }
 
 static enum submit_outcome refuse(struct mutation *mutation, enum walrus_code code)
