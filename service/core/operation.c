@@ -192,15 +192,21 @@ static const struct operation_type operations[READ_OPERATION(QUERY_KIND_END)] = 
                           &row_extras, READ_RULES(REACH, HANDLE)},
 };
 
-bool operation_is_known(uint64_t number)
+/* Static, so that the compiler may inline it in position-independent code. Each append looks up its row often. */
+static bool has_row(uint64_t number)
 {
     return number < sizeof operations / sizeof operations[0] && operations[number].name != NULL;
+}
+
+bool operation_is_known(uint64_t number)
+{
+    return has_row(number);
 }
 
 const struct operation_type *operation_of(uint64_t number)
 {
     static const struct operation_type unknown = {"make an unknown change"};
-    return operation_is_known(number) ? &operations[number] : &unknown;
+    return has_row(number) ? &operations[number] : &unknown;
 }
 
 /* ---- fields ------------------------------------------------------------------------------------------------------ */
