@@ -159,105 +159,72 @@ size_t catalog_record_encode(const struct catalog_record *record, uint64_t log_i
     return total;
 }
 
+/* The member of struct catalog_record that a tag fills. A stored number has the size of its member. */
+struct tagged_member {
+    uint16_t offset;
+    uint16_t bytes; /* 0: the tag is unknown */
+    bool is_text;
+};
+
+#define MEMBER(name) offsetof(struct catalog_record, name), sizeof(((struct catalog_record *)NULL)->name)
+#define NUMBER(name) MEMBER(name), false
+#define TEXT(name) MEMBER(name), true
+
+static const struct tagged_member members[] = {
+    [FIELD_NAME] = {TEXT(name)},
+    [FIELD_MODE] = {NUMBER(mode)},
+    [FIELD_UID] = {NUMBER(uid)},
+    [FIELD_GID] = {NUMBER(gid)},
+    [FIELD_FRAMING] = {NUMBER(framing)},
+    [FIELD_SYNC_MODE] = {NUMBER(sync_mode)},
+    [FIELD_SYNC_INTERVAL_MS] = {NUMBER(sync_interval_ms)},
+    [FIELD_RETENTION_MODE] = {NUMBER(retention_mode)},
+    [FIELD_RETENTION_LIMIT] = {NUMBER(retention_limit)},
+    [FIELD_CONSISTENCY_MODE] = {NUMBER(consistency_mode)},
+    [FIELD_CONSISTENCY_INTERVAL] = {NUMBER(consistency_interval)},
+    [FIELD_GAP_FIRST_SEQUENCE] = {NUMBER(gap.first_sequence)},
+    [FIELD_GAP_FIRST_OFFSET] = {NUMBER(gap.first_offset)},
+    [FIELD_GAP_NEXT_SEQUENCE] = {NUMBER(gap.next_sequence)},
+    [FIELD_GAP_NEXT_OFFSET] = {NUMBER(gap.next_offset)},
+    [FIELD_HAS_STOOD] = {NUMBER(has_stood)},
+    [FIELD_JOB_TIMEOUT_MS] = {NUMBER(job_timeout_ms)},
+    [FIELD_MAX_DELIVERIES] = {NUMBER(max_deliveries)},
+    [FIELD_UNDO_MS] = {NUMBER(undo_ms)},
+    [FIELD_UNDO_BYTES] = {NUMBER(undo_bytes)},
+    [FIELD_HELD] = {NUMBER(held)},
+    [FIELD_BACKOFF_MS] = {NUMBER(backoff_ms)},
+    [FIELD_DROPS_UNFINISHED] = {NUMBER(drops_unfinished)},
+    [FIELD_PARTITIONS] = {NUMBER(partitions)},
+    [FIELD_TEMPORARY] = {NUMBER(is_temporary)},
+    [FIELD_ORDERED] = {NUMBER(is_ordered)},
+    [FIELD_RETENTION_BYTES] = {NUMBER(retention_bytes)},
+    [FIELD_ANNOTATION] = {TEXT(annotation)},
+    [FIELD_NAMESPACE_ID] = {NUMBER(namespace_id)},
+};
+
+static void take_number(void *member, const uint8_t *value, size_t size)
+{
+    if (size == sizeof(uint8_t))
+        *(uint8_t *)member = value[0];
+    else if (size == sizeof(uint32_t))
+        *(uint32_t *)member = load_le32(value);
+    else if (size == sizeof(uint64_t))
+        *(uint64_t *)member = load_le64(value);
+}
+
+/* Ignores a field with an unknown tag, or with a size that does not fit its member. */
 static void take(struct catalog_record *record, uint16_t tag, const uint8_t *value, size_t size)
 {
-    switch (tag) {
-    case FIELD_NAME:
-        if (size < sizeof(record->name)) {
-            memcpy(record->name, value, size);
-            record->name[size] = '\0';
-        }
-        break;
-    case FIELD_MODE:
-        record->mode = size == 4 ? load_le32(value) : record->mode;
-        break;
-    case FIELD_UID:
-        record->uid = size == 4 ? load_le32(value) : record->uid;
-        break;
-    case FIELD_GID:
-        record->gid = size == 4 ? load_le32(value) : record->gid;
-        break;
-    case FIELD_FRAMING:
-        record->framing = size == 1 ? value[0] : record->framing;
-        break;
-    case FIELD_SYNC_MODE:
-        record->sync_mode = size == 1 ? value[0] : record->sync_mode;
-        break;
-    case FIELD_SYNC_INTERVAL_MS:
-        record->sync_interval_ms = size == 4 ? load_le32(value) : record->sync_interval_ms;
-        break;
-    case FIELD_RETENTION_MODE:
-        record->retention_mode = size == 1 ? value[0] : record->retention_mode;
-        break;
-    case FIELD_RETENTION_LIMIT:
-        record->retention_limit = size == 8 ? load_le64(value) : record->retention_limit;
-        break;
-    case FIELD_RETENTION_BYTES:
-        record->retention_bytes = size == 8 ? load_le64(value) : record->retention_bytes;
-        break;
-    case FIELD_NAMESPACE_ID:
-        record->namespace_id = size == 8 ? load_le64(value) : record->namespace_id;
-        break;
-    case FIELD_ANNOTATION:
-        if (size < sizeof(record->annotation)) {
-            memcpy(record->annotation, value, size);
-            record->annotation[size] = '\0';
-        }
-        break;
-    case FIELD_CONSISTENCY_MODE:
-        record->consistency_mode = size == 1 ? value[0] : record->consistency_mode;
-        break;
-    case FIELD_CONSISTENCY_INTERVAL:
-        record->consistency_interval = size == 4 ? load_le32(value) : record->consistency_interval;
-        break;
-    case FIELD_GAP_FIRST_SEQUENCE:
-        record->gap.first_sequence = size == 8 ? load_le64(value) : record->gap.first_sequence;
-        break;
-    case FIELD_GAP_FIRST_OFFSET:
-        record->gap.first_offset = size == 8 ? load_le64(value) : record->gap.first_offset;
-        break;
-    case FIELD_GAP_NEXT_SEQUENCE:
-        record->gap.next_sequence = size == 8 ? load_le64(value) : record->gap.next_sequence;
-        break;
-    case FIELD_GAP_NEXT_OFFSET:
-        record->gap.next_offset = size == 8 ? load_le64(value) : record->gap.next_offset;
-        break;
-    case FIELD_JOB_TIMEOUT_MS:
-        record->job_timeout_ms = size == 4 ? load_le32(value) : record->job_timeout_ms;
-        break;
-    case FIELD_MAX_DELIVERIES:
-        record->max_deliveries = size == 4 ? load_le32(value) : record->max_deliveries;
-        break;
-    case FIELD_BACKOFF_MS:
-        record->backoff_ms = size == 4 ? load_le32(value) : record->backoff_ms;
-        break;
-    case FIELD_DROPS_UNFINISHED:
-        record->drops_unfinished = size == 1 ? value[0] : record->drops_unfinished;
-        break;
-    case FIELD_PARTITIONS:
-        record->partitions = size == 4 ? load_le32(value) : record->partitions;
-        break;
-    case FIELD_UNDO_MS:
-        record->has_undo = record->has_undo || size == 8;
-        record->undo_ms = size == 8 ? load_le64(value) : record->undo_ms;
-        break;
-    case FIELD_UNDO_BYTES:
-        record->undo_bytes = size == 8 ? load_le64(value) : record->undo_bytes;
-        break;
-    case FIELD_HELD:
-        record->held = size == 1 ? value[0] : record->held;
-        break;
-    case FIELD_TEMPORARY:
-        record->is_temporary = size == 1 ? value[0] : record->is_temporary;
-        break;
-    case FIELD_ORDERED:
-        record->is_ordered = size == 1 ? value[0] : record->is_ordered;
-        break;
-    case FIELD_HAS_STOOD:
-        record->has_stood = size == 1 ? value[0] : record->has_stood;
-        break;
-    default:
-        break;
+    if (tag >= sizeof(members) / sizeof(members[0]))
+        return;
+    const struct tagged_member *member = &members[tag];
+    char *place = (char *)record + member->offset;
+    if (member->is_text && size < member->bytes) {
+        memcpy(place, value, size);
+        place[size] = '\0';
+    } else if (!member->is_text && size == member->bytes) {
+        take_number(place, value, size);
+        record->has_undo = record->has_undo || tag == FIELD_UNDO_MS;
     }
 }
 
