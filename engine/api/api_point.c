@@ -12,6 +12,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "base/bytes.h"
 #include "base/checksum.h"
 #include "base/clock.h"
@@ -47,29 +48,14 @@ struct capture {
     int rc;
 };
 
-/* Returns the array with room for `count` items, or NULL. */
-static void *grow(void *items, size_t *room, size_t count, size_t item_bytes)
-{
-    if (items && count <= *room)
-        return items;
-    void *grown = reallocarray(items, 2 * count + 16, item_bytes);
-    if (grown)
-        *room = 2 * count + 16;
-    return grown;
-}
-
 static bool make_room(struct capture *capture, size_t blocks)
 {
     struct walrus_point *point = capture->point;
     struct manifest *manifest = &capture->manifest;
-    void *held = grow(point->held, &capture->held_room, point->held_count + blocks + 1, sizeof(*point->held));
-    point->held = held ? held : point->held;
-    void *ranges =
-        grow(manifest->ranges, &capture->range_room, manifest->range_count + blocks, sizeof(*manifest->ranges));
-    manifest->ranges = ranges ? ranges : manifest->ranges;
-    void *topics = grow(manifest->topics, &capture->topic_room, manifest->topic_count + 1, sizeof(*manifest->topics));
-    manifest->topics = topics ? topics : manifest->topics;
-    return held && ranges && topics;
+    /* The spare range keeps `ranges` from staying NULL when the topics have no blocks. */
+    return ARRAY_RESERVE(&point->held, &capture->held_room, point->held_count + blocks + 1) &&
+           ARRAY_RESERVE(&manifest->ranges, &capture->range_room, manifest->range_count + blocks + 1) &&
+           ARRAY_RESERVE(&manifest->topics, &capture->topic_room, manifest->topic_count + 1);
 }
 
 static uint64_t identity(const struct block *block)
@@ -125,12 +111,9 @@ static bool add_segment(struct segment *segment, void *context)
 {
     struct capture *capture = context;
     struct manifest *manifest = &capture->manifest;
-    void *grown =
-        grow(manifest->segments, &capture->segment_room, manifest->segment_count + 1, sizeof(*manifest->segments));
     capture->rc = -ENOMEM;
-    if (!grown)
+    if (!ARRAY_RESERVE(&manifest->segments, &capture->segment_room, manifest->segment_count + 1))
         return false;
-    manifest->segments = grown;
     struct manifest_segment *added = &manifest->segments[manifest->segment_count++];
     *added = (struct manifest_segment){.id = segment->id, .size = max_u64(segment->used_end, BLOCK_ALIGNMENT)};
     capture->rc = io_read_padded(segment->file, added->header, FILE_HEADER_BYTES, 0);

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "base/bytes.h"
 #include "io/io_changes.h"
 
@@ -104,14 +105,8 @@ static int lay(struct overlay_file *file, struct patch patch)
 {
     if (patch.from >= patch.to)
         return 0;
-    if (file->patch_count + 2 > file->patch_capacity) {
-        size_t capacity = file->patch_capacity * 2 + 4;
-        struct patch *grown = realloc(file->patches, capacity * sizeof(*grown));
-        if (!grown)
-            return -ENOMEM;
-        file->patches = grown;
-        file->patch_capacity = capacity;
-    }
+    if (!ARRAY_RESERVE(&file->patches, &file->patch_capacity, file->patch_count + 2))
+        return -ENOMEM;
     struct patch *all = file->patches, pieces[3];
     size_t first = patch_at(file, patch.from), end = patch_at(file, patch.to), count = 0;
     if (first < file->patch_count && all[first].from < patch.from)

@@ -8,6 +8,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "service/base/array.h"
 #include "service/parse/field_doubt.h"
 #include "service/parse/time_text.h"
 #include "service/parse/words.h"
@@ -266,14 +267,8 @@ static bool find_topic(struct batch_parser *parser, const char *name, size_t *in
             return true;
         }
     }
-    if (parser->topic_count == parser->topic_capacity) {
-        size_t capacity = parser->topic_capacity > 0 ? parser->topic_capacity * 2 : 4;
-        char **topics = realloc(parser->topics, capacity * sizeof(char *));
-        if (topics == NULL) {
-            return fail(parser, ENOMEM, "out of memory");
-        }
-        parser->topics = topics;
-        parser->topic_capacity = capacity;
+    if (!ARRAY_RESERVE(&parser->topics, &parser->topic_capacity, parser->topic_count + 1)) {
+        return fail(parser, ENOMEM, "out of memory");
     }
     size_t size = strlen(name) + 1;
     if (!budget_take(parser->share, size)) {

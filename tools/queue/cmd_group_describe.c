@@ -4,6 +4,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "service/base/array.h"
 #include "service/consumer/partitions.h"
 #include "service/parse/time_text.h"
 #include "service/parse/words.h"
@@ -34,16 +35,9 @@ static int add_row(const struct service_cursor_report *report, void *context)
     size_t topic_size = strlen(report->topic) + 1;
     size_t group_size = strlen(report->cursor.group) + 1;
 
-    if (describe->count == describe->capacity) {
-        size_t capacity = describe->capacity * 2 + 64;
-        struct row **grown = reallocarray(describe->rows, capacity, sizeof(struct row *));
-
-        if (grown != NULL) {
-            describe->rows = grown;
-            describe->capacity = capacity;
-        }
-    }
-    struct row *row = describe->count < describe->capacity ? malloc(sizeof(*row) + topic_size + group_size) : NULL;
+    struct row *row = NULL;
+    if (ARRAY_RESERVE(&describe->rows, &describe->capacity, describe->count + 1))
+        row = malloc(sizeof(*row) + topic_size + group_size);
     if (row == NULL) {
         describe->out_of_memory = true;
         return 1;

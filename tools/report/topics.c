@@ -8,6 +8,7 @@
 
 #include <walrus/walrus_inspect.h>
 
+#include "service/base/array.h"
 #include "service/consumer/partitions.h"
 #include "service/parse/topic_config.h"
 #include "service/remote/router/router.h"
@@ -26,16 +27,9 @@ static int collect(const char *name, struct topic_names *names)
     if (!topic_is_in(name, names->name_space))
         return 0;
 
-    if (names->count == names->capacity) {
-        size_t capacity = names->capacity * 2 + 64;
-        char **larger = realloc(names->names, capacity * sizeof(*larger));
-
-        if (larger == NULL) {
-            names->out_of_memory = true;
-            return 1;
-        }
-        names->names = larger;
-        names->capacity = capacity;
+    if (!ARRAY_RESERVE(&names->names, &names->capacity, names->count + 1)) {
+        names->out_of_memory = true;
+        return 1;
     }
     names->names[names->count] = strdup(name);
     if (names->names[names->count] == NULL) {

@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "base/bytes.h"
 #include "base/error.h"
 #include "format/block_header.h"
@@ -13,13 +14,8 @@
 
 void *array_add(struct array *array, size_t item_bytes)
 {
-    if (array->count == array->capacity) {
-        void *grown = reallocarray(array->items, 2 * array->count + 16, item_bytes);
-        if (!grown)
-            return NULL;
-        array->items = grown;
-        array->capacity = 2 * array->count + 16;
-    }
+    if (!array_reserve(&array->items, &array->capacity, array->count + 1, item_bytes))
+        return NULL;
     return memset((uint8_t *)array->items + array->count++ * item_bytes, 0, item_bytes);
 }
 

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "base/bytes.h"
 
 /* The first gap that ends at or behind the sequence. */
@@ -34,14 +35,8 @@ static size_t find_offset(const struct gap_list *list, uint64_t offset)
 
 bool gaps_add(struct gap_list *list, const struct entry_gap *gap)
 {
-    if (list->count == list->capacity) {
-        size_t capacity = list->capacity ? list->capacity * 2 : 4;
-        struct entry_gap *grown = realloc(list->items, capacity * sizeof(*grown));
-        if (!grown)
-            return false;
-        list->items = grown;
-        list->capacity = capacity;
-    }
+    if (!ARRAY_RESERVE(&list->items, &list->capacity, list->count + 1))
+        return false;
     struct entry_gap merged = *gap;
     size_t at = find(list, gap->first_sequence), behind = at;
     for (; behind < list->count && list->items[behind].first_sequence <= gap->next_sequence; behind++) {

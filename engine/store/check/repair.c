@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "base/bytes.h"
 #include "base/error.h"
 #include "format/metadata.h"
@@ -21,15 +22,9 @@
 
 struct repair_step *repair_plan(struct repair *repair, enum walrus_repair_kind kind, const char *file)
 {
-    if (repair->step_count == repair->step_capacity) {
-        size_t capacity = repair->step_capacity ? repair->step_capacity * 2 : 16;
-        struct repair_step *grown = realloc(repair->steps, capacity * sizeof(*grown));
-        if (!grown) {
-            repair->failed = true;
-            return NULL;
-        }
-        repair->steps = grown;
-        repair->step_capacity = capacity;
+    if (!ARRAY_RESERVE(&repair->steps, &repair->step_capacity, repair->step_count + 1)) {
+        repair->failed = true;
+        return NULL;
     }
     struct repair_step *step = &repair->steps[repair->step_count++];
     *step = (struct repair_step){.shown.kind = kind};
@@ -80,15 +75,9 @@ enum walrus_code repair_check_plan(struct repair *repair, struct walrus_error *e
 void repair_add_record(struct repair *repair, const struct catalog_record *record)
 {
     repair->rewrites_catalog = true;
-    if (repair->record_count == repair->record_capacity) {
-        size_t capacity = repair->record_capacity ? repair->record_capacity * 2 : 16;
-        struct catalog_record *grown = realloc(repair->records, capacity * sizeof(*grown));
-        if (!grown) {
-            repair->failed = true;
-            return;
-        }
-        repair->records = grown;
-        repair->record_capacity = capacity;
+    if (!ARRAY_RESERVE(&repair->records, &repair->record_capacity, repair->record_count + 1)) {
+        repair->failed = true;
+        return;
     }
     repair->records[repair->record_count++] = *record;
 }

@@ -2,19 +2,14 @@
 
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "base/bytes.h"
 
 void queue_records_add(struct queue_records *records, const struct queue_record *record)
 {
-    if (records->count == records->capacity) {
-        size_t capacity = records->capacity ? records->capacity * 2 : 4;
-        struct queue_record *grown = realloc(records->items, capacity * sizeof(*grown));
-        if (!grown) {
-            records->failed = true;
-            return;
-        }
-        records->items = grown;
-        records->capacity = capacity;
+    if (!ARRAY_RESERVE(&records->items, &records->capacity, records->count + 1)) {
+        records->failed = true;
+        return;
     }
     records->items[records->count++] = *record;
 }

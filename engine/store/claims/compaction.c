@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "base/bytes.h"
 
 #define RECORDS_AT_ONCE 1024U
@@ -11,14 +12,8 @@ bool compaction_add_done(struct compaction *compaction, uint64_t first, uint64_t
 {
     if (end <= compaction->floor)
         return true;
-    if (compaction->done_count == compaction->done_capacity) {
-        size_t capacity = compaction->done_capacity > 0 ? compaction->done_capacity * 2 : 64;
-        struct walrus_run *grown = realloc(compaction->done, capacity * sizeof(*grown));
-        if (!grown)
-            return false;
-        compaction->done = grown;
-        compaction->done_capacity = capacity;
-    }
+    if (!ARRAY_RESERVE(&compaction->done, &compaction->done_capacity, compaction->done_count + 1))
+        return false;
     compaction->done[compaction->done_count++] = (struct walrus_run){max_u64(first, compaction->floor), end};
     return true;
 }

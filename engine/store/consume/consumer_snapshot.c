@@ -5,6 +5,7 @@
 
 #include <utlist.h>
 
+#include "base/array.h"
 #include "base/bytes.h"
 #include "base/checksum.h"
 #include "base/error.h"
@@ -100,14 +101,9 @@ struct writer {
 
 static void put_words(struct writer *writer, const uint64_t *words, size_t count)
 {
-    if (writer->size + count * WORD_BYTES > writer->capacity) {
-        size_t capacity = writer->capacity ? writer->capacity * 2 : 4096;
-        uint8_t *grown = realloc(writer->bytes, capacity);
-        writer->failed |= !grown;
-        if (!grown)
-            return;
-        writer->bytes = grown;
-        writer->capacity = capacity;
+    if (!ARRAY_RESERVE(&writer->bytes, &writer->capacity, writer->size + count * WORD_BYTES)) {
+        writer->failed = true;
+        return;
     }
     for (size_t i = 0; i < count; i++, writer->size += WORD_BYTES)
         store_le64(writer->bytes + writer->size, words[i]);

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "base/bytes.h"
 #include "base/error.h"
 #include "store/consume/checkpoint.h"
@@ -303,13 +304,8 @@ struct id_list {
 static enum walrus_code collect_id(struct walrus_topic *topic, void *context, struct walrus_error *error)
 {
     struct id_list *list = context;
-    if (list->count == list->room) {
-        uint64_t *grown = reallocarray(list->ids, 2 * list->room + 64, sizeof(*grown));
-        if (!grown)
-            return error_system(error, -ENOMEM, "free the offsets of deleted topics");
-        list->ids = grown;
-        list->room = 2 * list->room + 64;
-    }
+    if (!ARRAY_RESERVE(&list->ids, &list->room, list->count + 1))
+        return error_system(error, -ENOMEM, "free the offsets of deleted topics");
     list->ids[list->count++] = topic->id;
     return WALRUS_OK;
 }

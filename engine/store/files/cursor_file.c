@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "base/error.h"
@@ -84,14 +85,8 @@ static enum walrus_code create_locked(struct cursor_file *file, bool lost, struc
 static enum walrus_code add_free_locked(struct cursor_file *file, uint64_t slot, uint64_t generation,
                                         struct walrus_error *error)
 {
-    if (file->free_count == file->free_capacity) {
-        size_t capacity = file->free_capacity ? file->free_capacity * 2 : 16;
-        struct free_slot *grown = realloc(file->free_slots, capacity * sizeof(*grown));
-        if (!grown)
-            return error_set(error, WALRUS_E_NO_MEMORY, 0, "%s: out of memory", CURSOR_FILE_NAME);
-        file->free_slots = grown;
-        file->free_capacity = capacity;
-    }
+    if (!ARRAY_RESERVE(&file->free_slots, &file->free_capacity, file->free_count + 1))
+        return error_set(error, WALRUS_E_NO_MEMORY, 0, "%s: out of memory", CURSOR_FILE_NAME);
     file->free_slots[file->free_count++] = (struct free_slot){slot, generation};
     return WALRUS_OK;
 }
@@ -99,14 +94,8 @@ static enum walrus_code add_free_locked(struct cursor_file *file, uint64_t slot,
 bool cursor_file_add_unowned(struct cursor_file *file, uint64_t slot)
 {
     size_t count = atomic_load(&file->unowned_count);
-    if (count == file->unowned_capacity) {
-        size_t capacity = count ? count * 2 : 4;
-        uint64_t *grown = realloc(file->unowned, capacity * sizeof(*grown));
-        if (!grown)
-            return false;
-        file->unowned = grown;
-        file->unowned_capacity = capacity;
-    }
+    if (!ARRAY_RESERVE(&file->unowned, &file->unowned_capacity, count + 1))
+        return false;
     file->unowned[count] = slot;
     atomic_store(&file->unowned_count, count + 1);
     return true;

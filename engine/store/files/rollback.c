@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "base/error.h"
 #include "store/files/segment_set.h"
 
@@ -140,6 +141,7 @@ struct sweep {
     uint64_t point_id;
     char (*names)[INCOMING_NAME_BYTES];
     size_t count;
+    size_t capacity;
     bool failed;
 };
 
@@ -153,11 +155,10 @@ static void note_unwanted(const char *name, void *context)
     if (incoming ? strncmp(name, kept, strlen(kept) - 16) == 0
                  : !sweep->manifest || !segment_name_parse(name, &id) || manifest_find_segment(sweep->manifest, id))
         return;
-    void *grown = realloc(sweep->names, (sweep->count + 1) * sizeof(*sweep->names));
-    sweep->failed |= !grown;
-    if (!grown)
+    if (!ARRAY_RESERVE(&sweep->names, &sweep->capacity, sweep->count + 1)) {
+        sweep->failed = true;
         return;
-    sweep->names = grown;
+    }
     (void)snprintf(sweep->names[sweep->count++], INCOMING_NAME_BYTES, "%s", name);
 }
 

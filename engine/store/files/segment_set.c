@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "base/error.h"
@@ -73,14 +74,8 @@ void segment_set_note_number(struct segment_set *set, uint64_t id)
 
 struct segment *segment_set_adopt(struct segment_set *set, uint64_t id, struct io_file *file)
 {
-    if (set->count == set->capacity) {
-        size_t capacity = set->capacity ? set->capacity * 2 : 8;
-        struct segment **grown = realloc(set->segments, capacity * sizeof(struct segment *));
-        if (!grown)
-            return NULL;
-        set->segments = grown;
-        set->capacity = capacity;
-    }
+    if (!ARRAY_RESERVE(&set->segments, &set->capacity, set->count + 1))
+        return NULL;
     struct segment *segment = calloc(1, sizeof(*segment));
     if (!segment)
         return NULL;

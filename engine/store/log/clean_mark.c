@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "base/bytes.h"
 #include "base/checksum.h"
 #include "base/clock.h"
@@ -37,14 +38,8 @@ struct writer {
 
 static uint8_t *room(struct writer *writer, size_t size)
 {
-    if (writer->used + size > writer->capacity) {
-        size_t capacity = writer->capacity * 2 > writer->used + size ? writer->capacity * 2 : writer->used + size;
-        uint8_t *grown = realloc(writer->bytes, capacity);
-        if (!grown)
-            return NULL;
-        writer->bytes = grown;
-        writer->capacity = capacity;
-    }
+    if (!ARRAY_RESERVE(&writer->bytes, &writer->capacity, writer->used + size))
+        return NULL;
     writer->used += size;
     return writer->bytes + writer->used - size;
 }

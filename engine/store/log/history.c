@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "base/bytes.h"
 #include "base/random.h"
 #include "store/files/rollback.h"
@@ -83,16 +84,18 @@ static uint64_t received_point(struct io *io)
     return rc == 0 ? load_le64(id) : 0;
 }
 
+struct topic_walk {
+    struct manifest *state;
+    size_t capacity; /* of state->topics */
+};
+
 static enum walrus_code add_topic(struct walrus_topic *topic, void *context, struct walrus_error *error)
 {
-    struct manifest *state = context;
+    struct topic_walk *walk = context;
+    struct manifest *state = walk->state;
     (void)error;
-    if ((state->topic_count & (state->topic_count + 1)) == 0) { /* 0, 1, 3, 7, ...: the array is full */
-        void *grown = reallocarray(state->topics, 2 * state->topic_count + 1, sizeof(*state->topics));
-        if (!grown)
-            return WALRUS_E_NO_MEMORY;
-        state->topics = grown;
-    }
+    if (!ARRAY_RESERVE(&state->topics, &walk->capacity, state->topic_count + 1))
+        return WALRUS_E_NO_MEMORY;
     state->topics[state->topic_count++] = (struct manifest_topic){topic->id, topic->writer.next_sequence};
     return WALRUS_OK;
 }
@@ -100,9 +103,10 @@ static enum walrus_code add_topic(struct walrus_topic *topic, void *context, str
 static void append_fork(struct walrus_log *log, struct walrus_slice earlier, uint64_t point_id)
 {
     struct manifest state = {.log_id = log->log_id, .point_id = random_id(), .next_id = log->names.next_id};
+    struct topic_walk walk = {.state = &state};
     size_t size = 0;
     uint8_t *encoded =
-        topic_table_each(&log->names, add_topic, &state, NULL) == WALRUS_OK ? manifest_encode(&state, &size) : NULL;
+        topic_table_each(&log->names, add_topic, &walk, NULL) == WALRUS_OK ? manifest_encode(&state, &size) : NULL;
     uint8_t *all = encoded ? malloc(earlier.length + FORK_HEAD_BYTES + size) : NULL;
     if (all) {
         if (earlier.data)

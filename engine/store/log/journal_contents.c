@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "base/bytes.h"
 #include "base/checksum.h"
 #include "format/journal_frame.h"
@@ -12,14 +13,8 @@
 
 static int add_range(struct journal_contents *contents, const struct kept_range *range)
 {
-    if (contents->range_count == contents->range_capacity) {
-        size_t capacity = contents->range_capacity ? contents->range_capacity * 2 : 256;
-        struct kept_range *grown = realloc(contents->ranges, capacity * sizeof(*grown));
-        if (!grown)
-            return -ENOMEM;
-        contents->ranges = grown;
-        contents->range_capacity = capacity;
-    }
+    if (!ARRAY_RESERVE(&contents->ranges, &contents->range_capacity, contents->range_count + 1))
+        return -ENOMEM;
     contents->ranges[contents->range_count++] = *range;
     return 0;
 }

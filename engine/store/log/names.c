@@ -13,6 +13,7 @@
 
 #include <utlist.h>
 
+#include "base/array.h"
 #include "base/bytes.h"
 #include "base/error.h"
 #include "base/stamp.h"
@@ -561,14 +562,8 @@ struct snapshot {
 
 static bool snapshot_add(struct snapshot *snapshot, const struct table_node *node, bool whole_name)
 {
-    if (snapshot->count == snapshot->capacity) {
-        size_t capacity = snapshot->capacity ? snapshot->capacity * 2 : 64;
-        struct walrus_node *grown = realloc(snapshot->nodes, capacity * sizeof(*grown));
-        if (!grown)
-            return false;
-        snapshot->nodes = grown;
-        snapshot->capacity = capacity;
-    }
+    if (!ARRAY_RESERVE(&snapshot->nodes, &snapshot->capacity, snapshot->count + 1))
+        return false;
     struct walrus_node *added = &snapshot->nodes[snapshot->count];
     describe(node, whole_name, added);
     added->name = strdup(added->name);

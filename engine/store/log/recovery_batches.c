@@ -27,6 +27,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "base/error.h"
@@ -40,14 +41,8 @@ static enum walrus_code no_memory(struct walrus_error *error)
 
 bool recovery_keep_part(struct recovery *recovery, const struct found_part *part)
 {
-    if (recovery->part_count == recovery->part_capacity) {
-        size_t capacity = recovery->part_capacity ? recovery->part_capacity * 2 : 16;
-        struct found_part *grown = realloc(recovery->parts, capacity * sizeof(*grown));
-        if (!grown)
-            return false;
-        recovery->parts = grown;
-        recovery->part_capacity = capacity;
-    }
+    if (!ARRAY_RESERVE(&recovery->parts, &recovery->part_capacity, recovery->part_count + 1))
+        return false;
     recovery->parts[recovery->part_count++] = *part;
     /* A topic that only this mark tells of had its number all the same. */
     recovery->highest_id = max_u64(recovery->highest_id, part->commit.next_topic_id);

@@ -11,6 +11,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/array.h"
 #include "base/bytes.h"
 #include "base/error.h"
 #include "format/file_header.h"
@@ -32,15 +33,9 @@ static void collect(const char *name, void *context)
     uint64_t id;
     if (!segment_name_parse(name, &id))
         return;
-    if (names->count == names->capacity) {
-        size_t capacity = names->capacity ? names->capacity * 2 : 64;
-        uint64_t *grown = realloc(names->ids, capacity * sizeof(*grown));
-        if (!grown) {
-            names->failed = true;
-            return;
-        }
-        names->ids = grown;
-        names->capacity = capacity;
+    if (!ARRAY_RESERVE(&names->ids, &names->capacity, names->count + 1)) {
+        names->failed = true;
+        return;
     }
     names->ids[names->count++] = id;
 }

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "base/bytes.h"
 #include "base/error.h"
 #include "format/name.h"
@@ -27,16 +28,10 @@ static size_t place_of_segment(const struct recovery *recovery, uint64_t id)
 
 bool recovery_expect_segment(struct recovery *recovery, uint64_t id)
 {
-    struct expected_segment *segments = recovery->expected_segments;
     size_t count = recovery->expected_segment_count;
-    if (count == recovery->expected_segment_capacity) {
-        size_t capacity = count ? count * 2 : 16;
-        segments = realloc(segments, capacity * sizeof(*segments));
-        if (!segments)
-            return false;
-        recovery->expected_segments = segments;
-        recovery->expected_segment_capacity = capacity;
-    }
+    if (!ARRAY_RESERVE(&recovery->expected_segments, &recovery->expected_segment_capacity, count + 1))
+        return false;
+    struct expected_segment *segments = recovery->expected_segments;
     size_t at = place_of_segment(recovery, id); /* at the end, but for damage: numbers grow */
     memmove(&segments[at + 1], &segments[at], (count - at) * sizeof(*segments));
     segments[at] = (struct expected_segment){.id = id};

@@ -6,6 +6,7 @@
 
 #include <utlist.h>
 
+#include "base/array.h"
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "store/retain/head.h"
@@ -134,14 +135,8 @@ static void set_date_locked(struct janitor *janitor, struct walrus_topic *topic,
     janitor_drop_date_locked(janitor, topic);
     if (due_ns == UINT64_MAX)
         return;
-    if (janitor->date_count == janitor->date_capacity) {
-        size_t capacity = janitor->date_capacity ? janitor->date_capacity * 2 : 64;
-        struct janitor_date *grown = realloc(janitor->dates, capacity * sizeof(*grown));
-        if (!grown)
-            return;
-        janitor->dates = grown;
-        janitor->date_capacity = capacity;
-    }
+    if (!ARRAY_RESERVE(&janitor->dates, &janitor->date_capacity, janitor->date_count + 1))
+        return;
     janitor->earliest_ns = janitor->date_count == 0 ? due_ns : min_u64(janitor->earliest_ns, due_ns);
     janitor->dates[janitor->date_count++] = (struct janitor_date){due_ns, topic};
     topic->janitor.known = true;

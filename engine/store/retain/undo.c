@@ -4,6 +4,7 @@
 
 #include <walrus/walrus_undo.h>
 
+#include "base/array.h"
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "store/topic/retention_notes.h"
@@ -93,14 +94,8 @@ struct survey {
 
 static bool survey_add(struct survey *survey, uint64_t since_ns, uint64_t amount)
 {
-    if (survey->count == survey->capacity) {
-        size_t capacity = max_u64(survey->capacity * 2, 64);
-        struct kept *grown = realloc(survey->items, capacity * sizeof(*grown));
-        if (!grown)
-            return false;
-        survey->items = grown;
-        survey->capacity = capacity;
-    }
+    if (!ARRAY_RESERVE(&survey->items, &survey->capacity, survey->count + 1))
+        return false;
     survey->items[survey->count++] = (struct kept){since_ns, amount};
     return true;
 }

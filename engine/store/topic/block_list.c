@@ -2,6 +2,7 @@
 
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "store/state/log_state.h"
 
 void topic_block_release(struct walrus_topic *topic, struct block *block)
@@ -21,13 +22,5 @@ void topic_blocks_release(struct walrus_topic *topic, struct block *list)
 
 bool topic_blocks_reserve(struct topic_blocks *blocks, size_t more)
 {
-    if (blocks->count + more <= blocks->capacity)
-        return true;
-    size_t capacity = (blocks->capacity ? blocks->capacity * 2 : 1) + more - 1;
-    struct block **grown = realloc(blocks->items, capacity * sizeof(struct block *));
-    if (!grown)
-        return false;
-    blocks->items = grown;
-    blocks->capacity = capacity;
-    return true;
+    return ARRAY_RESERVE(&blocks->items, &blocks->capacity, blocks->count + more);
 }

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "base/clock.h"
 #include "store/state/topic_state.h"
 
@@ -46,14 +47,8 @@ static bool learn_locked(struct walrus_topic *topic, uint64_t sequence)
     size_t at = place_of(faults, sequence);
     if (at < faults->damaged_count && faults->damaged[at] == sequence)
         return false;
-    if (faults->damaged_count == faults->damaged_capacity) {
-        size_t capacity = faults->damaged_capacity ? faults->damaged_capacity * 2 : 4;
-        uint64_t *grown = realloc(faults->damaged, capacity * sizeof(*grown));
-        if (!grown)
-            return false;
-        faults->damaged = grown;
-        faults->damaged_capacity = capacity;
-    }
+    if (!ARRAY_RESERVE(&faults->damaged, &faults->damaged_capacity, faults->damaged_count + 1))
+        return false;
     memmove(faults->damaged + at + 1, faults->damaged + at, (faults->damaged_count - at) * sizeof(*faults->damaged));
     faults->damaged[at] = sequence;
     faults->damaged_count++;

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "base/bytes.h"
 #include "base/checksum.h"
 #include "base/error.h"
@@ -16,19 +17,6 @@
 
 /* Larger payloads are written from where they lie; smaller ones are copied, so that a run is one piece. */
 #define COPY_MAX 32768u
-
-static bool grow(void **array, size_t *capacity, size_t needed, size_t element_bytes)
-{
-    if (needed <= *capacity)
-        return true;
-    size_t wanted = *capacity * 2 > needed ? *capacity * 2 : needed;
-    void *grown = realloc(*array, wanted * element_bytes);
-    if (!grown)
-        return false;
-    *array = grown;
-    *capacity = wanted;
-    return true;
-}
 
 static enum walrus_code out_of_memory(struct walrus_error *error)
 {
@@ -46,7 +34,7 @@ static struct batch_run *current_run(struct batch_plan *plan, const struct batch
 static enum walrus_code begin_run(struct batch_plan *plan, struct batch_part *part, struct block *block, bool made,
                                   uint64_t place, struct walrus_error *error)
 {
-    if (!grow((void **)&plan->runs, &plan->run_capacity, plan->run_count + 1, sizeof(*plan->runs)))
+    if (!ARRAY_RESERVE(&plan->runs, &plan->run_capacity, plan->run_count + 1))
         return out_of_memory(error);
     plan->runs[plan->run_count++] = (struct batch_run){
         .block = block, .made = made, .start_place = place, .end_place = place, .first_iov = plan->iov_count};
@@ -101,7 +89,7 @@ static enum walrus_code add_piece(struct batch_plan *plan, struct batch_run *run
             return WALRUS_OK;
         }
     }
-    if (!grow((void **)&plan->iov, &plan->iov_capacity, plan->iov_count + 1, sizeof(*plan->iov)))
+    if (!ARRAY_RESERVE(&plan->iov, &plan->iov_capacity, plan->iov_count + 1))
         return out_of_memory(error);
     plan->iov[plan->iov_count++] = (struct iovec){.iov_base = (void *)(uintptr_t)data, .iov_len = size};
     run->iov_count++;

@@ -10,11 +10,11 @@
 
 #include <walrus/walrus_metadata.h>
 
+#include "service/base/array.h"
 #include "service/kafka/wire/records.h"
 
 #define READ_BYTES ((size_t)256 << 10)
 #define ENTRY_BYTES 64 /* about what reading an entry costs beside its payload */
-#define FIRST_CAPACITY 4
 
 /* It starts where the span before it ends. */
 struct span {
@@ -122,14 +122,8 @@ static bool add_entry(struct walk *walk, const struct walrus_entry *entry)
     } else {
         while (index->count == walk->limits->spans_max)
             coarsen(index);
-        if (index->count == index->capacity) {
-            size_t capacity = MAX(2 * index->capacity, FIRST_CAPACITY);
-            struct span *grown = reallocarray(index->spans, capacity, sizeof *grown);
-            if (grown == NULL)
-                return false;
-            index->spans = grown;
-            index->capacity = capacity;
-        }
+        if (!ARRAY_RESERVE(&index->spans, &index->capacity, index->count + 1))
+            return false;
         index->spans[index->count++] = own;
     }
     index->last_ns = entry->time_ns;

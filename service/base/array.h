@@ -1,0 +1,44 @@
+/* array.h - makes room in an array that grows. It is the twin of engine/base/array.h, which is private. */
+#ifndef WALRUS_SERVICE_ARRAY_H
+#define WALRUS_SERVICE_ARRAY_H
+
+#include <stdbool.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define ARRAY_CAPACITY_MIN 4U
+
+/*
+ * Makes room for `needed` items in all. `array` is the address of the pointer to the items, which starts as NULL with a
+ * capacity of 0. The capacity at least doubles, and new items are not initialized. Returns false and changes nothing if
+ * there is no memory or the size would overflow.
+ */
+__attribute__((warn_unused_result)) static inline bool array_reserve(void *array, size_t *capacity, size_t needed,
+                                                                     size_t item_bytes)
+{
+    if (needed <= *capacity)
+        return true;
+    size_t wanted = *capacity * 2; /* cannot overflow: no allocation is larger than PTRDIFF_MAX */
+    if (wanted < needed)
+        wanted = needed;
+    if (wanted < ARRAY_CAPACITY_MIN)
+        wanted = ARRAY_CAPACITY_MIN;
+    size_t bytes;
+    if (__builtin_mul_overflow(wanted, item_bytes, &bytes))
+        return false;
+
+    /* The caller's pointer has another type than void *, so only memcpy() may access it. */
+    void *items;
+    memcpy(&items, array, sizeof items);
+    items = realloc(items, bytes);
+    if (items == NULL)
+        return false;
+    memcpy(array, &items, sizeof items);
+    *capacity = wanted;
+    return true;
+}
+
+/* The same for a typed pointer, which gives the size of an item. */
+#define ARRAY_RESERVE(array, capacity, needed) array_reserve(array, capacity, needed, sizeof(**(array)))
+
+#endif
