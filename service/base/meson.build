@@ -1,6 +1,7 @@
 service_sources += files(
   'buffer.c',
   'escape.c',
+  'failure.c',
   'gate.c',
   'invariant.c',
   'say.c',

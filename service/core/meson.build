@@ -2,7 +2,6 @@ service_sources += files(
   'apply.c',
   'apply_cursor.c',
   'backup.c',
-  'failure.c',
   'handover.c',
   'holders.c',
   'last_consumers.c',

@@ -18,7 +18,7 @@
 #include <walrus/walrus.h>
 #include <walrus/walrus_undo.h>
 
-#include "service/core/failure.h"
+#include "service/base/failure.h"
 
 struct mutation;
 struct service;

@@ -20,8 +20,8 @@
 #include <utlist.h>
 
 #include "service/base/clock.h"
+#include "service/base/failure.h"
 #include "service/base/say.h"
-#include "service/core/failure.h"
 #include "service/net/address.h"
 
 #define RETRY_MS 50

@@ -13,7 +13,7 @@
 
 #include <utlist.h>
 
-#include "service/core/failure.h"
+#include "service/base/failure.h"
 #include "tests/simulation/kernel.h"
 
 #define FIRST_FD (1 << 20) /* above every real descriptor */

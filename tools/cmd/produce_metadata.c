@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "service/base/clock.h"
-#include "service/core/failure.h"
+#include "service/base/failure.h"
 #include "service/parse/field_doubt.h"
 #include "service/parse/words.h"
 

@@ -8,8 +8,8 @@
 #include <walrus/walrus_undo.h>
 
 #include "service/base/crc.h"
+#include "service/base/failure.h"
 #include "service/base/wire.h"
-#include "service/core/failure.h"
 
 /* The lists have no order, so their items are summed. */
 struct walk {

@@ -8,7 +8,7 @@
 #include <unistd.h>
 
 #include "service/base/crc.h"
-#include "service/core/failure.h"
+#include "service/base/failure.h"
 
 #define NAME "witness"
 #define NEW_NAME "witness.new"

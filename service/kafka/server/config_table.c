@@ -7,7 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "service/core/failure.h"
+#include "service/base/failure.h"
 #include "service/kafka/wire/codec.h"
 
 #define DIGITS "0123456789"

@@ -11,7 +11,7 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "service/core/failure.h"
+#include "service/base/failure.h"
 #include "service/kafka/wire/records.h"
 
 #define WEEK_MS ((int64_t)7 * 24 * 3600 * 1000)

@@ -1,4 +1,4 @@
-#include "service/core/failure.h"
+#include "service/base/failure.h"
 
 #include <errno.h>
 #include <stdarg.h>
