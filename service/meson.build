@@ -2,6 +2,7 @@ service_sources = []
 service_dependencies = [walrus_dep, threads]
 subdir('base')
 subdir('host')
+subdir('rules')
 subdir('core')
 subdir('net')
 subdir('consumer')

@@ -17,12 +17,12 @@ static int fill_config(struct request *request, const struct open_file *file, st
 {
     struct walrus_topic_info info;
     struct walrus_error error;
-    uint64_t size_limit;
+    struct topic_rules rules;
     if (service_topic_info(file->topic, &info, &error) != WALRUS_OK ||
-        topic_config_read_size_limit(file->topic, &info, &size_limit, &error) != WALRUS_OK) {
+        service_topic_get_rules(file->topic, &info, &rules, &error) != WALRUS_OK) {
         return fs_errno(request->fs, &error);
     }
-    topic_config_write(&info, size_limit, text);
+    topic_config_write(&rules, text);
     return 0;
 }
 
@@ -31,13 +31,11 @@ TEXT_FILE_HOOKS(config)
 static int change(struct request *request, const struct open_file *file)
 {
     struct fs *fs = request->fs;
-    struct walrus_topic_settings settings = {0};
+    struct topic_rules rules = {0};
     struct walrus_error error;
-    uint64_t size_limit = 0;
     unsigned which;
     char reason[ERROR_TEXT_BYTES];
-    int status = topic_config_parse(request->data, request->size, &settings, &size_limit, &which, reason,
-                                    sizeof reason);
+    int status = topic_config_parse(request->data, request->size, &rules, &which, reason, sizeof reason);
     if (status != 0) {
         fs_note_refusal(request, status, reason);
         return status;
@@ -45,11 +43,11 @@ static int change(struct request *request, const struct open_file *file)
     if (which == 0) {
         return 0;
     }
-    if (topic_config_resolve(fs->log, &settings.retention, &error) != WALRUS_OK) {
+    if (topic_config_resolve(fs->log, &rules, &error) != WALRUS_OK) {
         fs_note_refusal(request, error.system_errno, error.message);
         return error.system_errno;
     }
-    if (topic_config_apply(file->topic, &settings, size_limit, which, &error) != WALRUS_OK) {
+    if (service_topic_set_rules(file->topic, &rules, which, &error) != WALRUS_OK) {
         fs_note_error(fs, error.system_errno, error.message);
         return error.system_errno;
     }

@@ -9,8 +9,6 @@
 #include "service/consumer/partitions_private.h"
 #include "service/core/broker.h"
 
-#define COPIED_SETTINGS (WALRUS_SET_SYNC | WALRUS_SET_RETENTION | WALRUS_SET_FRAMING)
-
 /* ---- names ---- */
 
 enum walrus_code partitions_find(struct service *service, const char *name, struct partitions *found,
@@ -91,18 +89,6 @@ uint32_t partitions_of_key(const void *key, size_t length, uint32_t count)
 
 /* ---- single partitions ---- */
 
-struct model {
-    struct walrus_topic_settings settings;
-    struct walrus_topic_extras extras; /* without a version */
-    bool drops_unfinished;
-};
-
-/* NULL if they are empty, because an older daemon or cluster level refuses any extras. */
-static const struct walrus_topic_extras *extras_of(const struct model *model)
-{
-    return model->extras.retention_bytes != 0 || model->extras.annotation[0] != '\0' ? &model->extras : NULL;
-}
-
 /* The info and the extras are two reads. Mixing two states could pair a size limit with the wrong rule. */
 static enum walrus_code read_settings(struct service_topic *topic, struct walrus_topic_info *info,
                                       struct walrus_topic_extras *extras, struct walrus_error *error)
@@ -111,19 +97,19 @@ static enum walrus_code read_settings(struct service_topic *topic, struct walrus
     uint64_t before = 0;
 
     *extras = (struct walrus_topic_extras){0};
-    while (code == WALRUS_OK && (info->has_size_limit || info->has_annotation || before != 0)) {
+    while (code == WALRUS_OK && (topic_rules_need_extras(info) || info->has_annotation || before != 0)) {
         code = service_topic_get_extras(topic, extras, error);
         if (code != WALRUS_OK || extras->version == before)
             break;
         before = extras->version;
         code = service_topic_info_current(topic, info, error);
     }
-    extras->version = 0;
     return code;
 }
 
 /* Takes the settings of partition 0. If that is missing, `model` stays as it is. */
-static enum walrus_code read_model(const struct partitions *partitions, struct model *model, struct walrus_error *error)
+static enum walrus_code read_model(const struct partitions *partitions, struct topic_template *model,
+                                   struct walrus_error *error)
 {
     char name[WALRUS_NAME_MAX + 1];
     struct service_topic *first = NULL;
@@ -137,43 +123,33 @@ static enum walrus_code read_model(const struct partitions *partitions, struct m
     service_topic_close(first);
     if (code != WALRUS_OK)
         return code == WALRUS_E_NOT_FOUND ? WALRUS_OK : code;
-    *model = (struct model){.settings = info.settings, .extras = extras, .drops_unfinished = info.drops_unfinished};
-    if (info.sync_inherited)
-        model->settings.sync = (struct walrus_sync_policy){.mode = WALRUS_SYNC_INHERIT};
-    if (info.retention_inherited)
-        model->settings.retention = (struct walrus_retention){.mode = WALRUS_RETAIN_INHERIT};
+    topic_template_from_settings(model, &info.settings, &extras);
+    topic_rules_from_info(&model->rules, &info, &extras);
     return WALRUS_OK;
 }
 
 /* For a topic that was interrupted before it had partition 0: the defaults, and no more access than the directory
  * gives. */
-static struct model default_model(const struct partitions *partitions)
+static struct topic_template default_model(const struct partitions *partitions)
 {
-    struct model model = {0};
+    struct topic_template model;
     struct walrus_node directory;
 
-    walrus_topic_settings_init(&model.settings);
+    topic_template_from_settings(&model, NULL, NULL);
     if (service_lookup(partitions->service, partitions->name, &directory, NULL) == WALRUS_OK) {
-        model.settings.attributes = directory.attributes;
-        model.settings.attributes.mode &= 0666;
+        model.attributes = directory.attributes;
+        model.attributes.mode &= 0666;
     }
     return model;
 }
 
 /* WALRUS_E_EXISTS if the partition is there. */
-static enum walrus_code create_partition(const struct partitions *partitions, uint32_t index, const struct model *model,
-                                         struct walrus_error *error)
+static enum walrus_code create_partition(const struct partitions *partitions, uint32_t index,
+                                         const struct topic_template *model, struct walrus_error *error)
 {
     char name[WALRUS_NAME_MAX + 1];
-    struct service_topic *topic = NULL;
-    enum walrus_code code = service_topic_open_with_extras(
-        partitions->service, partitions_name(partitions, index, name), WALRUS_CREATE | WALRUS_EXCLUSIVE,
-        &model->settings, extras_of(model), &topic, error);
 
-    if (code == WALRUS_OK && model->drops_unfinished)
-        code = service_topic_configure(topic, &model->settings, WALRUS_SET_UNFINISHED_DROP, error);
-    service_topic_close(topic);
-    return code;
+    return service_topic_create(partitions->service, partitions_name(partitions, index, name), 0, model, error);
 }
 
 struct namesake {
@@ -216,7 +192,7 @@ enum walrus_code partitions_open(const struct partitions *partitions, uint32_t i
         service_topic_open(partitions->service, partitions_name(partitions, index, name), 0, NULL, topic, error);
     if (code != WALRUS_E_NOT_FOUND || (flags & WALRUS_CREATE) == 0 || !partitions->is_directory)
         return code;
-    struct model model = default_model(partitions);
+    struct topic_template model = default_model(partitions);
     code = check_not_kept(partitions, name, error);
     if (code == WALRUS_OK)
         code = read_model(partitions, &model, error);
@@ -265,8 +241,8 @@ enum walrus_code partitions_create_directory(struct service *service, const char
 }
 
 /* `created` gets the number of partitions that were missing. */
-static enum walrus_code create_missing(const struct partitions *partitions, struct model model, uint32_t *created,
-                                       struct walrus_error *error)
+static enum walrus_code create_missing(const struct partitions *partitions, struct topic_template model,
+                                       uint32_t *created, struct walrus_error *error)
 {
     enum walrus_code code = read_model(partitions, &model, error);
 
@@ -280,18 +256,21 @@ static enum walrus_code create_missing(const struct partitions *partitions, stru
 }
 
 /* A producer may have come between the directory and a partition, and created it with other settings. */
-static enum walrus_code impose(const struct partitions *partitions, uint32_t index, const struct model *model,
+static enum walrus_code impose(const struct partitions *partitions, uint32_t index, const struct topic_template *model,
                                struct walrus_error *error)
 {
     struct service_topic *topic = NULL;
-    unsigned which = COPIED_SETTINGS | (extras_of(model) != NULL ? WALRUS_SET_ANNOTATION : 0);
+    struct topic_change change;
     enum walrus_code code = partitions_open(partitions, index, 0, &topic, error);
 
+    /* An older daemon or cluster level would refuse the other settings, even with their defaults. */
+    topic_template_to_change(model, TOPIC_RULES_AT_CREATION | rules_not_default(&topic_rule_table, &model->rules),
+                             &change);
     if (code == WALRUS_OK)
-        code = service_topic_configure_with_extras(topic, &model->settings, extras_of(model), which, error);
+        code = service_topic_configure_with_extras(topic, &change.settings, change.has_extras ? &change.extras : NULL,
+                                                   change.flags, error);
     if (code == WALRUS_OK)
-        code =
-            service_set_attributes(partitions->service, service_topic_name(topic), &model->settings.attributes, error);
+        code = service_set_attributes(partitions->service, service_topic_name(topic), &model->attributes, error);
     service_topic_close(topic);
     return code;
 }
@@ -299,25 +278,20 @@ static enum walrus_code impose(const struct partitions *partitions, uint32_t ind
 enum walrus_code partitions_create(struct service *service, const char *name, uint32_t count,
                                    const struct walrus_topic_settings *settings, struct walrus_error *error)
 {
-    return partitions_create_with_extras(service, name, count, settings, NULL, error);
+    struct topic_template template;
+
+    topic_template_from_settings(&template, settings, NULL);
+    return partitions_create_from(service, name, count, &template, error);
 }
 
-enum walrus_code partitions_create_with_extras(struct service *service, const char *name, uint32_t count,
-                                               const struct walrus_topic_settings *settings,
-                                               const struct walrus_topic_extras *extras, struct walrus_error *error)
+enum walrus_code partitions_create_from(struct service *service, const char *name, uint32_t count,
+                                        const struct topic_template *template, struct walrus_error *error)
 {
     struct partitions partitions = {.service = service, .name = name, .count = count, .is_directory = true};
-    struct model model = {0};
+    const struct topic_template model = *template;
     struct walrus_error own;
     uint32_t created = 0;
-
-    walrus_topic_settings_init(&model.settings);
-    if (settings != NULL)
-        model.settings = *settings;
-    if (extras != NULL)
-        model.extras = *extras;
-    model.extras.version = 0;
-    enum walrus_code code = partitions_create_directory(service, name, count, model.settings.attributes, error);
+    enum walrus_code code = partitions_create_directory(service, name, count, model.attributes, error);
     if (code == WALRUS_E_EXISTS) {
         if (partitions_find(service, name, &partitions, &own) != WALRUS_OK || !partitions.is_directory ||
             partitions.count != count)

@@ -50,10 +50,9 @@ enum walrus_code partitions_open(const struct partitions *partitions, uint32_t i
 enum walrus_code partitions_create(struct service *service, const char *name, uint32_t count,
                                    const struct walrus_topic_settings *settings, struct walrus_error *error);
 
-/* Likewise, and each partition gets `extras`, which may be NULL. A cluster that refuses them keeps no directory. */
-enum walrus_code partitions_create_with_extras(struct service *service, const char *name, uint32_t count,
-                                               const struct walrus_topic_settings *settings,
-                                               const struct walrus_topic_extras *extras, struct walrus_error *error);
+/* Likewise, with all settings. A cluster whose level refuses them keeps no directory. */
+enum walrus_code partitions_create_from(struct service *service, const char *name, uint32_t count,
+                                        const struct topic_template *template, struct walrus_error *error);
 
 /*
  * Raises the count, and creates the missing partitions with the settings of partition 0. The present count is allowed.

@@ -307,6 +307,8 @@ static enum walrus_code execute(struct service *service, struct mutation *mutati
         return walrus_group_set_backoff(log, mutation->name, mutation->delay_ms, error);
     case MUTATION_GROUP_SET_ORDERED:
         return walrus_group_set_ordered(log, mutation->name, mutation->flags != 0, error);
+    case MUTATION_GROUP_SET_RULE:
+        return group_rule_set(log, mutation->name, mutation->id, mutation->sequence, error);
     case MUTATION_EXPIRE:
         return walrus_consumers_expire(log, error);
     case MUTATION_APPEND_TOPICS:

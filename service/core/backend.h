@@ -138,6 +138,15 @@ enum walrus_code service_submit(struct service *service, struct mutation *mutati
 enum walrus_code service_submit_held(struct service_cursor *cursor, struct mutation *mutation,
                                      struct walrus_error *error);
 
+/* Gives a mutation the settings of a work queue. They may be NULL, and must outlive it. */
+enum walrus_code service_put_queue(struct mutation *mutation, const struct walrus_queue_settings *settings,
+                                   struct walrus_error *error);
+
+/* service_group_set_rules() for one shard, which accepts settings only with a ticket from the directory. */
+enum walrus_code service_group_set_rules_with_ticket(struct service *service, const char *group,
+                                                     const struct group_rules *rules, unsigned which, uint64_t ticket,
+                                                     struct walrus_error *error);
+
 /* Has the back end answer, as fresh as query->freshness or else the table of operations says. */
 enum walrus_code service_query(struct service *service, struct query *query, struct walrus_error *error);
 

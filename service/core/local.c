@@ -365,22 +365,6 @@ static enum walrus_code ask_holder(struct service *service, const struct query *
 
 /* ---- all queries ------------------------------------------------------------------------------------------------- */
 
-static enum walrus_code get_backoff(struct walrus_log *log, const struct query *query, struct walrus_error *error)
-{
-    uint32_t backoff_ms = 0;
-    enum walrus_code code = walrus_group_get_backoff(log, query->name, &backoff_ms, error);
-    *(uint64_t *)query->row = backoff_ms;
-    return code;
-}
-
-static enum walrus_code get_ordered(struct walrus_log *log, const struct query *query, struct walrus_error *error)
-{
-    bool is_ordered = false;
-    enum walrus_code code = walrus_group_get_ordered(log, query->name, &is_ordered, error);
-    *(uint64_t *)query->row = is_ordered;
-    return code;
-}
-
 /* Not inlined, so that the frequent reads of a topic need no stack frame. */
 __attribute__((noinline)) static enum walrus_code ask_log(struct service *service, struct query *query,
                                                           struct walrus_error *error)
@@ -410,9 +394,11 @@ __attribute__((noinline)) static enum walrus_code ask_log(struct service *servic
     case QUERY_GROUP_QUEUE:
         return walrus_group_get_queue(log, query->name, query->row, error);
     case QUERY_GROUP_BACKOFF:
-        return get_backoff(log, query, error);
+        return group_rule_get(log, query->name, GROUP_BACKOFF, query->row, error);
     case QUERY_GROUP_ORDERED:
-        return get_ordered(log, query, error);
+        return group_rule_get(log, query->name, GROUP_ORDERED, query->row, error);
+    case QUERY_GROUP_RULE:
+        return group_rule_get(log, query->name, query->start, query->row, error);
     case QUERY_BROKERS:
         return walrus_broker_list(log, pass_broker, query, error);
     case QUERY_MEMBERS:

@@ -16,4 +16,5 @@ service_sources += files(
   'service_life.c',
   'service_queue.c',
   'service_read.c',
+  'service_rules.c',
 )

@@ -66,6 +66,7 @@ enum mutation_kind {
     MUTATION_GROUP_SET_ORDERED = 50, /* flags: 1 if the group is ordered, else 0 */
     MUTATION_MEMBERS_STORE = 51,     /* sequence: the epoch; slices: one, or none to remove the members */
     MUTATION_TOPIC_SPLIT = 52,
+    MUTATION_GROUP_SET_RULE = 53, /* id: the tag of a row of group_rules.h; sequence: its value */
     MUTATION_KIND_END
 };
 

@@ -118,6 +118,9 @@ static const struct operation_type operations[READ_OPERATION(QUERY_KIND_END)] = 
                              RULES(ROOT, DIRECTORY, 3, KEEPS_NO_MORE)},
     CHANGE(TOPIC_SPLIT) = {"add partitions to a plain topic", RIGHT_ADMIN, FIELD_NAME | FIELD_PARTITIONS,
                            RULES(OWNER, NAME, 3, MAY_KEEP_MORE)},
+    CHANGE(GROUP_SET_RULE) = {"change this setting of a group", RIGHT_ADMIN,
+                              FIELD_NAME | FIELD_ID | FIELD_START | FIELD_TICKET, 0, FIELD_TICKET,
+                              RULES(ROOT, SETTING, 4, MAY_KEEP_MORE)},
 
     READ(LOOKUP) = {"look a name up", RIGHT_ANY, FIELD_NAME, RESULT_ROW, .barrier = BARRIER_NAMES, &row_node,
                     READ_RULES(REACH, NAME)},
@@ -190,6 +193,8 @@ static const struct operation_type operations[READ_OPERATION(QUERY_KIND_END)] = 
                      .barrier = BARRIER_NAMES, &row_offset, READ_RULES(SURVEY, AVAILABLE)},
     READ(TOPIC_EXTRAS) = {"get a topic's settings", RIGHT_ANY, FIELD_TOPIC, RESULT_ROW, .barrier = BARRIER_FIGURES,
                           &row_extras, READ_RULES(REACH, HANDLE)},
+    READ(GROUP_RULE) = {"get a setting of a group", RIGHT_ANY, FIELD_NAME | FIELD_START, RESULT_ROW, FIELD_NAME,
+                        .barrier = BARRIER_NAMES, &row_number, READ_RULES(ANYONE, SETTING)},
 };
 
 /* Static, so that the compiler may inline it in position-independent code. Each append looks up its row often. */
@@ -248,11 +253,11 @@ const struct field_type field_types[FIELD_BITS] = {
                        .need = {LEVEL_2, "append as an idempotent producer"}},
     /* An earlier level would store the header, and deliver the entry at once. */
     FIELD(DUE_TIME) = {.presence = {PRESENT_IF_DUE_TIME}, .need = {LEVEL_3, "deliver an entry later"}},
-    /* Its level is in need_of_topic_settings(). */
     FIELD(EXTRAS) = {{{NUMBER(retention_bytes)},
                       {NUMBER(extras_version)},
                       {SHORT_TEXT(annotation, WALRUS_ANNOTATION_MAX)}},
-                     PRESENT(IF_FLAG, has_extras)},
+                     PRESENT(IF_FLAG, has_extras),
+                     .need = {LEVEL_3, "store Kafka's topic configs, or both an age limit and a size limit,"}},
     FIELD(TICKET) = {{{NUMBER(ticket)}}, PRESENT(IF_NONZERO, ticket)},
     FIELD(METADATA) = {{{PART_METADATA}}, PRESENT(IF_FLAG, has_metadata), .need = {LEVEL_2, "store keys and headers"}},
     FIELD(NAMES) = {{{PART_NAMES}}},
@@ -387,19 +392,28 @@ enum walrus_code mutation_check(const struct mutation *mutation, struct walrus_e
     if (mutation->has_extras && (mutation->annotation == NULL ||
                                  strnlen(mutation->annotation, WALRUS_ANNOTATION_MAX + 1) > WALRUS_ANNOTATION_MAX))
         return refuse(operation, "valid annotation", error);
+    if (mutation->kind == MUTATION_GROUP_SET_RULE) {
+        enum walrus_code code = group_rule_check(mutation->id, mutation->sequence, error);
+        if (code != WALRUS_OK)
+            return code;
+    }
     unsigned absent = operation_absent_fields(mutation, operation->fields & ~operation->optional);
     return absent != 0 ? operation_check(operation, absent, error) : WALRUS_OK;
 }
 
-/* The level of a topic's settings depends on which of them the mutation changes. */
-static struct level_need need_of_topic_settings(const struct mutation *mutation)
+/* The level of a change of settings depends on which of them it changes. */
+static struct level_need need_of_settings(const struct mutation *mutation)
 {
-    if (mutation->has_extras)
-        return (struct level_need){LEVEL_3, "store Kafka's topic configs, or both an age limit and a size limit,"};
-    if (mutation->kind == MUTATION_TOPIC_CONFIGURE &&
-        (mutation->flags & (WALRUS_SET_UNFINISHED_APPEND | WALRUS_SET_UNFINISHED_DROP)) != 0)
-        return (struct level_need){LEVEL_2, "set 'unfinished'"};
-    return (struct level_need){0};
+    struct level_need need = {0};
+    if (mutation->kind == MUTATION_TOPIC_CONFIGURE) {
+        need.level = topic_rules_level(mutation->flags, &need.action);
+    } else if (mutation->kind == MUTATION_GROUP_SET_RULE) {
+        const struct rule *rule = group_rule_of_tag(mutation->id);
+        need = (struct level_need){rule->level, rule->action};
+    }
+    if (need.action == NULL)
+        need.action = mutation_name(mutation->kind);
+    return need;
 }
 
 /* The highest level that the mutation needs. Among equal needs, the last one names the action. */
@@ -407,18 +421,21 @@ static struct level_need need_of(const struct mutation *mutation)
 {
     const struct operation_type *operation = operation_of(mutation->kind);
     struct level_need need = {operation->level, operation->name};
+    struct level_need of_settings = need_of_settings(mutation);
+    if (of_settings.level >= need.level)
+        need = of_settings;
     /* The replicated bytes also carry fields that the operation does not use, so every field counts. */
     for (const struct field_type *field = field_types; field < field_types + FIELD_BITS; field++) {
         if (field->need.level >= need.level && has_field(mutation, field))
             need = field->need;
     }
-    struct level_need of_settings = need_of_topic_settings(mutation);
-    return of_settings.level >= need.level ? of_settings : need;
+    return need;
 }
 
 enum walrus_code mutation_check_level(const struct mutation *mutation, uint64_t level, struct walrus_error *error)
 {
-    if (level >= LEVEL_NEWEST)
+    /* This is the usual case. No field or setting needs more than the newest level, but an operation may. */
+    if (level >= LEVEL_NEWEST && operation_of(mutation->kind)->level <= level)
         return WALRUS_OK;
     struct level_need need = need_of(mutation);
     if (need.level == LEVEL_1 || need.level <= level)

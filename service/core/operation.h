@@ -9,7 +9,7 @@
 #ifndef WALRUS_SERVICE_OPERATION_H
 #define WALRUS_SERVICE_OPERATION_H
 
-#include "service/core/level.h"
+#include "service/base/level.h"
 #include "service/core/mutation.h"
 #include "service/core/query.h"
 #include "service/core/rows.h"

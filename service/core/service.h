@@ -19,6 +19,8 @@
 #include <walrus/walrus_undo.h>
 
 #include "service/base/failure.h"
+#include "service/rules/group_rules.h"
+#include "service/rules/topic_rules.h"
 
 struct mutation;
 struct service;
@@ -131,6 +133,21 @@ uint64_t service_topic_id(const struct service_topic *topic);
 
 enum walrus_code service_topic_configure(struct service_topic *topic, const struct walrus_topic_settings *settings,
                                          unsigned which, struct walrus_error *error);
+
+/*
+ * Gives the settings (service/rules/topic_rules.h). Most are in `info`, which the caller has just read from
+ * this topic. The call asks the topic only for those that are not.
+ */
+enum walrus_code service_topic_get_rules(struct service_topic *topic, const struct walrus_topic_info *info,
+                                         struct topic_rules *rules, struct walrus_error *error);
+
+/* Changes the settings in `which` atomically. */
+enum walrus_code service_topic_set_rules(struct service_topic *topic, const struct topic_rules *rules, unsigned which,
+                                         struct walrus_error *error);
+
+/* Creates a topic from `template`. `flags` is 0 or WALRUS_CREATE_PARENTS. WALRUS_E_EXISTS if the name is taken. */
+enum walrus_code service_topic_create(struct service *service, const char *name, unsigned flags,
+                                      const struct topic_template *template, struct walrus_error *error);
 
 /* `extras` may be NULL. Any other gives WALRUS_E_VERSION before cluster level 3, or with a daemon before 0.2.3. */
 enum walrus_code service_topic_open_with_extras(struct service *service, const char *name, unsigned flags,
@@ -262,13 +279,31 @@ typedef int service_group_visitor(const struct walrus_group_info *group, void *c
 
 enum walrus_code service_group_create(struct service *service, const char *group,
                                       const struct walrus_consistency *consistency, struct walrus_error *error);
-enum walrus_code service_group_configure(struct service *service, const char *group,
-                                         const struct walrus_consistency *consistency, struct walrus_error *error);
 enum walrus_code service_group_delete(struct service *service, const char *group, struct walrus_error *error);
 enum walrus_code service_group_find(struct service *service, const char *group, struct walrus_group_info *info,
                                     struct walrus_error *error);
 enum walrus_code service_group_list(struct service *service, service_group_visitor *visit, void *context,
                                     struct walrus_error *error);
+
+/*
+ * Reads the settings in `which` (service/rules/group_rules.h) of a group, or of "default" for NULL. The others get
+ * their defaults, and so does one that an older daemon does not know. A daemon of 0.2.0 has no work queues, and gives
+ * WALRUS_E_VERSION for their three settings.
+ */
+enum walrus_code service_group_get_rules(struct service *service, const char *group, unsigned which,
+                                         struct group_rules *rules, struct walrus_error *error);
+
+/* Reads only the three settings of the work queue, in one query. */
+enum walrus_code service_group_get_queue(struct service *service, const char *group,
+                                         struct walrus_queue_settings *settings, struct walrus_error *error);
+
+/*
+ * Changes the settings in `which`, which has all of GROUP_RULES_QUEUE or none. The change is not atomic. It starts with
+ * the newest setting, so that an older daemon or cluster level refuses it before anything else has changed. Only a
+ * daemon of 0.2.0 takes the consistency and then refuses the work queue.
+ */
+enum walrus_code service_group_set_rules(struct service *service, const char *group, const struct group_rules *rules,
+                                         unsigned which, struct walrus_error *error);
 
 /* ---- cursors ----------------------------------------------------------------------------------------------------- */
 
@@ -302,25 +337,6 @@ enum walrus_code service_cursors_forget_damaged(struct service *service, uint64_
                                                 struct walrus_error *error);
 
 /* ---- work queues ------------------------------------------------------------------------------------------------- */
-
-enum walrus_code service_group_set_queue(struct service *service, const char *group,
-                                         const struct walrus_queue_settings *settings, struct walrus_error *error);
-enum walrus_code service_group_get_queue(struct service *service, const char *group,
-                                         struct walrus_queue_settings *settings, struct walrus_error *error);
-
-enum walrus_code service_group_set_backoff(struct service *service, const char *group, uint32_t backoff_ms,
-                                           struct walrus_error *error);
-
-/* The groups of a daemon before 0.2.2 have the backoff 0. */
-enum walrus_code service_group_get_backoff(struct service *service, const char *group, uint32_t *backoff_ms,
-                                           struct walrus_error *error);
-
-enum walrus_code service_group_set_ordered(struct service *service, const char *group, bool is_ordered,
-                                           struct walrus_error *error);
-
-/* No group of a daemon before 0.2.3 is ordered. */
-enum walrus_code service_group_get_ordered(struct service *service, const char *group, bool *is_ordered,
-                                           struct walrus_error *error);
 
 /* After a failure, a remote service reports 0 dead letters. Listeners hear of dead letters as a MUTATION_APPEND. */
 enum walrus_code service_cursor_take_jobs(struct service_cursor *cursor, const struct walrus_read_limits *limits,

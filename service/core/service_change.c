@@ -499,14 +499,6 @@ enum walrus_code service_group_create(struct service *service, const char *group
     return service_submit(service, &create, error);
 }
 
-enum walrus_code service_group_configure(struct service *service, const char *group,
-                                         const struct walrus_consistency *consistency, struct walrus_error *error)
-{
-    struct mutation configure = {.kind = MUTATION_GROUP_CONFIGURE, .name = group};
-    set_consistency(&configure, consistency);
-    return service_submit(service, &configure, error);
-}
-
 enum walrus_code service_group_delete(struct service *service, const char *group, struct walrus_error *error)
 {
     return submit_named(service, MUTATION_GROUP_DELETE, group, error);

@@ -4,8 +4,8 @@
 #include <errno.h>
 #include <string.h>
 
-static enum walrus_code set_queue(struct mutation *mutation, const struct walrus_queue_settings *settings,
-                                  struct walrus_error *error)
+enum walrus_code service_put_queue(struct mutation *mutation, const struct walrus_queue_settings *settings,
+                                   struct walrus_error *error)
 {
     if (settings == NULL)
         return WALRUS_OK;
@@ -18,50 +18,6 @@ static enum walrus_code set_queue(struct mutation *mutation, const struct walrus
     return WALRUS_OK;
 }
 
-enum walrus_code service_group_set_queue(struct service *service, const char *group,
-                                         const struct walrus_queue_settings *settings, struct walrus_error *error)
-{
-    struct mutation set = {.kind = MUTATION_GROUP_SET_QUEUE, .name = group != NULL ? group : "default"};
-    enum walrus_code code = set_queue(&set, settings, error);
-    return code == WALRUS_OK ? service_submit(service, &set, error) : code;
-}
-
-enum walrus_code service_group_set_backoff(struct service *service, const char *group, uint32_t backoff_ms,
-                                           struct walrus_error *error)
-{
-    struct mutation set = {
-        .kind = MUTATION_GROUP_SET_BACKOFF, .name = group != NULL ? group : "default", .delay_ms = backoff_ms};
-    return service_submit(service, &set, error);
-}
-
-enum walrus_code service_group_get_backoff(struct service *service, const char *group, uint32_t *backoff_ms,
-                                           struct walrus_error *error)
-{
-    uint64_t number = 0;
-    enum walrus_code code =
-        service_query(service, &(struct query){QUERY_GROUP_BACKOFF, .name = group, .row = &number}, error);
-    *backoff_ms = (uint32_t)number;
-    return code == WALRUS_E_VERSION ? WALRUS_OK : code;
-}
-
-enum walrus_code service_group_set_ordered(struct service *service, const char *group, bool is_ordered,
-                                           struct walrus_error *error)
-{
-    struct mutation set = {
-        .kind = MUTATION_GROUP_SET_ORDERED, .name = group != NULL ? group : "default", .flags = is_ordered};
-    return service_submit(service, &set, error);
-}
-
-enum walrus_code service_group_get_ordered(struct service *service, const char *group, bool *is_ordered,
-                                           struct walrus_error *error)
-{
-    uint64_t number = 0;
-    enum walrus_code code =
-        service_query(service, &(struct query){QUERY_GROUP_ORDERED, .name = group, .row = &number}, error);
-    *is_ordered = number != 0;
-    return code == WALRUS_E_VERSION ? WALRUS_OK : code;
-}
-
 /* For the kinds that may move entries to a dead-letter topic. */
 static enum walrus_code submit_moving(struct service_cursor *cursor, struct mutation *mutation,
                                       const struct walrus_queue_settings *settings, uint64_t *dead_letters,
@@ -70,7 +26,7 @@ static enum walrus_code submit_moving(struct service_cursor *cursor, struct muta
     if (dead_letters != NULL)
         *dead_letters = 0;
     mutation->result.number = dead_letters;
-    enum walrus_code code = set_queue(mutation, settings, error);
+    enum walrus_code code = service_put_queue(mutation, settings, error);
     return code == WALRUS_OK ? service_submit_held(cursor, mutation, error) : code;
 }
 

@@ -4,6 +4,7 @@ service_sources += files(
   'field_doubt.c',
   'job_answer.c',
   'offset_text.c',
+  'rule_text.c',
   'time_text.c',
   'topic_config.c',
   'words.c',

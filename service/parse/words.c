@@ -1,6 +1,7 @@
 #include "service/parse/words.h"
 
 #include <ctype.h>
+#include <stdio.h>
 #include <string.h>
 #include <strings.h>
 
@@ -73,4 +74,11 @@ const char *word_name_problem(const char *name)
     }
     return strchr(name, '\r') != NULL ? "it contains a carriage return; check for Windows line endings"
                                       : "it contains a control character";
+}
+
+void word_add_alternative(char *list, size_t size, const char *word, bool is_last)
+{
+    size_t length = strlen(list);
+    const char *separator = is_last ? " or " : ", ";
+    (void)snprintf(list + length, size - length, "%s%s", length > 0 ? separator : "", word);
 }

@@ -23,6 +23,9 @@ bool word_is(const void *bytes, size_t length, const char *word);
 /* The name of a group that was typed as "name" or "@name". The result points into `typed`. NULL stays NULL. */
 const char *word_group(const char *typed);
 
+/* Adds `word` to a list such as "a, b or c", which starts empty. */
+void word_add_alternative(char *list, size_t size, const char *word, bool is_last);
+
 /* A constant phrase that says why walrus_name_is_valid() refuses `name`. */
 const char *word_name_problem(const char *name);
 

@@ -105,11 +105,26 @@ const char *figures_backend(const struct walrus_log_info *info)
     return info->backend == WALRUS_BACKEND_MMAP ? "mmap" : "fd";
 }
 
+static void add_topic_rules(struct figures *figures, const struct topic_rules *rules)
+{
+    for (unsigned row = 0; row < TOPIC_RULE_COUNT; row++) {
+        const struct rule *rule = &topic_rule_table.rows[row];
+        bool is_inherited = rule_is_inherited(rule, rules);
+        figures->items[figures->count++] =
+            (struct figure)WORDS(rule->json_key, BOTH, rule_text(rule, rules, figures->rules[row].words),
+                                 .label = rule->name, .remark = is_inherited ? RULE_INHERITED_REMARK : NULL);
+        if (rule_can_inherit(rule)) {
+            const char *key = rule_inherited_key(rule, figures->rules[row].inherited_key);
+            figures->items[figures->count++] = (struct figure)FLAG(key, STAT, is_inherited);
+        }
+    }
+}
+
 /*
  * Prometheus wants the name of a counter to end in _total. The older names that do not are therefore gauges, and rows
  * without a key offer the same value as a counter.
  */
-void figures_from_topic(struct figures *figures, const struct walrus_topic_info *info, uint64_t size_limit)
+void figures_from_topic(struct figures *figures, const struct walrus_topic_info *info, const struct topic_rules *rules)
 {
     const struct walrus_topic_settings *settings = &info->settings;
     (void)snprintf(figures->words[2], sizeof figures->words[2], "%04o", (unsigned)settings->attributes.mode);
@@ -133,14 +148,8 @@ void figures_from_topic(struct figures *figures, const struct walrus_topic_info 
         TIME("created_ns", BOTH, info->created_ns, .label = "created"),
         TIME("appended_ns", BOTH, info->appended_ns),
         TIME(NULL, 0, info->next_sequence > 0 ? info->appended_ns : WALRUS_NOWHERE, .label = "last entry"),
-        WORDS("sync", BOTH, walrus_sync_policy_text(&settings->sync, figures->words[0]), .label = "sync",
-              .remark = info->sync_inherited ? " (log)" : NULL),
-        FLAG("sync_inherited", STAT, info->sync_inherited),
-        WORDS("retention", BOTH, topic_config_retention_text(&settings->retention, size_limit, figures->words[1]),
-              .label = "retention", .remark = info->retention_inherited ? " (log)" : NULL),
-        FLAG("retention_inherited", STAT, info->retention_inherited),
-        WORDS("framing", BOTH, walrus_framing_text(settings->framing), .label = "framing"),
-        WORDS("unfinished", BOTH, info->drops_unfinished ? "drop" : "append", .label = "unfinished"),
+    };
+    const struct figure after_rules[] = {
         WORDS("mode", JSON, figures->words[2], .label = "mode"),
         NUMBER("uid", JSON, settings->attributes.uid, .label = "uid"),
         NUMBER("gid", JSON, settings->attributes.gid, .label = "gid"),
@@ -149,9 +158,11 @@ void figures_from_topic(struct figures *figures, const struct walrus_topic_info 
         FLAG("refuses_appends", BOTH, info->refuses_appends, .label = "refuses appends",
              METRIC("topic_refuses_appends", "1 if appends are refused after a failed sync.")),
     };
-    FITS(rows, 0);
+    FITS(rows, sizeof(struct figure) * 2 * TOPIC_RULE_COUNT + sizeof after_rules);
     figures->count = 0;
     ADD_ROWS(figures, rows);
+    add_topic_rules(figures, rules);
+    ADD_ROWS(figures, after_rules);
 }
 
 void figures_from_cursor(struct figures *figures, const struct service_cursor_report *report)

@@ -63,13 +63,15 @@ static bool read_topic(struct service *log, struct service_topic *topic, struct 
                        struct walrus_error *error)
 {
     struct walrus_topic_info info;
-    uint64_t size_limit;
-    if (service_topic_info(topic, &info, error) != WALRUS_OK ||
-        topic_config_read_size_limit(topic, &info, &size_limit, error) != WALRUS_OK) {
+    struct topic_rules rules;
+    if (service_topic_info(topic, &info, error) != WALRUS_OK) {
         return false;
     }
     topic_config_name_default(&info, topic_config_log_is_default(log));
-    figures_from_topic(figures, &info, size_limit);
+    if (service_topic_get_rules(topic, &info, &rules, error) != WALRUS_OK) {
+        return false;
+    }
+    figures_from_topic(figures, &info, &rules);
     return true;
 }
 

@@ -12,6 +12,7 @@
 #include <stdint.h>
 
 #include "service/core/service.h"
+#include "service/parse/rule_text.h"
 #include "service/parse/topic_config.h"
 
 struct buffer;
@@ -44,12 +45,16 @@ struct figure {
 struct figures {
     struct figure items[FIGURES_MAX];
     size_t count;
-    char words[3][TOPIC_RETENTION_TEXT_MAX];
+    char words[3][RULE_TEXT_MAX];
+    struct {
+        char words[RULE_TEXT_MAX];
+        char inherited_key[RULE_KEY_MAX];
+    } rules[TOPIC_RULE_COUNT];
 };
 
 /* `space` is NULL if it is not known, as with an older daemon. */
 void figures_from_log(struct figures *figures, const struct walrus_log_info *info, const struct service_space *space);
-void figures_from_topic(struct figures *figures, const struct walrus_topic_info *info, uint64_t size_limit);
+void figures_from_topic(struct figures *figures, const struct walrus_topic_info *info, const struct topic_rules *rules);
 void figures_from_cursor(struct figures *figures, const struct service_cursor_report *report);
 
 /* "fd" or "mmap". */

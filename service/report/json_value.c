@@ -94,6 +94,37 @@ static int write_escaped(const char *data, size_t length, void *context)
     return sink->write(data, (size_t)(end - data), sink->context);
 }
 
+static json_t *json_of_rule(const struct rule *rule, const void *rules)
+{
+    char room[RULE_TEXT_MAX];
+    if (rule->type == RULE_SWITCH)
+        return json_boolean(rule_load_number(rule, rules) != 0);
+    if (rule->type == RULE_COUNT || rule->type == RULE_TIME_MS)
+        return json_u64(rule_load_number(rule, rules));
+    if (rule->type == RULE_TOPIC_NAME && rule_is_default(rule, rules))
+        return json_null();
+    return json_name(rule_text(rule, rules, room));
+}
+
+json_t *json_with_rules(json_t *object, const struct rule_table *table, const void *rules, unsigned which)
+{
+    char key[RULE_KEY_MAX];
+    for (unsigned row = 0; row < table->count; row++) {
+        const struct rule *rule = &table->rows[row];
+        if ((which & RULE_BIT(row)) == 0)
+            continue;
+        bool failed = json_object_set_new(object, rule->json_key, json_of_rule(rule, rules)) != 0;
+        if (!failed && rule_can_inherit(rule))
+            failed = json_object_set_new(object, rule_inherited_key(rule, key),
+                                         json_boolean(rule_is_inherited(rule, rules))) != 0;
+        if (failed) {
+            json_decref(object);
+            return NULL;
+        }
+    }
+    return object;
+}
+
 bool json_write(json_t *value, json_dump_callback_t write, void *context)
 {
     struct sink sink = {write, context};

@@ -33,6 +33,9 @@ bool json_set_payload(json_t *object, const void *data, size_t length);
 /* Adds the figures that belong in JSON to `object`, and returns it. Frees it and returns NULL without memory. */
 json_t *json_with_figures(json_t *object, const struct figures *figures);
 
+/* Likewise for the settings in `which`. `rules` is the struct that the table describes. */
+json_t *json_with_rules(json_t *object, const struct rule_table *table, const void *rules, unsigned which);
+
 /* Passes `value` to `write` in compact form, with every control character escaped, and drops the reference. */
 bool json_write(json_t *value, json_dump_callback_t write, void *context);
 

@@ -128,7 +128,9 @@ static void add_topic(const char *name, const struct walrus_topic_info *info, vo
 {
     struct page *page = context;
     struct figures figures;
-    figures_from_topic(&figures, info, 0); /* the retention is no metric */
+    struct topic_rules rules;
+    topic_rules_from_info(&rules, info, NULL); /* no setting is a metric, so the extras are not needed */
+    figures_from_topic(&figures, info, &rules);
     page->topic = name;
     add_samples(page->of_topics, &figures, name, NULL);
 }

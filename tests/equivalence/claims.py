@@ -57,5 +57,6 @@ WITHOUT_STEP = {name: reason for reason, names in {
     reads("REPEATS"),
     "only a client of the control socket waits like this; the step wait uses the mount":
     reads("TOPIC_WAIT TOPIC_WATCH"),
+    "no setting uses it yet": changes("GROUP_SET_RULE") + reads("GROUP_RULE"),
     "no front end asks a daemon for it": changes("SYNC") + reads("CURSOR_LIST"),
 }.items() for name in names}

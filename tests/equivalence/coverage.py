@@ -37,13 +37,18 @@ def operations():
     return found
 
 
+def names_of_rules(file):
+    """The rows of a table in service/rules that users can set."""
+    rows = re.findall(r'(?s)\.name = "([\w-]+)",.*?\.type = RULE_(\w+),', source("service", file))
+    return {name for name, kind in rows if kind != "PRIVATE"}
+
+
 def settings():
-    group_options = re.search(r"(?s)group_options\[\] = \{(.*?)\n\};", source("tools", "cmd_group.c"))[1]
     daemon = "".join(path.read_text() for path in ROOT.glob("fs/**/*.c"))
     return {
-        "topic": set(re.findall(r'strcmp\(key, "(\w+)"\)', source("service", "topic_config.c"))),
-        "group": set(re.findall(r'^ +\{"([\w-]+)"', group_options, re.MULTILINE)) |
-        {name.lower() for name in re.findall(r"(\w+)_OPTION\(", group_options)},
+        "topic": names_of_rules("topic_rules.c"),
+        "group": names_of_rules("group_rules.c") |
+        set(re.findall(r'\.opposite = "([\w-]+)"', source("service", "group_rules.c"))),
         "log": set(re.split(r", | and ", re.search(r"The log stores (.*?) for later mounts", daemon)[1]))}
 
 

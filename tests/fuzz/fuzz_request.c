@@ -33,7 +33,9 @@ static struct service_cursor *find_cursor(void *context, uint64_t number)
 static void look_at_fields(struct operation_request *request, const uint8_t *body, size_t length)
 {
     const struct mutation *arguments = &request->arguments;
+    /* The server names a new cursor, and checks the tag of a setting, after it has decoded the request. */
     MUST(request_is_read(request) || request->number == MUTATION_CURSOR_OPEN ||
+         request->number == MUTATION_GROUP_SET_RULE ||
          operation_of(request->number)->rights == 0 || mutation_check(arguments, NULL) == WALRUS_OK);
     MUST(arguments->session == 0 && arguments->stamp.time_ns == 0 && arguments->stamp.uid == 0);
     MUST((request->results & RESULT_BYTES) == 0 || arguments->count <= REQUEST_READ_BYTES_MAX);

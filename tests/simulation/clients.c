@@ -13,6 +13,7 @@
 #include "tests/simulation/history.h"
 #include "tests/simulation/kernel.h"
 #include "tests/simulation/nodes.h"
+#include "tests/support/settings.h"
 
 #define SMALL_BYTES_MAX 200
 #define LARGE_BYTES (CHUNK_PAYLOAD_MAX + 3000) /* more than one Raft entry holds */
@@ -341,7 +342,7 @@ static void create_topics(struct sim_node *node, void *argument)
     struct walrus_error error;
     (void)argument;
     if (history_orders_jobs() && sim.settings.topic_count > 0)
-        SIM_CHECK(service_group_set_ordered(node->service, NULL, true, &error) == WALRUS_OK,
+        SIM_CHECK(set_group_number(node->service, NULL, GROUP_ORDERED, true, &error) == WALRUS_OK,
                   "cannot order the group: %s", error.message);
     for (unsigned i = 0; i < sim.settings.topic_count; i++) {
         struct service_topic *topic = NULL;

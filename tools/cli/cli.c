@@ -13,6 +13,7 @@
 #include "service/base/clock.h"
 #include "service/parse/words.h"
 #include "tools/cli/remote_log.h"
+#include "tools/cli/rule_options.h"
 
 static volatile sig_atomic_t stop_signal;
 
@@ -158,7 +159,7 @@ void cli_parse(struct cli *cli, int argc, char **argv, void *args)
 {
     static const struct argp_child children[] = {
         {&cli_global_argp, 0, "Global options:", 90}, {&short_help_argp, 0, NULL, 0}, {0}};
-    const struct argp argp = {.options = cli->command->options,
+    const struct argp argp = {.options = command_options(cli->command),
                               .parser = parse_command,
                               .args_doc = cli->command->arguments,
                               .doc = cli->command->doc,

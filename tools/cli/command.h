@@ -10,8 +10,12 @@
 #include <stddef.h>
 
 struct cli;
+struct rule_table;
 
 #define COMMAND_ARGUMENTS_ANY (~0u)
+
+/* The first key of the flags of a table of settings. cli.h has the other ranges. */
+#define CLI_KEY_RULES 0x10c0
 
 struct command {
     const char *name;    /* one or two words */
@@ -25,6 +29,8 @@ struct command {
     unsigned arguments_max;
     const char *doc; /* what it does; after a \v what else there is to know, and the fields of --json */
     const struct argp_option *options; /* its own, or NULL */
+    const struct rule_table *rules;    /* each of these settings adds a flag (rule_options.h); or NULL */
+    bool creates;                      /* the flags set up something new, which their help mentions */
     /* Takes an option of its own; with ARGP_KEY_END says (argp_error) which of them do not go together. state->input is
      * what cli_parse() was given. NULL: there is nothing to take. */
     error_t (*parse)(int key, char *argument, struct argp_state *state);

@@ -10,6 +10,7 @@ tool_sources += files(
   'pipe_input.c',
   'progress.c',
   'remote_log.c',
+  'rule_options.c',
   'shared_options.c',
   'suggest.c',
   'topic_set.c',

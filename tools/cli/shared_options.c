@@ -3,7 +3,6 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "service/parse/topic_config.h"
 #include "service/parse/words.h"
 
 error_t printing_parse(int key, char *argument, struct argp_state *state, struct printing *printing)
@@ -66,24 +65,6 @@ error_t place_parse(int key, char *argument, struct argp_state *state, const str
         return ARGP_ERR_UNKNOWN;
     }
     return 0;
-}
-
-void shared_parse_sync(const char *argument, struct argp_state *state, struct walrus_sync_policy *sync)
-{
-    struct walrus_error error = {0};
-
-    sync->mode = WALRUS_SYNC_INHERIT;
-    if (!topic_config_inherits(argument) && walrus_sync_policy_parse(argument, sync, &error) != WALRUS_OK)
-        argp_error(state, "--sync: %s", error.message);
-}
-
-void shared_parse_retention(const char *argument, struct argp_state *state, struct walrus_retention *retention,
-                            uint64_t *size_limit)
-{
-    struct walrus_error error = {0};
-
-    if (topic_config_parse_retention(argument, retention, size_limit, &error) != WALRUS_OK)
-        argp_error(state, "--retention: %s", error.message);
 }
 
 void shared_parse_framing(const char *argument, struct argp_state *state, enum walrus_framing *framing)

@@ -17,8 +17,6 @@ enum {
     CLI_KEY_SKIP_DAMAGE,
     CLI_KEY_DRY_RUN,
     CLI_KEY_CONSISTENCY,
-    CLI_KEY_SYNC,
-    CLI_KEY_RETENTION,
     CLI_KEY_FRAMING,
 };
 
@@ -46,18 +44,6 @@ enum {
 #define CONSISTENCY_OPTION(help)                                                                                       \
     {                                                                                                                  \
         "consistency", CLI_KEY_CONSISTENCY, "HOW", 0, help, 0                                                          \
-    }
-#define SYNC_POLICY_OPTION(log)                                                                                        \
-    {                                                                                                                  \
-        "sync", CLI_KEY_SYNC, "POLICY", 0,                                                                             \
-            "when appends are synced to disk: each, every:TIME (such as every:200ms) or none" log, 0                   \
-    }
-#define RETENTION_OPTION(log)                                                                                          \
-    {                                                                                                                  \
-        "retention", CLI_KEY_RETENTION, "WHICH", 0,                                                                    \
-            "which entries to keep: consumed (until every group has consumed them), all, bytes:SIZE (such as 10G) "    \
-            "or age:TIME (such as 7d)" log,                                                                            \
-            0                                                                                                          \
     }
 #define FRAMING_OPTION(when)                                                                                           \
     {                                                                                                                  \
@@ -94,10 +80,7 @@ struct printing {
 /* Takes COUNT_OPTION, FORMAT_OPTION('f' or CLI_KEY_FORMAT) and SKIP_DAMAGE_OPTION; ARGP_ERR_UNKNOWN for others. */
 error_t printing_parse(int key, char *argument, struct argp_state *state, struct printing *printing);
 
-/* Each takes the value of the option with its name, and ends the process when it is none. `log` is WALRUS_*_INHERIT. */
-void shared_parse_sync(const char *argument, struct argp_state *state, struct walrus_sync_policy *sync);
-void shared_parse_retention(const char *argument, struct argp_state *state, struct walrus_retention *retention,
-                            uint64_t *size_limit);
+/* Each takes the value of the option with its name, and ends the process when it is none. */
 void shared_parse_framing(const char *argument, struct argp_state *state, enum walrus_framing *framing);
 void shared_parse_consistency(const char *argument, struct argp_state *state, struct walrus_consistency *consistency);
 

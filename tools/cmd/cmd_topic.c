@@ -9,6 +9,7 @@
 #include "service/remote/router/router.h"
 #include "tools/cmd/commands.h"
 #include "tools/cli/output.h"
+#include "tools/cli/rule_options.h"
 #include "tools/cli/shared_options.h"
 #include "tools/report/deleted.h"
 #include "tools/report/topics.h"
@@ -144,8 +145,7 @@ const struct command cmd_topic_ls = {
 
 struct create {
     struct cli *cli;
-    struct walrus_topic_settings settings;
-    struct walrus_topic_extras extras;
+    struct topic_template template;
     uint32_t partitions; /* 0: a plain topic */
     char *with;          /* or NULL */
 };
@@ -155,6 +155,7 @@ static error_t parse_create(int key, char *argument, struct argp_state *state)
     struct create *create = state->input;
     char *end;
     uint64_t count;
+    unsigned given = 0;
 
     switch (key) {
     case KEY_PARTITIONS:
@@ -172,22 +173,13 @@ static error_t parse_create(int key, char *argument, struct argp_state *state)
         if (create->cli->command == &cmd_topic_grow && create->partitions == 0)
             argp_error(state, "missing --partitions, the new number of partitions");
         return 0;
-    case CLI_KEY_FRAMING:
-        shared_parse_framing(argument, state, &create->settings.framing);
-        return 0;
-    case CLI_KEY_SYNC:
-        shared_parse_sync(argument, state, &create->settings.sync);
-        return 0;
-    case CLI_KEY_RETENTION:
-        shared_parse_retention(argument, state, &create->settings.retention, &create->extras.retention_bytes);
-        return 0;
     case 'm':
-        create->settings.attributes.mode = (uint32_t)strtoul(argument, &end, 8);
-        if (*argument == '\0' || *end != '\0' || create->settings.attributes.mode > 07777)
+        create->template.attributes.mode = (uint32_t)strtoul(argument, &end, 8);
+        if (*argument == '\0' || *end != '\0' || create->template.attributes.mode > 07777)
             argp_error(state, "invalid value '%s' for --mode: expected octal permission bits such as 644", argument);
         return 0;
     default:
-        return ARGP_ERR_UNKNOWN;
+        return rule_options_parse(&topic_rule_table, key, argument, state, &create->template.rules, &given);
     }
 }
 
@@ -204,10 +196,8 @@ static enum walrus_code place_with(struct service *log, char *other, const char 
 
 static int create_topic(const struct create *create, struct service *log, const char *name)
 {
-    struct service_topic *topic = NULL;
     struct topic_report report;
     struct walrus_error error = {0};
-    const struct walrus_topic_extras *extras = create->extras.retention_bytes != 0 ? &create->extras : NULL;
     enum walrus_code code;
 
     if (create->with != NULL && place_with(log, create->with, name, &error) != WALRUS_OK)
@@ -215,11 +205,9 @@ static int create_topic(const struct create *create, struct service *log, const 
     if (create->cli->command == &cmd_topic_grow)
         code = partitions_grow(log, name, create->partitions, &error);
     else if (create->partitions > 0)
-        code = partitions_create_with_extras(log, name, create->partitions, &create->settings, extras, &error);
+        code = partitions_create_from(log, name, create->partitions, &create->template, &error);
     else
-        code = service_topic_open_with_extras(log, name, WALRUS_CREATE | WALRUS_EXCLUSIVE | WALRUS_CREATE_PARENTS,
-                                              &create->settings, extras, &topic, &error);
-    service_topic_close(topic);
+        code = service_topic_create(log, name, WALRUS_CREATE_PARENTS, &create->template, &error);
     if (code != WALRUS_OK)
         return cli_fail(create->cli, &error, NULL);
     if (!create->cli->json)
@@ -237,7 +225,7 @@ static int create_topics(struct service *log, void *args)
     struct walrus_error error = {0};
     int status = CLI_OK;
 
-    if (topic_config_resolve(log, &create->settings.retention, &error) != WALRUS_OK)
+    if (topic_config_resolve(log, &create->template.rules, &error) != WALRUS_OK)
         return cli_fail(create->cli, &error, NULL);
     for (unsigned i = 0; status == CLI_OK && i < create->cli->argument_count; i++)
         status = create_topic(create, log, create->cli->arguments[i]);
@@ -246,7 +234,7 @@ static int create_topics(struct service *log, void *args)
 
 static int run_topic_create(struct cli *cli, int argc, char **argv)
 {
-    struct create create = {.cli = cli, .settings.attributes = cli_new_attributes()};
+    struct create create = {.cli = cli, .template.attributes = cli_new_attributes()};
     int status = CLI_OK;
 
     cli_parse(cli, argc, argv, &create);
@@ -258,9 +246,6 @@ static int run_topic_create(struct cli *cli, int argc, char **argv)
 static const struct argp_option topic_create_options[] = {
     {"partitions", KEY_PARTITIONS, "N", 0, "split the topic into N partitions, at most 1024", 0},
     {"with", KEY_WITH, "OTHER", 0, "on a sharded cluster, put the topic on the shard of OTHER, so that one batch can write both", 0},
-    FRAMING_OPTION(" (default: line)"),
-    SYNC_POLICY_OPTION(" (default: the log's setting)"),
-    RETENTION_OPTION("; age:TIME,bytes:SIZE sets both limits (default: the log's setting)"),
     {"mode", 'm', "BITS", 0, "permissions in octal (default: 666 minus the umask)", 0},
     {0},
 };
@@ -277,6 +262,8 @@ const struct command cmd_topic_create = {
            "repeat the command. See docs/partitions.md.\n--json prints one object per "
            "topic, like `topic info --json`.",
     .options = topic_create_options,
+    .rules = &topic_rule_table,
+    .creates = true,
     .run = run_topic_create,
 };
 
@@ -333,7 +320,7 @@ static void print_info(const char *name, const struct topic_report *report)
     out_printf(&std_out, "topic             %s\n", name);
     if (report->partitions > 0)
         out_printf(&std_out, "partitions        %" PRIu32 " (sequences and offsets are sums)\n", report->partitions);
-    figures_from_topic(&figures, info, report->size_limit);
+    figures_from_topic(&figures, info, &report->rules);
     for (const struct figure *figure = figures.items; figure < figures.items + figures.count; figure++) {
         const char *value = figure->words;
 

@@ -9,6 +9,7 @@
 #include "service/base/escape.h"
 #include "tools/cli/bench_program.h"
 #include "tools/cli/output.h"
+#include "tools/cli/rule_options.h"
 #include "tools/report/topics.h"
 
 #define NAMES_MAX 1000u /* that are offered at once */
@@ -58,7 +59,7 @@ static bool is_end(const struct argp_option *option)
 static bool each_option(const struct line *line, bool (*visit)(const struct argp_option *option, void *context),
                         void *context)
 {
-    const struct argp_option *tables[] = {line->command != NULL ? line->command->options : NULL,
+    const struct argp_option *tables[] = {line->command != NULL ? command_options(line->command) : NULL,
                                           cli_global_argp.options, line->command != NULL ? everywhere : before_command};
 
     for (size_t i = 0; i < sizeof(tables) / sizeof(tables[0]); i++) {

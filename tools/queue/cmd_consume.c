@@ -12,7 +12,11 @@
 #define KILL_AFTER_DEFAULT_NS ((uint64_t)5 * 1000000000U)
 
 enum {
-    KEY_TIMEOUT = KEY_AFTER_QUEUE_OPTIONS,
+    KEY_JOB_TIMEOUT = RULE_KEY(GROUP_JOB_TIMEOUT),
+    KEY_MAX_DELIVERIES = RULE_KEY(GROUP_MAX_DELIVERIES),
+    KEY_DEAD_LETTER = RULE_KEY(GROUP_DEAD_LETTER),
+    KEY_BACKOFF = CLI_KEY_PRIVATE,
+    KEY_TIMEOUT,
     KEY_SERVED,
     KEY_ACK,
     KEY_EXEC,
@@ -40,9 +44,9 @@ static void check_options(struct consume *consume, struct argp_state *state)
         argp_error(state, "--exec cannot be combined with --ack=auto: the command's exit code acknowledges the entry");
     consume->takes = consume->takes || runs_jobs;
     consume->source.runs_jobs = runs_jobs;
-    if (!consume->takes && queue_options_any(queue))
+    if (!consume->takes && queue->given != 0)
         argp_error(state, "--job-timeout, --max-deliveries and --dead-letter need --exec or --ack=manual");
-    if (!runs_jobs && queue->has_dead_letter && !queue->has_max_deliveries)
+    if (!runs_jobs && queue_options_have(queue, GROUP_DEAD_LETTER) && !queue_options_have(queue, GROUP_MAX_DELIVERIES))
         argp_error(state, "without --exec, --dead-letter needs --max-deliveries");
     if (consume->peek && consume->takes)
         argp_error(state, "--peek cannot be combined with --exec or --ack=manual");
@@ -129,7 +133,7 @@ static error_t parse(int key, char *argument, struct argp_state *state)
 /* With --follow --served, a path may lead into a mount that is not there yet. */
 static int resolve_paths(struct consume *consume)
 {
-    struct walrus_queue_settings *queue = &consume->source.options.settings;
+    struct walrus_queue_settings *queue = &consume->source.options.rules.queue;
     struct walrus_error error;
     char name[PATH_MAX];
 
@@ -151,7 +155,7 @@ static int resolve_paths(struct consume *consume)
         memcpy(queue->dead_letter, name, strlen(name) + 1);
     }
     consume->source.name = consume->cli->arguments[0];
-    if (consume->source.options.has_dead_letter && job_source_is_own(&consume->source, queue->dead_letter))
+    if (queue_options_have(&consume->source.options, GROUP_DEAD_LETTER) && job_source_is_own(&consume->source, queue->dead_letter))
         return cli_error(consume->cli, CLI_USAGE, "--dead-letter cannot be '%s', the topic that is consumed",
                          queue->dead_letter);
     return CLI_OK;

@@ -38,17 +38,19 @@ bool job_source_is_own(const struct job_source *source, const char *dead_letter)
 static enum walrus_code read_rules(struct job_source *source, struct walrus_error *error)
 {
     struct walrus_queue_settings *rules = &source->rules;
-    enum walrus_code code = service_group_get_queue(source->service, source->group, rules, error);
+    struct group_rules group;
+    enum walrus_code code = service_group_get_rules(source->service, source->group,
+                                                    GROUP_RULES_QUEUE | RULE_BIT(GROUP_BACKOFF), &group, error);
 
-    if (code == WALRUS_OK)
-        code = service_group_get_backoff(source->service, source->group, &source->group_backoff_ms, error);
     source->old_daemon = code == WALRUS_E_VERSION;
     /* The take reports a group that was deleted. */
     if (source->old_daemon || code == WALRUS_E_NOT_FOUND)
-        *rules = (struct walrus_queue_settings){0};
+        group = (struct group_rules){0};
     else if (code != WALRUS_OK)
         return code;
-    queue_options_apply(&source->options, rules);
+    queue_options_apply(&source->options, &group);
+    *rules = group.queue;
+    source->group_backoff_ms = group.backoff_ms;
     if (source->old_daemon && rules->max_deliveries > 0)
         return code;
     if (rules->max_deliveries > 0 && rules->dead_letter[0] == '\0')

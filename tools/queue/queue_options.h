@@ -1,31 +1,25 @@
-/* queue_options.h - the work queue options that `consume`, `group create` and `group config` share. */
+/* queue_options.h - the settings of a group that `consume`, `group create` and `group config` were given. */
 #ifndef WALRUS_TOOLS_QUEUE_OPTIONS_H
 #define WALRUS_TOOLS_QUEUE_OPTIONS_H
 
-#include <argp.h>
-#include <stdbool.h>
-
-#include "tools/cli/cli.h"
-
-enum { KEY_JOB_TIMEOUT = CLI_KEY_PRIVATE, KEY_MAX_DELIVERIES, KEY_DEAD_LETTER, KEY_BACKOFF, KEY_AFTER_QUEUE_OPTIONS };
+#include "service/rules/group_rules.h"
+#include "tools/cli/rule_options.h"
 
 /* Zero-initialize. */
 struct queue_options {
-    struct walrus_queue_settings settings;
-    bool has_job_timeout;
-    bool has_max_deliveries;
-    bool has_dead_letter;
+    struct group_rules rules;
+    unsigned given; /* the rows that have a value */
 };
 
-/* Parses --job-timeout, --max-deliveries or --dead-letter, or returns ARGP_ERR_UNKNOWN. Exits if it is invalid. */
+static inline bool queue_options_have(const struct queue_options *options, enum group_rule row)
+{
+    return (options->given & RULE_BIT(row)) != 0;
+}
+
+/* Parses the flag with the key RULE_KEY() of a row, or returns ARGP_ERR_UNKNOWN. Exits if it is invalid. */
 error_t queue_options_parse(int key, const char *argument, struct argp_state *state, struct queue_options *options);
 
-/* Parses the value of an option that takes a time or "none". The result is rounded up; none is 0. */
-uint32_t queue_options_time_ms(const char *option, const char *argument, struct argp_state *state);
-
-bool queue_options_any(const struct queue_options *options);
-
 /* Overwrites the settings for which an option was given. */
-void queue_options_apply(const struct queue_options *options, struct walrus_queue_settings *settings);
+void queue_options_apply(const struct queue_options *options, struct group_rules *rules);
 
 #endif

@@ -278,7 +278,7 @@ static void topic_sum_add(struct topic_report *sum, const struct topic_report *p
 
     if (sum->info.id == 0) {
         sum->info = partition->info;
-        sum->size_limit = partition->size_limit;
+        sum->rules = partition->rules;
     } else {
         add_info(&sum->info, &partition->info);
     }
@@ -339,17 +339,18 @@ static int take_cursor(const struct service_cursor_report *cursor, void *context
     return take_group(cursor, &portion->items[portion->count - 1].report);
 }
 
-/* A topic that is gone by now is reported without its size limit. */
-static enum walrus_code add_size_limit(struct service *log, const char *name, struct topic_report *report,
-                                       struct walrus_error *error)
+/* A topic that is gone by now is reported with the settings that its info has. */
+static enum walrus_code add_rules(struct service *log, const char *name, struct topic_report *report,
+                                  struct walrus_error *error)
 {
     struct service_topic *topic = NULL;
 
-    if (!report->info.has_size_limit)
+    topic_rules_from_info(&report->rules, &report->info, NULL);
+    if (!topic_rules_need_extras(&report->info))
         return WALRUS_OK;
     enum walrus_code code = service_topic_open(log, name, 0, NULL, &topic, error);
     if (code == WALRUS_OK)
-        code = topic_config_read_size_limit(topic, &report->info, &report->size_limit, error);
+        code = service_topic_get_rules(topic, &report->info, &report->rules, error);
     service_topic_close(topic);
     return code == WALRUS_E_NOT_FOUND || code == WALRUS_E_DELETED ? WALRUS_OK : code;
 }
@@ -374,7 +375,7 @@ static enum walrus_code visit_plain(struct service *log, char *const *names, siz
 
             topic_config_name_default(&report->info, log_is_default);
             if (code == WALRUS_OK && !ended)
-                code = add_size_limit(log, portion->items[j].name, report, error);
+                code = add_rules(log, portion->items[j].name, report, error);
             if (code == WALRUS_OK && !ended)
                 code = finish_report(report, error);
             if (code == WALRUS_OK && !ended)
@@ -465,7 +466,7 @@ enum walrus_code topic_report_read(struct service *log, const char *name, struct
     code = service_topic_info(topic, &report->info, error);
     topic_config_name_default(&report->info, topic_config_log_is_default(log));
     if (code == WALRUS_OK)
-        code = topic_config_read_size_limit(topic, &report->info, &report->size_limit, error);
+        code = service_topic_get_rules(topic, &report->info, &report->rules, error);
     if (code == WALRUS_OK)
         code = service_topic_cursor_reports(topic, take_group, report, error);
     if (code == WALRUS_OK)
@@ -523,7 +524,7 @@ json_t *topic_report_json(const char *name, const struct topic_report *report)
         last_error =
             json_pack("{s:s, s:i, s:o, s:o}", "code", walrus_code_name(info->last_error), "errno", info->last_errno,
                       "time_ns", json_u64(info->last_error_ns), "message", json_name(info->last_error_message));
-    figures_from_topic(&figures, info, report->size_limit);
+    figures_from_topic(&figures, info, &report->rules);
     object = json_with_figures(json_pack("{s:o}", "topic", json_name(name)), &figures);
     rest = json_pack("{s:o, s:o, s:o}", "last_error", last_error, "lag",
                      last != NULL ? json_u64(last->cursor.lag_entries) : json_null(), "groups", groups);

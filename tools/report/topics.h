@@ -34,7 +34,7 @@ enum walrus_code topics_no_memory(struct walrus_error *error);
  */
 struct topic_report {
     struct walrus_topic_info info;
-    uint64_t size_limit; /* beside an age limit, or 0 */
+    struct topic_rules rules;
     uint32_t partitions; /* 0: a plain topic, or one partition */
     struct group_report {
         char name[WALRUS_NAME_COMPONENT_MAX + 1];

@@ -13,7 +13,7 @@
 
 #include <walrus/walrus.h>
 
-#include "service/core/level.h"
+#include "service/base/level.h"
 
 #define CHUNK_VERSION 1
 #define CHUNK_HEADER_BYTES 56

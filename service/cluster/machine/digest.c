@@ -10,6 +10,7 @@
 #include "service/base/crc.h"
 #include "service/base/failure.h"
 #include "service/base/wire.h"
+#include "service/rules/group_rules.h"
 
 /* The lists have no order, so their items are summed. */
 struct walk {
@@ -122,6 +123,17 @@ static int add_deleted(const struct walrus_deleted_topic *topic, void *context)
     return 0;
 }
 
+/* A setting counts only while it is not 0, so the digest stays the same at the levels that lack it. */
+static void add_tagged_rules(struct walk *walk, const struct walrus_group_info *group)
+{
+    for (unsigned tag = GROUP_FIRST_TAGGED_RULE; walk->code == WALRUS_OK && tag < GROUP_RULE_COUNT; tag++) {
+        uint64_t value = 0;
+        walk->code = group_rule_get(walk->log, group->name, tag, &value, walk->error);
+        if (value != 0)
+            walk->sum += DIGEST_OF(group->id, tag, value);
+    }
+}
+
 static int add_group(const struct walrus_group_info *group, void *context)
 {
     struct walk *walk = context;
@@ -137,6 +149,7 @@ static int add_group(const struct walrus_group_info *group, void *context)
         walk->sum += DIGEST_OF(group->id, digest_name(group->name));
     walk->sum += DIGEST_OF(digest_name(group->name), group->id, group->consistency.mode, queue.job_timeout_ms,
                            queue.max_deliveries, backoff_ms, group->is_temporary);
+    add_tagged_rules(walk, group);
     return walk->code != WALRUS_OK;
 }
 

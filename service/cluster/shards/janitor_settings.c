@@ -59,70 +59,32 @@ static enum walrus_code copy_log(const struct copy *copy)
 
 /* ---- groups ---- */
 
-struct group_settings {
-    struct walrus_group_info info;
-    struct walrus_queue_settings queue;
-    uint32_t backoff_ms;
-    bool is_ordered;
-};
-
-static enum walrus_code read_group(struct service *service, const char *name, struct group_settings *group,
-                                   struct walrus_error *error)
-{
-    *group = (struct group_settings){0};
-    enum walrus_code code = service_group_find(service, name, &group->info, error);
-    if (code == WALRUS_OK)
-        code = service_group_get_queue(service, name, &group->queue, error);
-    if (code == WALRUS_OK)
-        code = service_group_get_ordered(service, name, &group->is_ordered, error);
-    return code == WALRUS_OK ? service_group_get_backoff(service, name, &group->backoff_ms, error) : code;
-}
-
-static bool has_same_consistency(const struct walrus_group_info *a, const struct walrus_group_info *b)
-{
-    return a->consistency_inherited == b->consistency_inherited &&
-           (a->consistency_inherited || (a->consistency.mode == b->consistency.mode &&
-                                         a->consistency.interval_entries == b->consistency.interval_entries));
-}
-
-static bool has_same_queue(const struct walrus_queue_settings *a, const struct walrus_queue_settings *b)
-{
-    return a->job_timeout_ms == b->job_timeout_ms && a->max_deliveries == b->max_deliveries &&
-           strcmp(a->dead_letter, b->dead_letter) == 0;
-}
-
 /* With `writes` false, WALRUS_E_EXISTS says that the two differ. */
 static enum walrus_code copy_group(const struct copy *copy, const char *name, bool writes)
 {
-    struct group_settings has;
-    struct group_settings wanted;
-    enum walrus_code code = read_group(copy->to, name, &has, copy->error);
+    struct group_rules has;
+    struct group_rules wanted;
+    struct walrus_group_info info;
+    enum walrus_code code = service_group_get_rules(copy->to, name, GROUP_RULES_ALL, &has, copy->error);
     bool is_new = code == WALRUS_E_NOT_FOUND;
     if (code == WALRUS_OK || is_new)
-        code = read_group(copy->from, name, &wanted, copy->error);
+        code = service_group_get_rules(copy->from, name, GROUP_RULES_ALL, &wanted, copy->error);
     if (code != WALRUS_OK)
         return code == WALRUS_E_NOT_FOUND ? WALRUS_OK : code;
-    bool sets_group = is_new || !has_same_consistency(&has.info, &wanted.info);
-    bool sets_queue = !has_same_queue(&has.queue, &wanted.queue);
-    bool sets_order = has.is_ordered != wanted.is_ordered;
-    bool sets_backoff = has.backoff_ms != wanted.backoff_ms;
+    if (is_new)
+        has = (struct group_rules){.consistency = wanted.consistency}; /* as it will be once it is created */
+    unsigned differing = group_rules_with_companions(rules_differing(&group_rule_table, &has, &wanted));
     if (!writes)
-        return sets_group || sets_order || sets_queue || sets_backoff ? WALRUS_E_EXISTS : WALRUS_OK;
-    if (sets_group)
-        code = change(copy, (struct mutation){is_new ? MUTATION_GROUP_CREATE : MUTATION_GROUP_CONFIGURE, .name = name,
-                                              .has_consistency = !wanted.info.consistency_inherited,
-                                              .consistency = wanted.info.consistency});
-    if (code == WALRUS_OK && sets_order)
-        code = change(copy, (struct mutation){MUTATION_GROUP_SET_ORDERED, .name = name, .flags = wanted.is_ordered});
-    if (code == WALRUS_OK && sets_queue)
-        code = change(copy, (struct mutation){
-                                MUTATION_GROUP_SET_QUEUE, .name = name, .has_queue = true,
-                                .lease_ms = wanted.queue.job_timeout_ms, .max_deliveries = wanted.queue.max_deliveries,
-                                .other_name = wanted.queue.dead_letter[0] != '\0' ? wanted.queue.dead_letter : NULL});
-    if (code == WALRUS_OK && sets_backoff)
-        code = change(copy, (struct mutation){MUTATION_GROUP_SET_BACKOFF, .name = name, .delay_ms = wanted.backoff_ms});
+        return is_new || differing != 0 ? WALRUS_E_EXISTS : WALRUS_OK;
+    if (is_new)
+        code = change(copy, (struct mutation){MUTATION_GROUP_CREATE, .name = name,
+                                              .has_consistency = wanted.consistency.is_own,
+                                              .consistency = wanted.consistency.policy});
+    if (code == WALRUS_OK)
+        code =
+            service_group_set_rules_with_ticket(copy->to, name, &wanted, differing, TICKET_FOR_SETTINGS, copy->error);
     /* A deletion may have passed the target just before. */
-    if (code == WALRUS_OK && is_new && service_group_find(copy->from, name, &wanted.info, NULL) == WALRUS_E_NOT_FOUND)
+    if (code == WALRUS_OK && is_new && service_group_find(copy->from, name, &info, NULL) == WALRUS_E_NOT_FOUND)
         code = change(copy, (struct mutation){MUTATION_GROUP_DELETE, .name = name});
     return code;
 }

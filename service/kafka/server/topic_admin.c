@@ -62,14 +62,11 @@ static enum kafka_error prepare(const struct kafka_request *request, const struc
 static enum walrus_code create_partitions(struct service *service, const struct mutation *create, uint32_t partitions,
                                           const struct walrus_topic_extras *extras, struct walrus_error *failure)
 {
-    struct service_topic *topic = NULL;
+    struct topic_template template;
+    topic_template_from_settings(&template, &create->settings, extras);
     if (partitions > 1)
-        return partitions_create_with_extras(service, create->name, partitions, &create->settings, extras, failure);
-    enum walrus_code code =
-        service_topic_open_with_extras(service, create->name, WALRUS_CREATE | WALRUS_EXCLUSIVE | WALRUS_CREATE_PARENTS,
-                                       &create->settings, extras, &topic, failure);
-    service_topic_close(topic);
-    return code;
+        return partitions_create_from(service, create->name, partitions, &template, failure);
+    return service_topic_create(service, create->name, WALRUS_CREATE_PARENTS, &template, failure);
 }
 
 /* Before level 3, a cluster goes on accepting what version 0.2.2 did. There, a size limit replaces the seven days. */

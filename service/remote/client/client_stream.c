@@ -388,7 +388,7 @@ static enum walrus_code read_now(const struct query *query, uint64_t count, stru
     if (code == WALRUS_OK && reply.left > 0) {
         memcpy((uint8_t *)query->bytes + *query->got, reply.at, reply.left);
         *query->got += reply.left;
-        /* A reply without bytes has no position, so the one after the last bytes stays. */
+        /* The position in a reply without bytes means nothing, so the one after the last bytes stays. */
         if (query->position != NULL)
             *query->position = position;
     }

@@ -83,19 +83,19 @@ void additions_put_cursor(struct service_cursor *cursor, uint64_t sequence, stru
 {
     struct service *service = cursor->service;
     char group[WALRUS_NAME_COMPONENT_MAX + 1];
-    struct walrus_queue_settings queue;
+    struct group_rules rules;
     struct walrus_error error;
     uint64_t missed = 0;
     uint32_t deliveries = 0;
-    uint32_t backoff_ms = 0;
     /* This node has applied the take, and so every change that was answered before it. */
     bool may_wait = service_thread_may_wait(false);
     bool is_whole =
-        find_group(cursor, group) && service_group_get_queue(service, group, &queue, &error) == WALRUS_OK &&
-        service_group_get_backoff(service, group, &backoff_ms, &error) == WALRUS_OK &&
+        find_group(cursor, group) &&
+        service_group_get_rules(service, group, GROUP_RULES_QUEUE | RULE_BIT(GROUP_BACKOFF), &rules, &error) ==
+            WALRUS_OK &&
         service_query(service, &(struct query){QUERY_MISSED, .cursor = cursor, .row = &missed}, &error) == WALRUS_OK;
     /* Only a limit makes the count matter, and finding it takes the cursor's lock. */
-    if (is_whole && sequence != WALRUS_NOWHERE && queue.max_deliveries > 0)
+    if (is_whole && sequence != WALRUS_NOWHERE && rules.queue.max_deliveries > 0)
         (void)service_cursor_deliveries(cursor, sequence, &deliveries, &error);
     (void)service_thread_may_wait(may_wait);
     if (!is_whole)
@@ -103,6 +103,6 @@ void additions_put_cursor(struct service_cursor *cursor, uint64_t sequence, stru
     wire_put_number(to, missed);
     wire_put_number(to, sequence);
     wire_put_number(to, deliveries);
-    wire_put_number(to, backoff_ms);
-    row_put(to, &row_queue, &queue);
+    wire_put_number(to, rules.backoff_ms);
+    row_put(to, &row_queue, &rules.queue);
 }

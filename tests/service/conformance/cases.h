@@ -55,6 +55,7 @@ void test_named_requests(void **state);
 
 /* cases_consume.c */
 void test_groups(void **state);
+void test_group_rules(void **state);
 void test_consuming(void **state);
 void test_taking(void **state);
 void test_work_queue(void **state);

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "service/core/mutation.h"
+#include "tests/support/settings.h"
 
 static const struct walrus_read_limits one = {.max_entries = 1};
 static const struct walrus_read_limits two = {.max_bytes = 100, .max_entries = 2};
@@ -43,7 +44,7 @@ void test_groups(void **state)
     OK(service_group_find(service, "g", &info, &error));
     assert_int_equal(info.consistency.interval_entries, 7);
     assert_null(info.name);
-    OK(service_group_configure(service, "g", NULL, &error));
+    OK(set_group_consistency(service, "g", NULL, &error));
     OK(service_group_find(service, "g", &info, &error));
     assert_true(info.consistency_inherited);
     OK(service_group_list(service, count_group, &count, &error));
@@ -55,6 +56,25 @@ void test_groups(void **state)
     OK(service_cursor_close(cursor, &error));
     OK(service_cursors_forget_damaged(service, &forgotten, &error));
     assert_int_equal(forgotten, 0);
+}
+
+void test_group_rules(void **state)
+{
+    const struct group_rules defaults = {0};
+    struct group_rules samples = {0};
+    struct group_rules got;
+    (void)state;
+    fill_with_samples(&group_rule_table, &samples);
+    FAILS(WALRUS_E_NOT_FOUND, service_group_get_rules(service, "g", GROUP_RULES_ALL, &got, &error));
+    OK(service_group_create(service, "g", NULL, &error));
+    for (unsigned row = 0; row < GROUP_RULE_COUNT; row++) {
+        unsigned which = group_rules_with_companions(RULE_BIT(row));
+        OK(service_group_set_rules(service, "g", &samples, which, &error));
+        OK(service_group_get_rules(service, "g", GROUP_RULES_ALL, &got, &error));
+        assert_int_equal(rules_not_default(&group_rule_table, &got), which);
+        assert_int_equal(rules_differing(&group_rule_table, &got, &samples) & which, 0);
+        OK(service_group_set_rules(service, "g", &defaults, which, &error));
+    }
 }
 
 void test_consuming(void **state)
@@ -141,8 +161,8 @@ void test_work_queue(void **state)
     (void)state;
     heard = 0;
     OK(service_listen(holder_service(), MUTATION_BIT(MUTATION_APPEND), count_dead_letters, &heard, &error));
-    FAILS(WALRUS_E_INVALID, service_group_set_queue(service, NULL, &settings, &error));
-    OK(service_group_set_queue(service, NULL, &wanted, &error));
+    FAILS(WALRUS_E_INVALID, set_group_queue(service, NULL, &settings, &error));
+    OK(set_group_queue(service, NULL, &wanted, &error));
     OK(service_group_get_queue(service, "default", &settings, &error));
     assert_int_equal(settings.job_timeout_ms, wanted.job_timeout_ms);
     assert_string_equal(settings.dead_letter, "dead");

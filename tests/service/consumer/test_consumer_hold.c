@@ -7,6 +7,7 @@
 #include "service/consumer/sequence_runs.h"
 #include "service/core/mutation.h"
 #include "support/random.h"
+#include "support/settings.h"
 #include "support/test_seed.h"
 
 #define HOUR_MS 3600000
@@ -55,7 +56,7 @@ static void a_job_with_rules_is_never_at_hand(void **state)
     assert_int_equal(rig_take(worker), 0);
     assert_true(consumer_take_at_hand(worker, &rig_entries));
     for (size_t i = 0; i < 2; i++) {
-        OK(service_group_set_queue(rig_log, "default", &rules[i], NULL));
+        OK(set_group_queue(rig_log, "default", &rules[i], NULL));
         assert_false(consumer_take_at_hand(worker, &rig_entries));
     }
     OK(consumer_close(worker, NULL));
@@ -268,9 +269,9 @@ static void a_restart_keeps_the_terms_of_a_client(void **state)
     struct consumer *client = NULL;
     config.consistency = &(struct walrus_consistency){.mode = WALRUS_AT_LEAST_ONCE, .interval_entries = 3};
     OK(consumer_open(&config, &client, NULL));
-    OK(service_group_set_queue(rig_log, NULL, &(struct walrus_queue_settings){.job_timeout_ms = HOUR_MS}, NULL));
+    OK(set_group_queue(rig_log, NULL, &(struct walrus_queue_settings){.job_timeout_ms = HOUR_MS}, NULL));
     OK(consumer_submit(client, &take, NULL));
-    OK(service_group_set_queue(rig_log, NULL, &(struct walrus_queue_settings){.job_timeout_ms = 1}, NULL));
+    OK(set_group_queue(rig_log, NULL, &(struct walrus_queue_settings){.job_timeout_ms = 1}, NULL));
     client = rig_restart(client, CONSUMER_REMOTE, NULL);
     await_in_flight(0); /* the group's job timeout has started again */
     assert_int_equal(read_many(client), 0);

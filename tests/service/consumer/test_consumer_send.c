@@ -11,6 +11,7 @@
 #include <walrus/walrus_metadata.h>
 
 #include "service/core/mutation.h"
+#include "tests/support/settings.h"
 
 static const struct consumer_room large = {.bytes = 100, .delimiter_length = 1};
 static const struct consumer_room small = {.bytes = 7, .delimiter_length = 1}; /* only the delimiter does not fit */
@@ -354,7 +355,7 @@ static void an_earlier_job_does_not_disturb_a_claim(void **state)
     for (unsigned variant = 0; variant < 4; variant++) {
         bool is_strict = variant >= 2;
         if (is_strict)
-            OK(service_group_configure(rig_log, "default", &strict, NULL));
+            OK(set_group_consistency(rig_log, "default", &strict, NULL));
         OK(service_cursor_set(consumer_cursor(reader), 0, NULL));
         assert_int_equal(rig_take(holder), 0);
         OK(consumer_send_fitting(reader, rig_topic, small, &rig_entries, NULL));

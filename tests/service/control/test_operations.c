@@ -13,6 +13,7 @@
 #include "service/control/remote_calls.h"
 #include "service/core/mutation_codec.h"
 #include "service/released/released_calls.h"
+#include "tests/support/settings.h"
 
 #define OK(call) assert_int_equal(call, WALRUS_OK)
 #define BIT(kind) MUTATION_BIT(MUTATION_##kind)
@@ -70,14 +71,16 @@ static void change_cursors(struct service *service)
     (void)service_cursor_reject(&cursor, 16, 17, &queue, NULL, NULL);
     (void)service_cursor_delay(&cursor, 16, 17, 19, &queue, NULL, NULL);
     (void)service_cursor_extend(&cursor, 16, 17, 18, NULL);
-    (void)service_group_set_backoff(service, "g", 19, NULL);
-    (void)service_group_set_ordered(service, "g", true, NULL);
+    (void)set_group_number(service, "g", GROUP_BACKOFF, 19, NULL);
+    (void)set_group_number(service, "g", GROUP_ORDERED, true, NULL);
+    (void)service_submit(
+        service, &(struct mutation){MUTATION_GROUP_SET_RULE, .name = "g", .id = GROUP_BACKOFF, .sequence = 19}, NULL);
     (void)service_cursor_claim(&cursor, 16, 17, 18, NULL);
     (void)service_cursor_dead_letter(&cursor, 16, "dead", NULL);
     (void)service_cursor_set(&cursor, 16, NULL);
     (void)service_cursor_skip_damage(&cursor, NULL, NULL);
     (void)service_cursor_delete(&topic, "g", NULL);
-    (void)service_group_set_queue(service, "g", &queue, NULL);
+    (void)set_group_queue(service, "g", &queue, NULL);
     (void)service_submit_held(&cursor, &(struct mutation){.kind = MUTATION_TAKE_MISSED}, NULL);
     (void)service_submit_held(&cursor, &(struct mutation){.kind = MUTATION_CURSOR_CLOSE}, NULL);
 }
@@ -133,7 +136,7 @@ static void change_everything(void)
     (void)service_topic_restore(service, "u", 9, "v", NULL);
     (void)service_topic_purge(service, "u", 9, NULL, NULL);
     (void)service_group_create(service, "g", &consistency, NULL);
-    (void)service_group_configure(service, "g", &consistency, NULL);
+    (void)set_group_consistency(service, "g", &consistency, NULL);
     (void)service_group_delete(service, "g", NULL);
     (void)service_cursor_open(&topic, "g", &consistency, &(struct service_cursor *){NULL}, NULL);
     (void)service_cursors_forget_damaged(service, NULL, NULL);

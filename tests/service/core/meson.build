@@ -4,3 +4,5 @@ foreach name : ['fields', 'gate', 'invariant', 'mutation_codec', 'wait_scope']
 endforeach
 test('service replicas', executable('test_replicas', 'test_replicas.c', 'replica.c', include_directories: test_includes,
   link_args: '-Wl,--wrap=clock_gettime', dependencies: [service_dep, cmocka]), suite: 'unit', timeout: 240)
+test('service rules', executable('test_rules', 'test_rules.c', include_directories: test_includes,
+  c_args: have_cluster ? ['-DTEST_SHARDS'] : [], dependencies: [service_dep, cmocka]), suite: 'unit', timeout: 120)

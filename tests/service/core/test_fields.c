@@ -127,6 +127,14 @@ static void an_operation_is_named_only_if_it_is_newer_than_its_fields(void **sta
                 "add partitions to a plain topic");
 }
 
+/* The nodes of a cluster at the newest level may be of a release that lacks the operation. */
+static void a_tagged_setting_needs_level_4(void **state)
+{
+    (void)state;
+    expect_need((struct mutation){.kind = MUTATION_GROUP_SET_RULE, .id = GROUP_BACKOFF}, LEVEL_4,
+                "change this setting of a group");
+}
+
 static void a_field_counts_even_if_the_operation_does_not_use_it(void **state)
 {
     (void)state;
@@ -153,6 +161,7 @@ int main(void)
         cmocka_unit_test(a_value_must_fit_its_member),
         cmocka_unit_test(an_append_needs_the_level_of_its_newest_field),
         cmocka_unit_test(an_operation_is_named_only_if_it_is_newer_than_its_fields),
+        cmocka_unit_test(a_tagged_setting_needs_level_4),
         cmocka_unit_test(a_field_counts_even_if_the_operation_does_not_use_it),
         cmocka_unit_test(topic_settings_have_their_own_levels),
     };

@@ -196,6 +196,11 @@ static void choose_for_topic(struct mutation *mutation)
 static void choose_for_group(struct mutation *mutation)
 {
     mutation->name = PICK(groups);
+    if (mutation->kind == MUTATION_GROUP_SET_RULE) {
+        mutation->id = GROUP_BACKOFF + below(GROUP_RULE_COUNT - GROUP_BACKOFF);
+        mutation->sequence = below(2);
+        return;
+    }
     if (mutation->kind == MUTATION_GROUP_SET_QUEUE)
         choose_queue(mutation);
     else if (mutation->kind == MUTATION_GROUP_SET_BACKOFF)
@@ -298,6 +303,7 @@ static const struct {
     {MUTATION_EXTEND, 6, choose_for_cursor},
     {MUTATION_GROUP_SET_BACKOFF, 3, choose_for_group},
     {MUTATION_GROUP_SET_ORDERED, 4, choose_for_group},
+    {MUTATION_GROUP_SET_RULE, 2, choose_for_group},
     {MUTATION_NAMESPACE_CREATE, 1, choose_for_broker},
     {MUTATION_PARTITIONS_GROW, 1, choose_for_broker},
     {MUTATION_TOPIC_SPLIT, 1, choose_split},

@@ -13,6 +13,7 @@ ONE = row(0, 1)
 SETTINGS = row(0o600, 0, 0, 0, 0, 0, 0, 0)
 NO_CLIENT_MAY = {"END_SESSION", "RELOADED", "MEMBERS_STORE"}
 ONLY_ON_SHARDS = {"RETIRE"}
+ABOVE_NEWEST_LEVEL = {"GROUP_SET_RULE"}  # no cluster has level 4 yet
 
 
 def every_change(client):
@@ -44,6 +45,7 @@ def every_change(client):
     yield "GROUP_SET_QUEUE", dict(name="g", queue=numbers(0, 5) + text("dead"))
     yield "GROUP_SET_BACKOFF", dict(name="g", delay=0)
     yield "GROUP_SET_ORDERED", dict(name="g", flags=1)
+    yield "GROUP_SET_RULE", dict(name="g", id=4, start=0)
     cursor = 64 * (client.count + 1) + client.next_slot
     yield "CURSOR_OPEN", dict(topic=topic, name="g")
     yield "CURSOR_READ", dict(cursor=cursor, flags=0, limits=ONE)
@@ -78,13 +80,13 @@ def results(kind, reply):
     return reply.code, reply.body[:size]
 
 
-def apply_every_change(client):
+def apply_every_change(client, refused=()):
     """Each in a slot of its own, so that none is confirmed."""
     done, client.next_slot = [], 1
     for kind, fields in every_change(client):
         request = client.numbered(kind, client.next_slot, **fields)
         reply = client.call(OPERATE, request)
-        assert reply.code == "OK", (kind, reply)
+        assert reply.code == ("VERSION" if kind in refused else "OK"), (kind, reply)
         done.append((kind, request, results(kind, reply)))
         client.next_slot += 1
     assert {kind for kind, _, _ in done} == set(CHANGES) - NO_CLIENT_MAY - ONLY_ON_SHARDS
@@ -126,7 +128,7 @@ class Cluster(Case):
     def test_a_node_dies_before_its_replies_arrive(self):
         nodes = self.cluster("--raft-log-bytes=64K")
         client = self.client(nodes[0])
-        done = apply_every_change(client)
+        done = apply_every_change(client, refused=ABOVE_NEWEST_LEVEL)
         jobs = client.create("jobs")
         client.append(jobs, b"held", b"free")
         cursor = client.cursor(jobs)

@@ -10,6 +10,7 @@
 #include "service/remote/router/router_state.h"
 
 #include "tests/service/conformance/cases.h"
+#include "tests/support/settings.h"
 
 #define EVENTUALLY(condition)                                                                                          \
     for (uint64_t end_ms = monotonic_ms() + 30000; !(condition); sleep_ms(1))                                          \
@@ -277,7 +278,7 @@ static void test_a_group_outlasts_the_conversion(void **state)
     for (int round = 0; round < 2; round++) { /* before the directory has the group, and after */
         OK(consumer_open(&config, &consumer, &error));
         OK(consumer_close(consumer, &error));
-        OK(service_group_configure(service, "g", NULL, &error));
+        OK(set_group_consistency(service, "g", NULL, &error));
     }
     OK(service_group_find(service, "g", &group, &error));
     config.group_id = group.id;
@@ -407,17 +408,18 @@ static void test_groups_reach_every_shard(void **state)
 {
     struct walrus_group_info group;
     struct service_cursor *cursor;
-    uint32_t backoff_ms = 0;
+    struct group_rules samples = {0};
+    struct group_rules copy;
     (void)state;
+    fill_with_samples(&group_rule_table, &samples);
     OK(service_group_create(service, "g", NULL, &error));
-    OK(service_group_set_backoff(service, "g", 7, &error));
-    OK(service_group_set_ordered(service, "g", true, &error));
+    OK(service_group_set_rules(service, "g", &samples, GROUP_RULES_ALL, &error));
+    samples.backoff_ms = 7;
+    OK(service_submit(
+        service, &(struct mutation){MUTATION_GROUP_SET_RULE, .name = "g", .id = GROUP_BACKOFF, .sequence = 7}, &error));
     for (size_t shard = 0; shard <= FAKE_SHARDS; shard++) {
-        bool is_ordered = false;
-        OK(service_group_get_ordered(fake.shards[shard].service, "g", &is_ordered, &error));
-        assert_true(is_ordered);
-        OK(service_group_get_backoff(fake.shards[shard].service, "g", &backoff_ms, &error));
-        assert_int_equal(backoff_ms, 7);
+        OK(service_group_get_rules(fake.shards[shard].service, "g", GROUP_RULES_ALL, &copy, &error));
+        assert_int_equal(rules_differing(&group_rule_table, &copy, &samples), 0);
     }
 
     create_on(2, "a", "x");
@@ -439,11 +441,11 @@ static void test_groups_reach_every_shard(void **state)
     FAILS(WALRUS_E_IO, service_group_delete(service, "g", &error));
     OK(service_group_find(fake.shards[2].service, "g", &group, &error));
     OK(service_group_create(service, "h", NULL, &error));
-    OK(service_group_set_ordered(service, "g", false, &error));
-    assert_int_equal(service_group_set_ordered(service, "default", true, &error), WALRUS_E_IO);
+    OK(set_group_number(service, "g", GROUP_ORDERED, false, &error));
+    assert_int_equal(set_group_number(service, "default", GROUP_ORDERED, true, &error), WALRUS_E_IO);
     assert_non_null(strstr(error.message, "is ordered, but shard 3 is unavailable"));
     fake.shards[3].is_down = false;
-    OK(service_group_set_ordered(service, "default", true, &error));
+    OK(set_group_number(service, "default", GROUP_ORDERED, true, &error));
     OK(service_group_delete(service, "g", &error));
     FAILS(WALRUS_E_NOT_FOUND, service_group_delete(service, "g", &error));
     service_topic_close(commits[0].topic);

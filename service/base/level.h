@@ -7,6 +7,12 @@
 #ifndef WALRUS_SERVICE_LEVEL_H
 #define WALRUS_SERVICE_LEVEL_H
 
-enum cluster_level { LEVEL_1 = 1, LEVEL_2 = 2, LEVEL_3 = 3, LEVEL_NEWEST = LEVEL_3 };
+enum cluster_level {
+    LEVEL_1 = 1,
+    LEVEL_2 = 2,
+    LEVEL_3 = 3,
+    LEVEL_4 = 4, /* no setting needs it yet, so no node offers it */
+    LEVEL_NEWEST = LEVEL_3
+};
 
 #endif

@@ -1,0 +1,167 @@
+/*
+ * service_rules.c - the calls of service.h that read and change the settings of a topic or a group.
+ *
+ * A released setting keeps the operation that it was released with, so that older daemons and nodes understand it.
+ */
+#include "service/core/backend.h"
+
+#include <errno.h>
+#include <string.h>
+
+#include "service/base/invariant.h"
+
+/* ---- topics ------------------------------------------------------------------------------------------------------ */
+
+enum walrus_code service_topic_get_rules(struct service_topic *topic, const struct walrus_topic_info *info,
+                                         struct topic_rules *rules, struct walrus_error *error)
+{
+    struct walrus_topic_extras extras = {0};
+    enum walrus_code code = WALRUS_OK;
+    if (topic_rules_need_extras(info))
+        code = service_topic_get_extras(topic, &extras, error);
+    topic_rules_from_info(rules, info, &extras);
+    return code;
+}
+
+enum walrus_code service_topic_set_rules(struct service_topic *topic, const struct topic_rules *rules, unsigned which,
+                                         struct walrus_error *error)
+{
+    struct topic_change change;
+    topic_rules_to_change(rules, which, &change);
+    return service_topic_configure_with_extras(topic, &change.settings, change.has_extras ? &change.extras : NULL,
+                                               change.flags, error);
+}
+
+enum walrus_code service_topic_create(struct service *service, const char *name, unsigned flags,
+                                      const struct topic_template *template, struct walrus_error *error)
+{
+    struct service_topic *topic = NULL;
+    struct topic_change change;
+    topic_template_to_change(template, TOPIC_RULES_AT_CREATION, &change);
+    enum walrus_code code =
+        service_topic_open_with_extras(service, name, flags | WALRUS_CREATE | WALRUS_EXCLUSIVE, &change.settings,
+                                       change.has_extras ? &change.extras : NULL, &topic, error);
+    unsigned others = rules_not_default(&topic_rule_table, &template->rules) & ~TOPIC_RULES_AT_CREATION;
+    if (code == WALRUS_OK && others != 0)
+        code = service_topic_set_rules(topic, &template->rules, others, error);
+    service_topic_close(topic);
+    return code;
+}
+
+/* ---- reading the settings of a group ----------------------------------------------------------------------------- */
+
+static enum walrus_code get_consistency(struct service *service, const char *group, struct group_rules *rules,
+                                        struct walrus_error *error)
+{
+    struct walrus_group_info info;
+    enum walrus_code code = service_group_find(service, group != NULL ? group : "default", &info, error);
+    if (code == WALRUS_OK)
+        rules->consistency = (struct own_consistency){!info.consistency_inherited, info.consistency};
+    return code;
+}
+
+static enum walrus_code get_number(struct service *service, const char *group, unsigned row, struct group_rules *rules,
+                                   struct walrus_error *error)
+{
+    uint64_t number = 0;
+    struct query query = {.name = group, .row = &number};
+    if (row == GROUP_BACKOFF) {
+        query.kind = QUERY_GROUP_BACKOFF;
+    } else if (row == GROUP_ORDERED) {
+        query.kind = QUERY_GROUP_ORDERED;
+    } else {
+        query.kind = QUERY_GROUP_RULE;
+        query.start = row;
+    }
+    enum walrus_code code = service_query(service, &query, error);
+    rule_store_number(&group_rule_table.rows[row], rules, (uint32_t)number);
+    return code == WALRUS_E_VERSION ? WALRUS_OK : code;
+}
+
+enum walrus_code service_group_get_rules(struct service *service, const char *group, unsigned which,
+                                         struct group_rules *rules, struct walrus_error *error)
+{
+    enum walrus_code code = WALRUS_OK;
+    *rules = (struct group_rules){0};
+    if ((which & RULE_BIT(GROUP_CONSISTENCY)) != 0)
+        code = get_consistency(service, group, rules, error);
+    if (code == WALRUS_OK && (which & GROUP_RULES_QUEUE) != 0)
+        code = service_group_get_queue(service, group, &rules->queue, error);
+    for (unsigned row = GROUP_BACKOFF; code == WALRUS_OK && row < GROUP_RULE_COUNT; row++) {
+        if ((which & RULE_BIT(row)) != 0)
+            code = get_number(service, group, row, rules, error);
+    }
+    return code;
+}
+
+/* ---- changing them ----------------------------------------------------------------------------------------------- */
+
+/* `change` comes with the group and the ticket, as for the next two. */
+static enum walrus_code set_number(struct service *service, struct mutation change, unsigned row,
+                                   const struct group_rules *rules, struct walrus_error *error)
+{
+    const struct rule *rule = &group_rule_table.rows[row];
+    uint32_t number = rule_load_number(rule, rules);
+    if (row == GROUP_BACKOFF) {
+        change.kind = MUTATION_GROUP_SET_BACKOFF;
+        change.delay_ms = number;
+    } else if (row == GROUP_ORDERED) {
+        change.kind = MUTATION_GROUP_SET_ORDERED;
+        change.flags = number;
+    } else {
+        change.kind = MUTATION_GROUP_SET_RULE;
+        change.id = row;
+        change.sequence = number;
+    }
+    enum walrus_code code = service_submit(service, &change, error);
+    /*
+     * Where a setting is unknown, every group has its default already. But `--backoff none` has always failed there,
+     * so it still does.
+     */
+    if (code == WALRUS_E_VERSION && number == 0 && row != GROUP_BACKOFF)
+        return WALRUS_OK;
+    return code;
+}
+
+static enum walrus_code set_consistency(struct service *service, struct mutation change,
+                                        const struct group_rules *rules, struct walrus_error *error)
+{
+    change.kind = MUTATION_GROUP_CONFIGURE;
+    change.has_consistency = rules->consistency.is_own;
+    if (rules->consistency.is_own)
+        change.consistency = rules->consistency.policy;
+    return service_submit(service, &change, error);
+}
+
+static enum walrus_code set_queue(struct service *service, struct mutation change, const struct group_rules *rules,
+                                  struct walrus_error *error)
+{
+    change.kind = MUTATION_GROUP_SET_QUEUE;
+    enum walrus_code code = service_put_queue(&change, &rules->queue, error);
+    return code == WALRUS_OK ? service_submit(service, &change, error) : code;
+}
+
+enum walrus_code service_group_set_rules_with_ticket(struct service *service, const char *group,
+                                                     const struct group_rules *rules, unsigned which, uint64_t ticket,
+                                                     struct walrus_error *error)
+{
+    const struct mutation change = {.name = group != NULL ? group : "default", .ticket = ticket};
+    enum walrus_code code = WALRUS_OK;
+    /* Otherwise a setting that the caller has never read would be overwritten. */
+    INVARIANT(which == group_rules_with_companions(which));
+    for (unsigned row = GROUP_RULE_COUNT - 1; code == WALRUS_OK && row >= GROUP_BACKOFF; row--) {
+        if ((which & RULE_BIT(row)) != 0)
+            code = set_number(service, change, row, rules, error);
+    }
+    if (code == WALRUS_OK && (which & RULE_BIT(GROUP_CONSISTENCY)) != 0)
+        code = set_consistency(service, change, rules, error);
+    if (code == WALRUS_OK && (which & GROUP_RULES_QUEUE) != 0)
+        code = set_queue(service, change, rules, error);
+    return code;
+}
+
+enum walrus_code service_group_set_rules(struct service *service, const char *group, const struct group_rules *rules,
+                                         unsigned which, struct walrus_error *error)
+{
+    return service_group_set_rules_with_ticket(service, group, rules, which, 0, error);
+}

@@ -1,0 +1,149 @@
+#include "service/rules/topic_rules.h"
+
+#include <string.h>
+
+#define MEMBER(member) RULE_MEMBER(struct topic_rules, member)
+
+static const char *const unfinished_words[] = {[UNFINISHED_APPEND] = "append", [UNFINISHED_DROP] = "drop", NULL};
+
+static const struct rule rows[TOPIC_RULE_COUNT] = {
+    [TOPIC_SYNC] =
+        {
+            .name = "sync",
+            .json_key = "sync",
+            .type = RULE_SYNC,
+            MEMBER(sync),
+            .level = LEVEL_1,
+            .help = "when appends are synced to disk: each, every:TIME (such as every:200ms) or none",
+            .help_to_create = " (default: the log's setting)",
+            .help_to_change = "; log means the log's setting",
+            .engine_flags = WALRUS_SET_SYNC,
+        },
+    [TOPIC_RETENTION] =
+        {
+            .name = "retention",
+            .json_key = "retention",
+            .type = RULE_RETENTION,
+            MEMBER(retention),
+            .level = LEVEL_1, /* a second limit travels in the extras, which have their own level */
+            .help = "which entries to keep: consumed (until every group has consumed them), all, bytes:SIZE (such as "
+                    "10G) or age:TIME (such as 7d); age:TIME,bytes:SIZE sets both limits",
+            .help_to_create = " (default: the log's setting)",
+            .help_to_change = "; log means the log's setting",
+            .engine_flags = WALRUS_SET_RETENTION,
+        },
+    [TOPIC_FRAMING] =
+        {
+            .name = "framing",
+            .json_key = "framing",
+            .type = RULE_FRAMING,
+            MEMBER(framing),
+            .level = LEVEL_1,
+            .help = "how a mount splits writes into entries",
+            .help_to_create = " (default: line)",
+            .help_to_change = "; it can be changed only while the topic is empty",
+            .engine_flags = WALRUS_SET_FRAMING,
+        },
+    [TOPIC_UNFINISHED] =
+        {
+            .name = "unfinished",
+            .json_key = "unfinished",
+            .type = RULE_CHOICE,
+            MEMBER(unfinished),
+            .words = unfinished_words,
+            .hides_default = true,
+            .level = LEVEL_2,
+            .action = "set 'unfinished'",
+            .engine_flags = WALRUS_SET_UNFINISHED_APPEND | WALRUS_SET_UNFINISHED_DROP,
+        },
+};
+
+_Static_assert(TOPIC_RULE_COUNT <= RULES_MAX, "a set of rows is one word");
+_Static_assert(WALRUS_FRAMING_LINE == 0 && sizeof(enum walrus_framing) == sizeof(uint32_t),
+               "the framing is handled as a number, and its default is zero");
+
+const struct rule_table topic_rule_table = {rows, TOPIC_RULE_COUNT};
+
+bool topic_rules_need_extras(const struct walrus_topic_info *info)
+{
+    return info->has_size_limit;
+}
+
+static struct topic_rules rules_of(const struct walrus_topic_settings *settings,
+                                   const struct walrus_topic_extras *extras)
+{
+    return (struct topic_rules){
+        .sync = {.is_own = settings->sync.mode != WALRUS_SYNC_INHERIT, .policy = settings->sync},
+        .retention = {.is_own = settings->retention.mode != WALRUS_RETAIN_INHERIT,
+                      .rule = settings->retention,
+                      .size_limit = extras != NULL ? extras->retention_bytes : 0},
+        .framing = settings->framing,
+    };
+}
+
+void topic_template_from_settings(struct topic_template *template, const struct walrus_topic_settings *settings,
+                                  const struct walrus_topic_extras *extras)
+{
+    struct walrus_topic_settings defaults;
+    if (settings == NULL) {
+        walrus_topic_settings_init(&defaults);
+        settings = &defaults;
+    }
+    *template = (struct topic_template){.attributes = settings->attributes, .rules = rules_of(settings, extras)};
+    if (extras != NULL)
+        memcpy(template->annotation, extras->annotation, sizeof template->annotation);
+}
+
+void topic_rules_from_info(struct topic_rules *rules, const struct walrus_topic_info *info,
+                           const struct walrus_topic_extras *extras)
+{
+    *rules = rules_of(&info->settings, extras);
+    rules->sync.is_own = !info->sync_inherited;
+    rules->retention.is_own = !info->retention_inherited;
+    rules->unfinished = info->drops_unfinished ? UNFINISHED_DROP : UNFINISHED_APPEND;
+}
+
+void topic_rules_to_change(const struct topic_rules *rules, unsigned which, struct topic_change *change)
+{
+    *change =
+        (struct topic_change){.settings = {.sync.mode = WALRUS_SYNC_INHERIT, .retention.mode = WALRUS_RETAIN_INHERIT}};
+    for (unsigned row = 0; row < TOPIC_RULE_COUNT; row++) {
+        if ((which & RULE_BIT(row)) != 0)
+            change->flags |= rows[row].engine_flags;
+    }
+    if ((which & RULE_BIT(TOPIC_SYNC)) != 0 && rules->sync.is_own)
+        change->settings.sync = rules->sync.policy;
+    if ((which & RULE_BIT(TOPIC_RETENTION)) != 0 && rules->retention.is_own) {
+        change->settings.retention = rules->retention.rule;
+        change->extras.retention_bytes = rules->retention.size_limit;
+    }
+    if ((which & RULE_BIT(TOPIC_FRAMING)) != 0)
+        change->settings.framing = rules->framing;
+    /* This setting has a flag for each of its values. */
+    change->flags &=
+        ~(unsigned)(rules->unfinished == UNFINISHED_DROP ? WALRUS_SET_UNFINISHED_APPEND : WALRUS_SET_UNFINISHED_DROP);
+    change->has_extras = change->extras.retention_bytes != 0;
+}
+
+void topic_template_to_change(const struct topic_template *template, unsigned which, struct topic_change *change)
+{
+    topic_rules_to_change(&template->rules, which, change);
+    change->settings.attributes = template->attributes;
+    memcpy(change->extras.annotation, template->annotation, sizeof template->annotation);
+    change->has_extras |= template->annotation[0] != '\0';
+    if (change->has_extras)
+        change->flags |= WALRUS_SET_ANNOTATION;
+}
+
+enum cluster_level topic_rules_level(unsigned engine_flags, const char **action)
+{
+    enum cluster_level level = LEVEL_1;
+    for (const struct rule *rule = rows; rule < rows + TOPIC_RULE_COUNT; rule++) {
+        if ((rule->engine_flags & engine_flags) == 0 || rule->level <= level)
+            continue;
+        level = rule->level;
+        if (action != NULL)
+            *action = rule->action;
+    }
+    return level;
+}

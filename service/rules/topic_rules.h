@@ -1,0 +1,61 @@
+/* topic_rules.h - the settings of a topic. service_topic_get_rules() reads them, and _set_rules() changes them. */
+#ifndef WALRUS_SERVICE_TOPIC_RULES_H
+#define WALRUS_SERVICE_TOPIC_RULES_H
+
+#include "service/rules/rule.h"
+
+/* What happens to a last line that has no delimiter. */
+enum { UNFINISHED_APPEND, UNFINISHED_DROP };
+
+struct topic_rules {
+    struct own_sync sync;
+    struct own_retention retention;
+    enum walrus_framing framing;
+    uint32_t unfinished;
+};
+
+/* The rows of the table, in the order in which they are shown. */
+enum topic_rule { TOPIC_SYNC, TOPIC_RETENTION, TOPIC_FRAMING, TOPIC_UNFINISHED, TOPIC_RULE_COUNT };
+
+#define TOPIC_RULES_ALL (RULE_BIT(TOPIC_RULE_COUNT) - 1)
+
+/* The rows that a topic gets in the same step that creates it. Every version knows them. */
+#define TOPIC_RULES_AT_CREATION (RULE_BIT(TOPIC_SYNC) | RULE_BIT(TOPIC_RETENTION) | RULE_BIT(TOPIC_FRAMING))
+
+extern const struct rule_table topic_rule_table;
+
+/* True if a setting has a value that is not in `info`, but in the topic's extras. */
+bool topic_rules_need_extras(const struct walrus_topic_info *info);
+
+/* `extras` may be NULL. */
+void topic_rules_from_info(struct topic_rules *rules, const struct walrus_topic_info *info,
+                           const struct walrus_topic_extras *extras);
+
+/* Everything that a new topic starts with. */
+struct topic_template {
+    struct walrus_attributes attributes;
+    struct topic_rules rules;
+    char annotation[WALRUS_ANNOTATION_MAX + 1]; /* Kafka's configs */
+};
+
+/* Either struct may be NULL, which gives the defaults. */
+void topic_template_from_settings(struct topic_template *template, const struct walrus_topic_settings *settings,
+                                  const struct walrus_topic_extras *extras);
+
+/* The arguments of walrus_topic_configure_with_extras(). */
+struct topic_change {
+    struct walrus_topic_settings settings;
+    struct walrus_topic_extras extras;
+    bool has_extras; /* false unless they are needed, because an older daemon or cluster level refuses any extras */
+    unsigned flags;
+};
+
+void topic_rules_to_change(const struct topic_rules *rules, unsigned which, struct topic_change *change);
+
+/* The same, with the attributes and the annotation. */
+void topic_template_to_change(const struct topic_template *template, unsigned which, struct topic_change *change);
+
+/* The first level that knows all of these flags of the engine. Above level 1, `action` gets that of the newest row. */
+enum cluster_level topic_rules_level(unsigned engine_flags, const char **action);
+
+#endif
