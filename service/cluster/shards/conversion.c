@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+#include "service/base/invariant.h"
 #include "service/base/say.h"
 #include "service/cluster/placement/backup_part.h"
 #include "service/remote/router/router.h"
@@ -129,6 +130,8 @@ enum walrus_code conversion_resume(struct cluster_node *node, struct walrus_erro
 static enum walrus_code discard_directory(struct cluster_node *node, struct walrus_error *error)
 {
     struct replica_files files;
+    /* Once the node is marked, its directory is the cluster's, and has the map of all names. */
+    INVARIANT(!node->is_marked);
     conversion_close_directory(node);
     node->has_directory = false;
     replica_files_examine(node->dir, DIRECTORY_SHARD, &files);
@@ -203,7 +206,12 @@ static enum walrus_code advance(struct cluster_node *node, struct replica *first
         conversion_close_directory(node);
         return WALRUS_OK;
     }
-    if (is_unfinished || (is_current && !is_fenced && own != 0 && own != chosen))
+    /*
+     * A later request has chosen another directory. This node's has no names yet, because the fence is still open.
+     * Until the first shard is current, it may only be replaying an earlier choice, so that is no reason to delete.
+     */
+    bool is_replaced = is_current && !is_fenced && own != 0 && own != chosen;
+    if (is_unfinished || is_replaced)
         return discard_directory(node, error);
     if (node->directory == NULL && (own != 0 || (chosen != 0 && is_current) || is_fenced))
         code = join_directory(node, first, files.identity.joined, error);

@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "service/base/invariant.h"
 #include "service/core/rows.h"
 #include "service/remote/router/router.h"
 
@@ -75,10 +76,17 @@ enum walrus_code directory_retire(struct service *directory, struct service *sha
                                   uint64_t *least_ticket, struct walrus_error *error)
 {
     char path[PATH_BYTES];
+    /* A removal with the id 0 would match any assignment of the unit, also a newer one that is in use. */
+    INVARIANT(ticket != 0);
     path_of(unit, path);
+    /*
+     * The shard goes first. Once it has retired the ticket, no delayed request can create the unit there. Only then may
+     * the directory give the name to another shard.
+     */
     enum walrus_code code = ask_to_retire(shard, unit, ticket, least_ticket, error);
     if (code != WALRUS_OK)
         return code;
+    /* Another node may have assigned the unit again meanwhile. The id limits the removal to the retired assignment. */
     code = service_submit(directory, &(struct mutation){.kind = MUTATION_NAMESPACE_REMOVE, .name = path, .id = ticket},
                           error);
     if (code == WALRUS_OK && strchr(unit, '/') != NULL) {
@@ -307,6 +315,7 @@ static enum walrus_code find_at_home(struct cluster_node *node, const char *unit
         code = router_enter(node->router, home.shard, &service, error);
     if (code != WALRUS_OK)
         return code;
+    /* This is only a question: the shard refuses a retirement while it holds the unit, live or deleted. */
     code = ask_to_retire(service, unit, TICKET_FOR_SETTINGS, NULL, error);
     router_leave(node->router, home.shard, service);
     if (code == WALRUS_E_BUSY)

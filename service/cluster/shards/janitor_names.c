@@ -7,6 +7,7 @@
 #define HASH_NONFATAL_OOM 1
 #include <uthash.h>
 
+#include "service/base/invariant.h"
 #include "service/cluster/shards/directory.h"
 
 #define REGISTRARS 16 /* threads, so that the assignments of a conversion share Raft entries */
@@ -35,7 +36,8 @@ struct check {
     uint64_t old_ticket;
     uint64_t newest_ticket;
     bool has_abandoned;
-    pthread_mutex_t mutex; /* guards the rest while names are registered */
+    bool has_removed_copies; /* remove_copies() has run */
+    pthread_mutex_t mutex;   /* guards the rest while names are registered */
     struct unit *next;
     enum walrus_code code;
     struct walrus_error *error;
@@ -113,6 +115,11 @@ static void list_shard(struct check *check)
 
 /* ---- what the directory says ---- */
 
+/*
+ * Whether the janitor should retire an assignment. Only its own shard can tell that the unit is unused. A ticket that
+ * is newer than the last round is spared, because its router is probably about to create the name and would have to ask
+ * again. The listing may be out of date, so the shard checks again when it applies the retirement.
+ */
 static bool is_abandoned(const struct check *check, const char *name, const struct assignment *assignment)
 {
     return assignment->shard == check->replica->id && assignment->ticket < check->old_ticket &&
@@ -139,6 +146,10 @@ static int retire_if_abandoned(const char *name, const struct assignment *assign
     struct check *check = context;
     if (!is_abandoned(check, name, assignment))
         return 0;
+    /* This shard would agree to retire another shard's name, and the directory would forget where that name is. */
+    INVARIANT(assignment->shard == check->replica->id);
+    /* A copy of a partitioned topic's namespace must go before the assignments that lead to it. */
+    INVARIANT(check->has_removed_copies);
     enum walrus_code code = directory_retire(check->directory->service, check->replica->service, name,
                                              assignment->ticket, NULL, check->error);
     keep_failure(check, code == WALRUS_E_BUSY ? WALRUS_OK : code);
@@ -153,14 +164,21 @@ static void remove_copies(struct check *check, bool converts)
 {
     for (struct unit *unit = check->units; unit != NULL && check->code == WALRUS_OK; unit = unit->hh.next) {
         struct mutation remove = {.kind = MUTATION_NAMESPACE_REMOVE, .name = unit->name, .id = unit->id};
-        if (converts || unit->holding != HELD_PARTITIONED || unit->has_partitions || unit->shard == check->replica->id)
+        /* During the conversion the directory has no assignments yet, so a topic's home would look like a copy. */
+        if (converts || unit->holding != HELD_PARTITIONED)
             continue;
+        bool is_home = unit->shard == check->replica->id;
+        if (is_home || unit->has_partitions)
+            continue;
+        /* A removal with the id 0 would also match a namespace that got this name after the listing. */
+        INVARIANT(unit->id != 0);
         enum walrus_code code = service_submit(check->replica->service, &remove, check->error);
         if (code == WALRUS_OK || code == WALRUS_E_NOT_FOUND || code == WALRUS_E_DELETED)
             unit->holding = HELD_DELETED_BELOW;
         else if (code != WALRUS_E_NOT_EMPTY)
             keep_failure(check, code);
     }
+    check->has_removed_copies = true;
 }
 
 static bool lacks_assignment(const struct unit *unit)
@@ -205,6 +223,7 @@ static void register_all(struct check *check)
         pthread_join(threads[--count], NULL);
 }
 
+/* A name that was deleted and assigned again since the listing is no stray, and must not be renamed. */
 static bool still_holds(const struct check *check, const struct unit *unit)
 {
     struct walrus_node node;

@@ -1,18 +1,32 @@
-/* janitor_settings.c - the copies of janitor.h. The target is read first, so an older value never replaces a newer. */
+/*
+ * janitor_settings.c - copies groups, settings and revoked credentials between the directory and a shard.
+ *
+ * A user may change a setting during the copy. That change goes to the directory first, and then to the shard. So the
+ * janitor reads its target first and its source second. In the other order, it could read the old value from the
+ * directory and the new one from the shard, take that for a difference, and undo the change on the shard.
+ */
 #include "service/cluster/shards/janitor.h"
 
+#include "service/base/invariant.h"
 #include "service/core/rows.h"
 
 struct copy {
     struct service *from;
     struct service *to;
     struct walrus_error *error;
+    const char *created_group; /* the last one that this copy has created in `to`, or NULL */
 };
 
-static enum walrus_code change(const struct copy *copy, struct mutation mutation)
+static enum walrus_code change(struct copy *copy, struct mutation mutation)
 {
+    /* A group's cursors go with it, so the janitor may delete only the group that it has just created. */
+    if (mutation.kind == MUTATION_GROUP_DELETE)
+        INVARIANT(copy->created_group != NULL && strcmp(copy->created_group, mutation.name) == 0);
     mutation.ticket = TICKET_FOR_SETTINGS;
-    return service_submit(copy->to, &mutation, copy->error);
+    enum walrus_code code = service_submit(copy->to, &mutation, copy->error);
+    if (code == WALRUS_OK && mutation.kind == MUTATION_GROUP_CREATE)
+        copy->created_group = mutation.name;
+    return code;
 }
 
 /* ---- the whole log ---- */
@@ -37,7 +51,7 @@ static enum walrus_code read_log(struct service *service, struct log_settings *s
     return code;
 }
 
-static enum walrus_code copy_log(const struct copy *copy)
+static enum walrus_code copy_log(struct copy *copy)
 {
     struct log_settings has;
     struct log_settings wanted;
@@ -92,7 +106,7 @@ static bool has_same_queue(const struct walrus_queue_settings *a, const struct w
 }
 
 /* With `writes` false, WALRUS_E_EXISTS says that the two differ. */
-static enum walrus_code copy_group(const struct copy *copy, const char *name, bool writes)
+static enum walrus_code copy_group(struct copy *copy, const char *name, bool writes)
 {
     struct group_settings has;
     struct group_settings wanted;
@@ -121,7 +135,11 @@ static enum walrus_code copy_group(const struct copy *copy, const char *name, bo
                                 .other_name = wanted.queue.dead_letter[0] != '\0' ? wanted.queue.dead_letter : NULL});
     if (code == WALRUS_OK && sets_backoff)
         code = change(copy, (struct mutation){MUTATION_GROUP_SET_BACKOFF, .name = name, .delay_ms = wanted.backoff_ms});
-    /* A deletion may have passed the target just before. */
+    /*
+     * A user may have deleted the group after it was read from the source. If that deletion reached the target before
+     * the creation above, the target now has a group that nobody lists, and that would keep entries for ever. So look
+     * at the source again, and take the creation back if the group is gone.
+     */
     if (code == WALRUS_OK && is_new && service_group_find(copy->from, name, &wanted.info, NULL) == WALRUS_E_NOT_FOUND)
         code = change(copy, (struct mutation){MUTATION_GROUP_DELETE, .name = name});
     return code;
@@ -137,7 +155,7 @@ static int put_group(const struct walrus_group_info *group, void *names)
 
 enum walrus_code janitor_copy_settings(struct service *from, struct service *to, struct walrus_error *error)
 {
-    const struct copy copy = {from, to, error};
+    struct copy copy = {from, to, error};
     struct buffer names = {0};
     enum walrus_code code = copy_log(&copy);
     if (code == WALRUS_OK)

@@ -9,6 +9,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "service/base/invariant.h"
 #include "service/base/say.h"
 #include "service/core/rows.h"
 #include "service/cluster/shards/directory.h"
@@ -22,6 +23,7 @@ struct stray {
     struct replica *replica;
     char top[NAME_BYTES]; /* its new top-level name */
     uint64_t ticket;      /* of that name */
+    bool keeps_unlinked;  /* the shard's undo settings let every unlinked topic be restored */
     struct walrus_error *error;
 };
 
@@ -60,6 +62,9 @@ static enum walrus_code change(const struct stray *stray, struct mutation mutati
 static enum walrus_code move_topic(const struct stray *stray, const char *name, uint64_t id)
 {
     char new_name[NAME_BYTES];
+    /* Otherwise the unlink could delete the topic for good, or the shard would refuse to restore it. */
+    INVARIANT(stray->keeps_unlinked);
+    INVARIANT(stray->ticket != 0);
     if ((size_t)snprintf(new_name, sizeof new_name, "%s%s", stray->top, name + strcspn(name, "/")) >= NAME_BYTES)
         (void)snprintf(new_name, sizeof new_name, "%.*s/%" PRIu64, (int)WALRUS_NAME_COMPONENT_MAX, stray->top, id);
     say(SAY_WARN, "'%s' is on two shards after a recovery; this shard's topic %" PRIu64 " is set aside as '%s'", name,
@@ -109,6 +114,7 @@ enum walrus_code janitor_set_aside(struct cluster_node *node, struct replica *re
     if (wide.time_ms < WALRUS_UNDO_TIME_MS_DEFAULT)
         wide.time_ms = WALRUS_UNDO_TIME_MS_DEFAULT;
     code = change(&stray, (struct mutation){MUTATION_UNDO_CONFIGURE, .undo = wide});
+    stray.keeps_unlinked = code == WALRUS_OK;
     if (code == WALRUS_OK)
         code = move(&stray, unit);
     return code == WALRUS_OK ? change(&stray, (struct mutation){MUTATION_UNDO_CONFIGURE, .undo = before.settings})

@@ -6,9 +6,11 @@
 #include <utlist.h>
 
 #include "service/base/clock.h"
+#include "service/base/invariant.h"
 #include "service/base/say.h"
 #include "service/cluster/shards/directory.h"
 #include "service/cluster/shards/letters.h"
+#include "service/core/local.h"
 
 #define POLL_MS 50
 #define PAUSE_MIN_MS 100
@@ -98,7 +100,8 @@ static void serve_line(struct service_topic *transit, const struct walrus_topic_
     if (!may_work(courier) || monotonic_ms() < line->retry_at_ms)
         return;
     if (waiting == 0) {
-        /* The shard refuses this if a letter has come meanwhile. */
+        /* The shard refuses this deletion if a letter has come meanwhile, but it checks only transit topics. */
+        INVARIANT(name_is_transit(service_topic_name(transit)));
         if (monotonic_ms() - line->active_ms >= courier->node->config.retention_interval_ms)
             (void)service_topic_delete(courier->replica->service, service_topic_name(transit), NULL);
         return;

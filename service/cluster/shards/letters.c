@@ -9,6 +9,7 @@
 
 #include "service/base/clock.h"
 #include "service/base/crc.h"
+#include "service/base/invariant.h"
 #include "service/base/wire.h"
 #include "service/core/broker.h"
 
@@ -114,6 +115,7 @@ struct round {
     struct letter_line *line;
     struct walrus_topic_info info; /* of `transit`, at the beginning */
     struct target target;
+    size_t arrived_count; /* of the letters that the target is known to have */
 };
 
 /*
@@ -163,6 +165,8 @@ static enum walrus_code append_once(struct round *round, const struct walrus_ent
         code = service_batch_complete(&batch, error);
     if (code == WALRUS_OK && batch.receipt.sequence < end)
         code = confirm_repeat(round, batch.receipt.sequence, entry, letter, error);
+    if (code == WALRUS_OK)
+        round->arrived_count++;
     return code;
 }
 
@@ -180,10 +184,16 @@ static enum walrus_code deliver(struct round *round, const struct walrus_entry *
         code = service_topic_info_current(target->topic, &info, error);
     if (code == WALRUS_OK)
         code = walrus_letter_admit(&letter, target->path, target->depth, false, &info.settings.attributes, error);
+    /*
+     * An earlier attempt or leader may have sent this letter. The target recognizes a repeat only while it remembers
+     * the producer, so an old letter is searched for first. Otherwise it could arrive twice.
+     */
     bool is_in_doubt = round->line->sure_sequence == 0 || round->line->sure_sequence != entry->sequence;
     if (code == WALRUS_OK && is_in_doubt && entry->time_ns + OLD_NS < realtime_ns())
         code = find_copy(target->topic, entry, &letter, &is_there, error);
     round->line->sure_sequence = 0;
+    if (is_there)
+        round->arrived_count++;
     if (code != WALRUS_OK || is_there)
         return code;
     /* A target that had forgotten the producer and lacked this letter lacks the later ones too. */
@@ -199,6 +209,18 @@ static void note_refusal(struct round *round)
     if (service_topic_info_current(round->transit, &now, NULL) == WALRUS_OK &&
         now.first_sequence == round->info.first_sequence)
         round->line->generation++;
+}
+
+/* Removes the letters before `end_sequence` from the transit topic. `letters` are those that the round has read. */
+static enum walrus_code trim(const struct round *round, const struct walrus_entries *letters, uint64_t end_sequence,
+                             struct walrus_error *error)
+{
+    /* Until a letter has arrived, the transit topic has its only copy. */
+    INVARIANT(round->arrived_count > 0);
+    INVARIANT(end_sequence == letters->items[round->arrived_count - 1].sequence + 1);
+    /* After a crash the next leader sends these letters again, and the target recognizes only so many repeats. */
+    INVARIANT(round->arrived_count <= WINDOW);
+    return service_topic_trim(round->transit, end_sequence, error);
 }
 
 enum walrus_code letters_forward(struct service_topic *transit, struct letter_source source, struct service *router,
@@ -221,7 +243,7 @@ enum walrus_code letters_forward(struct service_topic *transit, struct letter_so
     if (code == SERVICE_E_OUT_OF_ORDER && sent == 0 && round.target.topic != NULL)
         note_refusal(&round);
     enum walrus_code trimmed =
-        sent > 0 ? service_topic_trim(transit, letters.items[sent - 1].sequence + 1, &trim_error) : WALRUS_OK;
+        sent > 0 ? trim(&round, &letters, letters.items[sent - 1].sequence + 1, &trim_error) : WALRUS_OK;
     if (code == WALRUS_OK && trimmed != WALRUS_OK) {
         code = trimmed;
         *error = trim_error;

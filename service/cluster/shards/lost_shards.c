@@ -84,6 +84,10 @@ static enum walrus_code forget_node(struct layout *layout, void *context, struct
         /* The shard was moving to the lost node, and stays where it is. */
         if (place->wanted_count == 0 && holder != 0 && place->group_id != 0)
             place->wanted[place->wanted_count++] = holder;
+        /*
+         * A missing shard may be restored or founded again, without the entries of its old Raft group. So it becomes
+         * missing only if no node reports a copy, and no wanted node is silent and may still have one.
+         */
         if (place->group_id != 0 && holder == 0 && find_silent(census, place) == 0) {
             layout_give_up_copies(place);
             loss->is_missing[id] = place->awaits_restore;

@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <unistd.h>
 
+#include "service/base/invariant.h"
 #include "service/base/say.h"
 #include "service/cluster/shards/directory.h"
 #include "service/cluster/shards/registration.h"
@@ -139,6 +140,10 @@ static int drop_if_deleted(const struct walrus_group_info *group, void *context)
     if (group->id == 0 || group->is_temporary)
         return 0;
     check->code = service_group_find(check->directory, group->name, &current, check->error);
+    /*
+     * A group of that name with a higher id was created after the backup. It must not inherit the old cursors, or it
+     * would skip the entries that the deleted group had read.
+     */
     bool has_successor = check->code == WALRUS_OK && current.id > check->last_group;
     if (check->code == WALRUS_E_NOT_FOUND || has_successor) {
         say(SAY_INFO, "the group '%s' was deleted after the backup, so its cursors are not restored", group->name);
@@ -184,6 +189,13 @@ enum walrus_code restored_part_prepare(struct cluster_node *node, const struct c
         code = open_log(config, &log, error);
     if (code == WALRUS_OK)
         code = skip_ids(node, config, log, has_skipped_ids, &last_id, error);
+    /*
+     * The next steps delete groups and rename topics by the word of the directory. That is right only for a shard
+     * without a Raft group, whose assignments cannot change. The renaming also needs `last_id` to tell which namespaces
+     * are new.
+     */
+    INVARIANT(place->group_id == 0);
+    INVARIANT(code != WALRUS_OK || (*has_skipped_ids && last_id != 0));
     /* A part of the directory's own backup fits already, and must not wait for shards that are restored after it. */
     bool is_stale = part.backup_id == 0 || part.backup_id != place->backup_id;
     if (code == WALRUS_OK && is_stale)

@@ -7,6 +7,7 @@
 #include <walrus/walrus_shard.h>
 
 #include "service/base/clock.h"
+#include "service/base/invariant.h"
 #include "service/cluster/monitor/upkeep.h"
 #include "service/consumer/partitions.h"
 #include "service/core/points.h"
@@ -157,6 +158,7 @@ static void learn_used_groups(struct shared_retention *retention)
 struct due_topic {
     struct due_topic *next;
     uint64_t trims[PARTITIONS_MAX]; /* the sequence for each partition; 0: none */
+    bool is_checked;                /* check_topic() has dropped the trims that must wait */
     char name[];
 };
 
@@ -192,6 +194,8 @@ static uint64_t allow_checked(const char *partition, uint64_t sequence, void *to
     const struct due_topic *topic = find_due(topics, partition, false, &index);
     if (topic == NULL)
         return 0;
+    /* An unchecked trim could free entries of a group that so far has cursors only on other shards. */
+    INVARIANT(topic->is_checked);
     return topic->trims[index] < sequence ? topic->trims[index] : sequence;
 }
 
@@ -242,7 +246,11 @@ static enum walrus_code read_users(const struct partitions *partitions, struct u
     return users->lacks_memory ? service_fail_memory(error, "list the groups of a topic") : code;
 }
 
-/* Drops the trim of each partition in which some group of the topic has no cursor yet. */
+/*
+ * Drops the trim of each partition in which some group of the topic has no cursor yet. That group has not read the
+ * partition's entries, although all cursors there have passed them. A partition that cannot be read may have such a
+ * group, so all trims are dropped then.
+ */
 static void check_topic(struct shared_retention *retention, struct due_topic *topic)
 {
     struct partitions partitions;
@@ -263,6 +271,7 @@ static void check_topic(struct shared_retention *retention, struct due_topic *to
         if (!is_complete || users.counts[i] != users.count)
             topic->trims[i] = 0;
     }
+    topic->is_checked = true;
     tdestroy(users.names, free);
 }
 
