@@ -83,19 +83,27 @@ enum walrus_code fence_check(const struct fence *fence, struct walrus_log *log, 
 {
     char unit[WALRUS_NAME_MAX + 1];
     bool creates = mutation->kind == MUTATION_TOPIC_CREATE || mutation->kind == MUTATION_NAMESPACE_CREATE;
-    const char *name = creates                                    ? mutation->name
-                       : mutation->kind == MUTATION_TOPIC_RESTORE ? mutation->other_name
-                                                                  : NULL;
+    const char *name = NULL;
+    if (creates)
+        name = mutation->name;
+    else if (mutation->kind == MUTATION_TOPIC_RESTORE)
+        name = mutation->other_name;
     if (fence->floor != 0 && (mutation->kind == MUTATION_TOPIC_DELETE || mutation->kind == MUTATION_TOPIC_UNLINK) &&
         name_is_transit(mutation->name))
         return check_transit_is_empty(log, mutation);
+    /* The shard has retired no ticket this high, so the assignment still stands. Without shards the floor is 0. */
     if (mutation->ticket >= fence->floor)
         return WALRUS_OK;
+    /* A change of settings without a ticket has not gone through the directory, so the other shards would lack it. */
     if (operation_of(mutation->kind)->route == ROUTE_SETTING ||
         (mutation->kind == MUTATION_SET_ATTRIBUTES && mutation->name[0] == '\0'))
         return mutation->ticket != 0 ? WALRUS_OK : refuse(mutation);
     if (name == NULL || !is_new_unit(log, name, unit))
         return WALRUS_OK;
+    /*
+     * The ticket may be retired, and the name may be another shard's by now. That cannot be while this shard has a
+     * deleted topic of the unit, because it refuses to retire the ticket then.
+     */
     enum walrus_code code =
         mutation->ticket != 0 ? find_deleted(log, unit, mutation->result.error) : WALRUS_E_NOT_FOUND;
     return code == WALRUS_E_NOT_FOUND ? refuse(mutation) : code;
@@ -108,12 +116,14 @@ enum walrus_code fence_retire(struct fence *fence, struct walrus_log *log, const
     if (fence->floor == 0 || mutation->ticket >= TICKET_MAX)
         return service_fail(error, WALRUS_E_INVALID, EINVAL, "this log has no such assignment");
     enum walrus_code code = walrus_lookup(log, mutation->name, &node, error);
+    /* A deleted topic counts as held, because a restore finds it only through the assignment. */
     if (code == WALRUS_E_NOT_FOUND || code == WALRUS_E_NOT_NAMESPACE)
         code = find_deleted(log, mutation->name, error);
     if (code == WALRUS_OK)
         return service_fail(error, WALRUS_E_BUSY, EBUSY, "the shard still holds '%s'", mutation->name);
     if (code != WALRUS_E_NOT_FOUND)
         return code;
+    /* A creation with this ticket may still be on its way. It must fail, or two shards could have the name. */
     if (fence->floor <= mutation->ticket)
         fence->floor = mutation->ticket + 1;
     if (mutation->result.number != NULL)

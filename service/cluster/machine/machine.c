@@ -471,6 +471,10 @@ static enum walrus_code execute(struct step *step, uint32_t type, const uint8_t 
     case COMMAND_MUTATION:
         return apply_mutation(step, body, size, false);
     case COMMAND_EXPIRY:
+        /*
+         * The leader computed this trim or purge from an earlier state. A change since then, such as a new group or a
+         * cursor that was moved back, may need those entries. Each such change raises the version.
+         */
         return size >= 8 && number == step->machine->policy_version ? apply_mutation(step, body + 8, size - 8, true)
                                                                     : WALRUS_OK;
     case COMMAND_RELEASE:
@@ -484,8 +488,10 @@ static enum walrus_code execute(struct step *step, uint32_t type, const uint8_t 
     case COMMAND_FENCE:
         return command_fence(step, body, size);
     case COMMAND_HOLD:
-        outbox_hold(step->machine->outbox,
-                    number == 0 ? 0 : step->now_ms + (number < HOLD_MAX_MS ? number : HOLD_MAX_MS));
+        if (number == 0)
+            outbox_hold(step->machine->outbox, 0);
+        else
+            outbox_hold(step->machine->outbox, step->now_ms + (number < HOLD_MAX_MS ? number : HOLD_MAX_MS));
         return WALRUS_OK;
     case COMMAND_CLIENTS:
         return command_clients(step, body, size);
@@ -514,6 +520,10 @@ static enum walrus_code run_command(struct step step, const uint8_t *command)
     step.result.error = error;
     enum walrus_code code =
         execute(&step, wire_load32(command + 4), command + COMMAND_HEADER_BYTES, wire_load32(command));
+    /*
+     * A refusal is a result, and is the same on every node. A failure of this node's disk or memory is none: the other
+     * nodes apply the command, so this one must not go on without it.
+     */
     if (mutation_failed_locally(code)) {
         abandon_waiter(&step);
         return code;
@@ -577,6 +587,7 @@ static enum walrus_code admit(struct machine *machine, const struct chunk *chunk
         if (machine->sessions[i].origin.node == chunk->origin.node)
             session = &machine->sessions[i];
     }
+    /* Only a later run may begin. A late or repeated first chunk would otherwise apply its commands again. */
     bool begins = chunk->serial == 1 && (session == NULL || session->origin.epoch < chunk->origin.epoch);
     if (begins && session == NULL)
         session = machine_add_session_locked(machine);
@@ -585,6 +596,7 @@ static enum walrus_code admit(struct machine *machine, const struct chunk *chunk
         buffer_free(&session->partial);
         *session = (struct session){.origin = chunk->origin};
     }
+    /* A sender repeats its chunks until it sees them applied. Taking only the next one applies each once, in order. */
     if (session != NULL && session->origin.session == chunk->origin.session && session->serial + 1 == chunk->serial) {
         session->serial++;
         session->state = SESSION_ACTIVE;
@@ -620,6 +632,7 @@ enum walrus_code machine_apply(struct machine *machine, uint64_t index, const ui
     struct session *session = NULL;
     uint64_t partial_bytes = 0;
     machine->sealed_by = 0;
+    /* The state can come from an image that is ahead of Raft, and then has this entry already. */
     if (index <= machine->applied_index)
         return WALRUS_OK;
     if (!chunk_decode(bytes, size, &chunk))

@@ -308,6 +308,10 @@ static struct mutation *take_due_locked(struct proposals *list, uint64_t due_ms,
         if (waiter == NULL)
             continue;
         proposal->waiter = NULL;
+        /*
+         * A command that has bytes in a chunk cannot be taken back, because a leader may have that chunk. So its caller
+         * must hear that the outcome is unknown.
+         */
         *may_apply = proposal->cut > 0 || proposal->must_apply;
         if (!*may_apply)
             withdraw(list, link);

@@ -163,6 +163,10 @@ static enum walrus_code begin(struct replica *replica, struct walrus_error *erro
     }
     if (replica->has_single_log && replica->config.must_join)
         return refuse_log(replica, error);
+    /*
+     * A node that has lost its identity was a member somewhere, so founding would start a second cluster beside its
+     * own. The steward decides whether a placed replica founds its shard.
+     */
     bool may_found = !replica->config.must_join && !replica->has_lost_identity && !order->is_placed;
     enum walrus_code code = discover_cluster(replica, may_found, &cluster, &own);
     if (replica->has_lost_identity && !order->is_placed &&
@@ -189,6 +193,7 @@ static enum walrus_code begin(struct replica *replica, struct walrus_error *erro
     replica->identity.generation = cluster.generation;
     replica->identity.replaced_id = cluster.replaced_id;
     replica->identity.keeps_nothing = true;
+    /* The node may be a member that has lost its files, and with them votes and entries that it acknowledged. */
     (void)replica_note(replica, VOTE_DOUBTED);
     pthread_mutex_unlock(&replica->mutex);
     errno = raft_files_remove_all(replica->files.raft_path);
@@ -246,7 +251,10 @@ enum walrus_code enroll_settle(struct replica *replica, struct walrus_error *err
     memcpy(replica->identity.address, config->address, ADDRESS_MAX);
     bool has_log = !replica->identity.keeps_nothing;
     pthread_mutex_unlock(&replica->mutex);
-    /* In this order, a log never takes offline writes once there is an image to go back to. */
+    /*
+     * The marker makes commands refuse to write to the log offline. Once the identity is stored, every start rolls the
+     * log back to its image, which would lose such writes. So a log that stays gets its marker before the identity.
+     */
     code = has_log ? node_files_mark_replica(&replica->files, error) : WALRUS_OK;
     if (code == WALRUS_OK)
         code = replica_store_identity(replica, error);

@@ -226,6 +226,7 @@ static struct members_action choose_promotion(struct raft_node *node)
         if (server->role != RAFT_STANDBY || !keeps_up(node, server->id))
             continue;
         const struct report report = report_of(node, server->id);
+        /* A node in doubt would raise the size of a majority, but could not be relied on to vote. */
         if (report.answers && !report.in_doubt)
             return (struct members_action){MEMBERS_PROMOTE, server->id};
     }
@@ -236,6 +237,10 @@ static struct members_action choose_promotion(struct raft_node *node)
 static struct members_action choose_change(struct raft_node *node, const struct leader_requests *requests)
 {
     const struct raft_server *added = find_server(node, requests->add_id);
+    /*
+     * `remove_keeps` is how many voters must remain. Only this check sees all removals in order, so it keeps two
+     * requests that are each harmless from leaving too few copies together.
+     */
     if (requests->remove_id != node->raft.id && find_server(node, requests->remove_id) != NULL &&
         count_other_voters(node, requests->remove_id) >= requests->remove_keeps)
         return (struct members_action){MEMBERS_REMOVE, requests->remove_id};

@@ -180,6 +180,7 @@ bool member_change_needs_reports(const struct member_change *change)
     return change->operation == CALL_REMOVE || change->operation == CALL_MOVE;
 }
 
+/* A report from before the request does not count, because the voter may have died or lost its files since. */
 enum member_word member_change_word(const struct member_change *change, const struct report *report)
 {
     if (!report->answers || clocks_ms(report->asked_at) <= change->began_ms)

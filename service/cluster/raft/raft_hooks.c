@@ -115,6 +115,7 @@ static int on_restore(struct raft_fsm *fsm, struct raft_buffer *content)
     uint64_t index = content->len == SNAPSHOT_BYTES ? wire_load64(content->base) : UINT64_MAX;
     if (index == UINT64_MAX)
         return RAFT_CORRUPT;
+    /* Raft replays only the entries after the snapshot. An older state would miss the entries in between. */
     if (index > node->replica->stored_index && index > node->replica->machine.applied_index)
         health_lose_state(node->replica, index,
                           replica_is_loaded(node->replica) ? "its image is older than its Raft snapshot" : NULL);
@@ -181,6 +182,10 @@ static int put_snapshot(struct raft_io *io, unsigned trailing, struct raft_io_sn
     return 0;
 }
 
+/*
+ * libraft deletes entries once it has stored a snapshot. So the snapshot waits until an image with their effects is
+ * durable, or a crash would leave the node with neither.
+ */
 static void pass_own_snapshot(struct raft_node *node)
 {
     struct own_snapshot *own = &node->own_snapshot;
@@ -445,6 +450,7 @@ static bool serve_scrub(struct raft_node *node)
         node->renewal_index = 0;
         scrub->renews_raft_files = 0;
     }
+    /* A damaged segment may go only when a snapshot covers its entries, because a start replays all later ones. */
     if (until != 0 && node->snapshot_index >= until && remove_segments(node, until) == 0)
         scrub->drops_raft_until = 0;
     return scrub->renews_raft_files != 0 || scrub->drops_raft_until != 0;

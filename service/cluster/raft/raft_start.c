@@ -35,13 +35,17 @@ static enum walrus_code ask_seeds(struct replica *replica, struct walrus_error *
     return has_voters || recovers(replica) ? WALRUS_OK : discover_later_roster(replica, error);
 }
 
-/* The doubt is stored before the files are repaired, because nothing shows it afterwards. */
+/*
+ * The doubt is stored before the files are repaired. Repaired files look sound, so after a crash in between the node
+ * would vote as if it had lost nothing.
+ */
 static enum walrus_code fall_into_doubt(struct replica *replica, const char *why, bool has_lost,
                                         struct walrus_error *error)
 {
     enum walrus_code code = ask_seeds(replica, error);
     if (code != WALRUS_OK)
         return code;
+    /* No peer can give the entries back, so going on would lose acknowledged writes. The operator must decide that. */
     if (is_alone(replica) && has_lost && !recovers(replica))
         return service_fail(error, WALRUS_E_DAMAGED, EBADMSG,
                             "the Raft log is damaged (%s), and the cluster has no other node; --recover %016llx starts "
@@ -86,6 +90,7 @@ static enum walrus_code check_files(struct raft_node *node, struct walrus_error 
         return code;
     uint64_t truncation = node_files_read_truncation(&replica->files);
     int status = truncation != 0 ? raft_files_finish_truncation(path, truncation) : 0;
+    /* The first check changes no file. The second one repairs them, after fall_into_doubt() has stored a loss. */
     if (status == 0)
         status = raft_check(path, id, &stored, witness, false, &verdict);
     if (status == 0 && verdict.loss[0] != '\0')
@@ -140,8 +145,12 @@ static int settle_members(struct raft_node *node)
     struct replica *replica = node->replica;
     bool has_moved =
         is_alone(replica) && strcmp(replica->identity.roster.members[0].address, replica->config.address) != 0;
-    if (replica->identity.is_founder && node->is_new && replica_is_loaded(replica) && replica->stored_index == 0 &&
-        (!replica_in_doubt(replica) || is_alone(replica)))
+    /*
+     * Only a founder that has not applied any entry begins a Raft log. A founder that has lost its log must not begin
+     * another one, because it would lead a second history beside the nodes that have joined since.
+     */
+    bool is_unused = node->is_new && replica_is_loaded(replica) && replica->stored_index == 0;
+    if (replica->identity.is_founder && is_unused && (!replica_in_doubt(replica) || is_alone(replica)))
         return stand_alone(node, raft_bootstrap);
     int status = recovers(replica) || has_moved ? stand_alone(node, raft_recover) : 0;
     return status == 0 && recovers(replica) && enroll_refound(replica, NULL) != WALRUS_OK ? RAFT_IOERR : status;

@@ -11,8 +11,13 @@ bool takeover_is_frozen(const struct raft_node *node)
 
 bool takeover_accepts_log(const struct raft_node *node, uint64_t last_term)
 {
+    /* A peer has replaced this directory with --recover. Nodes that start now must not revive the old one beside it. */
     if (node->replica->recovery.sees_successor && !outbox_has_begun(node->replica->outbox))
         return false;
+    /*
+     * Only the log that the recovery chose has an entry of the generation's term. An older log still lists the members
+     * that were given up, and its leader would undo the recovery.
+     */
     return !takeover_is_frozen(node) && last_term >= node->replica->recovery.generation_term;
 }
 

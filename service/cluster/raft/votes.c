@@ -46,6 +46,7 @@ void votes_before_append(struct raft_node *node, const struct raft_entry entries
     }
 }
 
+/* The next start would drop a log that has another entry at a landmark's index, so those landmarks go first. */
 void votes_before_truncation(struct raft_node *node, uint64_t index)
 {
     for (size_t i = 0; i < LANDMARKS; i++) {
@@ -63,11 +64,28 @@ void votes_before_snapshot(struct raft_node *node, uint64_t index, bool replaces
         witness->landmarks[i].index = 0;
     witness->renews_landmarks = true;
     votes_store_position(node);
+    /* The next start takes a snapshot at or above the limit for one of another log, so the limit rises first. */
     struct raft_position stored = witness->stored;
     stored.snapshot_limit = index >= stored.snapshot_limit ? index + 1 : stored.snapshot_limit;
     witness_note(witness, stored);
 }
 
+/* Raft's order of logs: the later last term wins, and then the higher last index. */
+static bool has_no_better_log(const struct report *report, uint64_t last_term, uint64_t last_index)
+{
+    if (report->last_term != last_term)
+        return report->last_term < last_term;
+    return report->last_index <= last_index;
+}
+
+/*
+ * Whether a candidate whose log ends at this term and index may get this node's vote. libraft still makes its own
+ * check.
+ *
+ * libraft compares the candidate's log only with this node's. That protects committed entries only if this node still
+ * has all that it has acknowledged. Otherwise it could help to elect a leader that lacks a committed entry, and that
+ * leader would erase the entry on the other nodes. So such a node also compares the candidate with the other voters.
+ */
 static bool may_support(struct raft_node *node, uint64_t candidate, uint64_t last_term, uint64_t last_index)
 {
     struct replica *replica = node->replica;
@@ -77,8 +95,14 @@ static bool may_support(struct raft_node *node, uint64_t candidate, uint64_t las
     bool supports = true;
     if (!takeover_accepts_log(node, last_term))
         return false;
-    if (!in_doubt &&
-        (replica->state.vote == VOTE_TRUSTED || running_ms > CAUTION_TIMEOUTS * replica->config.election_timeout_ms))
+    /*
+     * If no file shows a loss, the comparison only guards against a restore that has left no trace. It ends when the
+     * node has caught up, or after a few timeouts, so that a voter which has the best log but cannot win blocks no
+     * election.
+     */
+    bool is_trusted = replica->state.vote == VOTE_TRUSTED;
+    bool has_waited = running_ms > CAUTION_TIMEOUTS * replica->config.election_timeout_ms;
+    if (!in_doubt && (is_trusted || has_waited))
         return true;
     pthread_mutex_lock(&replica->mutex);
     for (unsigned i = 0; i < roster->count; i++) {
@@ -86,17 +110,25 @@ static bool may_support(struct raft_node *node, uint64_t candidate, uint64_t las
         const struct report *report = replica_report_locked(replica, member->id);
         if (!member->is_voter || member->id == candidate || member->id == replica->config.node_id)
             continue;
-        if (report->answers && report->level >= LEVEL_2)
-            supports &=
-                report->last_term < last_term || (report->last_term == last_term && report->last_index <= last_index);
-        else
-            supports &= !in_doubt && (report->is_asked || running_ms > replica->config.election_timeout_ms);
+        if (report->answers && report->level >= LEVEL_2) {
+            supports &= has_no_better_log(report, last_term, last_index);
+            continue;
+        }
+        /*
+         * This voter is silent, or too old to report its log. It may have the last copy of an entry that this node has
+         * lost, so a node in doubt must wait for it. Any other node waits only for its first status call to end, and at
+         * most one timeout, because the cluster must be able to elect a leader while a voter is down.
+         */
+        supports &= !in_doubt && (report->is_asked || running_ms > replica->config.election_timeout_ms);
     }
     pthread_mutex_unlock(&replica->mutex);
     return supports;
 }
 
-/* A node in doubt leaves the election to the others if they are a majority, or if one of them has as good a log. */
+/*
+ * Whether a node in doubt has to stand for election. A win ends its doubt without a leader that brings it up to date,
+ * so it leaves the election to the sound voters if they are a majority, or if one of them has an equal log.
+ */
 static bool is_needed(struct raft_node *node)
 {
     struct replica *replica = node->replica;
@@ -131,6 +163,11 @@ static bool may_stand(struct raft_node *node)
 bool votes_admit(struct raft_node *node, const struct raft_message *message)
 {
     const struct raft_request_vote *request = &message->request_vote;
+    /*
+     * A frozen log must not change while a recovery compares it with others. A node in doubt may have forgotten its
+     * term and vote. Until it has abstained, it could vote twice in one term, or acknowledge the entries of a deposed
+     * leader.
+     */
     if (takeover_is_frozen(node) || node->replica->state.vote == VOTE_IN_DOUBT)
         return false;
     if (message->type == RAFT_REQUEST_VOTE)
@@ -157,6 +194,10 @@ static bool is_only_voter_locked(const struct replica *replica)
     return self != NULL && self->is_voter && roster_voters(&replica->identity.roster) == 1;
 }
 
+/*
+ * The log of a node in doubt may be from a time when it was the only voter, while the cluster has other voters by now.
+ * Leading would then start a second history. A node that knows of no other member has nobody to ask.
+ */
 bool votes_allow_lead_at_start(struct raft_node *node, unsigned member_count)
 {
     struct replica *replica = node->replica;
@@ -166,7 +207,11 @@ bool votes_allow_lead_at_start(struct raft_node *node, unsigned member_count)
     return is_alone || !replica_in_doubt(replica);
 }
 
-/* The only voter of a log elects itself without a message. But the log of a node in doubt may be from long ago. */
+/*
+ * The only voter of a log elects itself without a message, so votes_admit() cannot stop it. Restarting its election
+ * timer does. That is needed if a recovery has replaced its log, or if it is in doubt and has not heard from its
+ * standbys.
+ */
 void votes_before_tick(struct raft_node *node)
 {
     struct replica *replica = node->replica;
@@ -210,7 +255,14 @@ static bool find_own_term(struct raft_node *node, uint64_t *term)
     return is_current;
 }
 
-/* Every majority that this node was part of shares a member with the voters that have answered. */
+/*
+ * Finds the highest term in which this node may have voted for a leader or acknowledged its entries. Returns false
+ * until enough voters have answered.
+ *
+ * A majority knew each such term. So the answers suffice if every majority that includes this node also includes a
+ * voter that has answered. A voter in doubt does not count, because it may have forgotten the term too. If all voters
+ * answer, nobody is left to ask.
+ */
 static bool find_highest_term(struct replica *replica, uint64_t *term)
 {
     const struct roster *roster = &replica->identity.roster;
@@ -231,8 +283,10 @@ static bool find_highest_term(struct replica *replica, uint64_t *term)
 }
 
 /*
- * A vote for itself is how a node abstains for good. A leader that falls into doubt hears no follower until then, so it
- * commits nothing and steps down.
+ * A node in doubt does not know for whom it has voted. So it stores a vote for itself in the highest term, and then
+ * cannot give a second vote in that term or an earlier one.
+ *
+ * A leader that falls into doubt takes no message from its followers meanwhile, so it commits nothing and steps down.
  */
 static void abstain(struct raft_node *node)
 {
@@ -258,7 +312,10 @@ static void abstain(struct raft_node *node)
     (void)replica_note(node->replica, VOTE_TERM_KNOWN);
 }
 
-/* This run's first command came after everything that the node can have acknowledged before. */
+/*
+ * The first command of this run was committed after every entry that an earlier run can have helped to commit. A log
+ * that has stored this command therefore has all those entries again.
+ */
 static bool has_caught_up(struct raft_node *node)
 {
     struct replica *replica = node->replica;

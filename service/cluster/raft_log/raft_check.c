@@ -127,8 +127,10 @@ static uint64_t check_snapshots(struct check *check, char finding[RAFT_FINDING_M
         uint64_t index = strchr(name, '.') == NULL ? raft_files_snapshot_index(name) : 0;
         (void)snprintf(meta, sizeof meta, "%s.meta", name);
         int sound = index > 0 ? judge_snapshot(check, name, meta) : -1;
-        if (sound > 0 && check->is_original && check->witness->snapshot_limit != 0 &&
-            index >= check->witness->snapshot_limit) {
+        /* The node raises the limit in its witness before it stores a snapshot. So it has not written one beyond that.
+         */
+        bool has_limit = check->is_original && check->witness->snapshot_limit != 0;
+        if (sound > 0 && has_limit && index >= check->witness->snapshot_limit) {
             check->has_strange_snapshot = true;
             sound = 0;
         }
@@ -229,6 +231,7 @@ static bool check_closed(struct check *check, struct span span)
             continue;
         struct segment_prefix prefix =
             first <= verdict->last_index + 1 ? sound_prefix(check, first) : (struct segment_prefix){0};
+        /* Terms never go back within one log, so such a segment is left over from another. */
         if (first > check->snapshot_index && prefix.first_term < check->last_term)
             prefix = (struct segment_prefix){0};
         bool sound = prefix.entries == last - first + 1 && prefix.bytes == check->file.length;
@@ -239,6 +242,7 @@ static bool check_closed(struct check *check, struct span span)
             continue;
         note(last > verdict->last_index ? verdict->loss : verdict->damage,
              "'%s' is damaged, or does not follow the segment before it", name);
+        /* The snapshot does not cover the damage. A Raft log cannot have a gap, so the later segments must go too. */
         if (last > verdict->last_index && may_change(check))
             check->status = raft_files_remove_from(check->path, last + 1);
         (void)snprintf(shorter, sizeof shorter, "%016" PRIu64 "-%016" PRIu64, first, first + prefix.entries - 1);
@@ -277,6 +281,7 @@ static bool is_leftover(struct check *check, const char *name, const struct segm
     const struct raft_position *witness = check->witness;
     struct raft_verdict *verdict = check->verdict;
     bool is_unknown = witness->last_index != 0 && prefix->first_index > witness->last_index;
+    /* After a crash the witness may lag behind the log. A final one is exact: no later entry was acknowledged. */
     bool is_unsent = is_unknown && witness->is_final;
     /* Entries without a stamp may be repeated or new. A copy is in doubt anyway, and loses no chunk with them. */
     bool is_dispensable =
@@ -316,6 +321,7 @@ static bool check_open(struct check *check, bool usable)
         } else {
             drop(check, name);
         }
+        /* Open segments are numbered by counting. After unreadable bytes, later entries could get wrong indexes. */
         usable &= is_clean;
     }
     return is_damaged;
@@ -366,10 +372,14 @@ static void check_vote(struct check *check, uint64_t node_id, const struct raft_
     struct raft_position stored = {0};
     uint64_t version = 0;
     uint64_t least = witness->term > check->last_term ? witness->term : check->last_term;
-    if (read_vote(check, &stored, &version) && stored.term >= least && stored.term < least + TERM_LEAP &&
-        (stored.term > witness->term || witness->vote == 0 || stored.vote == witness->vote))
+    bool is_consistent = read_vote(check, &stored, &version);
+    /* These files have no checksum. But a term never goes back, and a vote never changes within its term. */
+    bool has_possible_term = stored.term >= least && stored.term < least + TERM_LEAP;
+    bool has_possible_vote = stored.term > witness->term || witness->vote == 0 || stored.vote == witness->vote;
+    if (is_consistent && has_possible_term && has_possible_vote)
         return;
     note(check->verdict->loss, "the stored term or vote is damaged");
+    /* The real vote is unknown. A vote for itself keeps the node from giving a second one in that term. */
     write_vote(check, least, node_id);
 }
 
@@ -427,8 +437,8 @@ static void drop_log(struct check *check)
         const char *name = check->listing.entries[i % check->listing.count]->d_name;
         uint64_t first = 0;
         uint64_t last = 0;
-        if (i < check->listing.count ? is_open(name)
-                                     : raft_files_is_closed(name, &first, &last) || raft_files_snapshot_index(name) > 0)
+        bool is_closed_or_snapshot = raft_files_is_closed(name, &first, &last) || raft_files_snapshot_index(name) > 0;
+        if (i < check->listing.count ? is_open(name) : is_closed_or_snapshot)
             drop(check, name);
     }
     check->snapshot_index = 0;
@@ -447,6 +457,10 @@ static void check_log(struct check *check)
     bool trusts_open = check_segments(&trial, true);
     check->file = trial.file;
     check->status = trial.status;
+    /*
+     * Files of another log are here, and nothing shows which entries are this node's. A wrong entry could spread to
+     * other nodes, whereas a leader sends missing ones again. So the whole log goes, and the node is in doubt.
+     */
     if (trial.is_refuted || (check->has_strange_snapshot && !trial.is_confirmed)) {
         drop_log(check);
         return;
@@ -496,7 +510,11 @@ uint64_t raft_check_closed(const char *path, char finding[RAFT_FINDING_MAX])
             continue;
         struct segment_prefix prefix = sound_prefix(&check, first);
         bool sound = prefix.entries == last - first + 1 && prefix.bytes == check.file.length;
-        uint64_t through = !sound ? last : previous != 0 && first > previous + 1 ? first - 1 : 0;
+        uint64_t through = 0;
+        if (!sound)
+            through = last;
+        else if (previous != 0 && first > previous + 1)
+            through = first - 1;
         if (through > 0)
             note(finding, "'%s' is damaged, or a segment before it is missing", name);
         needed = through > needed ? through : needed;

@@ -146,6 +146,11 @@ int raft_files_finish_truncation(const char *path, uint64_t index)
         has_later |= first > index;
     }
     raft_files_free_listing(&listing);
+    /*
+     * The stored index outlasts its truncation, and the entries at that index may be acknowledged ones by now. So they
+     * go only if the files show an unfinished truncation: the shorter copy beside its original, or a gap at the index.
+     * A gap below a snapshot is no such sign, because libraft deletes those segments anyway.
+     */
     bool interrupted = (has_copy && has_original) || (has_later && !has_index);
     return status == 0 && interrupted && !compacted ? raft_files_remove_from(path, index) : status;
 }

@@ -112,6 +112,7 @@ bool raft_segment_is_torn(const struct buffer *file, size_t at)
         to = from / SECTOR_BYTES * SECTOR_BYTES + SECTOR_BYTES;
         lacks_sector = raft_segment_is_zero(file, from, to);
     }
+    /* A sound batch further on shows that the write had ended, so its entries may have been acknowledged. */
     for (size_t next = at + 8; lacks_sector && next < file->length; next += 8) {
         if (take_batch(file, &(struct segment_prefix){.bytes = next}))
             return false;

@@ -32,6 +32,7 @@ const struct surveyed_node *survey_find_node(const struct survey *survey, uint64
     return NULL;
 }
 
+/* Raft's order of logs. A longer log of an earlier term may end in entries that were never committed. */
 static bool has_better_log(const struct report *a, const struct report *b)
 {
     if (a->last_term != b->last_term)
@@ -179,6 +180,10 @@ static void plan_recovery(const struct copies *copies, struct group_plan *group)
         next->number = higher(next->number, report->promised);
         next->term = higher(next->term, higher(report->term, report->last_term));
     }
+    /*
+     * The number exceeds every promise, so that each copy can freeze for it. The term exceeds every survivor's, so that
+     * no earlier vote or entry counts against the winner.
+     */
     next->number++;
     next->term++;
     INVARIANT(generation_lists(next, winner->id));
@@ -195,12 +200,14 @@ static enum walrus_code plan_group(const struct survey *survey, bool is_forced, 
     judge(&copies, group);
     if (group->need == GROUP_WORKS && !is_forced)
         return WALRUS_OK;
+    /* That copy's log is unknown. It may have acknowledged entries that all running copies lack. */
     if (copies.waiting_node != 0)
         return service_fail(error, WALRUS_E_WOULD_BLOCK, EAGAIN,
                             "node %" PRIu64 " has a copy of shard %" PRIu64 " that is not running; see its messages, "
                             "or stop that node to give it up",
                             copies.waiting_node, group->shard);
     group->winner = choose_winner(&copies);
+    /* Choosing the next best copy would lose entries that still exist, so the operator must decide that. */
     if (group->winner != NULL && !group->winner->report.is_loaded)
         return service_fail(error, WALRUS_E_WOULD_BLOCK, EAGAIN,
                             "node %" PRIu64 " has the newest copy of shard %" PRIu64 ", but it is damaged or its disk "

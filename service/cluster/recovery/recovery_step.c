@@ -172,6 +172,9 @@ static struct recovery_action conclude_next(const struct step *step)
         const struct group_plan *group = &state->plan.groups[state->group];
         if (!is_ours(state, group))
             continue;
+        /*
+         * The choice of the winner holds only if every copy was frozen for this recovery when the survey read its log.
+         */
         if (group->frozen_for != state->frozen_for[group->shard])
             return retry_or_end(
                 step, service_fail(state->error, WALRUS_E_WOULD_BLOCK, EAGAIN, "another recovery is running"));
@@ -269,6 +272,7 @@ static struct recovery_action take_look(const struct step *step, enum walrus_cod
     case RECOVERY_AWAITING_LEADERS:
         return await_leaders(step);
     case RECOVERY_FINDING_LOST:
+        /* A node that is still a member could return with a copy, so no shard counts as lost before it is given up. */
         if (state->plan.given_up_count > 0)
             return look(step, RECOVERY_CHECKING, 0);
         return (struct recovery_action){RECOVER_MARK_LOST};

@@ -100,6 +100,7 @@ static int64_t agreed_ns(const struct readings *readings)
 {
     if (readings->count == 0 || !has_majority(readings))
         return 0;
+    /* The times are sorted, the latest first. So this is the latest time that a majority of the clocks has reached. */
     unsigned needed = MIN(readings->count, readings->majority);
     int64_t time_ns = readings->times_ns[needed - 1];
     /* Retention deletes by this time, so a minority of fast clocks must not decide it. */

@@ -119,6 +119,7 @@ static enum outcome choose(struct replica *replica, struct quorum *quorum)
     const struct member *leader = view_member(view, view->leader);
     quorum->leader = view->leader;
     quorum->members_index = view->members_index;
+    /* A follower in doubt may have forgotten a later term, so it cannot confirm that there is none. */
     quorum->includes_self = self != NULL && self->is_voter && (self == leader || !replica_in_doubt(replica));
     quorum->count = 0;
     if (leader != NULL && leader != self)
@@ -204,6 +205,10 @@ static struct round run_round(struct replica *replica)
             leader = position;
         highest_term = position.term > highest_term ? position.term : highest_term;
     }
+    /*
+     * A later leader needs the votes of a majority, so one of the voters that were asked would know its term. That
+     * leader may have committed changes which this one lacks.
+     */
     if (round.outcome == ROUND_CONFIRMED && (!leader.leads || highest_term > leader.term))
         round.outcome = ROUND_FAILED;
     else if (round.outcome == ROUND_CONFIRMED && leader.members_index != quorum.members_index)

@@ -26,6 +26,10 @@ enum walrus_code generation_freeze(struct replica *replica, uint64_t number, str
 {
     struct identity *identity = &replica->identity;
     pthread_mutex_lock(&replica->mutex);
+    /*
+     * A replica freezes only once for each number, and never for a lower one. So of two recoveries that share a
+     * replica, only one gets all its survivors frozen for its own number.
+     */
     bool is_new = number > identity->promised && number > identity->generation.number && identity->given_up_by == 0;
     if (is_new)
         identity->promised = number;
@@ -66,10 +70,13 @@ enum walrus_code generation_lead(struct replica *replica, const struct generatio
 {
     struct identity *identity = &replica->identity;
     pthread_mutex_lock(&replica->mutex);
+    /* A later recovery may have frozen this replica or given it up, and may choose another log. */
+    bool is_promised = identity->promised == generation->number && identity->generation.number < generation->number &&
+                       identity->given_up_by == 0;
+    bool is_frozen = replica->recovery.still_for == generation->number;
     /* A restart since the freeze may have shortened the log that the recovery chose. */
-    bool is_unchanged = identity->promised == generation->number && identity->generation.number < generation->number &&
-                        identity->given_up_by == 0 && replica->recovery.still_for == generation->number &&
-                        replica->view.term < generation->term && replica->view.last_index == last_index;
+    bool has_chosen_log = replica->view.term < generation->term && replica->view.last_index == last_index;
+    bool is_unchanged = is_promised && is_frozen && has_chosen_log;
     if (is_unchanged) {
         identity->generation = *generation;
         replica->recovery.leads_in = generation->id; /* before the store ends the freeze */
@@ -86,6 +93,10 @@ enum walrus_code generation_follow(struct replica *replica, const struct generat
     struct identity *identity = &replica->identity;
     pthread_mutex_lock(&replica->mutex);
     bool is_new = identity->generation.id != generation->id;
+    /*
+     * Being listed is not enough. A replica that did not freeze for this recovery, such as an old copy of a survivor's
+     * directory, has a log that the recovery never compared with the winner's.
+     */
     bool is_survivor = identity->given_up_by == 0 && generation_includes(generation, replica->config.node_id,
                                                                          &identity->generation, identity->promised);
     if (is_survivor)

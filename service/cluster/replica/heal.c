@@ -78,6 +78,10 @@ static struct image *fetch_from_any(struct healer *healer, struct fetch_order or
 
 /* ---- loading ---- */
 
+/*
+ * Call this before the log's files stop matching the stored image. A start then finds no image and asks a peer, instead
+ * of rolling the log back to blocks that are gone.
+ */
 static void drop_image(struct replica *replica)
 {
     if (replica->service->log != NULL)
@@ -159,6 +163,7 @@ static bool install(struct healer *healer, struct image *image, enum load_kind k
     INVARIANT(image->index >= replica->machine.applied_index);
     /* The thread that saves would overwrite this image with an older one. */
     INVARIANT(!healer->saver.is_running);
+    /* The new image uses blocks of the present log. The log must not free them when the old image is released. */
     if (replica->service->log != NULL)
         walrus_point_preserve(replica->service->log);
     const bool is_stored = kind != LOAD_LOG_IN_CHUNK && saver_write(replica, image, &error) == WALRUS_OK;
@@ -193,6 +198,7 @@ static bool repair(struct healer *healer, enum load_kind kind)
     struct fetch_order order = order_for(healer);
     struct walrus_error error;
     struct image *present = NULL;
+    /* A repair keeps this node's state and its intact blocks. After a majority has outvoted them, both may be wrong. */
     if (order.keeps_nothing)
         return false;
     saver_await(&healer->saver);
@@ -237,6 +243,7 @@ static bool replace(struct healer *healer, uint64_t index)
 static bool restore_own(struct healer *healer)
 {
     struct fetch_order order = order_replacement(healer, 0);
+    /* Raft does not deliver the entries up to `least_index` again, so an older image would lack them for good. */
     if (healer->own == NULL || healer->own->index < order.least_index)
         return false;
     order = order_for(healer);
@@ -283,6 +290,10 @@ static void take_care(struct healer *healer)
     const struct repair_state known = replica->repair;
     replica->repair_pending = known.has_diverged || suspects_exist(&known.suspects);
     pthread_mutex_unlock(&replica->mutex);
+    /*
+     * The identity says that this node keeps nothing. It is stored first, so that a start after a crash does not load
+     * the outvoted state or keep its blocks.
+     */
     if (known.has_diverged) {
         saver_await(&healer->saver);
         (void)replica_store_identity(replica, NULL);
@@ -364,6 +375,10 @@ void heal_after_apply(struct healer *healer, enum walrus_code code, const struct
     /* A chunk that was given up half way must not count as applied. */
     INVARIANT(code != WALRUS_OK || healer->staged == NULL);
     INVARIANT((code == WALRUS_OK) == (replica->machine.applied_index >= healer->applying_index));
+    /*
+     * After a failure the state may have a part of the chunk. It can neither skip the rest, which the other nodes
+     * apply, nor apply the beginning twice. So it must be replaced by a state that includes the whole chunk.
+     */
     if (code == WALRUS_E_VERSION)
         replica_fail(replica, error);
     else if (code != WALRUS_OK && !replica_is_stopping(replica))

@@ -18,10 +18,13 @@
 enum walrus_code node_files_failed(const char *action, const char *name, struct walrus_error *error)
 {
     int number = errno;
-    enum walrus_code code = number == ENOSPC || number == EDQUOT  ? WALRUS_E_NO_SPACE
-                            : number == EACCES || number == EPERM ? WALRUS_E_PERMISSION
-                            : number == ENOENT                    ? WALRUS_E_NOT_FOUND
-                                                                  : WALRUS_E_IO;
+    enum walrus_code code = WALRUS_E_IO;
+    if (number == ENOSPC || number == EDQUOT)
+        code = WALRUS_E_NO_SPACE;
+    else if (number == EACCES || number == EPERM)
+        code = WALRUS_E_PERMISSION;
+    else if (number == ENOENT)
+        code = WALRUS_E_NOT_FOUND;
     return service_fail(error, code, number, "cannot %s the cluster node's '%s': %s", action, name, strerror(number));
 }
 
@@ -100,6 +103,10 @@ static enum walrus_code write_file(const struct node_files *files, const char *n
     wire_store64(checksum, crc64_sum(0, bytes->bytes, bytes->length));
     int fd = openat(files->shard_fd, temporary, O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_CLOEXEC, 0600);
     FILE *file = fd >= 0 ? fdopen(fd, "w") : NULL;
+    /*
+     * The sync comes before the rename, or a power cut could leave the name on an empty file. The sync of the folder
+     * makes the new name durable before the caller relies on it.
+     */
     bool written = file != NULL && fwrite(checksum, sizeof checksum, 1, file) == 1 &&
                    fwrite(bytes->bytes, bytes->length, 1, file) == 1 && fflush(file) == 0 && fsync(fd) == 0 &&
                    renameat(files->shard_fd, temporary, files->shard_fd, name) == 0 && fsync(files->shard_fd) == 0;

@@ -110,6 +110,10 @@ static enum walrus_code rename_folder(const char *dir, uint64_t id, const char *
     replica_files_log_dir(dir, id, log_dir);
     DIR *top = opendir(dir);
     bool is_done = top != NULL;
+    /*
+     * This log's files lie in the data directory itself, and cannot all move at once. The name GATHERING tells the next
+     * start to finish the move.
+     */
     if (is_done && strcmp(log_dir, dir) == 0)
         is_done = renameat(dirfd(top), name, dirfd(top), GATHERING) == 0 && fsync(dirfd(top)) == 0 && gather_first(top);
     is_done = is_done && renameat(dirfd(top), name, dirfd(top), new_name) == 0 && fsync(dirfd(top)) == 0;
@@ -134,6 +138,10 @@ static enum walrus_code remove_deleted(const char *dir, uint64_t id, struct walr
     return node_files_failed("remove", path, error);
 }
 
+/*
+ * The folder gets another name before its files go. Otherwise a crash could leave a part of it, which the next start
+ * would take for a member with damaged files.
+ */
 enum walrus_code replica_files_delete(const char *dir, uint64_t id, struct walrus_error *error)
 {
     enum walrus_code code = remove_deleted(dir, id, error);

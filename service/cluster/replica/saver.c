@@ -35,6 +35,10 @@ static void *store(void *argument)
     struct saver *saver = argument;
     struct replica *replica = saver->replica;
     struct walrus_error error;
+    /*
+     * A replica does not sync its appends. An image only names the blocks of the entries, and lets Raft drop its own
+     * copy of them. So the blocks must be durable before the image is.
+     */
     if (walrus_sync(replica->service->log, &error) == WALRUS_OK &&
         saver_write(replica, saver->image, &error) == WALRUS_OK) {
         say(SAY_DEBUG, "stored a snapshot at index %" PRIu64, saver->image->index);

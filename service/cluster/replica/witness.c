@@ -172,6 +172,11 @@ enum walrus_code witness_create(struct witness *witness, const struct node_files
 void witness_note(struct witness *witness, struct raft_position stored)
 {
     const struct raft_position *before = &witness->stored;
+    /*
+     * A power cut can bring the previous witness back. That is harmless if it only claims less than the log has. But
+     * the next start would take a sound log for a damaged or foreign one if the old witness named entries that are
+     * gone, or another group or log, or ruled out a newer snapshot. Such a change is synced.
+     */
     bool revokes = stored.last_index < before->last_index || stored.snapshot_limit != before->snapshot_limit ||
                    stored.group_id != before->group_id || stored.log_id != before->log_id;
     for (size_t i = 0; i < LANDMARKS; i++)
@@ -184,6 +189,10 @@ void witness_note(struct witness *witness, struct raft_position stored)
         (void)fdatasync(witness->fd);
 }
 
+/*
+ * A final witness says that the node has acknowledged nothing after its last index, so the next start may drop a later
+ * open segment as a leftover. A witness that never followed the running log cannot promise that.
+ */
 void witness_close(struct witness *witness)
 {
     if (witness->fd < 0)

@@ -101,6 +101,7 @@ static struct balancer_action remove_emptied(struct balancer_state *state, const
     const struct layout *layout = &state->layout;
     while (state->next_node < layout->node_count && knows_all_voters(state)) {
         const struct layout_node *node = &layout->nodes[state->next_node++];
+        /* A removed node stops, so a shard that still has a copy on it would lose that copy. */
         if (node->duty == DUTY_LEAVING && !placement_uses_node(layout, &state->facts, node->id)) {
             state->has_removed = true;
             return (struct balancer_action){BALANCER_REMOVE_NODE, .node_id = node->id};

@@ -70,6 +70,10 @@ static bool waits_for_removed_voter(const struct steward_facts *facts, uint64_t 
     return false;
 }
 
+/*
+ * A replica that leaves is deleted. So each wanted node must have a sound copy first, and enough voters must remain for
+ * the cluster's number of copies.
+ */
 bool duties_may_leave(const struct steward_state *state, const struct steward_facts *facts)
 {
     const struct replica_view *view = &facts->replica.view;

@@ -14,8 +14,11 @@ static enum walrus_code declare_ready(struct layout *layout, void *context, stru
     return WALRUS_OK;
 }
 
-/* Once its fence is closed, the first shard changes none of what is copied here. A repeat after the end would undo
- * changes. */
+/*
+ * Copies the first shard's settings and names to the directory. The shard's fence is closed, so none of them changes
+ * meanwhile. Once the conversion has ended, users change the settings in the directory, and another copy would undo
+ * that. So a current lookup of any name first checks that the directory still refuses it as not ready.
+ */
 enum walrus_code janitor_end_conversion(struct cluster_node *node, struct replica *replica, uint64_t *old_ticket,
                                         struct walrus_error *error)
 {
@@ -49,6 +52,7 @@ enum walrus_code janitor_run_round(struct cluster_node *node, struct replica *re
         code = registration_note(directory, replica->id, generation_ids[1], error);
     if (code == WALRUS_OK)
         code = janitor_check_names(node, replica, false, old_ticket, error);
+    /* This note lets the directory assign names again, so it must follow the registration of the shard's names. */
     if (code == WALRUS_OK && !is_noted[0])
         code = registration_note(directory, replica->id, generation_ids[0], error);
     return code;

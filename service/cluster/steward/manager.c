@@ -57,6 +57,10 @@ static bool read_layout(struct cluster_node *node)
 {
     struct replica *directory = node->directory;
     struct layout *layout = malloc(sizeof *layout);
+    /*
+     * Stewards delete and found copies by a current layout. Until a command of this run is applied, the directory may
+     * still be replaying old layouts. So this is read before the layout.
+     */
     bool has_begun = outbox_has_begun(directory->outbox);
     bool is_read =
         layout != NULL && layout_read(directory->service, false, layout, NULL) == WALRUS_OK && layout->version != 0;

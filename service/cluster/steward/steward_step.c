@@ -41,6 +41,10 @@ static struct steward_action found_if_due(const struct steward_state *state, con
                                           bool has_part, uint64_t now_ms)
 {
     const struct layout_shard *place = &facts->place;
+    /*
+     * Only the first wanted node founds a shard, so that two Raft groups rarely compete for it. A missing shard is also
+     * founded by any node on which the operator has put its part of a backup.
+     */
     bool is_first = place->wanted_count > 0 && place->wanted[0] == state->config->node_id;
     if (!is_first && !(place->awaits_restore && has_part))
         return wait_while_closed(state, facts, now_ms);
@@ -54,18 +58,21 @@ static struct steward_action open_if_due(const struct steward_state *state, cons
     const struct replica_files *files = &facts->files;
     const struct identity *identity = &files->identity;
     const struct layout_shard *place = &facts->place;
+    /* A copy that a recovery has replaced may have entries that the survivors lack, so it is kept for the operator. */
     if (identity->given_up_by != 0)
         return set_aside(identity->given_up_by);
     if (identity->joined && facts->has_place && place->former_id == identity->group_id)
         return set_aside(identity->group_id);
+    /* A member runs even if the layout does not want it, because its Raft group counts on it until its removal. */
     if (identity->joined)
         return (struct steward_action){STEWARD_RESUME, .group_id = identity->group_id};
     if (!facts->has_place)
         return wait_while_closed(state, facts, now_ms);
     bool wanted = is_wanted(state, facts);
     bool has_part = files->has_log && !files->was_member;
+    /* This copy never finished joining or founding. It has served no client, so it has no entry of its own. */
     if (identity->group_id != 0 && (!wanted || identity->group_id != place->group_id))
-        return (struct steward_action){STEWARD_DELETE}; /* an unfinished copy */
+        return (struct steward_action){STEWARD_DELETE};
     if (place->group_id == 0)
         return found_if_due(state, facts, has_part, now_ms);
     /* A part of a backup waits, untouched, until the shard has no copy left. */
@@ -73,6 +80,7 @@ static struct steward_action open_if_due(const struct steward_state *state, cons
         return (struct steward_action){STEWARD_OFFER_PART};
     if (wanted)
         return (struct steward_action){STEWARD_JOIN, .group_id = place->group_id};
+    /* This log has lost its identity. It may be the last copy of its entries, so only the operator may remove it. */
     if (files->has_log)
         return (struct steward_action){STEWARD_REFUSE_LOG};
     /* A folder that cannot be read, as without free descriptors, only looks empty. */
@@ -289,6 +297,7 @@ static void take_result(struct steward_state *state, const struct steward_event 
         take_closing(state, facts, now_ms);
         break;
     case STEWARD_LEAVE:
+        /* Only a committed removal lets the copy be deleted. After a failure the group may still count on its vote. */
         state->ends_turn = has_succeeded;
         state->duties.has_failed_to_leave = !has_succeeded;
         if (has_succeeded)
