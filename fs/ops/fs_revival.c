@@ -7,7 +7,10 @@
  *  - Any other request may or may not have had its effect. It fails with EIO, and the file drops what it could store
  *    twice or in part.
  *
- * The verdicts are stored before the new generation of blocks hides what they were based on.
+ * A verdict depends on what the dead daemon left in the blocks, such as the mark that a file was busy. The successor
+ * replaces all those blocks with its own (fs_revival_record()), and may then be killed too. So it first stores each
+ * verdict with its request. The next successor keeps a stored answer, because from the new blocks it could conclude
+ * that a half-done write had never begun, and repeat it.
  */
 #include "fs/ops/fs_revival.h"
 
@@ -348,6 +351,7 @@ static void give_verdict(struct fs *fs, struct pending *request)
         (pending_bytes(request) == NULL || request->is_abandoned || (request->starts >= STARTS_MAX && !releases))) {
         verdict = EIO;
     }
+    /* An answer that an earlier successor has stored stays; see the top of this file. */
     if (request->verdict == PENDING_REPEAT) {
         request->verdict = verdict;
     }

@@ -6,6 +6,10 @@ void kept_file_locked(struct kept_file *kept)
 {
     locked_here = kept;
     kept->is_unchanged = false;
+    /*
+     * After a kill, the mark tells the successor that a request may have changed the file in part. The fence keeps the
+     * compiler from moving such a change before the mark.
+     */
     if (ledger_is_on()) {
         atomic_store_explicit(&kept->block->marks.is_busy, 1, memory_order_relaxed);
         atomic_signal_fence(memory_order_seq_cst);
@@ -23,6 +27,10 @@ void kept_file_unlocking(struct kept_file *kept, struct open_file *file)
         return;
     }
     struct ledger_marks *marks = &kept->block->marks;
+    /*
+     * A kill can come between these stores. The status precedes the number of its write, so that a successor never
+     * answers a write with the status of an earlier one. The busy mark goes last.
+     */
     atomic_store_explicit(&marks->poll_handle, kept->marks.poll_handle, memory_order_release);
     atomic_store_explicit(&marks->write_status, kept->marks.write_status, memory_order_release);
     atomic_store_explicit(&marks->write, kept->marks.write, memory_order_release);

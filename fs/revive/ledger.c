@@ -72,6 +72,7 @@ static struct ledger_block *block_at(uint64_t offset)
     return (struct ledger_block *)((char *)ledger.header + offset);
 }
 
+/* A ledger that has missed a change would revive the mount with a wrong state. The mark tells the keeper not to try. */
 static void give_up_locked(void)
 {
     atomic_store(&ledger_records, false);
@@ -215,6 +216,10 @@ static int scan(void)
         }
         offset += size;
         ledger.version = block->version > ledger.version ? block->version : ledger.version;
+        /*
+         * A block of another generation is either replaced, or from a successor that died before it had written all of
+         * its own. Requests belong to no generation, because the kernel waits for them until some daemon answers.
+         */
         if (block->type == LEDGER_REQUEST || (block->type != LEDGER_FREE && block->generation == ledger.generation)) {
             ledger.found[ledger.found_count++] = block;
         } else {
@@ -328,6 +333,7 @@ void ledger_begin_generation(void)
 void ledger_commit_generation(void)
 {
     ledger_lock();
+    /* This store switches to the new blocks. The old ones go only after it, so a kill always leaves a whole set. */
     atomic_store(&ledger.header->generation, ledger.generation);
     for (size_t i = 0; i < ledger.found_count; i++) {
         if (ledger.found[i]->type != LEDGER_REQUEST) {

@@ -145,6 +145,7 @@ static bool add_locked(const struct fuse_in_header *header, uint32_t buffer, uin
 
 void pending_expect(void *buffer, uint32_t number)
 {
+    /* The buffer may still have an earlier request. A successor must not take that for one that has just arrived. */
     ((struct fuse_in_header *)buffer)->unique = 0;
     atomic_store_explicit(&ledger_header()->receiving, number + 1, memory_order_release);
 }
@@ -191,6 +192,7 @@ ssize_t pending_answer(int device_fd, const struct iovec *parts, int part_count)
     if (block == NULL) {
         return device_writev(device_fd, parts, part_count);
     }
+    /* The dead daemon may have carried the request out. Any other error would tell the caller that it had no effect. */
     if (out->error != 0 && request_in(block)->is_doubtful) {
         out->error = -EIO;
     }
@@ -393,6 +395,10 @@ int pending_receive_unstarted(int device_fd, struct pending **request, uint64_t 
 void pending_abandon(int device_fd, struct pending *request, int status)
 {
     const struct fuse_out_header out = {.len = sizeof out, .error = -status, .unique = request->header.unique};
+    /*
+     * A successor skips answered requests, but must drop the line or batch of this one. So the mark precedes the
+     * answer.
+     */
     request->is_abandoned = true;
     atomic_signal_fence(memory_order_seq_cst);
     (void)!write(device_fd, &out, sizeof out);

@@ -120,6 +120,10 @@ static enum walrus_code make_room(struct merge *merge)
         return WALRUS_OK;
     for (size_t i = 0; i < merge->own.count; i++)
         unwanted += own[i].kept ? 0 : own[i].length;
+    /*
+     * Freeing blocks destroys the directory's present state. So it happens only if the copy then fits, and only after
+     * the caller has given that state up.
+     */
     if (needed > free_bytes + unwanted || !request->gives_up || !request->gives_up(request->copy.context))
         return error_set(merge->error, WALRUS_E_NO_SPACE, ENOSPC,
                          "the copy needs %" PRIu64 " bytes, but only %" PRIu64 " are free", needed, free_bytes);

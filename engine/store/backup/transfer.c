@@ -132,6 +132,10 @@ static enum walrus_code fill(struct transfer *transfer, struct plan *plan)
 static enum walrus_code choose_target(struct transfer *transfer, struct plan *plan)
 {
     struct io *io = transfer->io;
+    /*
+     * The present point must survive a copy that fails. So a segment file is written in place only if none of its
+     * present ranges changes. Otherwise the bytes go to an incoming file, which replaces it at the rollback.
+     */
     if (plan->is_staged || (plan->old && !plan->collides && (transfer->in_place || !plan->lacks))) {
         plan->target = plan->old;
         return WALRUS_OK;

@@ -131,6 +131,7 @@ static enum walrus_code save_locked(struct group_cursor *cursor, struct queued_a
     enum walrus_code code = save_records_locked(cursor, acks, low, &is_full, error);
     if (!is_full)
         return code;
+    /* Consuming is how a user frees a full disk, so the round stores what the slot can hold and goes on. */
     code = save_slot_locked(cursor, acks, error);
     for (struct queued_ack *ack = acks; code == WALRUS_OK && ack; ack = ack->next) {
         if (end_of(ack) <= atomic_load(&cursor->durable_sequence))
@@ -154,6 +155,10 @@ static void commit_held_locked(struct group_cursor *cursor, struct queued_ack *a
             ack->code = code;
             ack->error = error;
         }
+        /*
+         * An entry counts as finished only after the sync. If that has failed, a crash could bring the entry back, so
+         * its handle holds it as before.
+         */
         if (ack->code == WALRUS_OK)
             cursor_finish_locked(cursor, ack->first, end_of(ack));
         else

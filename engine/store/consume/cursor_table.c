@@ -31,8 +31,9 @@ static void unlink_locked(struct walrus_topic *topic, struct group_cursor *curso
 
 static void free_slot_locked(struct group_cursor *cursor)
 {
+    /* The slot of a lost cursor is blanked, or the next open would report its damage again. */
     if (cursor->has_slot && atomic_exchange(&cursor->lost, false))
-        checkpoint_blank(cursor); /* what nobody misses any more shall not be found damaged again */
+        checkpoint_blank(cursor);
     if (cursor->has_slot)
         cursor_file_free_slot(&cursor->topic->log->cursors, cursor->slot, cursor->checkpoint.highest_generation);
     cursor->has_slot = false;
@@ -215,8 +216,11 @@ enum walrus_code group_cursor_restore(struct walrus_topic *topic, struct group *
     struct group_cursor *cursor = group_cursor_create(topic, group);
     if (!cursor)
         return group_cursor_no_memory(topic, error);
-    /* A cursor never points past durable data, so this bound only meets damage; better a repeat than a gap then. One
-     * that stands before the topic's first entry stays there until it is settled, which counts what it missed. */
+    /*
+     * A cursor never points past durable entries, so only damage can leave it beyond the topic's end. New entries get
+     * the lost sequences again, and the group would skip them. A cursor before the topic's first entry stays there
+     * until it is settled, which counts the entries that it has missed.
+     */
     uint64_t sequence = min_u64(record->sequence, topic->writer.next_sequence);
     bool has_records = !lost && record->epoch != 0;
     if (has_records)
@@ -311,7 +315,7 @@ static enum walrus_code delete_existing(struct walrus_topic *topic, struct group
 {
     pthread_mutex_lock(&cursor->lock);
     checkpoint_await_locked(cursor);
-    /* Who has a handle by now may have read through it. */
+    /* Checked again under the lock: a consumer may have opened the cursor and read through it since the first check. */
     enum walrus_code code = check_unused(topic, cursor, error);
     *existed = group_cursor_is_there(cursor);
     if (*existed && code == WALRUS_OK)

@@ -31,6 +31,10 @@ struct move {
     uint64_t place;
 };
 
+/*
+ * A move changes two files. This record is durable before the copy is written, and says where the copy will be. After a
+ * crash, the open looks there to tell whether the entry has moved or must stay in the queue.
+ */
 static enum walrus_code announce(uint64_t sequence, uint64_t time_ns, void *context, struct walrus_error *error)
 {
     struct move *move = context;
@@ -89,6 +93,7 @@ static enum walrus_code move_locked(struct walrus_cursor *handle, uint64_t seque
     struct walrus_position position = {.sequence = sequence};
     struct walrus_entries entries = {0};
     enum walrus_code code = topic_read_entries(cursor->topic, &position, &one_entry, &entries, error);
+    /* The move calls the entry finished, so the entry must be durable first; see ready_data() in queue_state.c. */
     if (code == WALRUS_OK)
         code = checkpoint_ready_data(cursor, sequence + 1, error);
     if (code == WALRUS_OK)
@@ -221,6 +226,7 @@ static enum walrus_code search_topic(struct walrus_topic *topic, void *context, 
         return WALRUS_OK;
     enum walrus_code code = topic_read_entries(topic, &position, &one_entry, &entries, error);
     const struct walrus_entry *copy = code == WALRUS_OK && entries.count > 0 ? &entries.items[0] : NULL;
+    /* If the crash lost the copy, another entry may have its sequence. The time and the checksum tell them apart. */
     search->found = copy && copy->sequence == move->target_sequence && copy->time_ns == move->target_time_ns &&
                     crc32c(0, copy->data, copy->length) == move->payload_crc;
     walrus_entries_free(&entries);

@@ -40,7 +40,9 @@ static int valid_twin(const struct twins *twins, uint64_t sequence)
     bool second = notes[1].count > 0 && notes[1].numbers[AT_SEQUENCE] == sequence;
     if (first && second)
         return notes[1].numbers[AT_GENERATION] > notes[0].numbers[AT_GENERATION];
-    return first ? 0 : second ? 1 : -1;
+    if (first)
+        return 0;
+    return second ? 1 : -1;
 }
 
 void offset_notes_drop_stale_locked(struct group_cursor *cursor)
@@ -110,6 +112,10 @@ enum walrus_code offset_notes_put_locked(struct group_cursor *cursor, const stru
     /* A note for the same sequence is outdated by a newer one. Removing it could uncover its twin after a crash. */
     if (is_plain(commit, sequence) && !is_special(cursor, &twins, sequence))
         return WALRUS_OK;
+    /*
+     * The new note takes the place of the twin that does not count now. If a crash keeps the cursor from moving, the
+     * previous commit still has its note.
+     */
     uint64_t generation = max_u64(twins.notes[0].numbers[AT_GENERATION], twins.notes[1].numbers[AT_GENERATION]) + 1;
     const struct note note = {.key = key_of(cursor, valid_twin(&twins, offset_notes_sequence_locked(cursor)) == 0),
                               .count = OFFSET_NUMBERS,

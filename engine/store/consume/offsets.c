@@ -194,6 +194,10 @@ static enum walrus_code move_all(struct committing *committing, struct walrus_er
     uint64_t ticket = 0;
     for (size_t i = 0; code == WALRUS_OK && i < committing->count; i++)
         code = prepare(committing, &moves[i], error);
+    /*
+     * The notes are durable before any cursor moves. Otherwise a crash could keep a new position without its text or
+     * offset.
+     */
     if (code == WALRUS_OK) {
         (void)leases_note_use(log, committing->group);
         /* On a full disk a plain commit must succeed, because it may free entries. */
@@ -283,6 +287,7 @@ static int expire_group(const struct walrus_group_info *info, void *context)
         return 0;
     enum walrus_code code = WALRUS_E_BUSY;
     pthread_mutex_lock(&group->commit_lock);
+    /* The lock keeps a commit from arriving between the check and the deletion, which would lose that commit. */
     if (leases_group_is_idle(expiring->log, group, expiring->idle_ms))
         code = cursors_delete_group(expiring->log, info->name, &own);
     pthread_mutex_unlock(&group->commit_lock);

@@ -300,6 +300,10 @@ static int replace_locked(struct queue_file *file)
     return rc;
 }
 
+/*
+ * Compaction drops QUEUE_MOVING records and moves all others. So it waits for unfinished moves, which need their record
+ * after a crash, and the place after it for their end.
+ */
 static bool needs_replacing_locked(const struct queue_file *file)
 {
     return !file->file ||
@@ -363,6 +367,7 @@ static int append(struct queue_file *file, const struct queue_stream *stream, co
     pthread_mutex_unlock(&file->lock);
     if (rc == 0 && sync && !file->skips_syncs)
         rc = sync_point_wait(&file->sync, ticket);
+    /* The caller hears of a failure, so the next open should not find these records and act on them. */
     if (rc != 0 && begun)
         (void)write_zeros(file->file, *place, *place + bytes);
     if (rc == 0 && is_move)
@@ -439,6 +444,10 @@ static int erase(const struct queue_file *file, uint64_t place)
     return write_zeros(file->file, place, place + QUEUE_RECORD_BYTES);
 }
 
+/*
+ * A QUEUE_MOVING record without a record after it is a move that a crash has interrupted. If the copy exists, the entry
+ * is finished. Otherwise it stays in the queue.
+ */
 static int settle_move(struct loading *loading, const struct queue_record *record, uint64_t place)
 {
     struct queue_file *file = loading->file;
@@ -485,7 +494,10 @@ static int check_record(const struct queue_record *record, uint64_t place, void 
         file->end += QUEUE_RECORD_BYTES;
     if (record->kind == QUEUE_TOTALS || !find_stream(file, &record->key))
         return 0;
-    /* The entries are gone, and their sequences will be given to others. */
+    /*
+     * A power cut can lose a topic's last entries, and new entries then get their sequences. A record must not apply to
+     * those, so it is cut back to the end of the topic.
+     */
     uint64_t end = record->kind == QUEUE_MOVING ? record->move.sequence + 1 : record->range.end;
     uint64_t topic_end = loading->loader->topic_end(&record->key, loading->loader->context);
     struct queue_record shorter = *record;

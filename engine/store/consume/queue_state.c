@@ -46,6 +46,10 @@ static enum walrus_code start_epoch(struct group_cursor *cursor, struct cursor_p
     struct queue_stream *stream = queue_stream_open(file, key, place.sequence);
     if (!stream)
         return group_cursor_no_memory(cursor->topic, error);
+    /*
+     * Records count only once the slot names their epoch. They are synced first, so a crash leaves either the old
+     * position with the old records, or the new one with all new ones.
+     */
     enum walrus_code code = queue_file_append(file, stream, records, true, error);
     if (code == WALRUS_OK)
         code = checkpoint_switch_locked(cursor, place, stream, error);
@@ -74,13 +78,19 @@ static enum walrus_code store(struct group_cursor *cursor, struct queue_records 
                         cursor->topic->name);
 }
 
-/* A failed sync is final, so no later call could write the records. That is reported like any other failure. */
+/*
+ * A full disk is no failure here, because consumers must go on in order to free space. A later call writes the records.
+ * After a failed sync no later call can, so that is reported.
+ */
 static enum walrus_code unless_full(const struct group_cursor *cursor, enum walrus_code code)
 {
     return code == WALRUS_E_NO_SPACE && !atomic_load(&cursor->topic->log->syncs.any_failed) ? WALRUS_OK : code;
 }
 
-/* Makes durable the entries that the records call finished. */
+/*
+ * Makes durable the entries that the records call finished. A power cut could otherwise keep a record and lose its
+ * entry. A new entry would then get that sequence, and count as finished without ever being delivered.
+ */
 static enum walrus_code ready_data(struct group_cursor *cursor, const struct queue_records *records,
                                    struct walrus_error *error)
 {

@@ -13,10 +13,18 @@
 bool reserve_applies_locked(const struct group_cursor *cursor, const struct walrus_read_limits *limits,
                             const struct walrus_consistency *consistency, unsigned flags)
 {
-    return (flags & (WALRUS_RESERVE | WALRUS_KEEP)) == WALRUS_RESERVE && limits->max_entries == 1 &&
-           consistency->mode == WALRUS_STRICTLY_AT_ONCE && cursor->topic->log->io->cache_id != 0 &&
-           atomic_load(&cursor->exists) && !cursor->claims.outstanding.root && cursor->checkpoint.moves == 0 &&
-           !group_is_ordered(cursor->group);
+    /* A power cut skips the reserved entries, so the reader must have asked for that. */
+    if ((flags & (WALRUS_RESERVE | WALRUS_KEEP)) != WALRUS_RESERVE)
+        return false;
+    if (limits->max_entries != 1 || consistency->mode != WALRUS_STRICTLY_AT_ONCE)
+        return false;
+    /* Without an id of the page cache, an open cannot trust the exact position, so a kill would skip entries too. */
+    if (cursor->topic->log->io->cache_id == 0 || !atomic_load(&cursor->exists))
+        return false;
+    /* The slot must not pass an unfinished job, because a power cut would lose that job. */
+    if (cursor->claims.outstanding.root || cursor->checkpoint.moves != 0)
+        return false;
+    return !group_is_ordered(cursor->group);
 }
 
 /* Where a new reservation should end if the reader stands at `next`. 0: none is needed, or none is possible now. */

@@ -205,7 +205,9 @@ int notes_copy(struct notes *notes, uint8_t **bytes, uint64_t *size)
     *bytes = is_empty ? NULL : copy_locked(notes, notes->is_replica, &length);
     pthread_mutex_unlock(&notes->lock);
     *size = length;
-    return is_empty ? -ENOENT : *bytes ? 0 : -ENOMEM;
+    if (is_empty)
+        return -ENOENT;
+    return *bytes ? 0 : -ENOMEM;
 }
 
 static int replace_file(struct notes *notes, const uint8_t *bytes, size_t size)
@@ -258,6 +260,7 @@ static int write_changes(struct notes *notes)
     if (rc == 0)
         rc = appends ? append_to_file(notes, bytes, size) : replace_file(notes, bytes, size);
     free(bytes);
+    /* The file may lack these changes now. Closing it makes the next sync write the whole table to a new one. */
     if (rc != 0) {
         close_file(notes);
         pthread_mutex_lock(&notes->lock);

@@ -79,6 +79,10 @@ int position_file_correct(struct position_file *positions, uint64_t slot, struct
         return rc;
     if (!position_record_decode(bytes, positions->log_id, slot, &record) || !position_record_corrects(&record, copy))
         return 0;
+    /*
+     * The file is never synced. Once the page cache is lost, the record may be older than the last read, and going back
+     * to it would deliver entries twice.
+     */
     if (record.cache_id != positions->io->cache_id && !SABOTAGED(positions_outlive_cache))
         return 0;
     copy->sequence = record.sequence;

@@ -96,6 +96,7 @@ static int cut_to_ranges(struct io_file *file, const struct manifest_segment *se
 {
     uint64_t size = 0, end = FILE_HEADER_BYTES;
     int rc = file->ops->size(file, &size);
+    /* The truncation below would extend the file with zeros, and so hide that entries are missing. */
     if (rc == 0 && count > 0 && size < ranges[count - 1].offset + ranges[count - 1].length)
         return -ENODATA;
     if (rc == 0)
@@ -204,6 +205,10 @@ static enum walrus_code restore(struct io *io, const struct manifest *manifest, 
     /* The catalog may say that there is a journal. The ranges contain all that it held. */
     if (rc == 0)
         rc = write_file(io, "journal", NULL, 0);
+    /*
+     * An open repeats all these steps as long as it finds ROLLBACK_NAME. So that name goes last, once the rest is
+     * durable.
+     */
     if (rc == 0)
         rc = io->ops->sync_directory(io);
     if (rc == 0)

@@ -11,6 +11,10 @@ static enum walrus_code record_file(struct walrus_log *log, enum catalog_record_
     return code == WALRUS_OK && durable ? catalog_wait(&log->catalog, ticket, error) : code;
 }
 
+/*
+ * Recovery reports a file as lost if the catalog lists it and the directory lacks it. So the record of a creation can
+ * wait for a later sync, but that of a removal must be durable before the file goes.
+ */
 static enum walrus_code segment_created(void *log, uint64_t id, struct walrus_error *error)
 {
     return record_file(log, CATALOG_SEGMENT_CREATED, id, false, error);

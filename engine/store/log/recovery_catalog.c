@@ -82,8 +82,9 @@ static enum walrus_code take_group(struct recovery *recovery, const struct catal
 static bool take_settings(struct found_node *node, const struct catalog_record *record)
 {
     struct node_record *into = &node->record;
+    /* A record that damage has put after a newer one must not bring older settings back. */
     if (record->number < node->settings_number)
-        return true; /* it stands in the wrong place */
+        return true;
     node->settings_number = record->number;
     into->mode = record->mode;
     into->uid = record->uid;
@@ -113,8 +114,9 @@ static bool take_gap(struct found_node *node, const struct entry_gap *gap)
 static bool take_link(struct recovery *recovery, struct found_node *node, const struct catalog_record *record)
 {
     recovery->has_unlinks = true;
+    /* An older record that damage has put after an unlink must not undo it. */
     if (record->number < node->unlink.record_number)
-        return true; /* it stands in the wrong place */
+        return true;
     if (record->type == CATALOG_TOPIC_UNLINKED) {
         node->unlink = (struct found_unlink){
             record->number, record->time_ns, {record->mode & 07777, record->uid, record->gid}, record->held != 0};
@@ -152,7 +154,10 @@ enum walrus_code recovery_take_record(const struct catalog_record *record, void 
                                                                   : error_system(error, -ENOMEM, "recovery");
     case CATALOG_SEGMENT_REMOVED:
         recovery_found_segment(recovery, record->node_id);
-        /* The record that it was made may be lost: it is durable only with what was first acknowledged after it. */
+        /*
+         * The record of the file's creation was not synced at once, and may be lost. Its number must still not be used
+         * again.
+         */
         segment_set_note_number(&recovery->log->segments, record->node_id);
         recovery->dead_records += 2;
         return WALRUS_OK;

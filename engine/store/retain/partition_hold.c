@@ -76,7 +76,10 @@ static uint64_t hold_locked(struct walrus_topic *topic)
     uint64_t end = topic->visible.sequence;
     bool may_free = topic->blocks.count > 1 && retention_in_force_locked(topic).mode == WALRUS_RETAIN_CONSUMED;
     pthread_mutex_unlock(&topic->lock);
-    /* New groups come first: one may get its first cursor in a partition that the walk has passed. */
+    /*
+     * A group that has no cursor anywhere may get its first one during the walk below, in a partition that the walk has
+     * passed. The walk would miss it, so nothing counts as consumed while such a group exists.
+     */
     struct group_ids own;
     if (!may_free || atomic_load(&log_groups(topic->log)->unused_count) > 0 || !list_groups(topic, &own))
         return 0;
@@ -84,6 +87,7 @@ static uint64_t hold_locked(struct walrus_topic *topic)
     while (other && !(other->topic && has_other_group(other->topic, &own)))
         other = other->next;
     free(own.items);
+    /* A group that reads another partition but has no cursor here has yet to read all of this one. */
     return other ? 0 : end;
 }
 

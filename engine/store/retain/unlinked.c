@@ -141,6 +141,9 @@ enum walrus_code unlinked_purge(struct walrus_log *log, const struct unlinked_ma
         count = begin_purge(&log->names, match, topics);
         code = record_purge(log, topics, count, &recorded, error);
         for (size_t i = 0; i < count; i++)
+            /*
+             * Only a durable deletion frees the blocks. A crash could otherwise bring the topic back without entries.
+             */
             end_purge(topics[i], i < recorded);
         *purged += recorded;
     }
