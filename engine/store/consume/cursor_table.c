@@ -217,9 +217,9 @@ enum walrus_code group_cursor_restore(struct walrus_topic *topic, struct group *
     if (!cursor)
         return group_cursor_no_memory(topic, error);
     /*
-     * A cursor never points past durable entries, so only damage can leave it beyond the topic's end. New entries get
-     * the lost sequences again, and the group would skip them. A cursor before the topic's first entry stays there
-     * until it is settled, which counts the entries that it has missed.
+     * A cursor never points past durable entries, so only damage can leave it beyond the topic's end. It is moved back
+     * to the end, because new entries get the lost sequences again, and the group would skip them. A cursor before the
+     * topic's first entry stays there until it is settled, which counts the entries that it has missed.
      */
     uint64_t sequence = min_u64(record->sequence, topic->writer.next_sequence);
     bool has_records = !lost && record->epoch != 0;

@@ -195,8 +195,8 @@ static enum walrus_code move_all(struct committing *committing, struct walrus_er
     for (size_t i = 0; code == WALRUS_OK && i < committing->count; i++)
         code = prepare(committing, &moves[i], error);
     /*
-     * The notes are durable before any cursor moves. Otherwise a crash could keep a new position without its text or
-     * offset.
+     * The notes that the commit needs are durable before any cursor moves. Otherwise a crash could keep a new position
+     * without its text or offset.
      */
     if (code == WALRUS_OK) {
         (void)leases_note_use(log, committing->group);

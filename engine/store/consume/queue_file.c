@@ -301,8 +301,8 @@ static int replace_locked(struct queue_file *file)
 }
 
 /*
- * Compaction drops QUEUE_MOVING records and moves all others. So it waits for unfinished moves, which need their record
- * after a crash, and the place after it for their end.
+ * Compaction drops QUEUE_MOVING records and gives all others new places. So it waits while a dead letter is being
+ * moved: a crash needs that move's record, and the move will write its result to the place after that record.
  */
 static bool needs_replacing_locked(const struct queue_file *file)
 {

@@ -11,7 +11,7 @@ bool takeover_is_frozen(const struct raft_node *node)
 
 bool takeover_accepts_log(const struct raft_node *node, uint64_t last_term)
 {
-    /* A peer has replaced this directory with --recover. Nodes that start now must not revive the old one beside it. */
+    /* A peer has replaced the shard directory with --recover. A starting node must not revive the old one beside it. */
     if (node->replica->recovery.sees_successor && !outbox_has_begun(node->replica->outbox))
         return false;
     /*

@@ -209,8 +209,8 @@ bool votes_allow_lead_at_start(struct raft_node *node, unsigned member_count)
 
 /*
  * The only voter of a log elects itself without a message, so votes_admit() cannot stop it. Restarting its election
- * timer does. That is needed if a recovery has replaced its log, or if it is in doubt and has not heard from its
- * standbys.
+ * timer does. That is needed if a recovery has frozen or replaced its log or its group, or if it is in doubt and has
+ * not heard from its standbys.
  */
 void votes_before_tick(struct raft_node *node)
 {

@@ -127,8 +127,7 @@ static uint64_t check_snapshots(struct check *check, char finding[RAFT_FINDING_M
         uint64_t index = strchr(name, '.') == NULL ? raft_files_snapshot_index(name) : 0;
         (void)snprintf(meta, sizeof meta, "%s.meta", name);
         int sound = index > 0 ? judge_snapshot(check, name, meta) : -1;
-        /* The node raises the limit in its witness before it stores a snapshot. So it has not written one beyond that.
-         */
+        /* The node raises the limit before it stores a snapshot, so one at or above the limit is not its own. */
         bool has_limit = check->is_original && check->witness->snapshot_limit != 0;
         if (sound > 0 && has_limit && index >= check->witness->snapshot_limit) {
             check->has_strange_snapshot = true;

@@ -272,7 +272,7 @@ static struct recovery_action take_look(const struct step *step, enum walrus_cod
     case RECOVERY_AWAITING_LEADERS:
         return await_leaders(step);
     case RECOVERY_FINDING_LOST:
-        /* A node that is still a member could return with a copy, so no shard counts as lost before it is given up. */
+        /* A member could return with a copy. So no shard counts as lost until all silent nodes have been given up. */
         if (state->plan.given_up_count > 0)
             return look(step, RECOVERY_CHECKING, 0);
         return (struct recovery_action){RECOVER_MARK_LOST};

@@ -27,8 +27,8 @@ enum walrus_code generation_freeze(struct replica *replica, uint64_t number, str
     struct identity *identity = &replica->identity;
     pthread_mutex_lock(&replica->mutex);
     /*
-     * A replica freezes only once for each number, and never for a lower one. So of two recoveries that share a
-     * replica, only one gets all its survivors frozen for its own number.
+     * A replica freezes only once for each number, and never for a lower one. So two recoveries that share a replica
+     * cannot both have it frozen for their own number at the same time.
      */
     bool is_new = number > identity->promised && number > identity->generation.number && identity->given_up_by == 0;
     if (is_new)

@@ -315,7 +315,10 @@ static enum walrus_code find_at_home(struct cluster_node *node, const char *unit
         code = router_enter(node->router, home.shard, &service, error);
     if (code != WALRUS_OK)
         return code;
-    /* This is only a question: the shard refuses a retirement while it holds the unit, live or deleted. */
+    /*
+     * The shard refuses a retirement while it holds the unit, live or deleted, so this asks whether it does. A success
+     * retires only the lowest ticket, which is harmless.
+     */
     code = ask_to_retire(service, unit, TICKET_FOR_SETTINGS, NULL, error);
     router_leave(node->router, home.shard, service);
     if (code == WALRUS_E_BUSY)

@@ -23,7 +23,7 @@ struct stray {
     struct replica *replica;
     char top[NAME_BYTES]; /* its new top-level name */
     uint64_t ticket;      /* of that name */
-    bool keeps_unlinked;  /* the shard's undo settings let every unlinked topic be restored */
+    bool keeps_unlinked;  /* this janitor has widened the shard's undo settings; a user can still change them */
     struct walrus_error *error;
 };
 

@@ -191,8 +191,8 @@ enum walrus_code restored_part_prepare(struct cluster_node *node, const struct c
         code = skip_ids(node, config, log, has_skipped_ids, &last_id, error);
     /*
      * The next steps delete groups and rename topics by the word of the directory. That is right only for a shard
-     * without a Raft group, whose assignments cannot change. The renaming also needs `last_id` to tell which namespaces
-     * are new.
+     * without a Raft group, because nobody can retire its assignments meanwhile. The renaming also needs `last_id` to
+     * tell which namespaces are new.
      */
     INVARIANT(place->group_id == 0);
     INVARIANT(code != WALRUS_OK || (*has_skipped_ids && last_id != 0));

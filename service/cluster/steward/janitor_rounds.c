@@ -15,9 +15,10 @@ static enum walrus_code declare_ready(struct layout *layout, void *context, stru
 }
 
 /*
- * Copies the first shard's settings and names to the directory. The shard's fence is closed, so none of them changes
- * meanwhile. Once the conversion has ended, users change the settings in the directory, and another copy would undo
- * that. So a current lookup of any name first checks that the directory still refuses it as not ready.
+ * Copies the first shard's settings, revoked credentials and names to the directory. The shard's fence is closed, so it
+ * gets no new setting or top-level name meanwhile. Once the conversion has ended, users change the settings in the
+ * directory, and another copy would undo that. So a current lookup of any name first checks that the directory still
+ * refuses it as not ready.
  */
 enum walrus_code janitor_end_conversion(struct cluster_node *node, struct replica *replica, uint64_t *old_ticket,
                                         struct walrus_error *error)
