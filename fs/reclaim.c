@@ -3,7 +3,6 @@
 #include <errno.h>
 #include <malloc.h>
 
-#include "fs/server.h"
 #include "fs/state/fs_state.h"
 #include "service/base/clock.h"
 
@@ -77,14 +76,15 @@ static void *reclaim_main(void *argument)
         }
         atomic_store(&reclaim->listens, true);
         give_back(reclaim);
-        server_note_format(reclaim->server);
+        reclaim->after_round(reclaim->context);
     }
 }
 
-void reclaim_start(struct reclaim *reclaim, struct fs *fs, struct server *server)
+void reclaim_start(struct reclaim *reclaim, struct fs *fs, void (*after_round)(void *context), void *context)
 {
     reclaim->fs = fs;
-    reclaim->server = server;
+    reclaim->after_round = after_round;
+    reclaim->context = context;
     /* One round in any case, for what opening the log has used. */
     sem_init(&reclaim->wake, 0, 1);
     reclaim->has_thread = pthread_create(&reclaim->thread, NULL, reclaim_main, reclaim) == 0;
