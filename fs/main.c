@@ -14,8 +14,8 @@
 
 #include <fuse_lowlevel.h>
 
-#include "fs/data_dir.h"
-#include "fs/extension.h"
+#include "fs/daemon/data_dir.h"
+#include "fs/daemon/extension.h"
 #include "fs/process/command_line.h"
 #include "fs/process/daemon.h"
 #include "fs/process/guard.h"
@@ -25,7 +25,7 @@
 #include "fs/process/spawn.h"
 #include "fs/reclaim.h"
 #include "fs/revive/keeper.h"
-#include "fs/serve.h"
+#include "fs/daemon/serve.h"
 #include "service/base/say.h"
 
 /* What is opened must never get number 0, 1 or 2, which the daemon turns to /dev/null. */

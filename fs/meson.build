@@ -1,20 +1,7 @@
 fs_sources = files(
-  'data_dir.c',
-  'extension.c',
-  have_kafka ? 'kafka.c' : 'kafka_missing.c',
-  'metrics_http.c',
-  'metrics_pages.c',
   'mount_watch.c',
-  'mounted.c',
-  'network.c',
   'reclaim.c',
   'reload.c',
-  'remote.c',
-  'remote_outage.c',
-  'restart.c',
-  'serve.c',
-  'serve_settings.c',
-  'server.c',
   'stale_nodes.c',
   'state/refusal.c',
 )
@@ -24,6 +11,7 @@ subdir('transport')
 subdir('state')
 subdir('views')
 subdir('ops')
+subdir('daemon')
 
 seccomp = dependency('libseccomp', version: '>=2.5.2', required: get_option('seccomp'))
 fuse = declare_dependency(dependencies: dependency('fuse3', version: '>=3.14'), compile_args: '-DFUSE_USE_VERSION=314')

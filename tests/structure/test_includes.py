@@ -13,7 +13,8 @@ import pathlib
 import re
 import sys
 
-# The folders of each block, lowest first. "" stands for the files directly in the block.
+# The folders of each block, lowest first. "" stands for the files directly in the block, except those that
+# are listed by name.
 FOLDERS = {
     "engine": ["include/walrus", "base", "format", "io", "store/files", "store/block", "store/state", "store/topic",
                "store/read", "store/write", "store/claims", "store/consume", "store/retain", "store/log", "store/check",
@@ -23,7 +24,7 @@ FOLDERS = {
                 "cluster/machine", "cluster/replica", "cluster/monitor", "cluster/raft_log", "cluster/raft",
                 "cluster/placement", "cluster/recovery", "cluster/shards", "cluster/steward", "cluster/node", "tcp",
                 "kafka/wire", "kafka/groups", "kafka/server"],
-    "fs": ["process", "revive", "transport", "state", "views", "ops", ""],
+    "fs": ["process", "revive", "transport", "state", "views", "ops", "", "daemon", "main.c"],
     "tools": ["cli", "report", "queue", "server", "cmd", "client", "import",
               "bench/common", "bench/compare", "bench/reference", "bench/limits", "bench/scale",
               "bench/cluster", "bench/mounts", "bench/kafka", "bench/all", "bench", ""],
@@ -65,7 +66,8 @@ def includes_of(tree):
 
 def place_of(path):
     """The block and the rank of the folder in it; the rank is None for a folder that is not listed."""
-    block, _, folder = os.path.dirname(path).partition("/")
+    block, _, inside = path.partition("/")
+    folder = inside if inside in FOLDERS[block] else os.path.dirname(inside)
     return block, FOLDERS[block].index(folder) if folder in FOLDERS[block] else None
 
 
@@ -151,6 +153,7 @@ def self_test(tree):
     plants = [
         ("higher folder", {"engine/store/files/planted.c": '#include "store/log/log.h"'}),
         ("higher folder", {"fs/state/planted.c": '#include "../ops/planted.h"', "fs/ops/planted.h": ""}),
+        ("higher folder", {"fs/planted.c": '#include "daemon/planted.h"', "fs/daemon/planted.h": ""}),
         ("must not see", {"tools/cli/planted.c": '#include "fs/ops/planted.h"', "fs/ops/planted.h": ""}),
         ("must not see", {"service/core/planted.c": '#include "store/log/log.h"'}),
         ("of the format", {"engine/io/planted.c": '#include "format/planted.h"', "engine/format/planted.h": ""}),

@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "fs/metrics_pages.h"
+#include "fs/daemon/metrics_pages.h"
 
 #define CLIENTS 20
 

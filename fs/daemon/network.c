@@ -1,4 +1,4 @@
-#include "fs/network.h"
+#include "fs/daemon/network.h"
 
 #include <errno.h>
 #include <signal.h>
@@ -9,11 +9,11 @@
 #include <sysexits.h>
 #include <unistd.h>
 
-#include "fs/kafka.h"
+#include "fs/daemon/kafka.h"
 #include "fs/process/workers.h"
 #include "fs/reclaim.h"
 #include "fs/reload.h"
-#include "fs/serve_settings.h"
+#include "fs/daemon/serve_settings.h"
 #include "service/base/clock.h"
 #include "service/base/say.h"
 #include "service/cluster/machine/segments.h"

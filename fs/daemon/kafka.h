@@ -2,8 +2,8 @@
 #ifndef WALRUSFS_KAFKA_H
 #define WALRUSFS_KAFKA_H
 
-#include "fs/serve_settings.h"
-#include "fs/server.h"
+#include "fs/daemon/serve_settings.h"
+#include "fs/daemon/server.h"
 
 struct cluster_node;
 struct gateway;

@@ -1,4 +1,4 @@
-#include "fs/kafka.h"
+#include "fs/daemon/kafka.h"
 
 #include <stdio.h>
 #include <sys/param.h>

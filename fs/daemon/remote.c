@@ -3,7 +3,7 @@
  *
  * A request waits for a node within its scope (fs/transport/requester.h). The daemon's own calls wait only briefly.
  */
-#include "fs/remote.h"
+#include "fs/daemon/remote.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -15,7 +15,7 @@
 
 #include "fs/ops/fs_interim.h"
 #include "fs/reclaim.h"
-#include "fs/remote_outage.h"
+#include "fs/daemon/remote_outage.h"
 #include "fs/revive/ledger.h"
 #include "fs/transport/requester.h"
 #include "service/base/clock.h"

@@ -1,4 +1,4 @@
-#include "fs/serve_settings.h"
+#include "fs/daemon/serve_settings.h"
 
 #include <errno.h>
 #include <inttypes.h>

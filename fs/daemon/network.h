@@ -2,7 +2,7 @@
 #ifndef WALRUSFS_NETWORK_H
 #define WALRUSFS_NETWORK_H
 
-#include "fs/extension_hooks.h"
+#include "fs/daemon/extension_hooks.h"
 
 extern const struct extension network_extension;
 

@@ -2,7 +2,7 @@
 #ifndef WALRUSFS_EXTENSION_H
 #define WALRUSFS_EXTENSION_H
 
-#include "fs/extension_hooks.h"
+#include "fs/daemon/extension_hooks.h"
 
 /* The enabled extension after `previous`, or the first one if that is NULL. NULL at the end. */
 const struct extension *extension_next(const struct fs_options *options, const struct extension *previous);

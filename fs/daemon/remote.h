@@ -2,7 +2,7 @@
 #ifndef WALRUSFS_REMOTE_H
 #define WALRUSFS_REMOTE_H
 
-#include "fs/extension_hooks.h"
+#include "fs/daemon/extension_hooks.h"
 
 extern const struct extension remote_extension;
 

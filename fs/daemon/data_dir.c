@@ -1,4 +1,4 @@
-#include "fs/data_dir.h"
+#include "fs/daemon/data_dir.h"
 
 #include <dirent.h>
 #include <errno.h>

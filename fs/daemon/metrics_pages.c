@@ -1,4 +1,4 @@
-#include "fs/metrics_pages.h"
+#include "fs/daemon/metrics_pages.h"
 
 #include <stdlib.h>
 #include <string.h>

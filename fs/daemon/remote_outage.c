@@ -1,4 +1,4 @@
-#include "fs/remote_outage.h"
+#include "fs/daemon/remote_outage.h"
 
 #include <inttypes.h>
 #include <stdio.h>

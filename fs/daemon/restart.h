@@ -21,8 +21,8 @@
 #include <stdbool.h>
 #include <sys/types.h>
 
-#include "fs/mounted.h"
-#include "fs/server.h"
+#include "fs/daemon/mounted.h"
+#include "fs/daemon/server.h"
 #include "service/core/handover.h"
 
 #define RESTART_LOCKS_MAX 2

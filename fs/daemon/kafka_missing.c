@@ -1,5 +1,5 @@
 /* kafka_missing.c - takes the place of kafka.c in a build without the Kafka port. */
-#include "fs/kafka.h"
+#include "fs/daemon/kafka.h"
 
 #include <sysexits.h>
 

@@ -3,7 +3,7 @@
  * the request's headers have arrived, and sends it as fast as the client reads. A client is disconnected when it is
  * idle, or when its page is dropped (metrics_pages.h); Content-Length then shows that the answer is incomplete.
  */
-#include "fs/metrics_http.h"
+#include "fs/daemon/metrics_http.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -26,8 +26,8 @@ void metrics_http_finish(struct metrics_http *metrics)
 
 #include <microhttpd.h>
 
-#include "fs/extension.h"
-#include "fs/remote.h"
+#include "fs/daemon/extension.h"
+#include "fs/daemon/remote.h"
 #include "fs/state/access.h"
 #include "fs/views/log_report.h"
 #include "service/base/clock.h"

@@ -11,7 +11,7 @@
 
 #include <stdbool.h>
 
-#include "fs/server.h"
+#include "fs/daemon/server.h"
 #include "service/base/buffer.h"
 
 struct extension {

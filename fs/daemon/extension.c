@@ -1,9 +1,9 @@
-#include "fs/extension.h"
+#include "fs/daemon/extension.h"
 
 #include <string.h>
 
-#include "fs/network.h"
-#include "fs/remote.h"
+#include "fs/daemon/network.h"
+#include "fs/daemon/remote.h"
 
 static const struct extension *const extensions[] = {
     &remote_extension,

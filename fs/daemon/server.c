@@ -1,4 +1,4 @@
-#include "fs/server.h"
+#include "fs/daemon/server.h"
 
 #include <sysexits.h>
 

@@ -11,7 +11,7 @@
 #include "fs/mount_watch.h"
 #include "fs/process/mounter.h"
 #include "fs/reclaim.h"
-#include "fs/server.h"
+#include "fs/daemon/server.h"
 #include "fs/state/fs_state.h"
 
 struct handover;

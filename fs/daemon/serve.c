@@ -1,4 +1,4 @@
-#include "fs/serve.h"
+#include "fs/daemon/serve.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -7,19 +7,19 @@
 #include <sysexits.h>
 #include <unistd.h>
 
-#include "fs/data_dir.h"
-#include "fs/extension.h"
-#include "fs/metrics_http.h"
-#include "fs/mounted.h"
+#include "fs/daemon/data_dir.h"
+#include "fs/daemon/extension.h"
+#include "fs/daemon/metrics_http.h"
+#include "fs/daemon/mounted.h"
 #include "fs/process/daemon.h"
 #include "fs/process/log_file.h"
 #include "fs/process/notify.h"
 #include "fs/process/spawn.h"
 #include "fs/reload.h"
-#include "fs/remote.h"
-#include "fs/restart.h"
+#include "fs/daemon/remote.h"
+#include "fs/daemon/restart.h"
 #include "fs/revive/ledger.h"
-#include "fs/server.h"
+#include "fs/daemon/server.h"
 #include "service/base/clock.h"
 #include "service/base/say.h"
 #include "service/core/backup.h"

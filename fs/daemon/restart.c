@@ -11,7 +11,7 @@
  * before GO. If the successor exits, sends another byte or times out, the daemon kills it, waits until the channel
  * closes, and only then opens the log again. If the daemon dies before GO, the successor exits too.
  */
-#include "fs/restart.h"
+#include "fs/daemon/restart.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -28,12 +28,12 @@
 #include <sysexits.h>
 #include <unistd.h>
 
-#include "fs/data_dir.h"
-#include "fs/extension.h"
+#include "fs/daemon/data_dir.h"
+#include "fs/daemon/extension.h"
 #include "fs/process/notify.h"
 #include "fs/process/spawn.h"
 #include "fs/process/stand_in.h"
-#include "fs/remote.h"
+#include "fs/daemon/remote.h"
 #include "fs/revive/ledger.h"
 #include "fs/revive/pending.h"
 #include "service/base/say.h"

@@ -5,7 +5,7 @@
  * first, blocked requests are answered next, and files are closed last. A stop answers blocked requests with ENOTCONN
  * and appends unfinished lines. A restart saves both instead, and its close must leave the log unchanged.
  */
-#include "fs/mounted.h"
+#include "fs/daemon/mounted.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -15,7 +15,7 @@
 #include <sysexits.h>
 #include <unistd.h>
 
-#include "fs/extension.h"
+#include "fs/daemon/extension.h"
 #include "fs/ops/fs_handover.h"
 #include "fs/ops/fs_life.h"
 #include "fs/ops/fs_revival.h"

@@ -6,8 +6,8 @@
 
 #include <stdbool.h>
 
-#include "fs/metrics_pages.h"
-#include "fs/server.h"
+#include "fs/daemon/metrics_pages.h"
+#include "fs/daemon/server.h"
 
 struct fs;
 struct MHD_Daemon;

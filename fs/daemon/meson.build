@@ -1,0 +1,15 @@
+fs_sources += files(
+  'data_dir.c',
+  'extension.c',
+  have_kafka ? 'kafka.c' : 'kafka_missing.c',
+  'metrics_http.c',
+  'metrics_pages.c',
+  'mounted.c',
+  'network.c',
+  'remote.c',
+  'remote_outage.c',
+  'restart.c',
+  'serve.c',
+  'serve_settings.c',
+  'server.c',
+)
