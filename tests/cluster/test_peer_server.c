@@ -8,7 +8,7 @@
 #include <cmocka.h>
 
 #include "service/cluster/monitor/status.h"
-#include "service/cluster/raft/peer_server.h"
+#include "service/cluster/calls/peer_server.h"
 #include "service/cluster/replica/peer.h"
 
 #define FORMER_GROUP 6

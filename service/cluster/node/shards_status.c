@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "service/cluster/raft/overview.h"
+#include "service/cluster/calls/overview.h"
 #include "service/cluster/shards/census.h"
 #include "service/cluster/shards/node_calls.h"
 

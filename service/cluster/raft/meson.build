@@ -1,15 +1,10 @@
 if have_cluster
   service_sources += files(
     'admin.c',
-    'clients.c',
-    'replica_life.c',
     'enroll.c',
     'laggards.c',
     'leader.c',
     'member_change.c',
-    'overview.c',
-    'peer_port.c',
-    'peer_server.c',
     'raft_hooks.c',
     'raft_load.c',
     'raft_loop.c',

@@ -4,7 +4,7 @@
 
 #include <jansson.h>
 
-#include "service/cluster/raft/peer_port.h"
+#include "service/cluster/calls/peer_port.h"
 #include "service/cluster/recovery/recovery_step.h"
 
 /* What a recovery needs of the node that it runs on. */

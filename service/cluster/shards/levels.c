@@ -3,7 +3,7 @@
 #include <stdlib.h>
 
 #include "service/base/clock.h"
-#include "service/cluster/raft/overview.h"
+#include "service/cluster/calls/overview.h"
 #include "service/report/json_value.h"
 #include "service/cluster/shards/census.h"
 

@@ -7,8 +7,8 @@
 #ifndef WALRUS_SHARDS_NODE_STATE_H
 #define WALRUS_SHARDS_NODE_STATE_H
 
-#include "service/cluster/raft/replica_life.h"
-#include "service/cluster/raft/peer_port.h"
+#include "service/cluster/calls/replica_life.h"
+#include "service/cluster/calls/peer_port.h"
 #include "service/cluster/placement/layout.h"
 #include "service/cluster/recovery/recovery_calls.h"
 #include "service/cluster/shards/neighbors.h"

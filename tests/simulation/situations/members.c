@@ -4,7 +4,7 @@
 #include "service/cluster/monitor/agreement.h"
 #include "service/cluster/monitor/monitor.h"
 #include "service/cluster/raft/member_change.h"
-#include "service/cluster/raft/peer_server.h"
+#include "service/cluster/calls/peer_server.h"
 #include "service/cluster/replica/clocks.h"
 #include "tests/simulation/situations/situations.h"
 

@@ -1,6 +1,6 @@
 /* sessions.c - the table of clients' sessions against a model, and the steps that end sessions. */
 #include "service/cluster/monitor/upkeep.h"
-#include "service/cluster/raft/replica_life.h"
+#include "service/cluster/calls/replica_life.h"
 #include "service/cluster/replica/clocks.h"
 #include "service/remote/gateway/session_upkeep.h"
 #include "service/remote/protocol/protocol.h"

@@ -1,6 +1,6 @@
 /* overview.h - the requests that concern all nodes at once: the status, the verification and the upgrade. */
-#ifndef WALRUS_RAFT_OVERVIEW_H
-#define WALRUS_RAFT_OVERVIEW_H
+#ifndef WALRUS_CALLS_OVERVIEW_H
+#define WALRUS_CALLS_OVERVIEW_H
 
 #include <jansson.h>
 

@@ -1,4 +1,4 @@
-#include "service/cluster/raft/overview.h"
+#include "service/cluster/calls/overview.h"
 
 #include <errno.h>
 #include <inttypes.h>

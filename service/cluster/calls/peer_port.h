@@ -1,8 +1,8 @@
 /* peer_port.h - the node's one port for peers. A greeting names the shard whose replica gets the connection. */
-#ifndef WALRUS_RAFT_PEER_PORT_H
-#define WALRUS_RAFT_PEER_PORT_H
+#ifndef WALRUS_CALLS_PEER_PORT_H
+#define WALRUS_CALLS_PEER_PORT_H
 
-#include "service/cluster/raft/peer_server.h"
+#include "service/cluster/calls/peer_server.h"
 
 struct peer_port;
 

@@ -1,4 +1,4 @@
-#include "service/cluster/raft/peer_server.h"
+#include "service/cluster/calls/peer_server.h"
 
 #include <errno.h>
 #include <inttypes.h>

@@ -1,6 +1,6 @@
 /* peer_server.h - serves the connection of a peer to one of this node's replicas. */
-#ifndef WALRUS_RAFT_PEER_SERVER_H
-#define WALRUS_RAFT_PEER_SERVER_H
+#ifndef WALRUS_CALLS_PEER_SERVER_H
+#define WALRUS_CALLS_PEER_SERVER_H
 
 #include "service/cluster/raft/raft_transport.h"
 

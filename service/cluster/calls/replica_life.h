@@ -1,11 +1,11 @@
 /*
  * replica_life.h - the replicated back end of the service. docs/internals/cluster.md explains the design.
  *
- * A shard is one Raft group, with one walrus log on each of its nodes. The folders raft/ and replica/ run one replica
- * of one shard, and call its Raft group a cluster. service/cluster/steward runs the replicas of a node.
+ * A shard is one Raft group, with one walrus log on each of its nodes. The folders calls/, raft/ and replica/ run one
+ * replica of one shard, and call its Raft group a cluster. service/cluster/steward runs the replicas of a node.
  */
-#ifndef WALRUS_RAFT_REPLICA_LIFE_H
-#define WALRUS_RAFT_REPLICA_LIFE_H
+#ifndef WALRUS_CALLS_REPLICA_LIFE_H
+#define WALRUS_CALLS_REPLICA_LIFE_H
 
 #include "service/remote/gateway/gateway.h"
 #include "service/cluster/replica/replica.h"

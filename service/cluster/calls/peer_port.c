@@ -1,4 +1,4 @@
-#include "service/cluster/raft/peer_port.h"
+#include "service/cluster/calls/peer_port.h"
 
 #include <errno.h>
 #include <inttypes.h>

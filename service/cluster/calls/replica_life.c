@@ -1,5 +1,5 @@
 /* replica_life.c - starts and stops the parts of one replica. */
-#include "service/cluster/raft/replica_life.h"
+#include "service/cluster/calls/replica_life.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -13,11 +13,11 @@
 #include "service/cluster/raft/enroll.h"
 #include "service/cluster/replica/health.h"
 #include "service/cluster/monitor/monitor_thread.h"
-#include "service/cluster/raft/overview.h"
+#include "service/cluster/calls/overview.h"
 #include "service/cluster/raft/scrub.h"
 #include "service/cluster/replica/space.h"
 #include "service/cluster/replica/forwarder.h"
-#include "service/cluster/raft/peer_port.h"
+#include "service/cluster/calls/peer_port.h"
 #include "service/cluster/raft/raft_loop.h"
 #include "service/cluster/monitor/upkeep.h"
 #include "service/remote/router/directory_calls.h"

@@ -1,5 +1,5 @@
 /* clients.c - connects the gateway for remote clients to a shard. */
-#include "service/cluster/raft/replica_life.h"
+#include "service/cluster/calls/replica_life.h"
 
 #include <errno.h>
 

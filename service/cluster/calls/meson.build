@@ -1,0 +1,9 @@
+if have_cluster
+  service_sources += files(
+    'clients.c',
+    'overview.c',
+    'peer_port.c',
+    'peer_server.c',
+    'replica_life.c',
+  )
+endif
