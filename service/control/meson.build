@@ -1,11 +1,10 @@
 service_sources += files(
-  'client_connection.c',
   'control_calls.c',
   'control_handover.c',
   'control_message.c',
   'control_server.c',
   'control_session.c',
-  'remote.c',
-  'remote_calls.c',
-  'remote_watch.c',
+  'socket_backend.c',
+  'socket_calls.c',
+  'socket_watch.c',
 )

@@ -14,7 +14,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "service/control/remote_calls.h"
+#include "service/request/connection_calls.h"
 #include "service/mounted/mounted_files.h"
 
 #define MOUNTED_SESSION 1

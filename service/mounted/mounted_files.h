@@ -2,12 +2,12 @@
 #ifndef WALRUS_SERVICE_MOUNTED_FILES_H
 #define WALRUS_SERVICE_MOUNTED_FILES_H
 
-#include "service/control/client_connection.h"
+#include "service/control/socket_calls.h"
 #include "service/core/backend.h"
 
 /* The `number` of a topic or cursor handle is the descriptor of its file in .requests. */
 struct mounted {
-    struct connection connection; /* first, for remote_calls.h. Its descriptor is .walrus/requests */
+    struct connection connection; /* first, for connection_calls.h. Its descriptor is .walrus/requests */
     int root_fd;
     int request_fd; /* gets the next request */
     pid_t daemon;

@@ -10,7 +10,7 @@
 #include <stdint.h>
 #include <sys/types.h>
 
-#include "service/control/remote.h"
+#include "service/control/socket_backend.h"
 #include "tools/cli/command.h"
 
 enum cli_exit {

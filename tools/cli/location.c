@@ -6,7 +6,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "service/control/client_connection.h"
+#include "service/control/socket_calls.h"
 #include "service/host/mount_table.h"
 #include "service/mounted/mounted.h"
 

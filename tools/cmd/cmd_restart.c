@@ -12,7 +12,7 @@
 #include <unistd.h>
 
 #include "service/remote/client/client.h"
-#include "service/control/remote.h"
+#include "service/control/socket_backend.h"
 #include "service/host/mount_table.h"
 #include "service/mounted/request_file.h"
 #include "tools/cmd/commands.h"

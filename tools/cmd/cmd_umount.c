@@ -21,7 +21,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "service/control/client_connection.h"
+#include "service/control/socket_calls.h"
 #include "service/host/mount_table.h"
 #include "service/remote/client/client_nodes.h"
 #include "tools/cli/log_notes.h"

@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "service/remote/client/client.h"
-#include "service/control/remote.h"
+#include "service/control/socket_backend.h"
 #include "tools/server/local_nodes.h"
 
 /* The directory of `walrus cluster up` stands for the first of its nodes that runs. */

@@ -15,7 +15,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-#include "service/control/client_connection.h"
+#include "service/control/socket_calls.h"
 #include "service/parse/config_file.h"
 #include "service/remote/client/mistaken_url.h"
 

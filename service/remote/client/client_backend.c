@@ -8,7 +8,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "service/control/remote_calls.h"
+#include "service/request/connection_calls.h"
 
 #define CLIENT_HOLDER_SESSION 1 /* holder ids stay in this process */
 

@@ -12,7 +12,7 @@
 #define HASH_NONFATAL_OOM 1
 #include <uthash.h>
 
-#include "service/control/remote_calls.h"
+#include "service/request/connection_calls.h"
 
 /* What the node has added to its reply to the handle's last read or take. */
 struct cursor_state {

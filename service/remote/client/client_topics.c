@@ -22,7 +22,7 @@
 #include <utlist.h>
 
 #include "service/base/clock.h"
-#include "service/control/remote_calls.h"
+#include "service/request/connection_calls.h"
 
 #define IDLE_TOPICS_MAX 256U
 #define IDLE_MS 1000U

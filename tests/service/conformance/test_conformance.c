@@ -1,9 +1,9 @@
 /* Runs the conformance tests against each back end. */
 #include "conformance.h"
 #include "queued_backend.h"
-#include "service/control/client_connection.h"
+#include "service/control/socket_calls.h"
 #include "service/control/control_server.h"
-#include "service/control/remote.h"
+#include "service/control/socket_backend.h"
 #include "service/core/backend.h"
 
 #include "cases.h"

@@ -26,7 +26,7 @@
 #include <cmocka.h>
 
 #include "control_rig.h"
-#include "service/control/remote.h"
+#include "service/control/socket_backend.h"
 #include "service/request/handles.h"
 
 /* ---- clients that behave ----------------------------------------------------------------------------------------- */

@@ -13,7 +13,7 @@
 #include <linux/sockios.h>
 
 #include "control_rig.h"
-#include "service/control/remote.h"
+#include "service/control/socket_backend.h"
 #include "service/core/handover.h"
 
 #define OK(call) assert_int_equal(call, WALRUS_OK)

@@ -9,8 +9,8 @@
 
 #include "control_rig.h"
 #include "service/control/control_session.h"
-#include "service/control/remote.h"
-#include "service/control/remote_calls.h"
+#include "service/control/socket_backend.h"
+#include "service/request/connection_calls.h"
 #include "service/core/mutation_codec.h"
 #include "service/released/released_calls.h"
 

@@ -7,7 +7,7 @@
 #include <unistd.h>
 
 #include "service/base/clock.h"
-#include "service/control/remote.h"
+#include "service/control/socket_backend.h"
 #include "tools/bench/cluster/sides.h"
 #include "tools/bench/compare/peers.h"
 #include "tools/bench/compare/wire.h"

@@ -1,10 +1,10 @@
-/* remote.c - opens and closes a remote service, and chooses between it and a local one. */
-#include "service/control/remote.h"
+/* socket_backend.c - opens and closes a remote service, and chooses between it and a local one. */
+#include "service/control/socket_backend.h"
 
 #include <errno.h>
 
 #include "service/base/clock.h"
-#include "service/control/remote_calls.h"
+#include "service/request/connection_calls.h"
 
 #define ATTEMPT_WAIT_MS 50
 #define REMOTE_SESSION 1

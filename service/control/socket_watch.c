@@ -1,5 +1,5 @@
-/* remote_watch.c - a watch on a daemon's topic: a connection of its own, and a thread that listens on it. */
-#include "service/control/remote_calls.h"
+/* socket_watch.c - a watch on a daemon's topic: a connection of its own, and a thread that listens on it. */
+#include "service/request/connection_calls.h"
 
 #include <signal.h>
 #include <stdlib.h>

@@ -1,11 +1,11 @@
 /*
- * remote_calls.c - sends mutations and queries to the daemon, and reads their results.
+ * connection_calls.c - sends mutations and queries to the daemon, and reads their results.
  *
  * Each operation becomes one request, and the table of operations says what its reply holds. An older daemon gets the
  * released call instead; if it has none, the operation fails with WALRUS_E_VERSION. A malformed reply breaks the
  * connection, so that entries which did not reach the caller are never acknowledged by a later call.
  */
-#include "service/control/remote_calls.h"
+#include "service/request/connection_calls.h"
 
 #include <errno.h>
 #include <stdlib.h>

@@ -1,11 +1,11 @@
 /*
- * client_connection.c - the client's end of the control socket.
+ * socket_calls.c - the client's end of the control socket.
  *
  * The client connects, sends HELLO, and learns which calls the daemon knows. Then it sends one call at a time and
  * collects the parts of the reply. A failure that the daemon reports fails only that call. If sending or receiving
  * fails, or a reply makes no sense, the connection is broken for good: the next bytes could be the rest of any reply.
  */
-#include "service/control/client_connection.h"
+#include "service/control/socket_calls.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -1,8 +1,8 @@
-/* remote_calls.h - the entries of the remote back end. Its `own` pointer is a struct connection. */
+/* connection_calls.h - the entries of the remote back end. Its `own` pointer is a struct connection. */
 #ifndef WALRUS_SERVICE_REMOTE_CALLS_H
 #define WALRUS_SERVICE_REMOTE_CALLS_H
 
-#include "service/control/client_connection.h"
+#include "service/control/socket_calls.h"
 #include "service/core/request.h"
 
 /* Sends a request in a form that the daemon knows. On success the results are in remote->reply. */
@@ -17,7 +17,7 @@ enum submit_outcome remote_submit(struct service *service, struct mutation *muta
 enum walrus_code remote_query(struct service *service, struct query *query, struct walrus_error *error);
 void remote_topic_close(struct service_topic *topic);
 
-/* In remote_watch.c. */
+/* In socket_watch.c. */
 enum walrus_code remote_watch_create(struct service_topic *topic, void (*wake)(void *context), void *context,
                                      void **own, struct walrus_error *error);
 void remote_watch_destroy(void *own);

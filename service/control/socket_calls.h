@@ -1,4 +1,4 @@
-/* client_connection.h - one call and its reply at a time over the control socket of a daemon. */
+/* socket_calls.h - one call and its reply at a time over the control socket of a daemon. */
 #ifndef WALRUS_SERVICE_CLIENT_CONNECTION_H
 #define WALRUS_SERVICE_CLIENT_CONNECTION_H
 

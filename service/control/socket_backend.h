@@ -1,4 +1,4 @@
-/* remote.h - the back end of the service that reaches a daemon's log through its control socket. */
+/* socket_backend.h - the back end of the service that reaches a daemon's log through its control socket. */
 #ifndef WALRUS_SERVICE_REMOTE_H
 #define WALRUS_SERVICE_REMOTE_H
 
