@@ -3,6 +3,7 @@
 #define WALRUS_SERVICE_CONTROL_MESSAGE_H
 
 #include "service/base/wire.h"
+#include "service/request/call_numbers.h"
 
 #define CONTROL_SOCKET_NAME "control.sock" /* in the directory of the log */
 #define CONTROL_VERSION 1U
@@ -12,9 +13,6 @@
 
 #define CONTROL_OTHER_VERSION                                                                                          \
     "the daemon uses another version of the control protocol; use the walrus that came with it"
-
-/* The numbers between these belong to service/released. */
-enum control_call { CONTROL_HELLO = 1, CONTROL_REQUEST = 43, CONTROL_OPERATE = 46, CONTROL_CALL_END };
 
 struct control_header {
     uint32_t body_bytes;

@@ -1,52 +1,55 @@
-/* socket_backend.c - opens and closes a remote service, and chooses between it and a local one. */
+/* socket_backend.c - opens a service on the control socket, or chooses between that and a local one. */
 #include "service/control/socket_backend.h"
 
 #include <errno.h>
 
 #include "service/base/clock.h"
+#include "service/control/socket_calls.h"
+#include "service/control/socket_watch.h"
 #include "service/request/connection_calls.h"
 
 #define ATTEMPT_WAIT_MS 50
-#define REMOTE_SESSION 1
+#define SOCKET_SESSION 1
 
-static enum walrus_code remote_request(struct service *service, const char *name, const struct walrus_slice *argument,
-                                       struct service_reply *reply, struct walrus_error *error)
+static enum walrus_code send_named_request(struct service *service, const char *name,
+                                           const struct walrus_slice *argument, struct service_reply *reply,
+                                           struct walrus_error *error)
 {
-    struct connection *remote = service->own;
-    row_put_text(connection_begin(remote), name);
-    enum walrus_code code = connection_call(remote, CONTROL_REQUEST, argument, 1, error);
+    struct connection *connection = service->own;
+    row_put_text(connection_begin(connection), name);
+    enum walrus_code code = connection_call(connection, CONTROL_REQUEST, argument, 1, error);
     if (code == WALRUS_OK) {
-        *reply = (struct service_reply){.data = remote->body.bytes, .length = remote->body.length};
-        remote->body = (struct buffer){0};
+        *reply = (struct service_reply){.data = connection->body.bytes, .length = connection->body.length};
+        connection->body = (struct buffer){0};
     }
     return code;
 }
 
-static enum walrus_code remote_close(struct service *service, struct walrus_error *error)
+static enum walrus_code close_service(struct service *service, struct walrus_error *error)
 {
     (void)error;
-    connection_close(service->own);
+    socket_close(service->own);
     return WALRUS_OK;
 }
 
-static const struct service_reads remote_reads = {remote_query, remote_topic_close, remote_watch_create,
-                                                  remote_watch_destroy};
-static const struct service_backend remote_backend = {.reads = &remote_reads,
+static const struct service_reads socket_reads = {connection_query, connection_topic_close, socket_watch_create,
+                                                  socket_watch_destroy};
+static const struct service_backend socket_backend = {.reads = &socket_reads,
                                                       .is_remote = true,
-                                                      .submit = remote_submit,
-                                                      .request = remote_request,
-                                                      .close = remote_close};
+                                                      .submit = connection_submit,
+                                                      .request = send_named_request,
+                                                      .close = close_service};
 
 enum walrus_code service_open_served(const struct walrus_options *options, struct service **service,
                                      struct walrus_error *error)
 {
-    struct connection *remote;
-    enum walrus_code code = connection_open(options, &remote, error);
+    struct socket_connection *own;
+    enum walrus_code code = socket_open(options, &own, error);
     if (code != WALRUS_OK)
         return code;
-    code = service_create(&remote_backend, remote, NULL, REMOTE_SESSION, service, error);
+    code = service_create(&socket_backend, own, NULL, SOCKET_SESSION, service, error);
     if (code != WALRUS_OK)
-        connection_close(remote);
+        socket_close(own);
     return code;
 }
 

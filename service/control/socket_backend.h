@@ -1,6 +1,6 @@
 /* socket_backend.h - the back end of the service that reaches a daemon's log through its control socket. */
-#ifndef WALRUS_SERVICE_REMOTE_H
-#define WALRUS_SERVICE_REMOTE_H
+#ifndef WALRUS_SERVICE_SOCKET_BACKEND_H
+#define WALRUS_SERVICE_SOCKET_BACKEND_H
 
 #include "service/core/service.h"
 

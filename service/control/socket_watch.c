@@ -1,12 +1,15 @@
 /* socket_watch.c - a watch on a daemon's topic: a connection of its own, and a thread that listens on it. */
-#include "service/request/connection_calls.h"
+#include "service/control/socket_watch.h"
 
 #include <signal.h>
 #include <stdlib.h>
 #include <sys/socket.h>
 
-struct remote_watch {
-    struct connection *connection;
+#include "service/control/socket_calls.h"
+#include "service/request/connection_calls.h"
+
+struct socket_watch {
+    struct socket_connection *socket;
     pthread_t thread;
     void (*wake)(void *context);
     void *context;
@@ -14,32 +17,33 @@ struct remote_watch {
 
 static void *listen_for_wakes(void *argument)
 {
-    const struct remote_watch *watch = argument;
+    const struct socket_watch *watch = argument;
     struct control_header header;
     bool goes_on;
     do { /* the end of the connection is a change too */
-        goes_on = connection_receive(watch->connection, &header) == 0 && (header.flags & CONTROL_MORE) != 0;
+        goes_on = socket_receive(watch->socket, &header) == 0 && (header.flags & CONTROL_MORE) != 0;
         watch->wake(watch->context);
     } while (goes_on);
     return NULL;
 }
 
 /* The daemon answers a watch with an empty part at once, and with another one after each change. */
-static enum walrus_code subscribe(struct connection *connection, const char *name, struct walrus_error *error)
+static enum walrus_code subscribe(struct socket_connection *own, const char *name, struct walrus_error *error)
 {
+    struct connection *connection = &own->connection;
     struct service_topic topic = {0};
     struct operation_request request;
     request_from_query(&request, &(struct query){QUERY_TOPIC_OPEN, .name = name});
-    enum walrus_code code = remote_call(connection, &request, error);
+    enum walrus_code code = connection_send_request(connection, &request, error);
     if (code != WALRUS_OK)
         return code;
     topic.number = wire_number(&connection->reply);
-    connection->by_parts = true;
+    own->by_parts = true;
     request_from_query(&request, &(struct query){QUERY_TOPIC_WATCH, .topic = &topic});
-    return remote_call(connection, &request, error);
+    return connection_send_request(connection, &request, error);
 }
 
-static enum walrus_code start_thread(struct remote_watch *watch, struct walrus_error *error)
+static enum walrus_code start_thread(struct socket_watch *watch, struct walrus_error *error)
 {
     sigset_t all;
     sigset_t before;
@@ -51,34 +55,35 @@ static enum walrus_code start_thread(struct remote_watch *watch, struct walrus_e
                        : service_fail(error, WALRUS_E_NO_MEMORY, status, "cannot start a thread to watch a topic");
 }
 
-enum walrus_code remote_watch_create(struct service_topic *topic, void (*wake)(void *context), void *context,
+enum walrus_code socket_watch_create(struct service_topic *topic, void (*wake)(void *context), void *context,
                                      void **own, struct walrus_error *error)
 {
-    struct remote_watch *watch = malloc(sizeof *watch);
+    struct socket_watch *watch = malloc(sizeof *watch);
     if (watch == NULL)
         return service_fail_memory(error, "watch a topic");
-    *watch = (struct remote_watch){.wake = wake, .context = context};
-    const struct walrus_options options = {.data_dir = ((const struct connection *)topic->service->own)->directory};
-    enum walrus_code code = connection_open(&options, &watch->connection, error);
+    *watch = (struct socket_watch){.wake = wake, .context = context};
+    const struct socket_connection *first = topic->service->own;
+    const struct walrus_options options = {.data_dir = first->directory};
+    enum walrus_code code = socket_open(&options, &watch->socket, error);
     if (code == WALRUS_OK)
-        code = subscribe(watch->connection, topic->name, error);
+        code = subscribe(watch->socket, topic->name, error);
     if (code == WALRUS_OK)
         code = start_thread(watch, error);
     if (code == WALRUS_OK) {
         *own = watch;
         return WALRUS_OK;
     }
-    if (watch->connection != NULL)
-        connection_close(watch->connection);
+    if (watch->socket != NULL)
+        socket_close(watch->socket);
     free(watch);
     return code;
 }
 
-void remote_watch_destroy(void *own)
+void socket_watch_destroy(void *own)
 {
-    struct remote_watch *watch = own;
-    shutdown(watch->connection->fd, SHUT_RDWR);
+    struct socket_watch *watch = own;
+    shutdown(watch->socket->connection.fd, SHUT_RDWR);
     pthread_join(watch->thread, NULL);
-    connection_close(watch->connection);
+    socket_close(watch->socket);
     free(watch);
 }

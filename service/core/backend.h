@@ -59,7 +59,7 @@ struct service_backend {
     const struct service_reads *reads;
     /* Submitting is mutation_apply() on the caller's thread, and submit() is not used. `reads` is local_reads. */
     bool applies_inline;
-    /* `own` starts with a struct connection (service/control/socket_calls.h). */
+    /* `own` starts with a struct connection (service/request/connection.h). */
     bool is_remote;
     /* Its reads go to other services, and it passes query->freshness on to them. It then has no barrier(). */
     bool forwards_reads;

@@ -4,9 +4,9 @@
  * service_X() has the contract of walrus_X() in <walrus/walrus.h>, with the same value structs and errors. Comments
  * here state only what differs. Each call builds one mutation or query; operation.h has the table of them.
  *
- * Back ends: local (service_open_local) and remote (service/control/socket_backend.h). The local one is thread-safe. The remote
- * one serves one thread at a time. service/remote/client/client.h reaches other machines. See
- * docs/internals/service.md.
+ * Back ends: local (service_open_local) and socket (service/control/socket_backend.h). The local one is thread-safe.
+ * The socket one serves one thread at a time. service/remote/client/client.h reaches other machines. A service is
+ * called remote if its log is in another process. See docs/internals/service.md.
  */
 #ifndef WALRUS_SERVICE_H
 #define WALRUS_SERVICE_H

@@ -112,7 +112,7 @@ static enum walrus_code create_topic(struct service *service, const char *name, 
 static enum walrus_code send(struct service *service, struct mutation *mutation)
 {
     choose_file(service->own, mutation->topic, mutation->cursor);
-    (void)remote_submit(service, mutation);
+    (void)connection_submit(service, mutation);
     return mutation->result.code;
 }
 
@@ -305,7 +305,7 @@ static enum walrus_code answer(struct service *service, struct query *query, str
     if (query->kind == QUERY_TOPIC_REPORTS || (query->kind == QUERY_CURSOR_REPORTS && query->topic == NULL))
         return report(service, query, error);
     choose_file(service->own, query->topic, query->cursor);
-    return remote_query(service, query, error);
+    return connection_query(service, query, error);
 }
 
 /* ---- the service ------------------------------------------------------------------------------------------------- */
@@ -348,12 +348,13 @@ static const struct service_backend backend = {
 
 static enum walrus_code greet(struct mounted *mounted, const char *root, struct walrus_error *error)
 {
-    struct control_header header;
+    uint32_t reply_code;
     mounted->root_fd = open(root, O_PATH | O_DIRECTORY | O_CLOEXEC);
     if (mounted->root_fd >= 0)
         mounted->connection.fd = openat(mounted->root_fd, ".walrus/requests", O_RDONLY | O_CLOEXEC);
     mounted->request_fd = mounted->connection.fd;
-    int status = mounted->request_fd < 0 ? errno : mounted_exchange(&mounted->connection, NULL, 0, &header);
+    int status =
+        mounted->request_fd < 0 ? errno : mounted_exchange(&mounted->connection, CONTROL_OPERATE, NULL, 0, &reply_code);
     if (status == 0)
         return WALRUS_OK;
     if (status == EACCES)

@@ -10,6 +10,7 @@
 #include <sys/xattr.h>
 #include <unistd.h>
 
+#include "service/control/control_message.h"
 #include "service/mounted/request_file.h"
 #include "service/parse/batch_parser.h"
 #include "service/parse/words.h"
@@ -103,11 +104,12 @@ static int read_reply(int fd, const struct request_frame *frame, struct buffer *
     return 0;
 }
 
-int mounted_exchange(struct connection *connection, const struct walrus_slice *payloads, size_t payload_count,
-                     struct control_header *header)
+int mounted_exchange(struct connection *connection, uint32_t call, const struct walrus_slice *payloads,
+                     size_t payload_count, uint32_t *reply_code)
 {
     struct mounted *mounted = (struct mounted *)connection;
     struct buffer *request = &connection->request;
+    (void)call; /* always CONTROL_OPERATE */
     for (size_t i = 0; i < payload_count; i++)
         buffer_append(request, payloads[i].data, payloads[i].length);
     struct request_frame frame = {.length = request->length};
@@ -124,17 +126,19 @@ int mounted_exchange(struct connection *connection, const struct walrus_slice *p
                                            : "the entries exceed its limit; raise the mount option batch_bytes");
         buffer_clear(&connection->body);
         row_put(&connection->body, &row_error, &refusal);
-        *header = (struct control_header){.kind = refusal.code};
+        *reply_code = refusal.code;
         return 0;
     }
     if (status == 0 && ioctl(mounted->request_fd, REQUEST_FILE_IOCTL, &frame) != 0)
         status = errno;
     /* The kernel refused to send the request, so it is safe to repeat. ECONNABORTED leaves that open. */
+    if (status == ENOTCONN)
+        return EPIPE;
     if (status != 0)
-        return status == ENOTCONN ? EPIPE : is_gone(status) ? ECONNRESET : status;
+        return is_gone(status) ? ECONNRESET : status;
     mounted->daemon = (pid_t)frame.daemon;
     mounted->is_replica = (frame.flags & REQUEST_FILE_REPLICA) != 0;
-    *header = (struct control_header){.kind = frame.code};
+    *reply_code = frame.code;
     status = read_reply(mounted->request_fd, &frame, &connection->body);
     return is_gone(status) ? ECONNRESET : status;
 }

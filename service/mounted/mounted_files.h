@@ -2,7 +2,7 @@
 #ifndef WALRUS_SERVICE_MOUNTED_FILES_H
 #define WALRUS_SERVICE_MOUNTED_FILES_H
 
-#include "service/control/socket_calls.h"
+#include "service/request/connection.h"
 #include "service/core/backend.h"
 
 /* The `number` of a topic or cursor handle is the descriptor of its file in .requests. */
@@ -15,8 +15,8 @@ struct mounted {
 };
 
 /* The `exchange` of the connection. With an empty request, it only sets `daemon` and `is_replica`. */
-int mounted_exchange(struct connection *connection, const struct walrus_slice *payloads, size_t payload_count,
-                     struct control_header *header);
+int mounted_exchange(struct connection *connection, uint32_t call, const struct walrus_slice *payloads,
+                     size_t payload_count, uint32_t *reply_code);
 
 /* Reports the errno of a system call on the mount, as "cannot ACTION 'NAME'". */
 enum walrus_code mounted_fail(struct mounted *mounted, int status, const char *action, const char *name,

@@ -14,24 +14,25 @@
 #include "service/released/released_calls.h"
 #include "service/request/reply.h"
 
-enum walrus_code remote_call(struct connection *remote, struct operation_request *request, struct walrus_error *error)
+enum walrus_code connection_send_request(struct connection *connection, struct operation_request *request,
+                                         struct walrus_error *error)
 {
     const struct mutation *arguments = &request->arguments;
     uint32_t call = CONTROL_OPERATE;
-    request->is_released = call >= remote->call_end;
+    request->is_released = call >= connection->call_end;
     if (!request->is_released)
-        request_encode(connection_begin(remote), request);
+        request_encode(connection_begin(connection), request);
     else
-        call = released_encode(connection_begin(remote), request, remote->call_end);
+        call = released_encode(connection_begin(connection), request, connection->call_end);
     if (arguments->batch == NULL)
-        return connection_call(remote, call, arguments->slices, arguments->slices != NULL ? arguments->count : 0,
+        return connection_call(connection, call, arguments->slices, arguments->slices != NULL ? arguments->count : 0,
                                error);
     struct walrus_slice *payloads = calloc(arguments->count + 1, sizeof *payloads);
     if (payloads == NULL)
         return service_fail_memory(error, "append a batch");
     for (size_t i = 0; i < arguments->count; i++)
         payloads[i] = (struct walrus_slice){arguments->batch[i].data, arguments->batch[i].length};
-    enum walrus_code code = connection_call(remote, call, payloads, arguments->count, error);
+    enum walrus_code code = connection_call(connection, call, payloads, arguments->count, error);
     free(payloads);
     return code;
 }
@@ -46,12 +47,12 @@ static void get_number(struct wire_reader *reply, uint64_t *number)
 }
 
 /* On failure the daemon keeps its handle until the connection ends. */
-static enum walrus_code get_topic(struct connection *remote, struct service *service, const char *name,
+static enum walrus_code get_topic(struct connection *connection, struct service *service, const char *name,
                                   struct service_topic **topic, struct walrus_error *error)
 {
-    uint64_t number = wire_number(&remote->reply);
-    if (remote->reply.failed || name == NULL) /* a daemon refuses to open a topic without a name */
-        return connection_break(remote, EPROTO, error);
+    uint64_t number = wire_number(&connection->reply);
+    if (connection->reply.failed || name == NULL) /* a daemon refuses to open a topic without a name */
+        return connection_break(connection, EPROTO, error);
     size_t name_bytes = strlen(name) + 1;
     struct service_topic *made = malloc(sizeof *made + name_bytes);
     if (made == NULL)
@@ -82,16 +83,16 @@ static const void *get_bare_payload(struct wire_reader *reply, size_t distance, 
 }
 
 /* Swaps the memory of the reply with that of `entries`, so that no payload is copied. */
-static enum walrus_code get_entries(struct connection *remote, const struct operation_request *request,
+static enum walrus_code get_entries(struct connection *connection, const struct operation_request *request,
                                     struct walrus_entries *entries, struct walrus_error *error)
 {
-    struct wire_reader *reply = &remote->reply;
-    const struct buffer body = remote->body;
+    struct wire_reader *reply = &connection->reply;
+    const struct buffer body = connection->body;
     size_t count = (size_t)row_get_bounded(reply, WALRUS_BATCH_ENTRIES_MAX);
     if (count > entries->items_capacity) {
         struct walrus_entry *items = reallocarray(entries->items, count, sizeof *items);
         if (items == NULL)
-            return connection_break(remote, ENOMEM, error);
+            return connection_break(connection, ENOMEM, error);
         entries->items = items;
         entries->items_capacity = count;
     }
@@ -112,8 +113,8 @@ static enum walrus_code get_entries(struct connection *remote, const struct oper
         entries->items[i].data =
             get_bare_payload(reply, (count - 1 - i) * REQUEST_METADATA_LENGTH_BYTES, entries->items[i].length);
     if (reply->failed)
-        return connection_break(remote, EPROTO, error);
-    remote->body = (struct buffer){.bytes = entries->buffer, .capacity = entries->buffer_capacity};
+        return connection_break(connection, EPROTO, error);
+    connection->body = (struct buffer){.bytes = entries->buffer, .capacity = entries->buffer_capacity};
     entries->buffer = body.bytes;
     entries->buffer_capacity = body.capacity;
     entries->count = count;
@@ -150,13 +151,13 @@ static void get_reports(struct wire_reader *reply, const struct query *query, bo
 }
 
 /* Takes the reply away from the connection first, so that the visitor may make further calls. */
-static enum walrus_code get_rows(struct connection *remote, const struct operation_request *request,
+static enum walrus_code get_rows(struct connection *connection, const struct operation_request *request,
                                  const struct query *query, struct walrus_error *error)
 {
-    struct wire_reader reply = remote->reply;
-    struct buffer body = remote->body;
+    struct wire_reader reply = connection->reply;
+    struct buffer body = connection->body;
     union any_row row;
-    remote->body = (struct buffer){0};
+    connection->body = (struct buffer){0};
     if ((request->results & RESULT_REPORTS) != 0) {
         get_reports(&reply, query, request->is_brief);
     } else {
@@ -167,48 +168,50 @@ static enum walrus_code get_rows(struct connection *remote, const struct operati
     return reply.failed ? service_fail(error, WALRUS_E_IO, EPROTO, "the daemon sent a malformed list") : WALRUS_OK;
 }
 
-static enum walrus_code end_reply(struct connection *remote, struct walrus_error *error)
+static enum walrus_code end_reply(struct connection *connection, struct walrus_error *error)
 {
-    return remote->reply.failed ? connection_break(remote, EPROTO, error) : WALRUS_OK;
+    return connection->reply.failed ? connection_break(connection, EPROTO, error) : WALRUS_OK;
 }
 
 /* ---- mutations --------------------------------------------------------------------------------------------------- */
 
-static enum walrus_code get_taken(struct connection *remote, const struct operation_request *request,
+static enum walrus_code get_taken(struct connection *connection, const struct operation_request *request,
                                   const struct mutation_result *result)
 {
-    struct wire_reader rest = remote->reply;
+    struct wire_reader rest = connection->reply;
     if (wire_number(&rest) != 0 || wire_number(&rest) != REPLY_SEARCHING || rest.failed)
-        return get_entries(remote, request, result->entries, result->error);
-    remote->reply = rest;
+        return get_entries(connection, request, result->entries, result->error);
+    connection->reply = rest;
     result->entries->count = 0;
     if (result->is_searching != NULL)
         *result->is_searching = true;
     return WALRUS_OK;
 }
 
-enum walrus_code remote_change(struct connection *remote, struct service *service, const struct mutation *mutation)
+enum walrus_code connection_change(struct connection *connection, struct service *service,
+                                   const struct mutation *mutation)
 {
     const struct mutation_result *result = &mutation->result;
     struct operation_request request;
     request_from_mutation(&request, mutation);
-    enum walrus_code code = remote_call(remote, &request, result->error);
+    enum walrus_code code = connection_send_request(connection, &request, result->error);
     if (code != WALRUS_OK)
         return code;
     if ((request.results & RESULT_TOPIC) != 0)
-        return get_topic(remote, service, mutation->name, result->topic, result->error);
+        return get_topic(connection, service, mutation->name, result->topic, result->error);
     if ((request.results & (RESULT_CURSOR | RESULT_NUMBER)) != 0)
-        get_number(&remote->reply, (request.results & RESULT_CURSOR) != 0 ? &mutation->cursor->number : result->number);
+        get_number(&connection->reply,
+                   (request.results & RESULT_CURSOR) != 0 ? &mutation->cursor->number : result->number);
     for (size_t i = 0; i < request_receipt_count(&request); i++)
-        row_get(&remote->reply, &row_receipt,
+        row_get(&connection->reply, &row_receipt,
                 result->receipts != NULL ? &result->receipts[i] : &(struct walrus_receipt){0});
-    return (request.results & RESULT_ENTRIES) != 0 ? get_taken(remote, &request, result)
-                                                   : end_reply(remote, result->error);
+    return (request.results & RESULT_ENTRIES) != 0 ? get_taken(connection, &request, result)
+                                                   : end_reply(connection, result->error);
 }
 
-enum submit_outcome remote_submit(struct service *service, struct mutation *mutation)
+enum submit_outcome connection_submit(struct service *service, struct mutation *mutation)
 {
-    mutation->result.code = remote_change(service->own, service, mutation);
+    mutation->result.code = connection_change(service->own, service, mutation);
     if (mutation->result.code == WALRUS_OK)
         service_tell_applied(service, mutation);
     return mutation->result.code == WALRUS_E_WOULD_BLOCK ? SUBMIT_WOULD_WAIT : SUBMIT_DONE;
@@ -217,10 +220,10 @@ enum submit_outcome remote_submit(struct service *service, struct mutation *muta
 /* ---- queries ----------------------------------------------------------------------------------------------------- */
 
 /* The position moves only if the whole reply was good. */
-static enum walrus_code get_values(struct connection *remote, const struct operation_request *request,
+static enum walrus_code get_values(struct connection *connection, const struct operation_request *request,
                                    const struct query *query, struct walrus_error *error)
 {
-    struct wire_reader *reply = &remote->reply;
+    struct wire_reader *reply = &connection->reply;
     struct walrus_position position = {0};
     struct walrus_position *moved = (request->results & RESULT_POSITION) != 0 ? query->position : NULL;
     if ((request->results & RESULT_POSITION) != 0) {
@@ -234,46 +237,46 @@ static enum walrus_code get_values(struct connection *remote, const struct opera
     if ((request->results & RESULT_BYTES) != 0 && (*query->got = MIN(reply->left, query->count)) > 0)
         memcpy(query->bytes, reply->at, *query->got);
     enum walrus_code code = (request->results & RESULT_ENTRIES) != 0
-                                ? get_entries(remote, request, query->entries, error)
-                                : end_reply(remote, error);
+                                ? get_entries(connection, request, query->entries, error)
+                                : end_reply(connection, error);
     if (code == WALRUS_OK && moved != NULL)
         *moved = position;
     return code;
 }
 
-enum walrus_code remote_ask(struct connection *remote, struct service *service, struct query *query,
-                            struct walrus_error *error)
+enum walrus_code connection_ask(struct connection *connection, struct service *service, struct query *query,
+                                struct walrus_error *error)
 {
     struct operation_request request;
     struct walrus_error own;
     if (query->at_hand)
         return service_fail(error, WALRUS_E_WOULD_BLOCK, EAGAIN, "cannot read through a daemon without waiting");
-    if (query->kind == QUERY_CURSOR_REPORTS && remote->call_end <= RELEASED_0_2_0_CALL_END)
+    if (query->kind == QUERY_CURSOR_REPORTS && connection->call_end <= RELEASED_0_2_0_CALL_END)
         return released_cursor_reports(service, query, error);
     request_from_query(&request, query);
     if ((request.results & RESULT_ENTRIES) != 0)
         query->entries->count = 0;
-    enum walrus_code code = remote_call(remote, &request, &own);
-    if (code == WALRUS_E_IO && own.system_errno == EREMOTEIO && remote->reply.left > 0 &&
+    enum walrus_code code = connection_send_request(connection, &request, &own);
+    if (code == WALRUS_E_IO && own.system_errno == EREMOTEIO && connection->reply.left > 0 &&
         (request.results & (RESULT_ROWS | RESULT_REPORTS)) != 0)
-        (void)get_rows(remote, &request, query, NULL); /* those of the shards that have answered */
+        (void)get_rows(connection, &request, query, NULL); /* those of the shards that have answered */
     if (code != WALRUS_OK && error != NULL)
         *error = own;
     if (code != WALRUS_OK)
         return code;
     if ((request.results & RESULT_TOPIC) != 0)
-        return get_topic(remote, service, query->name, query->opened, error);
-    return (request.results & (RESULT_ROWS | RESULT_REPORTS)) != 0 ? get_rows(remote, &request, query, error)
-                                                                   : get_values(remote, &request, query, error);
+        return get_topic(connection, service, query->name, query->opened, error);
+    return (request.results & (RESULT_ROWS | RESULT_REPORTS)) != 0 ? get_rows(connection, &request, query, error)
+                                                                   : get_values(connection, &request, query, error);
 }
 
-enum walrus_code remote_query(struct service *service, struct query *query, struct walrus_error *error)
+enum walrus_code connection_query(struct service *service, struct query *query, struct walrus_error *error)
 {
-    return remote_ask(service->own, service, query, error);
+    return connection_ask(service->own, service, query, error);
 }
 
-void remote_topic_close(struct service_topic *topic)
+void connection_topic_close(struct service_topic *topic)
 {
-    (void)remote_query(topic->service, &(struct query){QUERY_TOPIC_CLOSE, .topic = topic}, NULL);
+    (void)connection_query(topic->service, &(struct query){QUERY_TOPIC_CLOSE, .topic = topic}, NULL);
     free(topic);
 }

@@ -1,25 +1,23 @@
-/* connection_calls.h - the entries of the remote back end. Its `own` pointer is a struct connection. */
-#ifndef WALRUS_SERVICE_REMOTE_CALLS_H
-#define WALRUS_SERVICE_REMOTE_CALLS_H
+/* connection_calls.h - sends mutations and queries over a connection, and decodes their results. */
+#ifndef WALRUS_REQUEST_CONNECTION_CALLS_H
+#define WALRUS_REQUEST_CONNECTION_CALLS_H
 
-#include "service/control/socket_calls.h"
 #include "service/core/request.h"
+#include "service/request/connection.h"
 
-/* Sends a request in a form that the daemon knows. On success the results are in remote->reply. */
-enum walrus_code remote_call(struct connection *remote, struct operation_request *request, struct walrus_error *error);
+/* Sends a request in a form that the daemon knows. On success the results are in connection->reply. */
+enum walrus_code connection_send_request(struct connection *connection, struct operation_request *request,
+                                         struct walrus_error *error);
 
-/* Send an operation of `service` over a connection, and decode its results. remote->reply keeps what follows them. */
-enum walrus_code remote_change(struct connection *remote, struct service *service, const struct mutation *mutation);
-enum walrus_code remote_ask(struct connection *remote, struct service *service, struct query *query,
-                            struct walrus_error *error);
+/* These send an operation of `service`, and decode its results. connection->reply keeps what follows them. */
+enum walrus_code connection_change(struct connection *connection, struct service *service,
+                                   const struct mutation *mutation);
+enum walrus_code connection_ask(struct connection *connection, struct service *service, struct query *query,
+                                struct walrus_error *error);
 
-enum submit_outcome remote_submit(struct service *service, struct mutation *mutation);
-enum walrus_code remote_query(struct service *service, struct query *query, struct walrus_error *error);
-void remote_topic_close(struct service_topic *topic);
-
-/* In socket_watch.c. */
-enum walrus_code remote_watch_create(struct service_topic *topic, void (*wake)(void *context), void *context,
-                                     void **own, struct walrus_error *error);
-void remote_watch_destroy(void *own);
+/* Entries for a back end whose `own` pointer starts with a struct connection. */
+enum submit_outcome connection_submit(struct service *service, struct mutation *mutation);
+enum walrus_code connection_query(struct service *service, struct query *query, struct walrus_error *error);
+void connection_topic_close(struct service_topic *topic);
 
 #endif

@@ -1,1 +1,1 @@
-service_sources += files('connection_calls.c', 'execute.c', 'handles.c', 'permission.c', 'reply.c')
+service_sources += files('connection.c', 'connection_calls.c', 'execute.c', 'handles.c', 'permission.c', 'reply.c')

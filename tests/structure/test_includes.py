@@ -19,7 +19,7 @@ FOLDERS = {
     "engine": ["include/walrus", "base", "format", "io", "store/files", "store/block", "store/state", "store/topic",
                "store/read", "store/write", "store/claims", "store/consume", "store/retain", "store/log", "store/check",
                "store/backup", "api"],
-    "service": ["base", "host", "core", "parse", "net", "consumer", "request", "report", "released", "control",
+    "service": ["base", "host", "core", "parse", "net", "consumer", "released", "request", "report", "control",
                 "mounted", "remote/protocol", "remote/gateway", "remote/client", "remote/router",
                 "cluster/machine", "cluster/replica", "cluster/monitor", "cluster/raft_log", "cluster/raft",
                 "cluster/calls", "cluster/placement", "cluster/recovery", "cluster/shards", "cluster/steward",

@@ -128,7 +128,7 @@ enum walrus_code location_choose_way(struct location *location, struct walrus_er
     if (code != WALRUS_OK)
         return code;
     (void)snprintf(directory, sizeof(directory), "%s/%s", location->data_dir, location->key);
-    pid_t sockets_daemon = connection_find_daemon(directory);
+    pid_t sockets_daemon = socket_find_daemon(directory);
     if (opened == WALRUS_E_VERSION && sockets_daemon != 0)
         return WALRUS_OK; /* an older daemon has only the socket */
     location->through_mount = sockets_daemon != mounts_daemon;

@@ -116,7 +116,7 @@ static pid_t find_only_daemon(const char *data_dir)
         pid_t daemon;
 
         snprintf(path, sizeof(path), "%s/%s", data_dir, item->d_name); /* "." is the instance without a key */
-        daemon = strcmp(item->d_name, "..") != 0 ? connection_find_daemon(path) : 0;
+        daemon = strcmp(item->d_name, "..") != 0 ? socket_find_daemon(path) : 0;
         count += daemon > 0;
         found = daemon > 0 ? daemon : found;
     }
@@ -134,13 +134,13 @@ static void find_daemon(struct umount *umount)
     /* A node has no instance key, and without a majority a question would wait and keep its mount busy. */
     if (log_has_file(&(struct walrus_options){.data_dir = umount->data_dir}, "replica") ||
         log_has_file(&(struct walrus_options){.data_dir = umount->data_dir}, SHARDED_MARKER))
-        umount->daemon = connection_find_daemon(umount->data_dir);
+        umount->daemon = socket_find_daemon(umount->data_dir);
     if (umount->daemon > 0 && umount->daemon == find_only_daemon(umount->data_dir)) {
         umount->daemon_fd = (int)syscall(SYS_pidfd_open, umount->daemon, 0);
         return;
     }
     if (add_key(umount)) {
-        umount->daemon = connection_find_daemon(umount->data_dir);
+        umount->daemon = socket_find_daemon(umount->data_dir);
     } else {
         cli_note(umount->cli, "the daemon does not answer");
         umount->daemon = find_only_daemon(umount->data_dir);
@@ -187,7 +187,7 @@ static void wait_for_daemon(const struct umount *umount)
                      "unmounted, but the daemon (process %d) is stopped and has the log open; run `kill -CONT %d` to "
                      "let it exit",
                      (int)umount->daemon, (int)umount->daemon);
-        } else if (connection_find_daemon(umount->data_dir) == umount->daemon) {
+        } else if (socket_find_daemon(umount->data_dir) == umount->daemon) {
             cli_note(
                 umount->cli,
                 "unmounted here, but the daemon (process %d) still serves a bind mount or a container; run `kill %d` "

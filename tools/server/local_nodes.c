@@ -214,7 +214,7 @@ pid_t local_node_process(const struct local_node *node)
     if (fd >= 0) {
         close(fd);
     }
-    return is_locked ? lock.l_pid : connection_find_daemon(node->data_dir);
+    return is_locked ? lock.l_pid : socket_find_daemon(node->data_dir);
 }
 
 /* The caller's descriptors are closed, or `$(walrus cluster up DIR)` would wait for the nodes. */

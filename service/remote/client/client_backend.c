@@ -29,7 +29,7 @@ static enum walrus_code send_change(struct client *client, const struct mutation
         own.cursor = &cursor;
     }
     if (code == WALRUS_OK)
-        code = remote_change(&exchange.connection, client->service, &own);
+        code = connection_change(&exchange.connection, client->service, &own);
     if (code == WALRUS_OK && opened != NULL)
         code = topics_adopt(&exchange, opened, mutation->result.topic, own.result.error);
     if (code == WALRUS_OK && (operation_of(own.kind)->results & RESULT_RECEIPTS) != 0)
@@ -91,7 +91,7 @@ static enum walrus_code send_query(struct client *client, const struct query *qu
         own.cursor = &cursor;
     }
     if (code == WALRUS_OK)
-        code = remote_ask(&exchange.connection, client->service, &own, error);
+        code = connection_ask(&exchange.connection, client->service, &own, error);
     if (code == WALRUS_OK && opened != NULL)
         code = topics_adopt(&exchange, opened, query->opened, error);
     if (code == WALRUS_OK)

@@ -57,7 +57,7 @@ static enum walrus_code open_in_session(struct client *client, struct known_curs
     open.cursor = &opened;
     open.result.error = error;
     exchange_begin(&exchange, client, &open);
-    enum walrus_code code = remote_change(&exchange.connection, client->service, &open);
+    enum walrus_code code = connection_change(&exchange.connection, client->service, &open);
     pthread_mutex_lock(&client->mutex);
     if (code == WALRUS_OK && known->session == client->session) {
         client_close_cursor_locked(client, exchange.session, opened.number);
@@ -115,7 +115,7 @@ enum walrus_code cursors_close(struct client *client, const struct mutation *clo
     }
     pthread_mutex_unlock(&client->mutex);
     free_cursor(known);
-    enum walrus_code code = is_open ? remote_change(&exchange.connection, client->service, &own) : WALRUS_OK;
+    enum walrus_code code = is_open ? connection_change(&exchange.connection, client->service, &own) : WALRUS_OK;
     exchange_end(&exchange);
     return code;
 }

@@ -74,12 +74,13 @@ static void close_unwanted_cursor_locked(struct client *client, struct call *ope
         client_close_cursor_locked(client, open->session, open->serial);
 }
 
-static int run_exchange(struct connection *connection, const struct walrus_slice *payloads, size_t payload_count,
-                        struct control_header *header)
+static int run_exchange(struct connection *connection, uint32_t call_number, const struct walrus_slice *payloads,
+                        size_t payload_count, uint32_t *reply_code)
 {
     struct exchange *exchange = (struct exchange *)connection;
     struct walrus_error error = {0};
     uint64_t bytes = connection->request.length;
+    (void)call_number; /* always CONTROL_OPERATE */
     for (size_t i = 0; i < payload_count; i++)
         bytes += payloads[i].length;
     if (bytes > GATEWAY_BODY_MAX)
@@ -102,11 +103,11 @@ static int run_exchange(struct connection *connection, const struct walrus_slice
         call = early;
     }
     if ((early != NULL ? call_await : call_start_and_await)(exchange->client, call, &error) != WALRUS_OK) {
-        header->kind = error.code;
+        *reply_code = error.code;
         row_put(&connection->body, &row_error, &error);
         return 0;
     }
-    header->kind = call->code;
+    *reply_code = call->code;
     connection->body = call->reply;
     call->reply = (struct buffer){0};
     exchange->session = call->session;

@@ -11,7 +11,7 @@
 #include "service/base/wait_scope.h"
 #include "service/remote/client/client.h"
 #include "service/remote/client/client_nodes.h"
-#include "service/control/socket_calls.h"
+#include "service/request/connection.h"
 #include "service/core/request.h"
 #include "service/remote/protocol/protocol.h"
 #include "service/net/link.h"

@@ -505,8 +505,8 @@ static enum walrus_code ask_info(struct service_topic *topic, struct walrus_topi
     const struct mutation arguments = {.topic = topic};
     struct exchange exchange;
     exchange_begin(&exchange, client, &arguments);
-    enum walrus_code code = remote_ask(&exchange.connection, topic->service,
-                                       &(struct query){QUERY_TOPIC_INFO, .topic = topic, .row = info}, error);
+    enum walrus_code code = connection_ask(&exchange.connection, topic->service,
+                                           &(struct query){QUERY_TOPIC_INFO, .topic = topic, .row = info}, error);
     pthread_mutex_lock(&client->mutex);
     struct known_topic *known = known_locked(topic);
     if (code == WALRUS_OK)

@@ -2,7 +2,7 @@
 #ifndef WALRUS_ROUTER_ROUTER_STATE_H
 #define WALRUS_ROUTER_ROUTER_STATE_H
 
-#include "service/control/socket_calls.h"
+#include "service/request/connection.h"
 #include "service/core/backend.h"
 #include "service/remote/router/router.h"
 

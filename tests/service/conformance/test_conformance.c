@@ -1,7 +1,7 @@
 /* Runs the conformance tests against each back end. */
 #include "conformance.h"
 #include "queued_backend.h"
-#include "service/control/socket_calls.h"
+#include "service/request/connection.h"
 #include "service/control/control_server.h"
 #include "service/control/socket_backend.h"
 #include "service/core/backend.h"
