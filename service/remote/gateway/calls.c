@@ -23,39 +23,39 @@
 #define CURSORS_MAX 16384U                   /* of one session */
 #define KEPT_BYTES_MAX ((uint64_t)256 << 20) /* of one credential's results */
 
-static struct service *service_of(const struct job *job)
+static struct service *service_of(const struct served_call *call)
 {
-    return job->client->shard->service;
+    return call->client->shard->service;
 }
 
-static enum walrus_code malformed(struct job *job)
+static enum walrus_code malformed(struct served_call *call)
 {
-    return service_fail(&job->error, WALRUS_E_INVALID, EPROTO, "the server received a malformed request");
+    return service_fail(&call->error, WALRUS_E_INVALID, EPROTO, "the server received a malformed request");
 }
 
-static enum walrus_code ask_to_retry(struct job *job)
+static enum walrus_code ask_to_retry(struct served_call *call)
 {
-    job->flags = GATEWAY_RETRY;
-    return service_fail(&job->error, WALRUS_E_TIMED_OUT, ECONNRESET, "the session has left this connection");
+    call->flags = GATEWAY_RETRY;
+    return service_fail(&call->error, WALRUS_E_TIMED_OUT, ECONNRESET, "the session has left this connection");
 }
 
-static enum walrus_code require_writable(struct job *job)
+static enum walrus_code require_writable(struct served_call *call)
 {
-    if (!*job->client->gateway->config.read_only)
+    if (!*call->client->gateway->config.read_only)
         return WALRUS_OK;
-    return service_fail(&job->error, WALRUS_E_READ_ONLY, EROFS, "the server serves its log read-only");
+    return service_fail(&call->error, WALRUS_E_READ_ONLY, EROFS, "the server serves its log read-only");
 }
 
 /* ---- sessions ---- */
 
-static enum walrus_code send_elsewhere(struct job *job, uint64_t shard)
+static enum walrus_code send_elsewhere(struct served_call *call, uint64_t shard)
 {
-    const struct gateway_config *config = &job->client->gateway->config;
-    job->flags = GATEWAY_RETRY | GATEWAY_ELSEWHERE;
-    (void)service_fail(&job->error, WALRUS_E_NOT_FOUND, EREMOTE, "no node that has shard %u answers", (unsigned)shard);
-    row_put(&job->reply, &row_error, &job->error);
+    const struct gateway_config *config = &call->client->gateway->config;
+    call->flags = GATEWAY_RETRY | GATEWAY_ELSEWHERE;
+    (void)service_fail(&call->error, WALRUS_E_NOT_FOUND, EREMOTE, "no node that has shard %u answers", (unsigned)shard);
+    row_put(&call->reply, &row_error, &call->error);
     if (config->locate != NULL)
-        config->locate(config->context, shard, &job->reply);
+        config->locate(config->context, shard, &call->reply);
     return WALRUS_E_NOT_FOUND;
 }
 
@@ -70,54 +70,54 @@ static struct gateway_names names_of(const struct remote_client *client)
 }
 
 /* A client stays with the log that it first met, also if another one appears at one of its addresses. */
-static enum walrus_code check_names(struct job *job, struct gateway_names wanted)
+static enum walrus_code check_names(struct served_call *call, struct gateway_names wanted)
 {
     if (wanted.log == 0 && wanted.cluster == 0)
         return WALRUS_OK;
-    const struct gateway_names own = names_of(job->client);
+    const struct gateway_names own = names_of(call->client);
     if ((own.log != 0 && own.log == wanted.log) || (own.cluster != 0 && own.cluster == wanted.cluster))
         return WALRUS_OK;
-    job->flags = GATEWAY_RETRY | GATEWAY_FOREIGN;
+    call->flags = GATEWAY_RETRY | GATEWAY_FOREIGN;
     if (own.log == 0 && own.cluster == 0)
-        return service_fail(&job->error, WALRUS_E_NOT_FOUND, EREMOTE, "this node does not serve the shard yet");
-    return service_fail(&job->error, WALRUS_E_NOT_FOUND, EREMOTE,
+        return service_fail(&call->error, WALRUS_E_NOT_FOUND, EREMOTE, "this node does not serve the shard yet");
+    return service_fail(&call->error, WALRUS_E_NOT_FOUND, EREMOTE,
                         "this address now serves another log; mount again to use that one");
 }
 
-static void put_names(struct job *job)
+static void put_names(struct served_call *call)
 {
-    const struct gateway_names names = names_of(job->client);
-    job->has_names = true;
-    wire_put_number(&job->reply, names.log);
-    wire_put_number(&job->reply, names.cluster);
-    wire_put_number(&job->reply, names.history);
+    const struct gateway_names names = names_of(call->client);
+    call->has_names = true;
+    wire_put_number(&call->reply, names.log);
+    wire_put_number(&call->reply, names.cluster);
+    wire_put_number(&call->reply, names.history);
 }
 
-static void put_greeting(struct job *job, uint64_t wishes)
+static void put_greeting(struct served_call *call, uint64_t wishes)
 {
-    struct remote_client *client = job->client;
+    struct remote_client *client = call->client;
     const struct credential *credential = &client->credential;
-    wire_put_number(&job->reply, GATEWAY_VERSION);
-    row_put_text(&job->reply, walrus_version());
-    wire_put_number(&job->reply, credential->rights);
-    wire_put_number(&job->reply, credential->uid);
-    wire_put_number(&job->reply, credential->gid);
-    wire_put_number(&job->reply, MIN(client->gateway->config.claim_timeout_ms / 4, PING_MS_MAX));
-    wire_put_number(&job->reply, client->shard->journal == NULL);
+    wire_put_number(&call->reply, GATEWAY_VERSION);
+    row_put_text(&call->reply, walrus_version());
+    wire_put_number(&call->reply, credential->rights);
+    wire_put_number(&call->reply, credential->uid);
+    wire_put_number(&call->reply, credential->gid);
+    wire_put_number(&call->reply, MIN(client->gateway->config.claim_timeout_ms / 4, PING_MS_MAX));
+    wire_put_number(&call->reply, client->shard->journal == NULL);
     if ((wishes & GATEWAY_NAMES_LOG) != 0)
-        put_names(job);
-    served_shard_put_addresses(client->shard, &job->reply);
+        put_names(call);
+    served_shard_put_addresses(client->shard, &call->reply);
 }
 
-static enum walrus_code greet(struct job *job, struct wire_reader *body)
+static enum walrus_code greet(struct served_call *call, struct wire_reader *body)
 {
-    struct remote_client *client = job->client;
+    struct remote_client *client = call->client;
     struct gateway *gateway = client->gateway;
     const struct credential *credential = &client->credential;
     struct session_command attach = {.text = credential->name};
     uint64_t version = wire_number(body);
     if (!body->failed && version != GATEWAY_VERSION)
-        return service_fail(&job->error, WALRUS_E_VERSION, EPROTONOSUPPORT,
+        return service_fail(&call->error, WALRUS_E_VERSION, EPROTONOSUPPORT,
                             "the server uses another version of the protocol; use the walrus that came with it");
     attach.id = wire_number(body) | CLIENT_SESSION_BIT;
     attach.verb = row_get_bounded(body, 1) != 0 ? SESSION_RESUME : SESSION_CREATE;
@@ -130,24 +130,24 @@ static enum walrus_code greet(struct job *job, struct wire_reader *body)
         wanted.cluster = wire_number(body);
     }
     if (body->failed || client->shard != NULL)
-        return malformed(job);
+        return malformed(call);
     bool is_here = gateway_join(client, shard);
-    if (check_names(job, wanted) != WALRUS_OK)
+    if (check_names(call, wanted) != WALRUS_OK)
         return WALRUS_E_NOT_FOUND;
     if (!is_here || ((wishes & GATEWAY_UNLESS_SHARDED) != 0 && gateway_is_sharded(gateway)))
-        return send_elsewhere(job, shard);
+        return send_elsewhere(call, shard);
     if (getrandom(&attach.number, sizeof attach.number, 0) != sizeof attach.number)
-        return service_fail(&job->error, WALRUS_E_IO, errno, "the server has no random numbers");
+        return service_fail(&call->error, WALRUS_E_IO, errno, "the server has no random numbers");
     attach.number = (attach.number | CLIENT_SESSION_BIT) & ~SESSION_COUNT_MASK;
     if (client->shard->standing == NODE_CUT_OFF)
-        return service_fail(&job->error, WALRUS_E_TIMED_OUT, ETIMEDOUT, "this node cannot reach a majority");
+        return service_fail(&call->error, WALRUS_E_TIMED_OUT, ETIMEDOUT, "this node cannot reach a majority");
     client->history = served_shard_history(client->shard); /* before the command, which a recovery may overtake */
-    enum walrus_code code = served_shard_command(client->shard, &attach, &job->error);
-    if (gateway_check(gateway, credential, &job->error) != WALRUS_OK) /* this node may just have caught up */
+    enum walrus_code code = served_shard_command(client->shard, &attach, &call->error);
+    if (gateway_check(gateway, credential, &call->error) != WALRUS_OK) /* this node may just have caught up */
         return WALRUS_E_PERMISSION;
     /* The command has shown this shard's revocations, but not those in the directory. */
     if (code == WALRUS_OK && shard != GATEWAY_DIRECTORY_SHARD && gateway_is_sharded(gateway))
-        code = gateway_admit(gateway, credential, true, &job->error);
+        code = gateway_admit(gateway, credential, true, &call->error);
     if (code != WALRUS_OK)
         return code;
     client->token = attach.number;
@@ -155,15 +155,15 @@ static enum walrus_code greet(struct job *job, struct wire_reader *body)
     client->heard_kinds = kinds;
     client->wants_cursor_state = (wishes & GATEWAY_ADDS_CURSOR) != 0;
     client->shard->hearing += kinds != 0;
-    put_greeting(job, wishes);
+    put_greeting(call, wishes);
     return WALRUS_OK;
 }
 
-static enum walrus_code leave(struct job *job)
+static enum walrus_code leave(struct served_call *call)
 {
-    struct remote_client *client = job->client;
+    struct remote_client *client = call->client;
     client->has_left = true;
-    return served_shard_command(client->shard, &(struct session_command){SESSION_END, client->session}, &job->error);
+    return served_shard_command(client->shard, &(struct session_command){SESSION_END, client->session}, &call->error);
 }
 
 /* ---- handles ---- */
@@ -172,13 +172,13 @@ static enum walrus_code leave(struct job *job)
  * The handle of a watch also reaches a deleted topic. But a change names its topic, so that handle is of no use once
  * the topic has been restored under another name.
  */
-static enum walrus_code open_listed(struct job *job, struct listed_topic *listed, struct walrus_error *error)
+static enum walrus_code open_listed(struct served_call *call, struct listed_topic *listed, struct walrus_error *error)
 {
     const struct service_topic *wanted = &listed->absent;
-    listed->watched = watch_borrow(job->client, wanted->id, &listed->topic);
+    listed->watched = watch_borrow(call->client, wanted->id, &listed->topic);
     if (listed->watched != NULL && strcmp(listed->topic->name, wanted->name) == 0)
         return WALRUS_OK;
-    enum walrus_code code = topic_open_exact(service_of(job), wanted->id, wanted->name, &listed->topic, error);
+    enum walrus_code code = topic_open_exact(service_of(call), wanted->id, wanted->name, &listed->topic, error);
     if (listed->watched == NULL)
         return code;
     if (code == WALRUS_OK) {
@@ -189,23 +189,23 @@ static enum walrus_code open_listed(struct job *job, struct listed_topic *listed
 }
 
 /* A topic that cannot be opened stands in the list anyway, because a repeat needs none. Returns the last failure. */
-static enum walrus_code open_topics(struct job *job, struct wire_reader *body)
+static enum walrus_code open_topics(struct served_call *call, struct wire_reader *body)
 {
     enum walrus_code failure = WALRUS_OK;
-    size_t count =
-        (size_t)row_get_bounded(body, job->client->shard->id != GATEWAY_DIRECTORY_SHARD ? WALRUS_BATCH_ENTRIES_MAX : 0);
-    job->topics = count > 0 && !body->failed ? calloc(count, sizeof *job->topics) : NULL;
-    body->failed |= count > 0 && job->topics == NULL;
-    while (job->topics != NULL && job->topic_count < count && !body->failed) {
-        struct listed_topic *listed = &job->topics[job->topic_count++];
+    size_t count = (size_t)row_get_bounded(
+        body, call->client->shard->id != GATEWAY_DIRECTORY_SHARD ? WALRUS_BATCH_ENTRIES_MAX : 0);
+    call->topics = count > 0 && !body->failed ? calloc(count, sizeof *call->topics) : NULL;
+    body->failed |= count > 0 && call->topics == NULL;
+    while (call->topics != NULL && call->topic_count < count && !body->failed) {
+        struct listed_topic *listed = &call->topics[call->topic_count++];
         struct walrus_error error;
         listed->absent.id = wire_number(body);
         listed->absent.name = row_get_text(body);
         listed->topic = &listed->absent;
-        enum walrus_code code = open_listed(job, listed, &error);
+        enum walrus_code code = open_listed(call, listed, &error);
         if (code != WALRUS_OK) {
             failure = code;
-            job->error = error;
+            call->error = error;
         }
     }
     return failure;
@@ -213,87 +213,87 @@ static enum walrus_code open_topics(struct job *job, struct wire_reader *body)
 
 static struct service_topic *find_topic(void *context, uint64_t id)
 {
-    const struct job *job = context;
-    for (size_t i = 0; i < job->topic_count; i++) {
-        if (job->topics[i].topic->id == id)
-            return job->topics[i].topic;
+    const struct served_call *call = context;
+    for (size_t i = 0; i < call->topic_count; i++) {
+        if (call->topics[i].topic->id == id)
+            return call->topics[i].topic;
     }
     return NULL;
 }
 
 static struct service_cursor *find_cursor(void *context, uint64_t number)
 {
-    struct job *job = context;
-    job->cursor = (struct service_cursor){.service = service_of(job), .holder = {job->client->session, number}};
-    return number != 0 ? &job->cursor : NULL;
+    struct served_call *call = context;
+    call->cursor = (struct service_cursor){.service = service_of(call), .holder = {call->client->session, number}};
+    return number != 0 ? &call->cursor : NULL;
 }
 
-void call_release(struct job *job)
+void call_release(struct served_call *call)
 {
-    for (size_t i = 0; i < job->topic_count; i++) {
-        if (job->topics[i].watched != NULL)
-            watch_return(job->topics[i].watched);
-        else if (job->topics[i].topic != &job->topics[i].absent)
-            service_topic_close(job->topics[i].topic);
+    for (size_t i = 0; i < call->topic_count; i++) {
+        if (call->topics[i].watched != NULL)
+            watch_return(call->topics[i].watched);
+        else if (call->topics[i].topic != &call->topics[i].absent)
+            service_topic_close(call->topics[i].topic);
     }
-    free(job->topics);
-    free(job->request.storage);
-    job->topics = NULL;
-    job->topic_count = 0;
-    job->request.storage = NULL;
+    free(call->topics);
+    free(call->request.storage);
+    call->topics = NULL;
+    call->topic_count = 0;
+    call->request.storage = NULL;
 }
 
 /* ---- reads ---- */
 
-static enum walrus_code execute_read(struct job *job, struct read_positions *positions)
+static enum walrus_code execute_read(struct served_call *call, struct read_positions *positions)
 {
-    const struct request_caller caller = {service_of(job), RIGHT_ANY, .positions = positions};
+    const struct request_caller caller = {service_of(call), RIGHT_ANY, .positions = positions};
     struct walrus_entries entries = {0};
-    struct reply reply = {&job->reply, &entries};
+    struct reply reply = {&call->reply, &entries};
     struct request_results results;
-    const struct result_sinks sinks = reply_begin(&reply, &job->request);
-    enum walrus_code code = request_execute(&caller, &job->request, &sinks, &results, &job->error);
+    const struct result_sinks sinks = reply_begin(&reply, &call->request);
+    enum walrus_code code = request_execute(&caller, &call->request, &sinks, &results, &call->error);
     reply_finish(&reply, &results, code);
     if (results.topic != NULL)
-        topic_put_info(results.topic, &job->reply);
+        topic_put_info(results.topic, &call->reply);
     request_results_end(&results);
     walrus_entries_free(&entries);
     return code;
 }
 
 /* The reply starts with the position after the bytes. */
-static enum walrus_code read_stream(struct job *job)
+static enum walrus_code read_stream(struct served_call *call)
 {
-    const struct mutation *read = &job->request.arguments;
+    const struct mutation *read = &call->request.arguments;
     struct read_positions positions = {0};
-    (void)buffer_extend(&job->reply, 3 * sizeof(uint64_t));
+    (void)buffer_extend(&call->reply, 3 * sizeof(uint64_t));
     struct kept_position *kept =
-        positions_begin(&job->client->positions, read->topic->id, read->sequence, read->count, &positions.stream);
-    const size_t whole_length = job->reply.length + read->count;
+        positions_begin(&call->client->positions, read->topic->id, read->sequence, read->count, &positions.stream);
+    const size_t whole_length = call->reply.length + read->count;
     const struct walrus_position hint = positions.stream;
-    enum walrus_code code = execute_read(job, &positions);
-    bool is_whole = code == WALRUS_OK && job->reply.length == whole_length;
+    enum walrus_code code = execute_read(call, &positions);
+    bool is_whole = code == WALRUS_OK && call->reply.length == whole_length;
     if (kept != NULL)
-        positions_end(&job->client->positions, kept, is_whole ? &positions.stream : NULL);
-    if (is_whole && read->count > 0 && job->header.kind == GATEWAY_READ_BOUNDED)
-        code = additions_put_bounds(read->topic, hint, read->sequence, &positions.stream, &job->reply, &job->error);
-    if (!job->reply.failed) {
-        wire_store64(job->reply.bytes + GATEWAY_HEADER_BYTES, positions.stream.sequence);
-        wire_store64(job->reply.bytes + GATEWAY_HEADER_BYTES + 8, positions.stream.offset);
-        wire_store64(job->reply.bytes + GATEWAY_HEADER_BYTES + 16, positions.stream.entry_end);
+        positions_end(&call->client->positions, kept, is_whole ? &positions.stream : NULL);
+    if (is_whole && read->count > 0 && call->header.kind == GATEWAY_READ_BOUNDED)
+        code = additions_put_bounds(read->topic, hint, read->sequence, &positions.stream, &call->reply, &call->error);
+    if (!call->reply.failed) {
+        wire_store64(call->reply.bytes + GATEWAY_HEADER_BYTES, positions.stream.sequence);
+        wire_store64(call->reply.bytes + GATEWAY_HEADER_BYTES + 8, positions.stream.offset);
+        wire_store64(call->reply.bytes + GATEWAY_HEADER_BYTES + 16, positions.stream.entry_end);
     }
     return code;
 }
 
-static enum walrus_code answer_read(struct job *job)
+static enum walrus_code answer_read(struct served_call *call)
 {
-    const struct operation_request *request = &job->request;
+    const struct operation_request *request = &call->request;
     struct read_positions positions = {0};
     if (request->number == READ_OPERATION(QUERY_TOPIC_OPEN) && (request->arguments.flags & WALRUS_CREATE) != 0)
-        return malformed(job);
+        return malformed(call);
     if (request->number == READ_OPERATION(QUERY_STREAM))
-        return read_stream(job);
-    return execute_read(job, request->arguments.topic != NULL ? &positions : NULL);
+        return read_stream(call);
+    return execute_read(call, request->arguments.topic != NULL ? &positions : NULL);
 }
 
 /* ---- changes ---- */
@@ -312,60 +312,60 @@ static int count_cursor(const struct mutation *open, struct walrus_cursor *curso
 }
 
 /* A client that has lost its jobs has no right to room either. Its session ends if a living client needs that. */
-static bool make_room_for_entries(struct job *job)
+static bool make_room_for_entries(struct served_call *call)
 {
-    struct remote_client *client = job->client;
+    struct remote_client *client = call->client;
     struct served_shard *shard = client->shard;
     struct session_command end;
     uint64_t kept_bytes;
-    while ((kept_bytes = sessions_kept_bytes(shard->sessions, client->token, job->serial)) > KEPT_BYTES_MAX) {
+    while ((kept_bytes = sessions_kept_bytes(shard->sessions, client->token, call->serial)) > KEPT_BYTES_MAX) {
         if (!sessions_find_largest_silent(shard->sessions, client->credential.name, kept_bytes - KEPT_BYTES_MAX,
                                           client->gateway->config.claim_timeout_ms, &end) ||
-            served_shard_command(shard, &end, &job->error) != WALRUS_OK)
+            served_shard_command(shard, &end, &call->error) != WALRUS_OK)
             return false;
     }
     return true;
 }
 
-static enum walrus_code check_limits(struct job *job)
+static enum walrus_code check_limits(struct served_call *call)
 {
-    struct remote_client *client = job->client;
-    if (job->change.kind == MUTATION_CURSOR_OPEN &&
-        holders_list(service_of(job)->holders, count_cursor, &(struct cursor_count){client->session}) != 0)
-        return service_fail(&job->error, WALRUS_E_TOO_MANY, EMFILE, "a client may have %u cursors open at most",
+    struct remote_client *client = call->client;
+    if (call->change.kind == MUTATION_CURSOR_OPEN &&
+        holders_list(service_of(call)->holders, count_cursor, &(struct cursor_count){client->session}) != 0)
+        return service_fail(&call->error, WALRUS_E_TOO_MANY, EMFILE, "a client may have %u cursors open at most",
                             CURSORS_MAX);
-    if ((job->request.results & RESULT_ENTRIES) != 0 && !make_room_for_entries(job))
-        return service_fail(&job->error, WALRUS_E_NO_MEMORY, ENOMEM,
+    if ((call->request.results & RESULT_ENTRIES) != 0 && !make_room_for_entries(call))
+        return service_fail(&call->error, WALRUS_E_NO_MEMORY, ENOMEM,
                             "the clients of the credential '%s' have too many unconfirmed entries; try again later",
                             client->credential.name);
-    return (operation_of(job->change.kind)->rights & RIGHT_READ) == 0 ? require_writable(job) : WALRUS_OK;
+    return (operation_of(call->change.kind)->rights & RIGHT_READ) == 0 ? require_writable(call) : WALRUS_OK;
 }
 
-/* Sets `*is_pending` if the cluster completes the job later. */
-static enum walrus_code submit(struct job *job, bool *is_pending)
+/* Sets `*is_pending` if the cluster completes the call later. */
+static enum walrus_code submit(struct served_call *call, bool *is_pending)
 {
-    struct remote_client *client = job->client;
-    struct service *service = service_of(job);
-    struct mutation *change = &job->change;
-    *change = job->request.arguments;
+    struct remote_client *client = call->client;
+    struct service *service = service_of(call);
+    struct mutation *change = &call->change;
+    *change = call->request.arguments;
     change->flags &= ~mutation_haste_flags(change);
     change->cursor = NULL;
     change->session = client->token | (client->change_count & SESSION_COUNT_MASK);
-    change->serial = job->serial;
-    change->result.error = &job->error;
+    change->serial = call->serial;
+    change->result.error = &call->error;
     change->complete = client_complete;
     if (change->kind == MUTATION_CURSOR_OPEN)
-        change->holder = (struct holder_id){client->session, job->serial};
-    enum walrus_code code = mutation_check(change, &job->error);
+        change->holder = (struct holder_id){client->session, call->serial};
+    enum walrus_code code = mutation_check(change, &call->error);
     if (code == WALRUS_OK)
-        code = check_limits(job);
+        code = check_limits(call);
     if (code == WALRUS_OK && change->kind == MUTATION_TOPIC_CREATE && (change->flags & WALRUS_CREATE_PARENTS) != 0)
-        code = access_create_parents(service, &client->credential, change->name, &job->error);
+        code = access_create_parents(service, &client->credential, change->name, &call->error);
     if (code != WALRUS_OK)
         return code;
-    job->awaits_result = true;
+    call->awaits_result = true;
     if (client->shard->journal != NULL) {
-        code = journal_change(client->shard->journal, change, &job->error);
+        code = journal_change(client->shard->journal, change, &call->error);
     } else {
         *is_pending = service->backend->submit(service, change) == SUBMIT_PENDING;
         code = *is_pending ? WALRUS_OK : change->result.code;
@@ -375,224 +375,227 @@ static enum walrus_code submit(struct job *job, bool *is_pending)
 }
 
 /* A request without a lane runs on the connection's thread, which must not wait. */
-static enum walrus_code check_access(struct job *job, unsigned number, struct mutation *arguments)
+static enum walrus_code check_access(struct served_call *call, unsigned number, struct mutation *arguments)
 {
-    const struct remote_client *client = job->client;
+    const struct remote_client *client = call->client;
     if (client->shard->id == GATEWAY_DIRECTORY_SHARD && !access_is_for_directory(number, arguments))
-        return service_fail(&job->error, WALRUS_E_PERMISSION, EACCES, "a client cannot %s in the directory of shards",
+        return service_fail(&call->error, WALRUS_E_PERMISSION, EACCES, "a client cannot %s in the directory of shards",
                             operation_of(number)->name);
-    if (call_lane(job) == NULL)
-        return access_check(service_of(job), &client->credential, number, arguments, &job->error);
-    const struct permission_scope scope = {service_of(job), client->gateway->config.service};
-    return access_check_on_shard(scope, &client->credential, number, arguments, &job->error);
+    if (call_lane(call) == NULL)
+        return access_check(service_of(call), &client->credential, number, arguments, &call->error);
+    const struct permission_scope scope = {service_of(call), client->gateway->config.service};
+    return access_check_on_shard(scope, &client->credential, number, arguments, &call->error);
 }
 
-static enum walrus_code operate(struct job *job, struct wire_reader *body, bool *is_pending)
+static enum walrus_code operate(struct served_call *call, struct wire_reader *body, bool *is_pending)
 {
-    struct remote_client *client = job->client;
-    struct operation_request *request = &job->request;
+    struct remote_client *client = call->client;
+    struct operation_request *request = &call->request;
     struct walrus_error error;
-    job->serial = wire_number(body);
-    enum walrus_code opened = open_topics(job, body);
-    struct operation_source source = {*body, find_topic, find_cursor, job, ENTRIES_MAX};
+    call->serial = wire_number(body);
+    enum walrus_code opened = open_topics(call, body);
+    struct operation_source source = {*body, find_topic, find_cursor, call, ENTRIES_MAX};
     enum walrus_code code = request_decode(&source, request, &error);
     if (code != WALRUS_OK)
-        job->error = error;
-    if (code == WALRUS_OK ? request_is_read(request) != (job->serial == 0)
+        call->error = error;
+    if (code == WALRUS_OK ? request_is_read(request) != (call->serial == 0)
                           : code == WALRUS_E_INVALID && error.system_errno == EPROTO)
-        return malformed(job);
+        return malformed(call);
     if (code != WALRUS_OK)
         return code;
-    if (job->header.kind == GATEWAY_READ_BOUNDED && request->number != READ_OPERATION(QUERY_STREAM))
-        return malformed(job);
-    job->awaits_result = job->serial != 0 &&
-                         sessions_recall(client->shard->sessions, client->token, job->serial, NULL, NULL) != RECALL_NEW;
-    if (job->awaits_result || opened != WALRUS_OK)
-        return job->awaits_result ? WALRUS_OK : opened;
-    code = check_access(job, request->number, &request->arguments);
+    if (call->header.kind == GATEWAY_READ_BOUNDED && request->number != READ_OPERATION(QUERY_STREAM))
+        return malformed(call);
+    call->awaits_result = call->serial != 0 && sessions_recall(client->shard->sessions, client->token, call->serial,
+                                                               NULL, NULL) != RECALL_NEW;
+    if (call->awaits_result || opened != WALRUS_OK)
+        return call->awaits_result ? WALRUS_OK : opened;
+    code = check_access(call, request->number, &request->arguments);
     if (code != WALRUS_OK)
         return code;
-    if (job->serial != 0)
-        return submit(job, is_pending);
-    code = answer_read(job);
+    if (call->serial != 0)
+        return submit(call, is_pending);
+    code = answer_read(call);
     /* The read has waited for changes that the first check may not have seen. */
     if (code == WALRUS_OK && operation_of(request->number)->barrier != BARRIER_NONE)
-        code = check_access(job, request->number, &request->arguments);
+        code = check_access(call, request->number, &request->arguments);
     return code;
 }
 
 /* The slot has the results that every node agrees on. The topics' info is this node's, as it is now. */
-static enum walrus_code recall(struct job *job)
+static enum walrus_code recall(struct served_call *call)
 {
-    struct remote_client *client = job->client;
+    struct remote_client *client = call->client;
     enum walrus_code code = WALRUS_OK;
-    job->is_recalled = true;
-    enum recollection found = sessions_recall(client->shard->sessions, client->token, job->serial, &code, &job->reply);
+    call->is_recalled = true;
+    enum recollection found =
+        sessions_recall(client->shard->sessions, client->token, call->serial, &code, &call->reply);
     if (found == RECALL_CONFIRMED)
-        return service_fail(&job->error, WALRUS_E_INVALID, EALREADY, "a later change has replaced this one");
-    if (found != RECALL_KEPT || job->reply.failed)
-        return ask_to_retry(job);
-    job->kept_code = code;
-    for (size_t i = 0; code == WALRUS_OK && (job->request.results & RESULT_RECEIPTS) != 0 && i < job->topic_count; i++)
-        topic_put_info(job->topics[i].topic, &job->reply);
-    if (code == WALRUS_OK && (job->request.results & RESULT_TOPIC) != 0 &&
-        job->reply.length == GATEWAY_HEADER_BYTES + 8) {
-        struct service_topic absent = {.id = wire_load64(job->reply.bytes + GATEWAY_HEADER_BYTES)};
+        return service_fail(&call->error, WALRUS_E_INVALID, EALREADY, "a later change has replaced this one");
+    if (found != RECALL_KEPT || call->reply.failed)
+        return ask_to_retry(call);
+    call->kept_code = code;
+    for (size_t i = 0; code == WALRUS_OK && (call->request.results & RESULT_RECEIPTS) != 0 && i < call->topic_count;
+         i++)
+        topic_put_info(call->topics[i].topic, &call->reply);
+    if (code == WALRUS_OK && (call->request.results & RESULT_TOPIC) != 0 &&
+        call->reply.length == GATEWAY_HEADER_BYTES + 8) {
+        struct service_topic absent = {.id = wire_load64(call->reply.bytes + GATEWAY_HEADER_BYTES)};
         struct service_topic *topic = &absent;
-        (void)topic_open_exact(service_of(job), absent.id, job->request.arguments.name, &topic, NULL);
-        topic_put_info(topic, &job->reply);
+        (void)topic_open_exact(service_of(call), absent.id, call->request.arguments.name, &topic, NULL);
+        topic_put_info(topic, &call->reply);
         if (topic != &absent)
             service_topic_close(topic);
     }
     return WALRUS_OK;
 }
 
-bool call_lacks_cursor_state(const struct job *job)
+bool call_lacks_cursor_state(const struct served_call *call)
 {
-    return job->client->wants_cursor_state && job->code == WALRUS_OK && job->awaits_result && !job->is_recalled &&
-           (job->request.results & RESULT_ENTRIES) != 0;
+    return call->client->wants_cursor_state && call->code == WALRUS_OK && call->awaits_result && !call->is_recalled &&
+           (call->request.results & RESULT_ENTRIES) != 0;
 }
 
 /* The sequence of the first entry in the reply to a take, or WALRUS_NOWHERE. */
-static uint64_t first_taken(const struct job *job)
+static uint64_t first_taken(const struct served_call *call)
 {
-    struct wire_reader reply = {.at = job->reply.bytes, .left = job->reply.length};
+    struct wire_reader reply = {.at = call->reply.bytes, .left = call->reply.length};
     (void)wire_take(&reply, GATEWAY_HEADER_BYTES);
-    if ((job->request.results & RESULT_NUMBER) != 0)
+    if ((call->request.results & RESULT_NUMBER) != 0)
         (void)wire_number(&reply);
     const uint8_t *row = wire_number(&reply) > 0 ? wire_take(&reply, REPLY_ENTRY_ROW_BYTES) : NULL;
-    return row != NULL && job->request.number != MUTATION_CURSOR_READ ? wire_load64(row + 8) : WALRUS_NOWHERE;
+    return row != NULL && call->request.number != MUTATION_CURSOR_READ ? wire_load64(row + 8) : WALRUS_NOWHERE;
 }
 
-static enum walrus_code recall_with_cursor_state(struct job *job)
+static enum walrus_code recall_with_cursor_state(struct served_call *call)
 {
-    enum walrus_code code = recall(job);
-    if (code == WALRUS_OK && job->kept_code == WALRUS_OK)
-        additions_put_cursor(&job->cursor, first_taken(job), &job->reply);
+    enum walrus_code code = recall(call);
+    if (code == WALRUS_OK && call->kept_code == WALRUS_OK)
+        additions_put_cursor(&call->cursor, first_taken(call), &call->reply);
     return code;
 }
 
 /* ---- the other calls ---- */
 
-static enum walrus_code answer_named(struct job *job, struct wire_reader *body)
+static enum walrus_code answer_named(struct served_call *call, struct wire_reader *body)
 {
-    struct remote_client *client = job->client;
+    struct remote_client *client = call->client;
     struct service_reply reply = {0};
     const char *name = row_get_text(body);
     struct service *service = client->gateway->config.service;
     if (service_find_offer(service, name) == NULL)
-        service = service_of(job);
+        service = service_of(call);
     const struct service_offer *offer = service_find_offer(service, name);
     bool keeps_state = offer != NULL && offer->release != NULL;
     enum walrus_code code =
-        body->failed ? malformed(job) : access_check_request(&client->credential, name, &job->error);
+        body->failed ? malformed(call) : access_check_request(&client->credential, name, &call->error);
     if (code == WALRUS_OK && offer != NULL && offer->changes)
-        code = require_writable(job);
+        code = require_writable(call);
     if (code != WALRUS_OK)
         return code;
     if (keeps_state)
         pthread_mutex_lock(&client->asking);
     code = service_answer(service, &client->caller, name, &(struct walrus_slice){body->at, body->left}, &reply,
-                          &job->error);
+                          &call->error);
     if (keeps_state)
         pthread_mutex_unlock(&client->asking);
     if (code == WALRUS_OK && reply.length > 0)
-        buffer_append(&job->reply, reply.data, reply.length);
+        buffer_append(&call->reply, reply.data, reply.length);
     free(reply.data);
     return code;
 }
 
-static enum walrus_code watch(struct job *job, struct wire_reader *body)
+static enum walrus_code watch(struct served_call *call, struct wire_reader *body)
 {
     uint64_t id = wire_number(body);
-    const char *name = job->header.kind == GATEWAY_WATCH ? row_get_text(body) : NULL;
+    const char *name = call->header.kind == GATEWAY_WATCH ? row_get_text(body) : NULL;
     if (body->failed || body->left != 0)
-        return malformed(job);
+        return malformed(call);
     if (name == NULL) {
-        watch_end(job->client, id);
+        watch_end(call->client, id);
         return WALRUS_OK;
     }
-    enum walrus_code code = check_access(job, READ_OPERATION(QUERY_TOPIC_OPEN), &(struct mutation){.name = name});
-    return code == WALRUS_OK ? watch_begin(job->client, id, name, &job->reply, &job->error) : code;
+    enum walrus_code code = check_access(call, READ_OPERATION(QUERY_TOPIC_OPEN), &(struct mutation){.name = name});
+    return code == WALRUS_OK ? watch_begin(call->client, id, name, &call->reply, &call->error) : code;
 }
 
-struct lane *call_lane(const struct job *job)
+struct lane *call_lane(const struct served_call *call)
 {
-    bool is_change = job->header.kind == GATEWAY_OPERATE && job->body.length >= 8 && wire_load64(job->body.bytes) != 0;
-    if (job->client->token == 0)
+    bool is_change =
+        call->header.kind == GATEWAY_OPERATE && call->body.length >= 8 && wire_load64(call->body.bytes) != 0;
+    if (call->client->token == 0)
         return NULL;
-    if (is_change || job->header.kind == GATEWAY_BYE)
-        return &job->client->changes;
-    if (gateway_call_has_operation(job->header.kind) || job->header.kind == GATEWAY_REQUEST)
-        return &job->client->reads;
+    if (is_change || call->header.kind == GATEWAY_BYE)
+        return &call->client->changes;
+    if (gateway_call_has_operation(call->header.kind) || call->header.kind == GATEWAY_REQUEST)
+        return &call->client->reads;
     return NULL;
 }
 
-static enum walrus_code run(struct job *job, bool *is_pending)
+static enum walrus_code run(struct served_call *call, bool *is_pending)
 {
-    struct wire_reader body = {.at = job->body.bytes, .left = job->body.length};
-    if (job->header.kind == GATEWAY_HELLO)
-        return greet(job, &body);
-    if (job->client->token == 0)
-        return service_fail(&job->error, WALRUS_E_INVALID, EPROTO, "the first request must be HELLO");
-    switch (job->header.kind) {
+    struct wire_reader body = {.at = call->body.bytes, .left = call->body.length};
+    if (call->header.kind == GATEWAY_HELLO)
+        return greet(call, &body);
+    if (call->client->token == 0)
+        return service_fail(&call->error, WALRUS_E_INVALID, EPROTO, "the first request must be HELLO");
+    switch (call->header.kind) {
     case GATEWAY_OPERATE:
     case GATEWAY_READ_BOUNDED:
-        return operate(job, &body, is_pending);
+        return operate(call, &body, is_pending);
     case GATEWAY_REQUEST:
-        return answer_named(job, &body);
+        return answer_named(call, &body);
     case GATEWAY_WATCH:
     case GATEWAY_UNWATCH:
-        return watch(job, &body);
+        return watch(call, &body);
     case GATEWAY_PING:
-        served_shard_put_addresses(job->client->shard, &job->reply);
+        served_shard_put_addresses(call->client->shard, &call->reply);
         return WALRUS_OK;
     case GATEWAY_BYE:
-        return leave(job);
+        return leave(call);
     default:
-        return service_fail(&job->error, WALRUS_E_VERSION, ENOSYS, "the server is too old for this request");
+        return service_fail(&call->error, WALRUS_E_VERSION, ENOSYS, "the server is too old for this request");
     }
 }
 
-bool call_run(struct job *job)
+bool call_run(struct served_call *call)
 {
     bool is_pending = false;
-    if (call_lacks_cursor_state(job)) {
-        job->code = recall_with_cursor_state(job);
+    if (call_lacks_cursor_state(call)) {
+        call->code = recall_with_cursor_state(call);
         return true;
     }
-    (void)buffer_extend(&job->reply, GATEWAY_HEADER_BYTES);
-    enum walrus_code code = job->reply.failed ? request_fail_memory(&job->error) : run(job, &is_pending);
+    (void)buffer_extend(&call->reply, GATEWAY_HEADER_BYTES);
+    enum walrus_code code = call->reply.failed ? request_fail_memory(&call->error) : run(call, &is_pending);
     if (!is_pending)
-        job->code = code;
+        call->code = code;
     return !is_pending;
 }
 
-void call_finish(struct job *job)
+void call_finish(struct served_call *call)
 {
-    bool may_repeat = job->header.kind == GATEWAY_HELLO || gateway_call_has_operation(job->header.kind);
-    if (job->code == WALRUS_OK && job->awaits_result && !job->is_recalled)
-        job->code = recall(job);
-    job->header.kind = job->kept_code;
-    if (job->code == WALRUS_OK && job->reply.length > GATEWAY_BODY_MAX)
-        job->code = service_fail(&job->error, WALRUS_E_TOO_LARGE, EMSGSIZE, "the reply is too large to send");
-    if (job->code == WALRUS_OK && job->reply.failed)
-        job->code = job->awaits_result ? ask_to_retry(job) : request_fail_memory(&job->error);
-    if (job->code == WALRUS_E_TIMED_OUT && may_repeat)
-        job->flags = GATEWAY_RETRY;
-    if ((job->flags & GATEWAY_ELSEWHERE) != 0) {
-        job->header.kind = job->code;
-    } else if (job->code != WALRUS_OK) {
-        buffer_free(&job->reply);
-        (void)buffer_extend(&job->reply, GATEWAY_HEADER_BYTES);
-        job->header.kind = job->error.code = job->code;
-        row_put(&job->reply, &row_error, &job->error);
+    bool may_repeat = call->header.kind == GATEWAY_HELLO || gateway_call_has_operation(call->header.kind);
+    if (call->code == WALRUS_OK && call->awaits_result && !call->is_recalled)
+        call->code = recall(call);
+    call->header.kind = call->kept_code;
+    if (call->code == WALRUS_OK && call->reply.length > GATEWAY_BODY_MAX)
+        call->code = service_fail(&call->error, WALRUS_E_TOO_LARGE, EMSGSIZE, "the reply is too large to send");
+    if (call->code == WALRUS_OK && call->reply.failed)
+        call->code = call->awaits_result ? ask_to_retry(call) : request_fail_memory(&call->error);
+    if (call->code == WALRUS_E_TIMED_OUT && may_repeat)
+        call->flags = GATEWAY_RETRY;
+    if ((call->flags & GATEWAY_ELSEWHERE) != 0) {
+        call->header.kind = call->code;
+    } else if (call->code != WALRUS_OK) {
+        buffer_free(&call->reply);
+        (void)buffer_extend(&call->reply, GATEWAY_HEADER_BYTES);
+        call->header.kind = call->error.code = call->code;
+        row_put(&call->reply, &row_error, &call->error);
     }
-    job->header.body_bytes = (uint32_t)(job->reply.length - GATEWAY_HEADER_BYTES);
-    job->header.flags = job->flags | (gateway_is_sharded(job->client->gateway) ? GATEWAY_SHARDED : 0);
-    if (job->has_names)
-        job->header.flags |= GATEWAY_NAMED;
-    if (!job->reply.failed)
-        gateway_header_store(job->reply.bytes, job->header);
-    call_release(job);
+    call->header.body_bytes = (uint32_t)(call->reply.length - GATEWAY_HEADER_BYTES);
+    call->header.flags = call->flags | (gateway_is_sharded(call->client->gateway) ? GATEWAY_SHARDED : 0);
+    if (call->has_names)
+        call->header.flags |= GATEWAY_NAMED;
+    if (!call->reply.failed)
+        gateway_header_store(call->reply.bytes, call->header);
+    call_release(call);
 }

@@ -2,7 +2,7 @@
  * connection.c - one connection of a remote client.
  *
  * The connection's thread does all I/O and never blocks on it. It hands each request to a lane: one thread runs the
- * changes in their order, and a few run the reads. Finished jobs come back to it for sending.
+ * changes in their order, and a few run the reads. Finished calls come back to it for sending.
  *
  * A client that sends faster than it is served, or reads too slowly, is no longer read from. So its memory is bounded,
  * and it delays nobody else. The connection ends with a message after a malformed request, when a request or reply
@@ -22,7 +22,7 @@
 
 #include "service/base/clock.h"
 
-#define JOBS_MAX 256U
+#define CALLS_MAX 256U
 #define HELLO_BYTES_MAX 4096U
 #define FIRST_BODY_BYTES ((size_t)64 << 10)
 #define REQUEST_BYTES_ENOUGH ((uint64_t)32 << 20)                    /* of a connection; no further request is begun */
@@ -39,8 +39,8 @@ struct exchange {
     struct link *link;
     uint8_t header[GATEWAY_HEADER_BYTES];
     size_t header_bytes;
-    struct job *incoming; /* its header is complete */
-    unsigned job_count;
+    struct served_call *incoming; /* its header is complete */
+    unsigned call_count;
     uint64_t request_bytes;
     struct buffer output;
     size_t sent_bytes;
@@ -62,14 +62,14 @@ void client_wake(struct remote_client *client)
 /* ---- lanes ---- */
 
 /* Wakes under the mutex, because the client may be freed right after the last pending change. */
-static void hand_back(struct job *job, bool was_pending)
+static void hand_back(struct served_call *call, bool was_pending)
 {
-    struct remote_client *client = job->client;
+    struct remote_client *client = call->client;
     pthread_mutex_lock(&client->mutex);
     if (client->done == NULL)
         client_wake(client);
-    DL_APPEND(client->done, job);
-    client->reply_bytes += job->reply.length;
+    DL_APPEND(client->done, call);
+    client->reply_bytes += call->reply.length;
     if (was_pending && --client->pending_count == 0)
         pthread_cond_signal(&client->completed);
     pthread_mutex_unlock(&client->mutex);
@@ -77,47 +77,47 @@ static void hand_back(struct job *job, bool was_pending)
 
 void client_complete(struct mutation *change)
 {
-    struct job *job = (struct job *)change;
-    job->code = change->result.code;
-    hand_back(job, true);
+    struct served_call *call = (struct served_call *)change;
+    call->code = change->result.code;
+    hand_back(call, true);
 }
 
-static struct job *await_job(struct lane *lane)
+static struct served_call *await_call(struct lane *lane)
 {
     struct remote_client *client = lane->client;
     pthread_mutex_lock(&client->mutex);
     lane->idle_count++;
-    while (!client->is_ending && (lane->jobs == NULL || client->reply_bytes > REPLY_BYTES_ENOUGH))
+    while (!client->is_ending && (lane->calls == NULL || client->reply_bytes > REPLY_BYTES_ENOUGH))
         pthread_cond_wait(&lane->changed, &client->mutex);
     lane->idle_count--;
-    struct job *job = client->is_ending ? NULL : lane->jobs;
-    if (job != NULL) {
-        DL_DELETE(lane->jobs, job);
-        lane->job_count--;
+    struct served_call *call = client->is_ending ? NULL : lane->calls;
+    if (call != NULL) {
+        DL_DELETE(lane->calls, call);
+        lane->call_count--;
         client->pending_count++;
     }
     pthread_mutex_unlock(&client->mutex);
-    return job;
+    return call;
 }
 
 static void *run_lane(void *lane)
 {
     (void)pthread_setname_np(pthread_self(), "walrus-remote");
-    for (struct job *job; (job = await_job(lane)) != NULL;) {
-        if (call_run(job))
-            hand_back(job, true);
+    for (struct served_call *call; (call = await_call(lane)) != NULL;) {
+        if (call_run(call))
+            hand_back(call, true);
     }
     return NULL;
 }
 
-/* False if no thread can run the job. */
-static bool enqueue(struct lane *lane, struct job *job)
+/* False if no thread can run the call. */
+static bool enqueue(struct lane *lane, struct served_call *call)
 {
     struct remote_client *client = lane->client;
     unsigned threads_max = lane == &client->changes ? 1 : GATEWAY_READERS_MAX;
     pthread_mutex_lock(&client->mutex);
-    DL_APPEND(lane->jobs, job);
-    bool lacks_thread = ++lane->job_count > lane->idle_count && lane->thread_count < threads_max;
+    DL_APPEND(lane->calls, call);
+    bool lacks_thread = ++lane->call_count > lane->idle_count && lane->thread_count < threads_max;
     pthread_mutex_unlock(&client->mutex);
     pthread_cond_signal(&lane->changed);
     if (lacks_thread && pthread_create(&lane->threads[lane->thread_count], NULL, run_lane, lane) == 0)
@@ -125,22 +125,22 @@ static bool enqueue(struct lane *lane, struct job *job)
     return lane->thread_count > 0;
 }
 
-static void free_job(struct exchange *exchange, struct job *job)
+static void free_call(struct exchange *exchange, struct served_call *call)
 {
-    call_release(job);
-    exchange->job_count--;
-    exchange->request_bytes -= job->charged_bytes;
-    exchange->client.account->request_bytes -= job->charged_bytes;
-    buffer_free(&job->body);
-    buffer_free(&job->reply);
-    free(job);
+    call_release(call);
+    exchange->call_count--;
+    exchange->request_bytes -= call->charged_bytes;
+    exchange->client.account->request_bytes -= call->charged_bytes;
+    buffer_free(&call->body);
+    buffer_free(&call->reply);
+    free(call);
 }
 
-static void free_jobs(struct exchange *exchange, struct job *jobs)
+static void free_calls(struct exchange *exchange, struct served_call *calls)
 {
-    for (struct job *job = jobs, *next; job != NULL; job = next) {
-        next = job->next;
-        free_job(exchange, job);
+    for (struct served_call *call = calls, *next; call != NULL; call = next) {
+        next = call->next;
+        free_call(exchange, call);
     }
 }
 
@@ -159,10 +159,10 @@ static void stop_lanes(struct exchange *exchange)
     for (size_t i = 0; i < 2; i++) {
         while (lanes[i]->thread_count > 0)
             pthread_join(lanes[i]->threads[--lanes[i]->thread_count], NULL);
-        free_jobs(exchange, lanes[i]->jobs);
+        free_calls(exchange, lanes[i]->calls);
     }
-    free_jobs(exchange, client->done);
-    free_jobs(exchange, exchange->incoming);
+    free_calls(exchange, client->done);
+    free_calls(exchange, exchange->incoming);
 }
 
 /* ---- receiving ---- */
@@ -181,7 +181,7 @@ static void end_for_now(struct exchange *exchange, enum walrus_code code, int nu
 static bool may_read(const struct exchange *exchange)
 {
     return exchange->incoming != NULL ||
-           (exchange->job_count < JOBS_MAX && exchange->request_bytes < REQUEST_BYTES_ENOUGH);
+           (exchange->call_count < CALLS_MAX && exchange->request_bytes < REQUEST_BYTES_ENOUGH);
 }
 
 /* False if nothing came. */
@@ -221,41 +221,41 @@ static bool receive_header(struct exchange *exchange)
     }
     exchange->incoming->client = &exchange->client;
     exchange->incoming->header = header;
-    exchange->job_count++;
+    exchange->call_count++;
     return true;
 }
 
 /* Memory grows in steps, with the bytes that have arrived. Each step has the request timeout. */
-static bool receive_body(struct exchange *exchange, struct job *job)
+static bool receive_body(struct exchange *exchange, struct served_call *call)
 {
     size_t got = 0;
-    if (job->body.length == job->charged_bytes) {
-        size_t step = MIN(job->header.body_bytes - job->body.length, MAX(job->body.length / 4, FIRST_BODY_BYTES));
-        job->charged_bytes += step;
+    if (call->body.length == call->charged_bytes) {
+        size_t step = MIN(call->header.body_bytes - call->body.length, MAX(call->body.length / 4, FIRST_BODY_BYTES));
+        call->charged_bytes += step;
         exchange->request_bytes += step;
         exchange->begun_ms = exchange->client.token != 0 ? exchange->heard_ms : exchange->begun_ms;
         bool is_over = atomic_fetch_add(&exchange->client.account->request_bytes, step) + step > ACCOUNT_BYTES_MAX;
-        if ((is_over && job->charged_bytes > FIRST_BODY_BYTES) || buffer_reserve(&job->body, step) == NULL) {
+        if ((is_over && call->charged_bytes > FIRST_BODY_BYTES) || buffer_reserve(&call->body, step) == NULL) {
             end_for_now(exchange, WALRUS_E_NO_MEMORY, ENOMEM, "the server has no memory for this request now");
             return false;
         }
     }
-    if (!read_some(exchange, job->body.bytes + job->body.length, job->charged_bytes - job->body.length, &got))
+    if (!read_some(exchange, call->body.bytes + call->body.length, call->charged_bytes - call->body.length, &got))
         return false;
-    job->body.length += got;
+    call->body.length += got;
     return true;
 }
 
-static void dispatch(struct exchange *exchange, struct job *job)
+static void dispatch(struct exchange *exchange, struct served_call *call)
 {
-    struct lane *lane = call_lane(job);
+    struct lane *lane = call_lane(call);
     exchange->incoming = NULL;
     exchange->header_bytes = 0;
     if (lane == NULL) {
-        (void)call_run(job);
-        hand_back(job, false);
+        (void)call_run(call);
+        hand_back(call, false);
         exchange->heard_ms = monotonic_ms(); /* HELLO may have waited for the cluster */
-    } else if (!enqueue(lane, job)) {
+    } else if (!enqueue(lane, call)) {
         end_for_now(exchange, WALRUS_E_NO_MEMORY, EAGAIN, "the server cannot start a thread");
     }
 }
@@ -264,12 +264,12 @@ static void dispatch(struct exchange *exchange, struct job *job)
 static bool receive(struct exchange *exchange)
 {
     for (unsigned count = 0; goes_on(exchange) && may_read(exchange);) {
-        struct job *job = exchange->incoming;
-        if (job != NULL && job->body.length == job->header.body_bytes) {
-            dispatch(exchange, job);
+        struct served_call *call = exchange->incoming;
+        if (call != NULL && call->body.length == call->header.body_bytes) {
+            dispatch(exchange, call);
             if (++count == GATEWAY_SLOTS || exchange->client.token == 0)
                 return true;
-        } else if (!(job != NULL ? receive_body(exchange, job) : receive_header(exchange))) {
+        } else if (!(call != NULL ? receive_body(exchange, call) : receive_header(exchange))) {
             return false;
         }
     }
@@ -278,40 +278,40 @@ static bool receive(struct exchange *exchange)
 
 /* ---- sending ---- */
 
-static struct job *next_done(struct remote_client *client)
+static struct served_call *next_done(struct remote_client *client)
 {
     pthread_mutex_lock(&client->mutex);
-    struct job *job = client->done;
-    if (job != NULL)
-        DL_DELETE(client->done, job);
+    struct served_call *call = client->done;
+    if (call != NULL)
+        DL_DELETE(client->done, call);
     pthread_mutex_unlock(&client->mutex);
-    return job;
+    return call;
 }
 
-static void add_reply(struct exchange *exchange, struct job *job)
+static void add_reply(struct exchange *exchange, struct served_call *call)
 {
-    exchange->output_share += job->reply.length;
+    exchange->output_share += call->reply.length;
     /* That state needs locks which a sync may hold, and this thread must not wait. */
-    if (call_lacks_cursor_state(job) && goes_on(exchange)) {
-        if (!enqueue(&exchange->client.reads, job))
+    if (call_lacks_cursor_state(call) && goes_on(exchange)) {
+        if (!enqueue(&exchange->client.reads, call))
             end_for_now(exchange, WALRUS_E_NO_MEMORY, EAGAIN, "the server cannot start a thread");
         return;
     }
-    call_finish(job);
-    exchange->is_broken |= job->reply.failed;
+    call_finish(call);
+    exchange->is_broken |= call->reply.failed;
     if (exchange->output.length == 0) {
         buffer_free(&exchange->output);
-        exchange->output = job->reply;
-        job->reply = (struct buffer){0};
-    } else if (!job->reply.failed) {
-        buffer_append(&exchange->output, job->reply.bytes, job->reply.length);
+        exchange->output = call->reply;
+        call->reply = (struct buffer){0};
+    } else if (!call->reply.failed) {
+        buffer_append(&exchange->output, call->reply.bytes, call->reply.length);
     }
-    bool is_malformed = job->code == WALRUS_E_INVALID && job->error.system_errno == EPROTO;
-    if (goes_on(exchange) && (is_malformed || job->flags != 0 || exchange->client.token == 0)) {
-        exchange->ending = job->error;
-        exchange->ending_flags = job->flags;
+    bool is_malformed = call->code == WALRUS_E_INVALID && call->error.system_errno == EPROTO;
+    if (goes_on(exchange) && (is_malformed || call->flags != 0 || exchange->client.token == 0)) {
+        exchange->ending = call->error;
+        exchange->ending_flags = call->flags;
     }
-    free_job(exchange, job);
+    free_call(exchange, call);
 }
 
 /* Replaces the output that has been sent. */
@@ -331,10 +331,10 @@ static void refill(struct exchange *exchange)
     exchange->sent_ms = monotonic_ms();
     if (is_greeted && goes_on(exchange))
         notices_collect(client, &exchange->output);
-    struct job *job;
+    struct served_call *call;
     for (size_t start = exchange->output.length;
-         exchange->output.length - start < GATHERED_BYTES && (job = next_done(client)) != NULL;)
-        add_reply(exchange, job);
+         exchange->output.length - start < GATHERED_BYTES && (call = next_done(client)) != NULL;)
+        add_reply(exchange, call);
     exchange->is_broken |= exchange->output.failed;
 }
 
@@ -407,7 +407,7 @@ static void check(struct exchange *exchange)
         end_for_now(exchange, WALRUS_E_TIMED_OUT, ETIMEDOUT, "this node cannot reach a majority");
     else if (client->history != served_shard_history(client->shard)) /* the leader will end this token's claims */
         end_for_now(exchange, WALRUS_E_TIMED_OUT, ECONNRESET, "the shard was recovered");
-    else if ((!client->has_left || exchange->job_count == 0) &&
+    else if ((!client->has_left || exchange->call_count == 0) &&
              sessions_recall(client->shard->sessions, client->token, 0, NULL, NULL) == RECALL_CUT_OFF)
         end_for_now(exchange, WALRUS_E_TIMED_OUT, ECONNRESET, "the session has left this connection");
 }
@@ -417,7 +417,7 @@ static int check_interval_ms(const struct exchange *exchange)
 {
     const struct remote_client *client = &exchange->client;
     bool is_idle =
-        client->token != 0 && exchange->job_count == 0 && exchange->header_bytes == 0 && !exchange->wants_write;
+        client->token != 0 && exchange->call_count == 0 && exchange->header_bytes == 0 && !exchange->wants_write;
     uint64_t idle_ms = MIN(client->gateway->config.claim_timeout_ms / 16, IDLE_CHECK_INTERVAL_MS);
     return (int)(is_idle ? MAX(idle_ms, CHECK_INTERVAL_MS) : CHECK_INTERVAL_MS);
 }

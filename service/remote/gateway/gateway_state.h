@@ -52,7 +52,7 @@ struct listed_topic {
 };
 
 /* One request, from its first byte until its reply is sent; or one notification. */
-struct job {
+struct served_call {
     struct mutation change; /* first, so that complete() finds the rest */
     struct remote_client *client;
     struct gateway_header header;
@@ -71,14 +71,14 @@ struct job {
     uint32_t flags;
     struct walrus_error error;
     struct buffer reply; /* starts with room for the header */
-    struct job *prev, *next;
+    struct served_call *prev, *next;
 };
 
 /* Requests that wait for a thread. */
 struct lane {
     struct remote_client *client;
-    struct job *jobs;
-    unsigned job_count;
+    struct served_call *calls;
+    unsigned call_count;
     unsigned idle_count;
     unsigned thread_count;
     pthread_t threads[GATEWAY_READERS_MAX];
@@ -112,7 +112,7 @@ struct remote_client {
     struct lane changes;
     struct lane reads;
     unsigned pending_count; /* changes that the cluster has not answered */
-    struct job *done;
+    struct served_call *done;
     uint64_t reply_bytes; /* in `done`, or being sent */
     struct watched_topic *watched;
     struct watched_topic *changed;
@@ -160,19 +160,19 @@ void client_complete(struct mutation *change);
 /* ---- calls.c ---- */
 
 /* The lane that must run a request. NULL: it does not wait, and runs on the connection's thread. */
-struct lane *call_lane(const struct job *job);
+struct lane *call_lane(const struct served_call *call);
 
-/* Runs a request. False if it is a change whose outcome is pending; the job must then be left alone. */
-bool call_run(struct job *job);
+/* Runs a request. False if it is a change whose outcome is pending; the call must then be left alone. */
+bool call_run(struct served_call *call);
 
 /* True if the finished change must go through call_run() again, on the lane of the reads. */
-bool call_lacks_cursor_state(const struct job *job);
+bool call_lacks_cursor_state(const struct served_call *call);
 
 /* Completes the reply, on the connection's thread. */
-void call_finish(struct job *job);
+void call_finish(struct served_call *call);
 
 /* Frees what the request has opened. */
-void call_release(struct job *job);
+void call_release(struct served_call *call);
 
 /* ---- notices.c ---- */
 
