@@ -127,10 +127,6 @@ int cli_check_topic_name(const struct cli *cli, const char *name);
 /* Mode, owner and group of a topic that the caller makes, as of any file. Not thread-safe. */
 struct walrus_attributes cli_new_attributes(void);
 
-/* Opens a topic. Returns an exit code, having printed the reason. */
-int cli_open_topic(const struct cli *cli, struct service *log, const char *name, unsigned flags,
-                   const struct walrus_topic_settings *settings, struct service_topic **topic);
-
 /*
  * Opens the log (makes it when `create`), runs work() on it, and closes it. Returns an exit code, having printed the
  * reason.

@@ -376,18 +376,6 @@ struct walrus_attributes cli_new_attributes(void)
     return (struct walrus_attributes){.mode = 0666 & ~mask, .uid = geteuid(), .gid = getegid()};
 }
 
-int cli_open_topic(const struct cli *cli, struct service *log, const char *name, unsigned flags,
-                   const struct walrus_topic_settings *settings, struct service_topic **topic)
-{
-    struct walrus_error error = {0};
-
-    if (cli_check_topic_name(cli, name) != CLI_OK)
-        return CLI_USAGE;
-    if (service_topic_open(log, name, flags, settings, topic, &error) != WALRUS_OK)
-        return cli_fail(cli, &error, NULL);
-    return CLI_OK;
-}
-
 int cli_on_log(const struct cli *cli, bool create, int (*work)(struct service *log, void *args), void *args)
 {
     struct service *log = NULL;

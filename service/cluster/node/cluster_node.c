@@ -348,22 +348,6 @@ size_t cluster_node_holders(struct cluster_node *node, uint64_t shard, uint64_t 
     return count;
 }
 
-void cluster_node_replicas(struct cluster_node *node,
-                           void (*visit)(uint64_t replica, const struct replica_view *view, void *context),
-                           void *context)
-{
-    for (uint64_t id = node->is_marked ? DIRECTORY_SHARD : FIRST_SHARD; id <= SHARDS_MAX; id++) {
-        struct peer_visit loan;
-        struct replica_view view;
-        struct replica *replica = peer_port_borrow(node->port, id, &loan);
-        if (replica != NULL) {
-            replica_view(replica, &view);
-            visit(id, &view, context);
-        }
-        peer_port_return(node->port, &loan);
-    }
-}
-
 void cluster_node_describe_topic(struct cluster_node *node, uint64_t topic_id, uint64_t next_sequence,
                                  struct buffer *json)
 {

@@ -35,11 +35,6 @@ void cluster_node_view(struct cluster_node *node, struct replica_view *view);
  */
 size_t cluster_node_holders(struct cluster_node *node, uint64_t shard, uint64_t *nodes);
 
-/* Visits each replica on the node, the directory's too. `visit` must not wait. */
-void cluster_node_replicas(struct cluster_node *node,
-                           void (*visit)(uint64_t shard, const struct replica_view *view, void *context),
-                           void *context);
-
 /* Appends the reply to STATE. */
 void cluster_node_describe_topic(struct cluster_node *node, uint64_t topic_id, uint64_t next_sequence,
                                  struct buffer *json);

@@ -46,12 +46,6 @@ void cluster_node_view(struct cluster_node *node, struct replica_view *view)
     *view = (struct replica_view){0};
 }
 
-void cluster_node_replicas(struct cluster_node *node,
-                           void (*visit)(uint64_t shard, const struct replica_view *view, void *context), void *context)
-{
-    (void)node, (void)visit, (void)context;
-}
-
 void cluster_node_describe_topic(struct cluster_node *node, uint64_t topic_id, uint64_t next_sequence,
                                  struct buffer *json)
 {
