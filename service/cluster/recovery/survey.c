@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+#include "service/base/parallel.h"
 #include "service/cluster/placement/node_report.h"
 
 #define ROUNDS_MAX 4
@@ -16,8 +17,6 @@ struct question {
     bool is_sharded;
     enum walrus_code code;
     struct walrus_error error;
-    pthread_t thread;
-    bool has_thread;
 };
 
 /* A replica without a group's id is still looking for its group, and has nothing. NULL then, or if it is known. */
@@ -46,7 +45,7 @@ static void add_open_copy(struct question *question, const struct open_copy *ope
         question->roster = open->roster;
 }
 
-static void *ask(void *argument)
+static void ask(void *argument)
 {
     struct question *question = argument;
     struct surveyed_node *node = question->node;
@@ -65,7 +64,6 @@ static void *ask(void *argument)
     for (size_t i = 0; node->copies != NULL && i < report.stored_count; i++)
         (void)add_copy(node, report.stored[i].shard, report.stored[i].group_id);
     node_report_free(&report);
-    return NULL;
 }
 
 /* Only the peer's silence makes it lost, and not a lack of descriptors or memory on this node. */
@@ -113,18 +111,15 @@ static void ask_all(const struct recovery_host *host, const struct roster *roste
     survey_clear(survey);
     survey->node_count = roster->count;
     for (unsigned i = 0; i < roster->count; i++) {
-        struct question *question = &questions[i];
         survey->nodes[i] = (struct surveyed_node){.member = roster->members[i]};
-        *question = (struct question){.host = host, .survey = survey, .node = &survey->nodes[i]};
-        question->has_thread =
-            replica_start_thread(&question->thread, "walrus-survey", ask, question, NULL) == WALRUS_OK;
-        if (!question->has_thread)
-            (void)ask(question);
+        questions[i] = (struct question){.host = host, .survey = survey, .node = &survey->nodes[i]};
     }
-    for (unsigned i = 0; i < roster->count; i++) {
-        if (questions[i].has_thread)
-            pthread_join(questions[i].thread, NULL);
-    }
+    const struct parallel_calls calls = {.items = questions,
+                                         .item_bytes = sizeof *questions,
+                                         .count = roster->count,
+                                         .call = ask,
+                                         .thread_name = "walrus-survey"};
+    parallel_run(&calls);
 }
 
 /* The plan counts each id as one node. */

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "service/base/clock.h"
+#include "service/base/parallel.h"
 #include "service/base/say.h"
 #include "service/core/backup.h"
 #include "service/core/rows.h"
@@ -23,8 +24,6 @@ struct part {
     /* One step. */
     const char *request;
     uint64_t number;
-    pthread_t thread;
-    bool has_thread;
     enum walrus_code code;
     struct walrus_error error;
 };
@@ -48,11 +47,20 @@ static void release(void *held)
 
 /* ---- asking all shards at once ---- */
 
-static void *ask_part(void *argument)
+/* A shard that has not changed since its point keeps that point. */
+static bool needs_request(const void *argument)
+{
+    const struct part *part = argument;
+    return !part->is_unchanged || strcmp(part->request, POINT_TAKE_REQUEST) != 0;
+}
+
+static void ask_part(void *argument)
 {
     struct part *part = argument;
     struct service_reply reply = {0};
     uint8_t number[8];
+    if (!needs_request(part))
+        return;
     wire_store64(number, part->number);
     part->code = service_request(part->client, part->request, &(struct walrus_slice){number, sizeof number}, &reply,
                                  &part->error);
@@ -66,25 +74,24 @@ static void *ask_part(void *argument)
     } else {
         free(reply.data);
     }
-    return NULL;
 }
 
 static enum walrus_code ask_all(struct cut *cut, const char *request, uint64_t number, struct walrus_error *error)
 {
     enum walrus_code code = WALRUS_OK;
     for (struct part *part = cut->parts; part < cut->parts + cut->count; part++) {
-        bool is_needed = !part->is_unchanged || strcmp(request, POINT_TAKE_REQUEST) != 0;
         part->request = request;
         part->number = number;
         part->code = WALRUS_OK;
-        part->has_thread =
-            is_needed && replica_start_thread(&part->thread, "walrus-cut", ask_part, part, NULL) == WALRUS_OK;
-        if (is_needed && !part->has_thread)
-            (void)ask_part(part);
     }
+    const struct parallel_calls calls = {.items = cut->parts,
+                                         .item_bytes = sizeof *cut->parts,
+                                         .count = cut->count,
+                                         .call = ask_part,
+                                         .needs_thread = needs_request,
+                                         .thread_name = "walrus-cut"};
+    parallel_run(&calls);
     for (struct part *part = cut->parts; part < cut->parts + cut->count; part++) {
-        if (part->has_thread)
-            pthread_join(part->thread, NULL);
         if (code == WALRUS_OK && part->code != WALRUS_OK)
             code = service_fail(error, WALRUS_E_TIMED_OUT, ETIMEDOUT,
                                 "shard %" PRIu64 " is unavailable (%s); see 'walrus cluster status'", part->shard,

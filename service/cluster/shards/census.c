@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <sys/statvfs.h>
 
+#include "service/base/parallel.h"
 #include "service/cluster/replica/replica_files.h"
 #include "service/cluster/monitor/status.h"
 #include "service/cluster/shards/node_calls.h"
@@ -114,21 +115,27 @@ static int by_id(const void *a, const void *b)
 struct question {
     struct cluster_node *node;
     const struct roster_member *member;
+    bool is_reachable;
     json_t *answer;
-    pthread_t thread;
-    bool has_thread;
 };
 
-static void *ask(void *argument)
+static bool is_reachable(const void *argument)
+{
+    const struct question *question = argument;
+    return question->is_reachable;
+}
+
+static void ask(void *argument)
 {
     struct question *question = argument;
     struct buffer reply = {0};
+    if (!question->is_reachable)
+        return;
     if (question->member->id == question->node->config.node_id)
         question->answer = census_describe_node(question->node);
     else if (node_call(question->node, question->member, (uint64_t[4]){NODE_DESCRIBE}, &reply, NULL) == WALRUS_OK)
         question->answer = json_loadb((const char *)reply.bytes, reply.length, 0, NULL);
     buffer_free(&reply);
-    return NULL;
 }
 
 struct census *census_take(struct cluster_node *node, const struct layout *layout)
@@ -143,19 +150,19 @@ struct census *census_take(struct cluster_node *node, const struct layout *layou
     census->facts.node_count = census->roster.count;
     qsort(census->roster.members, census->roster.count, sizeof *census->roster.members, by_id);
     for (unsigned i = 0; i < census->roster.count; i++) {
-        struct question *question = &questions[i];
-        *question = (struct question){node, &census->roster.members[i]};
-        if (!neighbors.answers[neighbors_find(&neighbors, question->member->id)])
-            continue;
-        question->has_thread =
-            replica_start_thread(&question->thread, "walrus-census", ask, question, NULL) == WALRUS_OK;
-        if (!question->has_thread)
-            (void)ask(question);
+        const struct roster_member *member = &census->roster.members[i];
+        questions[i] = (struct question){.node = node, .member = member};
+        questions[i].is_reachable = neighbors.answers[neighbors_find(&neighbors, member->id)];
     }
+    const struct parallel_calls calls = {.items = questions,
+                                         .item_bytes = sizeof *questions,
+                                         .count = census->roster.count,
+                                         .call = ask,
+                                         .needs_thread = is_reachable,
+                                         .thread_name = "walrus-census"};
+    parallel_run(&calls);
     bool has_memory = true;
     for (unsigned i = 0; i < census->roster.count; i++) {
-        if (questions[i].has_thread)
-            pthread_join(questions[i].thread, NULL);
         has_memory &= node_report_read(questions[i].answer, &census->reports[i]);
         census->facts.nodes[i].id = census->roster.members[i].id;
         note_node(&census->reports[i], node->directory->group_id, &census->facts.nodes[i]);

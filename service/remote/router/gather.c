@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "service/base/parallel.h"
 #include "service/base/wait_scope.h"
 
 #define HASTE_MS 3000U
@@ -79,16 +80,16 @@ static enum walrus_code change(struct shard_answer *answer)
     return code == WALRUS_OK ? shard_submit(router, answer->shard, &mutation, mutation.ticket, &answer->error) : code;
 }
 
-static void *get_answer(void *argument)
+static void get_answer(void *argument)
 {
     struct shard_answer *answer = argument;
     (void)wait_scope_enter(answer->gathering->scope);
     answer->code = answer->gathering->query != NULL ? ask(answer) : change(answer);
-    return NULL;
 }
 
-static bool needs_thread(const struct shard_answer *answer)
+static bool needs_thread(const void *argument)
 {
+    const struct shard_answer *answer = argument;
     const struct gathering *gathering = answer->gathering;
     bool may_wait = gathering->query == NULL || gathering->reason == BARRIER_NAMES ||
                     gathering->reason == BARRIER_STRICT || !shard_is_local(&gathering->router->shards[answer->shard]);
@@ -109,15 +110,12 @@ enum walrus_code gather(struct gathering *gathering, struct walrus_error *error)
         if (gathering->wanted[shard])
             answers[gathering->count++] = (struct shard_answer){.gathering = gathering, .shard = shard};
     }
-    for (size_t i = 0; i < count; i++)
-        answers[i].has_thread =
-            needs_thread(&answers[i]) && pthread_create(&answers[i].thread, NULL, get_answer, &answers[i]) == 0;
-    for (size_t i = 0; i < count; i++) {
-        if (answers[i].has_thread)
-            pthread_join(answers[i].thread, NULL);
-        else
-            (void)get_answer(&answers[i]);
-    }
+    const struct parallel_calls calls = {.items = answers,
+                                         .item_bytes = sizeof *answers,
+                                         .count = count,
+                                         .call = get_answer,
+                                         .needs_thread = needs_thread};
+    parallel_run(&calls);
     return WALRUS_OK;
 }
 

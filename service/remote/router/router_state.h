@@ -206,8 +206,6 @@ struct shard_answer {
     struct walrus_error error;
     union any_row row;  /* of RESULT_ROW; for a mutation, its number */
     struct buffer rows; /* of RESULT_ROWS or RESULT_REPORTS */
-    pthread_t thread;
-    bool has_thread;
 };
 
 /* Fill in the first group of fields. End it with gather_free(), also after a failure. */

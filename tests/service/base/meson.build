@@ -4,3 +4,5 @@ test('CRC', test_crc, suite: 'unit')
 if get_option('b_sanitize') == 'none'
   test('CRC on other CPUs', find_program('other_cpus.sh'), args: test_crc.full_path(), depends: test_crc, suite: 'unit')
 endif
+test('service parallel', executable('test_parallel', 'test_parallel.c', include_directories: test_includes,
+  link_args: '-Wl,--wrap=pthread_create', dependencies: [service_dep, cmocka]), suite: ['unit', 'threads'])
