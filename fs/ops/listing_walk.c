@@ -10,7 +10,6 @@
 #include "fs/views/view.h"
 #include "service/base/clock.h"
 #include "service/base/wait_scope.h"
-#include "service/remote/router/router.h"
 
 #define WALKS_MAX 64U
 
@@ -198,7 +197,7 @@ void listing_walk_ask(const struct request *request)
     }
     pthread_mutex_unlock(&mutex);
     if (asks) {
-        router_look_early(request->fs->log, name, attributes_expects_namespace(name));
+        service_look_early(request->fs->log, name, attributes_expects_namespace(name));
     }
 }
 

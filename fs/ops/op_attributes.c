@@ -25,7 +25,6 @@
 #include "fs/ops/listing_walk.h"
 #include "fs/ops/page_cache.h"
 #include "fs/views/view.h"
-#include "service/remote/router/router.h"
 
 #define TOPIC_BYTES_MIN 4096 /* disk space of a topic with one small entry */
 
@@ -333,7 +332,7 @@ static bool handle_statfs(struct request *request, bool may_wait)
         fuse_reply_err(request->req, status);
         return true;
     }
-    if (router_is_sharded(fs->log)) {
+    if (service_is_sharded(fs->log)) {
         figures.f_blocks = info.block_bytes / figures.f_frsize + figures.f_bfree;
     }
     figures.f_ffree = figures.f_bavail * figures.f_frsize / TOPIC_BYTES_MIN;

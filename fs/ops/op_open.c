@@ -24,7 +24,6 @@
 #include "fs/views/kinds.h"
 #include "fs/ops/page_cache.h"
 #include "fs/views/view.h"
-#include "service/remote/router/router.h"
 
 #define RETRY_SLOTS 256U
 
@@ -165,7 +164,7 @@ static int open_node(struct request *request, const struct node *node, bool may_
     struct walrus_topic_info info;
     const struct file_kind *kind = NULL;
     /* The kernel has just looked the name up, so a client need not ask a node again. */
-    bool is_far = request->fs->options->is_remote || router_is_far(request->fs->log, node->id);
+    bool is_far = request->fs->options->is_remote || service_topic_is_far(request->fs->log, node->id);
     bool could_wait = service_thread_may_wait(may_wait && !is_far);
     int status = has_topic ? open_topic(request, node, &topic, &info) : 0;
     (void)service_thread_may_wait(could_wait);

@@ -7,7 +7,6 @@
 #include "fs/process/mounter.h"
 #include "fs/state/fs_state.h"
 #include "fs/transport/request.h"
-#include "service/remote/router/router.h"
 
 static void op_init(void *userdata, struct fuse_conn_info *connection)
 {
@@ -93,7 +92,7 @@ struct request *operation_begin_on_file(fuse_req_t req, fuse_ino_t node_id, cons
 bool operation_is_far(const struct request *request)
 {
     return request->fs->options->is_remote ||
-           router_is_far(request->fs->log, request->file != NULL ? open_file_of(request)->topic_id : 0);
+           service_topic_is_far(request->fs->log, request->file != NULL ? open_file_of(request)->topic_id : 0);
 }
 
 static void run_here(struct request *request, bool (*handler)(struct request *request, bool may_wait))

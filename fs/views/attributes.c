@@ -14,7 +14,6 @@
 #include "fs/views/view.h"
 #include "service/base/clock.h"
 #include "service/base/crc.h"
-#include "service/remote/router/router.h"
 
 #define PREFERRED_BYTES (128 << 10) /* where a read gives one entry, room for more only costs */
 #define NAMESPACE_TIMEOUT_S 1.0
@@ -281,7 +280,7 @@ bool attributes_recall(struct fs *fs, const struct node *parent, const char *nam
     struct service_topic *topic = NULL;
     struct walrus_topic_info info;
     if (!is_far_worker(fs, parent) || name_join(parent, name, joined) != 0 ||
-        !router_open_known(fs->log, joined, &topic)) {
+        !service_topic_open_known(fs->log, joined, &topic)) {
         return false;
     }
     bool could_wait = service_thread_may_wait(false);

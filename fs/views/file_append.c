@@ -24,7 +24,6 @@
 #include "service/base/say.h"
 #include "service/base/wait_scope.h"
 #include "service/core/handover.h"
-#include "service/remote/router/router.h"
 
 /* The file's mutex guards it. */
 struct appending {
@@ -392,7 +391,7 @@ static bool handle_write(struct request *request, bool may_wait)
     if (status == 0 && request->pending.waits) {
         request->complete = complete_write;
         /* A shard completes its appends in order. One without a majority must not hold up those of another. */
-        uint64_t queue = router_is_sharded(request->fs->log) ? router_topic_shard(file->topic) : file->topic_id;
+        uint64_t queue = service_is_sharded(request->fs->log) ? service_topic_shard(file->topic) : file->topic_id;
         durable_writes_add(&request->fs->durable_writes, queue, request);
     } else {
         reply_write(request, status);

@@ -22,7 +22,6 @@
 #include "fs/transport/request.h"
 #include "fs/views/kinds.h"
 #include "service/core/handover.h"
-#include "service/remote/router/router.h"
 #include "service/request/permission.h"
 
 /* Replies that nobody reads: the oldest go first. */
@@ -232,7 +231,7 @@ static int open_targets(struct fs *fs, struct batch_session *session, struct ser
     bool lacks_some = false;
     for (int create = 0; create < 2; create++) {
         struct walrus_error error;
-        if (lacks_some && router_keep_together(fs->log, parser->topics, parser->topic_count, &error) != WALRUS_OK) {
+        if (lacks_some && service_keep_together(fs->log, parser->topics, parser->topic_count, &error) != WALRUS_OK) {
             add_refusal(fs, session, error.system_errno, error.message);
             return error.system_errno;
         }

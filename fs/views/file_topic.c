@@ -15,7 +15,6 @@
 #include "fs/transport/request.h"
 #include "fs/views/kinds.h"
 #include "service/base/clock.h"
-#include "service/remote/router/router.h"
 
 /* So much before the end of a topic that was appended to within this time is in the page cache, or little is missing.
  */
@@ -65,7 +64,7 @@ static int find_rest(const struct fs *fs, struct open_file *file, uint64_t offse
 int file_topic_rest(const struct fs *fs, struct open_file *file, uint64_t offset, struct file_rest *rest)
 {
     /* A client asks a node only at the end that it knows of. A parked read has a watch instead. */
-    if (fs->options->is_remote || router_is_far(fs->log, file->topic_id)) {
+    if (fs->options->is_remote || service_topic_is_far(fs->log, file->topic_id)) {
         bool could_wait = service_thread_may_wait(false);
         int status = find_rest(fs, file, offset, rest);
         (void)service_thread_may_wait(could_wait);

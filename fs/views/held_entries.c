@@ -14,7 +14,6 @@
 #include "service/core/backend.h"
 #include "service/core/handover.h"
 #include "service/parse/job_answer.h"
-#include "service/remote/router/router.h"
 
 /* ---- the opener ---- */
 
@@ -138,7 +137,7 @@ static bool guess_rules(struct fs *fs, const struct open_file *file, struct cons
     if (!rules->follows_group) {
         rules->settings.max_deliveries = UINT32_MAX; /* any limit makes the delivery count durable */
     }
-    return fs->options->is_remote || router_is_far(fs->log, file->topic_id);
+    return fs->options->is_remote || service_topic_is_far(fs->log, file->topic_id);
 }
 
 static bool ask_after_take(struct consumer *consumer, enum query_kind kind, void *row)
@@ -349,8 +348,8 @@ static bool start_ack_locked(const struct request *request, struct open_file *fi
 /* The workers of a group on a topic use one queue. A shard without a majority must not hold up the others. */
 static uint64_t ack_queue_of(struct fs *fs, const struct open_file *file)
 {
-    if (router_is_sharded(fs->log)) {
-        return router_topic_shard(file->topic);
+    if (service_is_sharded(fs->log)) {
+        return service_topic_shard(file->topic);
     }
     uint64_t queue = file->topic_id;
     for (const char *at = consumer_group(file->consuming->consumer); *at != '\0'; at++) {

@@ -58,7 +58,7 @@ static int add_log_metrics(struct fs *fs, const struct caller *caller, struct bu
     if (code == WALRUS_OK) {
         return 0;
     }
-    if (!fs->options->is_remote || !(error_is_outage(&error) || error.system_errno == ROUTER_INCOMPLETE ||
+    if (!fs->options->is_remote || !(error_is_outage(&error) || error.system_errno == SERVICE_INCOMPLETE ||
                                      code == WALRUS_E_PERMISSION)) {
         return fs_errno(fs, &error);
     }

@@ -55,8 +55,23 @@ enum submit_outcome {
     SUBMIT_PENDING
 };
 
+/* For a back end that spreads its topics over shards. Each entry is the call of service.h with the same ending. */
+struct service_placement {
+    bool (*is_sharded)(struct service *service);
+    uint64_t (*topic_shard)(const struct service_topic *topic);
+    bool (*topic_is_far)(struct service *service, uint64_t topic_id);
+    enum walrus_code (*keep_together)(struct service *service, char *const *names, size_t count,
+                                      struct walrus_error *error); /* `error` is never NULL */
+    void (*look_early)(struct service *service, const char *name, bool is_namespace);
+    bool (*topic_open_known)(struct service *service, const char *name, struct service_topic **topic);
+};
+
+/* How a remote service without a placement passes service_keep_together() on. The argument is a series of texts. */
+#define TOGETHER_REQUEST "shards.together"
+
 struct service_backend {
     const struct service_reads *reads;
+    const struct service_placement *placement; /* NULL: all topics are in one place */
     /* Submitting is mutation_apply() on the caller's thread, and submit() is not used. `reads` is local_reads. */
     bool applies_inline;
     /* `own` starts with a struct connection (service/request/connection.h). */

@@ -11,6 +11,7 @@
 #ifndef WALRUS_SERVICE_H
 #define WALRUS_SERVICE_H
 
+#include <errno.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -180,6 +181,41 @@ struct service_space {
 };
 
 enum walrus_code service_space_info(struct service *service, struct service_space *space, struct walrus_error *error);
+
+/* ---- where topics are -------------------------------------------------------------------------------------------- */
+
+#define FIRST_SHARD 1 /* a log without shards counts as this one */
+
+/* True once this process sends its calls to several shards. Each of them can be unavailable while the others work. */
+bool service_is_sharded(struct service *service);
+
+/* The shard to which this process sends the topic's calls. */
+uint64_t service_topic_shard(const struct service_topic *topic);
+
+/*
+ * True if the service is sharded and another machine answers the reads of the topic with this id. With the id 0, true
+ * if that can be so for any topic.
+ */
+bool service_topic_is_far(struct service *service, uint64_t topic_id);
+
+/*
+ * Makes sure that one mutation can use all these names, if those that do not exist yet are created soon. That is always
+ * so for a log without shards. WALRUS_E_INVALID with EXDEV if the names are on several shards already.
+ */
+enum walrus_code service_keep_together(struct service *service, char *const *names, size_t count,
+                                       struct walrus_error *error);
+
+/*
+ * A hint that the caller will soon open this topic, or look this namespace up. A back end that must ask another machine
+ * may send its question now. Never waits.
+ */
+void service_look_early(struct service *service, const char *name, bool is_namespace);
+
+/*
+ * Opens a topic from what the back end remembers of another machine, so the name may be outdated. Never waits. After
+ * false, use service_topic_open().
+ */
+bool service_topic_open_known(struct service *service, const char *name, struct service_topic **topic);
 
 /* ---- waiting ----------------------------------------------------------------------------------------------------- */
 
@@ -355,8 +391,9 @@ enum walrus_code service_cursor_missed(struct service_cursor *cursor, uint64_t *
 
 /*
  * While a shard is unavailable, these calls, service_list_topics() and service_deleted_list() give their visitor the
- * rows of the other shards, and then fail with WALRUS_E_IO and the errno EREMOTEIO.
+ * rows of the other shards, and then fail with WALRUS_E_IO and this errno.
  */
+#define SERVICE_INCOMPLETE EREMOTEIO
 
 #define SERVICE_PROGRAM_MAX 64 /* bytes of a program's name, with its NUL */
 

@@ -1,4 +1,4 @@
-/* service_life.c - creates and closes a service, and keeps its listeners and named requests. */
+/* service_life.c - a service as a whole: its start and end, its listeners, named requests and placement. */
 #include "service/core/backend.h"
 
 #include <errno.h>
@@ -10,6 +10,7 @@
 #include "service/core/holders.h"
 #include "service/core/last_consumers.h"
 #include "service/core/points.h"
+#include "service/core/rows.h"
 
 static void free_service(struct service *service)
 {
@@ -255,4 +256,71 @@ enum walrus_code service_request(struct service *service, const char *name, cons
     ended[got.length] = '\0';
     *reply = (struct service_reply){.data = ended, .length = got.length};
     return WALRUS_OK;
+}
+
+/* ---- where topics are -------------------------------------------------------------------------------------------- */
+
+bool service_is_sharded(struct service *service)
+{
+    const struct service_placement *placement = service->backend->placement;
+    return placement != NULL && placement->is_sharded(service);
+}
+
+uint64_t service_topic_shard(const struct service_topic *topic)
+{
+    const struct service_placement *placement = topic->service->backend->placement;
+    return placement != NULL ? placement->topic_shard(topic) : FIRST_SHARD;
+}
+
+bool service_topic_is_far(struct service *service, uint64_t topic_id)
+{
+    const struct service_placement *placement = service->backend->placement;
+    return placement != NULL && placement->topic_is_far(service, topic_id);
+}
+
+static enum walrus_code ask_to_keep_together(struct service *service, char *const *names, size_t count,
+                                             struct walrus_error *error)
+{
+    struct buffer argument = {0};
+    struct service_reply reply = {0};
+    enum walrus_code code;
+    for (size_t i = 0; i < count; i++)
+        row_put_text(&argument, names[i]);
+    if (argument.failed)
+        code = service_fail_memory(error, "place topics");
+    else
+        code = service_request(service, TOGETHER_REQUEST, &(struct walrus_slice){argument.bytes, argument.length},
+                               &reply, error);
+    free(reply.data);
+    buffer_free(&argument);
+    /* A daemon that does not offer the request has no shards. */
+    return code == WALRUS_E_VERSION ? WALRUS_OK : code;
+}
+
+enum walrus_code service_keep_together(struct service *service, char *const *names, size_t count,
+                                       struct walrus_error *error)
+{
+    const struct service_placement *placement = service->backend->placement;
+    struct walrus_error own;
+    enum walrus_code code = WALRUS_OK;
+    if (placement != NULL)
+        code = placement->keep_together(service, names, count, &own);
+    else if (service->backend->is_remote)
+        code = ask_to_keep_together(service, names, count, &own);
+    if (code != WALRUS_OK && error != NULL)
+        *error = own;
+    return code;
+}
+
+void service_look_early(struct service *service, const char *name, bool is_namespace)
+{
+    const struct service_placement *placement = service->backend->placement;
+    if (placement != NULL)
+        placement->look_early(service, name, is_namespace);
+}
+
+bool service_topic_open_known(struct service *service, const char *name, struct service_topic **topic)
+{
+    const struct service_placement *placement = service->backend->placement;
+    return placement != NULL && placement->topic_open_known(service, name, topic);
 }

@@ -41,6 +41,8 @@ USES_TRANSPORTS = "tools/bench/mounts/null_mount.c"
 FUSE_USERS = ("fs/", "tools/bench/mounts/")
 HANDLE_USERS = ("engine/", "service/", "tools/bench/", "tools/import/", "tools/cmd/cmd_check.", "tools/cmd/cmd_dump.",
                 "tools/report/repair.")
+# Only the daemon chooses a back end. The rest of the mount must work with each of them, through service.h.
+ROUTER_USERS_IN_FS = "fs/daemon/"
 MODULES_MAX = 24
 
 INCLUDE = re.compile(r'^\s*#\s*include\s+["<]([^">]+)[">]', re.M)
@@ -86,6 +88,14 @@ def check_direction(includes):
                     yield source, f"includes {target}; I/O knows nothing of the format"
             elif not target.startswith(SEES[block]) and not (source == USES_TRANSPORTS and target_block == "fs"):
                 yield source, f"includes {target}, which {block}/ must not see"
+
+
+def check_router(includes):
+    for source, targets in includes.items():
+        if source.startswith("fs/") and not source.startswith(ROUTER_USERS_IN_FS):
+            for target in targets:
+                if target.startswith("service/remote/router/"):
+                    yield source, f"includes {target}; the mount must not know the router, so use service.h"
 
 
 def shortest_cycle(graph, start):
@@ -145,8 +155,8 @@ def check_sizes(tree):
 
 def violations(tree):
     includes = includes_of(tree)
-    return sorted([*check_direction(includes), *check_cycles(includes), *check_fuse(tree), *check_handles(tree),
-                   *check_sizes(tree)])
+    return sorted([*check_direction(includes), *check_router(includes), *check_cycles(includes), *check_fuse(tree),
+                   *check_handles(tree), *check_sizes(tree)])
 
 
 def self_test(tree):
@@ -160,6 +170,8 @@ def self_test(tree):
         ("not in FOLDERS", {"service/planted/a.c": ""}),
         ("include cycle", {"fs/ops/planted.c": '#include "planted_too.h"', "fs/ops/planted.h": "",
                            "fs/ops/planted_too.c": '#include "fs/ops/planted.h"', "fs/ops/planted_too.h": ""}),
+        ("know the router", {"fs/views/planted.c": '#include "service/remote/router/router.h"'}),
+        ("know the router", {"fs/ops/planted.c": '#include "service/remote/router/router.h"'}),
         ("knows FUSE", {"service/core/planted.c": "#include <fuse_lowlevel.h>"}),
         ("handles", {"fs/views/planted.c": "int f(void *t) { return walrus_append(t, 0, 0, 0, 0, 0); }"}),
         ("handles", {"tools/cmd/planted.h": "struct walrus_log *log;"}),
@@ -167,6 +179,7 @@ def self_test(tree):
     ]
     needed = {path: text for path, text in tree.items() if path.startswith("engine/include/")}
     needed["engine/store/log/log.h"] = ""
+    needed["service/remote/router/router.h"] = ""
     for words, files in plants:
         if not any("planted" in where and words in what for where, what in violations({**needed, **files})):
             yield min(files), f"the planted fault '{words}' was not found"

@@ -10,7 +10,6 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "service/remote/router/router.h"
 #include "tools/cli/child.h"
 #include "tools/cmd/commands.h"
 #include "tools/cli/output.h"
@@ -125,7 +124,7 @@ static int open_topics(struct batch *batch, struct service_topic **topics)
 
         /* Without the right to choose a shard, the batch may still find its topics together. */
         if (lacks_some &&
-            router_keep_together(batch->log, batch->parser.topics, batch->parser.topic_count, &error) != WALRUS_OK &&
+            service_keep_together(batch->log, batch->parser.topics, batch->parser.topic_count, &error) != WALRUS_OK &&
             error.code != WALRUS_E_PERMISSION)
             status = fail(batch, &error);
         for (size_t i = 0; status == CLI_OK && i < batch->parser.topic_count; i++) {

@@ -6,7 +6,6 @@
 #include <unistd.h>
 
 #include "service/parse/topic_config.h"
-#include "service/remote/router/router.h"
 #include "tools/cmd/commands.h"
 #include "tools/cli/output.h"
 #include "tools/cli/shared_options.h"
@@ -66,7 +65,7 @@ static int ls_names(const struct ls *ls, struct service *log)
     struct topic_names names;
     struct walrus_error error = {0};
     enum walrus_code code = topic_names_list(log, ls->name_space, &names, &error);
-    bool has_names = code == WALRUS_OK || error.system_errno == ROUTER_INCOMPLETE;
+    bool has_names = code == WALRUS_OK || error.system_errno == SERVICE_INCOMPLETE;
 
     for (size_t i = 0; has_names && i < names.count && std_out.error == 0; i++)
         out_printf(&std_out, "%s\n", names.names[i]);
@@ -199,7 +198,7 @@ static enum walrus_code place_with(struct service *log, char *other, const char 
     service_topic_close(topic);
     if (code != WALRUS_OK && code != WALRUS_E_NOT_TOPIC)
         return code;
-    return router_keep_together(log, (char *[]){other, (char *)name}, 2, error);
+    return service_keep_together(log, (char *[]){other, (char *)name}, 2, error);
 }
 
 static int create_topic(const struct create *create, struct service *log, const char *name)

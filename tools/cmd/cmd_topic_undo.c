@@ -4,7 +4,6 @@
 #include <string.h>
 
 #include "service/consumer/partitions.h"
-#include "service/remote/router/router.h"
 #include "tools/cmd/commands.h"
 #include "tools/report/topics.h"
 
@@ -87,7 +86,7 @@ static int restore(struct service *log, void *args)
     uint32_t lost = 0;
     (void)snprintf(search.name, sizeof search.name, "%s", name != NULL ? name : "");
     if ((service_deleted_list(log, search_deleted, &search, &error) != WALRUS_OK &&
-         error.system_errno != ROUTER_INCOMPLETE) ||
+         error.system_errno != SERVICE_INCOMPLETE) ||
         (undo->id != 0 || name == NULL ? service_topic_restore(log, name, undo->id, undo->new_name, &error)
                                        : partitions_restore(log, name, undo->new_name, &lost, &error)) != WALRUS_OK) {
         return fail(cli, &error);

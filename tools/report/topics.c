@@ -10,7 +10,6 @@
 
 #include "service/consumer/partitions.h"
 #include "service/parse/topic_config.h"
-#include "service/remote/router/router.h"
 
 #define REPORTS_AT_ONCE 500u /* topics that a daemon is asked for in one request */
 
@@ -148,7 +147,7 @@ enum walrus_code topic_names_list(struct service *log, const char *name_space, s
 {
     *names = (struct topic_names){.name_space = name_space};
     enum walrus_code code = service_list_topics(log, collect_node, names, error);
-    bool is_incomplete = code == WALRUS_E_IO && error->system_errno == ROUTER_INCOMPLETE;
+    bool is_incomplete = code == WALRUS_E_IO && error->system_errno == SERVICE_INCOMPLETE;
     const struct walrus_error shortfall = is_incomplete ? *error : (struct walrus_error){0};
     uint32_t count = 0;
 

@@ -233,9 +233,9 @@ static enum walrus_code read_users(const struct partitions *partitions, struct u
     enum walrus_code code = partitions_open(partitions, users->index, 0, &topic, error);
     if (code != WALRUS_OK)
         return code == WALRUS_E_NOT_FOUND ? WALRUS_OK : code;
-    if (!users->is_current[router_topic_shard(topic)])
+    if (!users->is_current[service_topic_shard(topic)])
         code = service_topic_info_current(topic, &info, error);
-    users->is_current[router_topic_shard(topic)] = true;
+    users->is_current[service_topic_shard(topic)] = true;
     if (code == WALRUS_OK)
         code = service_cursor_list(topic, add_user, users, error);
     service_topic_close(topic);

@@ -197,7 +197,7 @@ static enum kafka_error error_of_commit(struct visit *visit, enum walrus_code co
 
 static bool is_on_shard(const struct partition *partition, uint64_t shard)
 {
-    return partition->error == KAFKA_E_NONE && router_topic_shard(partition->opened) == shard;
+    return partition->error == KAFKA_E_NONE && service_topic_shard(partition->opened) == shard;
 }
 
 /* `commits` and `texts` have room for the whole list. */
@@ -232,7 +232,7 @@ static enum kafka_error store(struct visit *visit, struct partition_list *list, 
     for (size_t i = 0; i < list->count; i++) {
         if (list->items[i].error != KAFKA_E_NONE)
             continue;
-        uint64_t shard = router_topic_shard(list->items[i].opened);
+        uint64_t shard = service_topic_shard(list->items[i].opened);
         if (!is_done[shard])
             store_on_shard(visit, list, shard, commits, (char *)(commits + list->count));
         is_done[shard] = true;

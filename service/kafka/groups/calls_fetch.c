@@ -107,7 +107,7 @@ struct reading {
  */
 static enum walrus_code fence(struct reading *reading, struct service_topic *topic, struct walrus_error *error)
 {
-    bool *is_fenced = &reading->is_fenced[router_topic_shard(topic)];
+    bool *is_fenced = &reading->is_fenced[service_topic_shard(topic)];
     if (*is_fenced || reading->visit->epoch == 0)
         return WALRUS_OK;
     *is_fenced = true;

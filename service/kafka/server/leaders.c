@@ -76,7 +76,7 @@ static void find_partitions(struct placing *placing, const struct kafka_topic *t
 {
     struct service *router = placing->leaders->site->service;
     struct service *directory = NULL;
-    if (!topic->is_directory || strchr(topic->name, '/') != NULL || !router_is_sharded(router) ||
+    if (!topic->is_directory || strchr(topic->name, '/') != NULL || !service_is_sharded(router) ||
         router_enter(router, DIRECTORY_SHARD, &directory, NULL) != WALRUS_OK)
         return;
     (void)directory_list(directory, topic->name, false, note_partition, placing, NULL);

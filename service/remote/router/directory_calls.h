@@ -14,7 +14,6 @@
 #include "service/core/service.h"
 
 #define DIRECTORY_SHARD 0
-#define FIRST_SHARD 1
 #define SHARDS_MAX 128
 #define SHARD_ID_BITS 28 /* shard s gives out the ids from (s - 1) << SHARD_ID_BITS */
 

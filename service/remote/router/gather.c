@@ -155,7 +155,7 @@ enum walrus_code gather_shortfall(const struct gathering *gathering, struct walr
     for (size_t i = 0; i < gathering->count; i++) {
         if (is_silence(gathering->answers[i].code) && gathering->answers[i].error.system_errno != EINTR)
             return service_fail(
-                error, WALRUS_E_IO, ROUTER_INCOMPLETE,
+                error, WALRUS_E_IO, SERVICE_INCOMPLETE,
                 "the result is incomplete, because shard %u is unavailable; see 'walrus cluster status'",
                 (unsigned)gathering->answers[i].shard);
     }

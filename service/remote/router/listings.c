@@ -220,7 +220,7 @@ enum walrus_code listings_of_reports(struct router *router, const struct query *
         if (code == WALRUS_OK)
             return shard_ask(router, shard, query, BARRIER_NONE, error);
         if (is_silence(code) && code != WALRUS_E_WOULD_BLOCK && error->system_errno == EIO)
-            error->system_errno = ROUTER_INCOMPLETE;
+            error->system_errno = SERVICE_INCOMPLETE;
         return code == WALRUS_E_NOT_FOUND || code == WALRUS_E_NOT_NAMESPACE ? WALRUS_OK : code;
     }
     code = gather_all(&shards, error);

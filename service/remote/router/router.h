@@ -8,12 +8,7 @@
 #ifndef WALRUS_ROUTER_ROUTER_H
 #define WALRUS_ROUTER_ROUTER_H
 
-#include <errno.h>
-
 #include "service/remote/router/directory_calls.h"
-
-/* The errno of a WALRUS_E_IO from a report on all shards: its visitor got only the rows of those that answered. */
-#define ROUTER_INCOMPLETE EREMOTEIO
 
 struct holder_id;
 
@@ -70,29 +65,5 @@ bool router_thread_stays_local(bool stays);
 
 /* Makes service_is_cut_off() true for a router with `is_remote`. */
 void router_cut_off(struct service *router);
-
-/* The calls below accept any service. One that is no router has only FIRST_SHARD. */
-
-/*
- * Sees to it that those of the names that do not exist yet are created on the shard of the others, if that happens
- * soon. WALRUS_E_INVALID with EXDEV if the names are on several shards already. Succeeds for a log without shards.
- */
-enum walrus_code router_keep_together(struct service *service, char *const *names, size_t count,
-                                      struct walrus_error *error);
-
-/*
- * A request will soon open this topic, or look this namespace up. A client asks its node now (client_ask_early()), if
- * the router knows the name's shard. Never waits.
- */
-void router_look_early(struct service *service, const char *name, bool is_namespace);
-
-/* Opens a topic that a remote router's client watches, without asking. The name may be outdated. Never waits. */
-bool router_open_known(struct service *service, const char *name, struct service_topic **topic);
-
-uint64_t router_topic_shard(const struct service_topic *topic);
-bool router_is_sharded(struct service *service);
-
-/* True if the cluster is sharded, unless this process has the topic with this id. 0 stands for any topic. */
-bool router_is_far(struct service *service, uint64_t topic_id);
 
 #endif

@@ -10,7 +10,6 @@
 #include "service/core/gate.h"
 #include "service/remote/client/client.h"
 
-#define TOGETHER_REQUEST "shards.together"
 #define ROUTER_HOLDER_SESSION 1 /* holder ids stay in the router */
 
 /* ---- operations ---- */
@@ -131,37 +130,75 @@ static enum walrus_code on_keep_together(const struct walrus_slice *argument, st
         const char *name = row_get_text(&from);
         buffer_append(&names, &name, sizeof name);
     }
-    enum walrus_code code =
-        from.failed    ? service_fail(error, WALRUS_E_INVALID, EINVAL, "the list of names is malformed")
-        : names.failed ? service_fail_memory(error, "place topics")
-                       : dispatch_keep_together(context, (void *)names.bytes, names.length / sizeof(char *), error);
+    enum walrus_code code;
+    if (from.failed)
+        code = service_fail(error, WALRUS_E_INVALID, EINVAL, "the list of names is malformed");
+    else if (names.failed)
+        code = service_fail_memory(error, "place topics");
+    else
+        code = dispatch_keep_together(context, (void *)names.bytes, names.length / sizeof(char *), error);
     buffer_free(&names);
     return code;
 }
 
-enum walrus_code router_keep_together(struct service *service, char *const *names, size_t count,
+/* ---- where topics are ---- */
+
+static bool is_sharded(struct service *service)
+{
+    return router_has_shards(service->own);
+}
+
+static uint64_t topic_shard(const struct service_topic *topic)
+{
+    return routed(topic)->shard->id;
+}
+
+static bool topic_is_far(struct service *service, uint64_t topic_id)
+{
+    struct router *router = service->own;
+    uint64_t shard = (topic_id >> SHARD_ID_BITS) + FIRST_SHARD;
+    return router_has_shards(router) &&
+           (topic_id == 0 || shard > SHARDS_MAX || !shard_is_local(&router->shards[shard]));
+}
+
+static enum walrus_code keep_together(struct service *service, char *const *names, size_t count,
                                       struct walrus_error *error)
 {
-    struct buffer argument = {0};
-    struct service_reply reply = {0};
-    struct walrus_error own;
-    enum walrus_code code = WALRUS_OK;
-    if (service->backend->reads->query == answer) {
-        code = dispatch_keep_together(service->own, names, count, &own);
-    } else if (service->backend->is_remote) {
-        for (size_t i = 0; i < count; i++)
-            row_put_text(&argument, names[i]);
-        code = argument.failed ? service_fail_memory(&own, "place topics")
-                               : service_request(service, TOGETHER_REQUEST,
-                                                 &(struct walrus_slice){argument.bytes, argument.length}, &reply, &own);
-        code = code == WALRUS_E_VERSION ? WALRUS_OK : code; /* that daemon has no router */
-    }
-    free(reply.data);
-    buffer_free(&argument);
-    if (code != WALRUS_OK && error != NULL)
-        *error = own;
-    return code;
+    return dispatch_keep_together(service->own, names, count, error);
 }
+
+/* 0 if it is not known, or if this is no remote router. */
+static uint64_t recall_shard(struct service *service, const char *name)
+{
+    if (!service->backend->is_remote)
+        return 0;
+    return router_has_shards(service->own) ? names_recall_shard(service->own, name) : FIRST_SHARD;
+}
+
+static bool topic_open_known(struct service *service, const char *name, struct service_topic **topic)
+{
+    const struct query open = {QUERY_TOPIC_OPEN, .name = name, .at_hand = true, .opened = topic};
+    uint64_t shard = recall_shard(service, name);
+    return shard != 0 && shard_ask(service->own, shard, &open, BARRIER_NONE, &(struct walrus_error){0}) == WALRUS_OK;
+}
+
+static void look_early(struct service *service, const char *name, bool is_namespace)
+{
+    struct router *router = service->own;
+    struct route *route;
+    uint64_t shard = recall_shard(service, name);
+    if (shard == 0 || route_enter(&router->shards[shard], USE_READ, &route, NULL) != WALRUS_OK)
+        return;
+    client_ask_early(route->service, &(struct query){is_namespace ? QUERY_LOOKUP : QUERY_TOPIC_OPEN, .name = name});
+    route_leave(route, USE_READ);
+}
+
+static const struct service_placement router_placement = {.is_sharded = is_sharded,
+                                                          .topic_shard = topic_shard,
+                                                          .topic_is_far = topic_is_far,
+                                                          .keep_together = keep_together,
+                                                          .look_early = look_early,
+                                                          .topic_open_known = topic_open_known};
 
 /* ---- life ---- */
 
@@ -182,12 +219,14 @@ static enum walrus_code close_router(struct service *service, struct walrus_erro
 static const struct service_reads router_reads = {answer, routed_topic_close, routed_watch_create, routed_watch_destroy,
                                                   routed_topic_linger};
 static const struct service_backend node_backend = {.reads = &router_reads,
+                                                    .placement = &router_placement,
                                                     .submit = submit,
                                                     .forwards_reads = true,
                                                     .defers_acks = true,
                                                     .note_consumer = routed_topic_note_consumer,
                                                     .close = close_router};
 static const struct service_backend remote_backend = {.reads = &router_reads,
+                                                      .placement = &router_placement,
                                                       .is_remote = true,
                                                       .submit = submit,
                                                       .forwards_reads = true,
@@ -229,48 +268,4 @@ void router_cut_off(struct service *router)
     struct connection *face = router->own;
     face->broken = true;
     (void)shutdown(face->fd, SHUT_RDWR);
-}
-
-/* 0 if it is not known, or if this is no remote router. */
-static uint64_t recall_shard(struct service *service, const char *name)
-{
-    if (service->backend != &remote_backend)
-        return 0;
-    return router_has_shards(service->own) ? names_recall_shard(service->own, name) : FIRST_SHARD;
-}
-
-bool router_open_known(struct service *service, const char *name, struct service_topic **topic)
-{
-    const struct query open = {QUERY_TOPIC_OPEN, .name = name, .at_hand = true, .opened = topic};
-    uint64_t shard = recall_shard(service, name);
-    return shard != 0 && shard_ask(service->own, shard, &open, BARRIER_NONE, &(struct walrus_error){0}) == WALRUS_OK;
-}
-
-void router_look_early(struct service *service, const char *name, bool is_namespace)
-{
-    struct router *router = service->own;
-    struct route *route;
-    uint64_t shard = recall_shard(service, name);
-    if (shard == 0 || route_enter(&router->shards[shard], USE_READ, &route, NULL) != WALRUS_OK)
-        return;
-    client_ask_early(route->service, &(struct query){is_namespace ? QUERY_LOOKUP : QUERY_TOPIC_OPEN, .name = name});
-    route_leave(route, USE_READ);
-}
-
-uint64_t router_topic_shard(const struct service_topic *topic)
-{
-    return topic->service->backend->reads == &router_reads ? routed(topic)->shard->id : FIRST_SHARD;
-}
-
-bool router_is_sharded(struct service *service)
-{
-    return service->backend->reads == &router_reads && router_has_shards(service->own);
-}
-
-bool router_is_far(struct service *service, uint64_t topic_id)
-{
-    struct router *router = service->own;
-    uint64_t shard = (topic_id >> SHARD_ID_BITS) + FIRST_SHARD;
-    return router_is_sharded(service) &&
-           (topic_id == 0 || shard > SHARDS_MAX || !shard_is_local(&router->shards[shard]));
 }

@@ -238,7 +238,7 @@ void gather_free(struct gathering *gathering);
 enum walrus_code gather_failure(const struct gathering *gathering, enum walrus_code accepted,
                                 struct walrus_error *error);
 
-/* As gather_failure() for a report, where a failed shard gives ROUTER_INCOMPLETE. */
+/* As gather_failure() for a report, where a failed shard gives SERVICE_INCOMPLETE. */
 enum walrus_code gather_shortfall(const struct gathering *gathering, struct walrus_error *error);
 
 /* True if the shard gave no answer, as opposed to a refusal. */

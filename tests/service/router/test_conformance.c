@@ -39,7 +39,7 @@ static struct service *open_sharded(const struct walrus_options *options)
     fake_convert();
     fake.next_shard = 2;
     /* A dead-letter topic is created on the shard of its queue. */
-    OK(router_keep_together(router, (char *[]){"dead"}, 1, &error));
+    OK(service_keep_together(router, (char *[]){"dead"}, 1, &error));
     return router;
 }
 

@@ -66,7 +66,7 @@ static void create_on(uint64_t shard, const char *name, const char *letters)
     fake.next_shard = shard;
     struct service_topic *made = open_topic(name, WALRUS_CREATE | WALRUS_CREATE_PARENTS);
     fake.next_shard = 0;
-    assert_int_equal(router_topic_shard(made), shard);
+    assert_int_equal(service_topic_shard(made), shard);
     append_letters(made, letters);
     service_topic_close(made);
 }
@@ -74,7 +74,7 @@ static void create_on(uint64_t shard, const char *name, const char *letters)
 static void expect_topic(const char *name, uint64_t shard, const char *stream)
 {
     struct service_topic *opened = open_topic(name, 0);
-    assert_int_equal(router_topic_shard(opened), shard);
+    assert_int_equal(service_topic_shard(opened), shard);
     expect_stream(opened, stream);
     service_topic_close(opened);
 }
@@ -292,8 +292,8 @@ static void test_batches(void **state)
     (void)state;
     create_on(1, "a", "");
     create_on(2, "b", "");
-    OK(router_keep_together(service, (char *[]){"new", "b", "n/new"}, 3, &error));
-    FAILS_WITH(WALRUS_E_INVALID, EXDEV, router_keep_together(service, (char *[]){"a", "other", "b"}, 3, &error));
+    OK(service_keep_together(service, (char *[]){"new", "b", "n/new"}, 3, &error));
+    FAILS_WITH(WALRUS_E_INVALID, EXDEV, service_keep_together(service, (char *[]){"a", "other", "b"}, 3, &error));
     struct service_batch_entry batch[] = {{open_topic("b", 0), "1", 1},
                                           {open_topic("new", WALRUS_CREATE), "2", 1},
                                           {open_topic("n/new", WALRUS_CREATE | WALRUS_CREATE_PARENTS), "3", 1},
@@ -464,9 +464,9 @@ static void expect_only_first_shard_to_fail(void)
     OK(service_lookup(service, "orders", &node, &error));
     expect_topic("b", 2, "y\n");
     expect_topic("orders/0", 2, "");
-    FAILS_WITH(WALRUS_E_IO, ROUTER_INCOMPLETE, service_list_topics(service, see_node, NULL, &error));
+    FAILS_WITH(WALRUS_E_IO, SERVICE_INCOMPLETE, service_list_topics(service, see_node, NULL, &error));
     expect_seen("b orders/0 orders/1");
-    FAILS_WITH(WALRUS_E_IO, ROUTER_INCOMPLETE, service_deleted_list(service, see_deleted, NULL, &error));
+    FAILS_WITH(WALRUS_E_IO, SERVICE_INCOMPLETE, service_deleted_list(service, see_deleted, NULL, &error));
     OK(service_log_info(service, &info, &error));
     assert_int_equal(info.topic_count, 3);
 }
