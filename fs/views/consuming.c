@@ -111,7 +111,6 @@ void consuming_close(struct fs *fs, struct open_file *file)
     }
     walrus_entries_free(&consuming->entries);
     walrus_entries_free(&consuming->spare_entries);
-    free(consuming->last_queue);
     free(consuming);
     file->consuming = NULL;
     fs->consuming_count--;

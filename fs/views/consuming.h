@@ -46,8 +46,7 @@ struct consuming {
     struct batch_reader reader;
     struct batch batch;
 
-    bool take_waited;                         /* the last job came after a commit or a sync */
-    struct walrus_queue_settings *last_queue; /* held_entries.c: the group's settings at the last take; or NULL */
+    bool take_waited; /* the last job came after a commit or a sync */
 
     struct consumer_peek peek; /* .peek, and O_NONBLOCK with -o nonblock=peek */
 

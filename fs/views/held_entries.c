@@ -11,7 +11,7 @@
 #include "fs/transport/request.h"
 #include "fs/views/consuming.h"
 #include "service/base/outage.h"
-#include "service/core/backend.h"
+#include "service/consumer/guessed_rules.h"
 #include "service/core/handover.h"
 #include "service/parse/job_answer.h"
 
@@ -100,115 +100,15 @@ static void note_moved(struct fs *fs, struct open_file *file, const struct consu
     }
 }
 
-/*
- * Reading the rules before a take waits for another machine. So a file takes with the rules of its last take, and checks
- * them afterwards. The cursor's shard has applied the take by then, and a client has got the answers with its reply.
- */
+struct taker {
+    struct fs *fs;
+    struct open_file *file;
+};
 
-/* With NULL, the next take reads the rules first. */
-static void remember_rules(struct fs *fs, struct consuming *consuming, const struct consumer_rules *rules)
+static enum walrus_code read_rules_of_taker(void *context, struct consumer_rules *rules, struct walrus_error *error)
 {
-    if (rules == NULL) {
-        free(consuming->last_queue);
-        consuming->last_queue = NULL;
-        return;
-    }
-    if (consuming->last_queue == NULL && service_lookups_wait(fs->log)) {
-        consuming->last_queue = malloc(sizeof *consuming->last_queue);
-    }
-    if (consuming->last_queue != NULL) {
-        *consuming->last_queue = rules->settings;
-        consuming->last_queue->max_deliveries += rules->forbidden_limit;
-    }
-}
-
-/* False if the rules must be read first. A take with guessed rules moves no entry, except on behalf of root. */
-static bool guess_rules(struct fs *fs, const struct open_file *file, struct consumer_rules *rules)
-{
-    const struct consuming *consuming = file->consuming;
-    if (consuming->last_queue == NULL || consumer_has_unsettled(consuming->consumer)) {
-        return false;
-    }
-    *rules = (struct consumer_rules){.settings = *consuming->last_queue, .uid = file->uid};
-    if (rules->settings.max_deliveries == 0) {
-        return true;
-    }
-    rules->follows_group = file->uid == 0;
-    if (!rules->follows_group) {
-        rules->settings.max_deliveries = UINT32_MAX; /* any limit makes the delivery count durable */
-    }
-    return fs->options->is_remote || service_topic_is_far(fs->log, file->topic_id);
-}
-
-static bool ask_after_take(struct consumer *consumer, enum query_kind kind, void *row)
-{
-    struct service_cursor *cursor = consumer_cursor(consumer);
-    struct query query = {kind, .cursor = cursor, .name = consumer_group(consumer), .row = row};
-    struct walrus_error error;
-    bool could_wait = service_thread_may_wait(false);
-    enum walrus_code code = service_query(cursor->service, &query, &error);
-    (void)service_thread_may_wait(could_wait);
-    return code == WALRUS_OK;
-}
-
-/* True if the limit would have changed the take: it moves an entry beyond it, and gives the last delivery no backoff. */
-static bool has_reached_limit(const struct open_file *file, uint64_t sequence, const struct walrus_queue_settings *queue)
-{
-    struct consumer *consumer = file->consuming->consumer;
-    uint32_t deliveries = 0;
-    uint64_t backoff_ms = 0;
-    if (queue->max_deliveries == 0 || strcmp(queue->dead_letter, service_topic_name(file->topic)) == 0) {
-        return false;
-    }
-    if (service_cursor_deliveries(consumer_cursor(consumer), sequence, &deliveries, NULL) != WALRUS_OK) {
-        return true;
-    }
-    if (deliveries != queue->max_deliveries) {
-        return deliveries > queue->max_deliveries;
-    }
-    return !ask_after_take(consumer, QUERY_GROUP_BACKOFF, &backoff_ms) || backoff_ms != 0;
-}
-
-/* True if a take with the present rules would have had the same effect. `rules` gets the present settings. */
-static bool was_guess_right(struct open_file *file, const struct walrus_entries *entries, struct consumer_rules *rules)
-{
-    struct consumer *consumer = file->consuming->consumer;
-    const struct walrus_queue_settings *last = file->consuming->last_queue;
-    struct walrus_queue_settings *now = &rules->settings;
-    struct walrus_error error;
-    if (!ask_after_take(consumer, QUERY_GROUP_QUEUE, now)) {
-        *now = *last; /* the entry is taken, and giving it back could fail likewise */
-    }
-    if (entries->count == 0) {
-        return true;
-    }
-    bool has_same_timeout = now->job_timeout_ms == last->job_timeout_ms;
-    if (rules->follows_group) { /* the consumer must only learn the deadline */
-        return has_same_timeout ||
-               consumer_extend(consumer, now->job_timeout_ms, &(struct consumer_tally){0}, &error) == WALRUS_OK;
-    }
-    return has_same_timeout && (now->max_deliveries == 0) == (last->max_deliveries == 0) &&
-           !has_reached_limit(file, entries->items[0].sequence, now);
-}
-
-static enum walrus_code take_by_rules(struct fs *fs, struct open_file *file, struct consumer_rules *rules,
-                                      struct walrus_entries *entries, struct consumer_tally *tally,
-                                      struct walrus_error *error)
-{
-    struct consumer *consumer = file->consuming->consumer;
-    enum walrus_code code = WALRUS_OK;
-    if (guess_rules(fs, file, rules)) {
-        code = consumer_take(consumer, rules, entries, tally, error);
-        if (code != WALRUS_OK || was_guess_right(file, entries, rules)) {
-            return code;
-        }
-        entries->count = 0;
-        code = consumer_release_unseen(consumer, error);
-    }
-    if (code == WALRUS_OK) {
-        code = read_rules(fs, file, rules, error);
-    }
-    return code == WALRUS_OK ? consumer_take(consumer, rules, entries, tally, error) : code;
+    const struct taker *taker = context;
+    return read_rules(taker->fs, taker->file, rules, error);
 }
 
 enum walrus_code held_entries_take(struct fs *fs, struct open_file *file, struct walrus_entries *entries,
@@ -216,8 +116,14 @@ enum walrus_code held_entries_take(struct fs *fs, struct open_file *file, struct
 {
     struct consumer_rules rules = {0};
     struct consumer_tally tally = {0};
-    enum walrus_code code = take_by_rules(fs, file, &rules, entries, &tally, error);
-    remember_rules(fs, file->consuming, code == WALRUS_OK ? &rules : NULL);
+    struct taker taker = {fs, file};
+    const struct rule_source source = {
+        .read = read_rules_of_taker,
+        .context = &taker,
+        .uid = file->uid,
+        .is_far = fs->options->is_remote || service_topic_is_far(fs->log, file->topic_id),
+    };
+    enum walrus_code code = consumer_take_by_rules(file->consuming->consumer, &source, &rules, entries, &tally, error);
     file->consuming->take_waited = service_lookups_wait(fs->log) || rules.settings.max_deliveries > 0;
     note_moved(fs, file, &rules, tally.dead_letters);
     if (code == WALRUS_E_NOT_TOPIC || code == WALRUS_E_NOT_NAMESPACE) {

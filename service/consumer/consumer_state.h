@@ -83,6 +83,8 @@ struct consumer {
     uint32_t lease_ms;              /* of the last take that was submitted */
     bool lease_is_groups;           /* that take used the group's job timeout instead */
 
+    struct walrus_queue_settings *last_queue; /* guessed_rules.c: the group's settings at the last take; or NULL */
+
     const char *group; /* in `names`, after the topic */
     char names[];
 };

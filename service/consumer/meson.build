@@ -4,6 +4,7 @@ service_sources += files(
   'consumer_peek.c',
   'consumer_save.c',
   'consumer_send.c',
+  'guessed_rules.c',
   'partitions.c',
   'partitions_remove.c',
   'sequence_runs.c',

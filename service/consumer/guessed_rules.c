@@ -1,0 +1,116 @@
+#include "service/consumer/guessed_rules.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "service/consumer/consumer_state.h"
+#include "service/core/backend.h"
+
+/* Remembers nothing where reading the rules is cheap. Without memory, the next take reads them first too. */
+static void remember_rules(struct consumer *consumer, const struct consumer_rules *rules)
+{
+    if (consumer->last_queue == NULL && service_lookups_wait(consumer->service))
+        consumer->last_queue = malloc(sizeof *consumer->last_queue);
+    if (consumer->last_queue != NULL) {
+        *consumer->last_queue = rules->settings;
+        consumer->last_queue->max_deliveries += rules->forbidden_limit;
+    }
+}
+
+static void forget_rules(struct consumer *consumer)
+{
+    free(consumer->last_queue);
+    consumer->last_queue = NULL;
+}
+
+/*
+ * False if the rules must be read first. A move to the dead-letter topic cannot be undone, and needs the user's right
+ * to write that topic. So a take with guessed rules moves no entry, except on behalf of root.
+ */
+static bool guess_rules(const struct consumer *consumer, const struct rule_source *source, struct consumer_rules *rules)
+{
+    /* After a wrong guess, the release would also give back the entries that the user has seen. */
+    if (consumer->last_queue == NULL || consumer_has_unsettled(consumer))
+        return false;
+    *rules = (struct consumer_rules){.settings = *consumer->last_queue, .uid = source->uid};
+    if (rules->settings.max_deliveries == 0)
+        return true;
+    rules->follows_group = source->uid == 0;
+    if (!rules->follows_group)
+        rules->settings.max_deliveries = UINT32_MAX; /* any limit makes the delivery count durable */
+    return source->is_far;
+}
+
+static bool ask_after_take(struct consumer *consumer, enum query_kind kind, void *row)
+{
+    struct service_cursor *cursor = consumer_cursor(consumer);
+    struct query query = {kind, .cursor = cursor, .name = consumer_group(consumer), .row = row};
+    struct walrus_error error;
+    bool could_wait = service_thread_may_wait(false);
+    enum walrus_code code = service_query(cursor->service, &query, &error);
+    (void)service_thread_may_wait(could_wait);
+    return code == WALRUS_OK;
+}
+
+/* True if the limit would have changed the take. It moves an entry beyond it, and gives the last delivery no backoff.
+ */
+static bool has_reached_limit(struct consumer *consumer, uint64_t sequence, const struct walrus_queue_settings *queue)
+{
+    uint32_t deliveries = 0;
+    uint64_t backoff_ms = 0;
+    if (queue->max_deliveries == 0 || strcmp(queue->dead_letter, consumer_topic_name(consumer)) == 0)
+        return false;
+    if (service_cursor_deliveries(consumer_cursor(consumer), sequence, &deliveries, NULL) != WALRUS_OK)
+        return true;
+    if (deliveries != queue->max_deliveries)
+        return deliveries > queue->max_deliveries;
+    return !ask_after_take(consumer, QUERY_GROUP_BACKOFF, &backoff_ms) || backoff_ms != 0;
+}
+
+/* True if a take with the present rules would have had the same effect. `rules` gets the present settings. */
+static bool was_guess_right(struct consumer *consumer, const struct walrus_entries *entries,
+                            struct consumer_rules *rules)
+{
+    const struct walrus_queue_settings *last = consumer->last_queue;
+    struct walrus_queue_settings *now = &rules->settings;
+    struct walrus_error error;
+    if (!ask_after_take(consumer, QUERY_GROUP_QUEUE, now))
+        *now = *last; /* the entry is taken, and giving it back could fail likewise */
+    if (entries->count == 0)
+        return true;
+    bool has_same_timeout = now->job_timeout_ms == last->job_timeout_ms;
+    if (rules->follows_group) { /* the consumer must only learn the deadline */
+        return has_same_timeout ||
+               consumer_extend(consumer, now->job_timeout_ms, &(struct consumer_tally){0}, &error) == WALRUS_OK;
+    }
+    return has_same_timeout && (now->max_deliveries == 0) == (last->max_deliveries == 0) &&
+           !has_reached_limit(consumer, entries->items[0].sequence, now);
+}
+
+static enum walrus_code take(struct consumer *consumer, const struct rule_source *source, struct consumer_rules *rules,
+                             struct walrus_entries *entries, struct consumer_tally *tally, struct walrus_error *error)
+{
+    enum walrus_code code = WALRUS_OK;
+    if (guess_rules(consumer, source, rules)) {
+        code = consumer_take(consumer, rules, entries, tally, error);
+        if (code != WALRUS_OK || was_guess_right(consumer, entries, rules))
+            return code;
+        entries->count = 0;
+        code = consumer_release_unseen(consumer, error);
+    }
+    if (code == WALRUS_OK)
+        code = source->read(source->context, rules, error);
+    return code == WALRUS_OK ? consumer_take(consumer, rules, entries, tally, error) : code;
+}
+
+enum walrus_code consumer_take_by_rules(struct consumer *consumer, const struct rule_source *source,
+                                        struct consumer_rules *rules, struct walrus_entries *entries,
+                                        struct consumer_tally *tally, struct walrus_error *error)
+{
+    enum walrus_code code = take(consumer, source, rules, entries, tally, error);
+    if (code == WALRUS_OK)
+        remember_rules(consumer, rules);
+    else
+        forget_rules(consumer);
+    return code;
+}
