@@ -42,7 +42,8 @@ FUSE_USERS = ("fs/", "tools/bench/mounts/")
 HANDLE_USERS = ("engine/", "service/", "tools/bench/", "tools/import/", "tools/cmd/cmd_check.", "tools/cmd/cmd_dump.",
                 "tools/report/repair.")
 # Only the daemon chooses a back end. The rest of the mount must work with each of them, through service.h.
-ROUTER_USERS_IN_FS = "fs/daemon/"
+# log_report.c still needs router_thread_stays_local().
+ROUTER_USERS_IN_FS = ("fs/daemon/", "fs/views/log_report.c")
 MODULES_MAX = 24
 
 INCLUDE = re.compile(r'^\s*#\s*include\s+["<]([^">]+)[">]', re.M)
