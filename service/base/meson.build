@@ -4,6 +4,7 @@ service_sources += files(
   'failure.c',
   'gate.c',
   'invariant.c',
+  'parallel.c',
   'say.c',
   'wait_scope.c',
   'wire.c',

@@ -13,17 +13,18 @@ import pathlib
 import re
 import sys
 
-# The folders of each block, lowest first. "" stands for the files directly in the block.
+# The folders of each block, lowest first. "" stands for the files directly in the block, except those that
+# are listed by name.
 FOLDERS = {
     "engine": ["include/walrus", "base", "format", "io", "store/files", "store/block", "store/state", "store/topic",
                "store/read", "store/write", "store/claims", "store/consume", "store/retain", "store/log", "store/check",
                "store/backup", "api"],
-    "service": ["base", "host", "rules", "core", "parse", "net", "consumer", "request", "report", "released", "control",
+    "service": ["base", "host", "rules", "core", "parse", "net", "consumer", "released", "request", "report", "control",
                 "mounted", "remote/protocol", "remote/gateway", "remote/client", "remote/router",
                 "cluster/machine", "cluster/replica", "cluster/monitor", "cluster/raft_log", "cluster/raft",
-                "cluster/placement", "cluster/recovery", "cluster/shards", "cluster/steward", "cluster/node", "tcp",
-                "kafka/wire", "kafka/groups", "kafka/server"],
-    "fs": ["process", "revive", "transport", "state", "views", "ops", ""],
+                "cluster/calls", "cluster/placement", "cluster/recovery", "cluster/shards", "cluster/steward",
+                "cluster/node", "tcp", "kafka/wire", "kafka/groups", "kafka/server"],
+    "fs": ["process", "revive", "transport", "state", "views", "ops", "", "daemon", "main.c"],
     "tools": ["cli", "report", "queue", "server", "cmd", "client", "import",
               "bench/common", "bench/compare", "bench/reference", "bench/limits", "bench/scale",
               "bench/cluster", "bench/mounts", "bench/kafka", "bench/all", "bench", ""],
@@ -40,6 +41,9 @@ USES_TRANSPORTS = "tools/bench/mounts/null_mount.c"
 FUSE_USERS = ("fs/", "tools/bench/mounts/")
 HANDLE_USERS = ("engine/", "service/", "tools/bench/", "tools/import/", "tools/cmd/cmd_check.", "tools/cmd/cmd_dump.",
                 "tools/report/repair.")
+# Only the daemon chooses a back end. The rest of the mount must work with each of them, through service.h.
+# log_report.c still needs router_thread_stays_local().
+ROUTER_USERS_IN_FS = ("fs/daemon/", "fs/views/log_report.c")
 MODULES_MAX = 24
 
 INCLUDE = re.compile(r'^\s*#\s*include\s+["<]([^">]+)[">]', re.M)
@@ -65,7 +69,8 @@ def includes_of(tree):
 
 def place_of(path):
     """The block and the rank of the folder in it; the rank is None for a folder that is not listed."""
-    block, _, folder = os.path.dirname(path).partition("/")
+    block, _, inside = path.partition("/")
+    folder = inside if inside in FOLDERS[block] else os.path.dirname(inside)
     return block, FOLDERS[block].index(folder) if folder in FOLDERS[block] else None
 
 
@@ -84,6 +89,14 @@ def check_direction(includes):
                     yield source, f"includes {target}; I/O knows nothing of the format"
             elif not target.startswith(SEES[block]) and not (source == USES_TRANSPORTS and target_block == "fs"):
                 yield source, f"includes {target}, which {block}/ must not see"
+
+
+def check_router(includes):
+    for source, targets in includes.items():
+        if source.startswith("fs/") and not source.startswith(ROUTER_USERS_IN_FS):
+            for target in targets:
+                if target.startswith("service/remote/router/"):
+                    yield source, f"includes {target}; the mount must not know the router, so use service.h"
 
 
 def shortest_cycle(graph, start):
@@ -143,20 +156,23 @@ def check_sizes(tree):
 
 def violations(tree):
     includes = includes_of(tree)
-    return sorted([*check_direction(includes), *check_cycles(includes), *check_fuse(tree), *check_handles(tree),
-                   *check_sizes(tree)])
+    return sorted([*check_direction(includes), *check_router(includes), *check_cycles(includes), *check_fuse(tree),
+                   *check_handles(tree), *check_sizes(tree)])
 
 
 def self_test(tree):
     plants = [
         ("higher folder", {"engine/store/files/planted.c": '#include "store/log/log.h"'}),
         ("higher folder", {"fs/state/planted.c": '#include "../ops/planted.h"', "fs/ops/planted.h": ""}),
+        ("higher folder", {"fs/planted.c": '#include "daemon/planted.h"', "fs/daemon/planted.h": ""}),
         ("must not see", {"tools/cli/planted.c": '#include "fs/ops/planted.h"', "fs/ops/planted.h": ""}),
         ("must not see", {"service/core/planted.c": '#include "store/log/log.h"'}),
         ("of the format", {"engine/io/planted.c": '#include "format/planted.h"', "engine/format/planted.h": ""}),
         ("not in FOLDERS", {"service/planted/a.c": ""}),
         ("include cycle", {"fs/ops/planted.c": '#include "planted_too.h"', "fs/ops/planted.h": "",
                            "fs/ops/planted_too.c": '#include "fs/ops/planted.h"', "fs/ops/planted_too.h": ""}),
+        ("know the router", {"fs/views/planted.c": '#include "service/remote/router/router.h"'}),
+        ("know the router", {"fs/ops/planted.c": '#include "service/remote/router/router.h"'}),
         ("knows FUSE", {"service/core/planted.c": "#include <fuse_lowlevel.h>"}),
         ("handles", {"fs/views/planted.c": "int f(void *t) { return walrus_append(t, 0, 0, 0, 0, 0); }"}),
         ("handles", {"tools/cmd/planted.h": "struct walrus_log *log;"}),
@@ -164,6 +180,7 @@ def self_test(tree):
     ]
     needed = {path: text for path, text in tree.items() if path.startswith("engine/include/")}
     needed["engine/store/log/log.h"] = ""
+    needed["service/remote/router/router.h"] = ""
     for words, files in plants:
         if not any("planted" in where and words in what for where, what in violations({**needed, **files})):
             yield min(files), f"the planted fault '{words}' was not found"

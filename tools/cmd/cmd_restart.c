@@ -1,4 +1,4 @@
-/* walrus restart - asks the daemon of a mount to hand over to the installed program. fs/restart.h has the steps. */
+/* walrus restart - asks the daemon of a mount to hand over to the installed program. fs/daemon/restart.h has the steps. */
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -12,7 +12,7 @@
 #include <unistd.h>
 
 #include "service/remote/client/client.h"
-#include "service/control/remote.h"
+#include "service/control/socket_backend.h"
 #include "service/host/mount_table.h"
 #include "service/mounted/request_file.h"
 #include "tools/cmd/commands.h"

@@ -15,7 +15,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-#include "service/control/client_connection.h"
+#include "service/control/socket_calls.h"
 #include "service/parse/config_file.h"
 #include "service/remote/client/mistaken_url.h"
 
@@ -214,7 +214,7 @@ pid_t local_node_process(const struct local_node *node)
     if (fd >= 0) {
         close(fd);
     }
-    return is_locked ? lock.l_pid : connection_find_daemon(node->data_dir);
+    return is_locked ? lock.l_pid : socket_find_daemon(node->data_dir);
 }
 
 /* The caller's descriptors are closed, or `$(walrus cluster up DIR)` would wait for the nodes. */

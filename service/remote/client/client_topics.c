@@ -22,7 +22,7 @@
 #include <utlist.h>
 
 #include "service/base/clock.h"
-#include "service/control/remote_calls.h"
+#include "service/request/connection_calls.h"
 
 #define IDLE_TOPICS_MAX 256U
 #define IDLE_MS 1000U
@@ -505,8 +505,8 @@ static enum walrus_code ask_info(struct service_topic *topic, struct walrus_topi
     const struct mutation arguments = {.topic = topic};
     struct exchange exchange;
     exchange_begin(&exchange, client, &arguments);
-    enum walrus_code code = remote_ask(&exchange.connection, topic->service,
-                                       &(struct query){QUERY_TOPIC_INFO, .topic = topic, .row = info}, error);
+    enum walrus_code code = connection_ask(&exchange.connection, topic->service,
+                                           &(struct query){QUERY_TOPIC_INFO, .topic = topic, .row = info}, error);
     pthread_mutex_lock(&client->mutex);
     struct known_topic *known = known_locked(topic);
     if (code == WALRUS_OK)

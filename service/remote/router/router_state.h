@@ -2,7 +2,7 @@
 #ifndef WALRUS_ROUTER_ROUTER_STATE_H
 #define WALRUS_ROUTER_ROUTER_STATE_H
 
-#include "service/control/client_connection.h"
+#include "service/request/connection.h"
 #include "service/core/backend.h"
 #include "service/remote/router/router.h"
 
@@ -206,8 +206,6 @@ struct shard_answer {
     struct walrus_error error;
     union any_row row;  /* of RESULT_ROW; for a mutation, its number */
     struct buffer rows; /* of RESULT_ROWS or RESULT_REPORTS */
-    pthread_t thread;
-    bool has_thread;
 };
 
 /* Fill in the first group of fields. End it with gather_free(), also after a failure. */
@@ -240,7 +238,7 @@ void gather_free(struct gathering *gathering);
 enum walrus_code gather_failure(const struct gathering *gathering, enum walrus_code accepted,
                                 struct walrus_error *error);
 
-/* As gather_failure() for a report, where a failed shard gives ROUTER_INCOMPLETE. */
+/* As gather_failure() for a report, where a failed shard gives SERVICE_INCOMPLETE. */
 enum walrus_code gather_shortfall(const struct gathering *gathering, struct walrus_error *error);
 
 /* True if the shard gave no answer, as opposed to a refusal. */

@@ -1,0 +1,89 @@
+/* socket_watch.c - a watch on a daemon's topic: a connection of its own, and a thread that listens on it. */
+#include "service/control/socket_watch.h"
+
+#include <signal.h>
+#include <stdlib.h>
+#include <sys/socket.h>
+
+#include "service/control/socket_calls.h"
+#include "service/request/connection_calls.h"
+
+struct socket_watch {
+    struct socket_connection *socket;
+    pthread_t thread;
+    void (*wake)(void *context);
+    void *context;
+};
+
+static void *listen_for_wakes(void *argument)
+{
+    const struct socket_watch *watch = argument;
+    struct control_header header;
+    bool goes_on;
+    do { /* the end of the connection is a change too */
+        goes_on = socket_receive(watch->socket, &header) == 0 && (header.flags & CONTROL_MORE) != 0;
+        watch->wake(watch->context);
+    } while (goes_on);
+    return NULL;
+}
+
+/* The daemon answers a watch with an empty part at once, and with another one after each change. */
+static enum walrus_code subscribe(struct socket_connection *own, const char *name, struct walrus_error *error)
+{
+    struct connection *connection = &own->connection;
+    struct service_topic topic = {0};
+    struct operation_request request;
+    request_from_query(&request, &(struct query){QUERY_TOPIC_OPEN, .name = name});
+    enum walrus_code code = connection_send_request(connection, &request, error);
+    if (code != WALRUS_OK)
+        return code;
+    topic.number = wire_number(&connection->reply);
+    own->by_parts = true;
+    request_from_query(&request, &(struct query){QUERY_TOPIC_WATCH, .topic = &topic});
+    return connection_send_request(connection, &request, error);
+}
+
+static enum walrus_code start_thread(struct socket_watch *watch, struct walrus_error *error)
+{
+    sigset_t all;
+    sigset_t before;
+    sigfillset(&all);
+    pthread_sigmask(SIG_SETMASK, &all, &before);
+    int status = pthread_create(&watch->thread, NULL, listen_for_wakes, watch);
+    pthread_sigmask(SIG_SETMASK, &before, NULL);
+    return status == 0 ? WALRUS_OK
+                       : service_fail(error, WALRUS_E_NO_MEMORY, status, "cannot start a thread to watch a topic");
+}
+
+enum walrus_code socket_watch_create(struct service_topic *topic, void (*wake)(void *context), void *context,
+                                     void **own, struct walrus_error *error)
+{
+    struct socket_watch *watch = malloc(sizeof *watch);
+    if (watch == NULL)
+        return service_fail_memory(error, "watch a topic");
+    *watch = (struct socket_watch){.wake = wake, .context = context};
+    const struct socket_connection *first = topic->service->own;
+    const struct walrus_options options = {.data_dir = first->directory};
+    enum walrus_code code = socket_open(&options, &watch->socket, error);
+    if (code == WALRUS_OK)
+        code = subscribe(watch->socket, topic->name, error);
+    if (code == WALRUS_OK)
+        code = start_thread(watch, error);
+    if (code == WALRUS_OK) {
+        *own = watch;
+        return WALRUS_OK;
+    }
+    if (watch->socket != NULL)
+        socket_close(watch->socket);
+    free(watch);
+    return code;
+}
+
+void socket_watch_destroy(void *own)
+{
+    struct socket_watch *watch = own;
+    shutdown(watch->socket->connection.fd, SHUT_RDWR);
+    pthread_join(watch->thread, NULL);
+    socket_close(watch->socket);
+    free(watch);
+}
