@@ -51,10 +51,12 @@ void parallel_run(const struct parallel_calls *calls)
         start_helpers(calls, helpers);
 
     for (size_t i = 0; i < calls->count; i++) {
-        if (helpers != NULL && helpers[i].has_thread)
-            pthread_join(helpers[i].thread, NULL);
-        else
+        if (helpers == NULL || !helpers[i].has_thread)
             calls->call(item_at(calls, i));
+    }
+    for (size_t i = 0; helpers != NULL && i < calls->count; i++) {
+        if (helpers[i].has_thread)
+            pthread_join(helpers[i].thread, NULL);
     }
     free(helpers);
 }

@@ -19,7 +19,8 @@ struct parallel_calls {
  * Makes the call once for each item, and returns when all calls have returned. It cannot fail: if a thread cannot be
  * started, the caller's thread makes that call.
  *
- * The messages of the new threads name the same shard as the caller's (say.h). The threads inherit no other state.
+ * The messages of the new threads name the same shard as the caller's (say.h). They inherit no other thread-local
+ * variable.
  */
 void parallel_run(const struct parallel_calls *calls);
 

@@ -52,7 +52,9 @@ static bool ask_after_take(struct consumer *consumer, enum query_kind kind, void
     return code == WALRUS_OK;
 }
 
-/* True if the limit would have changed the take. It moves an entry beyond it, and gives the last delivery no backoff.
+/*
+ * True if the limit would have changed the take. A take moves an entry that is past the limit, and gives the last
+ * delivery no backoff.
  */
 static bool has_reached_limit(struct consumer *consumer, uint64_t sequence, const struct walrus_queue_settings *queue)
 {

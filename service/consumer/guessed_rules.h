@@ -2,7 +2,7 @@
  * guessed_rules.h - takes a job under the group's rules, usually without reading them first.
  *
  * On a cluster, reading the rules before a take waits for another machine. So a consumer takes with the rules of its
- * last take, and checks them afterwards. That check does not wait: the cursor's shard has applied the take by then, and
+ * last take, and checks them afterwards. Reading them then does not wait: the cursor's shard has applied the take, and
  * a client has got the settings with its reply. If the present rules would have led to another result, the consumer
  * releases the job, reads the rules and takes again.
  */

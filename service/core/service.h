@@ -217,7 +217,8 @@ bool service_topic_is_far(struct service *service, uint64_t topic_id);
 
 /*
  * Makes sure that one mutation can use all these names, if those that do not exist yet are created soon. That is always
- * so for a log without shards. WALRUS_E_INVALID with EXDEV if the names are on several shards already.
+ * so for a log without shards. WALRUS_E_INVALID with EXDEV if the names are on several shards already. The mounted
+ * back end gives WALRUS_E_PERMISSION.
  */
 enum walrus_code service_keep_together(struct service *service, char *const *names, size_t count,
                                        struct walrus_error *error);

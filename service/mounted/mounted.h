@@ -2,7 +2,7 @@
  * mounted.h - the back end for users who may use a mount but not its control socket.
  *
  * It does everything through files of the mount, so the user has exactly the permissions that the mount gives. What
- * the mount does not offer fails with WALRUS_E_PERMISSION and EPERM. It counts as remote (service/control/socket_backend.h).
+ * the mount does not offer fails with WALRUS_E_PERMISSION and EPERM. service_is_remote() is true for it.
  */
 #ifndef WALRUS_SERVICE_MOUNTED_H
 #define WALRUS_SERVICE_MOUNTED_H

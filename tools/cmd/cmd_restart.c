@@ -1,4 +1,4 @@
-/* walrus restart - asks the daemon of a mount to hand over to the installed program. fs/daemon/restart.h has the steps. */
+/* walrus restart - asks the daemon of a mount to hand over to the installed program; see fs/daemon/restart.h. */
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>

@@ -71,7 +71,7 @@ struct client_config {
     struct client_family *family; /* may be NULL */
     uint64_t shard;               /* for client_create() */
     bool hears_changes;           /* listeners hear of changes by anybody, a moment later; otherwise of none */
-    /* A new session replaces one that has expired. Otherwise the service is cut off (service/control/socket_backend.h). */
+    /* A new session replaces one that has expired. Otherwise service_is_cut_off() becomes true. */
     bool renews_session;
     /*
      * May be NULL; must outlive the service. Before the client opens its session, it ends the one that this names for

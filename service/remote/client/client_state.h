@@ -74,7 +74,7 @@ struct call {
 };
 
 struct client {
-    struct connection face; /* first: remote.h reads `fd` and `broken` */
+    struct connection face; /* first, for service_connection_fd() and service_is_cut_off() */
     struct client_config config;
     struct service *service;
     int wake_fd;

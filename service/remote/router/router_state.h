@@ -54,7 +54,7 @@ struct passed_request {
 };
 
 struct router {
-    struct connection face; /* first: remote.h reads `fd` and `broken` */
+    struct connection face; /* first, for service_connection_fd() and service_is_cut_off() */
     struct router_config config;
     struct service *service;
     struct passed_request backup_requests[BACKUP_REQUESTS];

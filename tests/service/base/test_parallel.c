@@ -59,8 +59,8 @@ static struct parallel_calls calls_on(struct item items[ITEMS])
     return (struct parallel_calls){.items = items, .item_bytes = sizeof *items, .count = ITEMS, .call = note_call};
 }
 
-/* Each call waits for all others, so this ends only if they run at once. The first one must run on this thread. */
-static void run_at_once(struct parallel_calls calls)
+/* Each call waits for all others, so this ends only if they run at once. Item `direct` must run on this thread. */
+static void run_at_once(struct parallel_calls calls, size_t direct)
 {
     struct item *items = calls.items;
     pthread_barrier_t meeting;
@@ -70,7 +70,7 @@ static void run_at_once(struct parallel_calls calls)
     parallel_run(&calls);
     for (size_t i = 0; i < ITEMS; i++) {
         assert_int_equal(items[i].call_count, 1);
-        assert_int_equal(pthread_equal(items[i].thread, pthread_self()) != 0, i == 0);
+        assert_int_equal(pthread_equal(items[i].thread, pthread_self()) != 0, i == direct);
     }
     pthread_barrier_destroy(&meeting);
 }
@@ -78,10 +78,10 @@ static void run_at_once(struct parallel_calls calls)
 static void a_direct_call_does_not_delay_the_threads(void **state)
 {
     (void)state;
-    struct item items[ITEMS] = {{.stays_on_caller = true}};
+    struct item items[ITEMS] = {[ITEMS / 2].stays_on_caller = true};
     struct parallel_calls calls = calls_on(items);
     calls.needs_thread = leaves_caller;
-    run_at_once(calls);
+    run_at_once(calls, ITEMS / 2);
 }
 
 static void the_caller_stands_in_for_a_thread_that_cannot_start(void **state)
@@ -89,7 +89,7 @@ static void the_caller_stands_in_for_a_thread_that_cannot_start(void **state)
     (void)state;
     struct item items[ITEMS] = {0};
     refused_thread_count = 1;
-    run_at_once(calls_on(items));
+    run_at_once(calls_on(items), 0);
 }
 
 static void threads_get_the_name_and_the_callers_shard(void **state)
