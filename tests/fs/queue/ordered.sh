@@ -118,7 +118,7 @@ expect "without a daemon" "a1 a1 a2" "$("$WALRUS" consume -g in-turn alone 2>/de
     --exec 'read -r job; echo "$job"; [ "$job.$WALRUS_ENTRY_DELIVERY" != a1.1 ]' | grep a | xargs)"
 
 # ---- A held job stops its key through a restart of the daemon.
-start -o retention=all
+start -o retention=all,transport=plain
 produce restarted a1 a2 b1 b2
 exec 5<>"$MNT/.work/@in-turn/restarted" 6<>"$MNT/.work/@in-turn/restarted"
 expect "before the restart" "a1 b1" "$(next 5) $(next 6)"

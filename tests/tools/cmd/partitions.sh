@@ -191,7 +191,7 @@ walrus topic create plain
 expect "counts" "64 64" "$(code_of walrus topic create --partitions 0 x) $(code_of walrus topic create --partitions 1025 x)"
 
 if [ "$(id -u)" -eq 0 ] && command -v setpriv >/dev/null; then
-    start -o undo=1h,allow_other
+    start -o undo=1h,allow_other,transport=plain
     mkdir -m 777 mnt/shared
     WAY=(setpriv --reuid 4242 --regid 4242 --clear-groups ./walrus -D mnt)
     everything shared/other
@@ -202,7 +202,7 @@ if [ "$(id -u)" -eq 0 ] && command -v setpriv >/dev/null; then
     ./walrus topic create -m 666 ./mnt/shared/file
     expect "another's file" 77 "$(code_of walrus topic grow --partitions 3 shared/file)"
 else
-    start -o undo=1h
+    start -o undo=1h,transport=plain
 fi
 WAY=(./walrus -D "$DATA")
 everything served
