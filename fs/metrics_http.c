@@ -44,20 +44,23 @@ void metrics_http_finish(struct metrics_http *metrics)
 #define PLAIN_TEXT "text/plain; charset=utf-8"
 #define PROMETHEUS_TEXT "text/plain; version=0.0.4; charset=utf-8"
 
+/* Monitoring must answer at once, above all when a cluster has no majority. So this file uses READ_NO_WAIT. */
 static unsigned render_metrics(const struct metrics_http *metrics, struct buffer *text)
 {
     const struct caller root = {.uid = 0};
+    const struct prometheus_options options = {.mode = READ_NO_WAIT};
     struct walrus_error error;
     int status = 0;
-    bool stayed_local = router_thread_stays_local(true);
+    struct wait_scope scope = {.is_unlimited = true, .stays_local = true};
+    struct wait_scope *outer = wait_scope_enter(&scope);
     if (metrics->fs != NULL) {
-        status = log_report_metrics(metrics->fs, &root, text);
-    } else if (prometheus_add_all(text, metrics->server->service, NULL, &error) == WALRUS_OK) {
+        status = log_report_metrics(metrics->fs, &root, READ_NO_WAIT, text);
+    } else if (prometheus_add_all(text, metrics->server->service, &options, &error) == WALRUS_OK) {
         extension_add_metrics(text, metrics->server);
     } else {
         status = error.system_errno != 0 ? error.system_errno : EIO;
     }
-    (void)router_thread_stays_local(stayed_local);
+    (void)wait_scope_enter(outer);
     if (status != 0) {
         buffer_clear(text);
         buffer_printf(text, "cannot collect the metrics: %s\n", strerror(status));
@@ -72,7 +75,7 @@ static bool is_healthy(struct server *server, struct buffer *problem)
     struct walrus_error error;
     struct wait_optional optional;
     wait_optional_begin(&optional);
-    enum walrus_code code = service_log_info(server->service, &info, &error);
+    enum walrus_code code = service_log_info_with(server->service, &info, READ_NO_WAIT, &error);
     wait_optional_end(&optional);
     /* A remote mount knows more about an outage than the failed call does. */
     if (code != WALRUS_OK && (!server->options->is_remote || remote_is_healthy(server, problem))) {
@@ -168,8 +171,6 @@ static enum MHD_Result answer(void *context, struct MHD_Connection *connection, 
     (void)request_context;
     const char *type;
     unsigned status;
-    /* Monitoring must answer at once, above all when a cluster has no majority. */
-    (void)service_thread_may_wait(false);
     struct MHD_Response *response = respond(context, method, url, &status, &type);
     if (response == NULL) {
         return MHD_NO;

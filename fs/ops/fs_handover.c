@@ -167,7 +167,7 @@ static int reopen_topic(struct fs *fs, struct open_file *file, const struct hand
     if (name == NULL) {
         return 0;
     }
-    if (service_topic_reopen(fs->log, name, &topic, &error) != WALRUS_OK ||
+    if (service_topic_reopen(fs->log, name, &topic, READ_FRESH, &error) != WALRUS_OK ||
         service_topic_info(topic, &info, &error) != WALRUS_OK) {
         bool gone = error.code == WALRUS_E_NOT_FOUND || error.code == WALRUS_E_NOT_TOPIC ||
                     error.code == WALRUS_E_NOT_NAMESPACE;

@@ -193,9 +193,7 @@ static void withdraw_namespace(struct fs *fs, const char *name)
     if (fs->options->is_remote && name[0] != '\0') {
         return;
     }
-    bool could_wait = service_thread_may_wait(false);
-    bool exists = service_lookup(fs->log, name, &found, NULL) == WALRUS_OK;
-    (void)service_thread_may_wait(could_wait);
+    bool exists = service_lookup_with(fs->log, name, &found, READ_NO_WAIT, NULL) == WALRUS_OK;
     if (!exists || found.kind == WALRUS_NODE_NAMESPACE) {
         node_table_find_namespace(&fs->nodes, exists ? found.id : 0, name, &nodes);
     }

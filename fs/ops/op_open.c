@@ -133,19 +133,19 @@ static void reply_open(struct request *request, const struct node *node, struct 
 }
 
 /* Opens the topic of a node. 0 or an errno. */
-static int open_topic(const struct request *request, const struct node *node, struct service_topic **topic,
-                      struct walrus_topic_info *info)
+static int open_topic(const struct request *request, const struct node *node, enum read_mode mode,
+                      struct service_topic **topic, struct walrus_topic_info *info)
 {
     struct fs *fs = request->fs;
     struct walrus_error error;
-    if (partition_names_open(fs, node, topic, &error) != WALRUS_OK) {
+    if (partition_names_open(fs, node, topic, mode, &error) != WALRUS_OK) {
         return error.code == WALRUS_E_NOT_FOUND ? ESTALE : fs_errno(fs, &error);
     }
     if (view_of(node)->size != NULL && wants_read(request)) {
         service_topic_linger(*topic, WALRUS_LINGER_RETENTION); /* before the info, which says what the file has */
     }
     int status = 0;
-    if (service_topic_info(*topic, info, &error) != WALRUS_OK) {
+    if (service_topic_info_with(*topic, info, mode, &error) != WALRUS_OK) {
         status = fs_errno(fs, &error);
     } else if (info->id != node->id) {
         status = ESTALE; /* deleted and made anew: the kernel looks the name up again */
@@ -166,9 +166,8 @@ static int open_node(struct request *request, const struct node *node, bool may_
     const struct file_kind *kind = NULL;
     /* The kernel has just looked the name up, so a client need not ask a node again. */
     bool is_far = request->fs->options->is_remote || router_is_far(request->fs->log, node->id);
-    bool could_wait = service_thread_may_wait(may_wait && !is_far);
-    int status = has_topic ? open_topic(request, node, &topic, &info) : 0;
-    (void)service_thread_may_wait(could_wait);
+    enum read_mode mode = is_far ? READ_NO_WAIT : request->read_mode;
+    int status = has_topic ? open_topic(request, node, mode, &topic, &info) : 0;
     if (status == 0) {
         status = choose_kind(request, node, has_topic ? &info : NULL, &kind);
     }

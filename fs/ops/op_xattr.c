@@ -38,7 +38,7 @@ static int open_topic_of(struct request *request, struct service_topic **topic)
     if (node->view != VIEW_TOPICS || node->kind != WALRUS_NODE_TOPIC) {
         return 0;
     }
-    if (partition_names_open(fs, node, topic, &error) != WALRUS_OK) {
+    if (partition_names_open(fs, node, topic, READ_FRESH, &error) != WALRUS_OK) {
         return error.code == WALRUS_E_NOT_FOUND ? ESTALE : fs_errno(fs, &error);
     }
     /* The kernel has checked the mode of the topic that was looked up, not of one that has its name since. */

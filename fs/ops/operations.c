@@ -7,6 +7,7 @@
 #include "fs/process/mounter.h"
 #include "fs/state/fs_state.h"
 #include "fs/transport/request.h"
+#include "service/base/wait_scope.h"
 #include "service/remote/router/router.h"
 
 static void op_init(void *userdata, struct fuse_conn_info *connection)
@@ -69,7 +70,6 @@ const struct fuse_lowlevel_ops fs_operations = {
 
 struct request *operation_begin(fuse_req_t req, fuse_ino_t node_id)
 {
-    (void)service_thread_may_wait(false); /* this is a thread of the transport */
     struct request *request = request_begin(req);
     request->node_id = node_id;
     return request;
@@ -98,9 +98,10 @@ bool operation_is_far(const struct request *request)
 
 static void run_here(struct request *request, bool (*handler)(struct request *request, bool may_wait))
 {
-    bool was_loop = service_thread_set_loop(true);
+    struct wait_scope scope = {.is_unlimited = true, .is_loop = true};
+    struct wait_scope *outer = wait_scope_enter(&scope);
     request_run(request, handler);
-    (void)service_thread_set_loop(was_loop);
+    (void)wait_scope_enter(outer);
 }
 
 void operation_run(struct request *request, bool (*handler)(struct request *request, bool may_wait))

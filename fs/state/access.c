@@ -70,7 +70,7 @@ enum walrus_code access_may_append(struct service *log, const struct caller *cal
                                    struct walrus_error *error)
 {
     const struct user user = access_user(caller);
-    return permission_may_append((struct permission_scope){log, log}, &user, name, allowed, error);
+    return permission_may_append((struct permission_scope){log, log, READ_FRESH}, &user, name, allowed, error);
 }
 
 bool access_allowed_request(fuse_req_t req, const struct walrus_attributes *attributes, unsigned rights)

@@ -15,7 +15,8 @@ static bool reserve(struct cut_entry *cut, size_t size)
 
 /* Replaces what is kept by [end, position->entry_end), unless that cannot be read. */
 static enum walrus_code keep_rest(struct cut_entry *cut, struct service_topic *topic,
-                                  const struct walrus_position *position, uint64_t end, bool cached)
+                                  const struct walrus_position *position, uint64_t end, bool cached,
+                                  enum read_mode mode)
 {
     struct walrus_position from = *position;
     size_t rest = (size_t)(position->entry_end - end);
@@ -25,7 +26,7 @@ static enum walrus_code keep_rest(struct cut_entry *cut, struct service_topic *t
     }
     uint8_t *room = cut->bytes + cut->length;
     enum walrus_code code = cached ? service_read_stream_cached(topic, &from, end, room, rest, &got, NULL)
-                                   : service_read_stream(topic, &from, end, room, rest, &got, NULL);
+                                   : service_read_stream_with(topic, &from, end, room, rest, &got, mode, NULL);
     if (code == WALRUS_OK && got == rest) {
         memmove(cut->bytes, room, rest);
         cut->start = end;
@@ -36,11 +37,11 @@ static enum walrus_code keep_rest(struct cut_entry *cut, struct service_topic *t
 
 enum walrus_code cut_entry_note(struct cut_entry *cut, struct service_topic *topic,
                                 const struct walrus_position *position, uint64_t end, uint8_t delimiter,
-                                size_t delimiter_length, bool cached)
+                                size_t delimiter_length, bool cached, enum read_mode mode)
 {
     /* A read that found nothing may have reset the position. A delimiter must not be made up for that. */
     bool in_entry = position->offset < end && end < position->entry_end;
-    enum walrus_code code = in_entry ? keep_rest(cut, topic, position, end, cached) : WALRUS_OK;
+    enum walrus_code code = in_entry ? keep_rest(cut, topic, position, end, cached, mode) : WALRUS_OK;
     if (code == WALRUS_E_WOULD_BLOCK) {
         return code;
     }

@@ -41,7 +41,7 @@ void cut_entry_fini(struct cut_entry *cut);
  */
 enum walrus_code cut_entry_note(struct cut_entry *cut, struct service_topic *topic,
                                 const struct walrus_position *position, uint64_t end, uint8_t delimiter,
-                                size_t delimiter_length, bool cached);
+                                size_t delimiter_length, bool cached, enum read_mode mode);
 
 /* Copies what is kept from a stream offset on. 0: nothing of it is. */
 size_t cut_entry_read(const struct cut_entry *cut, uint64_t offset, void *buffer, size_t size);

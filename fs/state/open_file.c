@@ -16,10 +16,10 @@ void open_file_keep_settings(struct open_file *file, const struct walrus_topic_i
     file->framing_is_final = info->next_sequence > 0;
 }
 
-static enum walrus_code read_settings(struct open_file *file, struct walrus_error *error)
+static enum walrus_code read_settings(struct open_file *file, enum read_mode mode, struct walrus_error *error)
 {
     struct walrus_topic_info info;
-    enum walrus_code code = service_topic_info(file->topic, &info, error);
+    enum walrus_code code = service_topic_info_with(file->topic, &info, mode, error);
     /* A node describes a topic that it no longer has by its id alone. */
     if (code == WALRUS_OK && info.created_ns != 0) {
         open_file_keep_settings(file, &info);
@@ -27,17 +27,15 @@ static enum walrus_code read_settings(struct open_file *file, struct walrus_erro
     return code;
 }
 
-enum walrus_code open_file_update_framing(struct open_file *file, struct walrus_error *error)
+enum walrus_code open_file_update_framing(struct open_file *file, enum read_mode mode, struct walrus_error *error)
 {
-    return file->framing_is_final ? WALRUS_OK : read_settings(file, error);
+    return file->framing_is_final ? WALRUS_OK : read_settings(file, mode, error);
 }
 
-void open_file_refresh_settings(struct open_file *file)
+void open_file_refresh_settings(struct open_file *file, enum read_mode mode)
 {
-    if (read_settings(file, NULL) != WALRUS_OK) {
-        bool could_wait = service_thread_may_wait(false);
-        (void)read_settings(file, NULL);
-        (void)service_thread_may_wait(could_wait);
+    if (read_settings(file, mode, NULL) != WALRUS_OK) {
+        (void)read_settings(file, READ_NO_WAIT, NULL);
     }
 }
 

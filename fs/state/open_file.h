@@ -52,7 +52,7 @@ struct file_kind {
     bool (*sync)(struct request *request, bool may_wait);
     /* Gives up the first `size` bytes from `offset` on. */
     bool (*punch)(struct request *request, bool may_wait);
-    /* True when close() may wait for the disk; asked before it. */
+    /* True when close() may wait for the disk; asked before it, on the thread that received the request. */
     bool (*close_waits)(struct open_file *file);
     /* Ends what the kind added to the file; reports what nobody else can be told. Called once, without other users. */
     void (*close)(struct fs *fs, struct open_file *file);
@@ -115,13 +115,13 @@ void open_file_keep_settings(struct open_file *file, const struct walrus_topic_i
  * Brings the framing up to date. It can change until the topic gets its first entry, by any means and on any member of
  * a cluster, so the file asks until then. The caller has the file's mutex.
  */
-enum walrus_code open_file_update_framing(struct open_file *file, struct walrus_error *error);
+enum walrus_code open_file_update_framing(struct open_file *file, enum read_mode mode, struct walrus_error *error);
 
 /*
  * For a caller that can no longer fail, such as a close. Brings the settings up to date if the log answers. Otherwise
  * the file goes by the last ones that this process has seen.
  */
-void open_file_refresh_settings(struct open_file *file);
+void open_file_refresh_settings(struct open_file *file, enum read_mode mode);
 
 /* The file's replay state, created on first use. NULL without memory. Any thread. */
 struct replay *open_file_replay(struct open_file *file);

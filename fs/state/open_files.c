@@ -166,18 +166,15 @@ struct topic_search {
     struct walrus_topic_info *info;
 };
 
+/* The table is locked during the search, so the read must not wait for other nodes. */
 static bool describe_topic(struct open_file *file, void *context)
 {
     const struct topic_search *search = context;
     return file->topic != NULL && file->topic_id == search->topic_id &&
-           service_topic_info(file->topic, search->info, NULL) == WALRUS_OK;
+           service_topic_info_with(file->topic, search->info, READ_NO_WAIT, NULL) == WALRUS_OK;
 }
 
 bool open_files_topic_info(struct fs *fs, uint64_t topic_id, struct walrus_topic_info *info)
 {
-    /* The table is locked during the search, so it must not wait for other nodes. */
-    bool could_wait = service_thread_may_wait(false);
-    bool found = file_table_any(&fs->files, describe_topic, &(struct topic_search){topic_id, info});
-    (void)service_thread_may_wait(could_wait);
-    return found;
+    return file_table_any(&fs->files, describe_topic, &(struct topic_search){topic_id, info});
 }

@@ -20,12 +20,12 @@ const char *partition_names_after_split(const struct node *node, char buffer[WAL
 }
 
 enum walrus_code partition_names_open(struct fs *fs, const struct node *node, struct service_topic **topic,
-                                      struct walrus_error *error)
+                                      enum read_mode mode, struct walrus_error *error)
 {
     char name[WALRUS_NAME_MAX + 1];
-    enum walrus_code code = service_topic_open(fs->log, node->name, 0, NULL, topic, error);
+    enum walrus_code code = service_topic_open_with(fs->log, node->name, 0, NULL, topic, mode, error);
     if (code == WALRUS_E_NOT_TOPIC) {
-        code = service_topic_open(fs->log, partition_names_after_split(node, name), 0, NULL, topic, error);
+        code = service_topic_open_with(fs->log, partition_names_after_split(node, name), 0, NULL, topic, mode, error);
     }
     return code;
 }

@@ -14,6 +14,8 @@
 
 #include <walrus/walrus.h>
 
+#include "service/core/service.h"
+
 struct fs;
 struct node;
 struct request;
@@ -27,7 +29,7 @@ const char *partition_names_after_split(const struct node *node, char buffer[WAL
 
 /* Opens the topic that has the node's name, or partition 0 if that is a directory now. The caller compares the id. */
 enum walrus_code partition_names_open(struct fs *fs, const struct node *node, struct service_topic **topic,
-                                      struct walrus_error *error);
+                                      enum read_mode mode, struct walrus_error *error);
 
 /* The caller has listed the directory of this name. */
 void partition_names_listed(struct request *request, const char *directory);

@@ -29,6 +29,7 @@ struct request *request_begin(fuse_req_t req)
                                 .req = req,
                                 .opcode = in->opcode,
                                 .requester = {(pid_t)in->pid, in->unique},
+                                .read_mode = READ_NO_WAIT,
                                 .workers = request->source->host->workers};
     if (request->source->host->lookups_wait) {
         request->requester.arrived_ms = monotonic_ms();
@@ -69,6 +70,7 @@ static void run_on_worker(struct work *work)
         scope.waits.began_ms = queued_calls_began_ms(&call);
         scope.waits.fresh_ns = monotonic_ns();
     }
+    request->read_mode = READ_FRESH;
     request->handler(request, true);
     requester_leave();
     if (current != NULL) {

@@ -19,6 +19,7 @@
 
 #include "fs/process/workers.h"
 #include "fs/transport/requester.h"
+#include "service/core/service.h"
 
 struct fs; /* the file system's state, which the transport only passes on */
 struct open_file;
@@ -66,6 +67,8 @@ struct request {
     fuse_req_t req;
     uint32_t opcode;
     struct requester requester;
+    /* The mode for the handler's reads: READ_NO_WAIT on the receiving thread, and READ_FRESH on a worker. */
+    enum read_mode read_mode;
     bool (*handler)(struct request *request, bool may_wait);
     struct workers *workers; /* who runs it if it has to wait; the host's unless set */
 

@@ -284,9 +284,7 @@ bool attributes_recall(struct fs *fs, const struct node *parent, const char *nam
         !router_open_known(fs->log, joined, &topic)) {
         return false;
     }
-    bool could_wait = service_thread_may_wait(false);
-    bool is_known = service_topic_info(topic, &info, NULL) == WALRUS_OK;
-    (void)service_thread_may_wait(could_wait);
+    bool is_known = service_topic_info_with(topic, &info, READ_NO_WAIT, NULL) == WALRUS_OK;
     service_topic_close(topic);
     if (is_known) {
         *place = (struct node_place){.view = parent->view,

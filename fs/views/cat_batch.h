@@ -21,6 +21,7 @@ struct take_read {
     pid_t thread_id; /* as in struct requester */
     size_t size;
     bool may_wait;
+    enum read_mode mode; /* of the reads that describe the topic; a worker may try a take without `may_wait` */
 };
 
 /* As consumer_send_one(), but the one item that `entries` gets may be a batch. */

@@ -96,15 +96,15 @@ static enum walrus_code append_prepared(struct open_file *file, unsigned flags, 
 }
 
 /* A close or fsync reads the setting once, so that all its steps agree. */
-static void prepare_ending(struct open_file *file)
+static void prepare_ending(struct open_file *file, enum read_mode mode)
 {
     const struct framing *framing = &((struct appending *)file->state)->framing;
     if (framing_holds_entry(framing)) {
-        open_file_refresh_settings(file);
+        open_file_refresh_settings(file, mode);
     } else if (framing->skips || framing->refusal.status != 0) {
         struct wait_optional optional; /* the write has failed, and its close has nothing to send */
         wait_optional_begin(&optional);
-        open_file_refresh_settings(file);
+        open_file_refresh_settings(file, mode);
         wait_optional_end(&optional);
     }
 }
@@ -153,8 +153,9 @@ static int check_position(const struct request *request, struct open_file *file)
         return 0;
     }
     /* The end that lseek(2) finds is allowed too. An unfinished line is not part of the file yet. */
-    bool is_behind = file_topic_rest(request->fs, file, offset, &rest) == 0 && rest.bytes == 0;
-    if (is_behind && (offset == 0 || (file_topic_rest(request->fs, file, offset - 1, &rest) == 0 && rest.bytes == 1))) {
+    bool is_behind = file_topic_rest(request->fs, file, offset, request->read_mode, &rest) == 0 && rest.bytes == 0;
+    if (is_behind && (offset == 0 || (file_topic_rest(request->fs, file, offset - 1, request->read_mode, &rest) == 0 &&
+                                      rest.bytes == 1))) {
         return 0;
     }
     fs_note_refusal(request, EPERM,
@@ -183,7 +184,7 @@ static int prepare(const struct request *request, struct open_file *file)
 {
     struct appending *appending = file->state;
     struct walrus_error error;
-    if (open_file_update_framing(file, &error) != WALRUS_OK) {
+    if (open_file_update_framing(file, request->read_mode, &error) != WALRUS_OK) {
         return fs_errno(request->fs, &error);
     }
     appending->framing.mode = file->framing;
@@ -302,7 +303,7 @@ static int end_line(const struct request *request, struct open_file *file, bool 
     struct appending *appending = file->state;
     struct walrus_error error;
     note_ending(request, appending);
-    prepare_ending(file);
+    prepare_ending(file, request->read_mode);
     int status = framing_end_lost(&appending->framing);
     (void)end_refused(file); /* the write has told of the failure */
     enum walrus_code code = append_held(file, may_wait ? 0 : WALRUS_NONBLOCK, &error);
@@ -430,7 +431,7 @@ static bool handle_sync(struct request *request, bool may_wait)
     }
     open_file_lock(file, true);
     note_ending(request, appending);
-    prepare_ending(file);
+    prepare_ending(file, request->read_mode);
     int status = end_refused(file);
     status = framing_end_lost(&appending->framing) != 0 ? EIO : status;
     enum walrus_code code = append_held(file, 0, &error);
@@ -471,7 +472,8 @@ static void end_last_line(struct fs *fs, struct open_file *file)
         await_node(file);
     }
     if (framing_holds_entry(framing)) {
-        open_file_refresh_settings(file);
+        /* A close without a request means that the daemon is stopping, which should not wait for a node. */
+        open_file_refresh_settings(file, request_current() != NULL ? READ_FRESH : READ_NO_WAIT);
     }
     if (withholds_line(file)) {
         drop_unfinished(fs, file);

@@ -142,7 +142,8 @@ static int check_path(struct fs *fs, const struct caller *caller, const char *na
     const struct user user = access_user(caller);
     const char *slash = strrchr(name, '/');
     snprintf(above, sizeof above, "%.*s", slash != NULL ? (int)(slash - name) : 0, name);
-    enum walrus_code code = permission_find((struct permission_scope){fs->log, fs->log}, &user, above, &found, &error);
+    const struct permission_scope scope = {fs->log, fs->log, READ_FRESH};
+    enum walrus_code code = permission_find(scope, &user, above, &found, &error);
     if (code == WALRUS_OK && !found.is_reachable) {
         return EACCES;
     }

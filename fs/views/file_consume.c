@@ -87,7 +87,7 @@ static bool handle_nonblock_read(struct request *request, bool may_wait)
         return may_wait;
     }
     struct walrus_error error;
-    if (open_file_update_framing(file, &error) != WALRUS_OK) {
+    if (open_file_update_framing(file, READ_FRESH, &error) != WALRUS_OK) {
         fuse_reply_err(request->req, fs_errno(request->fs, &error));
     } else if (file->consuming->piece_active) {
         reply_piece(request, file);

@@ -25,7 +25,7 @@ static int read_into_memory(struct fs *fs, struct waiting_read *read, size_t siz
     if (status != 0) {
         return status;
     }
-    status = file_topic_read_locked(fs, file, read->offset, part->iov_base, size, false, &part->iov_len);
+    status = file_topic_read_locked(fs, file, read->offset, part->iov_base, size, false, READ_FRESH, &part->iov_len);
     pthread_mutex_unlock(&file->replay->mutex);
     return status;
 }
@@ -35,7 +35,7 @@ static bool serve(struct waiting_read *read)
     struct file_rest rest;
     struct iovec part = {0};
     struct fs *fs = waiting_fs(read->waiting);
-    int status = file_topic_rest(fs, read->file, read->offset, &rest);
+    int status = file_topic_rest(fs, read->file, read->offset, READ_FRESH, &rest);
     if (status == 0 && rest.bytes == 0 && !rest.deleted) {
         return false;
     }
@@ -55,7 +55,7 @@ static void end_or_wait(struct request *request)
 {
     struct open_file *file = open_file_of(request);
     struct file_rest rest;
-    int status = file_topic_rest(request->fs, file, (uint64_t)request->offset, &rest);
+    int status = file_topic_rest(request->fs, file, (uint64_t)request->offset, request->read_mode, &rest);
     if (status != 0) {
         fuse_reply_err(request->req, status);
     } else if (rest.bytes == 0 && rest.deleted) {
@@ -100,7 +100,8 @@ static bool follow_ready(struct request *request, struct open_file *file)
 {
     struct file_rest rest;
     uint64_t position = atomic_load(&file->read_end);
-    return file_topic_rest(request->fs, file, position, &rest) != 0 || rest.bytes > 0 || rest.deleted;
+    return file_topic_rest(request->fs, file, position, request->read_mode, &rest) != 0 || rest.bytes > 0 ||
+           rest.deleted;
 }
 
 const struct file_kind file_kind_follow = {

@@ -56,7 +56,7 @@ static int move_window(struct fs *fs, struct open_file *file, uint64_t offset)
         window->start += window->length;
         window->length = 0;
         status = consuming_peek(file, WINDOW_BYTES, &error) == WALRUS_OK ? 0 : fs_errno(fs, &error);
-        if (status == 0 && open_file_update_framing(file, &error) != WALRUS_OK) {
+        if (status == 0 && open_file_update_framing(file, READ_FRESH, &error) != WALRUS_OK) {
             status = fs_errno(fs, &error);
         }
         has_more = consuming->entries.count > 0;

@@ -44,11 +44,11 @@ struct part {
 #define NOTHING_THERE (-1)
 #define NOT_AT_HAND (-2) /* a worker may wait for it */
 
-static int status_at_end(const struct fs *fs, const struct open_file *file)
+static int status_at_end(const struct fs *fs, const struct open_file *file, enum read_mode mode)
 {
     struct walrus_topic_info info;
     struct walrus_error error;
-    enum walrus_code code = service_topic_info(file->topic, &info, &error);
+    enum walrus_code code = service_topic_info_with(file->topic, &info, mode, &error);
     if (code != WALRUS_OK) {
         /* After a move of its shard or a catch-up, the handle may not find a deleted topic at all. */
         return code == WALRUS_E_DELETED ? 0 : fs_errno(fs, &error);
@@ -101,7 +101,7 @@ static int take_next(struct fs *fs, struct open_file *file, uint64_t offset, str
     }
     do {
         enum walrus_code code = take_one(fs, file, read, next, &error);
-        if (code == WALRUS_E_DELETED && status_at_end(fs, file) == 0) {
+        if (code == WALRUS_E_DELETED && status_at_end(fs, file, read.mode) == 0) {
             return 0; /* a cluster closes the cursors of a deleted topic */
         }
         if (code != WALRUS_OK) {
@@ -111,10 +111,10 @@ static int take_next(struct fs *fs, struct open_file *file, uint64_t offset, str
             consuming_note_missed(fs, file);
         }
         if (next->count == 0) {
-            return status_at_end(fs, file);
+            return status_at_end(fs, file, read.mode);
         }
         if (!file->framing_is_final) {
-            open_file_refresh_settings(file); /* the entry is taken, so a failure would lose it */
+            open_file_refresh_settings(file, read.mode); /* the entry is taken, so a failure would lose it */
         }
         /* An empty entry without a delimiter shows no byte, which a reader would take for the end. */
     } while (consuming_shown_length(file, &next->items[0]) == 0);
@@ -174,7 +174,7 @@ static bool serve(struct waiting_read *read)
         open_file_unlock(file);
         return true;
     }
-    const struct take_read take = {read->requester.thread_id, read->size, true};
+    const struct take_read take = {read->requester.thread_id, read->size, true, READ_FRESH};
     int status = find_part(waiting_fs(file->waiting), file, read->offset, take, &part);
     if (status == 0 && file->consuming->take_waited) {
         waiting_widen(file->waiting);
@@ -190,7 +190,7 @@ static bool serve(struct waiting_read *read)
 static bool read_now(struct request *request, struct open_file *file, bool may_wait)
 {
     struct part part;
-    const struct take_read take = {request->requester.thread_id, request->size, may_wait};
+    const struct take_read take = {request->requester.thread_id, request->size, may_wait, request->read_mode};
     int status = find_part(request->fs, file, (uint64_t)request->offset, take, &part);
     if (status == NOT_AT_HAND) {
         return false;
@@ -285,7 +285,7 @@ static bool ready(struct request *request, struct open_file *file)
     }
     return atomic_load(&file->read_end) < file->consuming->last_end ||
            consumer_has_next(file->consuming->consumer, &found, NULL) != WALRUS_OK || found ||
-           status_at_end(request->fs, file) != NOTHING_THERE;
+           status_at_end(request->fs, file, request->read_mode) != NOTHING_THERE;
 }
 
 static void close_plain(struct fs *fs, struct open_file *file)

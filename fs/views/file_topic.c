@@ -47,13 +47,15 @@ static int check_not_repaired(const struct fs *fs, struct open_file *file, uint6
     return ESTALE;
 }
 
-static int find_rest(const struct fs *fs, struct open_file *file, uint64_t offset, struct file_rest *rest)
+static int find_rest(const struct fs *fs, struct open_file *file, uint64_t offset, enum read_mode mode,
+                     struct file_rest *rest)
 {
     struct walrus_topic_info info;
     struct walrus_error error;
     uint64_t gone_bytes = 0;
-    if (service_topic_info(file->topic, &info, &error) != WALRUS_OK ||
-        service_stream_gone(file->topic, file->base_offset, info.next_offset, &gone_bytes, &error) != WALRUS_OK) {
+    if (service_topic_info_with(file->topic, &info, mode, &error) != WALRUS_OK ||
+        service_stream_gone_with(file->topic, file->base_offset, info.next_offset, &gone_bytes, mode, &error) !=
+            WALRUS_OK) {
         return fs_errno(fs, &error);
     }
     uint64_t size = info.next_offset - file->base_offset - skipped_bytes_at(file, offset) - gone_bytes;
@@ -62,18 +64,17 @@ static int find_rest(const struct fs *fs, struct open_file *file, uint64_t offse
     return check_not_repaired(fs, file, gone_bytes);
 }
 
-int file_topic_rest(const struct fs *fs, struct open_file *file, uint64_t offset, struct file_rest *rest)
+int file_topic_rest(const struct fs *fs, struct open_file *file, uint64_t offset, enum read_mode mode,
+                    struct file_rest *rest)
 {
     /* A client asks a node only at the end that it knows of. A parked read has a watch instead. */
     if (fs->options->is_remote || router_is_far(fs->log, file->topic_id)) {
-        bool could_wait = service_thread_may_wait(false);
-        int status = find_rest(fs, file, offset, rest);
-        (void)service_thread_may_wait(could_wait);
+        int status = find_rest(fs, file, offset, READ_NO_WAIT, rest);
         if (status == 0 && (rest->bytes > 0 || request_current() == NULL)) {
             return 0;
         }
     }
-    return find_rest(fs, file, offset, rest);
+    return find_rest(fs, file, offset, mode, rest);
 }
 
 static void note_read(struct open_file *file, uint64_t end, bool saw_end)
@@ -87,10 +88,10 @@ static void note_read(struct open_file *file, uint64_t end, bool saw_end)
 
 /* Where a byte of the file stands in the stream. What a repair has given up is not in the file. */
 static enum walrus_code find_stream_offset(const struct open_file *file, uint64_t file_offset, uint64_t *offset,
-                                           struct walrus_error *error)
+                                           enum read_mode mode, struct walrus_error *error)
 {
     uint64_t bytes = skipped_bytes_at(file, file_offset) + file_offset;
-    return service_stream_after(file->topic, file->base_offset, bytes, offset, error);
+    return service_stream_after_with(file->topic, file->base_offset, bytes, offset, mode, error);
 }
 
 /*
@@ -128,12 +129,12 @@ static int refuse_freed(const struct fs *fs)
  * has replaced `error`.
  */
 static bool skip_what_is_gone(struct open_file *file, uint64_t file_offset, uint64_t offset,
-                              struct walrus_error *error)
+                              enum read_mode mode, struct walrus_error *error)
 {
     struct walrus_topic_info info;
     uint64_t gone_bytes = 0;
-    if (service_topic_info(file->topic, &info, error) != WALRUS_OK || offset >= info.first_offset ||
-        service_stream_gone(file->topic, offset, info.first_offset, &gone_bytes, error) != WALRUS_OK) {
+    if (service_topic_info_with(file->topic, &info, mode, error) != WALRUS_OK || offset >= info.first_offset ||
+        service_stream_gone_with(file->topic, offset, info.first_offset, &gone_bytes, mode, error) != WALRUS_OK) {
         return false;
     }
     file->replay->skipped_bytes = skipped_bytes_at(file, file_offset) + info.first_offset - offset - gone_bytes;
@@ -142,12 +143,12 @@ static bool skip_what_is_gone(struct open_file *file, uint64_t file_offset, uint
     return true;
 }
 
-static enum walrus_code note_cut_entry(struct open_file *file, uint64_t stream_end, bool cached)
+static enum walrus_code note_cut_entry(struct open_file *file, uint64_t stream_end, bool cached, enum read_mode mode)
 {
     struct replay *replay = file->replay;
     return cut_entry_note(&replay->cut, file->topic, &replay->position, stream_end,
                           replay->framing == WALRUS_FRAMING_NUL ? '\0' : '\n',
-                          replay->framing == WALRUS_FRAMING_WRITE ? 0 : 1, cached);
+                          replay->framing == WALRUS_FRAMING_WRITE ? 0 : 1, cached, mode);
 }
 
 /*
@@ -155,14 +156,14 @@ static enum walrus_code note_cut_entry(struct open_file *file, uint64_t stream_e
  * rest went while it was read, for the reader could not get it any more.
  */
 static enum walrus_code read_once(struct open_file *file, uint64_t stream_offset, void *buffer, size_t size,
-                                  bool cached, size_t *got, struct walrus_error *error)
+                                  bool cached, enum read_mode mode, size_t *got, struct walrus_error *error)
 {
     struct replay *replay = file->replay;
     struct walrus_position *position = &replay->position;
     const struct walrus_position before = *position;
     enum walrus_code code =
         cached ? service_read_stream_cached(file->topic, position, stream_offset, buffer, size, got, error)
-               : service_read_stream(file->topic, position, stream_offset, buffer, size, got, error);
+               : service_read_stream_with(file->topic, position, stream_offset, buffer, size, got, mode, error);
     if (code == WALRUS_E_RANGE) {
         *got = cut_entry_read(&replay->cut, stream_offset, buffer, size);
         return *got > 0 ? WALRUS_OK : code;
@@ -170,7 +171,7 @@ static enum walrus_code read_once(struct open_file *file, uint64_t stream_offset
     if (code != WALRUS_OK || *got == 0) {
         return code;
     }
-    enum walrus_code rest = note_cut_entry(file, stream_offset + *got, cached);
+    enum walrus_code rest = note_cut_entry(file, stream_offset + *got, cached, mode);
     if (rest == WALRUS_E_WOULD_BLOCK) {
         *position = before;
         return rest;
@@ -184,18 +185,16 @@ static enum walrus_code read_once(struct open_file *file, uint64_t stream_offset
     return error->code;
 }
 
-static enum walrus_code learn_framing(struct open_file *file, struct walrus_error *error)
+static enum walrus_code learn_framing(struct open_file *file, enum read_mode mode, struct walrus_error *error)
 {
     struct walrus_topic_info info;
     if (file->replay->knows_framing) {
         return WALRUS_OK;
     }
     /* The first entry fixes the framing, so a client that knows of one need not ask a node. */
-    bool could_wait = service_thread_may_wait(false);
-    enum walrus_code code = service_topic_info(file->topic, &info, error);
-    (void)service_thread_may_wait(could_wait);
+    enum walrus_code code = service_topic_info_with(file->topic, &info, READ_NO_WAIT, error);
     if (code == WALRUS_OK && info.next_sequence == 0) {
-        code = service_topic_info(file->topic, &info, error);
+        code = service_topic_info_with(file->topic, &info, mode, error);
     }
     if (code == WALRUS_OK) {
         file->replay->framing = info.settings.framing;
@@ -217,11 +216,11 @@ static void note_bytes_locked(struct open_file *file, uint64_t offset, const voi
 }
 
 int file_topic_read_locked(const struct fs *fs, struct open_file *file, uint64_t offset, void *buffer, size_t size,
-                           bool cached, size_t *got)
+                           bool cached, enum read_mode mode, size_t *got)
 {
     struct walrus_error error = {0};
     uint64_t stream_offset = 0;
-    enum walrus_code code = learn_framing(file, &error);
+    enum walrus_code code = learn_framing(file, mode, &error);
     if (code != WALRUS_OK) {
         return fs_errno(fs, &error);
     }
@@ -230,11 +229,11 @@ int file_topic_read_locked(const struct fs *fs, struct open_file *file, uint64_t
     }
     bool goes_on = continues_last_read(file, offset, size);
     do {
-        code = find_stream_offset(file, offset, &stream_offset, &error);
+        code = find_stream_offset(file, offset, &stream_offset, mode, &error);
         if (code == WALRUS_OK) {
-            code = read_once(file, stream_offset, buffer, size, cached, got, &error);
+            code = read_once(file, stream_offset, buffer, size, cached, mode, got, &error);
         }
-    } while (code == WALRUS_E_RANGE && goes_on && skip_what_is_gone(file, offset, stream_offset, &error));
+    } while (code == WALRUS_E_RANGE && goes_on && skip_what_is_gone(file, offset, stream_offset, mode, &error));
     if (code == WALRUS_E_WOULD_BLOCK) {
         return EAGAIN;
     }
@@ -249,7 +248,7 @@ int file_topic_read_locked(const struct fs *fs, struct open_file *file, uint64_t
 static void note_pages_locked(struct open_file *file, uint64_t offset, size_t got, uint64_t stream_end)
 {
     struct replay *replay = file->replay;
-    if (got > 0 && !replay->missed_pages && note_cut_entry(file, stream_end, false) == WALRUS_OK) {
+    if (got > 0 && !replay->missed_pages && note_cut_entry(file, stream_end, false, READ_FRESH) == WALRUS_OK) {
         note_bytes_locked(file, offset, NULL, got);
     }
 }
@@ -265,16 +264,16 @@ int file_topic_fill_locked(struct request *request, struct open_file *file, size
     if (replay->skipped_bytes > 0) { /* the cache would mix the shifted part of the file with the rest */
         return refuse_freed(request->fs);
     }
-    int status = file_topic_rest(request->fs, file, offset, &rest);
+    int status = file_topic_rest(request->fs, file, offset, READ_FRESH, &rest);
     if (status != 0) {
         return status;
     }
-    enum walrus_code code = learn_framing(file, &error);
+    enum walrus_code code = learn_framing(file, READ_FRESH, &error);
     *got = 0;
     /* A read of the stream ends before a damaged entry, and before one that a repair has given up. */
     for (size_t run = 1; code == WALRUS_OK && run > 0 && *got < request->size;) {
         run = 0;
-        code = find_stream_offset(file, offset + *got, &stream_offset, &error);
+        code = find_stream_offset(file, offset + *got, &stream_offset, READ_FRESH, &error);
         if (code == WALRUS_OK) {
             code = service_read_stream(file->topic, &replay->position, stream_offset, (char *)request->reply + *got,
                                        request->size - *got, &run, &error);
@@ -289,7 +288,7 @@ int file_topic_fill_locked(struct request *request, struct open_file *file, size
         return code == WALRUS_E_RANGE ? refuse_freed(request->fs) : fs_errno(request->fs, &error);
     }
     note_pages_locked(file, offset, *got, stream_end);
-    return file_topic_rest(request->fs, file, offset, &rest); /* it notices a repair between two runs */
+    return file_topic_rest(request->fs, file, offset, READ_FRESH, &rest); /* it notices a repair between two runs */
 }
 
 /* True: the entry is gone, and `position` is at the first one that is left. */
@@ -327,7 +326,8 @@ static bool reply_stream(struct request *request, struct open_file *file, bool c
 {
     size_t got = 0;
     uint64_t offset = (uint64_t)request->offset;
-    int status = file_topic_read_locked(request->fs, file, offset, request->reply, request->size, cached, &got);
+    int status = file_topic_read_locked(request->fs, file, offset, request->reply, request->size, cached,
+                                        request->read_mode, &got);
     if ((cached && status == EAGAIN) || (!may_wait && status == EBADMSG && service_lookups_wait(request->fs->log))) {
         return false;
     }
@@ -363,7 +363,7 @@ bool file_topic_read_or(struct request *request, bool may_wait, void (*at_end)(s
     }
     size_t cached_max = may_wait ? 0 : cached_read_max(request, file);
     struct file_rest rest;
-    int status = file_topic_rest(request->fs, file, (uint64_t)request->offset, &rest);
+    int status = file_topic_rest(request->fs, file, (uint64_t)request->offset, request->read_mode, &rest);
     if (status != 0) {
         fuse_reply_err(request->req, status);
         return true;
@@ -413,8 +413,8 @@ bool file_topic_ready(struct request *request, struct open_file *file)
     if (replay == NULL || atomic_load(&replay->end_reads) < (select_waits ? 2U : 1U)) {
         return true;
     }
-    return file_topic_rest(request->fs, file, atomic_load(&file->read_end), &rest) != 0 || rest.bytes > 0 ||
-           rest.deleted;
+    return file_topic_rest(request->fs, file, atomic_load(&file->read_end), request->read_mode, &rest) != 0 ||
+           rest.bytes > 0 || rest.deleted;
 }
 
 bool file_topic_sync(struct request *request, bool may_wait)
@@ -480,7 +480,7 @@ bool file_topic_punch(struct request *request, bool may_wait)
 bool file_topic_close_waits(struct open_file *file)
 {
     struct walrus_topic_info info;
-    return service_topic_info(file->topic, &info, NULL) != WALRUS_OK || info.deleted;
+    return service_topic_info_with(file->topic, &info, READ_NO_WAIT, NULL) != WALRUS_OK || info.deleted;
 }
 
 const struct file_kind file_kind_topic = {

@@ -9,6 +9,8 @@
 #include <stdint.h>
 #include <walrus/walrus.h>
 
+#include "service/core/service.h"
+
 struct fs;
 struct open_file;
 struct request;
@@ -21,15 +23,16 @@ struct file_rest {
     bool deleted; /* no more will come */
 };
 
-/* 0 or an errno. Never waits. */
-int file_topic_rest(const struct fs *fs, struct open_file *file, uint64_t offset, struct file_rest *rest);
+/* 0 or an errno. It reads no entry, so it never waits for the disk. */
+int file_topic_rest(const struct fs *fs, struct open_file *file, uint64_t offset, enum read_mode mode,
+                    struct file_rest *rest);
 
 /*
  * Reads from `offset` of the open file. 0 or an errno. May wait for the disk, but with `cached`: then it is EAGAIN, and
  * nothing has changed. The caller holds the mutex of file->replay.
  */
 int file_topic_read_locked(const struct fs *fs, struct open_file *file, uint64_t offset, void *buffer, size_t size,
-                           bool cached, size_t *got);
+                           bool cached, enum read_mode mode, size_t *got);
 
 /*
  * Fills the request's reply for the page cache. *got is less than its size only at the end of the topic. 0 or an errno.

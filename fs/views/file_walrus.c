@@ -137,7 +137,7 @@ static int fill_metrics(struct request *request, const struct open_file *file, s
     struct caller caller;
     int status = caller_init(&caller, request->req);
     if (status == 0) {
-        status = log_report_metrics(request->fs, &caller, text);
+        status = log_report_metrics(request->fs, &caller, READ_FRESH, text);
         caller_fini(&caller);
     }
     return status;

@@ -146,10 +146,7 @@ static bool ask_after_take(struct consumer *consumer, enum query_kind kind, void
     struct service_cursor *cursor = consumer_cursor(consumer);
     struct query query = {kind, .cursor = cursor, .name = consumer_group(consumer), .row = row};
     struct walrus_error error;
-    bool could_wait = service_thread_may_wait(false);
-    enum walrus_code code = service_query(cursor->service, &query, &error);
-    (void)service_thread_may_wait(could_wait);
-    return code == WALRUS_OK;
+    return service_query(cursor->service, &query, READ_NO_WAIT, &error) == WALRUS_OK;
 }
 
 /* True if the limit would have changed the take: it moves an entry beyond it, and gives the last delivery no backoff. */

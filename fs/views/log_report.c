@@ -44,17 +44,17 @@ static bool may_read(const struct walrus_node *node, const void *caller)
 }
 
 /* A remote mount without a node leaves the log's series out, and still has its own. None of them is shown as 0. */
-static int add_log_metrics(struct fs *fs, const struct caller *caller, struct buffer *text)
+static int add_log_metrics(struct fs *fs, const struct caller *caller, enum read_mode mode, struct buffer *text)
 {
     const struct prometheus_options options = {
-        .transport = fs->transport.active ? "io_uring" : "device", .shows = may_read, .context = caller};
+        .transport = fs->transport.active ? "io_uring" : "device", .shows = may_read, .context = caller, .mode = mode};
     struct walrus_error error;
     struct wait_optional optional;
-    bool stayed_local = router_thread_stays_local(true);
     wait_optional_begin(&optional);
+    wait_scope_current()->stays_local = true;
     enum walrus_code code = prometheus_add_all(text, fs->log, &options, &error);
+    wait_scope_current()->stays_local = false;
     wait_optional_end(&optional);
-    (void)router_thread_stays_local(stayed_local);
     if (code == WALRUS_OK) {
         return 0;
     }
@@ -66,9 +66,9 @@ static int add_log_metrics(struct fs *fs, const struct caller *caller, struct bu
     return 0;
 }
 
-int log_report_metrics(struct fs *fs, const struct caller *caller, struct buffer *text)
+int log_report_metrics(struct fs *fs, const struct caller *caller, enum read_mode mode, struct buffer *text)
 {
-    int status = add_log_metrics(fs, caller, text);
+    int status = add_log_metrics(fs, caller, mode, text);
     if (status != 0) {
         return status;
     }

@@ -5,6 +5,8 @@
 #ifndef WALRUSFS_LOG_REPORT_H
 #define WALRUSFS_LOG_REPORT_H
 
+#include "service/core/service.h"
+
 struct caller;
 struct fs;
 struct buffer;
@@ -13,6 +15,6 @@ struct buffer;
 int log_report_json(struct fs *fs, struct buffer *text);
 
 /* With the topics, and the groups on them, that `caller` may read. */
-int log_report_metrics(struct fs *fs, const struct caller *caller, struct buffer *text);
+int log_report_metrics(struct fs *fs, const struct caller *caller, enum read_mode mode, struct buffer *text);
 
 #endif

@@ -17,7 +17,17 @@ struct wait_scope *wait_scope_enter(struct wait_scope *scope)
 
 struct wait_scope *wait_scope_current(void)
 {
-    return thread_scope;
+    return thread_scope != NULL && !thread_scope->is_unlimited ? thread_scope : NULL;
+}
+
+struct wait_scope *wait_scope_of_loop(void)
+{
+    return thread_scope != NULL && thread_scope->is_loop ? thread_scope : NULL;
+}
+
+bool wait_scope_stays_local(void)
+{
+    return thread_scope != NULL && thread_scope->stays_local;
 }
 
 void wait_scope_note_timeout(void)
@@ -52,7 +62,7 @@ static int lock_to_read(void *lock, const struct timespec *until)
 
 static int await_lock(int (*take)(void *lock, const struct timespec *until), void *lock)
 {
-    struct wait_scope *scope = thread_scope;
+    struct wait_scope *scope = wait_scope_current();
     const uint64_t since_ms = scope != NULL ? monotonic_ms() : 0;
     int status = scope != NULL ? ETIMEDOUT : take(lock, NULL);
     while (scope != NULL) {
@@ -81,8 +91,11 @@ int wait_scope_lock_to_read(pthread_rwlock_t *lock)
 void wait_optional_begin(struct wait_optional *optional)
 {
     *optional = (struct wait_optional){.own.began_ms = monotonic_ms()};
-    if (thread_scope == NULL)
-        thread_scope = &optional->own;
+    if (wait_scope_current() == NULL) {
+        optional->own.is_loop = wait_scope_is_loop();
+        optional->own.stays_local = wait_scope_stays_local();
+        optional->outer = wait_scope_enter(&optional->own);
+    }
     optional->was_optional = thread_scope->is_optional;
     thread_scope->is_optional = true;
 }
@@ -91,5 +104,5 @@ void wait_optional_end(struct wait_optional *optional)
 {
     thread_scope->is_optional = optional->was_optional;
     if (thread_scope == &optional->own)
-        thread_scope = NULL;
+        thread_scope = optional->outer;
 }

@@ -3,6 +3,8 @@
  *
  * The calls of service.h take no deadline. A front end enters a scope instead, and each wait for another machine, or
  * for a lock that is held during such a wait, obeys it. Threads that help with the request enter the same scope.
+ *
+ * A scope says nothing about how fresh a read is or whether it may block. Each call says that (enum read_mode).
  */
 #ifndef WALRUS_BASE_WAIT_SCOPE_H
 #define WALRUS_BASE_WAIT_SCOPE_H
@@ -10,6 +12,7 @@
 #include <pthread.h>
 #include <stdatomic.h>
 #include <stdbool.h>
+#include <stddef.h>
 #include <stdint.h>
 
 #define WAIT_LOOK_MS 100U      /* a wait asks this often whether it must end */
@@ -28,6 +31,15 @@ struct wait_scope {
     bool is_optional; /* the caller can do without an answer, so it waits only while the node answers */
     atomic_bool has_sent_change;
     _Atomic uint64_t fresh_ns; /* what a node has said since this time is fresh enough; 0: nothing is */
+
+    bool is_unlimited; /* the scope only carries the two fields below, and those above do not apply */
+    /*
+     * The thread runs an event loop. Many callers depend on it, so it fails an invariant if it waits for a commit, a
+     * majority or a repair.
+     */
+    bool is_loop;
+    /* For metrics. The listings, reports and figures of a sharded node cover only its own replicas. */
+    bool stays_local;
 };
 
 /* NULL leaves the scope. Returns the previous one. */
@@ -35,6 +47,16 @@ struct wait_scope *wait_scope_enter(struct wait_scope *scope);
 
 /* NULL if the thread's waits have no limits. */
 struct wait_scope *wait_scope_current(void);
+
+/* The thread's scope if it is that of an event loop, or else NULL. */
+struct wait_scope *wait_scope_of_loop(void);
+
+static inline bool wait_scope_is_loop(void)
+{
+    return wait_scope_of_loop() != NULL;
+}
+
+bool wait_scope_stays_local(void);
 
 /* These return 0 with the lock, or the errno with which the thread's scope has ended the wait. */
 int wait_scope_lock(pthread_mutex_t *mutex);
@@ -49,6 +71,7 @@ void wait_scope_note_timeout(void);
 /* Until wait_optional_end(), the thread's waits are optional. It need not be in a scope. */
 struct wait_optional {
     struct wait_scope own;
+    struct wait_scope *outer; /* that `own` has replaced */
     bool was_optional;
 };
 

@@ -117,10 +117,10 @@ static void prepare_locked(struct consumer *consumer)
 {
     struct walrus_group_info group;
     share_settle_locked(consumer->shared);
-    bool may_wait = service_thread_may_wait(false); /* this node's copy of the group will do */
-    consumer->shared->repeats = service_group_find(consumer->service, consumer->group, &group, NULL) != WALRUS_OK ||
-                                group.consistency.mode == WALRUS_AT_LEAST_ONCE;
-    (void)service_thread_may_wait(may_wait);
+    /* This node's copy of the group will do. */
+    consumer->shared->repeats =
+        service_group_find_with(consumer->service, consumer->group, &group, READ_STALE, NULL) != WALRUS_OK ||
+        group.consistency.mode == WALRUS_AT_LEAST_ONCE;
 }
 
 static void begin_call(struct consumer *consumer)

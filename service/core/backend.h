@@ -67,10 +67,7 @@ struct service_backend {
     bool defers_acks;
     /* Gets mutations that have passed mutation_check(). */
     enum submit_outcome (*submit)(struct service *service, struct mutation *mutation);
-    /*
-     * Waits until every acknowledged change is applied here. A failure fails the read. Not called on a thread that has
-     * said service_thread_may_wait(false). May be NULL.
-     */
+    /* Waits until every acknowledged change is applied here. A failure fails the read. May be NULL. */
     enum walrus_code (*barrier)(struct service *service, enum barrier_reason reason, struct walrus_error *error);
     /* Told of each handle that local_wrap_topic() makes. May be NULL. */
     void (*topic_opened)(struct service_topic *topic);
@@ -138,14 +135,15 @@ enum walrus_code service_submit(struct service *service, struct mutation *mutati
 enum walrus_code service_submit_held(struct service_cursor *cursor, struct mutation *mutation,
                                      struct walrus_error *error);
 
-/* Has the back end answer, as fresh as query->freshness or else the table of operations says. */
-enum walrus_code service_query(struct service *service, struct query *query, struct walrus_error *error);
+/* Has the back end answer. READ_FRESH passes the barrier in query->freshness, or else that of the operation. */
+enum walrus_code service_query(struct service *service, struct query *query, enum read_mode mode,
+                               struct walrus_error *error);
 
-/* Has the back end answer with exactly this freshness, whatever this thread has said. */
+/* Has the back end answer after exactly this barrier, and keeps query->may_block. It is for the router. */
 enum walrus_code service_query_after(struct service *service, enum barrier_reason reason, struct query *query,
                                      struct walrus_error *error);
 
-/* Calls the back end's barrier, if it has one and this thread may wait. */
+/* Calls the back end's barrier, if it has one. */
 enum walrus_code service_barrier(struct service *service, enum barrier_reason reason, struct walrus_error *error);
 
 /* service_listen() for a new service that has one owner and no listener. It takes no lock, so the owner may hold any.

@@ -39,7 +39,7 @@ const char *split_topic_name(const char *name, char first[WALRUS_NAME_MAX + 1]);
 
 /* Opens the topic that had this name, unless it was deleted. It may have been split since. The caller checks its id. */
 enum walrus_code service_topic_reopen(struct service *service, const char *name, struct service_topic **topic,
-                                      struct walrus_error *error);
+                                      enum read_mode mode, struct walrus_error *error);
 
 /* ---- reads that are never stale ---- */
 
@@ -139,7 +139,7 @@ enum walrus_code service_offsets_list(struct service *service, const char *group
  * do not answer soon.
  */
 enum walrus_code service_repeats_list(struct service *service, const char *group, service_offset_visitor *visit,
-                                      void *context, struct walrus_error *error);
+                                      void *context, enum read_mode mode, struct walrus_error *error);
 
 /*
  * Reserves a group, which need not exist, for `lease_ms` from now; 0 ends the reservation. Meanwhile
@@ -180,7 +180,7 @@ typedef int service_broker_visitor(const struct service_broker *broker, void *co
 
 /* Calls `visit` for each broker with a running lease, in no order. A node answers from its own copy. */
 enum walrus_code service_broker_list(struct service *service, service_broker_visitor *visit, void *context,
-                                     struct walrus_error *error);
+                                     enum read_mode mode, struct walrus_error *error);
 
 /*
  * Keeps up to WALRUS_MEMBERS_BYTES_MAX for the next coordinator; empty `bytes` remove them. It checks `epoch` as a

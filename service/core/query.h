@@ -74,7 +74,7 @@ struct query {
     /* The options of the call. */
     enum barrier_reason freshness; /* BARRIER_NONE: the caller leaves it to the table, or the back end may be stale */
     bool at_hand;                  /* QUERY_STREAM fails with WALRUS_E_WOULD_BLOCK rather than wait */
-    bool may_block;                /* it may wait for a repair; service_query() sets it as the thread has said */
+    bool may_block;                /* it may wait for a repair; service_query() sets it from the mode */
     uint32_t connect_ms;           /* a client gives up after so long without a node; 0: after its own timeout */
 
     /* Where the results go. No kind has two of these. */

@@ -26,6 +26,22 @@ struct service_cursor;
 struct service_topic;
 struct service_watch;
 
+/*
+ * What a read may wait for where service_lookups_wait() is true. A call without a mode is READ_FRESH. In every mode a
+ * read may wait for the disk, and for a node if this process has no copy of what it asks for.
+ *
+ * Four kinds of callers must not use READ_FRESH, and must use READ_NO_WAIT for a read on a handle:
+ *  - an event loop, because many callers depend on it (see service/base/wait_scope.h);
+ *  - a listener, because it runs on the thread that would have to apply the barrier or make the repair;
+ *  - the visitor of a listing, because the listing keeps a replica from replacing its log;
+ *  - monitoring, because it must answer when the cluster has no majority.
+ */
+enum read_mode {
+    READ_FRESH,  /* passes the operation's barrier (operation.c), and waits for the repair of a damaged entry */
+    READ_STALE,  /* passes no barrier, so it may miss acknowledged changes; it still waits for a repair */
+    READ_NO_WAIT /* passes no barrier, and fails on a damaged entry instead of waiting for the repair */
+};
+
 /* ---- log --------------------------------------------------------------------------------------------------------- */
 
 /* A data directory with this file holds only some shards of its cluster. */
@@ -46,22 +62,9 @@ void service_pause_retention(struct service *service, bool paused);
 
 /*
  * True if opens, lookups, listings and info calls may wait for other nodes, so that they see every acknowledged change.
- * A front end then makes these calls on threads that may wait.
+ * A front end then makes these calls on threads that may wait, or gives them another mode than READ_FRESH.
  */
 bool service_lookups_wait(const struct service *service);
-
-/*
- * Says whether such calls may wait on the calling thread (at first they may), and returns the previous setting. Where
- * they may not, they answer from this node's copy.
- */
-bool service_thread_may_wait(bool may_wait);
-
-/*
- * Says whether the calling thread is running an event loop, and returns the previous setting. Many callers depend on
- * such a thread, so it fails an invariant if it waits for a commit, a majority or a repair.
- */
-bool service_thread_set_loop(bool is_loop);
-bool service_thread_is_loop(void);
 
 /*
  * Stops changes to the log of this process. When the call returns, no mutation is being applied, and none starts until
@@ -75,8 +78,9 @@ void service_resume(struct service *service);
 
 /*
  * Called after a mutation has succeeded, whoever submitted it, on the thread that applied it and before the submitter
- * gets its result. Several threads may call it at once. It may read through the service. It must not block or submit.
- * It must not use payloads or results: a deferred append is reported when it completes, without its entries.
+ * gets its result. Several threads may call it at once. It may read through the service with READ_NO_WAIT. It must not
+ * block or submit. It must not use payloads or results: a deferred append is reported when it completes, without its
+ * entries.
  */
 typedef void service_applied(const struct mutation *mutation, void *context);
 
@@ -419,6 +423,58 @@ enum walrus_code service_topic_cursor_reports(struct service_topic *topic, servi
  */
 enum walrus_code service_cursor_find(struct service_topic *topic, const char *group,
                                      struct service_cursor_report *report, struct walrus_error *error);
+
+/* ---- reads with a mode ------------------------------------------------------------------------------------------- */
+
+/* service_X_with() is service_X() in the given mode. Add such a form when a caller needs one. */
+enum walrus_code service_log_info_with(struct service *service, struct walrus_log_info *info, enum read_mode mode,
+                                       struct walrus_error *error);
+enum walrus_code service_space_info_with(struct service *service, struct service_space *space, enum read_mode mode,
+                                         struct walrus_error *error);
+enum walrus_code service_lookup_with(struct service *service, const char *name, struct walrus_node *node,
+                                     enum read_mode mode, struct walrus_error *error);
+enum walrus_code service_list_with(struct service *service, const char *name_space, service_node_visitor *visit,
+                                   void *context, enum read_mode mode, struct walrus_error *error);
+enum walrus_code service_list_topics_with(struct service *service, service_node_visitor *visit, void *context,
+                                          enum read_mode mode, struct walrus_error *error);
+enum walrus_code service_deleted_list_with(struct service *service, service_deleted_visitor *visit, void *context,
+                                           enum read_mode mode, struct walrus_error *error);
+enum walrus_code service_topic_open_with(struct service *service, const char *name, unsigned flags,
+                                         const struct walrus_topic_settings *settings, struct service_topic **topic,
+                                         enum read_mode mode, struct walrus_error *error);
+enum walrus_code service_topic_info_with(struct service_topic *topic, struct walrus_topic_info *info,
+                                         enum read_mode mode, struct walrus_error *error);
+enum walrus_code service_topic_get_extras_with(struct service_topic *topic, struct walrus_topic_extras *extras,
+                                               enum read_mode mode, struct walrus_error *error);
+enum walrus_code service_seek_sequence_with(struct service_topic *topic, uint64_t sequence,
+                                            struct walrus_position *position, enum read_mode mode,
+                                            struct walrus_error *error);
+enum walrus_code service_read_entries_with(struct service_topic *topic, struct walrus_position *position,
+                                           const struct walrus_read_limits *limits, struct walrus_entries *entries,
+                                           enum read_mode mode, struct walrus_error *error);
+enum walrus_code service_read_stream_with(struct service_topic *topic, struct walrus_position *position,
+                                          uint64_t offset, void *buffer, size_t size, size_t *got, enum read_mode mode,
+                                          struct walrus_error *error);
+enum walrus_code service_stream_after_with(struct service_topic *topic, uint64_t offset, uint64_t bytes,
+                                           uint64_t *after, enum read_mode mode, struct walrus_error *error);
+enum walrus_code service_stream_gone_with(struct service_topic *topic, uint64_t from, uint64_t to, uint64_t *bytes,
+                                          enum read_mode mode, struct walrus_error *error);
+enum walrus_code service_group_find_with(struct service *service, const char *group, struct walrus_group_info *info,
+                                         enum read_mode mode, struct walrus_error *error);
+enum walrus_code service_group_list_with(struct service *service, service_group_visitor *visit, void *context,
+                                         enum read_mode mode, struct walrus_error *error);
+enum walrus_code service_group_get_queue_with(struct service *service, const char *group,
+                                              struct walrus_queue_settings *settings, enum read_mode mode,
+                                              struct walrus_error *error);
+enum walrus_code service_group_get_backoff_with(struct service *service, const char *group, uint32_t *backoff_ms,
+                                                enum read_mode mode, struct walrus_error *error);
+enum walrus_code service_group_get_ordered_with(struct service *service, const char *group, bool *is_ordered,
+                                                enum read_mode mode, struct walrus_error *error);
+enum walrus_code service_cursor_deliveries_with(struct service_cursor *cursor, uint64_t sequence, uint32_t *deliveries,
+                                                enum read_mode mode, struct walrus_error *error);
+enum walrus_code service_topic_reports_with(struct service *service, char *const *names, size_t count,
+                                            const struct service_report_reader *reader, enum read_mode mode,
+                                            struct walrus_error *error);
 
 /* ---- named requests ---------------------------------------------------------------------------------------------- */
 

@@ -48,13 +48,13 @@ const char *split_topic_name(const char *name, char first[WALRUS_NAME_MAX + 1])
 }
 
 enum walrus_code service_topic_reopen(struct service *service, const char *name, struct service_topic **topic,
-                                      struct walrus_error *error)
+                                      enum read_mode mode, struct walrus_error *error)
 {
     char first[WALRUS_NAME_MAX + 1];
-    enum walrus_code code = service_topic_open(service, name, 0, NULL, topic, error);
+    enum walrus_code code = service_topic_open_with(service, name, 0, NULL, topic, mode, error);
     if (code != WALRUS_E_NOT_TOPIC || !walrus_name_is_valid(split_topic_name(name, first)))
         return code;
-    return service_topic_open(service, first, 0, NULL, topic, error);
+    return service_topic_open_with(service, first, 0, NULL, topic, mode, error);
 }
 
 /* ---- reads that are never stale ---- */
@@ -63,7 +63,7 @@ enum walrus_code service_lookup_current(struct service *service, const char *nam
                                         struct walrus_error *error)
 {
     struct query lookup = {QUERY_LOOKUP_CURRENT, .name = name, .row = node};
-    enum walrus_code code = service_query(service, &lookup, error);
+    enum walrus_code code = service_query(service, &lookup, READ_FRESH, error);
     if (code == WALRUS_OK)
         node->name = NULL; /* it may point into a reply */
     return code;
@@ -72,7 +72,8 @@ enum walrus_code service_lookup_current(struct service *service, const char *nam
 enum walrus_code service_topic_info_current(struct service_topic *topic, struct walrus_topic_info *info,
                                             struct walrus_error *error)
 {
-    return service_query(topic->service, &(struct query){QUERY_TOPIC_INFO_CURRENT, .topic = topic, .row = info}, error);
+    return service_query(topic->service, &(struct query){QUERY_TOPIC_INFO_CURRENT, .topic = topic, .row = info},
+                         READ_FRESH, error);
 }
 
 /* ---- producers ---- */
@@ -233,15 +234,15 @@ enum walrus_code service_offsets_list(struct service *service, const char *group
     struct query list = {QUERY_OFFSETS, .topic = topic, .name = group, .visit = visit_row, .context = &visitor};
     if (group == NULL || visit == NULL)
         return service_fail(error, WALRUS_E_INVALID, EINVAL, "cannot list offsets: no group or visitor given");
-    return service_query(topic != NULL ? topic->service : service, &list, error);
+    return service_query(topic != NULL ? topic->service : service, &list, READ_FRESH, error);
 }
 
 enum walrus_code service_repeats_list(struct service *service, const char *group, service_offset_visitor *visit,
-                                      void *context, struct walrus_error *error)
+                                      void *context, enum read_mode mode, struct walrus_error *error)
 {
     struct visitor visitor = {.offset = visit, .context = context};
     struct query list = {QUERY_REPEATS, .name = group, .visit = visit_row, .context = &visitor};
-    return service_query(service, &list, error);
+    return service_query(service, &list, mode, error);
 }
 
 enum walrus_code service_group_reserve(struct service *service, const char *group, uint64_t epoch, uint32_t lease_ms,
@@ -270,12 +271,12 @@ enum walrus_code service_broker_announce(struct service *service, uint64_t node,
 }
 
 enum walrus_code service_broker_list(struct service *service, service_broker_visitor *visit, void *context,
-                                     struct walrus_error *error)
+                                     enum read_mode mode, struct walrus_error *error)
 {
     struct visitor visitor = {.broker = visit, .context = context};
     if (visit == NULL)
         return service_fail(error, WALRUS_E_INVALID, EINVAL, "cannot list brokers: no visitor given");
-    return service_query(service, &(struct query){QUERY_BROKERS, .visit = visit_row, .context = &visitor}, error);
+    return service_query(service, &(struct query){QUERY_BROKERS, .visit = visit_row, .context = &visitor}, mode, error);
 }
 
 enum walrus_code service_members_store(struct service *service, uint64_t epoch, struct walrus_slice bytes,
@@ -290,5 +291,5 @@ enum walrus_code service_members_load(struct service *service, void *bytes, size
 {
     struct query load = {QUERY_MEMBERS, .count = WALRUS_MEMBERS_BYTES_MAX, .bytes = bytes};
     load.got = size;
-    return service_query(service, &load, error);
+    return service_query(service, &load, READ_FRESH, error);
 }

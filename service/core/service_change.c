@@ -15,6 +15,7 @@
 #include <string.h>
 
 #include "service/base/invariant.h"
+#include "service/base/wait_scope.h"
 #include "service/core/local.h"
 
 /* ---- submitting -------------------------------------------------------------------------------------------------- */
@@ -56,7 +57,7 @@ static bool begin(struct service *service, struct awaited *awaited, const struct
 
 static enum walrus_code finish(struct awaited *awaited, bool is_pending, struct walrus_error *error)
 {
-    INVARIANT(!is_pending || !service_thread_is_loop());
+    INVARIANT(!is_pending || !wait_scope_is_loop());
     while (is_pending && sem_wait(&awaited->completed) != 0) {
     }
     sem_destroy(&awaited->completed);
@@ -270,17 +271,10 @@ enum walrus_code service_change_attributes(struct service *service, const char *
 
 /* ---- topics ------------------------------------------------------------------------------------------------------ */
 
-enum walrus_code service_topic_open(struct service *service, const char *name, unsigned flags,
-                                    const struct walrus_topic_settings *settings, struct service_topic **topic,
-                                    struct walrus_error *error)
-{
-    return service_topic_open_with_extras(service, name, flags, settings, NULL, topic, error);
-}
-
-enum walrus_code service_topic_open_with_extras(struct service *service, const char *name, unsigned flags,
-                                                const struct walrus_topic_settings *settings,
-                                                const struct walrus_topic_extras *extras, struct service_topic **topic,
-                                                struct walrus_error *error)
+static enum walrus_code open_topic(struct service *service, const char *name, unsigned flags,
+                                   const struct walrus_topic_settings *settings,
+                                   const struct walrus_topic_extras *extras, struct service_topic **topic,
+                                   enum read_mode mode, struct walrus_error *error)
 {
     bool creates = (flags & WALRUS_CREATE) != 0;
     if (name == NULL || topic == NULL)
@@ -291,7 +285,7 @@ enum walrus_code service_topic_open_with_extras(struct service *service, const c
         unsigned read_flags = creates ? flags & ~(unsigned)(WALRUS_CREATE | WALRUS_CREATE_PARENTS) : flags;
         struct query open = {QUERY_TOPIC_OPEN, .name = name, .flags = read_flags, .settings = settings,
                              .opened = topic};
-        enum walrus_code code = service_query(service, &open, &own);
+        enum walrus_code code = service_query(service, &open, mode, &own);
         if (!creates || code != WALRUS_E_NOT_FOUND) {
             if (code != WALRUS_OK && error != NULL)
                 *error = own;
@@ -302,6 +296,28 @@ enum walrus_code service_topic_open_with_extras(struct service *service, const c
     set_settings(&create, settings);
     set_extras(&create, extras);
     return service_submit(service, &create, error);
+}
+
+enum walrus_code service_topic_open_with(struct service *service, const char *name, unsigned flags,
+                                         const struct walrus_topic_settings *settings, struct service_topic **topic,
+                                         enum read_mode mode, struct walrus_error *error)
+{
+    return open_topic(service, name, flags, settings, NULL, topic, mode, error);
+}
+
+enum walrus_code service_topic_open(struct service *service, const char *name, unsigned flags,
+                                    const struct walrus_topic_settings *settings, struct service_topic **topic,
+                                    struct walrus_error *error)
+{
+    return service_topic_open_with(service, name, flags, settings, topic, READ_FRESH, error);
+}
+
+enum walrus_code service_topic_open_with_extras(struct service *service, const char *name, unsigned flags,
+                                                const struct walrus_topic_settings *settings,
+                                                const struct walrus_topic_extras *extras, struct service_topic **topic,
+                                                struct walrus_error *error)
+{
+    return open_topic(service, name, flags, settings, extras, topic, READ_FRESH, error);
 }
 
 /* A partition goes only with its topic, whose removal submits the mutations itself. */
@@ -569,7 +585,7 @@ enum walrus_code service_cursor_read(struct service_cursor *cursor, const struct
     if ((flags & WALRUS_PEEK) != 0) {
         struct query peek = {QUERY_CURSOR_PEEK, .cursor = cursor, .flags = flags, .limits = limits, .entries = entries};
         entries->count = 0;
-        return service_query(cursor->service, &peek, error);
+        return service_query(cursor->service, &peek, READ_FRESH, error);
     }
     struct mutation read = {.kind = MUTATION_CURSOR_READ, .limits = *limits, .flags = flags, .result.entries = entries};
     return service_submit_held(cursor, &read, error);

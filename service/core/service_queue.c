@@ -34,14 +34,20 @@ enum walrus_code service_group_set_backoff(struct service *service, const char *
     return service_submit(service, &set, error);
 }
 
-enum walrus_code service_group_get_backoff(struct service *service, const char *group, uint32_t *backoff_ms,
-                                           struct walrus_error *error)
+enum walrus_code service_group_get_backoff_with(struct service *service, const char *group, uint32_t *backoff_ms,
+                                                enum read_mode mode, struct walrus_error *error)
 {
     uint64_t number = 0;
     enum walrus_code code =
-        service_query(service, &(struct query){QUERY_GROUP_BACKOFF, .name = group, .row = &number}, error);
+        service_query(service, &(struct query){QUERY_GROUP_BACKOFF, .name = group, .row = &number}, mode, error);
     *backoff_ms = (uint32_t)number;
     return code == WALRUS_E_VERSION ? WALRUS_OK : code;
+}
+
+enum walrus_code service_group_get_backoff(struct service *service, const char *group, uint32_t *backoff_ms,
+                                           struct walrus_error *error)
+{
+    return service_group_get_backoff_with(service, group, backoff_ms, READ_FRESH, error);
 }
 
 enum walrus_code service_group_set_ordered(struct service *service, const char *group, bool is_ordered,
@@ -52,14 +58,20 @@ enum walrus_code service_group_set_ordered(struct service *service, const char *
     return service_submit(service, &set, error);
 }
 
-enum walrus_code service_group_get_ordered(struct service *service, const char *group, bool *is_ordered,
-                                           struct walrus_error *error)
+enum walrus_code service_group_get_ordered_with(struct service *service, const char *group, bool *is_ordered,
+                                                enum read_mode mode, struct walrus_error *error)
 {
     uint64_t number = 0;
     enum walrus_code code =
-        service_query(service, &(struct query){QUERY_GROUP_ORDERED, .name = group, .row = &number}, error);
+        service_query(service, &(struct query){QUERY_GROUP_ORDERED, .name = group, .row = &number}, mode, error);
     *is_ordered = number != 0;
     return code == WALRUS_E_VERSION ? WALRUS_OK : code;
+}
+
+enum walrus_code service_group_get_ordered(struct service *service, const char *group, bool *is_ordered,
+                                           struct walrus_error *error)
+{
+    return service_group_get_ordered_with(service, group, is_ordered, READ_FRESH, error);
 }
 
 /* For the kinds that may move entries to a dead-letter topic. */
@@ -155,7 +167,7 @@ enum walrus_code service_cursor_missed(struct service_cursor *cursor, uint64_t *
     /* Consumers ask after every read, and the answer is nearly always 0. Only another answer needs a mutation. */
     if (!cursor->service->backend->applies_inline) {
         struct query query = {QUERY_MISSED, .cursor = cursor, .row = missed_entries};
-        enum walrus_code code = service_query(cursor->service, &query, error);
+        enum walrus_code code = service_query(cursor->service, &query, READ_FRESH, error);
         if (code != WALRUS_OK || *missed_entries == 0)
             return code;
     }

@@ -260,7 +260,7 @@ static void report_topic(struct reporting *reporting, const char *name)
         .kind = QUERY_CURSOR_REPORTS, .topic = topic, .name = reporting->group, .visit = pass_report};
     cursors.context = reporting;
     if (code == WALRUS_OK)
-        code = service_query(reporting->service, &cursors, reporting->error);
+        code = service_query(reporting->service, &cursors, READ_FRESH, reporting->error);
     service_topic_close(topic);
     bool is_skipped = code == WALRUS_E_PERMISSION || code == WALRUS_E_NOT_FOUND || code == WALRUS_E_NOT_TOPIC;
     reporting->code = is_skipped ? WALRUS_OK : code;

@@ -292,7 +292,7 @@ enum walrus_code mounted_append_topics(struct mounted *mounted, const struct mut
     if (mutation_has_due_time(append)) {
         uint64_t is_ordered = 0;
         struct query probe = {QUERY_GROUP_ORDERED, .row = &is_ordered};
-        enum walrus_code known = service_query(append->batch[0].topic->service, &probe, error);
+        enum walrus_code known = service_query(append->batch[0].topic->service, &probe, READ_FRESH, error);
         if (known != WALRUS_OK)
             return known;
     }

@@ -47,16 +47,17 @@ static void add_sample(struct buffer *text, const struct figure *figure, const s
 }
 
 static enum walrus_code add_log(struct buffer *text, struct service *service, const char *transport,
-                                struct walrus_error *error)
+                                enum read_mode mode, struct walrus_error *error)
 {
     struct walrus_log_info info;
     struct service_space space;
     struct figures figures;
-    enum walrus_code code = service_log_info(service, &info, error);
+    enum walrus_code code = service_log_info_with(service, &info, mode, error);
     if (code != WALRUS_OK) {
         return code;
     }
-    figures_from_log(&figures, &info, service_space_info(service, &space, NULL) == WALRUS_OK ? &space : NULL);
+    figures_from_log(&figures, &info,
+                     service_space_info_with(service, &space, mode, NULL) == WALRUS_OK ? &space : NULL);
     prometheus_add_head(text, "walrus_info", "Version and back end. Always 1.");
     buffer_printf(text, "walrus_info{version=\"%s\",backend=\"%s\"", walrus_version(), figures_backend(&info));
     if (transport != NULL) {
@@ -170,8 +171,10 @@ static int keep_if_shown(const struct walrus_node *node, void *context)
     if (node->kind == WALRUS_NODE_TOPIC) {
         keep_name(page, page->path);
     } else {
+        /* Below the root, this is the visitor of a listing that has passed the barrier. */
+        enum read_mode mode = page->path[0] == '\0' ? page->options->mode : READ_STALE;
         /* A namespace that was removed meanwhile is left out. */
-        enum walrus_code code = service_list(page->service, page->path, keep_if_shown, page, page->error);
+        enum walrus_code code = service_list_with(page->service, page->path, keep_if_shown, page, mode, page->error);
         if (code != WALRUS_OK && code != WALRUS_E_NOT_FOUND) {
             page->code = code;
         }
@@ -197,8 +200,9 @@ static enum walrus_code collect(struct page *page)
     struct walrus_node root;
     enum walrus_code code;
     if (page->options->shows == NULL) {
-        code = accept_incomplete(page, service_list_topics(page->service, keep_topic, page, page->error));
-    } else if ((code = service_lookup(page->service, "", &root, page->error)) == WALRUS_OK) {
+        code = accept_incomplete(
+            page, service_list_topics_with(page->service, keep_topic, page, page->options->mode, page->error));
+    } else if ((code = service_lookup_with(page->service, "", &root, page->options->mode, page->error)) == WALRUS_OK) {
         root.name = "";
         (void)keep_if_shown(&root, page);
     }
@@ -210,7 +214,8 @@ static enum walrus_code collect(struct page *page)
     }
     for (size_t done = 0; code == WALRUS_OK && done < count; done += TOPICS_PER_REQUEST) {
         size_t step = count - done < TOPICS_PER_REQUEST ? count - done : TOPICS_PER_REQUEST;
-        code = accept_incomplete(page, service_topic_reports(page->service, names + done, step, &reader, page->error));
+        code = accept_incomplete(page, service_topic_reports_with(page->service, names + done, step, &reader,
+                                                                  page->options->mode, page->error));
     }
     for (size_t i = 0; i < count; i++) {
         free(names[i]);
@@ -233,7 +238,7 @@ enum walrus_code prometheus_add_all(struct buffer *text, struct service *service
 {
     static const struct prometheus_options defaults;
     struct page page = {.service = service, .options = options != NULL ? options : &defaults, .error = error};
-    enum walrus_code code = add_log(text, service, page.options->transport, error);
+    enum walrus_code code = add_log(text, service, page.options->transport, page.options->mode, error);
     if (code == WALRUS_OK) {
         code = collect(&page);
     }

@@ -15,6 +15,7 @@ struct prometheus_options {
     /* Says whether a topic, or a namespace with all that is in it, is reported. The root has the name "". NULL: all. */
     bool (*shows)(const struct walrus_node *node, const void *context);
     const void *context;
+    enum read_mode mode;
 };
 
 /* Adds the metrics of the log, its topics and their groups. `options` may be NULL. May wait for I/O. */

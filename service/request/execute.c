@@ -107,11 +107,9 @@ static enum walrus_code report_topics(const struct execution *run)
     struct reporting reporting = {run->sinks, (void *)list.bytes};
     const struct service_report_reader reader = {.topic = report_topic, .report = report_cursor, .context = &reporting};
     size_t count = run->results->report_count = list.length / sizeof *reporting.names;
-    bool may_wait = service_thread_may_wait(true);
     enum walrus_code code =
         list.failed ? request_fail_memory(run->error)
                     : service_topic_reports(run->caller->service, reporting.names, count, &reader, run->error);
-    (void)service_thread_may_wait(may_wait);
     buffer_free(&list);
     return code;
 }
@@ -160,7 +158,7 @@ static enum walrus_code ask(const struct execution *run)
     if (query.position != NULL && (operation_of(request->number)->fields & FIELD_POSITION) != 0)
         code = find_position(run, query.position);
     if (code == WALRUS_OK)
-        code = service_query(run->caller->service, &query, run->error);
+        code = service_query(run->caller->service, &query, READ_FRESH, run->error);
     if (query.position != NULL)
         results->position = *query.position;
     results->number = results->row.number;

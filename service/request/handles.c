@@ -106,9 +106,10 @@ static bool restore_handle(struct handle_table *handles, struct service *service
 {
     struct handle *handle = handles_add_at(handles, handover_number(*record, "number"));
     struct consumer_config config = {.service = service, .style = CONSUMER_REMOTE};
-    bool restored = handle != NULL &&
-                    service_topic_reopen(service, handover_text(*record, "topic"), &config.topic, NULL) == WALRUS_OK &&
-                    service_topic_id(config.topic) == handover_number(*record, "topic_id");
+    bool restored =
+        handle != NULL &&
+        service_topic_reopen(service, handover_text(*record, "topic"), &config.topic, READ_FRESH, NULL) == WALRUS_OK &&
+        service_topic_id(config.topic) == handover_number(*record, "topic_id");
     if (restored && handover_text(*record, "group") == NULL) {
         handle->topic = config.topic;
         return true;

@@ -53,10 +53,10 @@ unsigned permission_on_topic(enum operation_permission permission)
 static enum walrus_code look_up(struct permission_scope scope, const char *name, struct walrus_node *node,
                                 struct walrus_error *error)
 {
-    enum walrus_code code = service_lookup(scope.log, name, node, error);
+    enum walrus_code code = service_lookup_with(scope.log, name, node, scope.mode, error);
     if (code == WALRUS_OK || mutation_failed_locally(code) || scope.shard == scope.log)
         return code;
-    return service_lookup(scope.shard, name, node, error);
+    return service_lookup_with(scope.shard, name, node, scope.mode, error);
 }
 
 enum walrus_code permission_find(struct permission_scope scope, const struct user *user, const char *name,
@@ -155,8 +155,10 @@ static bool may_use_name(const struct check *check, const struct found_name *fou
 static enum walrus_code check_name(const struct check *check, bool is_read)
 {
     const char *name = check->arguments->name != NULL ? check->arguments->name : "";
-    struct permission_scope scope = {check->scope.shard, is_read ? check->scope.shard : check->scope.log};
+    struct permission_scope scope = check->scope;
     struct found_name found;
+    if (is_read)
+        scope.log = scope.shard;
     enum walrus_code code = permission_find(scope, check->user, name, &found, check->error);
     return code == WALRUS_OK ? decide(check, may_use_name(check, &found)) : code;
 }
@@ -165,7 +167,7 @@ static enum walrus_code check_name(const struct check *check, bool is_read)
 static enum walrus_code check_topic_at(const struct check *check, const struct walrus_topic_info *info,
                                        const char *name)
 {
-    const struct permission_scope shard = {check->scope.shard, check->scope.shard};
+    const struct permission_scope shard = {check->scope.shard, check->scope.shard, check->scope.mode};
     struct found_name found = {.is_reachable = true};
     if (!info->deleted) {
         enum walrus_code code = permission_find(shard, check->user, name, &found, check->error);
@@ -182,7 +184,7 @@ static enum walrus_code check_topic(const struct check *check, struct service_to
 {
     char name[WALRUS_NAME_MAX + 1];
     struct walrus_topic_info info;
-    enum walrus_code code = service_topic_info(topic, &info, check->error);
+    enum walrus_code code = service_topic_info_with(topic, &info, check->scope.mode, check->error);
     if (code != WALRUS_OK)
         return code;
     points_use_log(topic->service->points);
@@ -233,7 +235,7 @@ static enum walrus_code check_letters(const struct check *check, const char *sou
     bool is_allowed = true;
     enum walrus_code code = WALRUS_OK;
     if (!change->has_queue && change->kind != MUTATION_DEAD_LETTER)
-        code = service_group_get_queue(check->scope.shard, group, &groups, check->error);
+        code = service_group_get_queue_with(check->scope.shard, group, &groups, check->scope.mode, check->error);
     const char *target = code == WALRUS_OK ? permission_letter_target(change, &groups, source) : NULL;
     if (target != NULL)
         code = permission_may_append(check->scope, check->user, target, &is_allowed, check->error);

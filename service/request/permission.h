@@ -2,8 +2,7 @@
  * permission.h - may a user do this? The rules are those of the kernel on a mount, and the table of operations says
  * which one applies.
  *
- * A refusal is WALRUS_E_PERMISSION with EACCES. A lookup that fails gives its own error, never a verdict. The thread's
- * service_thread_may_wait() decides whether the lookups are current.
+ * A refusal is WALRUS_E_PERMISSION with EACCES. A lookup that fails gives its own error, never a verdict.
  */
 #ifndef WALRUS_REQUEST_PERMISSION_H
 #define WALRUS_REQUEST_PERMISSION_H
@@ -21,10 +20,11 @@ struct user {
     size_t group_count;
 };
 
-/* Where a check looks. Without shards, and for a front end on the router, both are the same service. */
+/* Where and how a check looks. Without shards, and for a front end on the router, both are the same service. */
 struct permission_scope {
     struct service *shard; /* has the request's handles */
     struct service *log;   /* has all names */
+    enum read_mode mode;   /* of every read that the check makes */
 };
 
 /* What a user finds on the way to a name. */

@@ -37,7 +37,6 @@ static void start(const char *directory)
     walrus_options_defaults(&config.options);
     config.options.data_dir = directory;
     config.options.io_uring_disabled = true;
-    (void)service_thread_may_wait(false);
     MUST(outbox != NULL && replicated_create(&config, &service, &error) == WALRUS_OK);
     machine_init(&machine, service, outbox);
     MUST(machine_found(&machine, &rules, 2, LEVEL_NEWEST, &error) == WALRUS_OK);

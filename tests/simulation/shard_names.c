@@ -47,7 +47,7 @@ static void renew_ticket(struct cluster_node *node, const char *name, uint64_t s
 {
     struct assignment assignment;
     struct walrus_error error;
-    if (node->is_ready && directory_get(node->directory->service, name, &assignment, &error) == WALRUS_OK)
+    if (node->is_ready && directory_get(node->directory->service, name, &assignment, READ_FRESH, &error) == WALRUS_OK)
         (void)directory_settle(node, &(struct assignment_wish){name, shard, assignment.ticket}, &assignment, &error);
 }
 

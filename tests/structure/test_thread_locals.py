@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Checks that service/ has only the thread-local variables that docs/internals/service.md lists, and six at most.
+"""Checks that service/ has only the thread-local variables that docs/internals/service.md lists, and four at most.
 
 test_thread_locals.py ROOT
 """
@@ -7,7 +7,7 @@ import pathlib
 import re
 import sys
 
-MOST = 6
+MOST = 4
 DECLARATION = re.compile(r"\b(?:_Thread_local|thread_local|__thread)\b([^;=]*)[;=]")
 
 

@@ -6,6 +6,7 @@
 
 #include <walrus/walrus_replica.h>
 
+#include "service/base/wait_scope.h"
 #include "service/cluster/machine/replica_handles.h"
 #include "service/core/holders.h"
 #include "service/core/local.h"
@@ -50,7 +51,7 @@ enum walrus_code replicated_command(struct service *service, enum command_type t
                                     struct walrus_error *error)
 {
     struct command_waiter waiter = {.mutation = {.result.error = error, .complete = post}};
-    INVARIANT(!service_thread_is_loop());
+    INVARIANT(!wait_scope_is_loop());
     struct proposal *proposal = proposal_create(type, size);
     if (proposal == NULL)
         return service_fail_memory(error, "send a command");
@@ -227,7 +228,7 @@ static enum submit_outcome submit(struct service *service, struct mutation *muta
     if (mutation_must_not_wait(mutation))
         return SUBMIT_WOULD_WAIT;
     while (is_held(outbox)) {
-        if (service_thread_is_loop())
+        if (wait_scope_is_loop())
             return SUBMIT_WOULD_WAIT; /* a worker repeats the append, and waits */
         sleep_ms(HOLD_POLL_MS);
     }

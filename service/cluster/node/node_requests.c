@@ -285,7 +285,7 @@ static enum walrus_code remove_at_once(struct request *request, bool is_member, 
     struct layout *layout = malloc(sizeof *layout);
     if (layout == NULL)
         return service_fail_memory(request->error, "remove a node");
-    enum walrus_code code = layout_read(request->node->directory->service, true, layout, request->error);
+    enum walrus_code code = layout_read(request->node->directory->service, READ_FRESH, layout, request->error);
     if (code == WALRUS_OK && forces && !answers)
         code = remove_lost(request, is_member, is_missing);
     else if (code == WALRUS_OK && (code = check_removal(request, layout, answers, forces)) == WALRUS_OK)

@@ -220,7 +220,8 @@ json_t *shards_status(struct cluster_node *node, bool with_topics)
         return NULL;
     replica_view(node->directory, &view);
     /* A drain that another node has just begun must not look finished. */
-    if (view.leader == 0 || view.stale || layout_read(node->directory->service, true, layout, NULL) != WALRUS_OK) {
+    if (view.leader == 0 || view.stale ||
+        layout_read(node->directory->service, READ_FRESH, layout, NULL) != WALRUS_OK) {
         pthread_mutex_lock(&node->mutex);
         *layout = node->layout;
         pthread_mutex_unlock(&node->mutex);

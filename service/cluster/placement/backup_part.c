@@ -68,7 +68,7 @@ static enum walrus_code read_cluster_id(struct service *log, uint64_t *cluster_i
     struct layout *layout = malloc(sizeof *layout);
     if (layout == NULL)
         return service_fail_memory(error, "read the layout of the shards");
-    enum walrus_code code = layout_read(log, false, layout, error);
+    enum walrus_code code = layout_read(log, READ_STALE, layout, error);
     *cluster_id = code == WALRUS_OK ? layout->cluster_id : 0;
     free(layout);
     return code;

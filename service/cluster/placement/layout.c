@@ -101,38 +101,37 @@ static enum walrus_code take_valid(const struct walrus_entries *entries, struct 
 
 /* WALRUS_E_RANGE if a writer has trimmed the topic meanwhile. */
 static enum walrus_code read_topic(struct service_topic *topic, struct layout *layout, uint64_t *next_sequence,
-                                   struct walrus_error *error)
+                                   enum read_mode mode, struct walrus_error *error)
 {
     const struct walrus_read_limits limits = {.max_bytes = (size_t)1 << 20};
     struct walrus_entries entries = {0};
     struct walrus_topic_info info;
     struct walrus_position position = {0};
     *layout = (struct layout){0};
-    enum walrus_code code = service_topic_info(topic, &info, error);
+    enum walrus_code code = service_topic_info_with(topic, &info, mode, error);
     if (code == WALRUS_OK)
-        code = service_seek_sequence(topic, info.first_sequence, &position, error);
+        code = service_seek_sequence_with(topic, info.first_sequence, &position, mode, error);
     while (code == WALRUS_OK &&
-           (code = service_read_entries(topic, &position, &limits, &entries, error)) == WALRUS_OK && entries.count > 0)
+           (code = service_read_entries_with(topic, &position, &limits, &entries, mode, error)) == WALRUS_OK &&
+           entries.count > 0)
         code = take_valid(&entries, layout, error);
     walrus_entries_free(&entries);
     *next_sequence = position.sequence;
     return code;
 }
 
-enum walrus_code layout_read(struct service *directory, bool is_current, struct layout *layout,
+enum walrus_code layout_read(struct service *directory, enum read_mode mode, struct layout *layout,
                              struct walrus_error *error)
 {
     struct service_topic *topic = NULL;
     uint64_t next_sequence = 0;
-    bool might_wait = service_thread_may_wait(is_current);
-    enum walrus_code code = service_topic_open(directory, LAYOUT_TOPIC, 0, NULL, &topic, error);
-    (void)service_thread_may_wait(might_wait);
+    enum walrus_code code = service_topic_open_with(directory, LAYOUT_TOPIC, 0, NULL, &topic, mode, error);
     *layout = (struct layout){0};
     if (code != WALRUS_OK)
         return code == WALRUS_E_NOT_FOUND ? WALRUS_OK : code;
     code = WALRUS_E_RANGE;
     for (unsigned attempt = 0; code == WALRUS_E_RANGE && attempt < ATTEMPTS_MAX; attempt++)
-        code = read_topic(topic, layout, &next_sequence, error);
+        code = read_topic(topic, layout, &next_sequence, mode, error);
     service_topic_close(topic);
     return code;
 }
@@ -173,7 +172,7 @@ static enum walrus_code try_update(struct service_topic *topic, struct layout la
     struct walrus_receipt receipt = {0};
     uint64_t sequence = 0;
     struct layout *layout = &layouts[1];
-    enum walrus_code code = read_topic(topic, &layouts[0], &sequence, error);
+    enum walrus_code code = read_topic(topic, &layouts[0], &sequence, READ_FRESH, error);
     *layout = layouts[0];
     if (code == WALRUS_OK)
         code = edit(layout, context, error);

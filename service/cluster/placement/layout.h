@@ -47,8 +47,8 @@ struct layout {
     struct layout_shard shards[SHARDS_MAX + 1]; /* by id; the directory is on every node and has no element */
 };
 
-/* Reads this node's copy, after a barrier if `is_current`. */
-enum walrus_code layout_read(struct service *directory, bool is_current, struct layout *layout,
+/* Reads this node's copy. */
+enum walrus_code layout_read(struct service *directory, enum read_mode mode, struct layout *layout,
                              struct walrus_error *error);
 
 /* Changes a layout. WALRUS_E_EXISTS means that there is nothing to change, and is no failure. */

@@ -131,9 +131,9 @@ static int describe_topic(const struct walrus_node *node, void *context)
     struct service_topic *topic = NULL;
     struct walrus_topic_info info;
     char name[4 * WALRUS_NAME_MAX + 1];
-    if (service_topic_open(walk->service, node->name, 0, NULL, &topic, NULL) != WALRUS_OK)
+    if (service_topic_open_with(walk->service, node->name, 0, NULL, &topic, READ_NO_WAIT, NULL) != WALRUS_OK)
         return 0;
-    if (service_topic_info(topic, &info, NULL) == WALRUS_OK)
+    if (service_topic_info_with(topic, &info, READ_NO_WAIT, NULL) == WALRUS_OK)
         (void)json_array_append_new(
             walk->topics, json_pack("{s:s, s:I, s:I}", "topic", escape_string(node->name, name, sizeof name),
                                     "sealed_segments", (json_int_t)(info.next_sequence / walk->segment_entries),
@@ -172,10 +172,8 @@ static enum walrus_code on_status(const struct walrus_slice *argument, struct se
     struct replica *replica = context;
     struct topic_walk walk = {replica->service, segment_entries_of(replica), json_array()};
     /* The status must come at once, above all when there is no majority. */
-    bool may_wait = service_thread_may_wait(false);
     if (!is_word(argument, CLUSTER_NODES_ONLY) && walk.segment_entries > 0)
-        (void)service_list_topics(replica->service, describe_topic, &walk, NULL);
-    (void)service_thread_may_wait(may_wait);
+        (void)service_list_topics_with(replica->service, describe_topic, &walk, READ_NO_WAIT, NULL);
     if (is_word(argument, CLUSTER_TOPICS_ONLY))
         return reply_with(walk.topics, reply, error);
     return reply_with(overview_of(replica, describe_members(replica), walk.topics), reply, error);

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <sys/eventfd.h>
 
+#include "service/base/wait_scope.h"
 #include "service/cluster/raft/leader.h"
 #include "service/cluster/raft/raft_hooks.h"
 #include "service/cluster/raft/raft_start.h"
@@ -191,9 +192,10 @@ static void on_woken(uv_poll_t *poll, int status, int events)
 static void *run(void *argument)
 {
     struct raft_loop *loop = argument;
-    bool was_loop = service_thread_set_loop(true);
+    struct wait_scope scope = {.is_unlimited = true, .is_loop = true};
+    struct wait_scope *outer = wait_scope_enter(&scope);
     (void)uv_run(&loop->node.loop, UV_RUN_DEFAULT);
-    (void)service_thread_set_loop(was_loop);
+    (void)wait_scope_enter(outer);
     return NULL;
 }
 

@@ -15,10 +15,10 @@ static enum walrus_code read_layout(const struct recovery_host *host, struct rec
 {
     struct peer_visit visit;
     struct replica *directory = recovery_borrow_widest(host, &visit);
-    enum walrus_code code =
-        directory != NULL
-            ? layout_read(directory->service, recovery->action.is_current, &recovery->layout, recovery->error)
-            : service_fail(recovery->error, WALRUS_E_WOULD_BLOCK, EAGAIN, "this node is stopping");
+    const enum read_mode mode = recovery->action.is_current ? READ_FRESH : READ_STALE;
+    enum walrus_code code = directory != NULL
+                                ? layout_read(directory->service, mode, &recovery->layout, recovery->error)
+                                : service_fail(recovery->error, WALRUS_E_WOULD_BLOCK, EAGAIN, "this node is stopping");
     peer_port_return(*host->port, &visit);
     return code == WALRUS_E_TIMED_OUT ? WALRUS_E_WOULD_BLOCK : code;
 }

@@ -71,7 +71,6 @@ static struct task *next_task(struct applier *applier)
 static void *run(void *argument)
 {
     struct applier *applier = argument;
-    (void)service_thread_may_wait(false);
     while (!replica_is_stopping(applier->replica)) {
         struct task *task = next_task(applier);
         heal_work(&applier->healer);

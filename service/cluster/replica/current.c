@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "service/base/clock.h"
+#include "service/base/wait_scope.h"
 
 #define RETRY_MS 5
 
@@ -264,7 +265,7 @@ bool current_await(void *context)
 {
     struct replica *replica = context;
     uint64_t deadline_ms = monotonic_ms() + replica->config.write_timeout_ms;
-    INVARIANT(!service_thread_is_loop());
+    INVARIANT(!wait_scope_is_loop());
     do {
         const struct round round = share_round(replica);
         if (round.outcome == ROUND_UNSUPPORTED)

@@ -4,6 +4,7 @@
 
 #include "service/base/clock.h"
 #include "service/base/say.h"
+#include "service/base/wait_scope.h"
 
 void health_report_damage(struct replica *replica, const struct walrus_error *error)
 {
@@ -26,7 +27,7 @@ bool health_await_repair(void *context, const struct walrus_error *error, bool w
     struct replica *replica = context;
     const struct repair_state *repair = &replica->repair;
     uint64_t deadline_ms = monotonic_ms() + replica->config.write_timeout_ms;
-    INVARIANT(!waits || !service_thread_is_loop());
+    INVARIANT(!waits || !wait_scope_is_loop());
     if (replica_is_loaded(replica))
         health_report_damage(replica, error);
     pthread_mutex_lock(&replica->mutex);

@@ -12,6 +12,7 @@
 #include "service/base/clock.h"
 #include "service/base/crc.h"
 #include "service/base/say.h"
+#include "service/base/wait_scope.h"
 
 #define INBOX_MAX 128
 #define COMPLAINT_INTERVAL_MS 30000
@@ -112,7 +113,7 @@ uint64_t replica_leader(struct replica *replica, uint64_t *term, char address[AD
 
 bool replica_wait(struct replica *replica, uint64_t ms)
 {
-    INVARIANT(!service_thread_is_loop());
+    INVARIANT(!wait_scope_is_loop());
     pthread_mutex_lock(&replica->mutex);
     if (!replica_is_stopping(replica))
         wait_ms(&replica->changed, &replica->mutex, ms);

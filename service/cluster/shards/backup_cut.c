@@ -110,7 +110,7 @@ static enum walrus_code add_parts(struct cut *cut, struct walrus_error *error)
     const struct layout *layout = &cut->layout;
     bool is_known[SHARDS_MAX + 1] = {0};
     struct walrus_error cause;
-    if (layout_read(cut->node->directory->service, true, &cut->layout, &cause) != WALRUS_OK)
+    if (layout_read(cut->node->directory->service, READ_FRESH, &cut->layout, &cause) != WALRUS_OK)
         return service_fail(error, WALRUS_E_TIMED_OUT, ETIMEDOUT,
                             "the directory of the shards is unavailable (%s); see 'walrus cluster status'",
                             cause.message);

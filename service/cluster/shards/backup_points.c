@@ -23,10 +23,7 @@ static void release(void *held)
 
 static enum walrus_code await_current(struct replica *replica, struct walrus_error *error)
 {
-    bool may_wait = service_thread_may_wait(true);
-    enum walrus_code code = service_barrier(replica->service, BARRIER_STRICT, error);
-    (void)service_thread_may_wait(may_wait);
-    return code;
+    return service_barrier(replica->service, BARRIER_STRICT, error);
 }
 
 static enum walrus_code on_probe(const struct walrus_slice *argument, struct service_reply *reply, void *shard,

@@ -11,13 +11,11 @@ static json_t *describe_replica(struct replica *replica)
 {
     struct walrus_log_info info = {0};
     json_t *status = status_describe(replica, 0);
-    bool might_wait = service_thread_may_wait(false);
     if (replica_is_loaded(replica)) {
-        (void)service_log_info(replica->service, &info, NULL);
+        (void)service_log_info_with(replica->service, &info, READ_NO_WAIT, NULL);
         (void)json_object_set_new(json_object_get(status, "peer"), "group_level",
                                   json_integer((json_int_t)replica->machine.level));
     }
-    (void)service_thread_may_wait(might_wait);
     (void)json_object_update_new(status, json_pack("{s:I, s:I, s:I, s:I}", "shard", (json_int_t)replica->id, "group",
                                                    (json_int_t)replica->group_id, "bytes", (json_int_t)info.block_bytes,
                                                    "topics", (json_int_t)info.topic_count));

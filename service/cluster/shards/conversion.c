@@ -181,7 +181,7 @@ static bool has_ready_layout(struct replica *directory)
 {
     struct layout *layout = malloc(sizeof *layout);
     bool is_ready =
-        layout != NULL && layout_read(directory->service, false, layout, NULL) == WALRUS_OK && layout->is_ready;
+        layout != NULL && layout_read(directory->service, READ_STALE, layout, NULL) == WALRUS_OK && layout->is_ready;
     free(layout);
     return is_ready;
 }

@@ -24,12 +24,12 @@ static void path_of(const char *unit, char path[PATH_BYTES])
 }
 
 enum walrus_code directory_get(struct service *directory, const char *unit, struct assignment *assignment,
-                               struct walrus_error *error)
+                               enum read_mode mode, struct walrus_error *error)
 {
     char path[PATH_BYTES];
     struct walrus_node entry;
     path_of(unit, path);
-    enum walrus_code code = service_lookup(directory, path, &entry, error);
+    enum walrus_code code = service_lookup_with(directory, path, &entry, mode, error);
     if (code == WALRUS_OK)
         *assignment = (struct assignment){entry.attributes.uid, entry.id, strchr(unit, '/') != NULL};
     return code == WALRUS_E_NOT_FOUND ? service_fail(error, code, ENOENT, "'%s' does not exist", unit) : code;
@@ -112,20 +112,20 @@ static int put_row(const struct walrus_node *entry, void *context)
 }
 
 static enum walrus_code list_path(struct service *directory, const char *path, struct listing listing,
-                                  struct walrus_error *error)
+                                  enum read_mode mode, struct walrus_error *error)
 {
-    enum walrus_code code = service_list(directory, path, put_row, &listing, error);
+    enum walrus_code code = service_list_with(directory, path, put_row, &listing, mode, error);
     if (code == WALRUS_OK && listing.rows->failed)
         return service_fail_memory(error, "list the names of the shards");
     return code == WALRUS_E_NOT_FOUND ? WALRUS_OK : code;
 }
 
 enum walrus_code directory_list_rows(struct service *directory, const char *topic, struct buffer *rows,
-                                     struct walrus_error *error)
+                                     enum read_mode mode, struct walrus_error *error)
 {
     char path[PATH_BYTES];
     (void)snprintf(path, sizeof path, topic[0] != '\0' ? PARTITIONS "/%s" : NAMES "%s", topic);
-    return list_path(directory, path, (struct listing){topic, rows}, error);
+    return list_path(directory, path, (struct listing){topic, rows}, mode, error);
 }
 
 static bool next_row(struct wire_reader *rows, const char **unit, struct assignment *assignment)
@@ -138,20 +138,19 @@ static bool next_row(struct wire_reader *rows, const char **unit, struct assignm
 }
 
 enum walrus_code directory_walk(struct service *directory, assignment_visitor *visit, void *context,
-                                struct walrus_error *error)
+                                enum read_mode mode, struct walrus_error *error)
 {
     struct buffer topics = {0};
     struct buffer rows = {0};
     struct assignment assignment;
     const char *unit = NULL;
-    enum walrus_code code = directory_list_rows(directory, "", &rows, error);
-    bool might_wait = service_thread_may_wait(false);
+    enum walrus_code code = directory_list_rows(directory, "", &rows, mode, error);
+    /* The first listing has passed the barrier for the others too. */
     if (code == WALRUS_OK)
-        code = list_path(directory, PARTITIONS, (struct listing){"", &topics}, error);
+        code = list_path(directory, PARTITIONS, (struct listing){"", &topics}, READ_STALE, error);
     for (struct wire_reader from = {topics.bytes, topics.length};
          code == WALRUS_OK && next_row(&from, &unit, &assignment);)
-        code = directory_list_rows(directory, unit, &rows, error);
-    (void)service_thread_may_wait(might_wait);
+        code = directory_list_rows(directory, unit, &rows, READ_STALE, error);
     for (struct wire_reader from = {rows.bytes, rows.length};
          code == WALRUS_OK && next_row(&from, &unit, &assignment) && visit(unit, &assignment, context) == 0;) {
     }
@@ -216,7 +215,7 @@ static void count_names(struct cluster_node *node, struct service *directory)
     uint64_t counts[SHARDS_MAX + 1] = {0};
     pthread_mutex_lock(&node->names.mutex);
     if (!atomic_exchange(&node->names.are_known, true) &&
-        directory_walk(directory, count_unit, counts, NULL) == WALRUS_OK) {
+        directory_walk(directory, count_unit, counts, READ_STALE, NULL) == WALRUS_OK) {
         for (unsigned id = 0; id <= SHARDS_MAX; id++)
             node->names.of_shard[id] = counts[id];
     }
@@ -230,7 +229,7 @@ static void count_siblings(struct service *directory, const char *unit, uint64_t
     struct assignment assignment;
     (void)snprintf(topic, sizeof topic, "%.*s", (int)strcspn(unit, "/"), unit);
     if (strchr(unit, '/') != NULL)
-        (void)directory_list_rows(directory, topic, &rows, NULL);
+        (void)directory_list_rows(directory, topic, &rows, READ_STALE, NULL);
     for (struct wire_reader from = {rows.bytes, rows.length}; next_row(&from, &unit, &assignment);)
         counts[assignment.shard]++;
     buffer_free(&rows);
@@ -256,10 +255,8 @@ static uint64_t choose_shard(struct cluster_node *node, struct service *director
     double all_bytes = 0;
     double best_cost = 0;
     uint64_t best = 0;
-    bool might_wait = service_thread_may_wait(false);
     count_names(node, directory);
     count_siblings(directory, unit, siblings);
-    (void)service_thread_may_wait(might_wait);
     node_neighbors(node, &neighbors);
     pthread_mutex_lock(&node->mutex);
     const struct layout *layout = &node->layout;
@@ -283,13 +280,13 @@ static uint64_t choose_shard(struct cluster_node *node, struct service *director
 /* ---- assigning ---- */
 
 enum walrus_code directory_look_on(struct cluster_node *node, uint64_t shard, const char *name,
-                                   struct walrus_node *found, struct walrus_error *error)
+                                   struct walrus_node *found, enum read_mode mode, struct walrus_error *error)
 {
     struct service *service = NULL;
     enum walrus_code code = router_enter(node->router, shard, &service, error);
     if (code != WALRUS_OK)
         return code;
-    code = service_lookup(service, name, found, error);
+    code = service_lookup_with(service, name, found, mode, error);
     router_leave(node->router, shard, service);
     return code;
 }
@@ -302,7 +299,7 @@ static enum walrus_code find_at_home(struct cluster_node *node, const char *unit
     struct assignment home = {0};
     struct service *service = NULL;
     (void)snprintf(topic, sizeof topic, "%.*s", (int)strcspn(unit, "/"), unit);
-    enum walrus_code code = directory_get(node->directory->service, topic, &home, error);
+    enum walrus_code code = directory_get(node->directory->service, topic, &home, READ_FRESH, error);
     if (code == WALRUS_OK)
         code = router_enter(node->router, home.shard, &service, error);
     if (code != WALRUS_OK)
@@ -351,7 +348,7 @@ enum walrus_code directory_settle(struct cluster_node *node, const struct assign
     struct assignment_wish next = *wish;
     uint64_t least_ticket = 0;
     for (unsigned attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
-        enum walrus_code code = directory_get(node->directory->service, wish->unit, assignment, error);
+        enum walrus_code code = directory_get(node->directory->service, wish->unit, assignment, READ_FRESH, error);
         if (code == WALRUS_OK && assignment->ticket != wish->old_ticket)
             return code;
         /* A new ticket is for the same shard, because a batch or `topic create --with` may rely on that place. */

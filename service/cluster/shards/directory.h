@@ -15,9 +15,9 @@
 enum walrus_code directory_count_names(struct cluster_node *node, struct service *directory,
                                        struct walrus_error *error);
 
-/* Finds exactly this unit. The thread's service_thread_may_wait() decides whether the answer is current. */
+/* Finds exactly this unit. */
 enum walrus_code directory_get(struct service *directory, const char *unit, struct assignment *assignment,
-                               struct walrus_error *error);
+                               enum read_mode mode, struct walrus_error *error);
 
 /* Assigns a unit, with a ticket of at least `least_ticket`. WALRUS_E_EXISTS if it has a shard. */
 enum walrus_code directory_put(struct service *directory, const char *unit, uint64_t shard, uint64_t least_ticket,
@@ -29,7 +29,7 @@ enum walrus_code directory_retire(struct service *directory, struct service *sha
 
 /* Looks a name up on one shard, whatever the map says. */
 enum walrus_code directory_look_on(struct cluster_node *node, uint64_t shard, const char *name,
-                                   struct walrus_node *found, struct walrus_error *error);
+                                   struct walrus_node *found, enum read_mode mode, struct walrus_error *error);
 
 /* Does what directory_assign() describes. */
 enum walrus_code directory_settle(struct cluster_node *node, const struct assignment_wish *wish,
@@ -44,10 +44,10 @@ enum walrus_code directory_set_skipped_ids(struct service *directory, uint64_t s
 /* Append the replies to DIRECTORY_FIND_REQUEST and DIRECTORY_LIST_REQUEST. */
 void directory_put_row(struct buffer *to, const struct assignment *assignment);
 enum walrus_code directory_list_rows(struct service *directory, const char *topic, struct buffer *rows,
-                                     struct walrus_error *error);
+                                     enum read_mode mode, struct walrus_error *error);
 
 /* Visits every assignment. The visitor may call the service. */
 enum walrus_code directory_walk(struct service *directory, assignment_visitor *visit, void *context,
-                                struct walrus_error *error);
+                                enum read_mode mode, struct walrus_error *error);
 
 #endif

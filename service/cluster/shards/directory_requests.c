@@ -15,18 +15,21 @@ struct request {
     struct walrus_error *error;
 };
 
-/* Sets whether this thread's reads are current. */
-static enum walrus_code check_ready(struct request *request, bool is_current)
+/* A router that asks for no current answer may be running a listener or an event loop. */
+static enum read_mode take_mode(struct request *request)
+{
+    return wire_number(&request->from) != 0 ? READ_FRESH : READ_NO_WAIT;
+}
+
+static enum walrus_code check_ready(struct request *request, enum read_mode mode)
 {
     struct cluster_node *node = request->node;
     bool is_ready = node->is_ready && node->is_marked;
     enum walrus_code code = WALRUS_OK;
-    (void)service_thread_may_wait(is_current);
     if (request->from.failed)
         return service_fail(request->error, WALRUS_E_INVALID, EPROTO, "the directory received a malformed request");
     struct layout *layout = is_ready || !node->is_marked ? NULL : malloc(sizeof *layout);
-    if (layout != NULL &&
-        (code = layout_read(node->directory->service, is_current, layout, request->error)) == WALRUS_OK)
+    if (layout != NULL && (code = layout_read(node->directory->service, mode, layout, request->error)) == WALRUS_OK)
         is_ready = layout->is_ready;
     free(layout);
     if (code == WALRUS_OK && !is_ready)
@@ -36,12 +39,12 @@ static enum walrus_code check_ready(struct request *request, bool is_current)
 }
 
 /* The log has the right words for a bad name. */
-static enum walrus_code check_name(const struct request *request, const char *name)
+static enum walrus_code check_name(const struct request *request, const char *name, enum read_mode mode)
 {
     struct walrus_node unused;
     if (walrus_name_is_valid(name))
         return WALRUS_OK;
-    enum walrus_code code = service_lookup(request->node->directory->service, name, &unused, request->error);
+    enum walrus_code code = service_lookup_with(request->node->directory->service, name, &unused, mode, request->error);
     return code != WALRUS_OK ? code : service_fail(request->error, WALRUS_E_INVALID, EINVAL, "the name is empty");
 }
 
@@ -51,16 +54,15 @@ static size_t unit_length(const char *name)
     return name[length] != '\0' ? length + 1 + strcspn(name + length + 1, "/") : length;
 }
 
-/* Finds the unit of a name, or else its first component. Leaves this thread's reads stale. */
+/* Finds the unit of a name, or else its first component. One barrier serves both lookups. */
 static enum walrus_code find_unit(const struct request *request, const char *name, char unit[UNIT_BYTES],
-                                  struct assignment *assignment)
+                                  struct assignment *assignment, enum read_mode mode)
 {
     (void)snprintf(unit, UNIT_BYTES, "%.*s", (int)unit_length(name), name);
-    enum walrus_code code = directory_get(request->node->directory->service, unit, assignment, request->error);
-    (void)service_thread_may_wait(false);
+    enum walrus_code code = directory_get(request->node->directory->service, unit, assignment, mode, request->error);
     if (code == WALRUS_E_NOT_FOUND && strchr(unit, '/') != NULL) {
         *strchr(unit, '/') = '\0';
-        code = directory_get(request->node->directory->service, unit, assignment, request->error);
+        code = directory_get(request->node->directory->service, unit, assignment, READ_STALE, request->error);
     }
     return code;
 }
@@ -71,15 +73,15 @@ static enum walrus_code find_current(const struct request *request, const char *
     struct cluster_node *node = request->node;
     char unit[UNIT_BYTES];
     struct walrus_node found;
-    enum walrus_code code = find_unit(request, name, unit, assignment);
+    enum walrus_code code = find_unit(request, name, unit, assignment, READ_FRESH);
     if (node->directory->recovery.generation_id == 0 || (code != WALRUS_OK && code != WALRUS_E_NOT_FOUND))
         return code;
     if (code == WALRUS_OK && !registration_is_complete(node) &&
-        directory_look_on(node, assignment->shard, unit, &found, request->error) == WALRUS_OK &&
+        directory_look_on(node, assignment->shard, unit, &found, READ_STALE, request->error) == WALRUS_OK &&
         (found.partitions == 0 || strcmp(unit, name) == 0))
         return WALRUS_OK;
     code = registration_await(node, request->error);
-    return code == WALRUS_OK ? find_unit(request, name, unit, assignment) : code;
+    return code == WALRUS_OK ? find_unit(request, name, unit, assignment, READ_STALE) : code;
 }
 
 static enum walrus_code answer_find(struct request *request)
@@ -87,11 +89,14 @@ static enum walrus_code answer_find(struct request *request)
     char unit[UNIT_BYTES];
     struct assignment assignment = {0};
     const char *name = row_get_text(&request->from);
-    bool is_current = wire_number(&request->from) != 0;
-    enum walrus_code code = check_ready(request, is_current);
-    if (code != WALRUS_OK || (code = check_name(request, name)) != WALRUS_OK)
+    enum read_mode mode = take_mode(request);
+    enum walrus_code code = check_ready(request, mode);
+    if (code != WALRUS_OK || (code = check_name(request, name, mode)) != WALRUS_OK)
         return code;
-    code = is_current ? find_current(request, name, &assignment) : find_unit(request, name, unit, &assignment);
+    if (mode == READ_FRESH)
+        code = find_current(request, name, &assignment);
+    else
+        code = find_unit(request, name, unit, &assignment, mode);
     directory_put_row(&request->reply, &assignment);
     return code;
 }
@@ -104,13 +109,12 @@ static enum walrus_code answer_assign(struct request *request)
     wish.shard = wire_number(&request->from);
     wish.old_ticket = wire_number(&request->from);
     request->from.failed |= wish.unit[unit_length(wish.unit)] != '\0';
-    enum walrus_code code = check_ready(request, true);
-    if (code != WALRUS_OK || (code = check_name(request, wish.unit)) != WALRUS_OK)
+    enum walrus_code code = check_ready(request, READ_FRESH);
+    if (code != WALRUS_OK || (code = check_name(request, wish.unit, READ_FRESH)) != WALRUS_OK)
         return code;
     if (wish.shard > FIRST_SHARD && !node_place(request->node, wish.shard, &place))
         return service_fail(request->error, WALRUS_E_WOULD_BLOCK, EAGAIN, "this node does not know that shard");
     code = find_current(request, wish.unit, &assignment);
-    (void)service_thread_may_wait(true);
     if (code == WALRUS_OK || code == WALRUS_E_NOT_FOUND)
         code = directory_settle(request->node, &wish, &assignment, request->error);
     directory_put_row(&request->reply, &assignment);
@@ -121,22 +125,23 @@ static enum walrus_code answer_list(struct request *request)
 {
     const char *topic = row_get_text(&request->from);
     request->from.failed |= strlen(topic) > WALRUS_NAME_COMPONENT_MAX || strchr(topic, '/') != NULL;
-    enum walrus_code code = check_ready(request, wire_number(&request->from) != 0);
+    enum read_mode mode = take_mode(request);
+    enum walrus_code code = check_ready(request, mode);
     return code == WALRUS_OK
-               ? directory_list_rows(request->node->directory->service, topic, &request->reply, request->error)
+               ? directory_list_rows(request->node->directory->service, topic, &request->reply, mode, request->error)
                : code;
 }
 
 /* A shard that takes no names yet may have no node, so it is left out until a later one takes names. */
 static enum walrus_code answer_shards(struct request *request)
 {
-    bool is_current = wire_number(&request->from) != 0;
+    enum read_mode mode = take_mode(request);
     struct layout *layout = malloc(sizeof *layout);
     if (layout == NULL)
         return service_fail_memory(request->error, "list the shards");
-    enum walrus_code code = check_ready(request, is_current);
+    enum walrus_code code = check_ready(request, mode);
     if (code == WALRUS_OK)
-        code = layout_read(request->node->directory->service, is_current, layout, request->error);
+        code = layout_read(request->node->directory->service, mode, layout, request->error);
     if (code == WALRUS_OK) {
         while (layout->shard_count > FIRST_SHARD && !layout->shards[layout->shard_count].takes_names)
             layout->shard_count--;
@@ -150,9 +155,7 @@ static enum walrus_code answer_with(enum walrus_code (*answer)(struct request *)
                                     struct service_reply *reply, void *node, struct walrus_error *error)
 {
     struct request request = {node, {argument->data, argument->length}, .error = error};
-    bool might_wait = service_thread_may_wait(true);
     enum walrus_code code = answer(&request);
-    (void)service_thread_may_wait(might_wait);
     reply->data = request.reply.bytes;
     reply->length = request.reply.length;
     return code == WALRUS_OK && request.reply.failed ? service_fail_memory(error, "answer for the directory") : code;

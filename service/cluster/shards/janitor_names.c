@@ -92,23 +92,21 @@ static void keep_failure(struct check *check, enum walrus_code code)
     check->code = check->code != WALRUS_OK ? check->code : code;
 }
 
-/* A topic that is deleted or restored meanwhile is in one of the three listings. */
+/* A topic that is deleted or restored meanwhile is in one of the three listings. The first passes the barrier. */
 static void list_shard(struct check *check)
 {
     struct service *service = check->replica->service;
     keep_failure(check, service_deleted_list(service, add_deleted, check, check->error));
-    (void)service_thread_may_wait(false);
     check->parent = "";
-    keep_failure(check, service_list(service, "", add_live, check, check->error));
+    keep_failure(check, service_list_with(service, "", add_live, check, READ_STALE, check->error));
     for (const struct unit *unit = check->units; unit != NULL && check->code == WALRUS_OK; unit = unit->hh.next) {
         check->parent = unit->name;
         enum walrus_code code = unit->holding == HELD_PARTITIONED
-                                    ? service_list(service, unit->name, add_live, check, check->error)
+                                    ? service_list_with(service, unit->name, add_live, check, READ_STALE, check->error)
                                     : WALRUS_OK;
         keep_failure(check, code == WALRUS_E_NOT_FOUND ? WALRUS_OK : code);
     }
-    keep_failure(check, service_deleted_list(service, add_deleted, check, check->error));
-    (void)service_thread_may_wait(true);
+    keep_failure(check, service_deleted_list_with(service, add_deleted, check, READ_STALE, check->error));
 }
 
 /* ---- what the directory says ---- */
@@ -221,7 +219,7 @@ static enum walrus_code settle_stray(struct cluster_node *node, const struct che
     struct assignment now = {0};
     struct layout_shard place;
     struct walrus_node other;
-    enum walrus_code code = directory_get(check->directory->service, unit->name, &now, check->error);
+    enum walrus_code code = directory_get(check->directory->service, unit->name, &now, READ_FRESH, check->error);
     if (code != WALRUS_OK || now.shard == wish.shard || !still_holds(check, unit))
         return code;
     wish.old_ticket = now.ticket;
@@ -230,7 +228,8 @@ static enum walrus_code settle_stray(struct cluster_node *node, const struct che
         code = directory_settle(node, &wish, &now, check->error);
     /* The assignment of a partition can outlast its topic. The home may then have that partition. */
     if (code == WALRUS_OK && now.is_partition && now.shard != wish.shard)
-        code = is_missing ? WALRUS_E_NOT_FOUND : directory_look_on(node, now.shard, unit->name, &other, check->error);
+        code = is_missing ? WALRUS_E_NOT_FOUND
+                          : directory_look_on(node, now.shard, unit->name, &other, READ_FRESH, check->error);
     if (code != WALRUS_OK || now.shard == wish.shard || !still_holds(check, unit))
         return code;
     return janitor_set_aside(node, check->replica, unit->name, check->error);
@@ -254,10 +253,10 @@ enum walrus_code janitor_check_names(struct cluster_node *node, struct replica *
                           .error = error};
     list_shard(&check);
     if (check.code == WALRUS_OK)
-        keep_failure(&check, directory_walk(directory->service, compare, &check, error));
+        keep_failure(&check, directory_walk(directory->service, compare, &check, READ_FRESH, error));
     remove_copies(&check, converts);
     if (check.code == WALRUS_OK && check.has_abandoned)
-        keep_failure(&check, directory_walk(directory->service, retire_if_abandoned, &check, error));
+        keep_failure(&check, directory_walk(directory->service, retire_if_abandoned, &check, READ_FRESH, error));
     if (check.code == WALRUS_OK)
         register_all(&check);
     settle_strays(node, &check);

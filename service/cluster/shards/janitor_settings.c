@@ -67,15 +67,15 @@ struct group_settings {
 };
 
 static enum walrus_code read_group(struct service *service, const char *name, struct group_settings *group,
-                                   struct walrus_error *error)
+                                   enum read_mode mode, struct walrus_error *error)
 {
     *group = (struct group_settings){0};
-    enum walrus_code code = service_group_find(service, name, &group->info, error);
+    enum walrus_code code = service_group_find_with(service, name, &group->info, mode, error);
     if (code == WALRUS_OK)
-        code = service_group_get_queue(service, name, &group->queue, error);
+        code = service_group_get_queue_with(service, name, &group->queue, mode, error);
     if (code == WALRUS_OK)
-        code = service_group_get_ordered(service, name, &group->is_ordered, error);
-    return code == WALRUS_OK ? service_group_get_backoff(service, name, &group->backoff_ms, error) : code;
+        code = service_group_get_ordered_with(service, name, &group->is_ordered, mode, error);
+    return code == WALRUS_OK ? service_group_get_backoff_with(service, name, &group->backoff_ms, mode, error) : code;
 }
 
 static bool has_same_consistency(const struct walrus_group_info *a, const struct walrus_group_info *b)
@@ -94,12 +94,13 @@ static bool has_same_queue(const struct walrus_queue_settings *a, const struct w
 /* With `writes` false, WALRUS_E_EXISTS says that the two differ. */
 static enum walrus_code copy_group(const struct copy *copy, const char *name, bool writes)
 {
+    const enum read_mode mode = writes ? READ_FRESH : READ_STALE;
     struct group_settings has;
     struct group_settings wanted;
-    enum walrus_code code = read_group(copy->to, name, &has, copy->error);
+    enum walrus_code code = read_group(copy->to, name, &has, mode, copy->error);
     bool is_new = code == WALRUS_E_NOT_FOUND;
     if (code == WALRUS_OK || is_new)
-        code = read_group(copy->from, name, &wanted, copy->error);
+        code = read_group(copy->from, name, &wanted, mode, copy->error);
     if (code != WALRUS_OK)
         return code == WALRUS_E_NOT_FOUND ? WALRUS_OK : code;
     bool sets_group = is_new || !has_same_consistency(&has.info, &wanted.info);
@@ -147,9 +148,7 @@ enum walrus_code janitor_copy_settings(struct service *from, struct service *to,
     for (struct wire_reader list = {names.bytes, names.length}; code == WALRUS_OK && list.left > 0;) {
         const char *name = row_get_text(&list);
         /* Most groups are the same, and a look at this node's copies shows that. */
-        (void)service_thread_may_wait(false);
         code = copy_group(&copy, name, false);
-        (void)service_thread_may_wait(true);
         if (code == WALRUS_E_EXISTS)
             code = copy_group(&copy, name, true);
     }

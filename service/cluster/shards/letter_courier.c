@@ -77,7 +77,7 @@ static enum walrus_code was_set_back(void *context, bool *answer, struct walrus_
     replica_stored_identity(courier->replica, &identity);
     enum walrus_code code = service_barrier(directory, BARRIER_STRICT, error); /* a stale "no" could lose a letter */
     if (code == WALRUS_OK)
-        code = layout_read(directory, false, &layout, error);
+        code = layout_read(directory, READ_STALE, &layout, error);
     if (code == WALRUS_OK)
         code = directory_get_skipped_ids(directory, courier->replica->id, &skipped, error);
     if (code == WALRUS_OK)

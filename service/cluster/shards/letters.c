@@ -243,20 +243,16 @@ static int keep_name(const struct walrus_node *node, void *names)
 void letters_walk(struct service *replica, transit_visitor *visit, void *context)
 {
     struct buffer names = {0};
-    bool may_wait = service_thread_may_wait(false);
-    (void)service_list(replica, WALRUS_TRANSIT_NAMESPACE, keep_name, &names, NULL);
+    (void)service_list_with(replica, WALRUS_TRANSIT_NAMESPACE, keep_name, &names, READ_NO_WAIT, NULL);
     for (size_t at = 0; !names.failed && at < names.length; at += strlen((const char *)names.bytes + at) + 1) {
         struct service_topic *transit = NULL;
         struct walrus_topic_info info;
-        if (service_topic_open(replica, (const char *)names.bytes + at, 0, NULL, &transit, NULL) == WALRUS_OK &&
-            service_topic_info(transit, &info, NULL) == WALRUS_OK) {
-            (void)service_thread_may_wait(may_wait);
+        const char *name = (const char *)names.bytes + at;
+        if (service_topic_open_with(replica, name, 0, NULL, &transit, READ_NO_WAIT, NULL) == WALRUS_OK &&
+            service_topic_info_with(transit, &info, READ_NO_WAIT, NULL) == WALRUS_OK)
             visit(transit, &info, context);
-            (void)service_thread_may_wait(false);
-        }
         service_topic_close(transit);
     }
-    (void)service_thread_may_wait(may_wait);
     buffer_free(&names);
 }
 
@@ -266,8 +262,9 @@ static void add_backlog(struct service_topic *transit, const struct walrus_topic
     struct walrus_entries first = {0};
     struct walrus_position position;
     backlog->count += info->next_sequence - info->first_sequence;
-    if (service_seek_sequence(transit, info->first_sequence, &position, NULL) == WALRUS_OK &&
-        service_read_entries(transit, &position, &(struct walrus_read_limits){0}, &first, NULL) == WALRUS_OK &&
+    if (service_seek_sequence_with(transit, info->first_sequence, &position, READ_NO_WAIT, NULL) == WALRUS_OK &&
+        service_read_entries_with(transit, &position, &(struct walrus_read_limits){0}, &first, READ_NO_WAIT, NULL) ==
+            WALRUS_OK &&
         first.count > 0 && (backlog->oldest_ns == 0 || first.items[0].time_ns < backlog->oldest_ns))
         backlog->oldest_ns = first.items[0].time_ns;
     walrus_entries_free(&first);
@@ -276,8 +273,6 @@ static void add_backlog(struct service_topic *transit, const struct walrus_topic
 struct letter_backlog letters_backlog(struct service *replica)
 {
     struct letter_backlog backlog = {0};
-    bool may_wait = service_thread_may_wait(false);
     letters_walk(replica, add_backlog, &backlog);
-    (void)service_thread_may_wait(may_wait);
     return backlog;
 }

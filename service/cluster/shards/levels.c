@@ -63,7 +63,7 @@ enum walrus_code levels_upgrade(struct cluster_node *node, struct buffer *reply,
     json_t *behind = json_array();
     enum walrus_code code = overview_upgrade(node->directory, LEVEL_NEWEST, &change, error);
     if (code == WALRUS_OK)
-        code = layout_read(node->directory->service, true, layout, error);
+        code = layout_read(node->directory->service, READ_FRESH, layout, error);
     if (code == WALRUS_OK)
         code = await_shards(node, layout, change.after, behind, error);
     if (code == WALRUS_OK) {

@@ -16,12 +16,12 @@ static void path_of(uint64_t shard, uint64_t generation_id, char path[PATH_BYTES
 }
 
 enum walrus_code registration_find(struct service *directory, uint64_t shard, uint64_t generation_id, bool *is_noted,
-                                   struct walrus_error *error)
+                                   enum read_mode mode, struct walrus_error *error)
 {
     char path[PATH_BYTES];
     struct walrus_node note;
     path_of(shard, generation_id, path);
-    enum walrus_code code = generation_id != 0 ? service_lookup(directory, path, &note, error) : WALRUS_OK;
+    enum walrus_code code = generation_id != 0 ? service_lookup_with(directory, path, &note, mode, error) : WALRUS_OK;
     *is_noted = code == WALRUS_OK;
     return code == WALRUS_E_NOT_FOUND ? WALRUS_OK : code;
 }
@@ -47,16 +47,14 @@ static uint64_t find_awaited(struct cluster_node *node)
 {
     const uint64_t generation_id = node->directory->recovery.generation_id;
     uint64_t awaited = 0;
-    bool might_wait = service_thread_may_wait(false);
     for (uint64_t id = FIRST_SHARD; generation_id != 0 && awaited == 0 && id <= SHARDS_MAX; id++) {
         pthread_mutex_lock(&node->mutex);
         bool is_noted = id > node->layout.shard_count || node->layout.shards[id].group_id == 0;
         pthread_mutex_unlock(&node->mutex);
         if (!is_noted)
-            (void)registration_find(node->directory->service, id, generation_id, &is_noted, NULL);
+            (void)registration_find(node->directory->service, id, generation_id, &is_noted, READ_STALE, NULL);
         awaited = is_noted ? 0 : id;
     }
-    (void)service_thread_may_wait(might_wait);
     return awaited;
 }
 

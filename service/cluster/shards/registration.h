@@ -11,7 +11,7 @@
 
 /* Looks for the note `registered/SHARD-GENERATION`. The generation is the directory's or the shard's; 0 needs none. */
 enum walrus_code registration_find(struct service *directory, uint64_t shard, uint64_t generation_id, bool *is_noted,
-                                   struct walrus_error *error);
+                                   enum read_mode mode, struct walrus_error *error);
 enum walrus_code registration_note(struct service *directory, uint64_t shard, uint64_t generation_id,
                                    struct walrus_error *error);
 

@@ -70,14 +70,12 @@ static enum walrus_code find_owner(const struct settlement *settlement, const ch
     struct service *directory = settlement->node->directory->service;
     struct assignment assignment = {0};
     /* This node's copy was current when the shard had stopped, so it is right about the shard's own units. */
-    bool might_wait = service_thread_may_wait(false);
-    (void)directory_get(directory, unit, &assignment, NULL);
-    (void)service_thread_may_wait(might_wait);
+    (void)directory_get(directory, unit, &assignment, READ_STALE, NULL);
     *owner = assignment.shard;
     if (assignment.shard == settlement->shard)
         return WALRUS_OK;
     for (unsigned attempt = 0; attempt < CLAIM_ATTEMPTS_MAX; attempt++) {
-        enum walrus_code code = directory_get(directory, unit, &assignment, settlement->error);
+        enum walrus_code code = directory_get(directory, unit, &assignment, READ_FRESH, settlement->error);
         *owner = code == WALRUS_OK ? assignment.shard : 0;
         if (code != WALRUS_E_NOT_FOUND)
             return code;
@@ -102,7 +100,7 @@ static enum walrus_code look_up_on(const struct settlement *settlement, uint64_t
                                    struct walrus_node *found)
 {
     struct walrus_error cause;
-    enum walrus_code code = directory_look_on(settlement->node, shard, name, found, &cause);
+    enum walrus_code code = directory_look_on(settlement->node, shard, name, found, READ_FRESH, &cause);
     if (code != WALRUS_OK)
         *found = (struct walrus_node){0};
     if (code == WALRUS_OK || code == WALRUS_E_NOT_FOUND || code == WALRUS_E_NOT_NAMESPACE)
@@ -353,7 +351,7 @@ enum walrus_code restored_names_settle(struct cluster_node *node, uint64_t shard
     if (code == WALRUS_OK)
         code = walrus_deleted_list(log, visit_deleted, &walk, error);
     if (code == WALRUS_OK && walk.code == WALRUS_OK)
-        code = directory_walk(node->directory->service, visit_assignment, &walk, error);
+        code = directory_walk(node->directory->service, visit_assignment, &walk, READ_FRESH, error);
     if (code != WALRUS_OK || walk.code != WALRUS_OK)
         return code != WALRUS_OK ? code : walk.code;
     code = for_each_child(&settlement, "", settle_top, NULL);

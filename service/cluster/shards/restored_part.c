@@ -212,6 +212,6 @@ enum walrus_code restored_part_raise_floor(struct cluster_node *node, struct rep
                                            struct walrus_error *error)
 {
     struct mutation retire = {.kind = MUTATION_RETIRE, .name = NO_UNIT, .ticket = TICKET_FOR_SETTINGS};
-    enum walrus_code code = directory_walk(node->directory->service, note_ticket, &retire.ticket, error);
+    enum walrus_code code = directory_walk(node->directory->service, note_ticket, &retire.ticket, READ_FRESH, error);
     return code == WALRUS_OK ? service_submit(replica->service, &retire, error) : code;
 }

@@ -32,7 +32,7 @@ static enum walrus_code carry_out(struct cluster_node *node, struct balancer_sta
     const struct balancer_action *action = &state->action;
     switch (action->verb) {
     case BALANCER_READ_LAYOUT:
-        return layout_read(node->directory->service, true, &state->layout, NULL);
+        return layout_read(node->directory->service, READ_FRESH, &state->layout, NULL);
     case BALANCER_TAKE_CENSUS:
         return take_census(node, state);
     case BALANCER_UPDATE_LAYOUT:

@@ -39,7 +39,7 @@ enum walrus_code janitor_run_round(struct cluster_node *node, struct replica *re
     bool is_noted[2] = {false};
     enum walrus_code code = janitor_copy_revocations(replica, node->directory, error);
     for (unsigned i = 0; code == WALRUS_OK && i < 2; i++)
-        code = registration_find(directory, replica->id, generation_ids[i], &is_noted[i], error);
+        code = registration_find(directory, replica->id, generation_ids[i], &is_noted[i], READ_FRESH, error);
     if (code == WALRUS_OK && !is_noted[1])
         code = restored_part_skip_ids(node, replica, error);
     if (code == WALRUS_OK && !(is_noted[0] && is_noted[1]))

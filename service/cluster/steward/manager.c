@@ -58,8 +58,8 @@ static bool read_layout(struct cluster_node *node)
     struct replica *directory = node->directory;
     struct layout *layout = malloc(sizeof *layout);
     bool has_begun = outbox_has_begun(directory->outbox);
-    bool is_read =
-        layout != NULL && layout_read(directory->service, false, layout, NULL) == WALRUS_OK && layout->version != 0;
+    bool is_read = layout != NULL && layout_read(directory->service, READ_STALE, layout, NULL) == WALRUS_OK &&
+                   layout->version != 0;
     bool is_current = is_read && has_begun && layout->directory_id == directory->group_id;
     if (is_read && has_begun && !is_current)
         adopt_if_founder(directory);

@@ -30,9 +30,7 @@ static int add_broker(const struct service_broker *broker, void *context)
 
 static void collect(struct service *service, struct broker_list *list)
 {
-    bool may_wait = service_thread_may_wait(false);
-    (void)service_broker_list(service, add_broker, list, NULL);
-    (void)service_thread_may_wait(may_wait);
+    (void)service_broker_list(service, add_broker, list, READ_STALE, NULL);
 }
 
 static int compare_brokers(const void *left, const void *right)

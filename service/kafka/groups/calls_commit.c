@@ -99,9 +99,7 @@ static void open_partitions(const struct kafka_request *request, struct partitio
     for (size_t i = 0; i < list->count; i++) {
         struct partition *partition = &list->items[i];
         if (starts_topic(list, i)) {
-            bool may_wait = service_thread_may_wait(false);
-            (void)kafka_topic_find(request, partition->topic, &topic);
-            (void)service_thread_may_wait(may_wait);
+            (void)kafka_topic_find_with(request, partition->topic, &topic, READ_STALE);
             is_current = false;
         }
         /* Only a miss in this node's copy is worth a barrier, because a commit may name hundreds of topics. */
@@ -161,7 +159,7 @@ static size_t count_other_groups(struct kafka_groups *groups)
         now_ms - groups->counted_ms >= COUNT_EVERY_MS) {
         size_t listed = 0;
         pthread_mutex_unlock(&groups->mutex);
-        (void)service_group_list(groups->site->service, count_group, &listed, NULL);
+        (void)service_group_list_with(groups->site->service, count_group, &listed, READ_STALE, NULL);
         pthread_mutex_lock(&groups->mutex);
         groups->stored_count = listed;
         groups->counted_ms = now_ms;
@@ -176,10 +174,9 @@ static enum kafka_error check_room(const struct visit *visit)
 {
     struct walrus_group_info info;
     size_t count = 0;
-    bool may_wait = service_thread_may_wait(false);
-    if (service_group_find(visit->groups->site->service, visit->entry->name, &info, NULL) == WALRUS_E_NOT_FOUND)
+    if (service_group_find_with(visit->groups->site->service, visit->entry->name, &info, READ_STALE, NULL) ==
+        WALRUS_E_NOT_FOUND)
         count = count_other_groups(visit->groups);
-    (void)service_thread_may_wait(may_wait);
     if (count < STORED_GROUPS_MAX)
         return KAFKA_E_NONE;
     kafka_log_refusal(visit->request, "cannot create the group '%s': the log has %zu groups; delete some",

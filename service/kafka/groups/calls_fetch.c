@@ -208,8 +208,8 @@ static enum kafka_error put_rows(struct kafka_request *request, struct listing *
     size_t count = 0;
     size_t topics = 0;
     for (size_t i = 0; i < listing->count && error == KAFKA_E_NONE; i++) {
-        enum kafka_error found =
-            kafka_partition_of(request->site->service, rows[i]->file, &rows[i]->topic_length, &rows[i]->partition);
+        enum kafka_error found = kafka_partition_of(request->site->service, rows[i]->file, &rows[i]->topic_length,
+                                                    &rows[i]->partition, READ_FRESH);
         if (found != KAFKA_E_NONE && found != KAFKA_E_UNKNOWN_TOPIC_OR_PARTITION)
             error = KAFKA_E_COORDINATOR_NOT_AVAILABLE;
         rows[i]->is_listed = found == KAFKA_E_NONE && is_utf8(rows[i]->file) && may_see(request, rows[i]->file);

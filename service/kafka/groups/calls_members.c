@@ -119,11 +119,11 @@ static int check_cursor(const struct service_offset *cursor, void *context)
 }
 
 /* An offset cannot say which later jobs are finished. A node that cannot answer keeps no member out. */
-static enum walrus_code check_repeats(struct visit *visit, const struct member_profile *profile,
+static enum walrus_code check_repeats(struct visit *visit, const struct member_profile *profile, enum read_mode mode,
                                       struct walrus_error *failure)
 {
     struct repeats_check check = {.profile = profile, .failure = failure};
-    (void)service_repeats_list(visit->groups->site->service, visit->entry->name, check_cursor, &check, NULL);
+    (void)service_repeats_list(visit->groups->site->service, visit->entry->name, check_cursor, &check, mode, NULL);
     visit->entry->may_repeat = check.has_any;
     return check.code;
 }
@@ -135,14 +135,12 @@ static enum walrus_code take_from_mount(struct visit *visit, const struct member
     enum walrus_code code = WALRUS_OK;
     /* Only the check under the reservation is sure. This one keeps a waiting member out of the way of the mount. */
     if (is_first) {
-        bool may_wait = service_thread_may_wait(false);
-        code = check_repeats(visit, profile, failure);
-        (void)service_thread_may_wait(may_wait);
+        code = check_repeats(visit, profile, READ_STALE, failure);
     }
     if (code == WALRUS_OK)
         code = visit_reserve(visit, failure);
     if (code == WALRUS_OK && (is_first || visit->entry->may_repeat))
-        code = check_repeats(visit, profile, failure);
+        code = check_repeats(visit, profile, READ_FRESH, failure);
     return code;
 }
 

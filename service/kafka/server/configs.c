@@ -72,11 +72,9 @@ enum walrus_code kafka_slot_read_limit(struct kafka_slot *slot, struct walrus_er
     struct walrus_topic_extras extras;
     struct kafka_topic_configs configs;
     /* A barrier for each partition would hold up a producer's pipeline. */
-    bool may_wait = service_thread_may_wait(false);
-    enum walrus_code code = service_topic_info(slot->topic, &info, error);
+    enum walrus_code code = service_topic_info_with(slot->topic, &info, READ_NO_WAIT, error);
     if (code == WALRUS_OK && info.has_annotation)
-        code = service_topic_get_extras(slot->topic, &extras, error);
-    (void)service_thread_may_wait(may_wait);
+        code = service_topic_get_extras_with(slot->topic, &extras, READ_NO_WAIT, error);
     if (code != WALRUS_OK)
         return code;
     slot->batch_bytes_max = SIZE_MAX;

@@ -17,7 +17,8 @@ void kafka_topic_describe(const struct walrus_node *node, struct kafka_topic *to
     kafka_store64(topic->uuid + 8, node->id);
 }
 
-enum kafka_error kafka_partition_of(struct service *service, const char *name, size_t *length, int32_t *partition)
+enum kafka_error kafka_partition_of(struct service *service, const char *name, size_t *length, int32_t *partition,
+                                    enum read_mode mode)
 {
     char directory[WALRUS_NAME_MAX + 1];
     struct walrus_node node = {0};
@@ -28,12 +29,22 @@ enum kafka_error kafka_partition_of(struct service *service, const char *name, s
     if (!partitions_parse_name(name, &directory_length, &index))
         return KAFKA_E_NONE;
     (void)snprintf(directory, sizeof directory, "%.*s", (int)directory_length, name);
-    enum walrus_code code = service_lookup(service, directory, &node, NULL);
+    enum walrus_code code = service_lookup_with(service, directory, &node, mode, NULL);
     if (code == WALRUS_OK && index < node.partitions) {
         *length = directory_length;
         *partition = (int32_t)index;
     }
     return kafka_error_of(code);
+}
+
+/* With READ_FRESH this is service_lookup_current(). Another mode passes no barrier on this node's own copies. */
+static enum walrus_code look_up(struct service *service, const char *name, struct walrus_node *node,
+                                enum read_mode mode)
+{
+    struct query lookup = {QUERY_LOOKUP_CURRENT, .name = name, .row = node};
+    enum walrus_code code = service_query(service, &lookup, mode, NULL);
+    node->name = NULL; /* it may point into a reply */
+    return code;
 }
 
 static bool is_current(struct service *service)
@@ -42,17 +53,20 @@ static bool is_current(struct service *service)
 }
 
 /* The other partitions go on while the shard of a topic's directory is unavailable. A copy has another id. */
-static void find_copy(struct service *service, struct kafka_topic *topic)
+static void find_copy(struct service *service, struct kafka_topic *topic, enum read_mode mode)
 {
     struct walrus_node node;
-    if (!is_current(service) || service_lookup(service, topic->name, &node, NULL) != WALRUS_OK || node.partitions == 0)
+    if (look_up(service, "", &node, mode) != WALRUS_OK)
+        return;
+    if (service_lookup_with(service, topic->name, &node, mode, NULL) != WALRUS_OK || node.partitions == 0)
         return;
     kafka_topic_describe(&node, topic);
     memset(topic->uuid, 0, sizeof topic->uuid);
     topic->is_copy = true;
 }
 
-static enum kafka_error find(struct service *service, struct walrus_slice name, struct kafka_topic *topic)
+static enum kafka_error find(struct service *service, struct walrus_slice name, struct kafka_topic *topic,
+                             enum read_mode mode)
 {
     struct walrus_node node;
     size_t length = 0;
@@ -60,24 +74,30 @@ static enum kafka_error find(struct service *service, struct walrus_slice name, 
     *topic = (struct kafka_topic){.error = KAFKA_E_INVALID_TOPIC};
     if (!kafka_copy_string(name, topic->name, sizeof topic->name) || !walrus_name_is_valid(topic->name))
         return topic->error;
-    enum walrus_code code = service_lookup_current(service, topic->name, &node, NULL);
+    enum walrus_code code = look_up(service, topic->name, &node, mode);
     topic->error = kafka_error_of(code);
     if (code == WALRUS_OK)
-        topic->error = kafka_partition_of(service, topic->name, &length, &partition);
+        topic->error = kafka_partition_of(service, topic->name, &length, &partition, mode);
     /* A partition's file is no topic of its own. Otherwise its offsets would have two names. */
     if (topic->error == KAFKA_E_NONE && length != name.length)
         topic->error = KAFKA_E_INVALID_TOPIC;
     if (topic->error == KAFKA_E_NONE)
         kafka_topic_describe(&node, topic);
     else if (code == WALRUS_E_TIMED_OUT || code == WALRUS_E_IO)
-        find_copy(service, topic);
+        find_copy(service, topic, mode);
     return topic->error;
 }
 
 enum kafka_error kafka_topic_find(const struct kafka_request *request, struct walrus_slice name,
                                   struct kafka_topic *topic)
 {
-    return find(request->site->service, name, topic);
+    return find(request->site->service, name, topic, READ_FRESH);
+}
+
+enum kafka_error kafka_topic_find_with(const struct kafka_request *request, struct walrus_slice name,
+                                       struct kafka_topic *topic, enum read_mode mode)
+{
+    return find(request->site->service, name, topic, mode);
 }
 
 static enum kafka_error check_partition(const struct kafka_topic *topic, int32_t partition)
@@ -111,12 +131,11 @@ enum kafka_error kafka_partition_open(const struct kafka_request *request, const
 {
     const struct partitions partitions = partitions_of(request->site->service, topic);
     struct walrus_error error;
-    enum kafka_error refusal = check_partition(topic, partition);
+    char name[WALRUS_NAME_MAX + 1];
+    enum kafka_error refusal = kafka_partition_name(topic, partition, name);
     if (refusal != KAFKA_E_NONE)
         return refusal;
-    bool may_wait = service_thread_may_wait(false);
-    enum walrus_code code = partitions_open(&partitions, (uint32_t)partition, 0, opened, &error);
-    (void)service_thread_may_wait(may_wait);
+    enum walrus_code code = service_topic_open_with(partitions.service, name, 0, NULL, opened, READ_STALE, &error);
     /* A producer finishes a creation that was interrupted. */
     bool creates = topic->is_directory && request->key == KAFKA_PRODUCE &&
                    kafka_may(request, MUTATION_TOPIC_CREATE, &(struct mutation){.name = topic->name});
@@ -167,7 +186,7 @@ enum kafka_error kafka_topics_list(struct service *service, kafka_topic_visitor 
     for (size_t at = 0, length = 0; code == WALRUS_OK && at < listing.bare.length; at += length + 1) {
         struct kafka_topic topic;
         length = strlen(listing.bare.chars + at);
-        if (find(service, (struct walrus_slice){listing.bare.chars + at, length}, &topic) != KAFKA_E_NONE)
+        if (find(service, (struct walrus_slice){listing.bare.chars + at, length}, &topic, READ_FRESH) != KAFKA_E_NONE)
             topic.error = KAFKA_E_REQUEST_TIMED_OUT;
         visit(&topic, context);
     }

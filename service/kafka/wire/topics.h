@@ -23,6 +23,8 @@ void kafka_topic_describe(const struct walrus_node *node, struct kafka_topic *to
 /* Looks a topic up. In a cluster, the answer is never stale. Returns topic->error. */
 enum kafka_error kafka_topic_find(const struct kafka_request *request, struct walrus_slice name,
                                   struct kafka_topic *topic);
+enum kafka_error kafka_topic_find_with(const struct kafka_request *request, struct walrus_slice name,
+                                       struct kafka_topic *topic, enum read_mode mode);
 
 /* The name of a partition's file. Fails with topic->error, or if there is no such partition. */
 enum kafka_error kafka_partition_name(const struct kafka_topic *topic, int32_t partition,
@@ -33,7 +35,8 @@ enum kafka_error kafka_partition_open(const struct kafka_request *request, const
                                       int32_t partition, struct service_topic **opened);
 
 /* The reverse: the file `name` is partition `*partition` of the topic that its first `*length` bytes name. */
-enum kafka_error kafka_partition_of(struct service *service, const char *name, size_t *length, int32_t *partition);
+enum kafka_error kafka_partition_of(struct service *service, const char *name, size_t *length, int32_t *partition,
+                                    enum read_mode mode);
 
 typedef void kafka_topic_visitor(const struct kafka_topic *topic, void *context);
 

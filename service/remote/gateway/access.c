@@ -115,16 +115,13 @@ static bool changes_name(unsigned number)
 }
 
 static enum walrus_code check_user(struct permission_scope scope, const struct credential *credential, unsigned number,
-                                   struct mutation *arguments, bool is_current, struct walrus_error *error)
+                                   struct mutation *arguments, struct walrus_error *error)
 {
     const struct user user = user_of(credential);
     struct walrus_error own;
-    bool may_wait = service_thread_may_wait(false);
-    (void)service_thread_may_wait(may_wait && is_current);
     enum walrus_code code = permission_check(scope, &user, number, arguments, &own);
     if (code == WALRUS_OK && operation_of(number)->permission == PERMIT_CREATE)
         code = set_owner(scope, credential, number, arguments, &own);
-    (void)service_thread_may_wait(may_wait);
     if (code == WALRUS_E_PERMISSION)
         return service_fail(error, code, EACCES, "%s of the credential '%s'", own.message, credential->name);
     if (code != WALRUS_OK && error != NULL)
@@ -138,8 +135,8 @@ enum walrus_code access_check(struct service *service, const struct credential *
     enum walrus_code code = check_rights(credential, number, error);
     if (code != WALRUS_OK || !is_limited(credential))
         return code;
-    return check_user((struct permission_scope){service, service}, credential, number, arguments, changes_name(number),
-                      error);
+    const struct permission_scope scope = {service, service, changes_name(number) ? READ_FRESH : READ_NO_WAIT};
+    return check_user(scope, credential, number, arguments, error);
 }
 
 enum walrus_code access_check_on_shard(struct permission_scope scope, const struct credential *credential,
@@ -149,13 +146,14 @@ enum walrus_code access_check_on_shard(struct permission_scope scope, const stru
     if (code != WALRUS_OK || !is_limited(credential))
         return code;
     if (!changes_name(number)) {
-        code = check_user(scope, credential, number, arguments, false, error);
+        const struct permission_scope own_copy = {scope.shard, scope.log, READ_NO_WAIT};
+        code = check_user(own_copy, credential, number, arguments, error);
         if (code != WALRUS_E_PERMISSION)
             return code;
         /* This node may not have applied the chmod that allows it. */
         code = service_barrier(scope.shard, BARRIER_NAMES, error);
     }
-    return code == WALRUS_OK ? check_user(scope, credential, number, arguments, true, error) : code;
+    return code == WALRUS_OK ? check_user(scope, credential, number, arguments, error) : code;
 }
 
 bool access_is_for_directory(unsigned number, const struct mutation *arguments)

@@ -89,15 +89,14 @@ void additions_put_cursor(struct service_cursor *cursor, uint64_t sequence, stru
     uint32_t deliveries = 0;
     uint32_t backoff_ms = 0;
     /* This node has applied the take, and so every change that was answered before it. */
-    bool may_wait = service_thread_may_wait(false);
-    bool is_whole =
-        find_group(cursor, group) && service_group_get_queue(service, group, &queue, &error) == WALRUS_OK &&
-        service_group_get_backoff(service, group, &backoff_ms, &error) == WALRUS_OK &&
-        service_query(service, &(struct query){QUERY_MISSED, .cursor = cursor, .row = &missed}, &error) == WALRUS_OK;
+    bool is_whole = find_group(cursor, group) &&
+                    service_group_get_queue_with(service, group, &queue, READ_STALE, &error) == WALRUS_OK &&
+                    service_group_get_backoff_with(service, group, &backoff_ms, READ_STALE, &error) == WALRUS_OK &&
+                    service_query(service, &(struct query){QUERY_MISSED, .cursor = cursor, .row = &missed},
+                                  READ_NO_WAIT, &error) == WALRUS_OK;
     /* Only a limit makes the count matter, and finding it takes the cursor's lock. */
     if (is_whole && sequence != WALRUS_NOWHERE && queue.max_deliveries > 0)
-        (void)service_cursor_deliveries(cursor, sequence, &deliveries, &error);
-    (void)service_thread_may_wait(may_wait);
+        (void)service_cursor_deliveries_with(cursor, sequence, &deliveries, READ_NO_WAIT, &error);
     if (!is_whole)
         return;
     wire_put_number(to, missed);

@@ -383,7 +383,7 @@ static enum walrus_code check_access(struct job *job, unsigned number, struct mu
                             operation_of(number)->name);
     if (call_lane(job) == NULL)
         return access_check(service_of(job), &client->credential, number, arguments, &job->error);
-    const struct permission_scope scope = {service_of(job), client->gateway->config.service};
+    const struct permission_scope scope = {service_of(job), client->gateway->config.service, READ_FRESH};
     return access_check_on_shard(scope, &client->credential, number, arguments, &job->error);
 }
 

@@ -156,7 +156,7 @@ static enum trace find_run(struct service *service, const struct run *run, uint6
 {
     struct service_topic *topic = NULL;
     struct walrus_position position;
-    if (service_topic_reopen(service, run->name, &topic, NULL) != WALRUS_OK)
+    if (service_topic_reopen(service, run->name, &topic, READ_FRESH, NULL) != WALRUS_OK)
         return TRACE_UNKNOWN;
     enum trace trace = topic->id == run->id ? find_entry(topic, sequence, time_ns) : TRACE_UNKNOWN;
     /* The client may have asked for a sync, which the crash has prevented. */

@@ -33,9 +33,7 @@ enum walrus_code topic_open_exact(struct service *service, uint64_t id, const ch
                                   struct walrus_error *error)
 {
     struct service_topic *opened = NULL;
-    bool may_wait = service_thread_may_wait(false);
-    enum walrus_code code = service_topic_reopen(service, name, &opened, error);
-    (void)service_thread_may_wait(may_wait);
+    enum walrus_code code = service_topic_reopen(service, name, &opened, READ_STALE, error);
     if (code == WALRUS_OK && opened->id == id) {
         *topic = opened;
         return WALRUS_OK;

@@ -7,18 +7,9 @@
 
 #define HASTE_MS 3000U
 
-static _Thread_local bool stays_local;
-
-bool router_thread_stays_local(bool stays)
-{
-    bool before = stays_local;
-    stays_local = stays;
-    return before;
-}
-
 bool gather_is_local(const struct router *router)
 {
-    return stays_local && !router->config.is_remote;
+    return wait_scope_stays_local() && !router->config.is_remote;
 }
 
 static int keep_row(const void *row, void *context)
@@ -82,8 +73,9 @@ static enum walrus_code change(struct shard_answer *answer)
 static void *get_answer(void *argument)
 {
     struct shard_answer *answer = argument;
-    (void)wait_scope_enter(answer->gathering->scope);
+    struct wait_scope *outer = wait_scope_enter(answer->gathering->scope);
     answer->code = answer->gathering->query != NULL ? ask(answer) : change(answer);
+    (void)wait_scope_enter(outer);
     return NULL;
 }
 

@@ -62,12 +62,6 @@ enum walrus_code router_enter(struct service *router, uint64_t shard, struct ser
                               struct walrus_error *error);
 void router_leave(struct service *router, uint64_t shard, struct service *service);
 
-/*
- * For metrics; returns the previous setting. Meanwhile the listings, reports and figures that this thread gets from a
- * sharded node cover only its own replicas, and wait for no other node.
- */
-bool router_thread_stays_local(bool stays);
-
 /* Makes service_is_cut_off() true for a router with `is_remote`. */
 void router_cut_off(struct service *router);
 

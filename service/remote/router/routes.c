@@ -11,6 +11,7 @@
 #include <signal.h>
 
 #include "service/base/clock.h"
+#include "service/base/wait_scope.h"
 
 #define IDLE_MS 30000U
 #define IDLE_TICKS 15U
@@ -140,10 +141,12 @@ enum walrus_code route_ask(struct route *route, struct query *query, enum barrie
     if (telling != NULL && route->is_local)
         reason = BARRIER_NONE;
     /* A shard can move after a FUSE thread has chosen to answer by itself. That thread then has to pass a barrier. */
-    bool was_loop = (route->may_lag || route->shard->router->is_sharded) && service_thread_set_loop(false);
+    struct wait_scope *loop = route->may_lag || route->shard->router->is_sharded ? wait_scope_of_loop() : NULL;
+    if (loop != NULL)
+        loop->is_loop = false;
     enum walrus_code code = service_query_after(route->service, reason, query, error);
-    if (was_loop)
-        (void)service_thread_set_loop(true);
+    if (loop != NULL)
+        loop->is_loop = true;
     return code;
 }
 
@@ -255,10 +258,8 @@ static void switch_route(struct routed_shard *shard, struct service *local)
     hold_changes(shard, false);
 
     await_zero(shard, &old->user_count);
-    bool may_wait = service_thread_may_wait(true);
     if (fresh->may_lag)
         (void)service_barrier(local, BARRIER_NAMES, NULL);
-    (void)service_thread_may_wait(may_wait);
     fresh->may_lag = false;
     routed_watches_renew(shard);
     routed_topics_leave_route(old);

@@ -63,42 +63,34 @@ void units_forget(void *seen)
 
 /* ---- the directory ---- */
 
-struct visit {
-    struct route *route;
-    bool could_wait;
-};
-
-/* The directory passes its own barrier, which a thread that may not wait would skip. */
-static enum walrus_code begin_visit(struct router *router, bool is_current, struct visit *visit,
+static enum walrus_code begin_visit(struct router *router, bool is_current, struct route **route,
                                     struct walrus_error *error)
 {
-    enum walrus_code code = route_enter(&router->shards[DIRECTORY_SHARD], USE_READ, &visit->route, error);
+    enum walrus_code code = route_enter(&router->shards[DIRECTORY_SHARD], USE_READ, route, error);
     if (code != WALRUS_OK)
         return code;
-    if (route_telling() != NULL && (is_current || !visit->route->is_local)) {
-        route_leave(visit->route, USE_READ);
+    if (route_telling() != NULL && (is_current || !(*route)->is_local)) {
+        route_leave(*route, USE_READ);
         return service_fail(error, WALRUS_E_IO, EAGAIN, "a listener cannot ask another node");
     }
-    visit->could_wait = service_thread_may_wait(is_current);
     return WALRUS_OK;
 }
 
-static enum walrus_code end_visit(struct visit *visit, enum walrus_code code)
+static enum walrus_code end_visit(struct route *route, enum walrus_code code)
 {
     if (code == WALRUS_OK)
-        visit->route->shard->router->is_converted = true;
-    (void)service_thread_may_wait(visit->could_wait);
-    route_leave(visit->route, USE_READ);
+        route->shard->router->is_converted = true;
+    route_leave(route, USE_READ);
     return code;
 }
 
 enum walrus_code units_find(struct router *router, const char *name, bool is_current, struct assignment *assignment,
                             struct walrus_error *error)
 {
-    struct visit visit = {0};
-    enum walrus_code code = begin_visit(router, is_current, &visit, error);
+    struct route *route = NULL;
+    enum walrus_code code = begin_visit(router, is_current, &route, error);
     if (code == WALRUS_OK)
-        code = end_visit(&visit, directory_find(visit.route->service, name, is_current, assignment, error));
+        code = end_visit(route, directory_find(route->service, name, is_current, assignment, error));
     if (code == WALRUS_E_NOT_FOUND)
         return service_fail(error, code, ENOENT, "no topic or namespace '%s'", name);
     return code;
@@ -107,19 +99,18 @@ enum walrus_code units_find(struct router *router, const char *name, bool is_cur
 enum walrus_code units_assign(struct router *router, const struct assignment_wish *wish, struct assignment *assignment,
                               struct walrus_error *error)
 {
-    struct visit visit = {0};
-    enum walrus_code code = begin_visit(router, true, &visit, error);
-    return code == WALRUS_OK ? end_visit(&visit, directory_assign(visit.route->service, wish, assignment, error))
-                             : code;
+    struct route *route = NULL;
+    enum walrus_code code = begin_visit(router, true, &route, error);
+    return code == WALRUS_OK ? end_visit(route, directory_assign(route->service, wish, assignment, error)) : code;
 }
 
 enum walrus_code units_count_shards(struct router *router, bool is_current, unsigned *count, struct walrus_error *error)
 {
-    struct visit visit = {0};
+    struct route *route = NULL;
     *count = 0;
-    enum walrus_code code = begin_visit(router, is_current, &visit, error);
+    enum walrus_code code = begin_visit(router, is_current, &route, error);
     if (code == WALRUS_OK)
-        code = end_visit(&visit, directory_shards(visit.route->service, is_current, count, error));
+        code = end_visit(route, directory_shards(route->service, is_current, count, error));
     return code;
 }
 
@@ -143,10 +134,10 @@ static int compare_units(const void *left, const void *right)
 enum walrus_code units_list(struct router *router, const char *topic, struct unit_list *list,
                             struct walrus_error *error)
 {
-    struct visit visit = {0};
-    enum walrus_code code = begin_visit(router, true, &visit, error);
+    struct route *route = NULL;
+    enum walrus_code code = begin_visit(router, true, &route, error);
     if (code == WALRUS_OK)
-        code = end_visit(&visit, directory_list(visit.route->service, topic, true, keep_unit, list, error));
+        code = end_visit(route, directory_list(route->service, topic, true, keep_unit, list, error));
     list->units = code == WALRUS_OK && !list->bytes.failed ? calloc(list->count + 1, sizeof *list->units) : NULL;
     if (list->units == NULL) {
         list->count = 0;

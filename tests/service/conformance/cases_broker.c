@@ -67,7 +67,7 @@ void test_split(void **state)
     FAILS(WALRUS_E_INVALID, service_topic_split(service, "t/0", 2, &error));
     FAILS(WALRUS_E_NOT_TOPIC, service_topic_open(service, "t", WALRUS_CREATE, NULL, &other, &error));
     append_letters(topic, "c"); /* through the handle with the old name */
-    OK(service_topic_reopen(service, "t", &other, &error));
+    OK(service_topic_reopen(service, "t", &other, READ_FRESH, &error));
     assert_string_equal(service_topic_name(other), "t/0");
     assert_int_equal(info_of(other).id, info_of(topic).id);
     assert_int_equal(info_of(other).next_sequence, 3);
@@ -252,7 +252,7 @@ void test_brokers(void **state)
     assert_true(first > 0 && epoch == 0);
     OK(service_broker_announce(service, 1, "a", HOUR_MS, &epoch, &error));
     assert_int_equal(epoch, first);
-    OK(service_broker_list(service, describe_broker, text, &error));
+    OK(service_broker_list(service, describe_broker, text, READ_FRESH, &error));
     assert_string_equal(text[0], "a*");
     assert_string_equal(text[1], "b-");
     OK(service_broker_announce(service, 1, "a", 0, &epoch, &error));

@@ -18,11 +18,11 @@ static int count_node(const struct walrus_node *node, void *context)
     return 0;
 }
 
-/* A visitor may call the service. */
+/* A visitor may call the service, if it asks for no barrier. */
 static int look_up_and_stop(const struct walrus_node *node, void *context)
 {
     struct walrus_node found;
-    OK(service_lookup(service, node->name, &found, &error));
+    OK(service_lookup_with(service, node->name, &found, READ_NO_WAIT, &error));
     assert_int_equal(found.id, node->id);
     return count_node(node, context) + 1;
 }

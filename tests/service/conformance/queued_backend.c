@@ -29,7 +29,6 @@ static void *apply_commands(void *argument)
     struct service *service = argument;
     const struct queue *queue = service->own;
     void *pointer;
-    (void)service_thread_may_wait(false);
     while (read(queue->ends[0], &pointer, sizeof pointer) == sizeof pointer) {
         struct command *command = pointer;
         struct mutation *submitter = command->submitter;

@@ -316,12 +316,13 @@ static void test_reads_change_nothing_whatever_their_flags(void **state)
     OK(service_cursor_open(opened, NULL, NULL, &reader, NULL));
     rig_server.read_only = true;
     for (int i = 0; i < 2; i++) {
-        OK(service_query(
-            client, &(struct query){QUERY_CURSOR_PEEK, .cursor = reader, .limits = &one, .entries = &entries}, NULL));
+        OK(service_query(client,
+                         &(struct query){QUERY_CURSOR_PEEK, .cursor = reader, .limits = &one, .entries = &entries},
+                         READ_FRESH, NULL));
         assert_int_equal(entries.count, 1);
     }
     struct query create = {QUERY_TOPIC_OPEN, .name = "u", .flags = WALRUS_CREATE, .opened = &created};
-    assert_int_equal(service_query(client, &create, NULL), WALRUS_E_READ_ONLY);
+    assert_int_equal(service_query(client, &create, READ_FRESH, NULL), WALRUS_E_READ_ONLY);
     OK(service_cursor_close(reader, NULL));
     walrus_entries_free(&entries);
 }

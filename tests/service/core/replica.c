@@ -186,15 +186,15 @@ static void print_topic(struct description *description, const char *name)
     struct walrus_position position;
     struct walrus_topic_info info;
     struct service_topic *topic;
-    OK(service_topic_open(description->service, name, 0, NULL, &topic, NULL));
-    OK(service_topic_info(topic, &info, NULL));
+    OK(service_topic_open_with(description->service, name, 0, NULL, &topic, READ_NO_WAIT, NULL));
+    OK(service_topic_info_with(topic, &info, READ_NO_WAIT, NULL));
     (void)fprintf(description->out,
                   "topic %s %" PRIu64 "..%" PRIu64 " at %" PRIu64 "..%" PRIu64 " framing %d retention %d/%" PRIu64 "\n",
                   name, info.first_sequence, info.next_sequence, info.first_offset, info.next_offset,
                   (int)info.settings.framing, (int)info.settings.retention.mode, info.settings.retention.limit);
-    OK(service_seek_sequence(topic, info.first_sequence, &position, NULL));
+    OK(service_seek_sequence_with(topic, info.first_sequence, &position, READ_NO_WAIT, NULL));
     do {
-        OK(service_read_entries(topic, &position, &limits, &entries, NULL));
+        OK(service_read_entries_with(topic, &position, &limits, &entries, READ_NO_WAIT, NULL));
         print_entries(description->out, name, &entries);
     } while (entries.count > 0);
     walrus_entries_free(&entries);
@@ -214,7 +214,7 @@ static int print_node(const struct walrus_node *node, void *context)
     if (node->kind == WALRUS_NODE_TOPIC)
         print_topic(&inner, name);
     else
-        OK(service_list(inner.service, name, print_node, &inner, NULL));
+        OK(service_list_with(inner.service, name, print_node, &inner, READ_NO_WAIT, NULL));
     return 0;
 }
 
@@ -222,15 +222,16 @@ static int print_group(const struct walrus_group_info *group, void *context)
 {
     const struct description *description = context;
     struct walrus_queue_settings queue;
-    OK(service_group_get_queue(description->service, group->name, &queue, NULL));
+    OK(service_group_get_queue_with(description->service, group->name, &queue, READ_NO_WAIT, NULL));
     (void)fprintf(description->out, "group %s id %" PRIu64 " consistency %d/%u created %" PRIu64 " queue %u %u %s\n",
                   group->name, group->id, (int)group->consistency.mode, group->consistency.interval_entries,
                   group->created_ns, queue.job_timeout_ms, queue.max_deliveries, queue.dead_letter);
     return 0;
 }
 
-static int print_cursor(const struct service_cursor_report *report, void *out)
+static int print_cursor(const void *row, void *out)
 {
+    const struct service_cursor_report *report = row;
     const struct walrus_queue_info *queue = &report->queue;
     (void)fprintf(out,
                   "cursor %s@%s at %" PRIu64 " lag %" PRIu64 " held %" PRIu64 " again %" PRIu64 " redelivered %" PRIu64
@@ -281,10 +282,11 @@ char *replica_describe(struct replica *replica)
     size_t length;
     struct description description = {replica->service, open_memstream(&text, &length), ""};
     skew_s = replica->clock_skew_s;
-    OK(service_list(replica->service, "", print_node, &description, NULL));
-    OK(service_group_list(replica->service, print_group, &description, NULL));
-    OK(service_cursor_reports(replica->service, NULL, print_cursor, description.out, NULL));
-    OK(service_deleted_list(replica->service, print_deleted, description.out, NULL));
+    OK(service_list_with(replica->service, "", print_node, &description, READ_NO_WAIT, NULL));
+    OK(service_group_list_with(replica->service, print_group, &description, READ_NO_WAIT, NULL));
+    struct query cursors = {QUERY_CURSOR_REPORTS, .visit = print_cursor, .context = description.out};
+    OK(service_query(replica->service, &cursors, READ_NO_WAIT, NULL));
+    OK(service_deleted_list_with(replica->service, print_deleted, description.out, READ_NO_WAIT, NULL));
     uint64_t digest = 0;
     OK(walrus_broker_digest(replica->service->log, &digest, NULL));
     (void)fprintf(description.out, "broker state %" PRIx64 "\n", digest);

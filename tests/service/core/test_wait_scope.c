@@ -72,9 +72,31 @@ static void test_the_wait_for_a_lock_counts_as_silence(void **state)
     assert_int_equal(wait_in_vain(is_interrupted_after_silence), EINTR);
 }
 
+static void test_a_loop_has_no_limits_and_stays_a_loop_in_an_optional_wait(void **state)
+{
+    struct wait_scope loop = {.is_unlimited = true, .is_loop = true};
+    struct wait_optional optional;
+    (void)state;
+    assert_null(wait_scope_enter(&loop));
+    assert_null(wait_scope_current());
+
+    wait_optional_begin(&optional);
+    assert_true(wait_scope_current()->is_optional);
+    assert_true(wait_scope_is_loop());
+    assert_false(wait_scope_stays_local());
+    wait_optional_end(&optional);
+
+    assert_null(wait_scope_current());
+    assert_ptr_equal(wait_scope_of_loop(), &loop);
+    (void)wait_scope_enter(NULL);
+    assert_false(wait_scope_is_loop());
+}
+
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_a_lock_times_out_only_with_a_node),
-                                       cmocka_unit_test(test_the_wait_for_a_lock_counts_as_silence)};
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_a_lock_times_out_only_with_a_node),
+        cmocka_unit_test(test_the_wait_for_a_lock_counts_as_silence),
+        cmocka_unit_test(test_a_loop_has_no_limits_and_stays_a_loop_in_an_optional_wait)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -178,8 +178,8 @@ static struct walrus_topic_info info_on(const struct node *node)
 {
     struct service_topic *opened = NULL;
     struct walrus_topic_info info;
-    OK(service_topic_open(node->service, topic.name, 0, NULL, &opened, &error));
-    OK(service_topic_info(opened, &info, &error));
+    OK(service_topic_open_with(node->service, topic.name, 0, NULL, &opened, READ_NO_WAIT, &error));
+    OK(service_topic_info_with(opened, &info, READ_NO_WAIT, &error));
     service_topic_close(opened);
     return info;
 }
@@ -192,7 +192,6 @@ static int set_up(void **state)
     const char *parent = getenv("TMPDIR");
     struct walrus_topic *created = NULL;
     (void)state;
-    (void)service_thread_may_wait(false);
     memset(nodes, 0, sizeof nodes);
     last_index = 0;
     for (struct node *node = nodes; node < nodes + NODES; node++) {

@@ -10,6 +10,7 @@
 #include <cmocka.h>
 
 #include "service/base/clock.h"
+#include "service/base/wait_scope.h"
 #include "service/cluster/machine/image.h"
 #include "tests/support/aborts.h"
 
@@ -50,16 +51,16 @@ static int set_up(void **state)
     assert_int_equal(machine_found(&machine, &rules, 100, LEVEL_NEWEST, NULL), WALRUS_OK);
     assert_int_equal(walrus_topic_open(service->log, "t", WALRUS_CREATE, NULL, &created, NULL), WALRUS_OK);
     walrus_topic_close(created);
-    (void)service_thread_may_wait(false);
-    assert_int_equal(service_topic_open(service, "t", 0, NULL, &topic, NULL), WALRUS_OK);
-    (void)service_thread_set_loop(true);
+    assert_int_equal(service_topic_open_with(service, "t", 0, NULL, &topic, READ_NO_WAIT, NULL), WALRUS_OK);
+    static struct wait_scope loop = {.is_unlimited = true, .is_loop = true};
+    (void)wait_scope_enter(&loop);
     return 0;
 }
 
 static int tear_down(void **state)
 {
     (void)state;
-    (void)service_thread_set_loop(false);
+    (void)wait_scope_enter(NULL);
     service_topic_close(topic);
     (void)service_close(service, NULL);
     machine_fini(&machine);
@@ -80,8 +81,8 @@ static void send_barrier(void)
 static void a_wait_for_a_commit_stops_the_process(void **state)
 {
     (void)state;
-    assert_aborts(append_and_wait, "service_thread_is_loop()");
-    assert_aborts(send_barrier, "service_thread_is_loop()");
+    assert_aborts(append_and_wait, "wait_scope_is_loop()");
+    assert_aborts(send_barrier, "wait_scope_is_loop()");
 }
 
 /* The router takes WALRUS_NONBLOCK off an append that completes later. */

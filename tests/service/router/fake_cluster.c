@@ -54,7 +54,6 @@ static enum walrus_code barrier(struct service *service, enum barrier_reason rea
 
 static void apply(struct fake_shard *shard, struct mutation *mutation)
 {
-    bool may_wait = service_thread_may_wait(false);
     pthread_mutex_lock(&hosts[shard->id].mutex);
     mutation_resolve(mutation, realtime_ns() + shard->clock_lead_ns);
     mutation->stamp.first_id = shard->id > FIRST_SHARD ? (shard->id - 1) << SHARD_ID_BITS : 0;
@@ -62,7 +61,6 @@ static void apply(struct fake_shard *shard, struct mutation *mutation)
     if (mutation->result.code == WALRUS_OK)
         (void)mutation_apply(shard->service, mutation);
     pthread_mutex_unlock(&hosts[shard->id].mutex);
-    (void)service_thread_may_wait(may_wait);
 }
 
 static enum submit_outcome submit(struct service *service, struct mutation *mutation)

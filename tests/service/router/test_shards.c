@@ -5,6 +5,7 @@
 
 #include "fake_cluster.h"
 #include "service/base/clock.h"
+#include "service/base/wait_scope.h"
 #include "service/consumer/consumer.h"
 #include "service/consumer/partitions.h"
 #include "service/remote/router/router_state.h"
@@ -496,7 +497,8 @@ static void test_metrics_need_no_other_node(void **state)
     router_detach(service, 2);
     for (size_t shard = 0; shard <= FAKE_SHARDS; shard++)
         fake.shards[shard].is_down = true;
-    (void)router_thread_stays_local(true);
+    struct wait_scope scope = {.is_unlimited = true, .stays_local = true};
+    (void)wait_scope_enter(&scope);
     OK(service_lookup(service, "", &node, &error));
     expect_listing("", "orders");
     expect_listing("orders", "1 2");
@@ -504,7 +506,7 @@ static void test_metrics_need_no_other_node(void **state)
     expect_seen("orders/1 orders/2");
     OK(service_topic_reports(service, (char *[]){"orders/1"}, 1, &(struct service_report_reader){see_topic}, &error));
     expect_seen("orders/1");
-    (void)router_thread_stays_local(false);
+    (void)wait_scope_enter(NULL);
     assert_int_equal(fake.shards[2].connections, 0);
 }
 

@@ -74,13 +74,13 @@ static void test_concurrent_updates_lose_none(void **state)
     _Atomic uint64_t successes = 0;
     pthread_t threads[WRITERS];
     (void)state;
-    OK(layout_read(service, true, &layout, &error));
+    OK(layout_read(service, READ_FRESH, &layout, &error));
     assert_int_equal(layout.version, 0);
     for (unsigned i = 0; i < WRITERS; i++)
         assert_int_equal(pthread_create(&threads[i], NULL, update_often, &successes), 0);
     for (unsigned i = 0; i < WRITERS; i++)
         pthread_join(threads[i], NULL);
-    OK(layout_read(service, true, &layout, &error));
+    OK(layout_read(service, READ_FRESH, &layout, &error));
     assert_true(successes >= UPDATES);
     assert_int_equal(layout.shards[1].bytes, successes);
 }
@@ -99,7 +99,7 @@ static void test_an_overtaken_update_has_no_effect(void **state)
     unsigned calls = 0;
     (void)state;
     OK(layout_update(service, be_overtaken, &calls, &error));
-    OK(layout_read(service, true, &layout, &error));
+    OK(layout_read(service, READ_FRESH, &layout, &error));
     assert_int_equal(calls, 2);
     assert_int_equal(layout.copies, 0);
     assert_int_equal(layout.shards[1].bytes, 1);
