@@ -111,7 +111,7 @@ enum walrus_code service_cursor_missed(struct service_cursor *cursor, uint64_t *
     /* Consumers ask after every read, and the answer is nearly always 0. Only another answer needs a mutation. */
     if (!cursor->service->backend->applies_inline) {
         struct query query = {QUERY_MISSED, .cursor = cursor, .row = missed_entries};
-        enum walrus_code code = service_query(cursor->service, &query, error);
+        enum walrus_code code = service_query(cursor->service, &query, READ_FRESH, error);
         if (code != WALRUS_OK || *missed_entries == 0)
             return code;
     }

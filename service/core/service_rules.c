@@ -51,17 +51,17 @@ enum walrus_code service_topic_create(struct service *service, const char *name,
 /* ---- reading the settings of a group ----------------------------------------------------------------------------- */
 
 static enum walrus_code get_consistency(struct service *service, const char *group, struct group_rules *rules,
-                                        struct walrus_error *error)
+                                        enum read_mode mode, struct walrus_error *error)
 {
     struct walrus_group_info info;
-    enum walrus_code code = service_group_find(service, group != NULL ? group : "default", &info, error);
+    enum walrus_code code = service_group_find_with(service, group != NULL ? group : "default", &info, mode, error);
     if (code == WALRUS_OK)
         rules->consistency = (struct own_consistency){!info.consistency_inherited, info.consistency};
     return code;
 }
 
 static enum walrus_code get_number(struct service *service, const char *group, unsigned row, struct group_rules *rules,
-                                   struct walrus_error *error)
+                                   enum read_mode mode, struct walrus_error *error)
 {
     uint64_t number = 0;
     struct query query = {.name = group, .row = &number};
@@ -73,23 +73,23 @@ static enum walrus_code get_number(struct service *service, const char *group, u
         query.kind = QUERY_GROUP_RULE;
         query.start = row;
     }
-    enum walrus_code code = service_query(service, &query, error);
+    enum walrus_code code = service_query(service, &query, mode, error);
     rule_store_number(&group_rule_table.rows[row], rules, (uint32_t)number);
     return code == WALRUS_E_VERSION ? WALRUS_OK : code;
 }
 
 enum walrus_code service_group_get_rules(struct service *service, const char *group, unsigned which,
-                                         struct group_rules *rules, struct walrus_error *error)
+                                         struct group_rules *rules, enum read_mode mode, struct walrus_error *error)
 {
     enum walrus_code code = WALRUS_OK;
     *rules = (struct group_rules){0};
     if ((which & RULE_BIT(GROUP_CONSISTENCY)) != 0)
-        code = get_consistency(service, group, rules, error);
+        code = get_consistency(service, group, rules, mode, error);
     if (code == WALRUS_OK && (which & GROUP_RULES_QUEUE) != 0)
-        code = service_group_get_queue(service, group, &rules->queue, error);
+        code = service_group_get_queue_with(service, group, &rules->queue, mode, error);
     for (unsigned row = GROUP_BACKOFF; code == WALRUS_OK && row < GROUP_RULE_COUNT; row++) {
         if ((which & RULE_BIT(row)) != 0)
-            code = get_number(service, group, row, rules, error);
+            code = get_number(service, group, row, rules, mode, error);
     }
     return code;
 }

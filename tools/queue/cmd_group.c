@@ -134,7 +134,7 @@ static enum walrus_code ls_group(const struct listing *listing, const struct wal
                                  struct walrus_error *error)
 {
     struct group_rules rules;
-    enum walrus_code code = service_group_get_rules(listing->log, group->name, OTHER_THAN_CONSISTENCY, &rules, error);
+    enum walrus_code code = service_group_get_rules(listing->log, group->name, OTHER_THAN_CONSISTENCY, &rules, READ_FRESH, error);
 
     /* An old daemon has no such settings, and the group may have been deleted meanwhile. */
     if (code == WALRUS_E_VERSION || code == WALRUS_E_NOT_FOUND)
@@ -195,7 +195,7 @@ static enum walrus_code plan(const struct groups *groups, struct service *log, c
 {
     *which = group_rules_with_companions(groups->options.given);
     enum walrus_code code = service_group_get_rules(log, existing != NULL ? existing : "default",
-                                                    *which & GROUP_RULES_QUEUE, rules, error);
+                                                    *which & GROUP_RULES_QUEUE, rules, READ_FRESH, error);
     if (code != WALRUS_OK)
         return code;
     if (existing == NULL)

@@ -39,8 +39,8 @@ static enum walrus_code read_rules(struct job_source *source, struct walrus_erro
 {
     struct walrus_queue_settings *rules = &source->rules;
     struct group_rules group;
-    enum walrus_code code = service_group_get_rules(source->service, source->group,
-                                                    GROUP_RULES_QUEUE | RULE_BIT(GROUP_BACKOFF), &group, error);
+    enum walrus_code code = service_group_get_rules(
+        source->service, source->group, GROUP_RULES_QUEUE | RULE_BIT(GROUP_BACKOFF), &group, READ_FRESH, error);
 
     source->old_daemon = code == WALRUS_E_VERSION;
     /* The take reports a group that was deleted. */

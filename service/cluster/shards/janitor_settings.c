@@ -76,13 +76,14 @@ static enum walrus_code copy_log(struct copy *copy)
 /* With `writes` false, WALRUS_E_EXISTS says that the two differ. */
 static enum walrus_code copy_group(struct copy *copy, const char *name, bool writes)
 {
+    const enum read_mode mode = writes ? READ_FRESH : READ_STALE;
     struct group_rules has;
     struct group_rules wanted;
     struct walrus_group_info info;
-    enum walrus_code code = service_group_get_rules(copy->to, name, GROUP_RULES_ALL, &has, copy->error);
+    enum walrus_code code = service_group_get_rules(copy->to, name, GROUP_RULES_ALL, &has, mode, copy->error);
     bool is_new = code == WALRUS_E_NOT_FOUND;
     if (code == WALRUS_OK || is_new)
-        code = service_group_get_rules(copy->from, name, GROUP_RULES_ALL, &wanted, copy->error);
+        code = service_group_get_rules(copy->from, name, GROUP_RULES_ALL, &wanted, mode, copy->error);
     if (code != WALRUS_OK)
         return code == WALRUS_E_NOT_FOUND ? WALRUS_OK : code;
     if (is_new)
@@ -127,9 +128,7 @@ enum walrus_code janitor_copy_settings(struct service *from, struct service *to,
     for (struct wire_reader list = {names.bytes, names.length}; code == WALRUS_OK && list.left > 0;) {
         const char *name = row_get_text(&list);
         /* Most groups are the same, and a look at this node's copies shows that. */
-        (void)service_thread_may_wait(false);
         code = copy_group(&copy, name, false);
-        (void)service_thread_may_wait(true);
         if (code == WALRUS_E_EXISTS)
             code = copy_group(&copy, name, true);
     }

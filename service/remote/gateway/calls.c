@@ -383,7 +383,7 @@ static enum walrus_code check_access(struct served_call *call, unsigned number, 
                             operation_of(number)->name);
     if (call_lane(call) == NULL)
         return access_check(service_of(call), &client->credential, number, arguments, &call->error);
-    const struct permission_scope scope = {service_of(call), client->gateway->config.service};
+    const struct permission_scope scope = {service_of(call), client->gateway->config.service, READ_FRESH};
     return access_check_on_shard(scope, &client->credential, number, arguments, &call->error);
 }
 

@@ -65,12 +65,12 @@ void test_group_rules(void **state)
     struct group_rules got;
     (void)state;
     fill_with_samples(&group_rule_table, &samples);
-    FAILS(WALRUS_E_NOT_FOUND, service_group_get_rules(service, "g", GROUP_RULES_ALL, &got, &error));
+    FAILS(WALRUS_E_NOT_FOUND, service_group_get_rules(service, "g", GROUP_RULES_ALL, &got, READ_FRESH, &error));
     OK(service_group_create(service, "g", NULL, &error));
     for (unsigned row = 0; row < GROUP_RULE_COUNT; row++) {
         unsigned which = group_rules_with_companions(RULE_BIT(row));
         OK(service_group_set_rules(service, "g", &samples, which, &error));
-        OK(service_group_get_rules(service, "g", GROUP_RULES_ALL, &got, &error));
+        OK(service_group_get_rules(service, "g", GROUP_RULES_ALL, &got, READ_FRESH, &error));
         assert_int_equal(rules_not_default(&group_rule_table, &got), which);
         assert_int_equal(rules_differing(&group_rule_table, &got, &samples) & which, 0);
         OK(service_group_set_rules(service, "g", &defaults, which, &error));

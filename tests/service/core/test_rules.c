@@ -212,9 +212,9 @@ static void test_tagged_operations(void **state)
         set.id = row;
         set.sequence = rule_load_number(rule, &samples);
         OK(service_submit(logs[0], &set, &error));
-        OK(service_query(logs[0], &(struct query){QUERY_GROUP_RULE, .start = row, .row = &value}, &error));
+        OK(service_query(logs[0], &(struct query){QUERY_GROUP_RULE, .start = row, .row = &value}, READ_FRESH, &error));
         assert_int_equal(value, set.sequence);
-        OK(service_group_get_rules(logs[0], NULL, RULE_BIT(row), &got, &error));
+        OK(service_group_get_rules(logs[0], NULL, RULE_BIT(row), &got, READ_FRESH, &error));
         assert_int_equal(rule_load_number(rule, &got), value);
         set.sequence = (uint64_t)rule_most(rule) + 1;
         assert_int_equal(mutation_check(&set, &error), WALRUS_E_INVALID);
@@ -226,7 +226,7 @@ static void test_tagged_operations(void **state)
     set.id = GROUP_DEAD_LETTER;
     assert_int_equal(mutation_check(&set, &error), WALRUS_E_VERSION);
     struct query unknown = {QUERY_GROUP_RULE, .start = GROUP_RULE_COUNT, .row = &value};
-    assert_int_equal(service_query(logs[0], &unknown, &error), WALRUS_E_VERSION);
+    assert_int_equal(service_query(logs[0], &unknown, READ_FRESH, &error), WALRUS_E_VERSION);
 }
 
 #ifdef TEST_SHARDS
@@ -234,7 +234,7 @@ static void expect_copy_equals(const struct group_rules *wanted)
 {
     struct group_rules copied;
     OK(janitor_copy_settings(logs[0], logs[1], &error));
-    OK(service_group_get_rules(logs[1], "g", GROUP_RULES_ALL, &copied, &error));
+    OK(service_group_get_rules(logs[1], "g", GROUP_RULES_ALL, &copied, READ_FRESH, &error));
     assert_int_equal(rules_differing(&group_rule_table, &copied, wanted), 0);
 }
 
