@@ -25,6 +25,7 @@ test('examples run self test', python, args: [examples_check, meson.project_sour
 controls_check = files('structure/test_controls.py')
 test('controls fit', python, args: [controls_check, meson.project_source_root()], suite: 'structure')
 test('controls fit self test', python, args: [controls_check, meson.project_source_root(), '--self'], suite: 'structure')
+test('test scaffolding', python, args: ['-B', files('support/test_checks.py')], suite: 'structure')
 test('test runner', python, args: ['-B', files('structure/test_run.py'), meson.project_build_root()], suite: 'long', timeout: 200)
 
 test('lint', python, args: [files('lint/run'), '--build', meson.project_build_root()], suite: 'lint', timeout: 600)

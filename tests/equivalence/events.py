@@ -11,9 +11,10 @@ import socket
 import sharded
 import views
 from calls import view_path
-from nodes import WALRUS, run, wait_until
 from plan import Step
 from rules import demand
+from support.checks import wait_until
+from support.programs import WALRUS, run
 
 # How long a node stands still if the step waits for it. No result depends on this time.
 STALL_SECONDS = 0.6
@@ -139,7 +140,7 @@ def disturbance(pair, step, has_ended):
             pair.soon(lambda: listens(node))
             yield
             has_ended(STALL_SECONDS)
-        node.await_mount()
+        node.await_start()
         await_whole(side)
     else:
         yield

@@ -3,7 +3,6 @@ import collections
 import contextlib
 import dataclasses
 import os
-import time
 
 import events
 import retention
@@ -12,6 +11,7 @@ import views
 from plan import DELETING, LETTER_TOPICS, Step
 from rules import demand, has_failed
 from setups import REFERENCE, SETUPS, Side
+from support.checks import poll
 from users import USERS
 
 IS_BUSY = ("EBUSY", "exit 75", "Kafka error 25")
@@ -60,10 +60,7 @@ class Pair:
 
     def soon(self, condition):
         """For what takes effect a moment after its call has returned, such as the last close of a file."""
-        end, pause = time.monotonic() + self.moment_seconds, 0.001
-        while not (result := condition()) and time.monotonic() < end:
-            time.sleep(pause := min(1.5 * pause, 0.1))
-        return result
+        return poll(condition, self.moment_seconds, pause=0.001, longest_pause=0.1)
 
     def empty(self):
         """Takes both logs back to the state in which an episode begins."""

@@ -3,7 +3,7 @@ import os
 import re
 import stat
 
-from nodes import Finding
+from support.checks import Finding
 from users import USERS
 
 FAILURE = re.compile(r"E[A-Z0-9]+|exit -?\d+|Kafka error -?\d+")

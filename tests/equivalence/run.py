@@ -17,9 +17,11 @@ import sys
 import tempfile
 import time
 
+from support.checks import PATIENCE_SECONDS, Finding
+from support.programs import can_unshare
+
 sys.path.insert(1, str(pathlib.Path(__file__).resolve().parents[1] / "cluster" / "faults"))
 
-from nodes import PATIENCE_SECONDS, Finding, can_unshare  # noqa: E402
 from pair import Pair, Parted  # noqa: E402
 from plan import DISTURBANCES, EVENTS, KINDS, ORPHANS, PLAIN_TOPICS, Plan, Step  # noqa: E402
 from rules import Difference, has_failed  # noqa: E402

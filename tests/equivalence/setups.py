@@ -3,8 +3,9 @@ import os
 import subprocess
 
 import sharded
-from nodes import WALRUS, Cluster, run
-from remote_mount import RemoteMount, credential, url_of
+from support.nodes import Cluster
+from support.programs import WALRUS, run
+from support.remote_mount import RemoteMount, credential, url_of
 from users import USERS, User
 
 # name: nodes (0: a single server), shards, and whether the users have a remote mount
@@ -59,8 +60,7 @@ class Side(Cluster):
 
     def prepare(self, number):
         node = super().prepare(number)
-        node.kafka_port = self.reserve_port()
-        node.flags += ["--kafka-port", node.kafka_port]
+        node.serve_kafka()
         if number is None:
             run("mount", "-t", "tmpfs", "-o", f"size={SERVER_DISK},mode=755", "tmpfs", node.disk)
             self.callback(subprocess.run, ["umount", "-l", node.disk])

@@ -8,7 +8,9 @@ import shutil
 import subprocess
 import sys
 
-from nodes import PATIENCE_SECONDS, WALRUS, expect
+from support.checks import PATIENCE_SECONDS, expect
+from support.programs import WALRUS
+
 
 # A user with rights has a credential. "guest" is ann with a credential that has her uid, and a remote mount of her own.
 # "former" has the credential that "app" had before the last revocation.

@@ -9,7 +9,8 @@ import select
 import shutil
 import signal
 import subprocess
-import time
+
+from support.checks import poll
 
 ENVIRONMENT = {"PATH": "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", "HOME": "/root",
                "LC_ALL": "C.UTF-8", "DEBIAN_FRONTEND": "noninteractive"}
@@ -37,11 +38,8 @@ def run(*command, **options):
 
 
 def wait_for(condition, what):
-    until = time.monotonic() + PATIENCE
-    while not condition():
-        if time.monotonic() > until:
-            raise Failure(f"waited in vain for {what}")
-        time.sleep(0.2)
+    if not poll(condition, PATIENCE, pause=0.2, longest_pause=0.2):
+        raise Failure(f"waited in vain for {what}")
 
 
 def kept_tree(path, create):

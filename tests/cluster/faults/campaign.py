@@ -25,10 +25,11 @@ from damage import HARMS, KINDS, await_healed, await_sound, copy_directory, dama
 from kafka_load import KAFKA_FAULTS, KafkaLoad, has_kafka, serve_kafka
 from client_files import opened
 from load import APPEND, Load
-from nodes import can_unshare, expect, faketime_library, run, wait_until
-from remote_mount import RemoteMount
 from slips import SLIPS
 from striking import CampaignCluster, halt, healing, linger, note, others_of, print_counts, victim
+from support.checks import expect, poll, wait_until
+from support.programs import can_unshare, faketime_library, run
+from support.remote_mount import RemoteMount
 from verdict import judge, settle
 
 SEGMENT_ENTRIES = 60
@@ -122,9 +123,7 @@ def crash_during_install(cluster):
     for _ in range(3):
         other.walrus("produce", "churn", input=("z" * 30_000 + "\n") * 20, accepted=range(256))
     node.launch()
-    deadline = time.monotonic() + 3
-    while "too far behind" not in node.messages_of_this_run() and time.monotonic() < deadline:
-        time.sleep(0.001)
+    poll(lambda: "too far behind" in node.messages_of_this_run(), 3, longest_pause=0.001)
     time.sleep(random.random() ** 2 / 10)
     node.kill()
     node.start()

@@ -11,9 +11,10 @@ import time
 from damage import copy_directory, expect_running
 from client_files import opened
 from load import APPEND
-from nodes import expect, run, wait_until
 from sharded import insist, read_when_possible
 from striking import empty, groups_in, halt, healing, linger, note, others_of, victim
+from support.checks import expect, wait_until
+from support.programs import run
 
 VANISHED = (0, 1)  # the exit codes of a tool that walks over the files of a running node
 RSYNC_VANISHED = (0, 23, 24)

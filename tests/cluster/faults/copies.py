@@ -9,8 +9,10 @@ import unittest
 
 import sharded
 from damage import await_sound, copy_directory
-from nodes import WALRUS, Client, Cluster, numbered, run, run_tests, wait_until
 from released import require_release
+from support.checks import wait_until
+from support.nodes import Client, Cluster
+from support.programs import WALRUS, numbered, run, run_tests
 
 FLAGS = ["--election-timeout", "300ms", "--write-timeout", "60s", "-o", "retention=all"]
 THOROUGH = os.environ.get("WALRUS_TEST_THOROUGH") == "1"
@@ -166,7 +168,7 @@ class Chores(OneCluster):
                    "the node has checked its files")
         self.assertIn(DOUBT, self.three.messages_of_this_run())
         self.cluster.start_all([self.one, self.two])
-        self.three.await_mount()
+        self.three.await_start()
         self.assert_whole()
 
     def test_an_old_copy_over_the_same_inodes(self):

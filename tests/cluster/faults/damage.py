@@ -4,7 +4,8 @@ import os
 import random
 import re
 
-from nodes import expect, run, wait_until
+from support.checks import expect, wait_until
+from support.programs import run
 
 PAGE = 4096
 # The first pattern that matches decides, so a file that a later version adds counts as metadata.

@@ -11,7 +11,9 @@ import unittest
 import sharded
 from damage import (KINDS, await_healed, await_sound, copy_directory, damage_anywhere, damage_file, damage_text,
                     files_of, flip_bit, truncate, zero_page)
-from nodes import Client, Cluster, can_unshare, numbered, run_tests, wait_until
+from support.checks import wait_until
+from support.nodes import Client, Cluster
+from support.programs import can_unshare, numbered, run_tests
 
 FLAGS = ["--election-timeout", "300ms", "--write-timeout", "60s", "--raft-log-bytes", "128K"]
 THOROUGH = os.environ.get("WALRUS_TEST_THOROUGH") == "1"
@@ -309,7 +311,7 @@ class Votes(unittest.TestCase):
         self.assertRegex(Client(self.absent).ask(f"PUT {topic} outvoted"), "^ERR")
         self.assertIsNone(self.absent.status()["leader"])
         self.knows.start()
-        self.forgets.await_mount()
+        self.forgets.await_start()
         await_sound(*self.cluster.nodes)
         for node in self.cluster.nodes:
             self.assertLessEqual(set(paid), set((node.mount / topic).read_text().split()))

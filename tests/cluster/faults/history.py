@@ -5,7 +5,8 @@ Times come from one monotonic clock. An operation that failed may or may not hav
 import collections
 import zlib
 
-from nodes import expect
+from support.checks import expect
+
 
 Write = collections.namedtuple("Write", "topic ids start end ok")
 Read = collections.namedtuple("Read", "topic offset size checksum")

@@ -4,7 +4,7 @@ Times come from one monotonic clock. A commit that failed may or may not have ta
 """
 import collections
 
-from nodes import expect
+from support.checks import expect
 
 TOPIC, PARTITIONS, GROUP = "stream", 3, "readers"
 

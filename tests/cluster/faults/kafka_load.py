@@ -9,8 +9,8 @@ import subprocess
 import sys
 
 from kafka_history import EVENTS, GROUP, PARTITIONS, TOPIC, Commit, Fetched, Produced, check_kafka_history
-from nodes import PATIENCE_SECONDS, expect, wait_until
 from sharded import read_when_possible
+from support.checks import PATIENCE_SECONDS, expect, wait_until
 
 ROLES = ("produce", "produce", "consume", "consume", "watch")
 
@@ -22,8 +22,8 @@ def has_kafka():
 
 def serve_kafka(node):
     """Call this before the node starts."""
-    node.kafka_port = node.cluster.reserve_port()
-    node.flags += ["--kafka-port", node.kafka_port, "--kafka-host", node.host]
+    node.serve_kafka()
+    node.flags += ["--kafka-host", node.host]
 
 
 def epoch_of(node):

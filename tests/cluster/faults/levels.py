@@ -5,10 +5,11 @@ import shutil
 import unittest
 
 import stored
-from nodes import WALRUS, Cluster, can_unshare, numbered, run_tests
 from released import require_release
 from sharded import (FLAGS, await_balanced, await_sound, await_status, convert, holders, insist, name_on_each_shard,
                      node_of, shard_in, shards_on)
+from support.nodes import Cluster
+from support.programs import WALRUS, can_unshare, numbered, run_tests
 
 
 def levels_in(status):

@@ -15,7 +15,7 @@ import zlib
 import turns
 from client_files import opened, timed_write
 from history import Delivery, Read, Write
-from nodes import PATIENCE_SECONDS, expect, wait_until
+from support.checks import PATIENCE_SECONDS, expect, wait_until
 
 multiprocessing.set_start_method("fork")  # the clients inherit their actions; Python 3.14 has another default
 

@@ -4,7 +4,10 @@ import json
 import signal
 import unittest
 
-from nodes import Client, Cluster, run_tests, wait_until
+from support.checks import wait_until
+from support.nodes import Client, Cluster
+from support.programs import run_tests
+
 
 # The first leader keeps its office for so long without a majority. The nodes that replace it are quick.
 SLOW = ["--election-timeout", "10s"]
@@ -52,10 +55,10 @@ class Overlap(unittest.TestCase):
             for node in others:
                 node.launch(*QUICK)
             for node in others:
-                node.await_mount()
+                node.await_start()
             wait_until(lambda: Client(others[0]).ask("PUT t after") == "OK", "the others have a leader")
             follower.process.send_signal(signal.SIGCONT)
-            follower.await_mount()
+            follower.await_start()
             wait_until(lambda: "after" in follower.attempt("cat", "t").stdout, "the follower has caught up")
             self.assertEqual(members(follower), FIVE_VOTERS)
 

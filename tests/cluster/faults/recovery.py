@@ -14,9 +14,11 @@ import signal
 import subprocess
 import unittest
 
-from nodes import PATIENCE_SECONDS, WALRUS, Cluster, numbered, run, run_tests, wait_until
 from sharded import (await_balanced, await_status, convert, holders, insist, name_on_each_shard, node_of, places,
                      shard_in)
+from support.checks import PATIENCE_SECONDS, wait_until
+from support.nodes import Cluster
+from support.programs import WALRUS, numbered, run, run_tests
 
 FLAGS = ["--election-timeout", "400ms", "--write-timeout", "5s"]
 
@@ -173,7 +175,7 @@ class Plain(Case):
             emptied.launch()  # it serves only once there is a leader
             wait_until(lambda: "has lost its files" in emptied.messages_of_this_run(), "the emptied node runs")
             self.assertEqual([group["winner"] for group in recover(whole, "--yes")["groups"]], [whole.id])
-            emptied.await_mount()
+            emptied.await_start()
             self.assert_one_cluster(cluster)
 
 

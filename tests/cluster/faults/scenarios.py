@@ -11,7 +11,9 @@ import time
 import unittest
 
 from load import Load
-from nodes import Client, Cluster, can_unshare, run_tests, wait_until
+from support.checks import wait_until
+from support.nodes import Client, Cluster
+from support.programs import can_unshare, run_tests
 from verdict import judge, settle
 
 # Elections are quick. Writes get much time, so that a busy machine fails no test.
@@ -91,7 +93,7 @@ class Reference(unittest.TestCase):
             for node in self.nodes:
                 node.launch()
             for node in self.nodes:
-                node.await_mount()
+                node.await_start()
         client = Client(self.nodes[1])
         self.assertEqual(json.loads(client.ask("STATE restart"))["sealed_segments"], {"1": 10, "2": 10})
         self.assertEqual(drain(client, "restart"), payloads[3:])
@@ -226,7 +228,7 @@ class Members(unittest.TestCase):
             for node in others:
                 node.launch()
             for node in others:
-                node.await_mount()
+                node.await_start()
             wait_until(lambda: Client(others[0]).ask("PUT t kept") == "OK", "the others have a leader")
             deposed.start()
             wait_until(lambda: not all((raft / name).exists() for name in before), "the log is truncated")

@@ -2,12 +2,13 @@
 """An operator founds, moves, removes and recovers nodes, and makes mistakes on the way."""
 import shutil
 import signal
-import subprocess
 import unittest
 
 from damage import await_sound, damage_text
-from nodes import PATIENCE_SECONDS, WALRUS, Client, Cluster, numbered, run_tests, wait_until
 from sharded import convert
+from support.checks import PATIENCE_SECONDS, wait_until
+from support.nodes import Client, Cluster
+from support.programs import numbered, run_tests
 
 FLAGS = ["--election-timeout", "300ms", "--write-timeout", "60s"]
 
@@ -37,7 +38,7 @@ class OneCluster(unittest.TestCase):
         wait_until(lambda: founder.messages_of_this_run().count("\n") > 0, "the node says what it waits for")
         self.assertNotIn("serving", founder.messages_of_this_run())
         self.cluster.start_all(others)
-        founder.await_mount()
+        founder.await_start()
         self.assert_one_cluster()
 
     def test_2_an_empty_node_1_joins(self):
@@ -102,7 +103,7 @@ class Founding(unittest.TestCase):
 
     def assert_one_cluster(self, *nodes):
         for node in nodes:
-            node.await_mount()
+            node.await_start()
         self.assertEqual(len({node.status()["cluster"] for node in nodes}), 1)
 
     def test_a_node_that_joins_itself_founds_nothing(self):
@@ -215,11 +216,9 @@ class Mistakes(unittest.TestCase):
             self.assertEqual(node.own_status()["address"], node.address)
 
     def test_cluster_flags_without_a_node_id_get_a_warning(self):
-        with Cluster() as cluster:
-            node = cluster.prepare(1)
-            with open(node.log, "w") as log:
-                node.process = subprocess.Popen([WALRUS, "serve", "-D", node.data, "--port", str(node.port), "--join",
-                                                 node.address], stderr=log)
+        with Cluster(has_mounts=False) as cluster:
+            node = cluster.prepare_single()
+            node.launch("--join", node.address)
             wait_until(lambda: "--node-id" in node.messages(), "the daemon warns")
 
     def test_the_status_names_the_survivor_with_the_longest_log(self):

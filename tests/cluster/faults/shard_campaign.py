@@ -21,11 +21,12 @@ from campaign import (can_isolate, failing_disk, kill, mount_remotely, one_way_p
 from chores import CLOCK_CHORES, FILE_CHORES
 from damage import HARMS, KINDS, damage_anywhere, expect_running
 from kafka_load import KafkaLoad, has_kafka, serve_kafka
-from nodes import PATIENCE_SECONDS, expect, faketime_library, wait_until
 from shard_load import ShardLoad
 from sharded import await_balanced, await_sound, await_status, convert, folders_of, insist, status_of
 from slips import SLIPS
 from striking import CampaignCluster, halt, linger, note, others_of, print_counts, victim
+from support.checks import PATIENCE_SECONDS, expect, wait_until
+from support.programs import faketime_library
 
 FLAGS = ["--election-timeout", "500ms", "--write-timeout", "2s", "--claim-timeout", "1s", "--raft-log-bytes", "128K",
          "--move-rate", "1M", "-o", "undo=0"]

@@ -16,8 +16,8 @@ import turns
 from client_files import opened, timed_write
 from history import Delivery, Write, check_history, check_writes, ids_of
 from load import APPEND, CHURN, GROUP, TOPICS, client, consume, read_tail, write_batch, write_churn, write_lines
-from nodes import PATIENCE_SECONDS, expect, wait_until
 from sharded import await_balanced, folders_of, insist, name_on_each_shard, places, read_when_possible
+from support.checks import PATIENCE_SECONDS, expect, wait_until
 
 FIRST_LINE = b"first\n"
 Wrong = collections.namedtuple("Wrong", "what")

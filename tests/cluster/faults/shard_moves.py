@@ -8,15 +8,16 @@ import shutil
 import signal
 import subprocess
 import threading
-import time
 import unittest
 
 from client_files import opened
 from load import APPEND, GROUP
-from nodes import PATIENCE_SECONDS, Cluster, expect, numbered, run_tests, wait_until
 from shard_load import ShardLoad
 from sharded import (FLAGS, await_balanced, await_status, convert, fill, folders_of, holders, insist,
                      name_on_each_shard, node_of, places, read_when_possible, shard_in, shards_on, status_of)
+from support.checks import PATIENCE_SECONDS, await_step, expect, wait_until
+from support.nodes import Cluster
+from support.programs import numbered, run_tests
 
 IS_THOROUGH = bool(os.environ.get("WALRUS_TEST_THOROUGH"))
 
@@ -27,14 +28,6 @@ def in_background(node, *words):
     node.cluster.callback(process.wait)
     node.cluster.callback(process.kill)
     return process
-
-
-def await_step(has_come, what):
-    """Looks much more often than wait_until(), because a step may last only milliseconds."""
-    end = time.monotonic() + PATIENCE_SECONDS
-    while not has_come():
-        expect(time.monotonic() < end, f"gave up waiting until {what}")
-        time.sleep(0.002)
 
 
 def says(nodes, pattern):

@@ -12,11 +12,12 @@ import time
 import unittest
 
 from damage import copy_directory, damage_text
-from nodes import (PATIENCE_SECONDS, WALRUS, Client, Cluster, can_unshare, faketime_library, numbered, run, run_tests,
-                   wait_until)
 from released import released_walrus
 from sharded import (FLAGS, await_balanced, await_status, convert, fill, folders_of, holders, insist,
                      name_on_each_shard, node_of, places, read_when_possible, shard_in, shards_on, status_of)
+from support.checks import PATIENCE_SECONDS, wait_until
+from support.nodes import Client, Cluster
+from support.programs import WALRUS, can_unshare, faketime_library, numbered, run, run_tests
 
 IMPATIENT = ["--election-timeout", "500ms", "--write-timeout", "3s"]
 DAY_SECONDS = 86_400

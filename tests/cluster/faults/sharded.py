@@ -6,7 +6,7 @@ import os
 import re
 
 from damage import expect_running
-from nodes import expect, wait_until
+from support.checks import expect, wait_until
 
 # Writes get much time, so that a busy machine fails no test.
 FLAGS = ["--election-timeout", "500ms", "--write-timeout", "60s"]

@@ -10,8 +10,8 @@ import threading
 import time
 
 from damage import expect_running
-from nodes import expect, wait_until
 from striking import empty, groups_in, halt, healing, linger, note, others_of, victim
+from support.checks import expect, wait_until
 
 
 def await_status(node, condition, what):
@@ -149,7 +149,7 @@ def overlapping_changes(cluster):
         node.launch()
     lose_leader(cluster, lambda status: members_in(status) & ids_of(new))
     for node in new:
-        node.await_mount()
+        node.await_start()
     cluster.nodes = old + new
     await_one_cluster(cluster, before)
     cluster.await_current()

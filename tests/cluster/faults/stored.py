@@ -8,8 +8,10 @@ import shutil
 import sys
 import unittest
 
-from nodes import Cluster, can_unshare, expect, run, wait_until
 from sharded import await_balanced, convert, name_on_each_shard, places
+from support.checks import expect, wait_until
+from support.nodes import Cluster
+from support.programs import can_unshare, run
 
 FIXTURES = pathlib.Path(__file__).resolve().parent.parent / "fixtures"
 LOG_FIXTURES = FIXTURES.parents[1] / "format" / "fixtures"

@@ -8,9 +8,10 @@ import tarfile
 import time
 import unittest
 
-from nodes import Cluster, faketime_library, run, run_tests
 from stored import (FIXTURES, FLAGS, LOG_FIXTURES, PREFIXES, has_job_state, job_state, kafka_state, open_kafka_ports,
                     prepare, require_namespaces, unpack)
+from support.nodes import Cluster
+from support.programs import faketime_library, run, run_tests
 
 VERSIONS = ("0.2.2", "0.2.3")
 DAY_SECONDS = 86_400

@@ -8,8 +8,9 @@ import time
 
 from damage import expect_running
 from load import TOPICS
-from nodes import Cluster, expect, wait_until
 from sharded import read_when_possible
+from support.checks import expect, wait_until
+from support.nodes import Cluster
 
 
 class CampaignCluster(Cluster, abc.ABC):

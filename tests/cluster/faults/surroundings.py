@@ -13,8 +13,10 @@ import time
 import unittest
 
 from damage import await_sound
-from nodes import Client, Cluster, can_unshare, faketime_library, numbered, run, run_tests, wait_until
 from sharded import convert, name_on_each_shard
+from support.checks import wait_until
+from support.nodes import Client, Cluster
+from support.programs import can_unshare, faketime_library, numbered, run, run_tests
 
 FLAGS = ["--election-timeout", "300ms", "--write-timeout", "60s"]
 DAY_SECONDS = 86_400
@@ -145,14 +147,9 @@ class AllClocks(unittest.TestCase):
 
     def test_things_age_as_on_a_single_daemon_after_the_clocks_are_set_back(self):
         one, two, _ = self.found("-o", "undo=1s")
-        single = self.cluster.prepare(4)
+        single = self.enterContext(Cluster()).prepare_single("-o", "undo=1s")
         single.set_clock(0)
-        with open(single.log, "w") as log:
-            single.log_start = 0
-            single.process = subprocess.Popen([single.program, "serve", "-D", single.data, "--mount", single.mount,
-                                               "--port", str(single.port), "-o", "undo=1s"], stderr=log,
-                                              env=os.environ | single.environment)
-        single.await_mount()
+        single.start()
         for node in (single, one):
             node.walrus("topic", "create", "aged", "--retention", "age:1s")
             node.walrus("topic", "create", "kept", "--retention", "age:1h")

@@ -3,7 +3,7 @@
 import unittest
 
 from history import Delivery, Read, Scheduled, Turn, Write, check_history, check_turns, unfinished_jobs
-from nodes import Finding
+from support.checks import Finding
 
 EVENTS = [
     Write("lines", ["a"], 0, 1, True), Write("lines", ["b"], 2, 3, True), Write("lines", ["c"], 2, 9, False),

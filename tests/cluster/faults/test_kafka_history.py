@@ -3,7 +3,7 @@
 import unittest
 
 from kafka_history import Commit, Fetched, Produced, Seen, check_kafka_history
-from nodes import Finding
+from support.checks import Finding
 
 EVENTS = [
     Produced("a-0", 0, 0, None), Produced("a-1", 0, 1, None),

@@ -7,9 +7,10 @@ import random
 import time
 
 from history import Scheduled, Turn, Write, check_turns, check_writes, unfinished_jobs
-from nodes import WALRUS, wait_until
 from client_files import opened, timed_write
 from sharded import insist, read_when_possible
+from support.checks import wait_until
+from support.programs import WALRUS
 
 TOPIC = GROUP = "turns"
 KEY_SECONDS = 5  # keys change, because a job blocks its key for long when all clocks go back

@@ -7,11 +7,13 @@ import unittest
 
 from damage import await_healed, await_sound, damage_text
 from load import Load
-from nodes import WALRUS, Client, Cluster, Node, faketime_library, numbered, run_tests, wait_until
 from released import require_release
-from remote_mount import RemoteMount, url_of
 from shard_load import ShardLoad
 from sharded import await_balanced, convert, insist, read_when_possible
+from support.checks import wait_until
+from support.nodes import Client, Cluster, Node
+from support.programs import WALRUS, faketime_library, numbered, run_tests
+from support.remote_mount import RemoteMount, url_of
 from verdict import judge, settle
 
 FLAGS = ["--election-timeout", "400ms", "--write-timeout", "60s", "--raft-log-bytes", "128K", "-o", "undo=0"]

@@ -6,7 +6,8 @@ import turns
 from history import Delivery, Write, check_history, ids_of
 from client_files import opened
 from load import APPEND, CHURN, GROUP, TOPICS
-from nodes import WALRUS, expect, run, wait_until
+from support.checks import expect, wait_until
+from support.programs import WALRUS, run
 
 
 def settle(cluster):

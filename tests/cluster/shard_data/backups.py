@@ -11,8 +11,10 @@ import unittest
 
 import remote_rig
 from letters import FLAGS, TRANSIT, reject, size_of
-from nodes import WALRUS, Client, Cluster, numbered, run, run_tests, wait_until
 from sharded import await_balanced, await_sound, await_status, convert, fill, insist, name_on_each_shard, shard_in
+from support.checks import wait_until
+from support.nodes import Client, Cluster
+from support.programs import WALRUS, numbered, run, run_tests
 
 EXIT_DAMAGED = 65
 

@@ -4,8 +4,10 @@ import os
 import subprocess
 import unittest
 
-from nodes import Cluster, numbered, run_tests, wait_until
 from sharded import FLAGS, await_balanced, convert, holders, insist, node_of
+from support.checks import wait_until
+from support.nodes import Cluster
+from support.programs import numbered, run_tests
 
 HELD_COUNT = 6
 

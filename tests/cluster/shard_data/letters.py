@@ -1,12 +1,13 @@
 """Dead letters reach a topic on another shard once and in order, whichever node is killed on their way."""
 import os
 import stat
-import time
 import unittest
 
-from nodes import PATIENCE_SECONDS, WALRUS, Cluster, faketime_library, numbered, run, run_tests, wait_until
-from remote_mount import credential, url_of
 from sharded import await_sound, convert, holders, insist, name_on_each_shard, node_of, shard_in
+from support.checks import await_step, wait_until
+from support.nodes import Cluster
+from support.programs import WALRUS, faketime_library, numbered, run, run_tests
+from support.remote_mount import credential, url_of
 
 FLAGS = ["--election-timeout", "500ms", "--write-timeout", "60s"]
 TRANSIT = "walrus-transit-5d1c7e40"
@@ -77,10 +78,7 @@ class Letters(unittest.TestCase):
     def await_progress(self, watcher, jobs):
         """Returns as soon as the target has grown, so that a kill finds letters on their way."""
         before = len(insist(watcher, "cat", self.target))
-        end = time.monotonic() + PATIENCE_SECONDS
-        while before < len(jobs) and size_of(watcher.mount / self.target) <= before:
-            self.assertLess(time.monotonic(), end, "no letter arrives")
-            time.sleep(0.002)
+        await_step(lambda: before >= len(jobs) or size_of(watcher.mount / self.target) > before, "a letter arrives")
 
 
 class ThreeCopies(Letters):

@@ -5,10 +5,12 @@ import shutil
 import unittest
 
 from backups import EXIT_DAMAGED, attempt
-from nodes import WALRUS, Cluster, run, run_tests, wait_until
-from remote_mount import RemoteMount, url_of
 from sharded import (await_balanced, await_status, convert, holders, insist, name_on_each_shard, node_of, places,
                      read_when_possible, shard_in, status_of)
+from support.checks import wait_until
+from support.nodes import Cluster
+from support.programs import WALRUS, run, run_tests
+from support.remote_mount import RemoteMount, url_of
 
 FLAGS = ["--election-timeout", "500ms", "--write-timeout", "20s"]
 

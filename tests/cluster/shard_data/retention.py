@@ -5,8 +5,10 @@ import json
 import unittest
 
 from group_wire import Wire
-from nodes import Cluster, run_tests, wait_until
 from sharded import FLAGS, await_status, convert, fill, holders, insist, name_on_each_shard, node_of, places, status_of
+from support.checks import wait_until
+from support.nodes import Cluster
+from support.programs import run_tests
 
 FILL_BYTES = 3_000_000
 
@@ -16,8 +18,7 @@ class Groups(unittest.TestCase):
     def setUpClass(cls):
         cluster = cls.enterClassContext(Cluster(*FLAGS, "-o", "undo=0", WALRUS_MONITOR_CHECK_MS="100"))
         for node in cluster.prepare_peers(1, 2, 3):
-            node.kafka_port = cluster.reserve_port()
-            node.flags += ["--kafka-port", node.kafka_port]
+            node.serve_kafka()
         cls.cluster = cluster
         cls.node, *_ = cluster.found()
         # With one copy, no node sees two shards by itself.

@@ -4,10 +4,12 @@ import os
 import time
 import unittest
 
-from nodes import WALRUS, Cluster, numbered, run, run_tests, wait_until
 from released import require_release
-from remote_mount import RemoteMount, credential, url_of
 from sharded import FLAGS, await_balanced, convert, holders, insist, node_of, shard_in
+from support.checks import wait_until
+from support.nodes import Cluster
+from support.programs import WALRUS, numbered, run, run_tests
+from support.remote_mount import RemoteMount, credential, url_of
 
 PASSED_COUNT = 40_000  # more than a replica passes over in two mutations
 

@@ -6,10 +6,12 @@ import unittest
 
 from jobs import start_walrus
 from letters import reject
-from nodes import Cluster, numbered, run_tests, wait_until
-from remote_mount import RemoteMount, url_of
 from restores import FLAGS, ThreeShards
 from sharded import await_balanced, insist
+from support.checks import wait_until
+from support.nodes import Cluster
+from support.programs import numbered, run_tests
+from support.remote_mount import RemoteMount, url_of
 
 
 class Restore(ThreeShards):

@@ -19,8 +19,9 @@ import threading
 import time
 
 import revive_remote
-import rig
-from rig import WALRUS, is_running, wait_for
+from support.checks import wait_until
+from support.plain_mount import MountTest, run_mount_tests
+from support.programs import WALRUS, is_running
 
 SEED = int(os.environ.get("WALRUS_TEST_SEED", random.randrange(1 << 32)))
 LINE_BYTES = 100
@@ -50,7 +51,7 @@ def proc(child, name):
     return pathlib.Path(f"/proc/{child.pid}/{name}").read_text()
 
 
-class Local(rig.MountTest):
+class Local(MountTest):
     def start(self, text, *options):
         self.mount(*options)
         self.append(text)
@@ -145,7 +146,7 @@ class Local(rig.MountTest):
             fcntl.fcntl(writer, fcntl.F_SETPIPE_SZ, size)
             child = self.spawn("cat", "mnt/.drain/t", stdout=writer)
             os.close(writer)
-            wait_for(lambda child=child: "pipe_w" in proc(child, "wchan"), "cat to fill the pipe")
+            wait_until(lambda child=child: "pipe_w" in proc(child, "wchan"), "cat fills the pipe")
             size = fcntl.fcntl(reader, fcntl.F_GETPIPE_SZ)  # some cats enlarge it
             os.close(reader)
             self.assertEqual(child.wait(), -signal.SIGPIPE)
@@ -185,7 +186,7 @@ class Local(rig.MountTest):
         self.start(lines(40000))
         with open(self.work / "out", "wb") as out:
             child = self.spawn("cat", "mnt/.drain/t", stdout=out)
-        wait_for(lambda: (self.work / "out").stat().st_size > 300000, "cat to speed up")
+        wait_until(lambda: (self.work / "out").stat().st_size > 300000, "cat speeds up", longest_pause=0.01)
         child.kill()
         child.wait()
         written, rest = (self.work / "out").stat().st_size, self.cat("cat")[0]
@@ -206,7 +207,7 @@ class Local(rig.MountTest):
         self.start(text := lines(40000))
         fd, got = self.read_into_batch()
         os.close(fd)
-        wait_for(lambda: self.cursor() * LINE_BYTES == len(got), "the rest to be given back")
+        wait_until(lambda: self.cursor() * LINE_BYTES == len(got), "the rest is given back")
         self.same(got + self.cat("cat")[0], text)
 
     def test_a_daemon_that_stops_gives_back_the_rest_of_a_batch(self):
@@ -214,7 +215,7 @@ class Local(rig.MountTest):
         fd, got = self.read_into_batch()
         self.addCleanup(close, fd)
         os.kill(pid := self.daemon(), signal.SIGTERM)
-        wait_for(lambda: not is_running(pid), "the daemon to stop")
+        wait_until(lambda: not is_running(pid), "the daemon stops")
         subprocess.run(["fusermount3", "-u", "-z", "-q", self.mnt], check=False)
         self.mount()
         self.same(got + self.cat("cat")[0], text)
@@ -235,7 +236,7 @@ class Local(rig.MountTest):
         newer, got = self.read_into_batch()
         os.close(older)
         os.close(newer)
-        wait_for(lambda: (self.cursor() - start) * LINE_BYTES == len(got), "the newer rest to be given back")
+        wait_until(lambda: (self.cursor() - start) * LINE_BYTES == len(got), "the newer rest is given back")
         self.same(got + self.cat("cat")[0], text[start * LINE_BYTES:])
 
     def test_a_cat_gives_nothing_back_behind_walrus_consume(self):
@@ -360,7 +361,7 @@ class Local(rig.MountTest):
             while part := os.read(fd, 1 << 20):
                 got += part
         killer.join()
-        wait_for(lambda: not is_running(pid), "the daemon to die")
+        wait_until(lambda: not is_running(pid), "the daemon dies")
         subprocess.run(["fusermount3", "-u", "-z", "-q", self.mnt], check=False)
         self.mount()
         self.same(got, lines(len(got) // LINE_BYTES))
@@ -384,7 +385,7 @@ class Local(rig.MountTest):
                 killer = threading.Timer(source.random() / 1000, os.kill, [self.daemon(), signal.SIGKILL])
                 killer.start()
         killer.join()
-        wait_for(lambda: not is_running(killer.args[0]), "the daemon to die")
+        wait_until(lambda: not is_running(killer.args[0]), "the daemon dies")
         return got
 
     def test_a_kill_of_the_daemon_loses_at_most_the_read_that_fails(self):
@@ -447,4 +448,4 @@ class Remote(revive_remote.RemoteMount, Local):
 
 if __name__ == "__main__":
     print("seed", SEED, file=sys.stderr)
-    rig.main()
+    run_mount_tests()

@@ -11,7 +11,9 @@ import socket
 import subprocess
 import unittest
 
-import rig
+from support.checks import wait_until
+from support.plain_mount import MountTest, run_mount_tests
+from support.programs import WALRUS, is_running, reserve_port
 
 SERVE = ("serve", "--background", "-o", "config=none", "--port=0")
 EVENT = r"\d{4}-\d\d-\d\dT[\d:.]+Z (ERROR|WARN|INFO) "
@@ -22,9 +24,9 @@ def port_of(done, what="clients"):
     return int(re.findall(rf"listening for {what}.* on 127\.0\.0\.1:(\d+)", done.stderr.decode())[0])
 
 
-class Tool(rig.MountTest):
+class Tool(MountTest):
     def tool(self, *arguments, given=b"", code=0, **variables):
-        done = subprocess.run([rig.WALRUS, "-D", "data", *arguments], cwd=self.work, input=given, capture_output=True,
+        done = subprocess.run([WALRUS, "-D", "data", *arguments], cwd=self.work, input=given, capture_output=True,
                               check=False, env=os.environ | variables)
         self.assertEqual(done.returncode, code, (arguments, done.stderr))
         return done
@@ -71,27 +73,27 @@ class Server(Tool):
         pid = int(self.tool(*SERVE, "--log-file=messages", WALRUS_QUIET="1").stdout)
         self.tool("topic", "create", "--partitions=2", "t")
         os.kill(pid, signal.SIGTERM)
-        rig.wait_for(lambda: not rig.is_running(pid), "the server to exit")
+        wait_until(lambda: not is_running(pid), "the server exits")
         self.assertEqual((self.work / "messages").read_text(), "")
 
     def test_its_log_has_one_format_and_announces_a_new_format_while_it_runs(self):
         log = self.work / "messages"
         done = self.tool(*SERVE, "--log-file=messages")
         self.assertIn(b"before 0.2.2", self.tool("topic", "create", "--partitions=2", "t").stderr)
-        rig.wait_for(lambda: "partitioned topic" in log.read_text(), "the announcement")
+        wait_until(lambda: "partitioned topic" in log.read_text(), "the server announces it")
         os.kill(int(done.stdout), signal.SIGTERM)
-        rig.wait_for(lambda: not rig.is_running(int(done.stdout)), "the server to exit")
+        wait_until(lambda: not is_running(int(done.stdout)), "the server exits")
         self.assertEqual(log.read_text().count("before 0.2.2"), 1)
         for line in (done.stderr.decode() + log.read_text()).splitlines():
             self.assertRegex(line, "^" + EVENT)
 
     def test_a_node_asks_every_listed_peer_and_stops_with_an_interrupted_start(self):
-        node = (*SERVE, "--node-id=2", f"--raft-port={rig.free_port()}")
+        node = (*SERVE, "--node-id=2", f"--raft-port={reserve_port()}")
         for wrong in "", " # none", "127.0.0.1", "walrus://127.0.0.1:1":
             self.assertIn(b"HOST:PORT", self.tool(*node, f"--join={wrong}", code=64).stderr)
         with socket.create_server(("127.0.0.1", 0)) as first, socket.create_server(("127.0.0.1", 0)) as second:
             peers = ", ".join(f'"127.0.0.1:{peer.getsockname()[1]}"' for peer in (first, second))
-            start = self.spawn(rig.WALRUS, "-D", "data", *node, f"--join={peers}\r", stdout=subprocess.PIPE)
+            start = self.spawn(WALRUS, "-D", "data", *node, f"--join={peers}\r", stdout=subprocess.PIPE)
             for peer in first, second:
                 peer.settimeout(90)
                 peer.accept()[0].close()
@@ -105,7 +107,8 @@ class Server(Tool):
                         "x509 -req -in asked -signkey key -days 0 -out chain"):
             subprocess.run(["openssl", *command.split()], cwd=self.work, check=True, capture_output=True)
         valid = ["openssl", "x509", "-in", self.work / "chain", "-checkend", "0"]
-        rig.wait_for(lambda: b"not" not in subprocess.run(valid, check=False, capture_output=True).stdout, "its end")
+        wait_until(lambda: b"not" not in subprocess.run(valid, check=False, capture_output=True).stdout,
+                   "the certificate expires")
         done = self.tool(*SERVE, "--kafka-port=0", "--kafka-cert=chain", "--kafka-key=key")
         self.assertIn(b"has expired", done.stderr)
 
@@ -259,7 +262,7 @@ class Files(Tool):
     def test_a_mount_announces_it_while_it_runs(self):
         self.mount("-o", f"log_file={self.work}/messages")
         (self.mnt / ".batch").write_text("@key\ta\nt\t1\nCOMMIT\n")
-        rig.wait_for(lambda: "before 0.2.2" in (self.work / "messages").read_text(), "the announcement")
+        wait_until(lambda: "before 0.2.2" in (self.work / "messages").read_text(), "the server announces it")
 
     def test_a_cluster_key_keeps_its_comment_and_says_so(self):
         plain = self.credential()
@@ -291,10 +294,10 @@ class Connections(Tool):
         done = self.tool(*SERVE, "--cluster-key=key", "--claim-timeout=1h")
         remote = ("-D", f"walrus://127.0.0.1:{port_of(done)}", "--credential=app")
         for _ in range(512):
-            reader = self.spawn(rig.WALRUS, *remote, "tail", "-f", "t", stdout=subprocess.PIPE)
+            reader = self.spawn(WALRUS, *remote, "tail", "-f", "t", stdout=subprocess.PIPE)
             self.assertEqual(reader.stdout.readline(), b"a\n")
             reader.send_signal(signal.SIGSTOP)  # it keeps its connection, and asks for nothing
         self.assertIn(b"512 connections", self.tool(*remote, "topic", "ls", code=69).stderr)
 
 
-rig.main()
+run_mount_tests()

@@ -6,8 +6,9 @@ import pathlib
 import signal
 import subprocess
 
-import rig
-from rig import is_running, wait_for
+from support.checks import wait_until
+from support.plain_mount import WALRUSFS, MountTest, run_mount_tests
+from support.programs import WALRUS, is_running
 
 
 def holders(path):
@@ -20,7 +21,7 @@ def holders(path):
     return found
 
 
-class LogFile(rig.MountTest):
+class LogFile(MountTest):
     def setUp(self):
         super().setUp()
         (self.work / "logs").mkdir()
@@ -31,39 +32,39 @@ class LogFile(rig.MountTest):
         old = self.path.rename(self.work / "logs/messages.1")
         before = old.read_text()
         os.kill(self.daemon(), signal.SIGHUP)
-        wait_for(lambda: self.path.exists() and "changed now" in self.path.read_text(), "a message in the new file")
+        wait_until(lambda: self.path.exists() and "changed now" in self.path.read_text(), "the new file has a message")
         self.assertEqual(old.read_text(), before)
-        wait_for(lambda: not holders(old), "the old file to be closed")
+        wait_until(lambda: not holders(old), "the old file is closed")
 
     def test_in_the_background_and_across_a_restart(self):
         self.mount("-o", self.option)
-        wait_for(lambda: self.daemon() in holders(self.path), "the daemon to use the file")
+        wait_until(lambda: self.daemon() in holders(self.path), "the daemon uses the file")
         self.rotate()
         self.restart()
-        wait_for(lambda: self.daemon() in holders(self.path), "the successor to use the file")
+        wait_until(lambda: self.daemon() in holders(self.path), "the successor uses the file")
         self.rotate()
         processes = holders(self.path)
         self.assertEqual(self.walrus("umount", "mnt").returncode, 0)
-        wait_for(lambda: not any(map(is_running, processes)), "all processes to exit")
+        wait_until(lambda: not any(map(is_running, processes)), "all processes exit")
 
     def test_walrus_serve_with_a_relative_path(self):
-        self.spawn(rig.WALRUS, "serve", "-D", "data", "--port", "0", "--log-file", "logs/messages", "-o", "config=none")
-        wait_for(lambda: self.path.exists() and "serving" in self.path.read_text(), "the server to start")
+        self.spawn(WALRUS, "serve", "-D", "data", "--port", "0", "--log-file", "logs/messages", "-o", "config=none")
+        wait_until(lambda: self.path.exists() and "serving" in self.path.read_text(), "the server starts")
         self.rotate()
 
     def test_a_failure_keeps_the_old_file(self):
         self.mount("-o", self.option)
-        wait_for(lambda: self.daemon() in holders(self.path), "the daemon to use the file")
+        wait_until(lambda: self.daemon() in holders(self.path), "the daemon uses the file")
         old = self.path.parent.rename(self.work / "moved") / "messages"
         os.kill(self.daemon(), signal.SIGHUP)
-        wait_for(lambda: "changed now" in old.read_text(), "the reload")
+        wait_until(lambda: "changed now" in old.read_text(), "the daemon reloads")
         self.assertIn(f"cannot reopen the log file '{self.path}': No such file", old.read_text())
 
     def test_a_killed_daemon_leaves_no_process(self):
-        subprocess.run([rig.WALRUSFS, "--no-mount", self.log, "-o", f"config=none,{self.option}"], check=True)
-        wait_for(lambda: len(holders(self.path)) == 2, "the daemon and walrus-log")
+        subprocess.run([WALRUSFS, "--no-mount", self.log, "-o", f"config=none,{self.option}"], check=True)
+        wait_until(lambda: len(holders(self.path)) == 2, "the daemon and walrus-log use the file")
         os.kill(self.daemon(), signal.SIGKILL)
-        wait_for(lambda: not holders(self.path), "walrus-log to exit")
+        wait_until(lambda: not holders(self.path), "walrus-log exits")
 
     def test_bad_paths_mount_nothing(self):
         for path, code, message in (("messages", 64, "must start with /"), (self.work / "no/file", 74, "No such file")):
@@ -74,4 +75,4 @@ class LogFile(rig.MountTest):
             self.assertFalse(self.mnt.is_mount())
 
 
-rig.main()
+run_mount_tests()

@@ -10,8 +10,9 @@ import subprocess
 import unittest
 import urllib.parse
 
-import rig
-from rig import WALRUSFS, free_port, request, wait_for
+from support.checks import wait_until
+from support.plain_mount import WALRUSFS, MountTest, request, run_mount_tests
+from support.programs import reserve_port
 
 DOCS = pathlib.Path(__file__).resolve().parents[3] / "docs"
 RULES = DOCS / "prometheus/walrus.rules.yml"
@@ -66,10 +67,10 @@ def names(text):
     return set(re.findall(r"^(walrus_\w+)", text, re.M))
 
 
-class Metrics(rig.MountTest):
+class Metrics(MountTest):
     def setUp(self):
         super().setUp()
-        self.port = free_port()
+        self.port = reserve_port()
         self.option = f"metrics=127.0.0.1:{self.port}"
 
     def mount_with_lag(self):
@@ -131,7 +132,7 @@ class Metrics(rig.MountTest):
         self.mount()
         self.restart()
         self.assertEqual(request(self.port, "/healthz")[0], 200)
-        other = free_port()
+        other = reserve_port()
         (self.work / "conf").write_text(f"metrics = 127.0.0.1:{other}")
         self.restart()
         self.assertEqual(request(other, "/healthz")[0], 200)
@@ -178,7 +179,7 @@ class Metrics(rig.MountTest):
         (self.work / "prometheus.yml").write_text(
             "global: {scrape_interval: 1s}\n" +
             re.sub(r"/usr/\S+\.yml", str(RULES), documented).replace("9464", str(self.port)))
-        port = free_port()
+        port = reserve_port()
         self.spawn("prometheus", "--config.file=prometheus.yml", "--storage.tsdb.path=tsdb", "--log.level=error",
                    f"--web.listen-address=127.0.0.1:{port}")
 
@@ -189,10 +190,10 @@ class Metrics(rig.MountTest):
             except ConnectionError:
                 return None
             return status == 200 and json.loads(text)["data"]["result"]
-        samples = wait_for(lag, "Prometheus to scrape")
+        samples = wait_until(lag, "Prometheus scrapes")
         self.assertEqual([(one["metric"]["topic"], one["value"][1]) for one in samples], [('a "b\\', "2")])
         rules = json.loads(request(port, "/api/v1/rules")[1])["data"]["groups"][0]["rules"]
         self.assertEqual({rule["name"] for rule in rules}, set(ALERTS))
 
 
-rig.main()
+run_mount_tests()

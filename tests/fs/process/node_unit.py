@@ -9,8 +9,10 @@ import socket
 import subprocess
 import unittest
 
-import rig
-from rig import WALRUS, free_port, wait_for
+from support.checks import wait_until
+from support.nodes import Cluster
+from support.plain_mount import MountTest, request, run_mount_tests
+from support.programs import WALRUS, reserve_port
 
 MOUNT_UNIT = pathlib.Path(os.environ["SYSTEMD_UNIT"])
 UNIT = MOUNT_UNIT.with_name("walrus-node@.service")
@@ -31,7 +33,7 @@ def system_calls(names):
 
 @unittest.skipUnless(os.geteuid() == 0 and all(map(shutil.which, ("systemd-analyze", "strace", "setpriv"))),
                      "needs root, systemd-analyze, strace and setpriv")
-class NodeUnit(rig.MountTest):
+class NodeUnit(MountTest):
     def test_it_is_valid_and_as_strict_as_the_unit_of_the_mount(self):
         node, mount = settings(UNIT), settings(MOUNT_UNIT)
         self.assertEqual({key for key in mount if mount[key] != node.get(key)},
@@ -54,11 +56,9 @@ class NodeUnit(rig.MountTest):
 
     def test_a_node_joins_and_serves_within_the_restrictions(self):
         unit = settings(UNIT)
-        first, second = free_port(), free_port()
-        peer = self.spawn(WALRUS, "serve", "-D", "first", "-o", "config=none", "--node-id=1", f"--raft-port={first}",
-                          f"--port={free_port()}")
-        metrics = free_port()
-        options = (f"--node-id=2 --raft-port={second} --port={free_port()} --join=localhost:{first} "
+        peer = self.enterContext(Cluster("-o", "config=none", has_mounts=False)).prepare(1).start()
+        raft_port, metrics = reserve_port(), reserve_port()
+        options = (f"--node-id=2 --raft-port={raft_port} --port={reserve_port()} --join=localhost:{peer.raft_port} "
                    f"-o config=none,sandbox=on,metrics=127.0.0.1:{metrics}")
         command = (unit["ExecStart"].replace("/var/lib/walrus/%i", "data").replace("/srv/walrus/%i", "mnt")
                    .replace("$WALRUS_SERVE_OPTIONS", options).split())
@@ -74,20 +74,20 @@ class NodeUnit(rig.MountTest):
             ready = manager.recv(4096).decode()
         self.assertIn(f"READY=1\nMAINPID={self.daemon()}\n", ready)
         (self.mnt / "t").write_text("hello\n")
-        wait_for(lambda: self.walrus("-D", "first", "cat", "t").stdout == "hello\n", "the entry on the first node")
+        wait_until(lambda: peer.attempt("cat", "t").stdout == "hello\n", "the first node has the entry")
 
-        served = rig.request(metrics, "/metrics")[1]
+        served = request(metrics, "/metrics")[1]
         rules = (pathlib.Path(__file__).resolve().parents[3] / "docs/prometheus/walrus.rules.yml").read_text()
         for name in re.findall(r"walrus_cluster_\w+", rules):
             self.assertEqual(served.count(f"\n# TYPE {name} "), 1, name)
             self.assertRegex(served, rf"\n{name}[ {{]")
         self.assertIn("walrus_cluster_has_leader", (self.mnt / ".walrus/metrics").read_text())
-        wait_for(lambda: rig.request(metrics, "/healthz")[0] == 200, "a healthy node")
+        wait_until(lambda: request(metrics, "/healthz")[0] == 200, "the node is healthy")
         refused = self.walrus("restart", "mnt")
         self.assertEqual(refused.returncode, 69)
         self.assertIn("stop it and start it again", refused.stderr)
         peer.kill()
-        wait_for(lambda: rig.request(metrics, "/healthz")[0] == 503, "a node without a majority to say so")
+        wait_until(lambda: request(metrics, "/healthz")[0] == 503, "the node reports the lost majority")
 
         os.kill(self.daemon(), signal.SIGTERM)
         self.assertEqual(traced.wait(), 0)
@@ -99,4 +99,4 @@ class NodeUnit(rig.MountTest):
                              set(unit["RestrictAddressFamilies"].split()))
 
 
-rig.main()
+run_mount_tests()

@@ -6,7 +6,7 @@ import fcntl
 import os
 import subprocess
 
-import rig
+from support.plain_mount import MountTest, run_mount_tests
 
 LIBC = ctypes.CDLL(None, use_errno=True)
 APPEND = os.O_WRONLY | os.O_APPEND
@@ -68,7 +68,7 @@ MISTAKES_OF_ROOT = [
 ]
 
 
-class Refusals(rig.MountTest):
+class Refusals(MountTest):
     def setUp(self):
         super().setUp()
         self.mount("-o", "sync=none")
@@ -103,4 +103,4 @@ class Refusals(rig.MountTest):
 
 
 if __name__ == "__main__":
-    rig.main()
+    run_mount_tests()

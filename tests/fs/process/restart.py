@@ -11,8 +11,10 @@ import subprocess
 import sys
 import threading
 
-import rig
-from rig import WALRUS, WALRUSFS, is_running, wait_for
+from support.checks import wait_until
+from support.plain_mount import WALRUSFS, MountTest, run_mount_tests
+from support.programs import WALRUS, is_running
+
 
 # Stands between the two daemons until the new one has opened the log and restored the state.
 UNTIL_READY = f"""#!{sys.executable}
@@ -46,7 +48,7 @@ daemon.wait()
 HANGS_AFTER_START = "#!/bin/sh\nprintf S >&3\nexec sleep 600\n"
 
 
-class Restart(rig.MountTest):
+class Restart(MountTest):
     def install(self, script):
         self.program.unlink(missing_ok=True)
         if script is None:
@@ -70,7 +72,7 @@ class Restart(rig.MountTest):
         def waits():
             seen.append(pathlib.Path(f"/proc/{child.pid}/syscall").read_text())
             return "request_wait" in pathlib.Path(f"/proc/{child.pid}/wchan").read_text() and seen[-5:] == seen[-1:] * 5
-        wait_for(waits, f"{command} to block")
+        wait_until(waits, f"{command} blocks")
         return child
 
     def test_under_load_nothing_is_lost_or_applied_twice(self):
@@ -108,8 +110,8 @@ class Restart(rig.MountTest):
 
         def progress():
             before = dict(counts)
-            wait_for(lambda: any(writer.done() for writer in writers) or
-                     all(counts[name] > before[name] + 5 for name in counts), "the writers")
+            wait_until(lambda: any(writer.done() for writer in writers) or
+                       all(counts[name] > before[name] + 5 for name in counts), "the writers go on")
 
         pool = concurrent.futures.ThreadPoolExecutor(6)
         self.addCleanup(enough.set)
@@ -136,7 +138,7 @@ class Restart(rig.MountTest):
         self.assertEqual(len(stored), sum(counts.values()))
         for done in (1, 2):
             os.write(halves, b"end\n")
-            wait_for(lambda: sum(consumer.done() for consumer in consumers) == done, "a consumer")
+            wait_until(lambda: sum(consumer.done() for consumer in consumers) == done, "a consumer ends")
         os.close(halves)
         self.assertEqual(sorted(consumers[0].result() + consumers[1].result()), sorted(stored))
         self.assertEqual(self.walrus("umount", "mnt").returncode, 0)
@@ -198,7 +200,7 @@ class Restart(rig.MountTest):
         self.install(STOPS_THE_OLD_DAEMON)
         self.walrus("restart", "mnt")
         self.assertNotEqual(self.daemon(), first)
-        wait_for(lambda: not is_running(self.daemon()), "the new daemon to exit")
+        wait_until(lambda: not is_running(self.daemon()), "the new daemon exits")
         self.assertNotIn(f" {self.mnt} ", pathlib.Path("/proc/self/mountinfo").read_text())
 
     def test_only_the_named_mount_restarts(self):
@@ -253,7 +255,7 @@ class Restart(rig.MountTest):
         self.restart()
         second = self.daemon()
         self.restart()
-        wait_for(lambda: not is_running(second), "the second daemon to exit")
+        wait_until(lambda: not is_running(second), "the second daemon exits")
         self.assertIsNone(first.poll())
         first.terminate()
         self.assertEqual(first.wait(), 0)
@@ -277,4 +279,4 @@ class Restart(rig.MountTest):
             self.assertEqual(first.wait(), 0)
 
 
-rig.main()
+run_mount_tests()

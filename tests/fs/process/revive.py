@@ -9,11 +9,12 @@ import signal
 import socket
 import subprocess
 
-import rig
-from rig import WALRUSFS, is_running, wait_for
+from support.checks import wait_until
+from support.plain_mount import WALRUSFS, MountTest, run_mount_tests
+from support.programs import is_running
 
 
-class Revive(rig.MountTest):
+class Revive(MountTest):
     consumer = ["head", "-n1", "mnt/.consume/t"]
 
     def start(self, options="", **more):
@@ -25,7 +26,7 @@ class Revive(rig.MountTest):
         (self.mnt / "t").touch()
 
     def await_message(self, text, count=1):
-        wait_for(lambda: self.messages.read_text().count(text) >= count, text)
+        wait_until(lambda: self.messages.read_text().count(text) >= count, f"the daemon says {text!r}")
 
     def open(self, name, flags):
         file = os.fdopen(os.open(self.mnt / name, flags), "rb", buffering=0)
@@ -34,7 +35,7 @@ class Revive(rig.MountTest):
 
     def kill(self):
         os.kill(pid := self.daemon(), signal.SIGKILL)
-        wait_for(lambda: not is_running(pid), "the daemon to die")
+        wait_until(lambda: not is_running(pid), "the daemon dies", longest_pause=0.01)
 
     def crash(self):
         before = self.messages.read_text().count("serving")
@@ -55,7 +56,7 @@ class Revive(rig.MountTest):
         def waits():
             seen.append(pathlib.Path(f"/proc/{child.pid}/syscall").read_text())
             return "request_wait" in pathlib.Path(f"/proc/{child.pid}/wchan").read_text() and seen[-9:] == seen[-1:] * 9
-        wait_for(waits, f"{child.args} to block")
+        wait_until(waits, f"{child.args} blocks")
         return child
 
     def is_mounted(self):
@@ -266,4 +267,4 @@ class Revive(rig.MountTest):
 
 
 if __name__ == "__main__":
-    rig.main()
+    run_mount_tests()

@@ -15,8 +15,9 @@ import subprocess
 import sys
 import time
 
-import rig
-from rig import wait_for
+from support.checks import wait_until
+from support.plain_mount import MountTest, run_mount_tests
+from support.programs import WALRUS
 
 KILLS = int(os.environ.get("WALRUS_TEST_KILLS", "60"))
 forks = multiprocessing.get_context("fork")
@@ -135,7 +136,7 @@ def use_names(mnt):
             tried(os.rmdir, str(number))
 
 
-class Campaign(rig.MountTest):
+class Campaign(MountTest):
     def start(self, name, function, *arguments):
         def run():
             (self.work / name).write_bytes(pickle.dumps(function(*arguments)))
@@ -143,7 +144,7 @@ class Campaign(rig.MountTest):
         caller.start()
 
     def result(self, name):
-        wait_for(lambda: self.callers[name].exitcode is not None, f"{name} to finish")
+        wait_until(lambda: self.callers[name].exitcode is not None, f"{name} finishes")
         self.assertEqual(self.callers[name].exitcode, 0, name)
         return pickle.loads((self.work / name).read_bytes())
 
@@ -159,13 +160,13 @@ class Campaign(rig.MountTest):
             time.sleep(random.uniform(0, 0.06))
             restart = None
             if random.random() < 0.1:
-                restart = self.spawn(rig.WALRUS, "restart", "mnt", stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+                restart = self.spawn(WALRUS, "restart", "mnt", stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
                 time.sleep(random.uniform(0, 0.15))
             self.kill_daemons(keeper)
             if random.random() < 0.2:
                 time.sleep(random.uniform(0, 0.05))
                 self.kill_daemons(keeper)
-            wait_for(lambda: tried(os.statvfs, self.mnt), "the mount to answer")
+            wait_until(lambda: tried(os.statvfs, self.mnt), "the mount answers", longest_pause=0.01)
             if restart is not None:
                 restart.wait()
 
@@ -208,7 +209,7 @@ class Campaign(rig.MountTest):
         with open(self.work / "messages", "wb") as messages:
             keeper = self.spawn(*self.mount_command("-f", "-o", "revive,revive_reset=0,revive_limit=100,retention=all"),
                                 stderr=messages)
-        wait_for(lambda: b"serving" in (self.work / "messages").read_bytes(), "the mount")
+        wait_until(lambda: b"serving" in (self.work / "messages").read_bytes(), "the mount serves")
         for name in ["t", "a", "b", "jobs"]:
             (mnt / name).touch()
         for name in ["directory", ".consume/@plain"]:
@@ -244,11 +245,11 @@ class Campaign(rig.MountTest):
         said = (self.work / "messages").read_text()
         self.assertEqual({line.split()[-1] for line in said.splitlines() if "by signal" in line}, {"9"})
         self.assertNotIn("Sanitizer", said)
-        wait_for(lambda: "walrus_open_files 1\n" in (mnt / ".walrus/metrics").read_text(), "all files to be closed")
+        wait_until(lambda: "walrus_open_files 1\n" in (mnt / ".walrus/metrics").read_text(), "all files are closed")
         print(f"{said.count('has revived')} revivals, {text.count(10)} lines", file=sys.stderr)
         keeper.terminate()
         self.assertEqual(keeper.wait(), 0)
 
 
 if __name__ == "__main__":
-    rig.main()
+    run_mount_tests()

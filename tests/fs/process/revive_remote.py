@@ -14,8 +14,10 @@ import threading
 
 import revive
 import revive_campaign
-import rig
-from rig import WALRUS, wait_for
+from support.checks import wait_until
+from support.nodes import Cluster
+from support.plain_mount import MountTest, run_mount_tests
+from support.programs import WALRUS, is_running, reserve_port
 
 sys.path.append(os.path.join(os.path.dirname(__file__), "../../service/gateway"))
 import remote_rig  # noqa: E402
@@ -72,13 +74,14 @@ class Relay:
             thread.join()
 
 
-class RemoteMount(rig.MountTest):
+class RemoteMount(MountTest):
     def setUp(self):
         super().setUp()
         self.known_daemon = 0
+        self.servers = self.enterContext(Cluster(has_mounts=False))
         subprocess.run([WALRUS, "cluster", "key", "key"], cwd=self.work, check=True, stdout=subprocess.DEVNULL)
         self.write_credential("first")
-        self.server = self.serve("data")
+        self.server = self.prepare("data").start()
         self.url = f"walrus://127.0.0.1:{self.server.port}"
 
     def write_credential(self, name):
@@ -86,13 +89,13 @@ class RemoteMount(rig.MountTest):
         made = self.walrus("credential", "create", name, "--cluster-key", "key", "--rights", "read,write,admin")
         (self.work / "credential").write_text(made.stdout)
 
-    def serve(self, name, *flags):
+    def prepare(self, name, node_id=None):
         """With this claim timeout, only a successor can give a dead daemon's jobs back."""
-        server = remote_rig.Server(self.work, name, ["--cluster-key", str(self.work / "key"), "--claim-timeout=1h",
-                                                     "-o", "config=none,retention=all"])
-        server.flags += [flag.format(server) for flag in flags]
-        self.addCleanup(server.stop)
-        return server.start()
+        server = self.servers.prepare(node_id)
+        server.data = self.work / name
+        server.flags += ["--cluster-key", self.work / "key", "--claim-timeout=1h", "-o", "config=none,retention=all"]
+        self.addCleanup(server.stop_if_running)
+        return server
 
     def mount_command(self, *arguments):
         return ["./walrusfs", self.url, "mnt", "-o", "config=conf,transport=plain,credential=credential", *arguments]
@@ -106,7 +109,7 @@ class RemoteMount(rig.MountTest):
 
     def daemon(self):
         """Asks only for a new one, because a test may have stopped it."""
-        if not rig.is_running(self.known_daemon):
+        if not is_running(self.known_daemon):
             self.known_daemon = self.ask_daemon(b"restart.status\0")[1]
         return self.known_daemon
 
@@ -134,7 +137,7 @@ class Remote(RemoteMount, revive.Revive):
     def crash_without_server(self):
         pid, before = self.daemon(), self.messages.read_text().count("waiting for a node before")
         self.server.stop()
-        self.addCleanup(lambda: self.server.process.poll() is None or self.server.start())  # a close needs it
+        self.addCleanup(lambda: self.server.is_running() or self.server.start())  # a close needs it
         os.kill(pid, signal.SIGKILL)
         self.await_message("waiting for a node before", before + 1)
 
@@ -152,7 +155,7 @@ class Remote(RemoteMount, revive.Revive):
         fd, pid = self.open("t", APPEND), self.daemon()
         os.write(fd, b"first\n")
         relay.hold()
-        killer = threading.Thread(target=lambda: (wait_for(lambda: relay.held > 30000, "the append to be sent"),
+        killer = threading.Thread(target=lambda: (wait_until(lambda: relay.held > 30000, "the append is sent"),
                                                   os.kill(pid, signal.SIGKILL)))
         killer.start()
         self.fails(errno.EIO, os.write, fd, b"x" * 30000 + b"\n")
@@ -264,7 +267,7 @@ assert all(isinstance(call.exception(), TimeoutError) for call in calls)"""
     def replace_log(self, name):
         """Returns the directory that the server had."""
         self.server.stop()
-        before, self.server.directory = self.server.directory, str(self.work / name)
+        before, self.server.data = self.server.data, self.work / name
         self.server.start()
         return before
 
@@ -276,31 +279,26 @@ assert all(isinstance(call.exception(), TimeoutError) for call in calls)"""
         self.await_message("before the mount goes on: this address now serves another log")
         self.replace_log(own)
         os.write(fd, b"own\n")
-        self.assertEqual(self.server.walrus("cat", "t").stdout, "own\n")
+        self.assertEqual(self.server.attempt("cat", "t").stdout, "own\n")
 
     def test_a_restart_does_not_go_over_to_another_log(self):
-        foreign = self.serve("foreign")
+        foreign = self.prepare("foreign").start()
         foreign.stop()
         self.url = f"walrus://127.0.0.1:{foreign.port},127.0.0.1:{self.server.port}"
         self.start("revive=no")
         foreign.start()
         self.restart()
         (self.mnt / "u").write_text("own\n")
-        self.assertEqual(self.server.walrus("cat", "u").stdout, "own\n")
+        self.assertEqual(self.server.attempt("cat", "u").stdout, "own\n")
 
     def start_on_cluster(self):
-        nodes = []
-        for number in 1, 2, 3:
-            nodes.append(self.serve(f"node{number}", f"--node-id={number}", "--raft-port={0.raft_port}",
-                                    "--election-timeout=400ms",
-                                    *[f"--join=127.0.0.1:{node.raft_port}" for node in nodes[:1]]))
-        wait_for(lambda: sum(bool(node.get("voter")) for node in nodes[0].status().get("nodes", [])) == 3, "3 voters")
+        nodes = remote_rig.start_cluster([self.prepare(f"node{number}", number) for number in (1, 2, 3)])
         self.url = f"walrus://127.0.0.1:{nodes[0].port}"
         self.start()
         return nodes
 
     def test_jobs_go_back_on_every_shard(self):
-        done = self.start_on_cluster()[0].walrus("cluster", "shards", "3")
+        done = self.start_on_cluster()[0].attempt("cluster", "shards", "3")
         self.assertEqual(done.returncode, 0, done.stderr)
         for number in range(6):
             (self.mnt / str(number)).write_text("job\n")
@@ -385,7 +383,7 @@ assert all(isinstance(call.exception(), TimeoutError) for call in calls)"""
         os.write(allowed, b"goes on\n")
 
     def test_a_server_refuses_revive_and_restart(self):
-        for flags in [], ["--node-id=1", f"--raft-port={remote_rig.free_port()}"]:
+        for flags in [], ["--node-id=1", f"--raft-port={reserve_port()}"]:
             serve = ["serve", "-D", f"other{len(flags)}", "--port=0", "--mount", "mnt", *flags, "-o"]
             done = self.walrus(*serve, "config=none,revive")
             self.assertEqual(done.returncode, 64, done.stderr)
@@ -404,4 +402,4 @@ class RemoteCampaign(RemoteMount, revive_campaign.Campaign):
 
 
 if __name__ == "__main__":
-    rig.main()
+    run_mount_tests()

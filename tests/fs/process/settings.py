@@ -5,7 +5,8 @@ import os
 import re
 import subprocess
 
-import rig
+from support.plain_mount import MountTest, run_mount_tests
+
 
 # The lines of .walrus/options that describe the mount and cannot be set.
 FACTS = {"data_dir", "mountpoint", "backend_reason", "io_uring", "io_uring_reason", "batch_entries", "segment_bytes",
@@ -16,7 +17,7 @@ UNUSUAL = ("sync=every:1.5s,consistency=at-least-once:77,retention=age:90m,undo=
            "batch_bytes=2M,batch_io=auto,showctl,key=other")
 
 
-class Settings(rig.MountTest):
+class Settings(MountTest):
     def command(self, *arguments):
         done = self.walrus("-D", "data", *arguments)
         self.assertEqual(done.returncode, 0, done.stderr)
@@ -111,4 +112,4 @@ class Settings(rig.MountTest):
         self.assertIn("a number without a unit means bytes", done.stderr)
 
 
-rig.main()
+run_mount_tests()

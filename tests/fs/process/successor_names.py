@@ -4,8 +4,8 @@ import contextlib
 import os
 import subprocess
 
-import rig
-from rig import WALRUS
+from support.plain_mount import MountTest, run_mount_tests
+from support.programs import WALRUS
 
 READ = os.O_RDONLY | os.O_NONBLOCK
 # Path, flags, and what is written. Files without anything to write are read.
@@ -18,7 +18,7 @@ OF_THE_TOPIC = OF_THE_GROUP + [
 NEW = "successor-1\nsuccessor-2\n"
 
 
-class SuccessorNames(rig.MountTest):
+class SuccessorNames(MountTest):
     def setUp(self):
         super().setUp()
         self.mount("-o", "sync=none,retention=all")
@@ -94,4 +94,4 @@ class SuccessorNames(rig.MountTest):
         self.assertNotEqual(reader.returncode, 0)
 
 
-rig.main()
+run_mount_tests()

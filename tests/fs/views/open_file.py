@@ -13,13 +13,13 @@ import multiprocessing
 import os
 import random
 import signal
-import sys
 import tempfile
 import time
 
-sys.path.append(os.path.join(os.path.dirname(__file__), "../process"))
-import rig  # noqa: E402
-from rig import wait_for  # noqa: E402
+from support import nodes
+from support.checks import wait_until
+from support.plain_mount import MountTest, run_mount_tests
+from support.programs import is_running
 
 SEED = int(os.environ.get("WALRUS_TEST_SEED") or random.getrandbits(48))
 EPISODES = int(os.environ.get("WALRUS_TEST_EPISODES", "4"))
@@ -110,7 +110,7 @@ class Episode:
         """Retention frees whole blocks and never the last one, so the topic grows until one goes."""
         config, before = self.test.mnt / ".config" / self.name, self.head()
         config.write_text("retention=bytes:1\n")
-        wait_for(lambda: self.head() > before or self.append(100), "retention to free a block")
+        wait_until(lambda: self.head() > before or self.append(100), "retention frees a block", longest_pause=0.01)
         config.write_text("retention=all\n")
 
     def split(self):
@@ -277,7 +277,7 @@ def download(path, is_over, results):
     return results.put(None)
 
 
-class Local(rig.MountTest):
+class Local(MountTest):
     repairs_under_open_files = False
 
     def setUp(self):
@@ -306,7 +306,8 @@ class Local(rig.MountTest):
         if dice.random() < 0.5:
             return self.restart()
         os.kill(pid := self.daemon(), signal.SIGKILL)
-        return wait_for(lambda: not rig.is_running(pid) and (self.mnt / ".walrus/version").read_text(), "a new daemon")
+        return wait_until(lambda: not is_running(pid) and (self.mnt / ".walrus/version").read_text(),
+                          "a new daemon serves")
 
     def repair_closed_log(self, entry):
         for segment in self.log.glob("segment-*"):
@@ -364,27 +365,23 @@ class Remote(Local):
     """The server can stop for a repair while the mount's files stay open."""
     repairs_under_open_files = True
 
+    def setUp(self):
+        self.server = self.enterContext(nodes.Cluster(has_mounts=False)).prepare_single()  # outlives the mount
+        super().setUp()
+
     def start(self):
-        self.port = rig.free_port()
         self.walrus("cluster", "key", "key")
         (self.work / "credential").touch(0o600)
         made = self.walrus("credential", "create", "test", "--cluster-key", "key", "--rights", "read,write,admin")
         (self.work / "credential").write_text(made.stdout)
-        self.serve()
+        self.server.data = self.log
+        self.server.flags += ["--cluster-key", self.work / "key", "-o", "config=none,retention=all"]
+        self.server.start()
         self.mount()
 
-    def serve(self):
-        done = self.walrus("serve", "--background", "-D", "data", f"--port={self.port}", "--cluster-key=key",
-                           "-o", "config=none,retention=all")
-        self.assertEqual(done.returncode, 0, done.stderr)
-
     def mount_command(self, *arguments):
-        return ["./walrusfs", f"walrus://127.0.0.1:{self.port}", "mnt", "-o",
+        return ["./walrusfs", f"walrus://127.0.0.1:{self.server.port}", "mnt", "-o",
                 "config=conf,transport=plain,credential=credential"]
-
-    def stop_server(self):
-        os.kill(pid := self.daemon(), signal.SIGTERM)
-        wait_for(lambda: not rig.is_running(pid), "the server to exit")
 
     def stop_everything(self):
         self.walrus("umount", "mnt")
@@ -393,13 +390,13 @@ class Remote(Local):
     def replace_daemon(self, dice):
         if dice.random() < 0.5:
             return self.assertEqual(self.walrus("restart", "mnt").returncode, 0)
-        self.stop_server()
-        return self.serve()
+        self.server.stop()
+        return self.server.start()
 
     def repair(self, entry):
-        self.stop_server()
+        self.server.stop()
         self.repair_closed_log(entry)
-        self.serve()
+        self.server.start()
 
 
 class Cluster(Local):
@@ -425,4 +422,4 @@ class Cluster(Local):
         super().test_random_steps()
 
 
-rig.main()
+run_mount_tests()

@@ -5,12 +5,11 @@ import errno
 import mmap
 import os
 import subprocess
-import sys
 import tempfile
 
-sys.path.append(os.path.join(os.path.dirname(__file__), "../process"))
-import rig  # noqa: E402
-from rig import wait_for  # noqa: E402
+from support.checks import wait_until
+from support.plain_mount import MountTest, run_mount_tests
+from support.programs import WALRUS
 
 
 def lines(first, end):
@@ -30,7 +29,7 @@ def copy(fd):
         return sink.read()
 
 
-class Case(rig.MountTest):
+class Case(MountTest):
     def setUp(self):
         super().setUp()
         self.mount()
@@ -51,7 +50,7 @@ class Case(rig.MountTest):
     def retain_little(self):
         size = self.topic.stat().st_size
         (self.mnt / ".config/t").write_text("retention=bytes:1\n")
-        wait_for(lambda: self.topic.stat().st_size < size, "retention")
+        wait_until(lambda: self.topic.stat().st_size < size, "retention frees a block")
 
 
 class ControlFiles(Case):
@@ -178,7 +177,7 @@ class FreedEntries(Case):
     def test_a_shell_that_is_overtaken_goes_on_with_whole_lines(self):
         self.fill(2000)
         script = 'read -r a; "$0" trim ./mnt/t 1500 >/dev/null; read -r b; read -r c; printf "%s\\n" "$a" "$b" "$c"'
-        done = subprocess.run(["bash", "-c", script, rig.WALRUS], stdin=self.open("t"), cwd=self.work,
+        done = subprocess.run(["bash", "-c", script, WALRUS], stdin=self.open("t"), cwd=self.work,
                               capture_output=True, check=True)
         self.assertEqual(done.stdout, lines(0, 1) + lines(1500, 1502))
 
@@ -202,7 +201,7 @@ class FreedEntries(Case):
         self.fill(2000)
         path = f"/proc/self/fd/{self.open('t', os.O_PATH)}"
         self.trim(500)
-        wait_for(lambda: os.stat(path).st_size == 150000, "the new size")
+        wait_until(lambda: os.stat(path).st_size == 150000, "the file has its new size")
         with open(path, "ab"):
             self.trim(1000)
             with open(path, "rb") as topic:
@@ -213,4 +212,4 @@ class FreedEntries(Case):
                     list(pool.map(lambda _: os.close(os.open(path, os.O_RDONLY)), range(1500)))
 
 
-rig.main()
+run_mount_tests()

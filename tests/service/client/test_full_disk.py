@@ -5,9 +5,11 @@ import os
 import subprocess
 import unittest
 
-from nodes import PATIENCE_SECONDS, WALRUS, Client, can_unshare, numbered, run, run_tests, wait_until
-from remote_mount import RemoteMount, credential, url_of
-from test_remote import APPEND, Case, Server
+from support.checks import PATIENCE_SECONDS, wait_until
+from support.nodes import Client, Node
+from support.programs import WALRUS, can_unshare, numbered, run, run_tests
+from support.remote_mount import RemoteMount, credential, url_of
+from test_remote import APPEND, Case
 
 try:
     import confluent_kafka.admin
@@ -20,7 +22,7 @@ class FullDisk(Case):
     def serve(self, flags=lambda cluster: []):
         """Starts a server with the topics `jobs` and `old`."""
         self.begin()
-        self.server = Server(self.cluster, 1, 1)
+        self.server = Node(self.cluster, None, "single")
         run("mount", "-t", "tmpfs", "-o", "size=32m", "none", self.server.disk)
         self.cluster.callback(subprocess.run, ["umount", "-l", self.server.disk])
         self.cluster.nodes.append(self.server)

@@ -9,7 +9,8 @@ import subprocess
 import threading
 import unittest.mock
 
-from nodes import run_tests, wait_until
+from support.checks import wait_until
+from support.programs import run_tests
 from test_outage import Call, Outage
 from test_remote import APPEND
 

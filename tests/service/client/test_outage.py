@@ -20,9 +20,10 @@ import unittest.mock
 import urllib.error
 import urllib.request
 
-from nodes import PATIENCE_SECONDS, WALRUS, Node, run, run_tests, wait_until
-from remote_mount import RemoteMount, url_of
 from sharded import await_status, convert, holders, name_on_each_shard
+from support.checks import PATIENCE_SECONDS, wait_until
+from support.programs import WALRUS, run, run_tests
+from support.remote_mount import RemoteMount, url_of
 from test_remote import APPEND, Case, Served
 
 CREATE = APPEND | os.O_CREAT
@@ -557,9 +558,7 @@ class Refused(Outage):
         self.assert_fails(errno.EACCES, os.read, reader, 4096)
 
     def test_one_stranger_among_the_addresses_fails_no_call(self):
-        stranger = Node(self.cluster, 0, "stranger")
-        self.cluster.callback(stranger.kill)
-        stranger.flags = ["--cluster-key", self.cluster.key("other-key")]
+        stranger = self.cluster.prepare_single("--cluster-key", self.cluster.key("other-key"))
         stranger.start()
         self.url = url_of(self.way.port, stranger.port, self.cluster.reserve_port())
         remote = self.mount("remote", "remote_timeout=3s")

@@ -12,25 +12,16 @@ import subprocess
 import sys
 import unittest
 
-from nodes import PATIENCE_SECONDS, WALRUS, Cluster, Node, numbered, run, run_tests, wait_until
 from proxy import Proxy
 from released import require_release
-from remote_mount import RemoteMount, credential, url_of
 from sharded import convert, insist, name_on_each_shard
+from support.checks import PATIENCE_SECONDS, wait_until
+from support.nodes import Cluster
+from support.programs import WALRUS, numbered, run, run_tests
+from support.remote_mount import RemoteMount, credential, url_of
 
 APPEND = os.O_WRONLY | os.O_APPEND
 DELAY_SECONDS = int(os.environ.get("WALRUS_TEST_DELAY_MS", 0)) / 2000
-
-
-class Server(Node):
-    """`walrus serve` without a cluster."""
-
-    def launch(self, *flags):
-        command = [self.program, "serve", "-D", self.data, "--mount", self.mount, "--port", self.port,
-                   *self.cluster.flags]
-        with open(self.log, "a") as log:
-            self.log_start = log.tell()
-            self.process = subprocess.Popen([str(word) for word in command], stderr=log, stdin=subprocess.DEVNULL)
 
 
 def is_blocked(process):
@@ -71,9 +62,8 @@ class Served(Case):
 
     def setUp(self):
         self.begin(*self.server_flags)
-        self.server = Server(self.cluster, 1, 1)
+        self.server = self.cluster.prepare_single()
         self.cluster.nodes.append(self.server)
-        self.cluster.callback(self.server.kill)
         self.server.start()
         self.way = self.proxy(self.server)
         self.url = url_of(self.way.port)
@@ -318,22 +308,23 @@ class Replaced(Replacing):
         self.assertEqual(self.server.walrus("consume", "-g", "new", "t"), "2\n")
 
     def test_a_mount_waits_for_its_own_log(self):
-        self.check_foreign_log(Server.launch)
+        self.check_foreign_log(node_id=None)
 
     def test_so_it_does_if_a_cluster_takes_the_address(self):
-        self.check_foreign_log(Node.launch)
+        self.check_foreign_log(node_id=1)
 
-    def check_foreign_log(self, launch):
+    def check_foreign_log(self, node_id):
         remote = RemoteMount(self.cluster, self.url)
         (remote.mount / "t").write_text("1\n")
         own = self.server.data
         self.server.stop()
         self.server.data = self.cluster.root / "foreign"
-        launch(self.server)
-        self.server.await_mount()
+        self.server.id = node_id
+        self.server.start()
         writing = self.pool.submit((remote.mount / "u").write_text, "2\n")
         wait_until(lambda: writing.done() or "another log" in remote.messages(), "the mount meets the other log")
         self.assertEqual(self.server.walrus("topic", "ls", "--json"), "")
+        self.server.id = None
         self.come_back_with(own)
         writing.result(PATIENCE_SECONDS)
         self.assertEqual((self.server.mount / "u").read_text(), "2\n")

@@ -13,10 +13,11 @@ import sys
 import threading
 import time
 
-from nodes import PATIENCE_SECONDS, WALRUS, numbered, run, run_tests, wait_until
 from released import require_release
-from remote_mount import RemoteMount, credential, url_of
 from sharded import convert, insist
+from support.checks import PATIENCE_SECONDS, wait_until
+from support.programs import WALRUS, numbered, run, run_tests
+from support.remote_mount import RemoteMount, credential, url_of
 from test_remote import APPEND, Case, Replacing
 
 LINES = b"".join(b"%d\n" % number for number in range(160_000))  # 1 MB

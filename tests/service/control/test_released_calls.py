@@ -11,10 +11,11 @@ import os
 import pathlib
 import socket
 import struct
-import subprocess
 import sys
 import tempfile
-import time
+
+from support.checks import wait_until
+from support.nodes import Cluster
 
 CREATE, EXCLUSIVE, PARENTS, PEEK = 1, 2, 4, 1
 SETTINGS = (0o640, os.geteuid(), os.getegid(), 3, 0, 1, 2, 0)
@@ -230,18 +231,17 @@ def end(client):
 
 def record(walrus, directory):
     path = f"{directory}/control.sock"
-    with subprocess.Popen([walrus, "-D", directory, "serve", "--port", "0"], stderr=subprocess.DEVNULL, umask=0o22,
-                          env={"PATH": os.environ["PATH"], "WALRUS_RETENTION": "all"}) as daemon:
-        try:
-            while not is_listening(path):
-                assert daemon.poll() is None, "the daemon has exited"
-                time.sleep(0.01)
-            client = Client(path)
-            for part in use_topics, use_cursors, use_calls_of_0_2_1, end:
-                part(client)
-            return client.lines
-        finally:
-            daemon.terminate()
+    with Cluster(has_mounts=False, program=walrus) as cluster:
+        server = cluster.prepare_single()
+        server.data = directory
+        server.launch(umask=0o22, env={"PATH": os.environ["PATH"], "WALRUS_RETENTION": "all"})
+        server.await_start()
+        wait_until(lambda: is_listening(path), "the control socket listens")
+        client = Client(path)
+        for part in use_topics, use_cursors, use_calls_of_0_2_1, end:
+            part(client)
+        server.stop()
+        return client.lines
 
 
 def is_listening(path):

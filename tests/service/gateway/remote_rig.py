@@ -5,20 +5,19 @@ import os
 import random
 import re
 import select
-import shutil
 import socket
 import struct
 import subprocess
-import tempfile
-import time
 import unittest
 
+from support.checks import PATIENCE_SECONDS, wait_until
+from support.nodes import Cluster
+from support.programs import WALRUS
+
 ROOT = os.path.join(os.path.dirname(__file__), "../../..")
-WALRUS = os.environ["WALRUS"]
 HELLO, OPERATE, REQUEST, WATCH, UNWATCH, PING, BYE = range(1, 8)
 PUSH_TOPIC, PUSH_CHANGE, PUSH_END = 1, 2, 3
 RETRY = 1
-PATIENCE = 60
 FIELDS = {"topic": 0, "cursor": 1, "name": 2, "other": 3, "id": 4, "flags": 5, "start": 6, "count": 7, "ms": 8,
           "position": 9, "limits": 10, "consistency": 11, "settings": 12, "defaults": 13, "queue": 14, "undo": 15,
           "delay": 16, "partitions": 17, "entries": 28, "batch": 29}
@@ -52,14 +51,6 @@ def row(*values):
     return numbers(8 * len(values), *values)
 
 
-def until(condition, what):
-    deadline = time.monotonic() + PATIENCE
-    while not (result := condition()):
-        assert time.monotonic() < deadline, f"gave up waiting until {what}"
-        time.sleep(0.02)
-    return result
-
-
 ssl = ctypes.CDLL("libssl.so.3")
 for function in ssl.TLS_client_method, ssl.SSL_CTX_new, ssl.SSL_new:
     function.restype = ctypes.c_void_p
@@ -81,7 +72,7 @@ class Tls:
         self.socket = socket.create_connection(("127.0.0.1", port))
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         for option in socket.SO_RCVTIMEO, socket.SO_SNDTIMEO:
-            self.socket.setsockopt(socket.SOL_SOCKET, option, struct.pack("ll", PATIENCE, 0))
+            self.socket.setsockopt(socket.SOL_SOCKET, option, struct.pack("ll", PATIENCE_SECONDS, 0))
         self.tls = ctypes.c_void_p(ssl.SSL_new(CONTEXT))
         ssl.SSL_set_psk_client_callback(self.tls, self.give)
         ssl.SSL_set_fd(self.tls, self.socket.fileno())
@@ -154,7 +145,7 @@ class Client:
         return reply
 
     def connect(self, server):
-        reply = until(lambda: (answer := self.hello(server)).flags != RETRY and answer, "a node answers HELLO")
+        reply = wait_until(lambda: (answer := self.hello(server)).flags != RETRY and answer, "a node answers HELLO")
         assert reply.code == "OK", reply
         return self
 
@@ -164,7 +155,7 @@ class Client:
             self.open(server)
             self.send(HELLO, numbers(1, self.session, self.resumes, self.hear))
             return (end := self.push(PUSH_END)).flags != RETRY and end.body
-        return until(ask, "the server refuses")
+        return wait_until(ask, "the server refuses")
 
     def close(self):
         if self.link:
@@ -232,66 +223,33 @@ class Client:
         return reply.body[24:]
 
 
-RESERVATIONS = []
+def start_cluster(nodes):
+    """Starts the first node, lets the others join it in turn, and returns all once three of them vote."""
+    for node in nodes:
+        node.flags += ["--election-timeout=400ms"]
+        if node is not nodes[0]:
+            node.join = nodes[0].address
+        node.start()
 
-
-def free_port():
-    """Below the range of outgoing connections, so that none takes it while its server is down. An abstract socket with
-    its number keeps this process and other tests from choosing it again."""
-    while True:
-        port, reservation = random.randrange(12000, 20000), socket.socket(socket.AF_UNIX)
-        try:
-            reservation.bind(f"\0walrus-test-port-{port}")
-            with socket.socket() as probe:
-                probe.bind(("127.0.0.1", port))
-        except OSError:
-            reservation.close()
-            continue
-        RESERVATIONS.append(reservation)
-        return port
-
-
-class Server:
-    def __init__(self, work, name, flags):
-        self.directory, self.log = os.path.join(work, name), os.path.join(work, name + ".log")
-        self.port, self.raft_port, self.flags, self.process = free_port(), free_port(), flags, None
-
-    def said(self):
-        with open(self.log) as log:
-            return log.read()
-
-    def start(self):
-        with open(self.log, "a") as log:
-            before = self.said().count("listening for clients")
-            self.process = subprocess.Popen([WALRUS, "serve", "-D", self.directory, f"--port={self.port}", *self.flags],
-                                            stdout=log, stderr=log)
-        until(lambda: self.process.poll() is not None or self.said().count("listening for clients") > before and
-              self.walrus("topic", "ls").returncode == 0, "the server listens")
-        assert self.process.poll() is None, self.said()
-        return self
-
-    def kill(self):
-        self.process.kill()
-        self.process.wait()
-
-    def stop(self):
-        if self.process.poll() is None:
-            self.process.terminate()
-            assert self.process.wait(PATIENCE) == 0, self.said()
-
-    def walrus(self, *arguments, given=""):
-        return subprocess.run([WALRUS, "-D", self.directory, *arguments], capture_output=True, text=True, input=given)
-
-    def status(self):
-        return json.loads(self.walrus("cluster", "status", "--json").stdout or "{}")
+    def count_voters():
+        status = json.loads(nodes[0].attempt("cluster", "status", "--json").stdout or "{}")
+        return sum(bool(member.get("voter")) for member in status.get("nodes", []))
+    wait_until(lambda: count_voters() >= 3, "three nodes vote")
+    return nodes
 
 
 class Case(unittest.TestCase):
     def setUp(self):
-        self.work = tempfile.mkdtemp(prefix="walrus-gateway-")
-        self.addCleanup(shutil.rmtree, self.work)
-        self.key = os.path.join(self.work, "key")
-        subprocess.run([WALRUS, "cluster", "key", self.key], check=True)
+        self.servers = self.enterContext(Cluster(has_mounts=False))
+        self.work, self.key = str(self.servers.root), str(self.servers.key())
+
+    def prepare(self, number, *flags, name=None):
+        """A server that is not started, with its log in the folder `name` of self.work. It must stop cleanly."""
+        server = self.servers.prepare(number)
+        server.data = self.servers.root / (name or f"node{number}")
+        server.flags += flags
+        self.addCleanup(server.stop_if_running)
+        return server
 
     def credential(self, name="admin", rights="read,write,admin", *options):
         with open(os.path.join(self.work, name + ".credential"), "w+") as file:
@@ -306,17 +264,7 @@ class Case(unittest.TestCase):
         return client.connect(server) if server else client
 
     def single(self, *flags):
-        server = Server(self.work, "data", ["--cluster-key", self.key, *flags])
-        self.addCleanup(server.stop)
-        return server.start()
+        return self.prepare(None, "--cluster-key", self.key, *flags, name="data").start()
 
     def cluster(self, *flags):
-        nodes = []
-        for number in 1, 2, 3:
-            node = Server(self.work, f"node{number}", ["--cluster-key", self.key, f"--node-id={number}", *flags])
-            node.flags += [f"--raft-port={node.raft_port}", "--election-timeout=400ms"]
-            node.flags += [f"--join=127.0.0.1:{nodes[0].raft_port}"] if nodes else []
-            self.addCleanup(node.stop)
-            nodes.append(node.start())
-        until(lambda: sum(bool(node.get("voter")) for node in nodes[0].status().get("nodes", [])) == 3, "all vote")
-        return nodes
+        return start_cluster([self.prepare(number, "--cluster-key", self.key, *flags) for number in (1, 2, 3)])

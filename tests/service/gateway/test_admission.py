@@ -8,7 +8,9 @@ import subprocess
 import unittest
 
 from remote_rig import (CHANGES, CODES, HELLO, OPERATE, PING, PUSH_CHANGE, PUSH_END, PUSH_TOPIC, REQUEST, UNWATCH,
-                        WALRUS, WATCH, Case, Client, Tls, numbers, operation, row, text, until)
+                        WATCH, Case, Client, Tls, numbers, operation, row, text)
+from support.checks import wait_until
+from support.programs import WALRUS
 
 NEXT_SEQUENCE = 15  # in a row of topic info, after its length
 
@@ -131,7 +133,7 @@ class Admission(Case):
             done = subprocess.run([WALRUS, "-D", f"walrus://127.0.0.1:{server.port}", "--credential", path, "topic",
                                    "ls"], capture_output=True, text=True)
             return "512 connections already" in done.stderr and done
-        self.assertEqual(until(refused, "the server refuses a connection").returncode, 69)
+        self.assertEqual(wait_until(refused, "the server refuses a connection").returncode, 69)
 
     def test_the_text_protocol(self):
         server = self.single("--require-credential")
@@ -151,7 +153,7 @@ class Admission(Case):
         self.assertEqual(client.push(PUSH_CHANGE).number(), CHANGES["TOPIC_CREATE"])
         self.assertEqual(client.call(WATCH, numbers(topic[0]) + text("t")).number(NEXT_SEQUENCE), 0)
         self.assertEqual(other.append(topic, b"x").number(3 + NEXT_SEQUENCE), 1)
-        until(lambda: client.push(PUSH_TOPIC).number(NEXT_SEQUENCE) == 1, "the new end is pushed")
+        wait_until(lambda: client.push(PUSH_TOPIC).number(NEXT_SEQUENCE) == 1, "the new end is pushed")
         self.assertEqual(client.push(PUSH_CHANGE).number(), CHANGES["APPEND"])
         other.change("TOPIC_DELETE", name="t")
         other.create("t")

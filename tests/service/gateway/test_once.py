@@ -5,7 +5,8 @@ import struct
 import subprocess
 import unittest
 
-from remote_rig import (BYE, CHANGES, OPERATE, PING, PUSH_END, RETRY, Case, numbers, operation, row, text, until)
+from remote_rig import BYE, CHANGES, OPERATE, PING, PUSH_END, RETRY, Case, numbers, operation, row, text
+from support.checks import wait_until
 
 CREATE_EXCLUSIVE = 3
 KEPT_BYTES = 4 << 20
@@ -92,8 +93,8 @@ def apply_every_change(client):
 
 
 def contents(server):
-    names = server.walrus("topic", "ls").stdout
-    entries = [server.walrus("cat", name).stdout for name in ("t", "u", "dead")]
+    names = server.attempt("topic", "ls").stdout
+    entries = [server.attempt("cat", name).stdout for name in ("t", "u", "dead")]
     return sorted(re.findall(r"^(\S+)", names, re.M)), entries
 
 
@@ -118,7 +119,7 @@ def crc64(data):
 
 def cut_last_record(server):
     """Leaves the journal as a crash would between applying a change and noting its result."""
-    path = os.path.join(server.directory, ".sessions")
+    path = os.path.join(server.data, ".sessions")
     os.truncate(path, sum(map(len, records(path)[:-1])) + 20)
 
 
@@ -148,11 +149,12 @@ class Cluster(Case):
         rival = self.client(nodes[2])
         self.assertEqual(rival.take(rival.cursor(jobs)), 1)
         client.change("ACKNOWLEDGE", cursor=cursor, start=0, count=1)
-        verified = nodes[0].walrus("cluster", "verify")
+        verified = nodes[0].attempt("cluster", "verify")
         self.assertEqual(verified.returncode, 0, verified)
-        until(lambda: all(b"127.0.0.1:%d\0" % node.port in client.call(PING).body for node in nodes), "all are listed")
+        wait_until(lambda: all(b"127.0.0.1:%d\0" % node.port in client.call(PING).body for node in nodes),
+                   "all are listed")
 
-        self.assertEqual(nodes[1].walrus("credential", "revoke", "admin").returncode, 0)
+        self.assertEqual(nodes[1].attempt("credential", "revoke", "admin").returncode, 0)
         self.assertIn(b"was revoked", client.push(PUSH_END).body)
         nodes[2].kill()
         self.assertIn(b"was revoked", client.refusal(nodes[2].start()))
@@ -190,8 +192,8 @@ def check_silence(case, server, other):
     case.assertEqual(pinging.take(held), 1)
     rival = case.client(other)
     wanted = rival.cursor(topic)
-    case.assertEqual(until(lambda: pinging.call(PING) and (got := rival.take(wanted)) is not None and [got],
-                           "the claim ends"), [0])
+    case.assertEqual(wait_until(lambda: pinging.call(PING) and (got := rival.take(wanted)) is not None and [got],
+                                "the claim ends"), [0])
     case.assertEqual(client.push(PUSH_END).flags, RETRY)
     case.assertIsNone(client.connect(server).take(cursor))  # its handle is still open
     pinging.change("ACKNOWLEDGE", cursor=held, start=1, count=1)
@@ -212,7 +214,7 @@ def persist(client, server, kind, **fields):
             pass
         client.connect(server)
         return None
-    return until(attempt, f"{kind} is answered")
+    return wait_until(attempt, f"{kind} is answered")
 
 
 def check_obstacles(case, server):
@@ -230,12 +232,12 @@ def check_obstacles(case, server):
         change("CURSOR_SET", client, cursor=change("CURSOR_OPEN", client, topic=opened, name=group).number(), start=0)
     for kind, fields in (("GROUP_RESERVE", dict(name="kafka", start=1 << 50, ms=1000)),
                          ("CURSOR_DELETE", dict(topic=topic, name="default"))):
-        until(lambda: persist(living, server, kind, **fields).code == "OK", f"no handle blocks {kind}")
+        wait_until(lambda: persist(living, server, kind, **fields).code == "OK", f"no handle blocks {kind}")
     return change, silent[-1]
 
 
 def disk_bytes(server):
-    done = subprocess.run(["du", "-sB1", server.directory], capture_output=True, text=True)
+    done = subprocess.run(["du", "-sB1", server.data], capture_output=True, text=True)
     return int(done.stdout.split()[0])
 
 
@@ -283,15 +285,15 @@ class Single(Case):
         client = self.client(server)
         topic = client.create("t")
         server.stop()
-        subprocess.run(["cp", "-a", "--sparse=always", server.directory, os.path.join(self.work, "before")], check=True)
+        subprocess.run(["cp", "-a", "--sparse=always", server.data, os.path.join(self.work, "before")], check=True)
         request = client.numbered("APPEND", topic=topic, flags=0, entries=[b"same"])
         client.connect(server.start()).call(OPERATE, request)
         server.kill()
         cut_last_record(server)
         # The journal announces an append that this log lacks, and somebody else appends the same bytes.
-        os.replace(os.path.join(server.directory, ".sessions"), os.path.join(self.work, "before", ".sessions"))
-        server.directory = os.path.join(self.work, "before")
-        self.assertEqual(server.walrus("produce", "t", given="same\n" * 2).returncode, 0)
+        os.replace(os.path.join(server.data, ".sessions"), os.path.join(self.work, "before", ".sessions"))
+        server.data = self.servers.root / "before"
+        self.assertEqual(server.attempt("produce", "t", input="same\n" * 2).returncode, 0)
         self.assertEqual(client.connect(server.start()).call(OPERATE, request).number(1), 2)
         self.assertEqual(client.stream(topic), b"same\n" * 3)
 
@@ -302,7 +304,7 @@ class Single(Case):
         request = client.numbered("APPEND", topic=topic, flags=0, entries=[b"once"])
         client.call(OPERATE, request)
         server.kill()
-        path = os.path.join(server.directory, ".sessions")
+        path = os.path.join(server.data, ".sessions")
         *kept, intent, _ = records(path)
         # After the kind, token and serial: the change, its time, and its topic with an end, a count and a checksum.
         old = intent[16:40] + numbers(CHANGES["APPEND"], 1) + text("t") + numbers(topic[0], 0, 1, 0)
@@ -323,7 +325,7 @@ class Single(Case):
                                                                   limits=ONE)).number(), 1)
         living = self.client(server)
         take = dict(cursor=living.cursor(living.create("u")), flags=0, ms=0, limits=ONE)
-        until(lambda: living.attempt("CURSOR_TAKE", **take).code == "OK", "the silent client has made room")
+        wait_until(lambda: living.attempt("CURSOR_TAKE", **take).code == "OK", "the silent client has made room")
         self.assertEqual(client.hello(server).code, "DELETED")
 
     def test_a_restart_opens_no_handle_that_was_closed(self):
@@ -350,7 +352,7 @@ class Single(Case):
         server.kill()
         client.connect(server.start())
         client.append(topic, b"new")
-        self.assertEqual(server.walrus("cat", "t/0").stdout, "old\nnew\n")
+        self.assertEqual(server.attempt("cat", "t/0").stdout, "old\nnew\n")
 
     def test_an_old_serial_and_an_old_connection_change_nothing(self):
         server = self.single()
@@ -381,10 +383,11 @@ class Single(Case):
         later, probe = self.client(server), (change("TOPIC_CREATE", name="probe", flags=1).number(), "probe")
         change("CURSOR_SET", later, cursor=change("CURSOR_OPEN", later, topic=probe, name="default").number(), start=0)
         rival = self.client(server)
-        until(lambda: persist(rival, server, "CURSOR_DELETE", topic=probe, name="default").code == "OK", "it has ended")
+        wait_until(lambda: persist(rival, server, "CURSOR_DELETE", topic=probe, name="default").code == "OK",
+                   "it has ended")
         before = disk_bytes(server)
         change("TOPIC_DELETE", name="kept")
-        until(lambda: disk_bytes(server) < before - KEPT_BYTES // 2, "the topic is freed")
+        wait_until(lambda: disk_bytes(server) < before - KEPT_BYTES // 2, "the topic is freed")
         self.assertEqual(keeper.hello(server).code, "DELETED")
 
 

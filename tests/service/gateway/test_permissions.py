@@ -6,7 +6,9 @@ import struct
 import subprocess
 import unittest
 
-from remote_rig import PATIENCE, WALRUS, WATCH, Case, Tls, numbers, row, text, until
+from remote_rig import WATCH, Case, Tls, numbers, row, text
+from support.checks import PATIENCE_SECONDS, wait_until
+from support.programs import WALRUS
 
 USER = 1234
 SET_ALL = 7
@@ -25,7 +27,7 @@ class Commands(Case):
     def as_user(self, server, *arguments, given=""):
         return subprocess.run([WALRUS, "-D", f"walrus://127.0.0.1:{server.port}", "--credential",
                                os.path.join(self.work, "user.credential"), *arguments],
-                              capture_output=True, text=True, input=given, timeout=PATIENCE)
+                              capture_output=True, text=True, input=given, timeout=PATIENCE_SECONDS)
 
 
 class Single(Commands):
@@ -88,7 +90,7 @@ class Single(Commands):
 
     def partitions(self, name, count):
         """The owner, group and setting `unfinished` of each."""
-        infos = (self.succeed(self.server.walrus("topic", "info", "--json", f"{name}/{i}")) for i in range(count))
+        infos = (self.succeed(self.server.attempt("topic", "info", "--json", f"{name}/{i}")) for i in range(count))
         return [(info["uid"], info["gid"], info["unfinished"]) for info in map(json.loads, infos)]
 
     def test_a_directory_passes_its_group_on_to_partitions(self):
@@ -98,8 +100,8 @@ class Single(Commands):
 
     def test_added_partitions_follow_the_first(self):
         for name, mode, added in ("open", 0o666, (0, 77, "drop")), ("closed", 0o644, (USER, USER, "drop")):
-            self.succeed(self.server.walrus("topic", "create", name, "--partitions=1"))
-            self.succeed(self.server.walrus("topic", "config", name, "unfinished=drop"))
+            self.succeed(self.server.attempt("topic", "create", name, "--partitions=1"))
+            self.succeed(self.server.attempt("topic", "config", name, "unfinished=drop"))
             for path, settings in (name, owned(0o755, USER)), (f"{name}/0", owned(mode, 0, 77)):
                 self.root.change("SET_ATTRIBUTES", name=path, id=0, flags=SET_ALL, settings=settings)
             self.succeed(self.as_user(self.server, "topic", "grow", name, "--partitions=3"))
@@ -108,7 +110,7 @@ class Single(Commands):
     def test_the_dead_letter_topic_of_the_group(self):
         jobs, failed = (self.root.create(name, settings=owned(mode, 0)) for name, mode in (("t", 0o666), ("f", 0o644)))
         self.root.append(jobs, b"x")
-        self.succeed(self.server.walrus("group", "config", "default", "--max-deliveries=1", "--dead-letter=f"))
+        self.succeed(self.server.attempt("group", "config", "default", "--max-deliveries=1", "--dead-letter=f"))
         cursor = self.user.cursor(jobs)
         self.assertEqual(self.user.take(cursor), 0)
         self.assertEqual(self.user.change("REJECT", cursor=cursor, start=0, count=1).number(), 0)
@@ -138,27 +140,27 @@ class Cluster(Commands):
         root.create("system/t", settings=owned(0o644, 0))
         root.change("NAMESPACE_CREATE", name="own", settings=owned(0o755, USER))
         root.create("own/failed", settings=owned(0o600, USER))
-        self.succeed(node.walrus("cluster", "shards", "2"))
+        self.succeed(node.attempt("cluster", "shards", "2"))
         self.credential("user", "read,write", f"--uid={USER}")
 
         def fail_job(target):
             return self.as_user(node, "consume", "-n1", "--exec=false", "--dead-letter", target, "work/jobs")
 
-        until(lambda: self.as_user(node, "topic", "create", "work/jobs").returncode == 0, "the topic exists")
+        wait_until(lambda: self.as_user(node, "topic", "create", "work/jobs").returncode == 0, "the topic exists")
         self.assertEqual(root.read("LOOKUP", name="work").code, "NOT_FOUND", "it must not be on the first shard")
         self.succeed(self.as_user(node, "produce", "work/jobs", given="x\n"))
         for target in "system/t", "system/new":
             self.assertIn("permission denied", fail_job(target).stderr)
         self.succeed(fail_job("own/failed"))
-        until(lambda: node.walrus("cat", "own/failed").stdout == "x\n", "the letter arrives")
-        self.assertEqual(self.succeed(node.walrus("cat", "system/t")), "")
+        wait_until(lambda: node.attempt("cat", "own/failed").stdout == "x\n", "the letter arrives")
+        self.assertEqual(self.succeed(node.attempt("cat", "system/t")), "")
 
     def test_a_starting_node_knows_the_revocations(self):
         first, second, third = self.cluster("--require-credential")
         revoked, valid = self.credential("old", "read,write"), self.credential("new", "read,write")
-        self.succeed(first.walrus("produce", "t", given="x\n"))
+        self.succeed(first.attempt("produce", "t", input="x\n"))
         third.stop()
-        self.succeed(first.walrus("credential", "revoke", "old"))
+        self.succeed(first.attempt("credential", "revoke", "old"))
 
         def put(credential, entry):
             link, request = Tls(third.port, credential), b"PUT t " + entry
@@ -172,17 +174,15 @@ class Cluster(Commands):
         for node in first, second:
             node.process.send_signal(signal.SIGSTOP)
             self.addCleanup(node.process.send_signal, signal.SIGCONT)
-        before = third.said().count("listening for clients")
-        with open(third.log, "a") as log:
-            third.process = subprocess.Popen(third.process.args, stdout=log, stderr=log)
-        until(lambda: third.said().count("listening for clients") > before, "the node listens")
+        third.launch()
+        wait_until(lambda: "listening for clients" in third.messages_of_this_run(), "the node listens")
         late = put(revoked, b"late")
         for node in first, second:
             node.process.send_signal(signal.SIGCONT)
         self.assertTrue(reply(late).startswith(b"ERR "))
-        until(lambda: reply(put(valid, b"y")) == b"OK", "the node serves a valid credential")
+        wait_until(lambda: reply(put(valid, b"y")) == b"OK", "the node serves a valid credential")
         self.assertIn(b"was revoked", reply(put(revoked, b"later")))
-        self.assertNotIn("late", self.succeed(third.walrus("cat", "t")))
+        self.assertNotIn("late", self.succeed(third.attempt("cat", "t")))
 
 
 if __name__ == "__main__":

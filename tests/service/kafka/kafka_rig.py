@@ -5,32 +5,26 @@ import subprocess
 import sys
 
 from kafka_wire import Connection
+from support.checks import PATIENCE_SECONDS, wait_until
 
 sys.path.append(os.path.join(os.path.dirname(__file__), "../gateway"))
 import remote_rig  # noqa: E402
 
-PATIENCE, WALRUS, until = remote_rig.PATIENCE, remote_rig.WALRUS, remote_rig.until
-
 
 class Case(remote_rig.Case):
     def broker(self, *flags, name="data"):
-        """A server that has not started. It has the attribute kafka_port."""
-        port = remote_rig.free_port()
-        server = remote_rig.Server(self.work, name, [f"--kafka-port={port}", *flags])
-        server.kafka_port, server.address = port, f"127.0.0.1:{port}"
-        self.addCleanup(lambda: server.process and server.stop())
+        """A single server that has not started."""
+        server = self.prepare(None, *flags, name=name)
+        server.serve_kafka()
         return server
 
     def brokers(self, *flags, count=3):
         """A cluster, once each node lists all nodes as brokers."""
-        nodes = []
-        for number in range(1, count + 1):
-            node = self.broker(f"--node-id={number}", "--election-timeout=400ms", *flags, name=f"node{number}")
-            node.flags += [f"--raft-port={node.raft_port}"
-                           ] + [f"--join=127.0.0.1:{first.raft_port}" for first in nodes[:1]]
-            nodes.append(node.start())
-        until(lambda: sum(bool(node.get("voter")) for node in nodes[0].status().get("nodes", [])) >= 3, "three vote")
-        until(lambda: all(listed_brokers(node) == list(range(1, count + 1)) for node in nodes), "all are brokers")
+        nodes = [self.prepare(number, *flags) for number in range(1, count + 1)]
+        for node in nodes:
+            node.serve_kafka()
+        remote_rig.start_cluster(nodes)
+        wait_until(lambda: all(listed_brokers(node) == list(range(1, count + 1)) for node in nodes), "all are brokers")
         return nodes
 
     def connect(self, server, tls=None):
@@ -51,11 +45,11 @@ def listed_brokers(server):
 
 
 def kcat(server, *arguments, given="", check=True):
-    done = subprocess.run(["kcat", "-b", server.address, *arguments], input=given, capture_output=True, text=True,
-                          timeout=PATIENCE)
-    assert not check or done.returncode == 0, done.stderr + server.said()
+    done = subprocess.run(["kcat", "-b", server.kafka_address, *arguments], input=given, capture_output=True, text=True,
+                          timeout=PATIENCE_SECONDS)
+    assert not check or done.returncode == 0, done.stderr + server.messages()
     return done
 
 
 def entries(server, topic):
-    return [json.loads(line) for line in server.walrus("cat", "--json", topic).stdout.splitlines()]
+    return [json.loads(line) for line in server.attempt("cat", "--json", topic).stdout.splitlines()]

@@ -10,9 +10,10 @@ import subprocess
 import sys
 import unittest
 
-from kafka_rig import PATIENCE, WALRUS, Case, entries, kcat, listed_brokers, until
+from kafka_rig import Case, entries, kcat, listed_brokers
 from kafka_wire import batch, fetch_request, gzip_batch, produce_request, record, records_of
-from remote_rig import free_port
+from support.checks import PATIENCE_SECONDS, wait_until
+from support.programs import WALRUS
 
 try:
     import confluent_kafka
@@ -34,7 +35,8 @@ def lines(count):
 
 def read_all(consumer, count):
     found = []
-    until(lambda: found.extend(consumer.consume(count - len(found), 0.05)) or len(found) == count, "all records arrive")
+    wait_until(lambda: found.extend(consumer.consume(count - len(found), 0.05)) or len(found) == count,
+               "all records arrive")
     return found
 
 
@@ -45,7 +47,7 @@ class Clients(Case):
         if not os.access("/dev/fuse", os.W_OK):
             self.skipTest("cannot mount")
         server = self.broker("--mount", mount).start()
-        until(lambda: os.path.ismount(mount), "the log is mounted")
+        wait_until(lambda: os.path.ismount(mount), "the log is mounted")
         kcat(server, "-P", "-t", "t", "-X", "enable.idempotence=true", given=lines(30000))
         with open(f"{mount}/t", "a+") as file:
             file.write("from the shell\n")
@@ -65,7 +67,7 @@ class Clients(Case):
                            "-H", "walrus.not-before=soon", given="bad\n", check=False)
             self.assertIn("failed to validate record", refused.stderr)
         kcat(server, "-P", "-t", "t", "-H", "walrus.not-before=2020-01-31T12:00:00Z", given="good\n")
-        self.assertEqual(server.walrus("consume", "t").stdout, "good\n")
+        self.assertEqual(server.attempt("consume", "t").stdout, "good\n")
 
     def test_compressions(self):
         server = self.broker().start()
@@ -77,7 +79,7 @@ class Clients(Case):
 
     def test_confluent_kafka(self):
         server = self.broker().start()
-        settings = {"bootstrap.servers": server.address}
+        settings = {"bootstrap.servers": server.kafka_address}
         admin = confluent_kafka.admin.AdminClient(settings)
         admin.create_topics([confluent_kafka.admin.NewTopic("p", 2, 3, config={"retention.ms":
                                                                                "3600000"})])["p"].result()
@@ -91,9 +93,9 @@ class Clients(Case):
         sent = {(number % 3, b"k%d" % number, b"v" if number else None, 5000 + number) for number in range(30)}
         for partition, key, value, time_ms in sent:
             producer.produce("p", value, key, partition, timestamp=time_ms, headers=[("a", key), ("a", None)])
-        self.assertEqual(producer.flush(PATIENCE), 0)
+        self.assertEqual(producer.flush(PATIENCE_SECONDS), 0)
         producer.produce("p", b"v", bytes(70000), on_delivery=lambda error, _: failures.append(error.code()))
-        self.assertEqual((producer.flush(PATIENCE), failures), (0, [confluent_kafka.KafkaError.INVALID_RECORD]))
+        self.assertEqual((producer.flush(PATIENCE_SECONDS), failures), (0, [confluent_kafka.KafkaError.INVALID_RECORD]))
         consumer = confluent_kafka.Consumer({**settings, "group.id": "g", "auto.offset.reset": "earliest"})
         consumer.subscribe(["p"])
         found = read_all(consumer, len(sent))
@@ -101,21 +103,22 @@ class Clients(Case):
         self.assertEqual({(row.partition(), row.key(), row.value(), row.timestamp()[1]) for row in found}, sent)
         self.assertTrue(all(row.headers() == [("a", row.key()), ("a", None)] for row in found))
         with self.assertRaisesRegex(confluent_kafka.KafkaException, "TRANSACTIONAL_ID_AUTHORIZATION_FAILED"):
-            confluent_kafka.Producer({**settings, "transactional.id": "x", "log_level": 0}).init_transactions(PATIENCE)
+            transactional = confluent_kafka.Producer({**settings, "transactional.id": "x", "log_level": 0})
+            transactional.init_transactions(PATIENCE_SECONDS)
         admin.delete_topics(["p"])["p"].result()
-        self.assertEqual(admin.list_topics(timeout=PATIENCE).topics, {})
+        self.assertEqual(admin.list_topics(timeout=PATIENCE_SECONDS).topics, {})
 
     def test_kafka_python(self):
         server = self.broker().start()
-        admin = kafka.KafkaAdminClient(bootstrap_servers=server.address)
+        admin = kafka.KafkaAdminClient(bootstrap_servers=server.kafka_address)
         admin.create_topics([kafka.admin.NewTopic("p", 5, 1)])
         admin.close()
-        producer = kafka.KafkaProducer(bootstrap_servers=server.address, compression_type="gzip")
-        sent = producer.send("p", b"paid", b"customer-7", [("trace", b"a1")]).get(PATIENCE)
+        producer = kafka.KafkaProducer(bootstrap_servers=server.kafka_address, compression_type="gzip")
+        sent = producer.send("p", b"paid", b"customer-7", [("trace", b"a1")]).get(PATIENCE_SECONDS)
         producer.close()
-        server.walrus("produce", "--entry-key", "customer-7", "p", given="shipped\n")
-        consumer = kafka.KafkaConsumer("p", bootstrap_servers=server.address, auto_offset_reset="earliest",
-                                       consumer_timeout_ms=PATIENCE * 1000)
+        server.attempt("produce", "--entry-key", "customer-7", "p", input="shipped\n")
+        consumer = kafka.KafkaConsumer("p", bootstrap_servers=server.kafka_address, auto_offset_reset="earliest",
+                                       consumer_timeout_ms=PATIENCE_SECONDS * 1000)
         self.assertEqual([(row.partition, row.offset, row.value, row.headers)
                           for row in (next(consumer), next(consumer))],
                          [(sent.partition, 0, b"paid", [("trace", b"a1")]), (sent.partition, 1, b"shipped", [])])
@@ -133,19 +136,22 @@ class Clients(Case):
         with open(f"{disk}/filler", "wb", buffering=0) as filler, contextlib.suppress(OSError):
             while filler.write(value):
                 pass
-        self.assertEqual(until(lambda: connection.produce("t", gzip_batch(record(value), 1)).error, "it is full"), 19)
-        stored, refusals = connection.offset("t", -1).offset, server.said().count("refused Produce")
-        first = kafka.KafkaProducer(bootstrap_servers=server.address, retries=10000, request_timeout_ms=PATIENCE * 1000)
+        error = wait_until(lambda: connection.produce("t", gzip_batch(record(value), 1)).error, "it is full")
+        self.assertEqual(error, 19)
+        stored, refusals = connection.offset("t", -1).offset, server.messages().count("refused Produce")
+        first = kafka.KafkaProducer(bootstrap_servers=server.kafka_address, retries=10000,
+                                    request_timeout_ms=PATIENCE_SECONDS * 1000)
         sent = first.send("t", value)
-        until(lambda: sent.is_done or server.said().count("refused Produce") > refusals + 2, "kafka-python retries")
-        second = confluent_kafka.Producer({"bootstrap.servers": server.address, "enable.idempotence": True})
+        wait_until(lambda: sent.is_done or server.messages().count("refused Produce") > refusals + 2,
+                   "kafka-python retries")
+        second = confluent_kafka.Producer({"bootstrap.servers": server.kafka_address, "enable.idempotence": True})
         for _ in range(3):
             second.produce("t", value, on_delivery=lambda error, _: outcomes.append(error))
         self.assertEqual(second.flush(0.5), 3)
         os.unlink(f"{disk}/filler")
-        sent.get(PATIENCE)
+        sent.get(PATIENCE_SECONDS)
         first.close()
-        self.assertEqual((second.flush(PATIENCE), outcomes), (0, [None] * 3))
+        self.assertEqual((second.flush(PATIENCE_SECONDS), outcomes), (0, [None] * 3))
         self.assertEqual(connection.offset("t", -1).offset, stored + 4)
 
     @unittest.skipUnless(shutil.which("rsyslogd", path="/usr/sbin"), "needs rsyslog-kafka")
@@ -158,12 +164,12 @@ class Clients(Case):
                 template(name="plain" type="string" string="%msg%")
                 input(type="imfile" File="{self.work}/app.log" Tag="app" ruleset="ship")
                 ruleset(name="ship") {{
-                    action(type="omkafka" broker="{server.address}" topic="logs" template="plain") }}
+                    action(type="omkafka" broker="{server.kafka_address}" topic="logs" template="plain") }}
                 action(type="omfile" file="{self.work}/own.log")''')
         shipper = subprocess.Popen(["/usr/sbin/rsyslogd", "-n", "-f", config.name, "-i", f"{self.work}/pid"])
         self.addCleanup(shipper.wait)
         self.addCleanup(shipper.kill)
-        until(lambda: server.walrus("cat", "logs").stdout == lines(100), "the lines are shipped")
+        wait_until(lambda: server.attempt("cat", "logs").stdout == lines(100), "the lines are shipped")
 
 
 class Logins(Case):
@@ -204,10 +210,10 @@ class Logins(Case):
                 "wrong user name or password",
                 kcat(server, *flags, "-X", f"sasl.password={secret[::-1]}", "-P", "-t", "t", given="x",
                      check=False).stderr)
-            producer = kafka.KafkaProducer(bootstrap_servers=server.address, security_protocol="SASL_SSL",
+            producer = kafka.KafkaProducer(bootstrap_servers=server.kafka_address, security_protocol="SASL_SSL",
                                            api_version=(2, 4), ssl_cafile=self.certificate, sasl_mechanism=mechanism,
                                            sasl_plain_username=identity, sasl_plain_password=secret)
-            self.assertEqual(producer.send("t", b"bare tokens").get(PATIENCE).offset, 2 * number + 1)
+            self.assertEqual(producer.send("t", b"bare tokens").get(PATIENCE_SECONDS).offset, 2 * number + 1)
             producer.close()
 
     def test_refused_logins(self):
@@ -226,7 +232,7 @@ class Logins(Case):
                 connection.call("SaslAuthenticate", 2, token=f"n,,n={identity},r=abc")
             self.assertRaises(ConnectionError, connection.describe, "t", creates=1)
         self.assertRaises(ConnectionError, self.connect(server).call, "ApiVersions", 0)
-        self.assertEqual(server.walrus("topic", "ls").stdout.count("\n"), 0)
+        self.assertEqual(server.attempt("topic", "ls").stdout.count("\n"), 0)
 
     def test_scram_acts_for_no_other_user(self):
         server = self.guarded()
@@ -271,7 +277,7 @@ class Logins(Case):
         if not os.access("/dev/fuse", os.W_OK):
             self.skipTest("cannot mount")
         server = self.guarded(*self.tls_flags, "--mount", mount)
-        until(lambda: os.path.ismount(mount), "the log is mounted")
+        wait_until(lambda: os.path.ismount(mount), "the log is mounted")
         os.mkdir(f"{mount}/open")
         os.chmod(f"{mount}/open", 0o1777)
         ann, bob = self.login(server, "ann", "read,write,admin",
@@ -282,19 +288,19 @@ class Logins(Case):
         self.assertEqual([user.produce("open/p", batch(b"a")).error for user in (ann, bob)], [0, DENIED])
         self.assertEqual([user.call("DeleteTopics", 5, topics=["open/p"]).topics[0].error for user in (bob, ann)],
                          [DENIED, 0])
-        server.walrus("produce", "t", given="a\n")
+        server.attempt("produce", "t", input="a\n")
         self.assertEqual(bob.fetch("t", 0).error, 0)
         os.chmod(f"{mount}/t", 0o600)
         self.assertEqual(bob.fetch("t", 0).error, DENIED)
 
     def test_revoking(self):
         server = self.guarded(*self.tls_flags)
-        server.walrus("produce", "t", given="a\n")
+        server.attempt("produce", "t", input="a\n")
         idle, waiting, other = [self.login(server, name, "read") for name in ("app", "app", "other")]
         waiting.send("Fetch", 12, **fetch_request("t", 1, wait=30000, min=1))
         other.fetch("t", 0)
-        self.assertEqual(server.walrus("credential", "revoke", "app").returncode, 0)
-        server.walrus("produce", "t", given="secret\n")
+        self.assertEqual(server.attempt("credential", "revoke", "app").returncode, 0)
+        server.attempt("produce", "t", input="secret\n")
         self.assertTrue(waiting.has_ended() and idle.has_ended())
         self.assertIn("was revoked", self.attempt(server, *self.user("app", "read"))[1].message)
         self.assertEqual(other.values("t"), [b"a", b"secret"])
@@ -304,12 +310,12 @@ class Logins(Case):
         *others, node = self.cluster("--write-timeout=2s")
         user = self.user("app", "read")
         node.stop()
-        node.kafka_port = free_port()
-        node.flags += [f"--kafka-port={node.kafka_port}", *self.tls_flags]
+        node.serve_kafka()
+        node.flags += self.tls_flags
         node.start()
         self.login(node, "app", "read")
         with suspended(others):
-            until(lambda: node.walrus("produce", "t", given="x\n").returncode != 0, "the node has no majority")
+            wait_until(lambda: node.attempt("produce", "t", input="x\n").returncode != 0, "the node has no majority")
             self.assertRaises(ConnectionError, self.attempt, node, *user)
 
     def test_beyond_loopback(self):
@@ -321,7 +327,7 @@ class Logins(Case):
             done = subprocess.run([
                 "unshare", "-n", "sh", "-c", script, "sh", WALRUS, "serve", "-D", f"{self.work}/data",
                 "--kafka-port=9092", "--kafka-host=0.0.0.0", "--kafka-advertise-host=127.0.0.1", *flags
-            ], capture_output=True, timeout=PATIENCE)
+            ], capture_output=True, timeout=PATIENCE_SECONDS)
             with open(f"{self.work}/log") as log:
                 return done.returncode, log.read()
         if subprocess.run(["unshare", "-n", "ip", "link", "set", "lo", "up"], capture_output=True).returncode != 0:
@@ -366,9 +372,9 @@ class Cluster(Case):
                 reader.fetch("p", number + 1).error if number % 2 else reader.offset("p", -1).offset - number - 1, 0)
             self.assertEqual(reader.produce("p", batch(b"a", producer=(7, 0, number))).offset, number)
         nodes[2].kill()
-        until(lambda: listed_brokers(nodes[0]) == [1, 2], "the dead node is no broker")
+        wait_until(lambda: listed_brokers(nodes[0]) == [1, 2], "the dead node is no broker")
         kafka = self.connect(nodes[0])
-        moved = [part.leader for part in until(lambda: kafka.describe("p").parts, "the topic has leaders")]
+        moved = [part.leader for part in wait_until(lambda: kafka.describe("p").parts, "the topic has leaders")]
         self.assertTrue(all(new == old or old == 3 != new for old, new in zip(leaders, moved)), moved)
         self.assertEqual(kafka.fetch("p", 30).error, 0)
         nodes[1].kill()
@@ -381,7 +387,7 @@ class Cluster(Case):
                           kafka.fetch("missing", 0).error,
                           kafka.offset("p", -1).error], [6, 6, 6])
         self.assertEqual(kafka.fetch(None, 0, version=13, uuid=b"u" * 16).error, 6)
-        until(lambda: kafka.fetch("p", 30, wait=20, min=1).error == 6, "a waiting consumer is sent away")
+        wait_until(lambda: kafka.fetch("p", 30, wait=20, min=1).error == 6, "a waiting consumer is sent away")
         self.assertIsNone(listed_brokers(nodes[0]))
 
     def test_a_follower_that_was_just_cut_off_calls_no_offset_out_of_range(self):
@@ -401,16 +407,16 @@ class Cluster(Case):
             return kafka.produce(name, batch(b"%d" % number, producer=(7, 0, number))).error
         for name in "t", "filler":
             kafka.create(name)
-            until(lambda: kafka.produce(name, batch(b"x")).error == 0, "the topic is open")
+            wait_until(lambda: kafka.produce(name, batch(b"x")).error == 0, "the topic is open")
         with suspended(nodes[1:]):
             # With so much in flight, the node does not send the first batch, and drops it at the timeout.
             kafka.send("Produce", 9, **produce_request("filler", gzip_batch(record(bytes(8 << 20)), 1)))
             self.assertEqual(kafka.receive().topics[0].parts[0].error, 7)
             self.assertEqual(send("t", 0), 7)
-        until(lambda: kafka.offset("t", -1).error == 0, "the majority is back")
+        wait_until(lambda: kafka.offset("t", -1).error == 0, "the majority is back")
         self.assertEqual([send("t", 1), send("t", 2)], [19, 19])
         for number in range(3):
-            until(lambda: send("t", number) == 0, "the retry is stored")
+            wait_until(lambda: send("t", number) == 0, "the retry is stored")
         self.assertEqual(kafka.values("t")[-3:], [b"0", b"1", b"2"])
 
     def test_a_producer_goes_on_through_the_death_of_its_leader(self):
@@ -419,14 +425,14 @@ class Cluster(Case):
         connection.create("t")
         leader = nodes.pop(connection.describe("t").parts[0].leader - 1)
         producer, offsets = confluent_kafka.Producer(
-            {"bootstrap.servers": leader.address, "enable.idempotence": True, "log_level": 0, "batch.num.messages":
-             20}), []
+            {"bootstrap.servers": leader.kafka_address, "enable.idempotence": True, "log_level": 0,
+             "batch.num.messages": 20}), []
         for number in range(5000):
             producer.produce("t", b"%d" % number, on_delivery=lambda error, row: offsets.append(error or row.offset()))
         while not offsets:
             producer.poll(0.001)
         leader.kill()
-        self.assertEqual((producer.flush(PATIENCE), offsets), (0, list(range(5000))))
+        self.assertEqual((producer.flush(PATIENCE_SECONDS), offsets), (0, list(range(5000))))
         self.assertEqual([entry["data"] for entry in entries(nodes[0], "t")], [str(number) for number in range(5000)])
 
 
@@ -441,19 +447,19 @@ class Shards(Case):
             reply = connection.call("Metadata", 12, topics=None)
             return len(reply.brokers) == len(nodes) and reply.topics
         listed = [{topic.name: [part.leader for part in topic.parts]
-                   for topic in until(lambda: with_all_brokers(each), "all are brokers")} for each in connections]
+                   for topic in wait_until(lambda: with_all_brokers(each), "all are brokers")} for each in connections]
         self.assertEqual(listed, listed[:1] * len(listed))
         for name, count in names.items():
             self.assertEqual(len(set(listed[0][name])), count, name)
             for index, leader in enumerate(listed[0][name]):
-                info = nodes[0].walrus("topic", "info", "--json", f"{name}/{index}" if count > 1 else name).stdout
+                info = nodes[0].attempt("topic", "info", "--json", f"{name}/{index}" if count > 1 else name).stdout
                 self.assertIn(leader, copies[(json.loads(info)["id"] >> 28) + 1], (name, index))
 
     def test_any_node_serves_every_shard(self):
         """Each shard lacks one of the four nodes, so some partitions are on other nodes than the connection."""
         nodes = self.brokers(count=4)
         for command in ["shards", "4"], ["balance", "--wait"]:
-            self.assertEqual(nodes[0].walrus("cluster", *command).returncode, 0)
+            self.assertEqual(nodes[0].attempt("cluster", *command).returncode, 0)
         connections = [self.connect(node) for node in nodes]
         self.assertEqual([connections[0].create("p", 8).error, connections[1].describe("t", creates=1).error], [0, 0])
         listed = connections[2].call("Metadata", 12, topics=None).topics
@@ -473,8 +479,8 @@ class Shards(Case):
                 self.assertEqual(reader.offset("p", -1, index).offset, first + 3)
         nodes[0].kill()
         for index in range(8):
-            until(lambda: connections[1].produce("p", batch(b"b", producer=(7, 0, 12)), index).offset == 12,
-                  "it is stored")
+            wait_until(lambda: connections[1].produce("p", batch(b"b", producer=(7, 0, 12)), index).offset == 12,
+                       "it is stored")
             self.assertIn(connections[2].fetch("p", 13, index).error, (0, 6))
         self.assertEqual(connections[3].call("DeleteTopics", 5, topics=["p"]).topics[0].error, 0)
         self.assertEqual(connections[1].describe("p").error, 3)
@@ -486,7 +492,7 @@ class Shards(Case):
         for node in nodes:
             self.addCleanup(node.kill)
         for command in ["shards", "3"], ["balance", "--wait"]:
-            self.assertEqual(nodes[0].walrus("cluster", *command).returncode, 0)
+            self.assertEqual(nodes[0].attempt("cluster", *command).returncode, 0)
         copies = {shard["id"]: {copy["id"] for copy in shard["nodes"]} for shard in nodes[0].status()["shards"]}
         pair, lost = next((pair, hit[0]) for pair in itertools.combinations(range(1, 6), 2)
                           if len(hit := [shard for shard in copies if copies[shard].issuperset(pair)]) == 1)
@@ -502,9 +508,9 @@ class Shards(Case):
         uuid = kafka.describe(gone).id
         for number in pair:
             nodes[number - 1].kill()
-        until(lambda: listed_brokers(survivor), "the directory has a leader")
+        wait_until(lambda: listed_brokers(survivor), "the directory has a leader")
         kafka = self.connect(survivor)
-        until(lambda: kafka.produce(kept, batch(b"a")).error == 0, "another shard goes on")
+        wait_until(lambda: kafka.produce(kept, batch(b"a")).error == 0, "another shard goes on")
 
         def listed(topics):
             found = {one.name: (one.error, len(one.parts)) for one in kafka.call("Metadata", 12, topics=topics).topics}
@@ -513,8 +519,8 @@ class Shards(Case):
         self.assertEqual(listed([{"name": name} for name in (gone, kept, spread)]), [(5, 0), (0, 1), (0, 3)])
         self.assertEqual(kafka.fetch(None, 0, version=13, uuid=uuid).error, 6)
         self.assertEqual(kafka.call("Metadata", 12, topics=[{"id": uuid}]).topics[0].error, 5)
-        until(lambda: [kafka.produce(spread, batch(b"a"), index).error for index in range(3)].count(0) == 2,
-              "the other partitions go on")
+        wait_until(lambda: [kafka.produce(spread, batch(b"a"), index).error for index in range(3)].count(0) == 2,
+                   "the other partitions go on")
         self.assertIn(kafka.produce(spread, batch(b"a"), 3).error, (6, 7))
 
 

@@ -6,8 +6,10 @@ import subprocess
 import sys
 import unittest
 
-from kafka_rig import WALRUS, Case, until
+from kafka_rig import Case
 from kafka_wire import batch, gzip_batch, record
+from support.checks import wait_until
+from support.programs import WALRUS
 
 SET, DELETE, APPEND, SUBTRACT = range(4)
 UNKNOWN_TOPIC, TOO_LARGE, INVALID_TOPIC, INVALID_CONFIG, INVALID_REQUEST, POLICY_VIOLATION = 3, 10, 17, 40, 42, 44
@@ -64,7 +66,7 @@ class Admin:
 
 
 def walrus(server, *words, given=""):
-    done = server.walrus(*words, given=given)
+    done = server.attempt(*words, input=given)
     assert done.returncode == 0, done.stderr
     return done.stdout
 
@@ -93,7 +95,7 @@ class Single(Case):
         """A topic with a limit of one byte shows when retention has run."""
         self.assertEqual(self.kafka.create("canary", retention_bytes=1).error, 0)
         fill(self.kafka, "canary")
-        until(lambda: self.kafka.offset("canary", -2).offset > 0, "retention has run")
+        wait_until(lambda: self.kafka.offset("canary", -2).offset > 0, "retention has run")
 
     def test_an_unrelated_config_keeps_the_rule(self):
         self.start("-o", "retention=all")
@@ -168,7 +170,7 @@ class Single(Case):
         """Version 0.2.2 adds such partitions."""
         self.start("-o", "topics_max=2")
         self.kafka.create("p", cleanup_policy="compact", max_message_bytes=1000)
-        self.assertIn("topics_max", self.server.walrus("topic", "grow", "--partitions", "2", "p").stderr)
+        self.assertIn("topics_max", self.server.attempt("topic", "grow", "--partitions", "2", "p").stderr)
         self.server.stop()
         self.start()
         walrus(self.server, "topic", "create", "--retention", "all", "p/1")
@@ -193,8 +195,8 @@ class Single(Case):
         self.assertEqual([self.admin.change("size", retention_bytes=9), self.admin.change("age", retention_ms=1)],
                          [0, 0])
         self.assertEqual((self.admin.limits("size"), rule(self.server, "size/1")), (("3600000", "9"), "age:1h,bytes:9"))
-        until(lambda: 0 < self.kafka.offset("size", -2).offset < 240, "the size limit frees blocks")
-        until(lambda: self.kafka.offset("age", -2).offset == 240, "the age limit frees everything")
+        wait_until(lambda: 0 < self.kafka.offset("size", -2).offset < 240, "the size limit frees blocks")
+        wait_until(lambda: self.kafka.offset("age", -2).offset == 240, "the age limit frees everything")
         self.assertEqual((self.admin.delete("size", "retention_bytes"), self.admin.limits("size")),
                          (0, ("3600000", "-1")))
         self.assertEqual((self.admin.delete("age", "retention_ms"), self.admin.limits("age")),
@@ -299,7 +301,7 @@ class Single(Case):
             self.assertEqual((self.admin.own(topic)["cleanup.policy"], self.admin.limits(topic)[0]), ("compact", "2"))
         self.assertEqual(self.admin.change("made", APPEND, cleanup_policy="delete"), 0)
         self.assertEqual(self.admin.own("made")["cleanup.policy"], "compact,delete")
-        until(lambda: self.kafka.offset("made", -2).offset == 240, "the limits apply")
+        wait_until(lambda: self.kafka.offset("made", -2).offset == 240, "the limits apply")
         self.assertEqual(self.admin.delete("changed", "cleanup_policy", "retention_ms"), 0)
         self.assertEqual(rule(self.server, "changed"), "log")
 
@@ -346,7 +348,7 @@ class Single(Case):
         check()
         walrus(self.server, "backup", os.path.join(self.work, "copy"))
         self.server.stop()
-        read = subprocess.run([sys.executable, READER, self.server.directory], capture_output=True, check=True).stdout
+        read = subprocess.run([sys.executable, READER, self.server.data], capture_output=True, check=True).stdout
         self.assertEqual([(row["retention_bytes"], row["annotation"]) for row in map(json.loads, read.splitlines())
                           if row["kind"] == "topic"], [(1 << 20, "2=3600000\n3=1048576\n6=1000\n35=9\n")] * 3)
         subprocess.run([WALRUS, "-D", os.path.join(self.work, "copy"), "backup", os.path.join(self.work, "restored")],
@@ -375,9 +377,10 @@ class Shards(Case):
             self.assertEqual(other.own("p"), {"retention.bytes": str(1 << 30), "max.message.bytes": f"{turn + 1}000"})
             self.assertEqual(other.own("old"), {"cleanup.policy": "compact"})
         self.assertEqual((admins[0].delete("p", "max_message_bytes"), admins[0].change("p", retention_bytes=1)), (0, 0))
-        until(lambda: admins[3].kafka.produce("p", batch(b"x" * 9000), 5).error == 0, "another node has the new limit")
+        wait_until(lambda: admins[3].kafka.produce("p", batch(b"x" * 9000), 5).error == 0,
+                   "another node has the new limit")
         fill(admins[3].kafka, "p")
-        until(lambda: admins[1].kafka.offset("p", -2).offset > 0, "the size limit frees blocks")
+        wait_until(lambda: admins[1].kafka.offset("p", -2).offset > 0, "the size limit frees blocks")
         self.assertEqual(rule(nodes[2], "p/5"), "age:7d,bytes:1")
 
 

@@ -4,8 +4,10 @@ import subprocess
 import sys
 import unittest
 
-from kafka_rig import PATIENCE, WALRUS, Case, until
+from kafka_rig import Case
 from kafka_wire import batch, fetch_request, records_of
+from support.checks import PATIENCE_SECONDS, wait_until
+from support.programs import WALRUS
 from test_configs import READER, Admin, walrus
 
 
@@ -45,7 +47,7 @@ class Growth(Case):
         server = self.broker().start()
         self.check_growth([server], "t")
         server.kill()
-        read = subprocess.run([sys.executable, READER, server.directory], capture_output=True, check=True).stdout
+        read = subprocess.run([sys.executable, READER, server.data], capture_output=True, check=True).stdout
         self.assertEqual({row["name"]: row.get("count") for row in map(json.loads, read.splitlines()) if "name" in row},
                          {"t": 4, "t/0": None, "t/1": None, "t/2": None, "t/3": None})
         server.start()
@@ -60,7 +62,7 @@ class Growth(Case):
             self.check_growth(nodes, topic)
         self.assertEqual(self.connect(nodes[1]).call("DeleteTopics", 5, topics=["t"]).topics[0].error, 0)
         walrus(nodes[2], "topic", "restore", "t")
-        until(lambda: len(nodes[3].walrus("cat", "t").stdout.split()) == 21, "the topic is back")
+        wait_until(lambda: len(nodes[3].attempt("cat", "t").stdout.split()) == 21, "the topic is back")
 
     def test_the_default_number_of_partitions(self):
         kafka = self.connect(self.broker("--kafka-partitions=3").start())
@@ -69,7 +71,7 @@ class Growth(Case):
         self.assertEqual([row.value for row in Admin(kafka).rows("1", kind=4) if row.name == "num.partitions"], ["3"])
         for flags in ["--kafka-partitions=2"], ["--kafka-port=0", "--port=0", "--kafka-partitions=1025"]:
             done = subprocess.run([WALRUS, "serve", "-D", self.work + "/other", *flags], capture_output=True, text=True,
-                                  timeout=PATIENCE)
+                                  timeout=PATIENCE_SECONDS)
             self.assertEqual((done.returncode, "--kafka-partitions" in done.stderr), (64, True))
 
 

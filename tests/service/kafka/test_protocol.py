@@ -10,9 +10,11 @@ import subprocess
 import time
 import unittest
 
-from kafka_rig import WALRUS, Case, entries, until
+from kafka_rig import Case, entries
 from kafka_wire import (SCHEMAS, Reader, batch, fetch_request, framed, gzip_batch, parse, produce_request, record,
                         records_of, request, seal, varint)
+from support.checks import wait_until
+from support.programs import WALRUS
 
 OUT_OF_RANGE, CORRUPT, UNKNOWN_TOPIC, INVALID_TOPIC, TOO_LARGE, INVALID_RECORD = 1, 2, 3, 17, 18, 87
 RETRY = 19
@@ -51,7 +53,7 @@ class Data(Served):
 
     def test_metadata(self):
         self.kafka.create("shop/orders", 3)
-        self.server.walrus("produce", "shop/plain/0", given="x\n")
+        self.server.attempt("produce", "shop/plain/0", input="x\n")
         self.assertEqual(self.kafka.create(b"latin-\xe9").error, 0)
         for version in self.versions("Metadata"):
             reply = self.kafka.call("Metadata", version, topics=None if version else [])
@@ -77,7 +79,7 @@ class Data(Served):
                             ("parts/1", INVALID_TOPIC)]:
             self.assertEqual(self.kafka.describe(name, creates=1).error, error, name)
         self.assertEqual(self.configs("new.1_a-b")["retention.ms"], "604800000")
-        self.assertIn("topic 'a b' does not exist, and is not created on demand", self.server.said())
+        self.assertIn("topic 'a b' does not exist, and is not created on demand", self.server.messages())
 
     def test_records_come_back_unchanged(self):
         rows = [(b"a\nb", b"k", [(b"h", b"1"), (b"h", None), (b"", b"")], 5), (None, b"", [], -900), (b"", None, [], 0),
@@ -105,9 +107,9 @@ class Data(Served):
 
     def test_offsets(self):
         self.assertEqual([self.kafka.offset("t", when).offset for when in (-1, -2, -3, 0)], [0, 0, -1, -1])
-        self.server.walrus("produce", "t", given="a\nb\n")
+        self.server.attempt("produce", "t", input="a\nb\n")
         last_ms = records_of(self.kafka.fetch("t", 1).records)[0][1]
-        until(lambda: time.time() * 1000 > last_ms + 2, "the clock moves")
+        wait_until(lambda: time.time() * 1000 > last_ms + 2, "the clock moves")
         self.kafka.produce("t", batch(b"c", b"d", time_ms=-1))
         third = records_of(self.kafka.fetch("t", 2).records)[0]
         self.assertGreater(third[1], last_ms)
@@ -160,7 +162,7 @@ class Data(Served):
         self.kafka.send("Fetch", 12, **fetch_request("t", 0, wait=30000, min=500))
         other.produce("t", batch(b"small"))
         self.assertEqual(select.select([self.kafka.socket], [], [], 0.1)[0], [])
-        self.server.walrus("produce", "t", given="x" * 500 + "\n")
+        self.server.attempt("produce", "t", input="x" * 500 + "\n")
         self.assertEqual(len(records_of(self.kafka.receive().topics[0].parts[0].records)), 2)
         self.kafka.send("Fetch", 12, **fetch_request("t", 2, wait=30000, min=1))
         other.call("DeleteTopics", 5, topics=["t"])
@@ -194,8 +196,8 @@ class Data(Served):
 
     def test_acks(self):
         def durable():
-            return json.loads(self.server.walrus("topic", "info", "--json", "t").stdout)["durable_sequence"]
-        self.assertEqual(self.server.walrus("topic", "config", "t", "sync=none").returncode, 0)
+            return json.loads(self.server.attempt("topic", "info", "--json", "t").stdout)["durable_sequence"]
+        self.assertEqual(self.server.attempt("topic", "config", "t", "sync=none").returncode, 0)
         self.kafka.produce("t", batch(b"a"), acks=1)
         self.assertEqual(durable(), 0)
         self.kafka.produce("t", batch(b"b"), acks=-1)
@@ -247,14 +249,14 @@ class Data(Served):
         for value in b"first", b"the second one", b"third":
             self.kafka.produce("t", batch(value))
         self.server.stop()
-        with open(f"{self.server.directory}/segment-0000000000000001", "r+b") as segment:
+        with open(f"{self.server.data}/segment-0000000000000001", "r+b") as segment:
             segment.seek(segment.read().index(b"second"))
             segment.write(b"broken")
         self.kafka = self.connect(self.server.start())
         self.assertEqual((self.kafka.values("t"), self.kafka.fetch("t", 1).error), ([b"first"], CORRUPT))
         self.assertEqual(self.kafka.offset("t", -3).error, CORRUPT)
         self.server.stop()
-        self.server.walrus("check", "--repair")
+        self.server.attempt("check", "--repair")
         self.kafka = self.connect(self.server.start())
         self.assertEqual([[row[0] for row in records_of(self.kafka.fetch("t", offset).records)] for offset in (0, 1)],
                          [[0, 2], [2]])
@@ -295,7 +297,7 @@ class Administration(Served):
                     0)
                 self.assertEqual(len(self.kafka.describe(f"c{version}").parts), count)
         self.assertEqual(self.kafka.produce("c0", batch(b"last"), 4).error, 0)
-        self.assertEqual(self.server.walrus("cat", "c0/4").stdout, "last\n")
+        self.assertEqual(self.server.attempt("cat", "c0/4").stdout, "last\n")
         wrong = [{"name": name, "count": count} for name, count in (("c0", 5), ("c0", 1025), ("t", 1), ("u", 2))]
         self.assertEqual([row.error for row in self.kafka.call("CreatePartitions", 3, topics=wrong).topics],
                          [37, 37, 37, 3])
@@ -339,7 +341,7 @@ class Administration(Served):
             self.assertEqual(self.configs("p", version, ["retention.bytes", "other"]), {"retention.bytes": "4096"})
         self.assertEqual(alter("IncrementalAlterConfigs", 0, retention_ms="-1"), (0, "-1", "4096", "70"))
         self.assertEqual(alter("IncrementalAlterConfigs", 1, retention_ms="60000"), (0, "60000", "4096", "70"))
-        self.assertIn("retention=age:1m,bytes:4096", self.server.walrus("topic", "config", "p/1").stdout)
+        self.assertIn("retention=age:1m,bytes:4096", self.server.attempt("topic", "config", "p/1").stdout)
         self.assertEqual(alter("IncrementalAlterConfigs", 1, 1, retention_ms="5"), (0, "60000", "4096", "70"))
         self.assertEqual(alter("IncrementalAlterConfigs", 1, cleanup_policy="keep", flush_ms="1"),
                          (40, "60000", "4096", "70"))
@@ -351,7 +353,7 @@ class Administration(Served):
         later = [(b"walrus.not-before", b"@%d" % (time.time() + 86400))]
         self.assertEqual(self.kafka.produce("t", seal(record(b"later", headers=later) + record(b"now"), 2)).error, 0)
         self.assertEqual(self.kafka.values("t"), [b"later", b"now"])
-        self.assertEqual(self.server.walrus("consume", "t").stdout.split(), ["now"])
+        self.assertEqual(self.server.attempt("consume", "t").stdout.split(), ["now"])
 
     def test_delete_records(self):
         def delete(offset, version=2):
@@ -412,7 +414,7 @@ class BadInput(Served):
             other.socket.sendall(data)
             self.assertTrue(other.has_ended(), data)
         self.assertEqual((self.kafka.values("t"), self.kafka.describe("u").error), ([], UNKNOWN_TOPIC))
-        self.assertIn("refused Produce of the Kafka client at 127.0.0.1: it is malformed", self.server.said())
+        self.assertIn("refused Produce of the Kafka client at 127.0.0.1: it is malformed", self.server.messages())
 
     def test_a_reply_is_bounded(self):
         self.kafka.create("p", 100)
@@ -474,12 +476,12 @@ class Options(Case):
         server = self.broker("--max-connections=2", "--idle-timeout=1s").start()
         first, second, third = [self.connect(server) for _ in range(3)]
         self.assertTrue(third.has_ended())
-        until(lambda: "too many connections" in server.said(), "the server says why")
+        wait_until(lambda: "too many connections" in server.messages(), "the server says why")
         self.assertTrue(first.has_ended() and second.has_ended())
 
     def test_a_read_only_log(self):
         server = self.broker().start()
-        server.walrus("produce", "t", given="a\n")
+        server.attempt("produce", "t", input="a\n")
         server.stop()
         server.flags += ["-o", "ro"]
         kafka = self.connect(server.start())
@@ -499,12 +501,12 @@ class Options(Case):
             with open(f"/proc/{server.process.pid}/status") as status:
                 return int(status.read().split("RssAnon:")[1].split()[0]) << 10
         server = self.broker().start()
-        server.walrus("produce", "t", given=("x" * 999 + "\n") * 1000)
+        server.attempt("produce", "t", input=("x" * 999 + "\n") * 1000)
         before = resident()
         for _ in range(300):
             self.assertGreater(len(self.connect(server).fetch("t", 0).records), 1000)
             self.assertLess(resident() - before, 200 << 20)
-        until(lambda: resident() - before < 300 * (150 << 10), "the buffers are freed")
+        wait_until(lambda: resident() - before < 300 * (150 << 10), "the buffers are freed")
 
 
 if __name__ == "__main__":

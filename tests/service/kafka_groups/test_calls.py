@@ -9,8 +9,10 @@ import signal
 import socket
 
 import group_rig as rig
-from group_rig import ServerCase, run_tests, wait_until
+from group_rig import ServerCase
 from group_wire import LAST_VERSIONS, subscription
+from support.checks import wait_until
+from support.programs import run_tests
 
 
 class Calls(ServerCase):

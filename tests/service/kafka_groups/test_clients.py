@@ -4,7 +4,9 @@ import json
 import shutil
 import sys
 
-from group_rig import PATIENCE_SECONDS, ServerCase, run, run_tests, wait_until
+from group_rig import ServerCase
+from support.checks import PATIENCE_SECONDS, wait_until
+from support.programs import run, run_tests
 
 try:
     import confluent_kafka

@@ -7,9 +7,10 @@ import signal
 import unittest
 
 import group_rig as rig
-from group_rig import Cluster, run_tests, wait_until
 from group_wire import Wire, subscription
-from nodes import faketime_library
+from support.checks import wait_until
+from support.nodes import Cluster
+from support.programs import faketime_library, run_tests
 
 try:
     import confluent_kafka
@@ -26,8 +27,7 @@ class Case(unittest.TestCase):
         for node in self.cluster.prepare_peers(*range(1, count + 1)):
             if has_clock:
                 node.set_clock(0)
-            node.kafka_port = self.cluster.reserve_port()
-            node.flags += ["--kafka-port", node.kafka_port]
+            node.serve_kafka()
         self.nodes = self.cluster.found(count)
         self.nodes[0].walrus("topic", "create", "t", "--retention", "all")
         self.nodes[0].walrus("produce", "t", input="entry\n" * 20)

@@ -3,7 +3,8 @@
 import pathlib
 
 import group_rig as rig
-from group_rig import ServerCase, run_tests
+from group_rig import ServerCase
+from support.programs import run_tests
 
 GROUPS_MAX, BATCH = 16384, 128
 

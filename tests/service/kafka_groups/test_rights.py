@@ -4,8 +4,9 @@ import os
 import ssl
 
 import group_rig as rig
-from group_rig import WALRUS, ServerCase, run, run_tests
+from group_rig import ServerCase
 from group_wire import Wire
+from support.programs import WALRUS, run, run_tests
 
 
 class Rights(ServerCase):

@@ -8,8 +8,10 @@ import os
 import threading
 import unittest
 
-from nodes import PATIENCE_SECONDS, WALRUS, Cluster, run, run_tests, wait_until
-from remote_mount import RemoteMount, credential, url_of
+from support.checks import PATIENCE_SECONDS, wait_until
+from support.nodes import Cluster
+from support.programs import WALRUS, run, run_tests
+from support.remote_mount import RemoteMount, credential, url_of
 
 APPEND = os.O_WRONLY | os.O_APPEND | os.O_CREAT
 SHARD_ID_BITS = 28

@@ -3,7 +3,7 @@ tcp_environment = {
   'WALRUS_CLI': walrus_cli.full_path(),
   'WALRUS_HAS_CLUSTER': have_cluster ? '1' : '0',
 }
-test('tcp protocol', python, args: files('test_protocol.py'), env: tcp_environment,
+test('tcp protocol', python, args: ['-B', files('test_protocol.py')], env: tcp_environment,
   depends: [walrusfs, walrus_tool, walrus_cli], suite: 'tools', timeout: 300)
 
 if have_cluster

@@ -4,7 +4,6 @@ import collections
 import itertools
 import json
 import os
-import pathlib
 import pty
 import random
 import re
@@ -13,30 +12,22 @@ import signal
 import socket
 import struct
 import subprocess
-import tempfile
-import time
 import unittest
 
-WALRUS = os.environ["WALRUS"]
+from support.checks import PATIENCE_SECONDS, wait_until
+from support.nodes import Cluster
+from support.programs import WALRUS, reserve_port
+
 WALRUS_CLI = os.environ["WALRUS_CLI"]
-PATIENCE = 60
 
 
 def frame(request):
     return struct.pack("<I", len(request)) + request
 
 
-def wait_for(condition):
-    deadline = time.monotonic() + PATIENCE
-    while not (result := condition()):
-        assert time.monotonic() < deadline, "the condition did not come true"
-        time.sleep(0.01)
-    return result
-
-
 class Client:
     def __init__(self, port):
-        self.socket = socket.create_connection(("127.0.0.1", port), PATIENCE)
+        self.socket = socket.create_connection(("127.0.0.1", port), PATIENCE_SECONDS)
         self.input = self.socket.makefile("rb")
 
     def reply(self):
@@ -59,25 +50,14 @@ class ServerCase(unittest.TestCase):
 
     @classmethod
     def setUpClass(cls):
-        work = tempfile.TemporaryDirectory(prefix="walrus-tcp.")
-        cls.addClassCleanup(work.cleanup)
-        cls.work = pathlib.Path(work.name)
-        log = cls.work / "messages"
-        log.touch()
-        cls.server = subprocess.Popen(
-            [WALRUS, "serve", "-D", cls.work / "log", "--port", "0", "--log-file", log, *cls.flags],
-            env={**os.environ, "WALRUS_MAX_SEGMENT_ENTRIES": "10", "RUST_LOG": "info"})
-        cls.addClassCleanup(cls.stop_server)
-
-        def find_port():
-            assert cls.server.poll() is None, log.read_text()
-            return re.search(r"listening for clients on 127\.0\.0\.1:(\d+)\n", log.read_text())
-        cls.port = int(wait_for(find_port)[1])
-
-    @classmethod
-    def stop_server(cls):
-        cls.server.terminate()
-        assert cls.server.wait(PATIENCE) == 0
+        cluster = cls.enterClassContext(Cluster(has_mounts=False, WALRUS_MAX_SEGMENT_ENTRIES="10", RUST_LOG="info"))
+        cls.work = cluster.root
+        cls.server = cluster.prepare_single(*cls.flags)
+        cls.server.port = 0  # the server chooses one, and announces it
+        cls.server.start("--log-file", cls.server.log)
+        cls.addClassCleanup(cls.server.stop)
+        announced = re.compile(r"listening for clients on 127\.0\.0\.1:(\d+)\n")
+        cls.port = int(wait_until(lambda: announced.search(cls.server.messages()), "the server names its port")[1])
 
     def connect(self):
         client = Client(self.port)
@@ -89,7 +69,7 @@ class ServerCase(unittest.TestCase):
             self.assertEqual(client.ask(request), reply, request[:50])
 
     def walrus(self, *arguments, stdin=b""):
-        return subprocess.run([WALRUS, "-D", self.work / "log", *arguments], input=stdin, stdout=subprocess.PIPE,
+        return subprocess.run([WALRUS, "-D", self.server.data, *arguments], input=stdin, stdout=subprocess.PIPE,
                               check=True).stdout
 
 
@@ -226,11 +206,8 @@ class Protocol(ServerCase):
 class ProtocolOfANode(Protocol):
     @classmethod
     def setUpClass(cls):
-        with socket.socket() as reserved:  # while it is bound, the system gives the port to nobody else
-            reserved.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-            reserved.bind(("127.0.0.1", 0))
-            cls.flags = ("--node-id", "1", "--raft-port", str(reserved.getsockname()[1]))
-            super().setUpClass()
+        cls.flags = ("--node-id", "1", "--raft-port", reserve_port())
+        super().setUpClass()
 
 
 class Timeouts(ServerCase):
@@ -251,7 +228,7 @@ class Timeouts(ServerCase):
     def test_trickling_request(self):
         client = self.connect()
         client.socket.sendall(struct.pack("<I", 65536))
-        for _ in range(PATIENCE * 20):
+        for _ in range(PATIENCE_SECONDS * 20):
             if select.select([client.socket], [], [], 0.05)[0]:
                 return
             client.socket.sendall(b"x")
@@ -283,13 +260,13 @@ class ConnectionLimit(ServerCase):
                 return False
             finally:
                 client.close()
-        wait_for(is_served)
+        wait_until(is_served, "the third client is served")
 
 
 class CommandLine(ServerCase):
     def cli(self, *arguments, stdin=b"", port=None):
         done = subprocess.run([WALRUS_CLI, "--addr", f"127.0.0.1:{port or self.port}", *arguments], input=stdin,
-                              capture_output=True, timeout=PATIENCE)
+                              capture_output=True, timeout=PATIENCE_SECONDS)
         return done.returncode, done.stdout, done.stderr
 
     def test_subcommands(self):
@@ -329,14 +306,14 @@ class CommandLine(ServerCase):
         def read_until(pattern):
             shown = b""
             while not re.search(pattern, shown, re.S):
-                self.assertTrue(select.select([screen], [], [], PATIENCE)[0], shown)
+                self.assertTrue(select.select([screen], [], [], PATIENCE_SECONDS)[0], shown)
                 shown += os.read(screen, 1000)
             return shown
         read_until(b"walrus> ")
         os.write(screen, b"GET c\n")
         self.assertNotIn(b"\x1b[31m", read_until(b"OK red.*walrus> "))
         shell.send_signal(signal.SIGINT)
-        self.assertEqual(shell.wait(PATIENCE), 0)
+        self.assertEqual(shell.wait(PATIENCE_SECONDS), 0)
 
 
 if __name__ == "__main__":

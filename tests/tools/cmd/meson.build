@@ -36,6 +36,6 @@ if get_option('mount')
 endif
 
 if get_option('mount') and have_cluster
-  test('tools metadata on a cluster', python, args: files('metadata_cluster.py'), env: manual_environment,
+  test('tools metadata on a cluster', python, args: ['-B', files('metadata_cluster.py')], env: manual_environment,
     depends: mounting_programs, suite: 'cluster', timeout: 200)
 endif

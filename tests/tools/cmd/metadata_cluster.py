@@ -8,9 +8,11 @@ import signal
 import sys
 import unittest
 
-sys.dont_write_bytecode = True
+from support.checks import wait_until
+from support.nodes import Cluster
+from support.programs import can_unshare
+
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "cluster" / "faults"))
-from nodes import Cluster, can_unshare, wait_until  # noqa: E402
 from stored import FIXTURES, FLAGS, unpack  # noqa: E402
 
 METADATA_FEATURE = 8

@@ -1,89 +1,29 @@
-"""Cluster nodes as real processes, for tests. WALRUS names the program.
+"""Single servers and cluster nodes as real processes.
 
 A node runs on loopback, or in a network namespace of its own with its data on a loop-mounted file system.
 If WALRUS_TEST_KEEP names a directory, a cluster that fails leaves its nodes' messages and its clients' events there.
-WALRUS_TEST_PATIENCE sets how many seconds a test waits for a condition.
 """
 import contextlib
 import fcntl
-import functools
-import glob
 import json
 import os
 import pathlib
 import re
 import shutil
-import signal
 import socket
 import struct
 import subprocess
-import sys
 import tempfile
-import time
-import unittest
 import urllib.error
 import urllib.request
 
-PATIENCE_SECONDS = int(os.environ.get("WALRUS_TEST_PATIENCE", 90))
-WALRUS = os.environ.get("WALRUS", "walrus")
+from support.checks import PATIENCE_SECONDS, expect, wait_until
+from support.daemon import Daemon
+from support.programs import WALRUS, faketime_library, reserve_port, run
+
 SHUTDOWN_IOCTL = 0x8004587D
 WITHOUT_LOG_FLUSH = 2
-CRASHES = (signal.SIGABRT, signal.SIGBUS, signal.SIGFPE, signal.SIGILL, signal.SIGSEGV, signal.SIGSYS)
 SANITIZER_REPORT = re.compile(r"((WARNING|ERROR): \w+Sanitizer|runtime error:)(?s:.*)")
-
-
-class Finding(Exception):
-    """walrus broke a promise."""
-
-
-def expect(holds, otherwise):
-    if not holds:
-        raise Finding(otherwise)
-
-
-def run(*command, accepted=(0,), **options):
-    done = subprocess.run([str(word) for word in command], capture_output=True, text=True, timeout=PATIENCE_SECONDS,
-                          **options)
-    if done.returncode not in accepted:
-        raise RuntimeError(f"{' '.join(map(str, command))}: {done.stderr.strip()}")
-    return done.stdout
-
-
-def wait_until(condition, what):
-    end = time.monotonic() + PATIENCE_SECONDS
-    pause = 0.02
-    while not (result := condition()):
-        expect(time.monotonic() < end, f"gave up waiting until {what}")
-        time.sleep(pause)
-        pause = min(1.3 * pause, 0.15)  # most conditions start a process
-    return result
-
-
-def can_unshare(kind):
-    return subprocess.run(["unshare", kind, "true"], stderr=subprocess.DEVNULL).returncode == 0
-
-
-@functools.cache
-def faketime_library():
-    """The path of libfaketime for programs with threads, or None. It would hide timed waits from TSan."""
-    if "visible_close" in os.environ.get("LD_PRELOAD", ""):
-        return None
-    patterns = (f"/usr/{folder}/faketime/libfaketimeMT.so.1" for folder in ("lib/*", "lib*", "local/lib"))
-    return next((path for pattern in patterns for path in glob.glob(pattern)), None)
-
-
-def run_tests():
-    """The main function of a file of unit tests that mount."""
-    if not os.access("/dev/fuse", os.W_OK):
-        print(f"skipped: {WALRUS} cannot mount here")
-        sys.exit(77)
-    signal.signal(signal.SIGTERM, signal.default_int_handler)  # so that the clusters are cleaned up
-    result = unittest.main(warnings="ignore", exit=False).result
-    sys.exit(1 if not result.wasSuccessful() else 77 if result.skipped else 0)
-
-
-def numbered(prefix, count):
-    return "".join(f"{prefix}-{number:03}\n" for number in range(count))
 
 
 class Client:
@@ -107,77 +47,61 @@ class Client:
         return self.send(request)[0]
 
 
-class Node:
+class Node(Daemon):
+    """`walrus serve`. A node without an id is a single server."""
+
     def __init__(self, cluster, number, name):
-        self.cluster, self.id = cluster, number
+        super().__init__(cluster, name, cluster.has_mounts)
+        self.id = number
         self.disk = cluster.root / f"disk-{name}"
         self.data = self.disk / "data"
-        self.mount = cluster.root / f"mnt-{name}"
-        self.log = cluster.root / f"log-{name}"
         self.clock = cluster.root / f"clock-{name}"
         self.program, self.environment, self.flags = cluster.program, {}, []
         self.host, self.enter = "127.0.0.1", []
         self.port, self.raft_port = cluster.reserve_port(), cluster.reserve_port()
         self.join = self.http_port = None
-        self.process = None
         self.disk.mkdir()
-        self.mount.mkdir()
+
+    def __str__(self):
+        return f"node {self.id}" if self.id else "the server"
 
     @property
     def address(self):
         return f"{self.host}:{self.raft_port}"
 
-    def messages(self):
-        return self.log.read_text(errors="replace")
+    @property
+    def kafka_address(self):
+        return f"127.0.0.1:{self.kafka_port}"
 
-    def is_running(self):
-        return self.process is not None and self.process.poll() is None
-
-    def launch(self, *flags):
-        """A node without an id is a single server."""
-        member = ["--node-id", self.id, "--raft-host", self.host, "--raft-port", self.raft_port] if self.id else []
-        command = [*self.enter, self.program, "serve", *member, "-D", self.data, "--mount", self.mount,
-                   "--port", self.port, *self.cluster.flags, *self.flags, *flags]
-        command += ["--join", self.join] if self.join else []
-        with open(self.log, "a") as log:
-            self.log_start = log.tell()
-            self.process = subprocess.Popen([str(word) for word in command], stderr=log, stdin=subprocess.DEVNULL,
-                                            env=os.environ | self.cluster.environment | self.environment)
-
-    def messages_of_this_run(self):
-        with open(self.log, errors="replace") as log:
-            log.seek(self.log_start)
-            return log.read()
-
-    def await_mount(self):
-        wait_until(lambda: not self.is_running() or "serving" in self.messages_of_this_run(), f"node {self.id} serves")
-        expect(self.is_running(), f"node {self.id} did not start: {self.messages_of_this_run()}")
+    def launch(self, *flags, **options):
+        """Does not wait for the node. The options are those of subprocess.Popen."""
+        command = [*self.enter, self.program, "serve"]
+        if self.id:
+            command += ["--node-id", self.id, "--raft-host", self.host, "--raft-port", self.raft_port]
+        command += ["-D", self.data]
+        if self.mount:
+            command += ["--mount", self.mount]
+        command += ["--port", self.port, *self.cluster.flags, *self.flags, *flags]
+        if self.join:
+            command += ["--join", self.join]
+        options.setdefault("env", os.environ | self.cluster.environment | self.environment)
+        self.spawn(command, **options)
 
     def start(self, *flags):
+        """Without a mount, it also waits until a command works, so that a client's first request finds the log."""
         self.launch(*flags)
-        self.await_mount()
+        self.await_start()
+        if not self.mount:
+            wait_until(lambda: not self.is_running() or self.attempt("topic", "ls").returncode == 0, f"{self} answers")
+            expect(self.is_running(), f"{self} has exited: {self.messages_of_this_run()}")
+        return self
 
     def refusal(self, *flags):
         """Starts the node, which must exit with an error, and returns what it said."""
         self.launch(*flags)
         wait_until(lambda: not self.is_running() or "serving" in self.messages_of_this_run(), "the node decides")
-        expect(self.process.poll() not in (None, 0), f"node {self.id} was not refused: {self.messages_of_this_run()}")
+        expect(self.process.poll() not in (None, 0), f"{self} was not refused: {self.messages_of_this_run()}")
         return self.messages_of_this_run()
-
-    def kill(self):
-        if self.process is not None:
-            self.process.kill()
-            if -self.process.wait() in CRASHES:
-                self.cluster.crashes[self.process.pid] = (f"node {self.id} has crashed with {self.process.returncode}: "
-                                                          f"{self.messages_of_this_run()[-2000:]}")
-            self.remove_clock_memory()
-        subprocess.run(["fusermount3", "-uzq", self.mount], stderr=subprocess.DEVNULL)
-
-    def stop(self):
-        self.process.send_signal(signal.SIGTERM)
-        code = self.process.wait(PATIENCE_SECONDS)
-        self.remove_clock_memory()
-        expect(code == 0, f"node {self.id} exited with {code}: {self.messages_of_this_run()[-2000:]}")
 
     def walrus(self, *words, **options):
         return run(self.program, "-D", self.data, *words, **options)
@@ -192,6 +116,11 @@ class Node:
         """Call this before the node starts."""
         self.http_port = self.cluster.reserve_port()
         self.flags += ["-o", f"metrics=127.0.0.1:{self.http_port}"]
+
+    def serve_kafka(self):
+        """Call this before the node starts."""
+        self.kafka_port = self.cluster.reserve_port()
+        self.flags += ["--kafka-port", self.kafka_port]
 
     def http(self, path, timeout=PATIENCE_SECONDS):
         """Returns the status and the body."""
@@ -219,7 +148,7 @@ class Node:
         new.write_text(f"{offset_seconds:+}\n")
         new.replace(self.clock)
 
-    def remove_clock_memory(self):
+    def after_exit(self):
         """libfaketime leaves these behind in a process that is killed or sandboxed."""
         for name in ("faketime_shm", "sem.faketime_sem") if self.clock.exists() else ():
             pathlib.Path(f"/dev/shm/{name}_{self.process.pid}").unlink(missing_ok=True)
@@ -248,11 +177,14 @@ class Node:
 
 
 class Cluster(contextlib.ExitStack):
-    """Leaves no process, mount or file behind. With `isolated` it needs root, and peers use TLS."""
+    """The servers and nodes of a test. It leaves no process, mount or file behind.
 
-    def __init__(self, *flags, isolated=False, program=WALRUS, **environment):
+    With `isolated` it needs root, and peers use TLS. Without `has_mounts` it needs no FUSE.
+    """
+
+    def __init__(self, *flags, isolated=False, has_mounts=True, program=WALRUS, **environment):
         super().__init__()
-        self.program = program
+        self.program, self.has_mounts = program, has_mounts
         self.root = pathlib.Path(tempfile.mkdtemp(prefix="walrus-cluster-"))
         self.callback(shutil.rmtree, self.root)
         self.flags, self.environment, self.isolated = list(flags), environment, isolated
@@ -264,7 +196,7 @@ class Cluster(contextlib.ExitStack):
 
     def __exit__(self, kind, error, trace):
         for node in self.nodes if error else []:
-            print(f"-- node {node.id}:", *node.messages().splitlines()[-25:], sep="\n")
+            print(f"-- {node}:", *node.messages().splitlines()[-25:], sep="\n")
             print(*sorted(path.name for path in node.data.glob(".shard-1/raft/*")))
         if error and (keep := os.environ.get("WALRUS_TEST_KEEP")):
             os.makedirs(kept := os.path.join(keep, self.root.name))
@@ -280,11 +212,7 @@ class Cluster(contextlib.ExitStack):
         return suppressed
 
     def reserve_port(self):
-        """A bound socket keeps the port from everyone except a server that also asks to reuse it."""
-        holder = self.enter_context(socket.socket())
-        holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        holder.bind(("127.0.0.1", 0))
-        return holder.getsockname()[1]
+        return reserve_port(self.callback)
 
     def key(self, name="key"):
         if not (self.root / name).exists():
@@ -324,14 +252,20 @@ class Cluster(contextlib.ExitStack):
         self.callback(subprocess.run, ["umount", "-l", node.disk])
 
     def prepare(self, number):
-        """A node that is not started and not counted as a member yet."""
+        """A node that is not started and not counted as a member yet. The number None gives a single server."""
         self.names += 1
         node = Node(self, number, self.names)
-        node.join = self.nodes[0].address if self.nodes else None
+        node.join = self.nodes[0].address if self.nodes and number else None
         if self.isolated:
             self.isolate(node)
         self.callback(node.kill)
         return node
+
+    def prepare_single(self, *flags):
+        """A single server that is not started."""
+        server = self.prepare(None)
+        server.flags += flags
+        return server
 
     def add(self, *numbers):
         for number in numbers:
@@ -351,7 +285,7 @@ class Cluster(contextlib.ExitStack):
         for node in nodes:
             node.launch()
         for node in nodes:
-            node.await_mount()
+            node.await_start()
 
     def found(self, count=3):
         """Starts the members of prepare_peers(), or else new ones, and returns them once they all vote."""

@@ -1,5 +1,4 @@
-"""A scratch directory with a mount, for the tests of the daemon that are written in Python."""
-import atexit
+"""A scratch directory with a plain mount: walrusfs on a local log. WALRUSFS names the program."""
 import contextlib
 import http.client
 import os
@@ -7,42 +6,16 @@ import pathlib
 import re
 import shutil
 import signal
-import socket
 import subprocess
 import sys
 import tempfile
-import time
 import unittest
-from collections.abc import Callable
 from typing import Any
 
-WALRUS = os.path.abspath(os.environ["WALRUS"])
+from support.checks import wait_until
+from support.programs import WALRUS, is_running
+
 WALRUSFS = os.path.abspath(os.environ["WALRUSFS"])
-
-
-def wait_for(condition: Callable[[], Any], what: str) -> Any:
-    deadline = time.monotonic() + 90
-    while not (result := condition()):
-        if time.monotonic() > deadline:
-            raise AssertionError(f"gave up waiting for {what}")
-        time.sleep(0.01)
-    return result
-
-
-def is_running(pid: int) -> bool:
-    try:
-        return pathlib.Path(f"/proc/{pid}/stat").read_text().rpartition(") ")[2][0] != "Z"
-    except OSError:
-        return False
-
-
-def free_port() -> int:
-    """A bound socket keeps the port from everyone except a server that also asks to reuse it."""
-    holder = socket.socket()
-    atexit.register(holder.close)
-    holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-    holder.bind(("127.0.0.1", 0))
-    return int(holder.getsockname()[1])
 
 
 def request(port: int, path: str, method: str = "GET") -> tuple[int, str]:
@@ -69,7 +42,7 @@ class MountTest(unittest.TestCase):
         if (self.log / "control.sock").exists() and is_running(pid := self.daemon()):
             with contextlib.suppress(ProcessLookupError):
                 os.kill(pid, signal.SIGTERM)
-            wait_for(lambda: not is_running(pid), "the daemon to exit")
+            wait_until(lambda: not is_running(pid), "the daemon exits")
         subprocess.run(["fusermount3", "-u", "-z", "-q", self.mnt], check=False, stderr=subprocess.DEVNULL)
         for child in self.children:
             with child:
@@ -98,7 +71,7 @@ class MountTest(unittest.TestCase):
         self.assertNotEqual(self.daemon(), before)
 
 
-def main() -> None:
+def run_mount_tests() -> None:
     if not os.access("/dev/fuse", os.W_OK) or not shutil.which("fusermount3"):
         print("skipped: no /dev/fuse or no fusermount3", file=sys.stderr)
         sys.exit(77)
