@@ -34,7 +34,6 @@ void metrics_http_finish(struct metrics_http *metrics)
 #include "service/base/wait_scope.h"
 #include "service/net/address.h"
 #include "service/report/prometheus.h"
-#include "service/remote/router/router.h"
 
 #define CONNECTIONS_MAX 64U
 #define IDLE_SECONDS 10U

@@ -55,7 +55,7 @@ static bool is_current(struct service *service)
 /* The other partitions go on while the shard of a topic's directory is unavailable. A copy has another id. */
 static void find_copy(struct service *service, struct kafka_topic *topic, enum read_mode mode)
 {
-    struct walrus_node node;
+    struct walrus_node node = {0};
     if (look_up(service, "", &node, mode) != WALRUS_OK)
         return;
     if (service_lookup_with(service, topic->name, &node, mode, NULL) != WALRUS_OK || node.partitions == 0)
@@ -68,7 +68,7 @@ static void find_copy(struct service *service, struct kafka_topic *topic, enum r
 static enum kafka_error find(struct service *service, struct walrus_slice name, struct kafka_topic *topic,
                              enum read_mode mode)
 {
-    struct walrus_node node;
+    struct walrus_node node = {0};
     size_t length = 0;
     int32_t partition = 0;
     *topic = (struct kafka_topic){.error = KAFKA_E_INVALID_TOPIC};
