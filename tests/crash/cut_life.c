@@ -97,7 +97,7 @@ static bool start_daemon(struct life *life)
     return rc == 0;
 }
 
-static bool await_start(struct life *life)
+static bool await_mount(struct life *life)
 {
     int mounts = open("/proc/self/mountinfo", O_RDONLY | O_CLOEXEC);
     bool mounted = false;
@@ -250,7 +250,7 @@ static bool await_moment(struct life *life, bool last)
     uint64_t kind = last ? 99 : random_below(random, 100);
     if (kind < 8) /* the daemon may not even be mounted */
         cut_sleep_us(random_below(random, 12000));
-    if (life->one->mount && kind >= 8 && !await_start(life))
+    if (life->one->mount && kind >= 8 && !await_mount(life))
         return false;
     if ((kind >= 8 || !life->one->mount) && !start_writer(life, kind >= 30 && !last))
         return false;

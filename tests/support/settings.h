@@ -30,29 +30,29 @@ static inline void fill_with_samples(const struct rule_table *table, void *rules
 }
 
 /* NULL follows the log. */
-static inline enum walrus_code set_group_consistency(struct service *service, const char *group,
+static inline enum walrus_code set_group_consistency(struct service *log, const char *group,
                                                      const struct walrus_consistency *consistency,
-                                                     struct walrus_error *error)
+                                                     struct walrus_error *failure)
 {
     struct group_rules rules = {0};
     if (consistency != NULL)
         rules.consistency = (struct own_consistency){true, *consistency};
-    return service_group_set_rules(service, group, &rules, RULE_BIT(GROUP_CONSISTENCY), error);
+    return service_group_set_rules(log, group, &rules, RULE_BIT(GROUP_CONSISTENCY), failure);
 }
 
-static inline enum walrus_code set_group_queue(struct service *service, const char *group,
-                                               const struct walrus_queue_settings *queue, struct walrus_error *error)
+static inline enum walrus_code set_group_queue(struct service *log, const char *group,
+                                               const struct walrus_queue_settings *queue, struct walrus_error *failure)
 {
-    return service_group_set_rules(service, group, &(struct group_rules){.queue = *queue}, GROUP_RULES_QUEUE, error);
+    return service_group_set_rules(log, group, &(struct group_rules){.queue = *queue}, GROUP_RULES_QUEUE, failure);
 }
 
 /* For a switch, a count or a time that has an operation to itself. */
-static inline enum walrus_code set_group_number(struct service *service, const char *group, enum group_rule row,
-                                                uint32_t number, struct walrus_error *error)
+static inline enum walrus_code set_group_number(struct service *log, const char *group, enum group_rule row,
+                                                uint32_t number, struct walrus_error *failure)
 {
     struct group_rules rules = {0};
     rule_store_number(&group_rule_table.rows[row], &rules, number);
-    return service_group_set_rules(service, group, &rules, RULE_BIT(row), error);
+    return service_group_set_rules(log, group, &rules, RULE_BIT(row), failure);
 }
 
 #endif

@@ -155,7 +155,8 @@ static int resolve_paths(struct consume *consume)
         memcpy(queue->dead_letter, name, strlen(name) + 1);
     }
     consume->source.name = consume->cli->arguments[0];
-    if (queue_options_have(&consume->source.options, GROUP_DEAD_LETTER) && job_source_is_own(&consume->source, queue->dead_letter))
+    if (queue_options_have(&consume->source.options, GROUP_DEAD_LETTER) &&
+        job_source_is_own(&consume->source, queue->dead_letter))
         return cli_error(consume->cli, CLI_USAGE, "--dead-letter cannot be '%s', the topic that is consumed",
                          queue->dead_letter);
     return CLI_OK;

@@ -61,9 +61,10 @@ static error_t parse(int key, char *argument, struct argp_state *state)
 static json_t *group_json(const struct walrus_group_info *group, const struct group_rules *rules)
 {
     json_t *object = json_pack("{s:o, s:o}", "group", json_name(group->name), "id", json_u64(group->id));
+    json_t *created = group->created_ns == 0 ? json_null() : json_u64(group->created_ns);
 
     object = json_with_rules(object, &group_rule_table, rules, RULE_BIT(GROUP_CONSISTENCY));
-    if (json_object_set_new(object, "created_ns", group->created_ns == 0 ? json_null() : json_u64(group->created_ns)) != 0) {
+    if (json_object_set_new(object, "created_ns", created) != 0) {
         json_decref(object);
         return NULL;
     }
@@ -134,7 +135,8 @@ static enum walrus_code ls_group(const struct listing *listing, const struct wal
                                  struct walrus_error *error)
 {
     struct group_rules rules;
-    enum walrus_code code = service_group_get_rules(listing->log, group->name, OTHER_THAN_CONSISTENCY, &rules, READ_FRESH, error);
+    enum walrus_code code =
+        service_group_get_rules(listing->log, group->name, OTHER_THAN_CONSISTENCY, &rules, READ_FRESH, error);
 
     /* An old daemon has no such settings, and the group may have been deleted meanwhile. */
     if (code == WALRUS_E_VERSION || code == WALRUS_E_NOT_FOUND)

@@ -2,6 +2,7 @@
 #include "service/consumer/consumer_rig.h"
 
 #include "service/consumer/guessed_rules.h"
+#include "support/settings.h"
 
 #define HOUR_MS 3600000
 #define SOME_USER 1000
@@ -33,7 +34,7 @@ static uint64_t run_job(struct consumer *worker, struct walrus_queue_settings se
 {
     const struct rule_source source = {.read = read_rules, .context = &settings, .uid = SOME_USER, .is_far = true};
     struct consumer_rules rules = {0};
-    OK(service_group_set_queue(rig_log, "default", &settings, NULL));
+    OK(set_group_queue(rig_log, "default", &settings, NULL));
     read_count = 0;
     OK(consumer_take_by_rules(worker, &source, &rules, &rig_entries, tally, NULL));
     assert_int_equal(rules.settings.job_timeout_ms, settings.job_timeout_ms);

@@ -226,7 +226,7 @@ class Client:
 def start_cluster(nodes):
     """Starts the first node, lets the others join it in turn, and returns all once three of them vote."""
     for node in nodes:
-        node.flags += ["--election-timeout=400ms"]
+        node.flags.insert(0, "--election-timeout=400ms")  # a test's own value comes later, and wins
         if node is not nodes[0]:
             node.join = nodes[0].address
         node.start()
