@@ -7,7 +7,7 @@
 static const char *const unfinished_words[] = {[UNFINISHED_APPEND] = "append", [UNFINISHED_DROP] = "drop", NULL};
 
 static const struct rule rows[TOPIC_RULE_COUNT] = {
-    [TOPIC_SYNC] =
+    [TOPIC_RULE_SYNC] =
         {
             .name = "sync",
             .json_key = "sync",
@@ -19,7 +19,7 @@ static const struct rule rows[TOPIC_RULE_COUNT] = {
             .help_to_change = "; log means the log's setting",
             .engine_flags = WALRUS_SET_SYNC,
         },
-    [TOPIC_RETENTION] =
+    [TOPIC_RULE_RETENTION] =
         {
             .name = "retention",
             .json_key = "retention",
@@ -32,7 +32,7 @@ static const struct rule rows[TOPIC_RULE_COUNT] = {
             .help_to_change = "; log means the log's setting",
             .engine_flags = WALRUS_SET_RETENTION,
         },
-    [TOPIC_FRAMING] =
+    [TOPIC_RULE_FRAMING] =
         {
             .name = "framing",
             .json_key = "framing",
@@ -44,7 +44,7 @@ static const struct rule rows[TOPIC_RULE_COUNT] = {
             .help_to_change = "; it can be changed only while the topic is empty",
             .engine_flags = WALRUS_SET_FRAMING,
         },
-    [TOPIC_UNFINISHED] =
+    [TOPIC_RULE_UNFINISHED] =
         {
             .name = "unfinished",
             .json_key = "unfinished",
@@ -111,13 +111,13 @@ void topic_rules_to_change(const struct topic_rules *rules, unsigned which, stru
         if ((which & RULE_BIT(row)) != 0)
             change->flags |= rows[row].engine_flags;
     }
-    if ((which & RULE_BIT(TOPIC_SYNC)) != 0 && rules->sync.is_own)
+    if ((which & RULE_BIT(TOPIC_RULE_SYNC)) != 0 && rules->sync.is_own)
         change->settings.sync = rules->sync.policy;
-    if ((which & RULE_BIT(TOPIC_RETENTION)) != 0 && rules->retention.is_own) {
+    if ((which & RULE_BIT(TOPIC_RULE_RETENTION)) != 0 && rules->retention.is_own) {
         change->settings.retention = rules->retention.rule;
         change->extras.retention_bytes = rules->retention.size_limit;
     }
-    if ((which & RULE_BIT(TOPIC_FRAMING)) != 0)
+    if ((which & RULE_BIT(TOPIC_RULE_FRAMING)) != 0)
         change->settings.framing = rules->framing;
     /* This setting has a flag for each of its values. */
     change->flags &=

@@ -15,12 +15,13 @@ struct topic_rules {
 };
 
 /* The rows of the table, in the order in which they are shown. */
-enum topic_rule { TOPIC_SYNC, TOPIC_RETENTION, TOPIC_FRAMING, TOPIC_UNFINISHED, TOPIC_RULE_COUNT };
+enum topic_rule { TOPIC_RULE_SYNC, TOPIC_RULE_RETENTION, TOPIC_RULE_FRAMING, TOPIC_RULE_UNFINISHED, TOPIC_RULE_COUNT };
 
 #define TOPIC_RULES_ALL (RULE_BIT(TOPIC_RULE_COUNT) - 1)
 
 /* The rows that a topic gets in the same step that creates it. Every version knows them. */
-#define TOPIC_RULES_AT_CREATION (RULE_BIT(TOPIC_SYNC) | RULE_BIT(TOPIC_RETENTION) | RULE_BIT(TOPIC_FRAMING))
+#define TOPIC_RULES_AT_CREATION                                                                                        \
+    (RULE_BIT(TOPIC_RULE_SYNC) | RULE_BIT(TOPIC_RULE_RETENTION) | RULE_BIT(TOPIC_RULE_FRAMING))
 
 extern const struct rule_table topic_rule_table;
 

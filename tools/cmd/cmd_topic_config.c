@@ -115,7 +115,7 @@ static int configure(const struct topic_part *part, void *args)
 
     if (config->which == 0)
         return show(config, part);
-    if (part->is_partition && part->index == 0 && (config->which & RULE_BIT(TOPIC_FRAMING)) != 0) {
+    if (part->is_partition && part->index == 0 && (config->which & RULE_BIT(TOPIC_RULE_FRAMING)) != 0) {
         int status = check_framing(config, part);
 
         if (status != CLI_OK)
