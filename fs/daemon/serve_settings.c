@@ -69,7 +69,9 @@ static enum walrus_code read_number(const struct fs_options *options, const stru
     bool is_variable = number->name[0] == 'W';
     const char *text = is_variable ? getenv(number->name) : options_extra(options, number->name);
     const char *dashes = is_variable ? "" : "--";
-    const char *unit = number->unit == UNIT_COUNT ? "" : number->unit == UNIT_BYTES ? " bytes" : " ms";
+    const char *unit = "";
+    if (number->unit != UNIT_COUNT)
+        unit = number->unit == UNIT_BYTES ? " bytes" : " ms";
     struct walrus_error own;
     *number->value = number->fallback;
     if (text == NULL || (is_variable && text[0] == '\0'))

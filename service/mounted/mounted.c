@@ -34,9 +34,12 @@ static enum walrus_code refuse(const char *action, struct walrus_error *error)
 
 static void choose_file(struct mounted *mounted, const struct service_topic *topic, const struct service_cursor *cursor)
 {
-    mounted->request_fd = cursor != NULL  ? (int)cursor->number
-                          : topic != NULL ? (int)topic->number
-                                          : mounted->connection.fd;
+    if (cursor != NULL)
+        mounted->request_fd = (int)cursor->number;
+    else if (topic != NULL)
+        mounted->request_fd = (int)topic->number;
+    else
+        mounted->request_fd = mounted->connection.fd;
 }
 
 /* ---- topics ------------------------------------------------------------------------------------------------------ */
@@ -167,10 +170,14 @@ static enum walrus_code change_name(struct mounted *mounted, const struct mutati
     (void)snprintf(path, sizeof path, "%s%s", is_group ? ".consume/@" : "", mutation->name);
     if (kind == MUTATION_TOPIC_DELETE)
         mounted_begin_removal(mounted, mutation->name);
-    int result = kind == MUTATION_GROUP_CREATE
-                     ? mkdirat(mounted->root_fd, path, 0777)
-                     : unlinkat(mounted->root_fd, path, kind == MUTATION_TOPIC_DELETE ? 0 : AT_REMOVEDIR);
-    const char *action = !is_group ? "remove" : kind == MUTATION_GROUP_CREATE ? "create the group" : "remove the group";
+    const char *action = is_group ? "remove the group" : "remove";
+    int result;
+    if (kind == MUTATION_GROUP_CREATE) {
+        action = "create the group";
+        result = mkdirat(mounted->root_fd, path, 0777);
+    } else {
+        result = unlinkat(mounted->root_fd, path, kind == MUTATION_TOPIC_DELETE ? 0 : AT_REMOVEDIR);
+    }
     return result == 0 ? WALRUS_OK : mounted_fail(mounted, errno, action, mutation->name, mutation->result.error);
 }
 

@@ -276,7 +276,9 @@ enum walrus_code mounted_list_topics(struct mounted *mounted, int (*visit)(const
 {
     struct walk walk = {.root_fd = mounted->root_fd, .visit = visit, .context = context};
     int status = walk_namespace(&walk, 0);
-    return status == 0 ? WALRUS_OK : mounted_fail(mounted, status, "list", walk.name[0] ? walk.name : "/", error);
+    if (status == 0)
+        return WALRUS_OK;
+    return mounted_fail(mounted, status, "list", walk.name[0] ? walk.name : "/", error);
 }
 
 /* ---- batches ----------------------------------------------------------------------------------------------------- */
@@ -319,7 +321,9 @@ enum walrus_code mounted_append_topics(struct mounted *mounted, const struct mut
     }
     buffer_printf(&text, "COMMIT\n");
     int fd = text.failed ? -1 : openat(mounted->root_fd, ".batch", O_WRONLY | O_CLOEXEC);
-    int status = text.failed ? ENOMEM : fd < 0 ? errno : 0;
+    int status = 0;
+    if (fd < 0)
+        status = text.failed ? ENOMEM : errno;
     for (size_t done = 0; status == 0 && done < text.length;) {
         ssize_t count = write(fd, text.bytes + done, text.length - done);
         status = count < 0 && errno != EINTR ? errno : 0;

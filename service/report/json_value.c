@@ -59,9 +59,13 @@ json_t *json_with_figures(json_t *object, const struct figures *figures)
         const struct figure *figure = &figures->items[i];
         if ((figure->places & FIGURE_IN_JSON) == 0)
             continue;
-        json_t *value = figure->kind == FIGURE_WORDS  ? json_name(figure->words)
-                        : figure->kind == FIGURE_FLAG ? json_boolean(figure->number != 0)
-                                                      : json_u64(figure->number);
+        json_t *value;
+        if (figure->kind == FIGURE_WORDS)
+            value = json_name(figure->words);
+        else if (figure->kind == FIGURE_FLAG)
+            value = json_boolean(figure->number != 0);
+        else
+            value = json_u64(figure->number);
         if (json_object_set_new_nocheck(object, figure->key, value) != 0) {
             json_decref(object);
             object = NULL;

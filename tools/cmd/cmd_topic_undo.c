@@ -146,8 +146,10 @@ static int run(struct cli *cli, int argc, char **argv)
     for (unsigned i = 0; status == CLI_OK && i < cli->argument_count; i++) {
         status = cli_check_topic_name(cli, cli->arguments[i]);
     }
-    return status == CLI_OK ? cli_on_log(cli, false, cli->command == &cmd_topic_restore ? restore : purge, &undo)
-                            : status;
+    if (status != CLI_OK) {
+        return status;
+    }
+    return cli_on_log(cli, false, cli->command == &cmd_topic_restore ? restore : purge, &undo);
 }
 
 #define ID_OPTION                                                                                                      \

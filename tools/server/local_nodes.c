@@ -173,7 +173,10 @@ int local_nodes_open(struct local_nodes *local, const struct cli *cli, const cha
     }
     int fd = openat(local->directory_fd, PORTS_FILE, O_RDONLY | O_CLOEXEC);
     if (fd < 0 && errno == ENOENT) {
-        return create ? choose_ports(local, count != 0 ? count : LOCAL_NODES_DEFAULT) : no_cluster(cli, directory);
+        if (!create) {
+            return no_cluster(cli, directory);
+        }
+        return choose_ports(local, count != 0 ? count : LOCAL_NODES_DEFAULT);
     }
     if (fd < 0) {
         return fail(local, "read the ports in", directory);

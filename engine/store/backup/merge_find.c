@@ -288,7 +288,12 @@ enum walrus_code merge_find_donated(struct merge *merge)
     for (size_t i = 0; code == WALRUS_OK && i < merge->donor.range_count; i++) {
         const struct manifest_range *range = &merge->donor.ranges[i];
         int rc = take_block(merge, &merge->donated, donor_file(merge, range->segment), range, &bytes);
-        code = rc == -ENOMEM ? merge_no_memory(merge) : rc < 0 ? merge->source_code : merge_report(merge);
+        if (rc == -ENOMEM)
+            code = merge_no_memory(merge);
+        else if (rc < 0)
+            code = merge->source_code;
+        else
+            code = merge_report(merge);
     }
     merge->window.ahead_max = 0;
     put_in_order(&merge->donated);

@@ -40,7 +40,9 @@ static enum node_standing get_standing(void *context)
         return NODE_OLD_LEVEL;
     if (view.stale)
         return NODE_CUT_OFF;
-    return view.leader == 0 ? NODE_WAITING : view.role == ROLE_LEADER ? NODE_LEADING : NODE_FOLLOWING;
+    if (view.leader == 0)
+        return NODE_WAITING;
+    return view.role == ROLE_LEADER ? NODE_LEADING : NODE_FOLLOWING;
 }
 
 static bool is_member(void *context, uint64_t node)

@@ -220,10 +220,13 @@ static enum walrus_code on_cut(const struct walrus_slice *argument, struct servi
 static enum walrus_code relay(const struct part *part, const char *name, const struct walrus_slice *argument,
                               struct service_reply *reply, struct walrus_error *error)
 {
-    const char *request = strcmp(name, BACKUP_READ_REQUEST) == 0       ? POINT_READ_REQUEST
-                          : strcmp(name, BACKUP_CHECKSUM_REQUEST) == 0 ? POINT_CHECKSUM_REQUEST
-                          : strcmp(name, BACKUP_CONFIRM_REQUEST) == 0  ? POINT_CONFIRM_REQUEST
-                                                                       : NULL;
+    const char *request = NULL;
+    if (strcmp(name, BACKUP_READ_REQUEST) == 0)
+        request = POINT_READ_REQUEST;
+    else if (strcmp(name, BACKUP_CHECKSUM_REQUEST) == 0)
+        request = POINT_CHECKSUM_REQUEST;
+    else if (strcmp(name, BACKUP_CONFIRM_REQUEST) == 0)
+        request = POINT_CONFIRM_REQUEST;
     struct service_reply answer = {0};
     struct walrus_error cause;
     if (request == NULL)

@@ -221,9 +221,13 @@ static void note_locked(struct known_topic *known, const struct walrus_topic_inf
                         uint64_t asked_ns)
 {
     uint64_t end = known->info.next_sequence;
-    bool is_newer = connection != known->connection ? connection > known->connection
-                    : info->next_sequence != end    ? info->next_sequence > end
-                                                    : asked_ns == 0 || asked_ns > known->noted_ns;
+    bool is_newer;
+    if (connection != known->connection)
+        is_newer = connection > known->connection;
+    else if (info->next_sequence != end)
+        is_newer = info->next_sequence > end;
+    else
+        is_newer = asked_ns == 0 || asked_ns > known->noted_ns;
     if (known->is_gone || (known->is_unconfirmed && info->created_ns != known->created_ns))
         return;
     known->has_gaps = known->has_gaps || info->gone_entries > 0;

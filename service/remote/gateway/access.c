@@ -195,9 +195,11 @@ enum walrus_code access_check_request(const struct credential *credential, const
         return WALRUS_OK;
     if (rule->rights == 0)
         return service_fail(error, WALRUS_E_PERMISSION, EACCES, "no client may send the request '%s'", name);
+    const char *right = "admin";
+    if ((rule->rights & RIGHT_READ) != 0)
+        right = "read";
+    else if ((rule->rights & RIGHT_WRITE) != 0)
+        right = "write";
     return service_fail(error, WALRUS_E_PERMISSION, EACCES, "this command needs a credential with the right '%s'%s",
-                        (rule->rights & RIGHT_READ) != 0    ? "read"
-                        : (rule->rights & RIGHT_WRITE) != 0 ? "write"
-                                                            : "admin",
-                        rule->allows_uid ? "" : " and without a uid");
+                        right, rule->allows_uid ? "" : " and without a uid");
 }

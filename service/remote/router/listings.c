@@ -292,7 +292,10 @@ static void combine(union any_row *total, struct figure figure, const struct gat
         uint64_t value = 0;
         if (shards->answers[i].code == WALRUS_OK)
             memcpy(&value, (const char *)&shards->answers[i].row + figure.offset, sizeof value);
-        result = !figure.is_maximum ? result + value : value > result ? value : result;
+        if (!figure.is_maximum)
+            result += value;
+        else if (value > result)
+            result = value;
     }
     memcpy((char *)total + figure.offset, &result, sizeof result);
 }

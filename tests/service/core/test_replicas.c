@@ -241,7 +241,10 @@ static void choose_split(struct mutation *mutation)
 static void choose_for_broker(struct mutation *mutation)
 {
     static uint8_t payloads[2][COMMIT_OFFSET_BYTES + 1];
-    mutation->name = mutation->kind == MUTATION_PARTITIONS_GROW ? "p" : below(2) == 0 ? PICK(groups) : "k";
+    if (mutation->kind == MUTATION_PARTITIONS_GROW)
+        mutation->name = "p";
+    else
+        mutation->name = below(2) == 0 ? PICK(groups) : "k";
     mutation->partitions = mutation->kind == MUTATION_PARTITIONS_GROW ? (uint32_t)below(9) + 1 : 0;
     mutation->id = below(3);
     mutation->lease_ms = (uint32_t)below(3) * 1000;

@@ -106,7 +106,8 @@ static struct unit *assign_locked(const char *name, uint64_t shard, uint64_t old
     if (unit == NULL) {
         require(map.count < UNITS_MAX);
         unit = &map.units[map.count++];
-        shard = shard != 0 ? shard : fake.next_shard != 0 ? fake.next_shard : FIRST_SHARD + map.turn++ % FAKE_SHARDS;
+        if (shard == 0)
+            shard = fake.next_shard != 0 ? fake.next_shard : FIRST_SHARD + map.turn++ % FAKE_SHARDS;
         (void)snprintf(unit->name, sizeof unit->name, "%s", name);
         unit->assignment = (struct assignment){shard, old_ticket, strchr(name, '/') != NULL};
     }
