@@ -215,10 +215,14 @@ class Revive(MountTest):
         self.kill()
         self.assertEqual(os.listdir(self.mnt), ["t"])
 
+    def try_to_unmount(self):
+        """A daemon that has just taken over raises inotify events, and each makes the mount busy for a moment."""
+        return subprocess.run(["fusermount3", "-u", "-q", self.mnt], check=False).returncode == 0
+
     def test_each_way_to_end_the_mount_works_with_and_without_a_daemon(self):
         ways = {"signal": lambda: self.keeper.terminate(),
                 "force": lambda: self.assertEqual(self.walrus("umount", "--force", "mnt").returncode, 0),
-                "unmount": lambda: subprocess.run(["fusermount3", "-u", self.mnt], check=True)}
+                "unmount": lambda: wait_for(self.try_to_unmount, "the mount to be idle")}
         for name, end in ways.items():
             for has_daemon in True, False:
                 with self.subTest(name, has_daemon=has_daemon):
