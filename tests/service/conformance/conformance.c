@@ -125,18 +125,17 @@ static int tear_down(void **state)
 int conformance_run(const struct conformance_backend *backend)
 {
     const struct CMUnitTest tests[] = {
-        CASE(test_names),   CASE(test_attributes),          CASE(test_settings),
-        CASE(test_appends), CASE(test_append_in_two_steps), CASE(test_batches_over_topics),
-        CASE(test_reads),   CASE(test_deleted_topic),       CASE(test_undo),
-        CASE(test_watch),   CASE(test_listeners),           CASE(test_named_requests),
-        CASE(test_groups),  CASE(test_group_rules),         CASE(test_consuming),
-        CASE(test_taking),  CASE(test_work_queue),          CASE(test_missed_entries),
-        CASE(test_reports),
+        CASE(test_names),      CASE(test_attributes),          CASE(test_settings),
+        CASE(test_appends),    CASE(test_append_in_two_steps), CASE(test_batches_over_topics),
+        CASE(test_reads),      CASE(test_deleted_topic),       CASE(test_undo),
+        CASE(test_watch),      CASE(test_listeners),           CASE(test_named_requests),
+        CASE(test_groups),     CASE(test_consuming),           CASE(test_taking),
+        CASE(test_work_queue), CASE(test_missed_entries),      CASE(test_reports),
     };
     const struct CMUnitTest of_brokers[] = {
         CASE(test_partitions), CASE(test_producers),    CASE(test_pipelined_batches),
         CASE(test_commits),    CASE(test_reservations), CASE(test_brokers),
-        CASE(test_extras),     CASE(test_split),
+        CASE(test_extras),     CASE(test_split),        CASE(test_group_rules),
     };
     tested = backend;
     print_message("back end: %s\n", backend->name);
