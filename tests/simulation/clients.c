@@ -13,7 +13,7 @@
 #include "tests/simulation/history.h"
 #include "tests/simulation/kernel.h"
 #include "tests/simulation/nodes.h"
-#include "tests/support/settings.h"
+#include "tests/service/sample_settings.h"
 
 #define SMALL_BYTES_MAX 200
 #define LARGE_BYTES (CHUNK_PAYLOAD_MAX + 3000) /* more than one Raft entry holds */

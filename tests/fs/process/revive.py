@@ -222,7 +222,7 @@ class Revive(MountTest):
     def test_each_way_to_end_the_mount_works_with_and_without_a_daemon(self):
         ways = {"signal": lambda: self.keeper.terminate(),
                 "force": lambda: self.assertEqual(self.walrus("umount", "--force", "mnt").returncode, 0),
-                "unmount": lambda: wait_for(self.try_to_unmount, "the mount to be idle")}
+                "unmount": lambda: wait_until(self.try_to_unmount, "the mount to be idle")}
         for name, end in ways.items():
             for has_daemon in True, False:
                 with self.subTest(name, has_daemon=has_daemon):

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "service/core/mutation.h"
-#include "tests/support/settings.h"
+#include "tests/service/sample_settings.h"
 
 static const struct walrus_read_limits one = {.max_entries = 1};
 static const struct walrus_read_limits two = {.max_bytes = 100, .max_entries = 2};

@@ -7,7 +7,7 @@
 #include "service/consumer/sequence_runs.h"
 #include "service/core/mutation.h"
 #include "support/random.h"
-#include "support/settings.h"
+#include "tests/service/sample_settings.h"
 #include "support/test_seed.h"
 
 #define HOUR_MS 3600000

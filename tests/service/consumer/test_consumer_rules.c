@@ -2,7 +2,7 @@
 #include "service/consumer/consumer_rig.h"
 
 #include "service/consumer/guessed_rules.h"
-#include "support/settings.h"
+#include "tests/service/sample_settings.h"
 
 #define HOUR_MS 3600000
 #define SOME_USER 1000

@@ -11,7 +11,7 @@
 #include <walrus/walrus_metadata.h>
 
 #include "service/core/mutation.h"
-#include "tests/support/settings.h"
+#include "tests/service/sample_settings.h"
 
 static const struct consumer_room large = {.bytes = 100, .delimiter_length = 1};
 static const struct consumer_room small = {.bytes = 7, .delimiter_length = 1}; /* only the delimiter does not fit */

@@ -13,7 +13,7 @@
 #include "service/request/connection_calls.h"
 #include "service/core/mutation_codec.h"
 #include "service/released/released_calls.h"
-#include "tests/support/settings.h"
+#include "tests/service/sample_settings.h"
 
 #define OK(call) assert_int_equal(call, WALRUS_OK)
 #define BIT(kind) MUTATION_BIT(MUTATION_##kind)

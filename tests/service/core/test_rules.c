@@ -9,7 +9,7 @@
 
 #include "service/core/backend.h"
 #include "service/core/mutation_codec.h"
-#include "support/settings.h"
+#include "tests/service/sample_settings.h"
 #ifdef TEST_SHARDS
 #include "service/cluster/shards/janitor.h"
 #endif

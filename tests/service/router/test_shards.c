@@ -11,7 +11,7 @@
 #include "service/remote/router/router_state.h"
 
 #include "tests/service/conformance/cases.h"
-#include "tests/support/settings.h"
+#include "tests/service/sample_settings.h"
 
 #define EVENTUALLY(condition)                                                                                          \
     for (uint64_t end_ms = monotonic_ms() + 30000; !(condition); sleep_ms(1))                                          \

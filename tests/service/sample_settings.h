@@ -1,6 +1,6 @@
-/* settings.h - sample values for the tables of settings, and short forms of service_group_set_rules(). */
-#ifndef WALRUS_TESTS_SETTINGS_H
-#define WALRUS_TESTS_SETTINGS_H
+/* sample_settings.h - sample values for the tables of settings, and short forms of service_group_set_rules(). */
+#ifndef WALRUS_TESTS_SAMPLE_SETTINGS_H
+#define WALRUS_TESTS_SAMPLE_SETTINGS_H
 
 #include "service/base/invariant.h"
 #include "service/core/service.h"
