@@ -127,6 +127,29 @@ static void test_each_row_has_its_own_member(void **state)
     }
 }
 
+static void expect_differ(const struct rule_table *table, unsigned row, const char *left_text, const char *right_text)
+{
+    union any_rules left;
+    union any_rules right;
+    memset(&left, 0, sizeof left);
+    right = left;
+    OK(rule_parse(&table->rows[row], "left", left_text, &left, &error));
+    OK(rule_parse(&table->rows[row], "right", right_text, &right, &error));
+    assert_int_equal(rules_differing(table, &left, &right), RULE_BIT(row));
+}
+
+static void test_each_part_of_a_policy_counts(void **state)
+{
+    (void)state;
+    expect_differ(&group_rule_table, GROUP_CONSISTENCY, "at-least-once:5", "at-least-once:6");
+    expect_differ(&group_rule_table, GROUP_CONSISTENCY, "strict", "log");
+    expect_differ(&topic_rule_table, TOPIC_RULE_SYNC, "every:5ms", "every:6ms");
+    expect_differ(&topic_rule_table, TOPIC_RULE_SYNC, "each", "none");
+    expect_differ(&topic_rule_table, TOPIC_RULE_RETENTION, "all", "consumed");
+    expect_differ(&topic_rule_table, TOPIC_RULE_RETENTION, "age:1d", "age:2d");
+    expect_differ(&topic_rule_table, TOPIC_RULE_RETENTION, "age:1d,bytes:1G", "age:1d,bytes:2G");
+}
+
 /* ---- text ---- */
 
 static void test_printed_values_parse_again(void **state)
@@ -199,6 +222,46 @@ static void test_topic_settings_change_one_by_one(void **state)
     service_topic_close(topic);
 }
 
+static void test_a_template_brings_its_annotation(void **state)
+{
+    const struct topic_template template = {.attributes.mode = 0600, .annotation = "note"};
+    struct walrus_topic_extras extras;
+    struct service_topic *topic;
+    (void)state;
+    OK(service_topic_create(logs[0], "t", 0, &template, &error));
+    OK(service_topic_open(logs[0], "t", 0, NULL, &topic, &error));
+    OK(service_topic_get_extras(topic, &extras, &error));
+    assert_string_equal(extras.annotation, "note");
+    service_topic_close(topic);
+}
+
+static unsigned older_submit_count;
+
+static enum submit_outcome submit_to_older(struct service *service, struct mutation *mutation)
+{
+    (void)service;
+    older_submit_count++;
+    mutation->result.code = mutation_check_level(mutation, LEVEL_2, mutation->result.error);
+    return SUBMIT_DONE;
+}
+
+static void test_an_older_level_refuses_before_anything_changes(void **state)
+{
+    static const struct service_reads no_reads = {0};
+    static const struct service_backend backend = {.reads = &no_reads, .submit = submit_to_older};
+    const struct group_rules defaults = {0};
+    struct group_rules samples = {0};
+    struct service *older;
+    (void)state;
+    fill_with_samples(&group_rule_table, &samples);
+    OK(service_create(&backend, NULL, NULL, 1, &older, &error));
+    assert_int_equal(service_group_set_rules(older, "g", &samples, GROUP_RULES_ALL, &error), WALRUS_E_VERSION);
+    assert_int_equal(older_submit_count, 1);
+    /* Its groups have the defaults of the settings that it lacks. */
+    OK(service_group_set_rules(older, "g", &defaults, GROUP_RULES_ALL, &error));
+    OK(service_close(older, &error));
+}
+
 static void test_tagged_operations(void **state)
 {
     struct mutation set = {MUTATION_GROUP_SET_RULE, .name = "default"};
@@ -264,6 +327,9 @@ int main(void)
         cmocka_unit_test(test_rows_are_complete),
         cmocka_unit_test(test_tagged_rows_reach_the_engine),
         cmocka_unit_test(test_each_row_has_its_own_member),
+        cmocka_unit_test(test_each_part_of_a_policy_counts),
+        cmocka_unit_test(test_an_older_level_refuses_before_anything_changes),
+        cmocka_unit_test_setup_teardown(test_a_template_brings_its_annotation, open_logs, close_logs),
         cmocka_unit_test(test_printed_values_parse_again),
         cmocka_unit_test(test_limits),
         cmocka_unit_test_setup_teardown(test_topic_settings_change_one_by_one, open_logs, close_logs),
