@@ -9,8 +9,8 @@
 #include <strings.h>
 
 #include "service/base/array.h"
+#include "service/base/clock.h"
 #include "service/parse/field_doubt.h"
-#include "service/parse/time_text.h"
 #include "service/parse/words.h"
 
 /* Memory above this is given back with the batch that needed it. */
@@ -159,12 +159,23 @@ static bool read_time(struct batch_parser *parser, struct walrus_slice text, uin
 {
     char string[FIELD_TIME_MAX];
     const char *start = word_trim(text.data, &text.length);
-    const char *problem = "it is too long, or has a NUL byte";
-    if (text.length < sizeof string && memchr(start, '\0', text.length) == NULL) {
-        snprintf(string, sizeof string, "%.*s", (int)text.length, start);
-        problem = time_text_parse(string, time_ns);
+    if (text.length >= sizeof string || memchr(start, '\0', text.length) != NULL) {
+        return fail(parser, EINVAL, "invalid @time: it is too long, or has a NUL byte");
     }
-    return problem == NULL || fail(parser, EINVAL, "invalid @time: %s", problem);
+    memcpy(string, start, text.length);
+    string[text.length] = '\0';
+
+    const struct time_context context = {.now_ns = realtime_ns(), .knows_local_zone = parser->knows_local_zone};
+    struct typed_time time;
+    const char *problem = time_text_parse(string, &context, &time);
+    if (problem != NULL) {
+        return fail(parser, EINVAL, "invalid @time: %s", problem);
+    }
+    if (time.doubt != TIME_CERTAIN) {
+        parser->doubtful_time = time;
+    }
+    *time_ns = time.time_ns;
+    return true;
 }
 
 static bool read_field(struct batch_parser *parser, struct walrus_slice text, struct walrus_field *field)

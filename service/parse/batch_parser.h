@@ -33,6 +33,7 @@
 
 #include "service/base/buffer.h"
 #include "service/host/budget.h"
+#include "service/parse/time_text.h"
 
 /* Why a batch cannot end while the parser's metadata_length is not 0. */
 #define BATCH_LOOSE_METADATA "no entry follows the last @key, @header, @time or @null"
@@ -88,6 +89,10 @@ struct batch_parser {
     const char *doubt;
     const char *doubt_noun;
     uint64_t doubt_line;
+    /* the last @time that the user may have meant otherwise; a reset keeps it */
+    struct typed_time doubtful_time;
+    /* set by a command after batch_parser_init(): @time may be in the local zone */
+    bool knows_local_zone;
 
     /* private, except to a restart, which saves and sets state, line, head and bytes_left, and reads the next two */
     enum walrus_field_kind field_kind; /* of the field that is being read, or 0 */

@@ -3,6 +3,7 @@ service_sources += files(
   'config_file.c',
   'field_doubt.c',
   'job_answer.c',
+  'local_zone.c',
   'offset_text.c',
   'rule_text.c',
   'time_text.c',

@@ -7,15 +7,12 @@
 #include <string.h>
 #include <strings.h>
 
-#include <walrus/walrus.h>
-
-#include "service/parse/time_text.h"
 #include "service/parse/words.h"
 
 #define DIGITS "0123456789"
 
 static const char unknown_position[] = "expected start, end, a sequence number, +N, -N, an age such as -1.5h, now, or "
-                                       "a time such as 2026-01-31T12:00+01:00";
+                                       "a time such as 2026-01-31T12:00+01:00 or 'yesterday 09:00'";
 
 static bool is_number(const char *text)
 {
@@ -25,29 +22,37 @@ static bool is_number(const char *text)
 static const char *parse_count(const char *text, enum offset_kind kind, struct offset *offset)
 {
     errno = 0;
-    *offset = (struct offset){kind, strtoull(text, NULL, 10)};
+    *offset = (struct offset){.kind = kind, .value = strtoull(text, NULL, 10)};
     return errno == 0 ? NULL : "the number is too large";
 }
 
-/* The unit is required: without one, -10 counts entries. */
-static const char *parse_age(const char *text, struct offset *offset)
+static const char *parse_time(const char *word, const struct time_context *context, struct offset *offset,
+                              struct typed_time *time)
 {
-    offset->kind = OFFSET_AGO;
-    return walrus_duration_parse(text, 0, &offset->value, NULL) == WALRUS_OK
-               ? NULL
-               : "expected an age with a unit, such as -90s, -1.5h or -7days";
+    const char *reason = time_text_parse(word, context, time);
+    /* Only text that resembles a time gets the time parser's list of formats. */
+    if (reason == time_text_unknown_format && (strlen(word) < 8 || strpbrk(word, DIGITS) == NULL)) {
+        return unknown_position;
+    }
+    if (time->form == TIME_AGO) {
+        *offset = (struct offset){.kind = OFFSET_AGO, .value = time->distance_ns};
+    } else {
+        *offset = (struct offset){.kind = OFFSET_TIME, .value = time->time_ns, .doubt = time->doubt};
+    }
+    return reason;
 }
 
-static const char *parse_word(char *word, size_t length, struct offset *offset)
+static const char *parse_word(const char *word, const struct time_context *context, struct offset *offset,
+                              struct typed_time *time)
 {
     static const struct {
         const char *word;
         enum offset_kind kind;
     } names[] = {{"start", OFFSET_START}, {"begin", OFFSET_START},   {"beginning", OFFSET_START},
-                 {"end", OFFSET_END},     {"stored", OFFSET_STORED}, {"now", OFFSET_AGO}};
+                 {"end", OFFSET_END},     {"stored", OFFSET_STORED}};
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
         if (strcasecmp(word, names[i].word) == 0) {
-            *offset = (struct offset){names[i].kind, 0};
+            *offset = (struct offset){.kind = names[i].kind};
             return NULL;
         }
     }
@@ -55,24 +60,19 @@ static const char *parse_word(char *word, size_t length, struct offset *offset)
         return parse_count(word, OFFSET_SEQUENCE, offset);
     }
     if (word[0] == '+') {
-        return is_number(word + 1) ? parse_count(word + 1, OFFSET_PLUS, offset) : unknown_position;
+        return is_number(word + 1) ? parse_count(word + 1, OFFSET_PLUS, offset)
+                                   : parse_time(word, context, offset, time);
     }
     if (word[0] == '-') {
-        return is_number(word + 1) ? parse_count(word + 1, OFFSET_MINUS, offset) : parse_age(word + 1, offset);
+        return is_number(word + 1) ? parse_count(word + 1, OFFSET_MINUS, offset)
+                                   : parse_time(word, context, offset, time);
     }
-    if (length > 4 && strcasecmp(word + length - 4, " ago") == 0) {
-        word[length - 4] = '\0';
-        return parse_age(word, offset);
-    }
-    /* Only text that resembles a time gets the time parser's reason. */
-    if (word[0] != '@' && (length < 8 || strpbrk(word, DIGITS) == NULL)) {
-        return unknown_position;
-    }
-    offset->kind = OFFSET_TIME;
-    return time_text_parse(word, &offset->value);
+    return parse_time(word, context, offset, time);
 }
 
-const char *offset_from_text(const void *bytes, size_t length, struct offset *offset)
+/* Sets `time` only if the position is a time. */
+static const char *parse_position(const void *bytes, size_t length, const struct time_context *context,
+                                  struct offset *offset, struct typed_time *time)
 {
     char word[OFFSET_TEXT_MAX + 1];
     const char *comment = length > 0 ? memchr(bytes, '#', length) : NULL;
@@ -94,7 +94,32 @@ const char *offset_from_text(const void *bytes, size_t length, struct offset *of
     }
     memcpy(word, start, length);
     word[length] = '\0';
-    return parse_word(word, length, offset);
+    return parse_word(word, context, offset, time);
+}
+
+const char *offset_from_text(const void *bytes, size_t length, const struct time_context *context,
+                             struct offset *offset)
+{
+    struct typed_time time;
+    return parse_position(bytes, length, context, offset, &time);
+}
+
+/* Parses the B of a range. */
+static const char *parse_range_end(const char *text, const struct time_context *context, const struct offset *from,
+                                   struct offset *to)
+{
+    struct typed_time time = {.form = TIME_ABSOLUTE};
+    const char *reason = parse_position(text, strlen(text), context, to, &time);
+    if (reason != NULL || time.form != TIME_AHEAD) {
+        return reason;
+    }
+    const struct offset_origin origin = {.now_ns = context->now_ns};
+    uint64_t from_ns;
+    if (offset_resolve(from, &origin, &from_ns) != OFFSET_SEEK_TIME) {
+        return "a duration such as +1h counts from the start of the range, so that must be a time";
+    }
+    to->value = time_after(from_ns, time.distance_ns);
+    return NULL;
 }
 
 /* "2026-01-31T12:00:75" has wrong seconds. It is not a range that ends at sequence 75. */
@@ -104,10 +129,11 @@ static bool splits_seconds(const char *text, const char *colon)
 }
 
 /* Times contain colons too. Of the splits that give two valid positions, the one with the longest A is used. */
-const char *offset_range_from_text(const char *text, struct offset *from, struct offset *to)
+const char *offset_range_from_text(const char *text, const struct time_context *context, struct offset *from,
+                                   struct offset *to)
 {
-    const char *reason = offset_from_text(text, strlen(text), from);
-    *to = (struct offset){OFFSET_END, 0};
+    const char *reason = offset_from_text(text, strlen(text), context, from);
+    *to = (struct offset){.kind = OFFSET_END};
     if (reason == NULL) {
         return NULL;
     }
@@ -115,17 +141,29 @@ const char *offset_range_from_text(const char *text, struct offset *from, struct
         if (text[at] != ':' || splits_seconds(text, text + at)) {
             continue;
         }
-        *from = (struct offset){OFFSET_START, 0};
-        *to = (struct offset){OFFSET_END, 0};
-        if (at > 0 && offset_from_text(text, at, from) != NULL) {
+        *from = (struct offset){.kind = OFFSET_START};
+        *to = (struct offset){.kind = OFFSET_END};
+        if (at > 0 && offset_from_text(text, at, context, from) != NULL) {
             continue;
         }
-        reason = text[at + 1] != '\0' ? offset_from_text(text + at + 1, strlen(text + at + 1), to) : NULL;
+        reason = text[at + 1] != '\0' ? parse_range_end(text + at + 1, context, from, to) : NULL;
         if (reason == NULL) {
             break;
         }
     }
     return reason;
+}
+
+bool offset_range_resembles_clock(const char *text)
+{
+    const char *hour = text + strspn(text, " \t");
+    size_t hour_digits = strspn(hour, DIGITS);
+    /* 0:10 is the usual way to ask for the first ten entries. */
+    if (hour_digits == 0 || hour_digits > 2 || hour[hour_digits] != ':' || strncmp(hour, "0:", 2) == 0) {
+        return false;
+    }
+    const char *minute = hour + hour_digits + 1;
+    return strspn(minute, DIGITS) == 2 && strtoul(hour, NULL, 10) <= 23 && strtoul(minute, NULL, 10) <= 59;
 }
 
 enum offset_result offset_resolve(const struct offset *offset, const struct offset_origin *origin, uint64_t *value)

@@ -8,6 +8,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "service/parse/time_text.h"
+
 enum offset_kind {
     OFFSET_START,  /* start, begin */
     OFFSET_END,    /* end */
@@ -22,6 +24,7 @@ enum offset_kind {
 struct offset {
     enum offset_kind kind;
     uint64_t value;
+    enum time_doubt doubt; /* of OFFSET_TIME */
 };
 
 /* The longest position that is accepted, without the white space around it. */
@@ -31,10 +34,18 @@ struct offset {
  * Parses one position, in any letter case. A byte order mark, white space, quotes and a # comment are ignored.
  * Returns NULL on success, or else a constant phrase that says why the text is invalid.
  */
-const char *offset_from_text(const void *bytes, size_t length, struct offset *offset);
+const char *offset_from_text(const void *bytes, size_t length, const struct time_context *context,
+                             struct offset *offset);
 
-/* The same for "A", "A:B", "A:" and ":B". A defaults to the start and B to the end. */
-const char *offset_range_from_text(const char *text, struct offset *from, struct offset *to);
+/*
+ * The same for "A", "A:B", "A:" and ":B". A defaults to the start and B to the end. In B, a duration such as +1h counts
+ * from A, which must then be a time.
+ */
+const char *offset_range_from_text(const char *text, const struct time_context *context, struct offset *from,
+                                   struct offset *to);
+
+/* True if the text of a range starts like a time of day. 09:30 does, but it means the sequences 9 to 29. */
+bool offset_range_resembles_clock(const char *text);
 
 /* What positions are counted from. */
 struct offset_origin {

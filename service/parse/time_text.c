@@ -6,13 +6,22 @@
 #include <strings.h>
 #include <time.h>
 
+#include <walrus/walrus.h>
+
+#include "service/parse/local_zone.h"
+
 #define NS_PER_SECOND UINT64_C(1000000000)
 #define SECONDS_MAX (INT64_MAX / NS_PER_SECOND)
 #define DIGITS "0123456789"
 #define ZONE_NAME_MAX 6
+#define AGE_TEXT_MAX 96
 #define COUNT(array) (sizeof(array) / sizeof((array)[0]))
 
-static const char unknown_format[] = "expected a time such as 2026-01-31T12:00:00+01:00, or the output of date(1)";
+const char time_text_unknown_format[] = "expected a time such as 2026-01-31T12:00:00+01:00, or the output of date(1), "
+                                        "or now, +1h or 'tomorrow 09:00'";
+
+static const char zone_is_unknown[] = "the mount does not know your time zone; write a time such as "
+                                      "2026-01-31T12:00+01:00, as `date -Is -d yesterday` prints it";
 
 static void put_digits(char *end, unsigned value, int count)
 {
@@ -49,6 +58,7 @@ struct scan {
     int year, month, day; /* month from 1 */
     int hour, minute, second;
     uint64_t fraction_ns;
+    bool has_zone;
     long seconds_east;
     char zone_name[ZONE_NAME_MAX + 1];
 };
@@ -127,6 +137,18 @@ static int take_name(struct scan *scan, const char *const names[], size_t count)
         }
     }
     return 0;
+}
+
+/* Takes a whole word and the spaces after it. */
+static bool take_word(struct scan *scan, const char *word)
+{
+    size_t length = letters(scan->at);
+    if (length != strlen(word) || strncasecmp(scan->at, word, length) != 0) {
+        return false;
+    }
+    scan->at += length;
+    skip_spaces(scan);
+    return true;
 }
 
 /* 12:00, 12:00:30 or 12:00:30.5, and then AM or PM. */
@@ -208,6 +230,7 @@ static bool take_zone(struct scan *scan)
         found = false;
     }
     skip_spaces(scan);
+    scan->has_zone = scan->has_zone || found;
     return found;
 }
 
@@ -225,6 +248,7 @@ static bool take_compact(struct scan *scan)
     scan->minute = take_digits(scan, 2);
     scan->second = take_digits(scan, digits - 4);
     take_fraction(scan);
+    skip_spaces(scan);
     (void)take_zone(scan);
     return true;
 }
@@ -315,7 +339,20 @@ static bool find_zone(const char *name, const struct tm *parts, long *seconds_ea
     return false;
 }
 
-static const char *convert(struct scan *scan, uint64_t *time_ns)
+static enum time_doubt convert_local(int64_t clock_seconds, int64_t *seconds)
+{
+    switch (local_zone_find(clock_seconds, seconds)) {
+    case LOCAL_NEVER:
+        return TIME_SKIPPED;
+    case LOCAL_TWICE:
+        return TIME_REPEATED;
+    case LOCAL_ONCE:
+        break;
+    }
+    return TIME_CERTAIN;
+}
+
+static const char *convert(struct scan *scan, const struct time_context *context, struct typed_time *time)
 {
     struct tm parts = {.tm_year = scan->year - 1900, .tm_mon = scan->month - 1, .tm_mday = scan->day};
     /* timegm() carries the 31st of April over into May. */
@@ -328,15 +365,24 @@ static const char *convert(struct scan *scan, uint64_t *time_ns)
     }
     parts.tm_hour = scan->hour;
     parts.tm_min = scan->minute;
-    if (!find_zone(scan->zone_name, &parts, &scan->seconds_east)) {
+    int64_t seconds = midnight + scan->hour * 3600L + scan->minute * 60L + scan->second;
+    if (strcasecmp(scan->zone_name, "local") == 0) {
+        if (!context->knows_local_zone) {
+            return zone_is_unknown;
+        }
+        time->doubt = convert_local(seconds, &seconds);
+    } else if (find_zone(scan->zone_name, &parts, &scan->seconds_east)) {
+        seconds -= scan->seconds_east;
+        time->doubt = scan->has_zone ? TIME_CERTAIN : TIME_LACKS_ZONE;
+    } else {
         return "the time zone name is unknown or ambiguous; use an offset such as +01:00";
     }
-    int64_t seconds = midnight + scan->hour * 3600L + scan->minute * 60L + scan->second - scan->seconds_east;
     if (seconds < 0) {
         return "the time is before 1970";
     }
     /* A time that does not fit is still later than every entry. */
-    *time_ns = ((uint64_t)seconds < SECONDS_MAX ? (uint64_t)seconds : SECONDS_MAX) * NS_PER_SECOND + scan->fraction_ns;
+    uint64_t whole_seconds = (uint64_t)seconds < SECONDS_MAX ? (uint64_t)seconds : SECONDS_MAX;
+    time->time_ns = whole_seconds * NS_PER_SECOND + (time->doubt == TIME_SKIPPED ? 0 : scan->fraction_ns);
     return NULL;
 }
 
@@ -357,27 +403,148 @@ static const char *parse_epoch(struct scan *scan, uint64_t *time_ns)
     return *scan->at == '\0' ? NULL : "expected seconds since 1970 after @";
 }
 
-const char *time_text_parse(const char *text, uint64_t *time_ns)
+uint64_t time_after(uint64_t time_ns, uint64_t duration_ns)
+{
+    const uint64_t latest_ns = SECONDS_MAX * NS_PER_SECOND;
+    return time_ns < latest_ns && duration_ns < latest_ns - time_ns ? time_ns + duration_ns : latest_ns;
+}
+
+/* The unit is required, because a position such as -10 or +10 counts entries. */
+static const char *parse_ago(const char *duration, uint64_t now_ns, struct typed_time *time)
+{
+    if (walrus_duration_parse(duration, 0, &time->distance_ns, NULL) != WALRUS_OK) {
+        return "expected an age with a unit, such as -90s, -1.5h or -7days";
+    }
+    time->form = TIME_AGO;
+    time->time_ns = time->distance_ns < now_ns ? now_ns - time->distance_ns : 0;
+    return NULL;
+}
+
+static const char *parse_ahead(const char *duration, uint64_t now_ns, struct typed_time *time)
+{
+    if (walrus_duration_parse(duration, 0, &time->distance_ns, NULL) != WALRUS_OK) {
+        return "expected a duration with a unit after +, such as +90s, +1.5h or +7days";
+    }
+    time->form = TIME_AHEAD;
+    time->time_ns = time_after(now_ns, time->distance_ns);
+    return NULL;
+}
+
+/* For "2 hours ago", copies "2 hours" and returns true. */
+static bool cut_ago(const char *text, char age[AGE_TEXT_MAX + 1])
+{
+    static const char suffix[] = " ago";
+    size_t length = strlen(text);
+    if (length <= strlen(suffix) || length > AGE_TEXT_MAX) {
+        return false;
+    }
+    length -= strlen(suffix);
+    if (strcasecmp(text + length, suffix) != 0) {
+        return false;
+    }
+    memcpy(age, text, length);
+    age[length] = '\0';
+    return true;
+}
+
+static bool take_day_word(struct scan *scan, int *days_ahead)
+{
+    static const char *const words[] = {"yesterday", "today", "tomorrow"};
+    for (size_t i = 0; i < COUNT(words); i++) {
+        if (take_word(scan, words[i])) {
+            *days_ahead = (int)i - 1;
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Converts the scanned time of day. Days are counted in the calendar, because a local day may have 23 or 25 hours. */
+static const char *convert_on_local_day(struct scan *scan, int days_ahead, const struct time_context *context,
+                                        struct typed_time *time)
+{
+    int64_t now_seconds = (int64_t)(context->now_ns / NS_PER_SECOND);
+    time_t clock_seconds = (time_t)(now_seconds + local_zone_seconds_east(now_seconds) + days_ahead * 24 * 3600L);
+    struct tm date;
+    if (gmtime_r(&clock_seconds, &date) == NULL) {
+        return "that date does not exist";
+    }
+    scan->year = date.tm_year + 1900;
+    scan->month = date.tm_mon + 1;
+    scan->day = date.tm_mday;
+    memcpy(scan->zone_name, "local", sizeof "local");
+    return convert(scan, context, time);
+}
+
+/* What follows yesterday, today or tomorrow. */
+static const char *parse_after_day_word(struct scan *scan, int days_ahead, const struct time_context *context,
+                                        struct typed_time *time)
+{
+    bool needs_clock = take_word(scan, "at");
+    bool has_clock = take_clock(scan);
+    (void)take_word(scan, "local");
+    if (*scan->at != '\0' || (needs_clock && !has_clock)) {
+        return "only a local time of day can follow yesterday, today or tomorrow, as in 'tomorrow 09:00'";
+    }
+    return convert_on_local_day(scan, days_ahead, context, time);
+}
+
+/* What follows a time of day that starts the text. Without `local`, even the day would be a guess. */
+static const char *parse_after_clock(struct scan *scan, const struct time_context *context, struct typed_time *time)
+{
+    if (!take_word(scan, "local") || *scan->at != '\0') {
+        return "a time of day needs its day before it, as in 'today 09:30' or '2026-01-31 09:30 local'";
+    }
+    return convert_on_local_day(scan, 0, context, time);
+}
+
+static const char *parse_date(struct scan *scan, const struct time_context *context, struct typed_time *time)
 {
     static const char *const days[] = {"monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday"};
-    struct scan scan = {.at = text};
     bool found;
-    if (take_char(&scan, "@")) {
-        return parse_epoch(&scan, time_ns);
-    }
-    (void)take_name(&scan, days, COUNT(days));
-    size_t digits = strspn(scan.at, DIGITS);
+    (void)take_name(scan, days, COUNT(days));
+    size_t digits = strspn(scan->at, DIGITS);
     if (digits == 8) {
-        found = take_compact(&scan);
+        found = take_compact(scan);
     } else if (digits == 4) {
-        found = take_iso(&scan);
-    } else if (digits > 0 && scan.at[digits] != '\0' && strchr("/.-", scan.at[digits]) != NULL &&
-               isdigit((unsigned char)scan.at[digits + 1]) && strpbrk(scan.at + digits + 1, "/.-") != NULL) {
+        found = take_iso(scan);
+    } else if (digits > 0 && scan->at[digits] != '\0' && strchr("/.-", scan->at[digits]) != NULL &&
+               isdigit((unsigned char)scan->at[digits + 1]) && strpbrk(scan->at + digits + 1, "/.-") != NULL) {
         return "the order of day and month is ambiguous; write the date as YYYY-MM-DD";
     } else {
-        found = take_english(&scan);
+        found = take_english(scan);
     }
-    return found && *scan.at == '\0' ? convert(&scan, time_ns) : unknown_format;
+    return found && *scan->at == '\0' ? convert(scan, context, time) : time_text_unknown_format;
+}
+
+const char *time_text_parse(const char *text, const struct time_context *context, struct typed_time *time)
+{
+    struct scan scan = {.at = text};
+    char age[AGE_TEXT_MAX + 1];
+    int days_ahead;
+    *time = (struct typed_time){.doubt = TIME_CERTAIN, .form = TIME_ABSOLUTE};
+    if (take_char(&scan, "@")) {
+        return parse_epoch(&scan, &time->time_ns);
+    }
+    if (take_char(&scan, "+")) {
+        return parse_ahead(scan.at, context->now_ns, time);
+    }
+    if (take_char(&scan, "-")) {
+        return parse_ago(scan.at, context->now_ns, time);
+    }
+    if (strcasecmp(text, "now") == 0) {
+        return parse_ago("0s", context->now_ns, time);
+    }
+    if (cut_ago(text, age)) {
+        return parse_ago(age, context->now_ns, time);
+    }
+    if (take_day_word(&scan, &days_ahead)) {
+        return parse_after_day_word(&scan, days_ahead, context, time);
+    }
+    if (take_clock(&scan)) {
+        return parse_after_clock(&scan, context, time);
+    }
+    return parse_date(&scan, context, time);
 }
 
 void time_text_add(struct buffer *buffer, uint64_t time_ns)

@@ -4,6 +4,7 @@
 #ifndef WALRUS_SERVICE_TIME_TEXT_H
 #define WALRUS_SERVICE_TIME_TEXT_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 #include "service/base/buffer.h"
@@ -13,6 +14,36 @@
 /* Writes 2026-01-31T12:00:00.123456789Z, or "-" for UINT64_MAX (WALRUS_NOWHERE). Returns `text`. */
 const char *time_text(uint64_t time_ns, char text[TIME_TEXT_MAX]);
 
+/* What relative and local times depend on. */
+struct time_context {
+    uint64_t now_ns;
+    bool knows_local_zone; /* the text comes from this process's user; a daemon does not know the zone of a writer */
+};
+
+/* Why the user may have meant another time. */
+enum time_doubt {
+    TIME_CERTAIN,
+    TIME_LACKS_ZONE, /* it was read as UTC */
+    TIME_SKIPPED,    /* the local clock jumps over it; it was read as the moment of the jump */
+    TIME_REPEATED,   /* the local clock shows it twice; it was read as the first */
+};
+
+enum time_form {
+    TIME_ABSOLUTE,
+    TIME_AGO, /* also `now` */
+    TIME_AHEAD,
+};
+
+struct typed_time {
+    uint64_t time_ns; /* of every form */
+    enum time_doubt doubt;
+    enum time_form form;
+    uint64_t distance_ns; /* from now, for TIME_AGO and TIME_AHEAD */
+};
+
+/* What time_text_parse() returns for a text that is like none of its formats. */
+extern const char time_text_unknown_format[];
+
 /*
  * Parses the whole of `text`, in any letter case:
  *
@@ -20,11 +51,17 @@ const char *time_text(uint64_t time_ns, char text[TIME_TEXT_MAX]);
  *   2026-01-31  2026/01/31  20260131T120000Z     ISO 8601 and RFC 3339, with an optional time and zone
  *   Sat Jan 31 12:00:00 PM CET 2026              date(1) in English locales
  *   Sat, 31 Jan 2026 12:00:00 +0100              RFC 5322
+ *   now  +1h  -1.5h  2 hours ago                 counted from now
+ *   yesterday  today  tomorrow 09:00             in the local zone; a day alone is its start
+ *   2026-01-31 12:00 local  09:30 local          in the local zone; a time of day alone is today's
  *
  * A time without a zone is UTC. An abbreviation that several zones share (CST, IST) is accepted only if the local zone
  * uses it. Returns NULL on success, or else a constant phrase that says why the text is invalid.
  */
-const char *time_text_parse(const char *text, uint64_t *time_ns);
+const char *time_text_parse(const char *text, const struct time_context *context, struct typed_time *time);
+
+/* Adds a duration to a time. A sum that does not fit is still later than every entry. */
+uint64_t time_after(uint64_t time_ns, uint64_t duration_ns);
 
 /* Appends the text of time_text(). */
 void time_text_add(struct buffer *buffer, uint64_t time_ns);

@@ -13,5 +13,6 @@ tool_sources += files(
   'rule_options.c',
   'shared_options.c',
   'suggest.c',
+  'time_options.c',
   'topic_set.c',
 )

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "service/parse/words.h"
+#include "tools/cli/time_options.h"
 
 error_t printing_parse(int key, char *argument, struct argp_state *state, struct printing *printing)
 {
@@ -34,14 +35,16 @@ error_t printing_parse(int key, char *argument, struct argp_state *state, struct
     }
 }
 
-static void take_place(const char *text, struct argp_state *state, struct place *place)
+static void take_place(const struct cli *cli, const char *text, struct argp_state *state, struct place *place)
 {
-    const char *reason = offset_from_text(text, strlen(text), &place->at.from);
+    const struct time_context context = time_option_context();
+    const char *reason = offset_from_text(text, strlen(text), &context, &place->at.from);
 
     if (place->is_given)
         argp_error(state, "more than one offset was given");
     if (reason != NULL)
         argp_error(state, "invalid offset '%s': %s", text, reason);
+    (void)time_option_note(cli, place->at.from.value, place->at.from.doubt);
     place->at.to.kind = OFFSET_END;
     place->is_given = true;
 }
@@ -52,13 +55,13 @@ error_t place_parse(int key, char *argument, struct argp_state *state, const str
     char text[OFFSET_TEXT_MAX + 2];
 
     if (key == 'o') {
-        take_place(argument, state, place);
+        take_place(cli, argument, state, place);
     } else if (key >= '0' && key <= '9') {
         snprintf(text, sizeof(text), "-%c%s", key, argument != NULL ? argument : "");
-        take_place(text, state, place);
+        take_place(cli, text, state, place);
     } else if (key == ARGP_KEY_END) {
         if (cli->argument_count > 1)
-            take_place(cli->arguments[1], state, place);
+            take_place(cli, cli->arguments[1], state, place);
         if (!place->is_given)
             argp_error(state, "%s. An offset is %s", wanted, OFFSETS_HELP);
     } else {

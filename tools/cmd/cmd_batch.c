@@ -17,6 +17,7 @@
 #include "service/parse/batch_parser.h"
 #include "service/parse/field_doubt.h"
 #include "tools/cli/log_notes.h"
+#include "tools/cli/time_options.h"
 
 #define IDLE_MS 200
 #define LOST (-1)
@@ -28,6 +29,7 @@ struct batch {
     bool durable;
     bool reads_standard_input;
     bool has_noted_doubt;
+    bool has_noted_time;
     struct pipe_input standard_input;
     struct service *log;
     struct batch_parser parser;
@@ -182,6 +184,9 @@ static int commit(struct batch *batch)
         cli_note(batch->cli, "line %" PRIu64 ": " FIELD_DOUBT_FORMAT, batch->parser.doubt_line,
                  batch->parser.doubt_noun, batch->parser.doubt);
     batch->has_noted_doubt = batch->parser.doubt != NULL;
+    if (!batch->has_noted_time)
+        batch->has_noted_time =
+            time_option_note(batch->cli, batch->parser.doubtful_time.time_ns, batch->parser.doubtful_time.doubt);
     do {
         status = try_to_commit(batch);
     } while (status == LOST);
@@ -381,6 +386,7 @@ static int run_batch(struct cli *cli, int argc, char **argv)
         batch.file = cli->arguments[0];
     cli_catch_signals();
     batch_parser_init(&batch.parser, &limits);
+    batch.parser.knows_local_zone = true;
     status = batch.command != NULL ? batch_of_command(&batch) : batch_of_file(&batch);
     batch_parser_fini(&batch.parser);
     status = cli_close_log(cli, batch.log, status);

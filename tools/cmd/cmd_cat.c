@@ -8,6 +8,7 @@
 #include "tools/cli/offsets.h"
 #include "tools/report/replay.h"
 #include "tools/cli/shared_options.h"
+#include "tools/cli/time_options.h"
 
 #define STREAM_BYTES ((size_t)1 << 20) /* each run costs a seek; the control socket gives no more at a time */
 
@@ -18,17 +19,32 @@ struct cat {
     struct printing printing;
 };
 
+static void take_range(struct cat *cat, const char *text, struct argp_state *state)
+{
+    const struct time_context context = time_option_context();
+    const struct offset *from = &cat->range.from;
+    const struct offset *to = &cat->range.to;
+    const char *reason = offset_range_from_text(text, &context, &cat->range.from, &cat->range.to);
+
+    if (reason != NULL)
+        argp_error(state, "invalid offset or range '%s': %s", text, reason);
+    if (from->kind == OFFSET_SEQUENCE && offset_range_resembles_clock(text))
+        cli_note(cat->cli,
+                 "'%s' was read as a range from sequence %" PRIu64
+                 "; a time of day needs its day, as in -o 'today 09:30'",
+                 text, from->value);
+    (void)time_option_note(cat->cli, from->value, from->doubt);
+    (void)time_option_note(cat->cli, to->value, to->doubt);
+    cat->has_range = true;
+}
+
 static error_t parse(int key, char *argument, struct argp_state *state)
 {
     struct cat *cat = state->input;
-    const char *reason;
 
     switch (key) {
     case 'o':
-        reason = offset_range_from_text(argument, &cat->range.from, &cat->range.to);
-        if (reason != NULL)
-            argp_error(state, "invalid offset or range '%s': %s", argument, reason);
-        cat->has_range = true;
+        take_range(cat, argument, state);
         return 0;
     case 'g':
         cat->range.group = argument;

@@ -97,7 +97,7 @@ static error_t parse(int key, char *argument, struct argp_state *state)
         produce->one_by_one = true;
         return 0;
     default:
-        return produce_metadata_parse(&produce->metadata, key, argument, state);
+        return produce_metadata_parse(produce->cli, &produce->metadata, key, argument, state);
     }
 }
 
@@ -585,12 +585,13 @@ static const struct argp_option produce_options[] = {
     {"key-separator", KEY_KEY_SEPARATOR, "BYTE", 0,
      "take the text before an entry's first BYTE as its key; an entry without BYTE gets only the --entry-key", 0},
     {"header", KEY_HEADER, "NAME=VALUE", 0, "give every entry this header (may be repeated)", 0},
-    {"producer-time", KEY_PRODUCER_TIME, "TIME", 0,
-     "give every entry this time beside that of its append, such as 2026-01-31T12:00:00Z or @1769860800", 0},
+    {"producer-time", KEY_PRODUCER_TIME, "DATE", 0,
+     "give every entry this time beside that of its append; DATE is as for --at", 0},
     {"empty-as-null", KEY_EMPTY_AS_NULL, NULL, 0, "mark entries with an empty payload as null", 0},
     {"delay", KEY_DELAY, "TIME", 0, "deliver each entry to consumers only TIME after it was read, such as 30s or 10m", 0},
-    {"at", KEY_AT, "TIME", 0,
-     "deliver the entries to consumers only from TIME on, such as 2026-01-31T12:00:00Z; without a zone, TIME is UTC", 0},
+    {"at", KEY_AT, "DATE", 0,
+     "deliver the entries to consumers only from DATE on, such as +1h, 'tomorrow 09:00', 2026-01-31T12:00:00Z or "
+     "@1769860800. Without a zone, DATE is UTC; add `local` for your own zone. The words for days use your zone", 0},
     {0},
 };
 

@@ -55,22 +55,20 @@ static int trim(const struct topic_part *part, void *args)
 }
 
 /* East of Greenwich, a local time that is read as UTC removes more than the user meant. */
-static int check_time(const struct cli *cli, uint64_t time_ns)
+static int check_time(const struct cli *cli, const struct offset *time)
 {
-    time_t seconds = (time_t)(time_ns / 1000000000u);
     char given[TIME_TEXT_MAX];
     char now[TIME_TEXT_MAX];
-    struct tm local;
+    const char *advice = "Use";
 
-    time_text(time_ns, given);
-    if (time_ns > realtime_ns())
-        return cli_error(cli, CLI_USAGE,
-                         "%.19sZ is in the future (it is now %.19sZ), so nothing was removed. Times without a zone are "
-                         "UTC: add a zone such as +01:00, or use `end` to remove all entries",
-                         given, time_text(realtime_ns(), now));
-    if (localtime_r(&seconds, &local) != NULL && local.tm_gmtoff != 0)
-        cli_note(cli, "the time was read as %.19sZ (times without a zone are UTC)", given);
-    return CLI_OK;
+    if (time->value <= realtime_ns())
+        return CLI_OK;
+    if (time->doubt == TIME_LACKS_ZONE)
+        advice = "Times without a zone are UTC: add a zone such as +01:00, or use";
+    return cli_error(cli, CLI_USAGE,
+                     "%.19sZ is in the future (it is now %.19sZ), so nothing was removed. %s `end` to remove all "
+                     "entries",
+                     time_text(time->value, given), time_text(realtime_ns(), now), advice);
 }
 
 static int run_trim(struct cli *cli, int argc, char **argv)
@@ -79,7 +77,7 @@ static int run_trim(struct cli *cli, int argc, char **argv)
 
     cli_parse(cli, argc, argv, &arguments);
     cli->only_reads = arguments.dry_run;
-    if (arguments.to.at.from.kind == OFFSET_TIME && check_time(cli, arguments.to.at.from.value) != CLI_OK)
+    if (arguments.to.at.from.kind == OFFSET_TIME && check_time(cli, &arguments.to.at.from) != CLI_OK)
         return CLI_USAGE;
     return cli_on_topic(cli, cli->arguments[0], trim, &arguments);
 }

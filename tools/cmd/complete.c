@@ -45,8 +45,9 @@ static const char *const value_words[][2] = {
     {"POLICY,...", "each|none|every:200ms"},
     {"WHICH", "consumed|all|bytes:1G|age:7d|log"},
     {"HOW", "strict|at-least-once:1000|log"},
-    {"OFFSET", "start|end|stored"},
-    {"A[:B]", "start|end|stored"},
+    {"OFFSET", "start|end|stored|now|today|yesterday"},
+    {"A[:B]", "start|end|stored|now|today|yesterday"},
+    {"DATE", "now|today|tomorrow|yesterday"},
     {"WHEN", "end|each"},
 };
 

@@ -7,6 +7,7 @@
 #include "service/base/failure.h"
 #include "service/parse/field_doubt.h"
 #include "service/parse/words.h"
+#include "tools/cli/time_options.h"
 
 static void examine(struct produce_metadata *metadata, const struct walrus_field *field)
 {
@@ -51,26 +52,6 @@ static void add_header(struct produce_metadata *metadata, const char *argument, 
         argp_error(state, "invalid --header: %s", error.message);
 }
 
-static void set_time(struct produce_metadata *metadata, const char *argument, struct argp_state *state)
-{
-    const char *problem = time_text_parse(argument, &metadata->time_ns);
-
-    if (problem != NULL)
-        argp_error(state, "invalid value '%s' for --producer-time: %s", argument, problem);
-    metadata->has_time = true;
-}
-
-static void set_due_time(struct produce_metadata *metadata, const char *argument, struct argp_state *state)
-{
-    uint64_t due_ns = 0;
-    const char *problem = time_text_parse(argument, &due_ns);
-
-    if (problem != NULL)
-        argp_error(state, "invalid value '%s' for --at: %s", argument, problem);
-    (void)time_text(due_ns, metadata->due_time);
-    metadata->has_due_time = true;
-}
-
 /* Finds what is wrong with the options before anything is created. */
 static void try_options(struct produce_metadata *metadata, struct argp_state *state)
 {
@@ -86,7 +67,7 @@ static void try_options(struct produce_metadata *metadata, struct argp_state *st
         argp_error(state, "%s", error.message);
 }
 
-error_t produce_metadata_parse(struct produce_metadata *metadata, int key, const char *argument,
+error_t produce_metadata_parse(const struct cli *cli, struct produce_metadata *metadata, int key, const char *argument,
                                struct argp_state *state)
 {
     switch (key) {
@@ -103,7 +84,8 @@ error_t produce_metadata_parse(struct produce_metadata *metadata, int key, const
         metadata->has_separator = true;
         break;
     case KEY_PRODUCER_TIME:
-        set_time(metadata, argument, state);
+        metadata->time_ns = time_option_parse(cli, state, "--producer-time", argument);
+        metadata->has_time = true;
         break;
     case KEY_EMPTY_AS_NULL:
         metadata->empty_is_null = true;
@@ -114,7 +96,8 @@ error_t produce_metadata_parse(struct produce_metadata *metadata, int key, const
         metadata->has_delay = true;
         break;
     case KEY_AT:
-        set_due_time(metadata, argument, state);
+        (void)time_text(time_option_parse_due(cli, state, "--at", argument), metadata->due_time);
+        metadata->has_due_time = true;
         break;
     case ARGP_KEY_END:
         try_options(metadata, state);

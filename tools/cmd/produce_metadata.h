@@ -42,7 +42,7 @@ struct produce_metadata {
 };
 
 /* Takes one of the options, or returns ARGP_ERR_UNKNOWN. */
-error_t produce_metadata_parse(struct produce_metadata *metadata, int key, const char *argument,
+error_t produce_metadata_parse(const struct cli *cli, struct produce_metadata *metadata, int key, const char *argument,
                                struct argp_state *state);
 
 /* Builds the metadata of the entry with this index, in order from 0. Cuts a key and its separator off the entry. */

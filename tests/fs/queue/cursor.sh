@@ -53,8 +53,12 @@ for word in '' ' ' x 1x +x 5,6 stored @ 2026-13-01 '1 2' --; do
     refused_move "Invalid argument" "$word"
 done
 grep -q " EINVAL uid=[0-9]* .*\.cursor/t: invalid position: .*-1" .walrus/errors || fail "no reason: $(cat .walrus/errors)"
+for word in yesterday '2020-01-01 10:00 local'; do
+    refused_move "Invalid argument" "$word"
+done
+grep -q "does not know your time zone.* prints it" .walrus/errors || fail "no reason: $(cat .walrus/errors)"
 expect "unmoved by all that" 5 "$(at)"
-for typed in '\xef\xbb\xbfEND\r\n' ' "end" \n\n' 'now' "$(date -d tomorrow)" "$(date -R -d tomorrow)"; do
+for typed in '\xef\xbb\xbfEND\r\n' ' "end" \n\n' 'now' +1h "$(date -d tomorrow)" "$(date -R -d tomorrow)"; do
     printf '%b' "$typed" >.cursor/t || fail "'$typed' is refused"
     expect "after '$typed'" 20 "$(at)"
     { printf 5 && echo; } >.cursor/t || fail "a newline in a write of its own is refused"

@@ -15,15 +15,17 @@
 #define NOON 1769860800u /* 2026-01-31T12:00:00Z */
 #define NS_PER_SECOND UINT64_C(1000000000)
 
+static const struct time_context context = {.now_ns = NOON * NS_PER_SECOND, .knows_local_zone = true};
+
 static void expect(const char *text, enum offset_kind kind, uint64_t value, const char *rest)
 {
-    struct offset from, to, expected = {OFFSET_END, 0};
+    struct offset from, to, expected = {.kind = OFFSET_END};
     printf("%s\n", text);
-    assert_null(offset_range_from_text(text, &from, &to));
+    assert_null(offset_range_from_text(text, &context, &from, &to));
     assert_int_equal(from.kind, kind);
     assert_int_equal(from.value, value);
-    assert_true(rest[0] == '\0' ? offset_from_text(text, strlen(text), &from) == NULL
-                                : offset_from_text(rest + 1, strlen(rest + 1), &expected) == NULL);
+    assert_true(rest[0] == '\0' ? offset_from_text(text, strlen(text), &context, &from) == NULL
+                                : offset_from_text(rest + 1, strlen(rest + 1), &context, &expected) == NULL);
     assert_int_equal(to.kind, expected.kind);
     assert_int_equal(to.value, expected.value);
 }
@@ -85,8 +87,8 @@ static void test_as_typed(void **state)
     expect(":20", OFFSET_START, 0, ":20");
     expect("100:20", OFFSET_SEQUENCE, 100, ":20");
     struct offset from, to;
-    assert_non_null(offset_range_from_text("2026-01-31T12:00:75", &from, &to));
-    assert_non_null(offset_range_from_text("", &from, &to));
+    assert_non_null(offset_range_from_text("2026-01-31T12:00:75", &context, &from, &to));
+    assert_non_null(offset_range_from_text("", &context, &from, &to));
 }
 
 static void test_formats_of_date(void **state)
@@ -117,8 +119,8 @@ static void test_shared_abbreviation(void **state)
     assert_int_equal(setenv("TZ", "CST-8", 1), 0);
     expect_time(text, NOON - 8 * 3600, 0);
     assert_int_equal(setenv("TZ", "UTC0", 1), 0);
-    assert_non_null(strstr(offset_from_text(text, strlen(text), &offset), "ambiguous"));
-    assert_non_null(strstr(offset_from_text("01/02/2026", 10, &offset), "ambiguous"));
+    assert_non_null(strstr(offset_from_text(text, strlen(text), &context, &offset), "ambiguous"));
+    assert_non_null(strstr(offset_from_text("01/02/2026", 10, &context, &offset), "ambiguous"));
 }
 
 static void test_resolving(void **state)
@@ -130,17 +132,17 @@ static void test_resolving(void **state)
         struct offset offset;
         enum offset_result result;
         uint64_t value;
-    } cases[] = {{{OFFSET_START, 0}, OFFSET_FOUND, 10},
-                 {{OFFSET_END, 0}, OFFSET_FOUND, 30},
-                 {{OFFSET_STORED, 0}, OFFSET_FOUND, 12},
-                 {{OFFSET_SEQUENCE, 9}, OFFSET_BEFORE_FIRST, 10},
-                 {{OFFSET_SEQUENCE, 31}, OFFSET_AFTER_END, 30},
-                 {{OFFSET_PLUS, 15}, OFFSET_FOUND, 30},
-                 {{OFFSET_PLUS, UINT64_MAX}, OFFSET_AFTER_END, 30},
-                 {{OFFSET_MINUS, 15}, OFFSET_FOUND, 10},
-                 {{OFFSET_MINUS, 26}, OFFSET_BEFORE_FIRST, 10},
-                 {{OFFSET_AGO, 30}, OFFSET_SEEK_TIME, 70},
-                 {{OFFSET_AGO, 101}, OFFSET_SEEK_TIME, 0}};
+    } cases[] = {{{.kind = OFFSET_START, .value = 0}, OFFSET_FOUND, 10},
+                 {{.kind = OFFSET_END, .value = 0}, OFFSET_FOUND, 30},
+                 {{.kind = OFFSET_STORED, .value = 0}, OFFSET_FOUND, 12},
+                 {{.kind = OFFSET_SEQUENCE, .value = 9}, OFFSET_BEFORE_FIRST, 10},
+                 {{.kind = OFFSET_SEQUENCE, .value = 31}, OFFSET_AFTER_END, 30},
+                 {{.kind = OFFSET_PLUS, .value = 15}, OFFSET_FOUND, 30},
+                 {{.kind = OFFSET_PLUS, .value = UINT64_MAX}, OFFSET_AFTER_END, 30},
+                 {{.kind = OFFSET_MINUS, .value = 15}, OFFSET_FOUND, 10},
+                 {{.kind = OFFSET_MINUS, .value = 26}, OFFSET_BEFORE_FIRST, 10},
+                 {{.kind = OFFSET_AGO, .value = 30}, OFFSET_SEEK_TIME, 70},
+                 {{.kind = OFFSET_AGO, .value = 101}, OFFSET_SEEK_TIME, 0}};
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         uint64_t value;
         assert_int_equal(offset_resolve(&cases[i].offset, &origin, &value), cases[i].result);
@@ -175,7 +177,7 @@ static void test_nonsense(void **state)
     for (size_t i = 0; i < sizeof words / sizeof words[0]; i++) {
         struct offset offset;
         printf("%s\n", words[i]);
-        assert_non_null(offset_from_text(words[i], strlen(words[i]), &offset));
+        assert_non_null(offset_from_text(words[i], strlen(words[i]), &context, &offset));
     }
 }
 

@@ -175,7 +175,7 @@ expect 0 "$WALRUS" cat ns/each -o ":$second"
 echo one >"$tmp/wanted"
 out_is "$tmp/wanted"
 expect 64 "$WALRUS" cat t -o 999999
-expect 64 "$WALRUS" cat t -o yesterday
+expect 64 "$WALRUS" cat t -o someday
 expect 0 "$WALRUS" cat t -n 1 -f '%t:%o:%S:%R|\x41%%\n'
 printf 't:0:%d:' "$(($(head -n 1 "$tmp/whole" | wc -c) - 1))" >"$tmp/wanted"
 cmp -n "$(stat -c %s "$tmp/wanted")" "$tmp/out" "$tmp/wanted" || fail "-f"

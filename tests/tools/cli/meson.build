@@ -2,6 +2,7 @@ tool_tests += {
   'cli': [files('cli.sh'), 'tools'],
   'locked': [files('locked.sh'), 'tools'],
   'typed input': [files('typed_input.sh'), 'tools'],
+  'times': [files('times.sh'), 'tools'],
   'terminal': [files('terminal.sh'), 'long'],
 }
 

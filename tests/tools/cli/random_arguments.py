@@ -37,6 +37,7 @@ VALUES = {
     'FILE': [b'lines', b'batch', b'none', b'.', b'-', b''],
     'FMT': [b'%t %o %s\\n', b'%', b'%q', b'\\', b'%S%T%R%%', b'\\x', b'%s' * 500, b''],
     'KEY': [b'k', b'..', b'../../beside', b'/', b'', b'a/b', b'x' * 300],
+    'DATE': [b'now', b'+1h', b'-1h', b'tomorrow 09:00', b'today 25:00', b'2026-12-21 local', b'09:30', b'+'],
     'OFFSET': [b'start', b'end', b'stored', b'+1', b'-1', b'-1h', b'@0', b'@1e9', b'2026-12-21', b'2026-99-99', b'3', b'-', b'@'],
     'POLICY': [b'each', b'none', b'every:10ms', b'every:0', b'every:', b'log', b'Each'],
     'HOW': [b'strict', b'at-least-once:2', b'at-least-once:0', b'at-least-once', b'log'],

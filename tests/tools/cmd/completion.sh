@@ -50,7 +50,8 @@ offers "--group=billing," consume --group=billi
 offers "bill's,billing,default," consume orders -g ""
 offers "orders," -D "$WALRUS_DATA_DIR" consume -n 3 -g billing orders
 offers "" -D "$tmp/none" cat ""
-offers "end,start,stored," cursor set orders ""
+offers "end,now,start,stored,today,yesterday," cursor set orders ""
+offers "today,tomorrow," produce orders --at to
 offers "--ack=auto,--ack=manual," consume --ack=
 offers "bash,fish,zsh," completion ""
 offers "nul," topic create --framing nu

@@ -1,0 +1,192 @@
+/* Relative and local times. test_offset_text.c has the formats of dates. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+
+#include <cmocka.h>
+
+#include "service/parse/offset_text.h"
+#include "service/parse/time_text.h"
+
+/* In 2026, this zone skips from 02:00 to 03:00 on March 29, and goes back from 03:00 to 02:00 on October 25. */
+#define BERLIN "CET-1CEST,M3.5.0,M10.5.0/3"
+/* This one skips from 00:00 to 01:00 on March 8. */
+#define HAVANA "CST5CDT,M3.2.0/0,M11.1.0/1"
+
+static struct time_context context_at(const char *zone, const char *now)
+{
+    struct time_context context = {.knows_local_zone = true};
+    struct typed_time time;
+    assert_int_equal(setenv("TZ", zone, 1), 0);
+    tzset();
+    assert_null(time_text_parse(now, &context, &time));
+    context.now_ns = time.time_ns;
+    return context;
+}
+
+/* `utc` is the start of what time_text() writes. */
+static void expect_utc(uint64_t time_ns, const char *utc)
+{
+    char text[TIME_TEXT_MAX];
+    time_text(time_ns, text);
+    text[strlen(utc)] = '\0';
+    assert_string_equal(text, utc);
+}
+
+static void expect(const struct time_context *context, const char *text, const char *utc, enum time_doubt doubt)
+{
+    struct typed_time time;
+    printf("%s\n", text);
+    assert_null(time_text_parse(text, context, &time));
+    expect_utc(time.time_ns, utc);
+    assert_int_equal(time.doubt, doubt);
+}
+
+static void expect_refusal(const struct time_context *context, const char *text, const char *part)
+{
+    struct typed_time time;
+    printf("%s\n", text);
+    const char *reason = time_text_parse(text, context, &time);
+    assert_non_null(reason);
+    assert_non_null(strstr(reason, part));
+}
+
+static void relative_times_count_from_now(void **state)
+{
+    (void)state;
+    const struct time_context context = context_at(BERLIN, "2026-01-31T12:00Z");
+    expect(&context, "Now", "2026-01-31T12:00:00", TIME_CERTAIN);
+    expect(&context, "+1h30m", "2026-01-31T13:30:00", TIME_CERTAIN);
+    expect(&context, "-1.5h", "2026-01-31T10:30:00", TIME_CERTAIN);
+    expect(&context, "2 days ago", "2026-01-29T12:00:00", TIME_CERTAIN);
+    expect(&context, "-30000days", "1970-01-01T00:00:00", TIME_CERTAIN);
+    expect(&context, "+200000days", "2262-", TIME_CERTAIN);
+    expect_refusal(&context, "+5", "unit");
+    expect_refusal(&context, "+", "unit");
+}
+
+static void only_a_time_without_a_zone_is_in_doubt(void **state)
+{
+    (void)state;
+    const struct time_context context = context_at(BERLIN, "2026-01-31T12:00Z");
+    expect(&context, "2026-01-31 12:00", "2026-01-31T12:00:00", TIME_LACKS_ZONE);
+    expect(&context, "2026-01-31", "2026-01-31T00:00:00", TIME_LACKS_ZONE);
+    expect(&context, "Sat Jan 31 12:00:00 2026", "2026-01-31T12:00:00", TIME_LACKS_ZONE);
+    expect(&context, "Sat Jan 31 12:00:00 UTC 2026", "2026-01-31T12:00:00", TIME_CERTAIN);
+    expect(&context, "2026-01-31 12:00+00:00", "2026-01-31T12:00:00", TIME_CERTAIN);
+    expect(&context, "@1769860800", "2026-01-31T12:00:00", TIME_CERTAIN);
+}
+
+static void local_uses_the_offset_of_its_date(void **state)
+{
+    (void)state;
+    const struct time_context context = context_at(BERLIN, "2026-01-31T12:00Z");
+    expect(&context, "2026-01-31 12:00 local", "2026-01-31T11:00:00", TIME_CERTAIN);
+    expect(&context, "2026-07-31 12:00:00.5 LOCAL", "2026-07-31T10:00:00.5", TIME_CERTAIN);
+    expect(&context, "2026-07-31 local", "2026-07-30T22:00:00", TIME_CERTAIN);
+    expect(&context, "20260731T1200 local", "2026-07-31T10:00:00", TIME_CERTAIN);
+    expect(&context, "July 31, 2026 1:00 pm local", "2026-07-31T11:00:00", TIME_CERTAIN);
+    expect(&context, "09:30 local", "2026-01-31T08:30:00", TIME_CERTAIN);
+}
+
+static void days_are_those_of_the_local_calendar(void **state)
+{
+    (void)state;
+    struct time_context context = context_at(BERLIN, "2026-12-31T23:30Z");
+    expect(&context, "today", "2026-12-31T23:00:00", TIME_CERTAIN);
+    expect(&context, "Yesterday", "2026-12-30T23:00:00", TIME_CERTAIN);
+    expect(&context, "tomorrow 09:00", "2027-01-02T08:00:00", TIME_CERTAIN);
+    expect(&context, "tomorrow at 9:00:30 pm local", "2027-01-02T20:00:30", TIME_CERTAIN);
+    expect_refusal(&context, "tomorrow 09:00 UTC", "local time of day");
+    expect_refusal(&context, "tomorrow 9", "local time of day");
+    expect_refusal(&context, "tomorrow at", "local time of day");
+    expect_refusal(&context, "tomorrow 24:00", "does not exist");
+    expect_refusal(&context, "09:30", "needs its day");
+    expect_refusal(&context, "tom", "expected a time");
+    context = context_at("PST8", "2026-03-01T03:00Z");
+    expect(&context, "tomorrow 09:00", "2026-03-01T17:00:00", TIME_CERTAIN);
+}
+
+static void daylight_saving_time_changes_the_length_of_a_day(void **state)
+{
+    (void)state;
+    struct time_context context = context_at(BERLIN, "2026-03-28T23:30+01:00");
+    expect(&context, "tomorrow 09:00", "2026-03-29T07:00:00", TIME_CERTAIN);
+    expect(&context, "tomorrow 01:59:59", "2026-03-29T00:59:59", TIME_CERTAIN);
+    expect(&context, "tomorrow 02:30:00.5", "2026-03-29T01:00:00.0", TIME_SKIPPED);
+    expect(&context, "tomorrow 03:00", "2026-03-29T01:00:00", TIME_CERTAIN);
+    context = context_at(BERLIN, "2026-10-25T23:30+01:00");
+    expect(&context, "yesterday", "2026-10-23T22:00:00", TIME_CERTAIN);
+    expect(&context, "today 02:30", "2026-10-25T00:30:00", TIME_REPEATED);
+    expect(&context, "today 03:00", "2026-10-25T02:00:00", TIME_CERTAIN);
+    context = context_at(HAVANA, "2026-03-07T12:00Z");
+    expect(&context, "tomorrow", "2026-03-08T05:00:00", TIME_SKIPPED);
+}
+
+static void a_daemon_refuses_local_times(void **state)
+{
+    (void)state;
+    struct time_context context = context_at(BERLIN, "2026-01-31T12:00Z");
+    context.knows_local_zone = false;
+    expect_refusal(&context, "yesterday", "your time zone");
+    expect_refusal(&context, "09:30 local", "your time zone");
+    expect_refusal(&context, "2026-01-31 12:00 local", "your time zone");
+    expect(&context, "+1h", "2026-01-31T13:00:00", TIME_CERTAIN);
+}
+
+static void expect_range(const struct time_context *context, const char *text, const char *utc_end)
+{
+    struct offset from;
+    struct offset to;
+    printf("%s\n", text);
+    assert_null(offset_range_from_text(text, context, &from, &to));
+    assert_int_equal(to.kind, OFFSET_TIME);
+    expect_utc(to.value, utc_end);
+}
+
+static void a_duration_ends_a_range_of_times(void **state)
+{
+    (void)state;
+    const struct time_context context = context_at(BERLIN, "2026-01-31T12:00Z");
+    struct offset from;
+    struct offset to;
+    expect_range(&context, "yesterday:today", "2026-01-30T23:00:00");
+    expect_range(&context, "today 09:00:today 10:15", "2026-01-31T09:15:00");
+    expect_range(&context, "yesterday 09:00:+1h", "2026-01-30T09:00:00");
+    expect_range(&context, "-3h:+1h", "2026-01-31T10:00:00");
+    assert_non_null(offset_range_from_text("5:+1h", &context, &from, &to));
+    assert_non_null(offset_range_from_text("today 09:00:75", &context, &from, &to));
+}
+
+static void some_ranges_resemble_a_time_of_day(void **state)
+{
+    (void)state;
+    static const char *const clocks[] = {"09:30", "9:30", "00:10", "23:59", " 14:05"};
+    static const char *const others[] = {"0:10", "5:7", "24:30", "10:60", "10:100", "100:20", "10:+20", "10:", ":30"};
+    for (size_t i = 0; i < sizeof clocks / sizeof clocks[0]; i++) {
+        assert_true(offset_range_resembles_clock(clocks[i]));
+    }
+    for (size_t i = 0; i < sizeof others / sizeof others[0]; i++) {
+        assert_false(offset_range_resembles_clock(others[i]));
+    }
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(relative_times_count_from_now),
+        cmocka_unit_test(only_a_time_without_a_zone_is_in_doubt),
+        cmocka_unit_test(local_uses_the_offset_of_its_date),
+        cmocka_unit_test(days_are_those_of_the_local_calendar),
+        cmocka_unit_test(daylight_saving_time_changes_the_length_of_a_day),
+        cmocka_unit_test(a_daemon_refuses_local_times),
+        cmocka_unit_test(a_duration_ends_a_range_of_times),
+        cmocka_unit_test(some_ranges_resemble_a_time_of_day),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
