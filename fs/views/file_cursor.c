@@ -143,7 +143,7 @@ static int parse(const struct request *request, struct offset *offset)
 {
     char text[ERROR_TEXT_BYTES];
     const struct time_context context = {.now_ns = realtime_ns(), .knows_local_zone = false};
-    const char *why = offset_from_text(request->data, request->size, &context, offset);
+    const char *why = offset_target_from_text(request->data, request->size, &context, offset);
     if (why == NULL && offset->kind != OFFSET_STORED) {
         return 0;
     }

@@ -171,8 +171,9 @@ static bool read_time(struct batch_parser *parser, struct walrus_slice text, uin
     if (problem != NULL) {
         return fail(parser, EINVAL, "invalid @time: %s", problem);
     }
-    if (time.doubt != TIME_CERTAIN) {
+    if (parser->knows_local_zone && parser->doubtful_time_line == 0 && time_doubt_needs_note(time.time_ns, time.doubt)) {
         parser->doubtful_time = time;
+        parser->doubtful_time_line = parser->line;
     }
     *time_ns = time.time_ns;
     return true;

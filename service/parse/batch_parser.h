@@ -89,8 +89,9 @@ struct batch_parser {
     const char *doubt;
     const char *doubt_noun;
     uint64_t doubt_line;
-    /* the last @time that the user may have meant otherwise; a reset keeps it */
+    /* with knows_local_zone, the first @time that needs a note; a reset keeps it */
     struct typed_time doubtful_time;
+    uint64_t doubtful_time_line; /* 0 if there is none */
     /* set by a command after batch_parser_init(): @time may be in the local zone */
     bool knows_local_zone;
 

@@ -2,6 +2,7 @@
 #ifndef WALRUS_SERVICE_LOCAL_ZONE_H
 #define WALRUS_SERVICE_LOCAL_ZONE_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 /* How often the local clock shows a time. Changes of daylight saving time skip some times and repeat others. */
@@ -10,6 +11,12 @@ enum local_showings {
     LOCAL_NEVER,
     LOCAL_TWICE,
 };
+
+/*
+ * False if TZ is set, but is neither UTC, nor a zone file, nor a POSIX rule such as JST-9. The C library then uses UTC
+ * without an error.
+ */
+bool local_zone_is_valid(void);
 
 /* How far the local clock is ahead of UTC at that time. */
 long local_zone_seconds_east(int64_t seconds);

@@ -11,8 +11,14 @@
 
 #define DIGITS "0123456789"
 
-static const char unknown_position[] = "expected start, end, a sequence number, +N, -N, an age such as -1.5h, now, or "
-                                       "a time such as 2026-01-31T12:00+01:00 or 'yesterday 09:00'";
+#define EXPECTED_POSITION                                                                                              \
+    "expected start, end, a sequence number, +N, -N, an age such as -1.5h, now, or a time such as "                    \
+    "2026-01-31T12:00+01:00"
+
+static const char *unknown_position(const struct time_context *context)
+{
+    return context->knows_local_zone ? EXPECTED_POSITION " or 'yesterday 09:00'" : EXPECTED_POSITION;
+}
 
 static bool is_number(const char *text)
 {
@@ -30,14 +36,18 @@ static const char *parse_time(const char *word, const struct time_context *conte
                               struct typed_time *time)
 {
     const char *reason = time_text_parse(word, context, time);
-    /* Only text that resembles a time gets the time parser's list of formats. */
-    if (reason == time_text_unknown_format && (strlen(word) < 8 || strpbrk(word, DIGITS) == NULL)) {
-        return unknown_position;
+    /* The time parser's examples include times in the future, which a cursor and trim refuse. */
+    if (reason != NULL && word[0] == '+') {
+        return unknown_position(context);
+    }
+    if (reason != NULL && strncmp(reason, TIME_TEXT_EXPECTED, strlen(TIME_TEXT_EXPECTED)) == 0) {
+        bool resembles_time = strlen(word) >= 8 && strpbrk(word, DIGITS) != NULL;
+        return resembles_time ? TIME_TEXT_EXPECTED : unknown_position(context);
     }
     if (time->form == TIME_AGO) {
         *offset = (struct offset){.kind = OFFSET_AGO, .value = time->distance_ns};
     } else {
-        *offset = (struct offset){.kind = OFFSET_TIME, .value = time->time_ns, .doubt = time->doubt};
+        *offset = (struct offset){.kind = OFFSET_TIME, .value = time->time_ns, .doubt = time->doubt, .form = time->form};
     }
     return reason;
 }
@@ -90,7 +100,7 @@ static const char *parse_position(const void *bytes, size_t length, const struct
         length -= 2;
     }
     if (length == 0 || length > OFFSET_TEXT_MAX || memchr(start, '\0', length) != NULL) {
-        return unknown_position;
+        return unknown_position(context);
     }
     memcpy(word, start, length);
     word[length] = '\0';
@@ -102,6 +112,24 @@ const char *offset_from_text(const void *bytes, size_t length, const struct time
 {
     struct typed_time time;
     return parse_position(bytes, length, context, offset, &time);
+}
+
+const char *offset_target_from_text(const void *bytes, size_t length, const struct time_context *context,
+                                    struct offset *offset)
+{
+    const char *reason = offset_from_text(bytes, length, context, offset);
+    if (reason != NULL || offset->kind != OFFSET_TIME) {
+        return reason;
+    }
+    if (offset->form == TIME_AHEAD) {
+        return "a duration after + counts into the future, past every entry; write -1h for an hour ago, or `end` for "
+               "the end of the topic";
+    }
+    if (offset->form == TIME_LOCAL_DAY && offset->value > context->now_ns) {
+        return "that time is in the future, past every entry; write -1h for an hour ago, or `end` for the end of the "
+               "topic";
+    }
+    return NULL;
 }
 
 /* Parses the B of a range. */
@@ -137,33 +165,56 @@ const char *offset_range_from_text(const char *text, const struct time_context *
     if (reason == NULL) {
         return NULL;
     }
+    /* If one reading fails because of TZ, the reasons of the other splits would mislead. */
+    bool needs_valid_tz = reason == time_text_invalid_tz;
     for (size_t at = strlen(text); at-- > 0;) {
         if (text[at] != ':' || splits_seconds(text, text + at)) {
             continue;
         }
         *from = (struct offset){.kind = OFFSET_START};
         *to = (struct offset){.kind = OFFSET_END};
-        if (at > 0 && offset_from_text(text, at, context, from) != NULL) {
+        const char *start_reason = at > 0 ? offset_from_text(text, at, context, from) : NULL;
+        if (start_reason != NULL) {
+            needs_valid_tz = needs_valid_tz || start_reason == time_text_invalid_tz;
             continue;
         }
         reason = text[at + 1] != '\0' ? parse_range_end(text + at + 1, context, from, to) : NULL;
         if (reason == NULL) {
-            break;
+            return NULL;
         }
+        needs_valid_tz = needs_valid_tz || reason == time_text_invalid_tz;
     }
-    return reason;
+    return needs_valid_tz ? time_text_invalid_tz : reason;
+}
+
+/* Skips a valid H:MM or HH:MM. Returns NULL if there is none. */
+static const char *skip_clock(const char *text)
+{
+    if (!time_text_starts_with_clock(text)) {
+        return NULL;
+    }
+    const char *minute = strchr(text, ':') + 1;
+    return strtoul(text, NULL, 10) <= 23 && strtoul(minute, NULL, 10) <= 59 ? minute + 2 : NULL;
 }
 
 bool offset_range_resembles_clock(const char *text)
 {
     const char *hour = text + strspn(text, " \t");
-    size_t hour_digits = strspn(hour, DIGITS);
     /* 0:10 is the usual way to ask for the first ten entries. */
-    if (hour_digits == 0 || hour_digits > 2 || hour[hour_digits] != ':' || strncmp(hour, "0:", 2) == 0) {
-        return false;
+    return skip_clock(hour) != NULL && strncmp(hour, "0:", 2) != 0;
+}
+
+bool offset_range_ends_in_two_clocks(const char *text)
+{
+    size_t length = strlen(text);
+    const char *start = word_trim(text, &length);
+    const char *end = start + length;
+    const char *first = end;
+    while (first > start && strchr(DIGITS ":", first[-1]) != NULL) {
+        first--;
     }
-    const char *minute = hour + hour_digits + 1;
-    return strspn(minute, DIGITS) == 2 && strtoul(hour, NULL, 10) <= 23 && strtoul(minute, NULL, 10) <= 59;
+    const char *colon = skip_clock(first);
+    return colon != NULL && *colon == ':' && skip_clock(colon + 1) == end;
 }
 
 enum offset_result offset_resolve(const struct offset *offset, const struct offset_origin *origin, uint64_t *value)

@@ -25,6 +25,7 @@ struct offset {
     enum offset_kind kind;
     uint64_t value;
     enum time_doubt doubt; /* of OFFSET_TIME */
+    enum time_form form;   /* of OFFSET_TIME */
 };
 
 /* The longest position that is accepted, without the white space around it. */
@@ -38,14 +39,24 @@ const char *offset_from_text(const void *bytes, size_t length, const struct time
                              struct offset *offset);
 
 /*
- * The same for "A", "A:B", "A:" and ":B". A defaults to the start and B to the end. In B, a duration such as +1h counts
- * from A, which must then be a time.
+ * The same for the position to which a cursor moves or a topic is trimmed. It refuses +1h, and a word for a day that
+ * gives a time in the future, because such a slip would skip or remove every entry.
+ */
+const char *offset_target_from_text(const void *bytes, size_t length, const struct time_context *context,
+                                    struct offset *offset);
+
+/*
+ * Like offset_from_text(), for "A", "A:B", "A:" and ":B". A defaults to the start and B to the end. In B, a
+ * duration such as +1h counts from A, which must then be a time.
  */
 const char *offset_range_from_text(const char *text, const struct time_context *context, struct offset *from,
                                    struct offset *to);
 
 /* True if the text of a range starts like a time of day. 09:30 does, but it means the sequences 9 to 29. */
 bool offset_range_resembles_clock(const char *text);
+
+/* True if the text of a range ends like two times of day. In 'today 09:00:10:30', the 30 is a sequence. */
+bool offset_range_ends_in_two_clocks(const char *text);
 
 /* What positions are counted from. */
 struct offset_origin {

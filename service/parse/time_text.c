@@ -17,11 +17,11 @@
 #define AGE_TEXT_MAX 96
 #define COUNT(array) (sizeof(array) / sizeof((array)[0]))
 
-const char time_text_unknown_format[] = "expected a time such as 2026-01-31T12:00:00+01:00, or the output of date(1), "
-                                        "or now, +1h or 'tomorrow 09:00'";
+const char time_text_invalid_tz[] = "TZ names no time zone that this machine has; correct TZ, install tzdata, or write "
+                                    "a time with an offset, such as 2026-01-31T12:00+01:00";
 
 static const char zone_is_unknown[] = "the mount does not know your time zone; write a time such as "
-                                      "2026-01-31T12:00+01:00, as `date -Is -d yesterday` prints it";
+                                      "2026-01-31T12:00+01:00, as `date -Is -d 'yesterday 00:00'` prints it";
 
 static void put_digits(char *end, unsigned value, int count)
 {
@@ -339,6 +339,15 @@ static bool find_zone(const char *name, const struct tm *parts, long *seconds_ea
     return false;
 }
 
+/* Returns why the local forms cannot be used, or NULL. */
+static const char *check_local_zone(const struct time_context *context)
+{
+    if (!context->knows_local_zone) {
+        return zone_is_unknown;
+    }
+    return local_zone_is_valid() ? NULL : time_text_invalid_tz;
+}
+
 static enum time_doubt convert_local(int64_t clock_seconds, int64_t *seconds)
 {
     switch (local_zone_find(clock_seconds, seconds)) {
@@ -352,7 +361,7 @@ static enum time_doubt convert_local(int64_t clock_seconds, int64_t *seconds)
     return TIME_CERTAIN;
 }
 
-static const char *convert(struct scan *scan, const struct time_context *context, struct typed_time *time)
+static const char *convert(struct scan *scan, struct typed_time *time)
 {
     struct tm parts = {.tm_year = scan->year - 1900, .tm_mon = scan->month - 1, .tm_mday = scan->day};
     /* timegm() carries the 31st of April over into May. */
@@ -366,10 +375,7 @@ static const char *convert(struct scan *scan, const struct time_context *context
     parts.tm_hour = scan->hour;
     parts.tm_min = scan->minute;
     int64_t seconds = midnight + scan->hour * 3600L + scan->minute * 60L + scan->second;
-    if (strcasecmp(scan->zone_name, "local") == 0) {
-        if (!context->knows_local_zone) {
-            return zone_is_unknown;
-        }
+    if (time->form == TIME_LOCAL_DATE || time->form == TIME_LOCAL_DAY) {
         time->doubt = convert_local(seconds, &seconds);
     } else if (find_zone(scan->zone_name, &parts, &scan->seconds_east)) {
         seconds -= scan->seconds_east;
@@ -472,19 +478,23 @@ static const char *convert_on_local_day(struct scan *scan, int days_ahead, const
     scan->year = date.tm_year + 1900;
     scan->month = date.tm_mon + 1;
     scan->day = date.tm_mday;
-    memcpy(scan->zone_name, "local", sizeof "local");
-    return convert(scan, context, time);
+    time->form = TIME_LOCAL_DAY;
+    return convert(scan, time);
 }
 
 /* What follows yesterday, today or tomorrow. */
 static const char *parse_after_day_word(struct scan *scan, int days_ahead, const struct time_context *context,
                                         struct typed_time *time)
 {
+    const char *problem = check_local_zone(context);
+    if (problem != NULL) {
+        return problem;
+    }
     bool needs_clock = take_word(scan, "at");
     bool has_clock = take_clock(scan);
     (void)take_word(scan, "local");
     if (*scan->at != '\0' || (needs_clock && !has_clock)) {
-        return "only a local time of day can follow yesterday, today or tomorrow, as in 'tomorrow 09:00'";
+        return "only a local time of day can follow yesterday, today or tomorrow, as in 'yesterday 09:00'";
     }
     return convert_on_local_day(scan, days_ahead, context, time);
 }
@@ -493,9 +503,12 @@ static const char *parse_after_day_word(struct scan *scan, int days_ahead, const
 static const char *parse_after_clock(struct scan *scan, const struct time_context *context, struct typed_time *time)
 {
     if (!take_word(scan, "local") || *scan->at != '\0') {
-        return "a time of day needs its day before it, as in 'today 09:30' or '2026-01-31 09:30 local'";
+        return context->knows_local_zone
+                   ? "a time of day needs its day before it, as in 'today 09:30' or '2026-01-31 09:30 local'"
+                   : "a time of day needs its date and zone, as in 2026-01-31T09:30+01:00";
     }
-    return convert_on_local_day(scan, 0, context, time);
+    const char *problem = check_local_zone(context);
+    return problem != NULL ? problem : convert_on_local_day(scan, 0, context, time);
 }
 
 static const char *parse_date(struct scan *scan, const struct time_context *context, struct typed_time *time)
@@ -514,7 +527,18 @@ static const char *parse_date(struct scan *scan, const struct time_context *cont
     } else {
         found = take_english(scan);
     }
-    return found && *scan->at == '\0' ? convert(scan, context, time) : time_text_unknown_format;
+    if (!found || *scan->at != '\0') {
+        return context->knows_local_zone ? TIME_TEXT_EXPECTED ", or now, +1h or 'tomorrow 09:00'"
+                                         : TIME_TEXT_EXPECTED ", or now or -1h";
+    }
+    if (strcasecmp(scan->zone_name, "local") == 0) {
+        const char *problem = check_local_zone(context);
+        if (problem != NULL) {
+            return problem;
+        }
+        time->form = TIME_LOCAL_DATE;
+    }
+    return convert(scan, time);
 }
 
 const char *time_text_parse(const char *text, const struct time_context *context, struct typed_time *time)
@@ -545,6 +569,28 @@ const char *time_text_parse(const char *text, const struct time_context *context
         return parse_after_clock(&scan, context, time);
     }
     return parse_date(&scan, context, time);
+}
+
+bool time_doubt_needs_note(uint64_t time_ns, enum time_doubt doubt)
+{
+    if (doubt == TIME_LACKS_ZONE) {
+        return local_zone_seconds_east((int64_t)(time_ns / NS_PER_SECOND)) != 0;
+    }
+    return doubt != TIME_CERTAIN;
+}
+
+bool time_text_is_day_word(const char *text)
+{
+    struct scan scan = {.at = text};
+    int days_ahead;
+    skip_spaces(&scan);
+    return take_day_word(&scan, &days_ahead) && *scan.at == '\0';
+}
+
+bool time_text_starts_with_clock(const char *text)
+{
+    struct scan scan = {.at = text};
+    return take_number(&scan, 1, 2, &scan.hour) && take_char(&scan, ":") && take_number(&scan, 2, 2, &scan.minute);
 }
 
 void time_text_add(struct buffer *buffer, uint64_t time_ns)

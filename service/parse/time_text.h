@@ -30,7 +30,9 @@ enum time_doubt {
 
 enum time_form {
     TIME_ABSOLUTE,
-    TIME_AGO, /* also `now` */
+    TIME_LOCAL_DATE, /* a date with `local` */
+    TIME_LOCAL_DAY,  /* a word for a day, or a time of day with `local` */
+    TIME_AGO,        /* also `now` */
     TIME_AHEAD,
 };
 
@@ -41,8 +43,11 @@ struct typed_time {
     uint64_t distance_ns; /* from now, for TIME_AGO and TIME_AHEAD */
 };
 
-/* What time_text_parse() returns for a text that is like none of its formats. */
-extern const char time_text_unknown_format[];
+/* How the reason starts if a text is like none of the formats. More examples follow it. */
+#define TIME_TEXT_EXPECTED "expected a time such as 2026-01-31T12:00:00+01:00, or the output of date(1)"
+
+/* The reason for a local form if TZ names no zone. */
+extern const char time_text_invalid_tz[];
 
 /*
  * Parses the whole of `text`, in any letter case:
@@ -59,6 +64,15 @@ extern const char time_text_unknown_format[];
  * uses it. Returns NULL on success, or else a constant phrase that says why the text is invalid.
  */
 const char *time_text_parse(const char *text, const struct time_context *context, struct typed_time *time);
+
+/* False for a certain time, and for one without a zone at which the local clock shows UTC. */
+bool time_doubt_needs_note(uint64_t time_ns, enum time_doubt doubt);
+
+/* True for yesterday, today or tomorrow without a time of day. */
+bool time_text_is_day_word(const char *text);
+
+/* True if the text starts with H:MM or HH:MM. */
+bool time_text_starts_with_clock(const char *text);
 
 /* Adds a duration to a time. A sum that does not fit is still later than every entry. */
 uint64_t time_after(uint64_t time_ns, uint64_t duration_ns);

@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "service/base/clock.h"
+#include "service/parse/time_text.h"
 #include "service/parse/words.h"
 #include "tools/cli/remote_log.h"
 #include "tools/cli/rule_options.h"
@@ -108,8 +109,12 @@ static void check_arguments(const struct cli *cli, struct argp_state *state)
         argp_error(state, "unexpected argument '%s'", cli->arguments[0]);
     if (cli->argument_count > command->arguments_max && command->arguments_max == 1)
         argp_error(state, "too many arguments: expected one %s", strchr(argument_noun(command), ' ') + 1);
-    if (cli->argument_count > command->arguments_max)
-        argp_error(state, "unexpected argument '%s'", cli->arguments[command->arguments_max]);
+    if (cli->argument_count > command->arguments_max) {
+        const char *extra = cli->arguments[command->arguments_max];
+
+        argp_error(state, "unexpected argument '%s'%s", extra,
+                   time_text_starts_with_clock(extra) ? "; quote the whole time if it has a space" : "");
+    }
 }
 
 static bool takes_group(const struct command *command, int key)

@@ -38,13 +38,13 @@ error_t printing_parse(int key, char *argument, struct argp_state *state, struct
 static void take_place(const struct cli *cli, const char *text, struct argp_state *state, struct place *place)
 {
     const struct time_context context = time_option_context();
-    const char *reason = offset_from_text(text, strlen(text), &context, &place->at.from);
+    const char *reason = offset_target_from_text(text, strlen(text), &context, &place->at.from);
 
     if (place->is_given)
         argp_error(state, "more than one offset was given");
     if (reason != NULL)
         argp_error(state, "invalid offset '%s': %s", text, reason);
-    (void)time_option_note(cli, place->at.from.value, place->at.from.doubt);
+    time_option_note(cli, place->at.from.value, place->at.from.doubt);
     place->at.to.kind = OFFSET_END;
     place->is_given = true;
 }
@@ -55,6 +55,7 @@ error_t place_parse(int key, char *argument, struct argp_state *state, const str
     char text[OFFSET_TEXT_MAX + 2];
 
     if (key == 'o') {
+        time_option_check_quotes(cli, state, argument, state->argv[state->next]);
         take_place(cli, argument, state, place);
     } else if (key >= '0' && key <= '9') {
         snprintf(text, sizeof(text), "-%c%s", key, argument != NULL ? argument : "");

@@ -1,36 +1,67 @@
 #include "tools/cli/time_options.h"
 
+#include <inttypes.h>
+#include <stdio.h>
+
 #include "service/base/clock.h"
-#include "service/parse/local_zone.h"
 
 struct time_context time_option_context(void)
 {
     return (struct time_context){.now_ns = realtime_ns(), .knows_local_zone = true};
 }
 
-bool time_option_note(const struct cli *cli, uint64_t time_ns, enum time_doubt doubt)
+static void note(const struct cli *cli, const char *prefix, uint64_t time_ns, enum time_doubt doubt)
 {
     char text[TIME_TEXT_MAX];
 
+    if (!time_doubt_needs_note(time_ns, doubt))
+        return;
+    time_text(time_ns, text);
     switch (doubt) {
     case TIME_CERTAIN:
         break;
     case TIME_LACKS_ZONE:
-        if (local_zone_seconds_east((int64_t)(time_ns / UINT64_C(1000000000))) == 0)
-            break;
-        cli_note(cli, "the time was read as %.19sZ (times without a zone are UTC); add `local` for your own zone",
-                 time_text(time_ns, text));
-        return true;
+        cli_note(cli, "%sthe time was read as %.19sZ (times without a zone are UTC); add `local` for your own zone",
+                 prefix, text);
+        break;
     case TIME_SKIPPED:
-        cli_note(cli, "the local clock skips that time, so it was read as the moment of the change, %.19sZ",
-                 time_text(time_ns, text));
-        return true;
+        cli_note(cli, "%sthe local clock skips that time, so it was read as the moment of the change, %.19sZ", prefix,
+                 text);
+        break;
     case TIME_REPEATED:
-        cli_note(cli, "the local clock shows that time twice, so it was read as the first, %.19sZ",
-                 time_text(time_ns, text));
-        return true;
+        cli_note(cli, "%sthe local clock shows that time twice, so it was read as the first, %.19sZ", prefix, text);
+        break;
     }
-    return false;
+}
+
+void time_option_note(const struct cli *cli, uint64_t time_ns, enum time_doubt doubt)
+{
+    note(cli, "", time_ns, doubt);
+}
+
+void time_option_note_line(const struct cli *cli, uint64_t line, const struct typed_time *time)
+{
+    char prefix[32];
+
+    snprintf(prefix, sizeof(prefix), "line %" PRIu64 ": ", line);
+    note(cli, prefix, time->time_ns, time->doubt);
+}
+
+void time_option_check_quotes(const struct cli *cli, struct argp_state *state, const char *text, const char *argument)
+{
+    const struct time_context context = time_option_context();
+    struct typed_time time;
+    char joined[128];
+
+    if (text == NULL || argument == NULL || !time_text_starts_with_clock(argument))
+        return;
+    if (time_text_is_day_word(text))
+        argp_error(state, "'%s' looks like a time of day; quote the whole time, as in '%s %s'", argument, text,
+                   argument);
+    if ((size_t)snprintf(joined, sizeof(joined), "%s %s", text, argument) < sizeof(joined) &&
+        time_text_parse(joined, &context, &time) == NULL)
+        cli_note(cli, "'%s' was not read as part of the time; for that, quote the whole time, as in '%s'", argument,
+                 joined);
 }
 
 static uint64_t parse(const struct cli *cli, struct argp_state *state, const char *option, const char *text,
@@ -43,7 +74,7 @@ static uint64_t parse(const struct cli *cli, struct argp_state *state, const cha
         argp_error(state, "invalid value '%s' for %s: %s", text, option, problem);
         return 0;
     }
-    (void)time_option_note(cli, time.time_ns, time.doubt);
+    time_option_note(cli, time.time_ns, time.doubt);
     return time.time_ns;
 }
 

@@ -9,8 +9,17 @@
 /* A command runs in its user's zone, so it accepts every form of a time. */
 struct time_context time_option_context(void);
 
-/* Says on standard error how a time was read, if its user may have meant another. Returns true if it said so. */
-bool time_option_note(const struct cli *cli, uint64_t time_ns, enum time_doubt doubt);
+/* Says on standard error how a time was read, if its user may have meant another. */
+void time_option_note(const struct cli *cli, uint64_t time_ns, enum time_doubt doubt);
+
+/* The same for a time in a line of the input. */
+void time_option_note_line(const struct cli *cli, uint64_t line, const struct typed_time *time);
+
+/*
+ * Finds a time that the shell has split into `text` and `argument`, as in --at tomorrow 09:00. After a word for a day,
+ * that exits with a usage error. After a date it is only a note, because scripts may rely on it. Either may be NULL.
+ */
+void time_option_check_quotes(const struct cli *cli, struct argp_state *state, const char *text, const char *argument);
 
 /* The value of an option, with that note. An invalid time exits with a usage error. */
 uint64_t time_option_parse(const struct cli *cli, struct argp_state *state, const char *option, const char *text);

@@ -184,9 +184,9 @@ static int commit(struct batch *batch)
         cli_note(batch->cli, "line %" PRIu64 ": " FIELD_DOUBT_FORMAT, batch->parser.doubt_line,
                  batch->parser.doubt_noun, batch->parser.doubt);
     batch->has_noted_doubt = batch->parser.doubt != NULL;
-    if (!batch->has_noted_time)
-        batch->has_noted_time =
-            time_option_note(batch->cli, batch->parser.doubtful_time.time_ns, batch->parser.doubtful_time.doubt);
+    if (batch->parser.doubtful_time_line != 0 && !batch->has_noted_time)
+        time_option_note_line(batch->cli, batch->parser.doubtful_time_line, &batch->parser.doubtful_time);
+    batch->has_noted_time = batch->parser.doubtful_time_line != 0;
     do {
         status = try_to_commit(batch);
     } while (status == LOST);

@@ -25,6 +25,7 @@ static void take_range(struct cat *cat, const char *text, struct argp_state *sta
     const struct offset *from = &cat->range.from;
     const struct offset *to = &cat->range.to;
     const char *reason = offset_range_from_text(text, &context, &cat->range.from, &cat->range.to);
+    char start[TIME_TEXT_MAX];
 
     if (reason != NULL)
         argp_error(state, "invalid offset or range '%s': %s", text, reason);
@@ -33,8 +34,13 @@ static void take_range(struct cat *cat, const char *text, struct argp_state *sta
                  "'%s' was read as a range from sequence %" PRIu64
                  "; a time of day needs its day, as in -o 'today 09:30'",
                  text, from->value);
-    (void)time_option_note(cat->cli, from->value, from->doubt);
-    (void)time_option_note(cat->cli, to->value, to->doubt);
+    if (from->kind == OFFSET_TIME && to->kind == OFFSET_SEQUENCE && offset_range_ends_in_two_clocks(text))
+        cli_note(cat->cli,
+                 "'%s' was read as a range from %.19sZ to sequence %" PRIu64
+                 "; a time at the end needs its day too, as in -o 'today 09:00:today 10:30'",
+                 text, time_text(from->value, start), to->value);
+    time_option_note(cat->cli, from->value, from->doubt);
+    time_option_note(cat->cli, to->value, to->doubt);
     cat->has_range = true;
 }
 
@@ -44,6 +50,7 @@ static error_t parse(int key, char *argument, struct argp_state *state)
 
     switch (key) {
     case 'o':
+        time_option_check_quotes(cat->cli, state, argument, state->argv[state->next]);
         take_range(cat, argument, state);
         return 0;
     case 'g':

@@ -54,13 +54,16 @@ static int trim(const struct topic_part *part, void *args)
     return CLI_OK;
 }
 
-/* East of Greenwich, a local time that is read as UTC removes more than the user meant. */
+/* A time that is read in the wrong zone may remove more than the user meant. */
 static int check_time(const struct cli *cli, const struct offset *time)
 {
     char given[TIME_TEXT_MAX];
     char now[TIME_TEXT_MAX];
     const char *advice = "Use";
 
+    /* A local time that is in doubt has had its note. */
+    if ((time->form == TIME_LOCAL_DATE || time->form == TIME_LOCAL_DAY) && time->doubt == TIME_CERTAIN)
+        cli_note(cli, "the local time was read as %.19sZ", time_text(time->value, given));
     if (time->value <= realtime_ns())
         return CLI_OK;
     if (time->doubt == TIME_LACKS_ZONE)
@@ -96,7 +99,8 @@ const struct command cmd_trim = {
     .arguments_min = 1,
     .arguments_max = 2,
     .doc = "Removes all entries of TOPIC before OFFSET, even if retention would keep them or a group has not consumed "
-           "them. This cannot be undone. A time in the future is refused.\vOFFSET is " OFFSETS_HELP
+           "them. This cannot be undone. A time in the future is refused, and so is a duration such as +1h."
+           "\vOFFSET is " OFFSETS_HELP
            ".\nIn a partitioned topic, OFFSET applies to each partition and cannot be a sequence number.\n"
            "--json prints one object, or one for each partition: topic, from, to, entries, trimmed.",
     .options = trim_options,

@@ -85,6 +85,7 @@ error_t produce_metadata_parse(const struct cli *cli, struct produce_metadata *m
         break;
     case KEY_PRODUCER_TIME:
         metadata->time_ns = time_option_parse(cli, state, "--producer-time", argument);
+        metadata->typed_time = argument;
         metadata->has_time = true;
         break;
     case KEY_EMPTY_AS_NULL:
@@ -97,9 +98,14 @@ error_t produce_metadata_parse(const struct cli *cli, struct produce_metadata *m
         break;
     case KEY_AT:
         (void)time_text(time_option_parse_due(cli, state, "--at", argument), metadata->due_time);
+        metadata->typed_due_time = argument;
         metadata->has_due_time = true;
         break;
     case ARGP_KEY_END:
+        for (unsigned i = 0; i < cli->argument_count; i++) {
+            time_option_check_quotes(cli, state, metadata->typed_time, cli->arguments[i]);
+            time_option_check_quotes(cli, state, metadata->typed_due_time, cli->arguments[i]);
+        }
         try_options(metadata, state);
         return 0;
     default:

@@ -25,8 +25,10 @@ struct produce_metadata {
     const char *key;
     bool has_separator;
     char separator;
-    bool starts_lines; /* the next entry starts a file of lines; set by the caller */
-    char remark[160];  /* about the first thing in the input that may not be meant; empty if there is none */
+    bool starts_lines;          /* the next entry starts a file of lines; set by the caller */
+    char remark[160];           /* about the first thing in the input that may not be meant; empty if there is none */
+    const char *typed_time;     /* the argument of --producer-time, or NULL */
+    const char *typed_due_time; /* the argument of --at, or NULL */
     bool has_time;
     uint64_t time_ns;
     bool empty_is_null;

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "service/base/clock.h"
 #include "service/consumer/consumer.h"
 #include "tools/cli/cli.h"
 #include "tools/cli/output.h"
@@ -203,12 +204,24 @@ static int set(const struct topic_part *part, void *args)
     return close_cursor(arguments, cursor, status);
 }
 
+static void note_future_time(const struct cli *cli, const struct offset *to)
+{
+    uint64_t now_ns = realtime_ns();
+    char given[TIME_TEXT_MAX];
+    char now[TIME_TEXT_MAX];
+
+    if (to->kind == OFFSET_TIME && to->value > now_ns)
+        cli_note(cli, "%.19sZ is in the future (it is now %.19sZ), so it means the end of the topic",
+                 time_text(to->value, given), time_text(now_ns, now));
+}
+
 static int run_cursor_set(struct cli *cli, int argc, char **argv)
 {
     struct arguments arguments = {.cli = cli, .group = "default", .moves = true};
 
     cli_parse(cli, argc, argv, &arguments);
     cli->only_reads = arguments.dry_run;
+    note_future_time(cli, &arguments.to.at.from);
     return cli_on_topic(cli, cli->arguments[0], set, &arguments);
 }
 
@@ -228,6 +241,7 @@ const struct command cmd_cursor_set = {
     .arguments_max = 2,
     .doc = "Moves a group's cursor durably, to consume entries again or to skip them. OFFSET: " OFFSETS_HELP ".\v"
            "In a partitioned topic, OFFSET applies to each partition and cannot be a sequence number.\n"
+           "A date in the future means the end of the topic. +1h and tomorrow are refused.\n"
            "+N and -N count from the ends of the topic. In MOUNT/.cursor/TOPIC they count from the cursor instead.\n"
            "--json: one object: topic, group, from, to, moved.",
     .options = cursor_set_options,

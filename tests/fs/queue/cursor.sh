@@ -57,8 +57,10 @@ for word in yesterday '2020-01-01 10:00 local'; do
     refused_move "Invalid argument" "$word"
 done
 grep -q "does not know your time zone.* prints it" .walrus/errors || fail "no reason: $(cat .walrus/errors)"
+refused_move "Invalid argument" +1h
+grep -q "past every entry; write -1h" .walrus/errors || fail "no reason: $(cat .walrus/errors)"
 expect "unmoved by all that" 5 "$(at)"
-for typed in '\xef\xbb\xbfEND\r\n' ' "end" \n\n' 'now' +1h "$(date -d tomorrow)" "$(date -R -d tomorrow)"; do
+for typed in '\xef\xbb\xbfEND\r\n' ' "end" \n\n' 'now' "$(date -d tomorrow)" "$(date -R -d tomorrow)"; do
     printf '%b' "$typed" >.cursor/t || fail "'$typed' is refused"
     expect "after '$typed'" 20 "$(at)"
     { printf 5 && echo; } >.cursor/t || fail "a newline in a write of its own is refused"

@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
+#include <unistd.h>
 
 #include <cmocka.h>
 
@@ -133,10 +134,106 @@ static void a_daemon_refuses_local_times(void **state)
     (void)state;
     struct time_context context = context_at(BERLIN, "2026-01-31T12:00Z");
     context.knows_local_zone = false;
-    expect_refusal(&context, "yesterday", "your time zone");
+    expect_refusal(&context, "yesterday", "date -Is -d 'yesterday 00:00'");
+    expect_refusal(&context, "tomorrow 9", "your time zone");
     expect_refusal(&context, "09:30 local", "your time zone");
     expect_refusal(&context, "2026-01-31 12:00 local", "your time zone");
     expect(&context, "+1h", "2026-01-31T13:00:00", TIME_CERTAIN);
+}
+
+static void expect_no_local_example(const char *reason)
+{
+    assert_non_null(reason);
+    assert_null(strstr(reason, "local"));
+    assert_null(strstr(reason, "yesterday"));
+    assert_null(strstr(reason, "today"));
+    assert_null(strstr(reason, "tomorrow"));
+}
+
+static void a_daemon_suggests_only_what_it_accepts(void **state)
+{
+    (void)state;
+    static const char *const texts[] = {"", "x", "09:30", "2026-01-31 at noon", "+1x"};
+    const struct time_context context = {.knows_local_zone = false};
+    for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
+        struct typed_time time;
+        struct offset offset;
+        expect_no_local_example(time_text_parse(texts[i], &context, &time));
+        const char *reason = offset_target_from_text(texts[i], strlen(texts[i]), &context, &offset);
+        expect_no_local_example(reason);
+        assert_null(strstr(reason, "+1h"));
+        assert_null(strstr(reason, "+90s"));
+    }
+}
+
+static void expect_zone(const char *zone, bool is_valid)
+{
+    static const char *const texts[] = {"today", "09:30 local", "2026-01-31 12:00:00 local", "2026-01-31 local:end",
+                                        "5:today 09:30"};
+    printf("TZ=%s\n", zone);
+    const struct time_context context = context_at(zone, "2026-01-31T12:00Z");
+    for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
+        struct offset from;
+        struct offset to;
+        assert_ptr_equal(offset_range_from_text(texts[i], &context, &from, &to),
+                         is_valid ? NULL : time_text_invalid_tz);
+    }
+    expect(&context, "2026-01-31 12:00", "2026-01-31T12:00:00", TIME_LACKS_ZONE);
+}
+
+static void write_file(const char *path, const void *bytes, size_t length)
+{
+    FILE *file = fopen(path, "we");
+    assert_non_null(file);
+    assert_int_equal(fwrite(bytes, 1, length, file), length);
+    assert_int_equal(fclose(file), 0);
+}
+
+static void local_times_need_a_valid_zone(void **state)
+{
+    (void)state;
+    static const char *const valid[] = {"", ":", "UTC", ":UTC", "Etc/UTC", "JST-9", "<+0530>-5:30", BERLIN};
+    static const char *const invalid[] = {"Asia/Tokyo", ":Asia/Tokyo", "JST",   "Etc/GMT+9", "+09:00",
+                                          "UTC+0530",   "UTC+5.5",     "<+09>", "."};
+    /* A zone file with no transitions, one type (UTC itself), and one byte of names. */
+    static const char zone_file[51] = {'T', 'Z', 'i', 'f', [39] = 1, [43] = 1};
+    char directory[] = "/tmp/walrus-zones-XXXXXX";
+    char path[sizeof directory + sizeof "/Here"];
+    assert_non_null(mkdtemp(directory));
+    assert_int_equal(setenv("TZDIR", directory, 1), 0);
+    for (size_t i = 0; i < sizeof valid / sizeof valid[0]; i++) {
+        expect_zone(valid[i], true);
+    }
+    for (size_t i = 0; i < sizeof invalid / sizeof invalid[0]; i++) {
+        expect_zone(invalid[i], false);
+    }
+
+    snprintf(path, sizeof path, "%s/Here", directory);
+    write_file(path, "a table", strlen("a table"));
+    expect_zone("Here", false);
+    write_file(path, zone_file, sizeof zone_file);
+    expect_zone(path, true);
+    expect_zone(":Here", true);
+    assert_int_equal(unlink(path), 0);
+    assert_int_equal(rmdir(directory), 0);
+    assert_int_equal(unsetenv("TZDIR"), 0);
+}
+
+static void a_target_is_not_counted_into_the_future(void **state)
+{
+    (void)state;
+    static const char *const refused[] = {"+0s", "+1h", "tomorrow", "today 13:01", "13:01 local"};
+    static const char *const accepted[] = {"+5", "now", "end", "today 13:00", "2030-01-01", "2030-01-01 local"};
+    const struct time_context context = context_at(BERLIN, "2026-01-31T12:00Z");
+    struct offset offset;
+    for (size_t i = 0; i < sizeof refused / sizeof refused[0]; i++) {
+        const char *reason = offset_target_from_text(refused[i], strlen(refused[i]), &context, &offset);
+        assert_non_null(reason);
+        assert_non_null(strstr(reason, "`end`"));
+    }
+    for (size_t i = 0; i < sizeof accepted / sizeof accepted[0]; i++) {
+        assert_null(offset_target_from_text(accepted[i], strlen(accepted[i]), &context, &offset));
+    }
 }
 
 static void expect_range(const struct time_context *context, const char *text, const char *utc_end)
@@ -176,6 +273,17 @@ static void some_ranges_resemble_a_time_of_day(void **state)
     }
 }
 
+static void some_ranges_end_in_two_times_of_day(void **state)
+{
+    (void)state;
+    assert_true(offset_range_ends_in_two_clocks("yesterday 09:00:10:30"));
+    assert_true(offset_range_ends_in_two_clocks("2026-01-31T9:00:9:30 "));
+    assert_false(offset_range_ends_in_two_clocks("today 09:00:45:30"));
+    assert_false(offset_range_ends_in_two_clocks("today 09:00:10:300"));
+    assert_false(offset_range_ends_in_two_clocks("2026-01-31T09:00+01:00:30"));
+    assert_false(offset_range_ends_in_two_clocks(""));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -185,8 +293,12 @@ int main(void)
         cmocka_unit_test(days_are_those_of_the_local_calendar),
         cmocka_unit_test(daylight_saving_time_changes_the_length_of_a_day),
         cmocka_unit_test(a_daemon_refuses_local_times),
+        cmocka_unit_test(a_daemon_suggests_only_what_it_accepts),
+        cmocka_unit_test(local_times_need_a_valid_zone),
+        cmocka_unit_test(a_target_is_not_counted_into_the_future),
         cmocka_unit_test(a_duration_ends_a_range_of_times),
         cmocka_unit_test(some_ranges_resemble_a_time_of_day),
+        cmocka_unit_test(some_ranges_end_in_two_times_of_day),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

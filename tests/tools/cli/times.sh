@@ -9,15 +9,13 @@ is_silent() {
     [ ! -s "$tmp/err" ] || fail "a needless note: $(cat "$tmp/err")"
 }
 
-# with_time TIME CHECK...: gives TIME to each command, and runs CHECK after each.
+# with_time TIME CHECK...: gives TIME to each command but trim, and runs CHECK after each.
 with_time() {
     local time=$1
     shift
     expect 0 "$WALRUS" cat t -o "$time"
     "$@"
     expect 0 "$WALRUS" cat t -o "start:$time"
-    "$@"
-    expect 0 "$WALRUS" trim t "$time"
     "$@"
     expect 0 "$WALRUS" cursor set t "$time"
     "$@"
@@ -37,6 +35,22 @@ expect 0 "$WALRUS" cat stamped --json
 json '[e["producer_time"][:16] for e in o] == ["2020-01-01T10:00"] * 2 + ["2020-01-01T18:00"] * 2'
 with_time yesterday is_silent
 
+# ---- trim cannot be undone, so it also shows how it read a local time
+expect 0 "$WALRUS" trim t '2020-01-01 10:00'
+err_has "read as 2020-01-01T10:00:00Z"
+expect 0 "$WALRUS" trim t '2020-01-01 10:00 local'
+err_has "read as 2020-01-01T18:00:00Z"
+expect 0 "$WALRUS" trim t yesterday
+err_has "T08:00:00Z"
+expect 0 "$WALRUS" trim t 2020-01-01T10:00Z
+is_silent
+
+# ---- an unknown zone is not taken for UTC
+export TZ=Asia/Tokio
+expect 64 "$WALRUS" trim t today
+err_has "TZ names no time zone"
+expect 0 "$WALRUS" cat t -o '2020-01-01 10:00'
+
 # London has the time of UTC only in winter.
 export TZ=GMT0BST,M3.5.0/1,M10.5.0
 expect 0 "$WALRUS" cat t -o '2020-01-01 10:00'
@@ -47,6 +61,8 @@ expect 0 "$WALRUS" cat t -o '2020-03-29 01:30 local'
 err_has "skips that time"
 expect 0 "$WALRUS" cat t -o '2020-10-25 01:30 local'
 err_has "twice"
+printf '@time\t%s 12:00\nstamped\tx\n' 2020-01-01 2020-07-01 2020-08-01 2020-12-01 | expect 0 "$WALRUS" batch
+err_has "line 3: the time was read as 2020-07-01T12:00:00Z"
 
 # ---- --at stores UTC, and warns about the past
 export TZ=PST8
@@ -62,11 +78,29 @@ out_has T17:00:00.000000000Z
 expect 0 "$WALRUS" consume jobs
 out_is <(printf 'past\nnow\n')
 
-# ---- trim refuses the future in the new forms too
-for time in +1h 'tomorrow 09:00'; do
+# ---- a slip into the future neither removes nor skips the entries
+for time in +0s +1h tomorrow; do
     expect 64 "$WALRUS" trim t "$time"
-    err_has "in the future"
+    err_has "write -1h"
+    expect 64 "$WALRUS" cursor set t "$time"
+    err_has "write -1h"
 done
+expect 0 "$WALRUS" cursor set t 2200-01-01T00:00Z
+out_is <(echo "t: 0 -> 40")
+err_has "in the future"
+
+# ---- a time of day that lacks its quotes does not become a topic
+for words in 'produce --at tomorrow 09:00' 'produce --producer-time Today 9:00' 'produce t --at tomorrow 09:00' \
+    'trim t yesterday 09:00' 'trim -o yesterday 09:00' 'cursor set t yesterday 09:00' 'cat -o yesterday 09:00'; do
+    read -ra arguments <<<"$words"
+    expect 64 "$WALRUS" "${arguments[@]}" <<<x
+    err_has "quote the whole time"
+done
+expect 66 "$WALRUS" cat 09:00
+echo x | expect 0 "$WALRUS" produce --at 'tomorrow 00:00' 09:00
+is_silent
+echo x | expect 0 "$WALRUS" produce --producer-time 2020-01-01 09:00
+err_has "quote the whole time"
 
 # ---- a time of day is never a silent range of sequences
 expect 0 "$WALRUS" cat t -o 09:30
@@ -74,6 +108,11 @@ out_is <(seq 10 30)
 err_has "range from sequence 9"
 expect 0 "$WALRUS" cat t -o 9:+21
 out_is <(seq 10 30)
+is_silent
+expect 0 "$WALRUS" cat t -o 'yesterday 09:00:10:30'
+out_is <(seq 30)
+err_has "T17:00:10Z to sequence 30"
+expect 0 "$WALRUS" cat t -o 'yesterday 09:00:yesterday 10:30'
 is_silent
 expect 64 "$WALRUS" cursor set t 09:30
 err_has "needs its day"
