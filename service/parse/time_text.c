@@ -361,19 +361,42 @@ static enum time_doubt convert_local(int64_t clock_seconds, int64_t *seconds)
     return TIME_CERTAIN;
 }
 
+static int days_in_month(int year, int month)
+{
+    static const int days[] = {31, 28, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31};
+    bool is_leap_year = year % 4 == 0 && (year % 100 != 0 || year % 400 == 0);
+    return month == 2 && is_leap_year ? 29 : days[month - 1];
+}
+
+static int leap_days_before(int year)
+{
+    return (year - 1) / 4 - (year - 1) / 100 + (year - 1) / 400;
+}
+
+/* This runs for each @time of a batch, and timegm(3) is several times slower. */
+static int64_t days_since_1970(int year, int month, int day)
+{
+    int64_t days = (year - 1970) * 365L + leap_days_before(year) - leap_days_before(1970);
+    for (int earlier = 1; earlier < month; earlier++) {
+        days += days_in_month(year, earlier);
+    }
+    return days + day - 1;
+}
+
 static const char *convert(struct scan *scan, struct typed_time *time)
 {
-    struct tm parts = {.tm_year = scan->year - 1900, .tm_mon = scan->month - 1, .tm_mday = scan->day};
-    /* timegm() carries the 31st of April over into May. */
-    time_t midnight = timegm(&parts);
-    if (parts.tm_mon != scan->month - 1 || parts.tm_mday != scan->day) {
+    if (scan->month < 1 || scan->month > 12 || scan->day < 1 || scan->day > days_in_month(scan->year, scan->month)) {
         return "that date does not exist";
     }
     if (scan->hour > 23 || scan->minute > 59 || scan->second > 60) {
         return "that time of day does not exist";
     }
-    parts.tm_hour = scan->hour;
-    parts.tm_min = scan->minute;
+    const struct tm parts = {.tm_year = scan->year - 1900,
+                             .tm_mon = scan->month - 1,
+                             .tm_mday = scan->day,
+                             .tm_hour = scan->hour,
+                             .tm_min = scan->minute};
+    int64_t midnight = days_since_1970(scan->year, scan->month, scan->day) * 24 * 3600;
     int64_t seconds = midnight + scan->hour * 3600L + scan->minute * 60L + scan->second;
     if (time->form == TIME_LOCAL_DATE || time->form == TIME_LOCAL_DAY) {
         time->doubt = convert_local(seconds, &seconds);

@@ -71,6 +71,26 @@ static void relative_times_count_from_now(void **state)
     expect_refusal(&context, "+", "unit");
 }
 
+static void dates_agree_with_the_c_library(void **state)
+{
+    (void)state;
+    const struct time_context context = {.knows_local_zone = false};
+    for (int year = 1970; year <= 2261; year++) {
+        for (int month = 0; month <= 13; month++) {
+            for (int day = 0; day <= 32; day++) {
+                char text[40];
+                struct typed_time time;
+                struct tm parts = {.tm_year = year - 1900, .tm_mon = month - 1, .tm_mday = day};
+                uint64_t seconds = (uint64_t)timegm(&parts);
+                bool exists = parts.tm_mon == month - 1 && parts.tm_mday == day;
+                snprintf(text, sizeof text, "%d-%d-%d", year, month, day);
+                assert_int_equal(time_text_parse(text, &context, &time) == NULL, exists);
+                assert_true(!exists || time.time_ns == seconds * 1000000000);
+            }
+        }
+    }
+}
+
 static void only_a_time_without_a_zone_is_in_doubt(void **state)
 {
     (void)state;
@@ -288,6 +308,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(relative_times_count_from_now),
+        cmocka_unit_test(dates_agree_with_the_c_library),
         cmocka_unit_test(only_a_time_without_a_zone_is_in_doubt),
         cmocka_unit_test(local_uses_the_offset_of_its_date),
         cmocka_unit_test(days_are_those_of_the_local_calendar),
