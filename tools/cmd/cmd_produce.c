@@ -38,6 +38,7 @@ struct produce {
     char delimiter;
     bool nul;
     bool has_noted_doubt;
+    bool has_dropped_line; /* the command goes on with the other files, and fails at its end */
     bool whole_file;
     bool one_by_one;
     enum produce_sync sync;
@@ -139,9 +140,10 @@ static int open_topic(struct produce *produce)
                      ? pipe_input_open_log(&produce->standard_input, cli, &produce->log)
                      : cli_open_log(cli, true, &produce->log);
 
-    settings.framing = produce->whole_file ? WALRUS_FRAMING_WRITE
-                       : produce->nul      ? WALRUS_FRAMING_NUL
-                                           : WALRUS_FRAMING_LINE;
+    if (produce->whole_file)
+        settings.framing = WALRUS_FRAMING_WRITE;
+    else
+        settings.framing = produce->nul ? WALRUS_FRAMING_NUL : WALRUS_FRAMING_LINE;
     produce->standard_input.began = true;
     if (status == CLI_OK && topic_set_open(&produce->set, produce->log, produce->topic_name,
                                            WALRUS_CREATE | WALRUS_CREATE_PARENTS, &settings, &error) != WALRUS_OK)
@@ -390,6 +392,7 @@ static int check_unfinished(struct produce *produce, const char *file, bool *dro
         status = outlive_daemon(produce, &error);
     *drops = status == CLI_OK && info.drops_unfinished;
     if (*drops) {
+        produce->has_dropped_line = true;
         progress_hide(&produce->progress);
         cli_note(produce->cli, "%s: dropped an unfinished last line of %zu bytes (unfinished=drop)", file,
                  produce->used);
@@ -571,7 +574,7 @@ static int run_produce(struct cli *cli, int argc, char **argv)
         report(&produce);
     free(produce.buffer);
     produce_metadata_free(&produce.metadata);
-    return status;
+    return status == CLI_OK && produce.has_dropped_line ? CLI_DATA : status;
 }
 
 static const struct argp_option produce_options[] = {
@@ -605,7 +608,8 @@ const struct command cmd_produce = {
     .doc = "Appends each line of the FILEs to TOPIC as an entry. Reads standard input if FILE is missing or is -. "
            "Creates the topic and its namespaces if needed.\vLines are appended as they arrive, in batches of up to "
            "2,000. A last line without a newline is an entry too, unless a signal interrupted the input or the topic "
-           "has unfinished=drop.\n\nIn a partitioned topic, the hash of an entry's key selects its partition, as in "
+           "has unfinished=drop. If that setting drops a line, produce appends all other lines and exits with 65."
+           "\n\nIn a partitioned topic, the hash of an entry's key selects its partition, as in "
            "Kafka's Java client. A byte order mark that starts a file of lines is no part of a key. Entries without a "
            "key take turns. To choose a partition, name it: TOPIC/3.\n\nAn "
            "entry's key and headers may have 60 KiB together. Versions before 0.2.2 cannot open a log that has "

@@ -89,10 +89,13 @@ for _ in {1..20}; do env printf killed && env echo again; done >&5 # even if the
 exec 5>&-
 python3 -c 'import os; os.write(1, b"fo"); os.fsync(1); os.write(1, b"ur\n")' >>"$MNT/lines"
 printf 'five\nsi' | "$WALRUS" produce lines 2>"$WORK/notes"
+expect "produce fails when it drops a line" 65 $?
 grep -q "dropped an unfinished last line of 2 bytes" "$WORK/notes" || fail "produce does not tell"
 chmod 600 "$MNT/lines"
 stop
-printf cut | "$WALRUS" produce lines 2>/dev/null
+echo again >"$WORK/whole"
+printf cut | "$WALRUS" produce --json lines - "$WORK/whole" >"$WORK/report" 2>/dev/null
+expect "it goes on with the next file, and still fails" "65 1" "$? $(jq .entries "$WORK/report")"
 expect "the setting is stored" unfinished=drop "$("$WALRUS" topic config lines | tail -n 1)"
 "$WALRUS" topic config lines unfinished=append
 printf six | "$WALRUS" produce lines
