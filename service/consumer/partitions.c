@@ -5,6 +5,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/stat.h>
 
 #include "service/consumer/partitions_private.h"
 #include "service/core/broker.h"
@@ -255,6 +256,13 @@ static enum walrus_code create_missing(const struct partitions *partitions, stru
     return code;
 }
 
+enum walrus_code partitions_create_missing(const struct partitions *partitions, struct walrus_error *error)
+{
+    uint32_t created;
+
+    return create_missing(partitions, default_model(partitions), &created, error);
+}
+
 /* A producer may have come between the directory and a partition, and created it with other settings. */
 static enum walrus_code impose(const struct partitions *partitions, uint32_t index, const struct topic_template *model,
                                struct walrus_error *error)
@@ -328,12 +336,78 @@ static enum walrus_code split(struct partitions *partitions, uint32_t count, str
     return code;
 }
 
+/* The rows that service_topic_create() sets only after it has created the topic. */
+static unsigned rules_of_second_step(const struct topic_rules *rules)
+{
+    return rules_not_default(&topic_rule_table, rules) & ~TOPIC_RULES_AT_CREATION;
+}
+
+/*
+ * A new partition gets the mode of partition 0, and some of its settings only afterwards. If that mode does not let the
+ * owner write, an empty change of partition 0 shows whether the caller could finish.
+ */
+static enum walrus_code check_may_finish(const struct partitions *partitions, struct walrus_error *error)
+{
+    struct topic_template model = {0};
+    struct service_topic *first = NULL;
+    enum walrus_code code = read_model(partitions, &model, error);
+
+    if (code != WALRUS_OK || rules_of_second_step(&model.rules) == 0 || (model.attributes.mode & S_IWUSR) != 0)
+        return code;
+    code = partitions_open(partitions, 0, 0, &first, error);
+    if (code == WALRUS_OK)
+        code = service_topic_set_rules(first, &model.rules, 0, error);
+    service_topic_close(first);
+    if (code == WALRUS_E_PERMISSION)
+        return service_fail(error, code, EACCES,
+                            "cannot add partitions to '%s': copying its settings needs write permission (mode %04o)",
+                            partitions->name, (unsigned)model.attributes.mode);
+    return code;
+}
+
+/* Sets those of the rows in `which` that still have their default. Any other value was set on purpose. */
+static enum walrus_code complete_partition(const struct partitions *partitions, uint32_t index,
+                                           const struct topic_rules *wanted, unsigned which, struct walrus_error *error)
+{
+    struct service_topic *topic = NULL;
+    struct walrus_topic_info info;
+    struct topic_rules present;
+    enum walrus_code code = partitions_open(partitions, index, 0, &topic, error);
+
+    if (code == WALRUS_OK)
+        code = service_topic_info_current(topic, &info, error);
+    if (code == WALRUS_OK)
+        code = service_topic_get_rules(topic, &info, &present, error);
+    if (code == WALRUS_OK) {
+        unsigned lacking = which & ~rules_not_default(&topic_rule_table, &present);
+
+        if (lacking != 0)
+            code = service_topic_set_rules(topic, wanted, lacking, error);
+    }
+    service_topic_close(topic);
+    return code;
+}
+
+/* An interrupted call may have created a partition, and not given it the settings that take a second step. */
+static enum walrus_code complete_settings(const struct partitions *partitions, struct walrus_error *error)
+{
+    struct topic_template model = {0};
+    enum walrus_code code = read_model(partitions, &model, error);
+    unsigned which = rules_of_second_step(&model.rules);
+
+    for (uint32_t i = 1; code == WALRUS_OK && which != 0 && i < partitions->count; i++)
+        code = complete_partition(partitions, i, &model.rules, which, error);
+    return code;
+}
+
 enum walrus_code partitions_grow(struct service *service, const char *name, uint32_t count, struct walrus_error *error)
 {
     struct partitions partitions;
-    uint32_t created;
     enum walrus_code code = partitions_find(service, name, &partitions, error);
+    bool is_repeated = count == partitions.count;
 
+    if (code == WALRUS_OK && count > partitions.count)
+        code = check_may_finish(&partitions, error);
     if (code == WALRUS_OK && !partitions.is_directory && count > 1)
         code = split(&partitions, count, error);
     if (code != WALRUS_OK || (!partitions.is_directory && count == 1))
@@ -346,5 +420,9 @@ enum walrus_code partitions_grow(struct service *service, const char *name, uint
     if (code == WALRUS_OK && count > partitions.count)
         code = service_partitions_grow(service, name, count, error);
     partitions.count = count;
-    return code == WALRUS_OK ? create_missing(&partitions, default_model(&partitions), &created, error) : code;
+    if (code == WALRUS_OK)
+        code = partitions_create_missing(&partitions, error);
+    if (code == WALRUS_OK && is_repeated)
+        code = complete_settings(&partitions, error);
+    return code;
 }

@@ -55,8 +55,9 @@ enum walrus_code partitions_create_from(struct service *service, const char *nam
                                         const struct topic_template *template, struct walrus_error *error);
 
 /*
- * Raises the count, and creates the missing partitions with the settings of partition 0. The present count is allowed.
- * A plain topic becomes partition 0, in one atomic step with the count. WALRUS_E_INVALID for a lower count.
+ * Raises the count, and creates the missing partitions with the settings of partition 0. A plain topic becomes
+ * partition 0, in one atomic step with the count. WALRUS_E_INVALID for a lower count. The present count finishes an
+ * interrupted call: each partition also gets the settings outside TOPIC_RULES_AT_CREATION for which it has the default.
  */
 enum walrus_code partitions_grow(struct service *service, const char *name, uint32_t count, struct walrus_error *error);
 

@@ -242,7 +242,7 @@ static enum walrus_code restore_partitions(const struct kept *kept, const struct
     if (missing == 0)
         return service_fail(error, WALRUS_E_EXISTS, EEXIST, "cannot restore '%s': the topic '%s' exists", kept->name,
                             partitions->name);
-    return *lost > 0 ? partitions_grow(service, partitions->name, partitions->count, error) : WALRUS_OK;
+    return *lost > 0 ? partitions_create_missing(partitions, error) : WALRUS_OK;
 }
 
 enum walrus_code partitions_restore(struct service *service, const char *name, const char *new_name, uint32_t *lost,

@@ -7,6 +7,7 @@
 #include "service/core/backend.h"
 #include "service/core/broker.h"
 #include "service/consumer/consumer_rig.h"
+#include "service/sample_settings.h"
 
 static struct walrus_error error;
 static int steps_left = -1; /* mutations until all fail, as after a kill; -1: no limit */
@@ -152,6 +153,73 @@ static void test_interrupted_create_grow_and_delete(void **state)
     assert_true(steps > 6);
 }
 
+static struct topic_rules rules_of(const char *name)
+{
+    struct service_topic *topic = NULL;
+    struct walrus_topic_info info;
+    struct topic_rules rules;
+
+    OK(service_topic_open(rig_log, name, 0, NULL, &topic, &error));
+    OK(service_topic_info(topic, &info, &error));
+    OK(service_topic_get_rules(topic, &info, &rules, &error));
+    service_topic_close(topic);
+    return rules;
+}
+
+static void reset_rules(const char *name, unsigned which)
+{
+    struct service_topic *topic = NULL;
+
+    OK(service_topic_open(rig_log, name, 0, NULL, &topic, &error));
+    OK(service_topic_set_rules(topic, &(struct topic_rules){0}, which, &error));
+    service_topic_close(topic);
+}
+
+static unsigned differences(const char *name, const struct topic_rules *wanted)
+{
+    const struct topic_rules present = rules_of(name);
+
+    return rules_differing(&topic_rule_table, &present, wanted);
+}
+
+static void test_a_repeated_grow_completes_every_setting(void **state)
+{
+    struct topic_template template = {.attributes.mode = 0600};
+    bool interrupted = true;
+
+    (void)state;
+    fill_with_samples(&topic_rule_table, &template.rules);
+    for (int steps = 0; interrupted; steps++) {
+        OK(service_topic_create(rig_log, "o", 0, &template, &error));
+        steps_left = steps;
+        interrupted = ends_early(partitions_grow(rig_log, "o", 3, &error));
+        if (exists("o/1"))
+            append("o/1", 1, 1); /* a producer does not wait for the repetition */
+        OK(partitions_grow(rig_log, "o", 3, &error));
+        assert_int_equal(differences("o/1", &template.rules), 0);
+        assert_int_equal(differences("o/2", &template.rules), 0);
+        OK(partitions_delete(rig_log, "o", &error));
+    }
+}
+
+static void test_a_grow_keeps_what_was_set_on_purpose(void **state)
+{
+    struct topic_template template = {.attributes.mode = 0600};
+
+    (void)state;
+    fill_with_samples(&topic_rule_table, &template.rules);
+    OK(partitions_create_from(rig_log, "o", 2, &template, &error));
+    reset_rules("o/1", TOPIC_RULES_ALL);
+    OK(partitions_grow(rig_log, "o", 3, &error));
+    assert_int_equal(differences("o/1", &template.rules), TOPIC_RULES_ALL);
+    OK(partitions_grow(rig_log, "o", 3, &error));
+    assert_int_equal(differences("o/1", &template.rules), TOPIC_RULES_AT_CREATION);
+
+    reset_rules("o/0", TOPIC_RULES_ALL);
+    OK(partitions_grow(rig_log, "o", 3, &error));
+    assert_int_equal(differences("o/2", &template.rules), 0);
+}
+
 static void test_a_writer_completes_the_creation(void **state)
 {
     struct partitions found;
@@ -277,6 +345,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         RIG_TEST(test_names),
         RIG_TEST(test_interrupted_create_grow_and_delete),
+        RIG_TEST(test_a_repeated_grow_completes_every_setting),
+        RIG_TEST(test_a_grow_keeps_what_was_set_on_purpose),
         RIG_TEST(test_a_writer_completes_the_creation),
         RIG_TEST(test_interrupted_unlink_and_restore),
         RIG_TEST(test_a_partition_that_undo_cannot_keep),

@@ -107,6 +107,15 @@ class Single(Commands):
             self.succeed(self.as_user(self.server, "topic", "grow", name, "--partitions=3"))
             self.assertEqual(self.partitions(name, 3), [(0, 77, "drop"), added, added])
 
+    def test_a_grow_that_could_not_copy_the_settings_changes_nothing(self):
+        self.root.create("t", settings=owned(0o444, USER))
+        self.root.change("SET_ATTRIBUTES", name="", id=0, flags=SET_ALL, settings=owned(0o777, 0))
+        self.succeed(self.server.attempt("topic", "config", "t", "unfinished=drop"))
+        refused = self.as_user(self.server, "topic", "grow", "t", "--partitions=3")
+        self.assertIn("needs write permission", refused.stderr)
+        self.assertNotEqual(self.server.attempt("topic", "info", "t/0").returncode, 0)
+        self.succeed(self.server.attempt("topic", "grow", "t", "--partitions=3"))
+
     def test_the_dead_letter_topic_of_the_group(self):
         jobs, failed = (self.root.create(name, settings=owned(mode, 0)) for name, mode in (("t", 0o666), ("f", 0o644)))
         self.root.append(jobs, b"x")
