@@ -25,6 +25,7 @@
 
 #define BUFFER_BYTES ((size_t)256 << 10)
 #define METADATA_BYTES ((size_t)1 << 20) /* a batch ends once it has this much metadata */
+#define EACH_ENTRIES 32U /* of a batch with --each, because only a new batch notices added partitions */
 #define IDLE_MS 200        /* without input, and then the log is free */
 #define OWN_NS 1000000000u /* at a time, of a log that a daemon served before */
 #define WAY_MS 100
@@ -59,6 +60,7 @@ struct produce {
     int fd;         /* that they come from */
     struct walrus_slice slices[WALRUS_BATCH_ENTRIES_MAX];
     size_t slice_count;
+    size_t slice_limit;
     struct produce_metadata metadata;
 
     uint64_t entries;
@@ -96,6 +98,7 @@ static error_t parse(int key, char *argument, struct argp_state *state)
         return 0;
     case KEY_EACH:
         produce->one_by_one = true;
+        produce->slice_limit = EACH_ENTRIES;
         return 0;
     default:
         return produce_metadata_parse(produce->cli, &produce->metadata, key, argument, state);
@@ -209,13 +212,9 @@ static int append_by_partition(struct produce *produce, const struct walrus_slic
 {
     struct produce_route *route = &produce->route;
     const struct walrus_slice *last = &produce->slices[count - 1];
-    struct walrus_error error = {0};
     int status = CLI_OK;
 
-    if (topic_set_refresh(&produce->set, &error) != WALRUS_OK)
-        status = outlive_daemon(produce, &error);
-    if (status == CLI_OK)
-        produce_route_sort(route, &produce->set, produce->slices, metadata, count);
+    produce_route_sort(route, &produce->set, produce->slices, metadata, count);
     for (size_t first = 0, end = 1; status == CLI_OK && first < count; first = end++) {
         while (end < count && route->partitions[end] == route->partitions[first])
             end++;
@@ -227,6 +226,23 @@ static int append_by_partition(struct produce *produce, const struct walrus_slic
     return status;
 }
 
+/* A plain topic can get partitions too, so every batch asks. */
+static int notice_growth(struct produce *produce)
+{
+    bool was_cut_off = service_is_cut_off(produce->log);
+    struct walrus_error error;
+
+    if (topic_set_refresh(&produce->set, &error) != WALRUS_OK)
+        return outlive_daemon(produce, &error);
+    /* The refresh of a plain topic hides its failure. No append was under way, so none is in doubt. */
+    if (!was_cut_off && service_is_cut_off(produce->log)) {
+        close_topic(produce, CLI_OK);
+        return open_topic(produce);
+    }
+    produce->is_partitioned = produce->set.found.is_directory;
+    return CLI_OK;
+}
+
 /* Appends the collected slices. */
 static int append(struct produce *produce)
 {
@@ -235,6 +251,8 @@ static int append(struct produce *produce)
     int status = produce->log == NULL && count > 0 ? open_topic(produce) : CLI_OK;
 
     produce->slice_count = 0;
+    if (status == CLI_OK && count > 0)
+        status = notice_growth(produce);
     if (status != CLI_OK || count == 0)
         return status;
     return produce->is_partitioned ? append_by_partition(produce, metadata, count)
@@ -264,7 +282,7 @@ __attribute__((noinline)) static int add_with_metadata(struct produce *produce, 
     if (produce->metadata.remark[0] != '\0' && !produce->has_noted_doubt)
         note_doubt(produce);
     produce->slices[produce->slice_count++] = entry;
-    if (produce->slice_count == WALRUS_BATCH_ENTRIES_MAX || produce->metadata.bytes.length >= METADATA_BYTES)
+    if (produce->slice_count == produce->slice_limit || produce->metadata.bytes.length >= METADATA_BYTES)
         return append(produce);
     return CLI_OK;
 }
@@ -274,7 +292,7 @@ static int add(struct produce *produce, const char *data, size_t length)
     if (produce->metadata.is_used)
         return add_with_metadata(produce, (struct walrus_slice){.data = data, .length = length});
     produce->slices[produce->slice_count++] = (struct walrus_slice){.data = data, .length = length};
-    return produce->slice_count == WALRUS_BATCH_ENTRIES_MAX ? append(produce) : CLI_OK;
+    return produce->slice_count == produce->slice_limit ? append(produce) : CLI_OK;
 }
 
 /* Appends the complete entries in the buffer and keeps the rest at its start. */
@@ -555,6 +573,7 @@ static int run_produce(struct cli *cli, int argc, char **argv)
 
     produce.cli = cli;
     produce.delimiter = '\n';
+    produce.slice_limit = WALRUS_BATCH_ENTRIES_MAX;
     cli_parse(cli, argc, argv, &produce);
     produce.topic_name = cli->arguments[0];
     produce.standard_input = (struct pipe_input){

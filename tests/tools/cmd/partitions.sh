@@ -214,15 +214,19 @@ files_outlast_growth opened true
 files_outlast_growth restarted ./walrus restart mnt
 
 # ---- a running producer notices growth
+# The input never pauses, because an idle producer opens its topic again.
+busy_input() { until [ -e enough ]; do echo x && sleep 0.02; done; }
 walrus topic create --partitions 1 growing
-reaches_new_partition() { echo x >&5 && [ -s mnt/growing/1 ]; }
-exec 5> >(walrus produce growing)
-echo x >&5
-eventually test -s mnt/growing/0
+busy_input | walrus produce growing &
+producers=($!)
+busy_input | walrus produce splitting &
+producers+=($!)
+eventually test -s mnt/growing/0 -a -s mnt/splitting
 walrus topic grow --partitions 2 growing
-eventually reaches_new_partition
-exec 5>&-
-wait $!
+walrus topic grow --partitions 2 splitting
+eventually test -s mnt/growing/1 -a -s mnt/splitting/1
+touch enough
+for producer in "${producers[@]}"; do wait "$producer" || fail "a producer failed when its topic grew"; done
 
 # ---- a job that is given back for later is awaited in any partition
 walrus topic create --partitions 3 jobs
