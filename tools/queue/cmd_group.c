@@ -11,6 +11,7 @@
 #include "service/parse/words.h"
 #include "tools/cli/cli.h"
 #include "tools/cli/output.h"
+#include "tools/queue/letter_target.h"
 #include "tools/queue/queue_options.h"
 
 /* The consistency comes with a group when it is listed or created. */
@@ -202,11 +203,12 @@ static enum walrus_code plan(const struct groups *groups, struct service *log, c
         return code;
     if (existing == NULL)
         *rules = (struct group_rules){0};
+    const struct walrus_queue_settings before = rules->queue;
     queue_options_apply(&groups->options, rules);
     if (rules->queue.max_deliveries > 0 && rules->queue.dead_letter[0] == '\0')
         return service_fail(error, WALRUS_E_INVALID, EINVAL,
                             "--max-deliveries needs a dead-letter topic; add --dead-letter TOPIC");
-    return WALRUS_OK;
+    return letter_target_check(log, rules->queue.dead_letter, before.dead_letter, error);
 }
 
 /* A new group has the defaults, so only the other values are sent. */

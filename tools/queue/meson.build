@@ -13,6 +13,7 @@ tool_sources += files(
   'job_input.c',
   'job_metadata.c',
   'job_processes.c',
+  'letter_target.c',
   'queue_options.c',
   'worker.c',
 )

@@ -116,8 +116,8 @@ class ThreeCopies(Letters):
 
     def test_target_is_no_topic(self):
         node = self.nodes[0]
-        node.walrus("topic", "create", "--partitions", 2, "split")
         self.prepare("wrong", "split")
+        node.walrus("topic", "create", "--partitions", 2, "split")
         jobs = self.fail_jobs(3)
         self.await_complaint("3 waiting")
         for report in ("topic", "ls"), ("stat",), ("cluster", "status", "--json"), ("group", "describe", "wrong"):
