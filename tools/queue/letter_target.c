@@ -23,8 +23,8 @@ static enum walrus_code check_itself(const char *name, const struct walrus_node 
     if (node->kind == WALRUS_NODE_TOPIC)
         return WALRUS_OK;
     if (node->partitions > 0)
-        return service_fail(error, WALRUS_E_INVALID, EINVAL, REFUSAL "it has partitions; name one, such as '%s/0'", name,
-                            name);
+        return service_fail(error, WALRUS_E_INVALID, EINVAL, REFUSAL "it has partitions; name one, such as '%s/0'",
+                            name, name);
     return service_fail(error, WALRUS_E_INVALID, EINVAL, REFUSAL "it is a namespace", name);
 }
 
