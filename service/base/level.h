@@ -11,8 +11,8 @@ enum cluster_level {
     LEVEL_1 = 1,
     LEVEL_2 = 2,
     LEVEL_3 = 3,
-    LEVEL_4 = 4, /* no setting needs it yet, so no node offers it */
-    LEVEL_NEWEST = LEVEL_3
+    LEVEL_4 = 4,
+    LEVEL_NEWEST = LEVEL_4
 };
 
 #endif

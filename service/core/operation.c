@@ -434,8 +434,7 @@ static struct level_need need_of(const struct mutation *mutation)
 
 enum walrus_code mutation_check_level(const struct mutation *mutation, uint64_t level, struct walrus_error *error)
 {
-    /* This is the usual case. No field or setting needs more than the newest level, but an operation may. */
-    if (level >= LEVEL_NEWEST && operation_of(mutation->kind)->level <= level)
+    if (level >= LEVEL_NEWEST) /* the usual case */
         return WALRUS_OK;
     struct level_need need = need_of(mutation);
     if (need.level == LEVEL_1 || need.level <= level)

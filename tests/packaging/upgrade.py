@@ -178,7 +178,7 @@ def try_upgrade(machines):
     refusal = first.sh(f"! {ON_CLUSTER} walrus group config workers --ordered")
     expect(f"'{refusal}' names the remedy", True, "cluster upgrade" in refusal)
     first.sh(raise_level)
-    expect("the new level", 3, cluster_status(first)["level"])
+    expect("the new level", 4, cluster_status(first)["level"])
     go_on()
     try_new_features(machines[0], LOCAL, "/var/lib/walrus/orders")
     try_new_features(machines[1], NODE, "/var/lib/walrus/main")

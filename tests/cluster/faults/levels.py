@@ -10,6 +10,7 @@ from sharded import (FLAGS, await_balanced, await_sound, await_status, convert, 
                      node_of, shard_in, shards_on)
 from support.nodes import Cluster
 from support.programs import WALRUS, can_unshare, numbered, run_tests
+NEWEST_LEVEL = 4
 
 
 def levels_in(status):
@@ -57,10 +58,10 @@ class Levels(unittest.TestCase):
             switch(cluster, WALRUS, three)
             await_sound(cluster)
             self.assertIn("Run 'walrus cluster upgrade'", one.walrus("cluster", "status"))
-            self.assertEqual(upgrade(two), {"previous_level": 2, "level": 3, "shards_behind": []})
-            self.assertEqual(levels_in(one.status()), [3] * 5)
+            self.assertEqual(upgrade(two), {"previous_level": 2, "level": NEWEST_LEVEL, "shards_behind": []})
+            self.assertEqual(levels_in(one.status()), [NEWEST_LEVEL] * 5)
             self.assertNotIn("level", one.walrus("cluster", "status"))
-            self.assertEqual(levels_in(convert(cluster, 5)), [3] * 6)
+            self.assertEqual(levels_in(convert(cluster, 5)), [NEWEST_LEVEL] * 6)
             self.assertEqual([three.walrus("cat", name) for name in names], [numbered(name, 3) for name in names])
 
     def test_a_shard_without_a_majority_follows_later(self):
@@ -74,12 +75,13 @@ class Levels(unittest.TestCase):
             await_status(survivor, lambda now: now["leader"] not in (None, lost.id) and
                          all(shard_in(now, number)["leader"] is None for number in behind), "the shards are down")
             insist(survivor, "cluster", "remove", "--force", lost.id)
-            self.assertEqual(upgrade(survivor), {"previous_level": 2, "level": 3, "shards_behind": behind})
+            self.assertEqual(upgrade(survivor), {"previous_level": 2, "level": NEWEST_LEVEL, "shards_behind": behind})
             self.assertIn("shard 2 is not there yet", survivor.walrus("cluster", "upgrade"))
             self.assertIn("Shard 2 is still at level 2", survivor.attempt("cluster", "status").stdout)
             survivor.stop()
             survivor.start("--recover", shard_in(status, 2)["group"])
-            await_status(survivor, lambda now: now["shards"] and shard_in(now, 2)["level"] == 3, "shard 2 follows")
+            await_status(survivor, lambda now: now["shards"] and shard_in(now, 2)["level"] == NEWEST_LEVEL,
+                         "shard 2 follows")
 
     def test_the_directory_follows_a_shard(self):
         with Cluster(*FLAGS, program=self.old) as cluster:
@@ -95,7 +97,7 @@ class Levels(unittest.TestCase):
                 shutil.rmtree(node.data / ".shard-0")
                 (node.disk / "earlier").rename(node.data / ".shard-0")
             cluster.start_all()
-            await_status(nodes[0], lambda now: levels_in(now) == [3] * 3, "the directory is at level 3 again")
+            await_status(nodes[0], lambda now: levels_in(now) == [NEWEST_LEVEL] * 3, "the directory has the level again")
 
     def test_a_restored_shard_starts_at_the_level_of_the_directory(self):
         with Cluster(*FLAGS, program=self.old) as cluster:

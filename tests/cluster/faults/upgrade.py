@@ -18,7 +18,7 @@ from verdict import judge, settle
 
 FLAGS = ["--election-timeout", "400ms", "--write-timeout", "60s", "--raft-log-bytes", "128K", "-o", "undo=0"]
 SEGMENT_ENTRIES = 100
-NEWEST_LEVEL = 3
+NEWEST_LEVEL = 4
 
 
 def replace(node, program):

@@ -22,8 +22,7 @@ static void every_field_of_an_operation_has_a_row(void **state)
             if (field->parts[0].form == PART_NONE && field->presence.test == PRESENT_ALWAYS)
                 fail_msg("the field %#x of '%s' has no row", left & -left, operation->name);
         }
-        /* That operation waits for its first setting. a_tagged_setting_needs_level_4() shows that it is refused. */
-        assert_true(operation->level <= LEVEL_NEWEST || operation == operation_of(MUTATION_GROUP_SET_RULE));
+        assert_true(operation->level <= LEVEL_NEWEST);
     }
 }
 

@@ -14,7 +14,6 @@ ONE = row(0, 1)
 SETTINGS = row(0o600, 0, 0, 0, 0, 0, 0, 0)
 NO_CLIENT_MAY = {"END_SESSION", "RELOADED", "MEMBERS_STORE"}
 ONLY_ON_SHARDS = {"RETIRE"}
-ABOVE_NEWEST_LEVEL = {"GROUP_SET_RULE"}  # no cluster has level 4 yet
 
 
 def every_change(client):
@@ -81,13 +80,13 @@ def results(kind, reply):
     return reply.code, reply.body[:size]
 
 
-def apply_every_change(client, refused=()):
+def apply_every_change(client):
     """Each in a slot of its own, so that none is confirmed."""
     done, client.next_slot = [], 1
     for kind, fields in every_change(client):
         request = client.numbered(kind, client.next_slot, **fields)
         reply = client.call(OPERATE, request)
-        assert reply.code == ("VERSION" if kind in refused else "OK"), (kind, reply)
+        assert reply.code == "OK", (kind, reply)
         done.append((kind, request, results(kind, reply)))
         client.next_slot += 1
     assert {kind for kind, _, _ in done} == set(CHANGES) - NO_CLIENT_MAY - ONLY_ON_SHARDS
@@ -129,7 +128,7 @@ class Cluster(Case):
     def test_a_node_dies_before_its_replies_arrive(self):
         nodes = self.cluster("--raft-log-bytes=64K")
         client = self.client(nodes[0])
-        done = apply_every_change(client, refused=ABOVE_NEWEST_LEVEL)
+        done = apply_every_change(client)
         jobs = client.create("jobs")
         client.append(jobs, b"held", b"free")
         cursor = client.cursor(jobs)
