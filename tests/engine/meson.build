@@ -41,7 +41,8 @@ test('catalog tail', executable('test_catalog_tail', 'files/test_catalog_tail.c'
 test('memory disk', executable('test_memory_disk', 'io/test_memory_disk.c', include_directories: test_includes,
   link_with: support, dependencies: [walrus_dep, cmocka]), suite: 'unit', timeout: 120)
 test('crash model', executable('test_crash_model', 'sweeps/test_crash_model.c', '../crash/crash_model.c',
-  include_directories: test_includes, link_with: support, dependencies: [walrus_dep, cmocka]), suite: 'unit', timeout: 120)
+  include_directories: test_includes, link_with: [support, temp_log], dependencies: [walrus_dep, cmocka]),
+  suite: 'unit', timeout: 120)
 fault_sources = files('sweeps/fault_rig.c', 'sweeps/fault_rig_consume.c', 'sweeps/fault_sweeps.c', '../crash/crash_model.c', '../crash/crash_verify.c')
 faults = executable('test_faults', 'sweeps/test_faults.c', fault_sources, include_directories: test_includes,
   link_with: support, dependencies: [walrus_dep, cmocka])

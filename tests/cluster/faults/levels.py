@@ -10,6 +10,7 @@ from sharded import (FLAGS, await_balanced, await_sound, await_status, convert, 
                      node_of, shard_in, shards_on)
 from support.nodes import Cluster
 from support.programs import WALRUS, can_unshare, numbered, run_tests
+
 NEWEST_LEVEL = 4
 
 
