@@ -25,11 +25,10 @@ static bool shows_use(const struct group_cursor *cursor)
     return group_cursor_is_there(cursor) && !atomic_load(&cursor->group->deleted);
 }
 
-/* False when out of memory. */
-static bool list_groups(struct walrus_topic *topic, struct group_ids *groups)
+/* False when out of memory. Needs the topic's lock. */
+static bool list_groups_locked(const struct walrus_topic *topic, struct group_ids *groups)
 {
     size_t most = 0;
-    pthread_mutex_lock(&topic->lock);
     for (const struct group_cursor *cursor = topic->cursors; cursor; cursor = cursor->next)
         most++;
     *groups = (struct group_ids){.items = calloc(most + 1, sizeof(*groups->items))};
@@ -37,7 +36,6 @@ static bool list_groups(struct walrus_topic *topic, struct group_ids *groups)
         if (shows_use(cursor))
             groups->items[groups->count++] = cursor->group->id;
     }
-    pthread_mutex_unlock(&topic->lock);
     if (groups->items)
         qsort(groups->items, groups->count, sizeof(*groups->items), compare_ids);
     return groups->items != NULL;
@@ -61,8 +59,8 @@ static bool is_named_like_partition(const struct walrus_topic *topic)
 }
 
 /*
- * The answer is used later, without the names lock. It covers only the entries that exist now, so a group that comes
- * meanwhile gets all later ones.
+ * The answer is used later, without the names lock. So it covers only the entries that are consumed now, by the groups
+ * that the walk compares. What is consumed after a cursor has come or gone needs a new answer.
  */
 static uint64_t hold_locked(struct walrus_topic *topic)
 {
@@ -72,23 +70,24 @@ static uint64_t hold_locked(struct walrus_topic *topic)
     const struct table_node *parent = node && node->topic == topic ? table_parent(names, node) : NULL;
     if (!parent || parent->partitions == 0)
         return UINT64_MAX;
-    pthread_mutex_lock(&topic->lock);
-    uint64_t end = topic->visible.sequence;
-    bool may_free = topic->blocks.count > 1 && retention_in_force_locked(topic).mode == WALRUS_RETAIN_CONSUMED;
-    pthread_mutex_unlock(&topic->lock);
+    struct group_ids own;
+    uint64_t consumed = 0;
     /*
      * A group that has no cursor anywhere may get its first one during the walk below, in a partition that the walk has
-     * passed. The walk would miss it, so nothing counts as consumed while such a group exists.
+     * passed. The walk would miss it, but nothing counts as consumed while such a group exists.
      */
-    struct group_ids own;
-    if (!may_free || atomic_load(&log_groups(topic->log)->unused_count) > 0 || !list_groups(topic, &own))
+    pthread_mutex_lock(&topic->lock);
+    bool may_free = topic->blocks.count > 1 && retention_in_force_locked(topic).mode == WALRUS_RETAIN_CONSUMED &&
+                    topic_consumed_locked(topic, &consumed) && consumed > 0 && list_groups_locked(topic, &own);
+    pthread_mutex_unlock(&topic->lock);
+    if (!may_free)
         return 0;
     const struct table_node *other = parent->children;
     while (other && !(other->topic && has_other_group(other->topic, &own)))
         other = other->next;
     free(own.items);
     /* A group that reads another partition but has no cursor here has yet to read all of this one. */
-    return other ? 0 : end;
+    return other ? 0 : consumed;
 }
 
 uint64_t partition_hold(struct walrus_topic *topic)

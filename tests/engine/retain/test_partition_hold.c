@@ -3,6 +3,9 @@
 
 #include <walrus/walrus_broker.h>
 
+#include "store/retain/partition_hold.h"
+#include "store/retain/retention.h"
+
 #define ENTRY_BYTES 999U
 #define BLOCK_BYTES 4096U /* three entries each */
 #define ENTRY_COUNT 30U
@@ -114,6 +117,24 @@ static void a_plain_namespace_holds_nothing(void **state)
     temp_log_close(temp);
 }
 
+/* The janitor asks for the hold before it takes the topic's locks, so cursors can change before it decides. */
+static void a_cursor_that_is_deleted_meanwhile_frees_nothing(void **state)
+{
+    struct temp_log *temp = *state;
+    grow_behind(temp, "slow", false);
+    set_cursor(temp, "orders/1", "slow", 0);
+    struct walrus_topic *topic = line_topic(temp, "orders/1");
+    pthread_mutex_lock(&topic->trim_lock);
+    uint64_t hold = partition_hold(topic);
+    OK(walrus_cursor_delete(topic, "slow", &failure));
+    struct head_move move;
+    bool frees = retention_decide(topic, 0, 0, hold, &move);
+    pthread_mutex_unlock(&topic->trim_lock);
+    assert_false(frees);
+    walrus_topic_close(topic);
+    temp_log_close(temp);
+}
+
 /* ---- random steps against a model ---- */
 
 #define MODEL_PARTITIONS 5U
@@ -203,8 +224,11 @@ static void each_partition_keeps_what_the_model_keeps(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        LOG_TEST(a_new_partition_waits_for_the_group),       LOG_TEST(a_kafka_group_holds_until_it_is_deleted),
-        LOG_TEST(the_hold_ends_with_the_last_cursor),        LOG_TEST(a_plain_namespace_holds_nothing),
+        LOG_TEST(a_new_partition_waits_for_the_group),
+        LOG_TEST(a_kafka_group_holds_until_it_is_deleted),
+        LOG_TEST(the_hold_ends_with_the_last_cursor),
+        LOG_TEST(a_plain_namespace_holds_nothing),
+        LOG_TEST(a_cursor_that_is_deleted_meanwhile_frees_nothing),
         LOG_TEST(each_partition_keeps_what_the_model_keeps),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
