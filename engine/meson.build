@@ -27,6 +27,7 @@ subdir('store/read')
 subdir('store/write')
 subdir('store/claims')
 subdir('store/consume')
+subdir('store/jobs')
 subdir('store/retain')
 subdir('store/log')
 subdir('store/check')
@@ -41,6 +42,7 @@ api_sources = files(
   'api/api_cursor.c',
   'api/api_groups.c',
   'api/api_error.c',
+  'api/api_jobs.c',
   'api/api_locks.c',
   'api/api_log.c',
   'api/api_metadata.c',
@@ -82,6 +84,7 @@ public_headers = files(
   'include/walrus/walrus_consume.h',
   'include/walrus/walrus_error.h',
   'include/walrus/walrus_inspect.h',
+  'include/walrus/walrus_jobs.h',
   'include/walrus/walrus_metadata.h',
   'include/walrus/walrus_repair.h',
   'include/walrus/walrus_replica.h',

@@ -43,6 +43,7 @@ enum {
     FIELD_PARTITIONS = 24,
     FIELD_TEMPORARY = 25,
     FIELD_ORDERED = 26,
+    FIELD_PAUSED = 27,
     FIELD_RETENTION_BYTES = 40,
     FIELD_ANNOTATION = 41,
     FIELD_NAMESPACE_ID = 42,
@@ -125,6 +126,8 @@ size_t catalog_record_encode(const struct catalog_record *record, uint64_t log_i
             p = put_u32(p, FIELD_BACKOFF_MS, record->backoff_ms);
         if (record->is_ordered)
             p = put(p, FIELD_ORDERED, &record->is_ordered, 1);
+        if (record->is_paused)
+            p = put(p, FIELD_PAUSED, &record->is_paused, 1);
     }
     if (record->type == CATALOG_ENTRIES_GONE) {
         p = put_u64(p, FIELD_GAP_FIRST_SEQUENCE, record->gap.first_sequence);
@@ -197,6 +200,7 @@ static const struct tagged_member members[] = {
     [FIELD_PARTITIONS] = {NUMBER(partitions)},
     [FIELD_TEMPORARY] = {NUMBER(is_temporary)},
     [FIELD_ORDERED] = {NUMBER(is_ordered)},
+    [FIELD_PAUSED] = {NUMBER(is_paused)},
     [FIELD_RETENTION_BYTES] = {NUMBER(retention_bytes)},
     [FIELD_ANNOTATION] = {TEXT(annotation)},
     [FIELD_NAMESPACE_ID] = {NUMBER(namespace_id)},

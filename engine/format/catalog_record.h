@@ -69,6 +69,7 @@ struct catalog_record {
     uint8_t has_stood; /* groups: 1: on a topic that it may stand on no more, so that it is not a new one */
     uint8_t is_temporary; /* group created: 1 if a commit made it, so that it can expire */
     uint8_t is_ordered; /* group changed: 1 if the jobs of a key run in order */
+    uint8_t is_paused;  /* group changed: 1 if it gets no entries */
     uint8_t held;      /* unlinked: 1 if the topic never expires */
     bool has_undo;     /* log changed: false leaves the undo settings as they are */
     uint64_t undo_ms;

@@ -18,6 +18,9 @@ enum {
     AT_D = 56,
 };
 
+/* The stored kind of a QUEUE_DELIVERIES with is_rescheduled. */
+#define KIND_RESCHEDULED 6U
+
 static uint32_t checksum(const uint8_t bytes[QUEUE_RECORD_BYTES], uint64_t log_id)
 {
     uint8_t id[8];
@@ -31,7 +34,8 @@ void queue_record_encode(const struct queue_record *record, uint64_t log_id, uin
     store_le32(bytes + AT_EPOCH, (uint32_t)record->key.epoch);
     store_le64(bytes + AT_TOPIC_ID, record->key.topic_id);
     store_le64(bytes + AT_GROUP_ID, record->key.group_id);
-    store_le32(bytes + AT_KIND, record->kind);
+    bool is_rescheduled = record->kind == QUEUE_DELIVERIES && record->range.is_rescheduled;
+    store_le32(bytes + AT_KIND, is_rescheduled ? KIND_RESCHEDULED : record->kind);
     if (record->kind == QUEUE_TOTALS) {
         store_le64(bytes + AT_A, record->totals.redeliveries);
         store_le64(bytes + AT_B, record->totals.dead_letters);
@@ -55,6 +59,9 @@ void queue_record_encode(const struct queue_record *record, uint64_t log_id, uin
 bool queue_record_decode(const uint8_t bytes[QUEUE_RECORD_BYTES], uint64_t log_id, struct queue_record *record)
 {
     uint32_t kind = load_le32(bytes + AT_KIND), small = load_le32(bytes + AT_SMALL);
+    bool is_rescheduled = kind == KIND_RESCHEDULED;
+    if (is_rescheduled)
+        kind = QUEUE_DELIVERIES;
     if (kind < QUEUE_DONE || kind > QUEUE_MOVED || load_le32(bytes + AT_CRC) != checksum(bytes, log_id))
         return false;
     uint64_t a = load_le64(bytes + AT_A), b = load_le64(bytes + AT_B), c = load_le64(bytes + AT_C);
@@ -74,5 +81,6 @@ bool queue_record_decode(const uint8_t bytes[QUEUE_RECORD_BYTES], uint64_t log_i
     record->range.deliveries = small;
     record->range.due_ns = c;
     record->range.written_ns = load_le64(bytes + AT_D);
+    record->range.is_rescheduled = is_rescheduled;
     return a < b && c <= INT64_MAX;
 }

@@ -46,6 +46,7 @@ struct queue_record {
             uint32_t deliveries;
             uint64_t due_ns;     /* since the epoch; 0: not delayed */
             uint64_t written_ns; /* of a delay: the time of the record */
+            bool is_rescheduled; /* of QUEUE_DELIVERIES: the entries' own due times no longer count */
         } range;
         struct queue_totals totals;
         struct queue_move move;

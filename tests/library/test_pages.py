@@ -25,6 +25,7 @@ INCLUDES = """
 #include <walrus/walrus_inspect.h>
 #include <walrus/walrus_broker.h>
 #include <walrus/walrus_shard.h>
+#include <walrus/walrus_jobs.h>
 #include <walrus/walrus_metadata.h>
 #include <walrus/walrus_replica.h>
 #include <walrus/walrus_undo.h>

@@ -65,6 +65,7 @@ bool claims_apply(struct claims *claims, const struct queue_record *record)
         return finish(claims, first, end);
     if (!outstanding_cut(&claims->outstanding, first, end))
         return false;
+    outstanding_set_rescheduled(&claims->outstanding, first, end, record->range.is_rescheduled);
     outstanding_set_deliveries(&claims->outstanding, first, end, record->range.deliveries);
     uint64_t due_ns = record->range.due_ns != 0 ? record->range.due_ns : NO_LEASE;
     if (due_ns == NO_LEASE && claims->outstanding.delayed_entries == 0)
@@ -95,7 +96,8 @@ void claims_list_deliveries(const struct claims *claims, uint64_t first, uint64_
             .range = {max_u64(range->first, first), min_u64(range->end, end),
                       deliveries_changed(range->deliveries, change),
                       outstanding_is_delayed(range) ? min_u64(range->lease_end_ns + clock_offset_ns, INT64_MAX) : 0}};
-        if (range->deliveries > 0 || change != 0 || record.range.due_ns != 0)
+        record.range.is_rescheduled = range->is_rescheduled;
+        if (range->deliveries > 0 || change != 0 || record.range.due_ns != 0 || range->is_rescheduled)
             queue_records_add(records, &record);
         first = range->end;
     }

@@ -63,7 +63,8 @@ static bool replace(struct outstanding *set, uint64_t first, uint64_t end, const
                                             .end = end,
                                             .deliveries = record->range.deliveries,
                                             .lease_end_ns = is_delayed ? record->range.due_ns : NO_LEASE,
-                                            .available = !is_delayed};
+                                            .available = !is_delayed,
+                                            .is_rescheduled = record->range.is_rescheduled};
     if (!outstanding_cut(set, first, end))
         return false;
     outstanding_remove(set, first, end);

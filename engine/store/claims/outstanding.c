@@ -136,6 +136,7 @@ static void copy_terms(struct outstanding_range *to, const struct outstanding_ra
     to->backoff_ms = from->backoff_ms;
     to->key = from->key;
     to->is_later = from->is_later;
+    to->is_rescheduled = from->is_rescheduled;
     link_holder(to, from->holder);
 }
 
@@ -164,7 +165,7 @@ static bool same_kind(const struct outstanding_range *a, const struct outstandin
     return a->end == b->first && a->holder == b->holder && a->available == b->available &&
            a->lease_end_ns == b->lease_end_ns && a->deliveries == b->deliveries && a->revocable == b->revocable &&
            a->backoff_ms == b->backoff_ms && same_second(a->taken_ns, b->taken_ns) && a->key == b->key &&
-           !a->is_later && !b->is_later;
+           a->is_rescheduled == b->is_rescheduled && !a->is_later && !b->is_later;
 }
 
 /* Joins the range that ends at `sequence` with the one that begins there, if they are of a kind. */
@@ -285,7 +286,8 @@ bool outstanding_add(struct outstanding *set, const struct outstanding_span *spa
     if (before && before->end == span->first && before->key == NO_KEY && before->holder == claim->holder &&
         before->lease_end_ns == claim->lease_end_ns && before->available == !claim->holder &&
         before->deliveries == deliveries && before->revocable == claim->revocable &&
-        before->backoff_ms == claim->backoff_ms && same_second(before->taken_ns, claim->taken_ns)) {
+        before->backoff_ms == claim->backoff_ms && same_second(before->taken_ns, claim->taken_ns) &&
+        !before->is_rescheduled) {
         before->end = span->end;
         before->end_offset = span->end_offset;
         *(claim->holder ? &set->held_entries : &set->given_back_entries) += span->end - span->first;
@@ -362,6 +364,13 @@ void outstanding_set_deliveries(struct outstanding *set, uint64_t first, uint64_
         join_at(set, range->first);
     }
     join_at(set, end);
+}
+
+void outstanding_set_rescheduled(struct outstanding *set, uint64_t first, uint64_t end, bool is_rescheduled)
+{
+    struct outstanding_range *range;
+    for (; (range = outstanding_from(set, first)) && range->first < end; first = range->end)
+        range->is_rescheduled = is_rescheduled;
 }
 
 uint64_t outstanding_delivered(const struct outstanding *set, uint64_t first, uint64_t end)
@@ -519,7 +528,7 @@ void outstanding_each(const struct outstanding *set, void (*visit)(struct outsta
 
 static bool takes_in(const struct outstanding_range *before, uint64_t key, uint64_t due_ns, bool may_join)
 {
-    if (before->key != key || before->holder || before->deliveries > 0)
+    if (before->key != key || !range_obeys_header(before))
         return false;
     if (due_ns == NO_LEASE)
         return before->available;
@@ -587,7 +596,7 @@ void outstanding_drop_keys(struct outstanding *set)
 static void mark_later(struct outstanding_range *range, const void *context)
 {
     (void)context;
-    range->is_later = outstanding_is_delayed(range) && range->deliveries == 0;
+    range->is_later = outstanding_is_delayed(range) && range_obeys_header(range);
 }
 
 void outstanding_mark_later(struct outstanding *set)
@@ -596,18 +605,18 @@ void outstanding_mark_later(struct outstanding *set)
         change_all(set, set->root, mark_later, NULL);
 }
 
-static void recall_later(struct outstanding_range *range, const void *context)
+static void follow_jump(struct outstanding_range *range, const void *jump_ns)
 {
-    (void)context;
     if (range->is_later) {
         range->is_later = false;
         range->available = true;
         range->lease_end_ns = NO_LEASE;
+    } else if (range->is_rescheduled && outstanding_is_delayed(range)) {
+        range->lease_end_ns -= min_u64(*(const uint64_t *)jump_ns, range->lease_end_ns - 1);
     }
 }
 
-void outstanding_recall_later(struct outstanding *set)
+void outstanding_follow_jump(struct outstanding *set, uint64_t jump_ns)
 {
-    if (set->later_entries > 0)
-        change_all(set, set->root, recall_later, NULL);
+    change_all(set, set->root, follow_jump, &jump_ns);
 }

@@ -123,8 +123,11 @@ void outstanding_drop_keys(struct outstanding *set);
 /* After a load: the delayed entries that were never delivered count as due later. */
 void outstanding_mark_later(struct outstanding *set);
 
-/* The entries that are due later become available, so that their headers are read again. */
-void outstanding_recall_later(struct outstanding *set);
+/*
+ * The system's clock has jumped ahead. The entries that are due later become available, so that their headers are read
+ * again, and the delays of rescheduled entries get shorter by the jump.
+ */
+void outstanding_follow_jump(struct outstanding *set, uint64_t jump_ns);
 
 /* Adds a copy of a range, from its public fields, without joining it to a neighbour. False when out of memory. */
 bool outstanding_restore(struct outstanding *set, const struct outstanding_range *range);
@@ -138,6 +141,9 @@ void outstanding_pass(struct outstanding *set, uint64_t first, uint64_t end, con
 
 /* Sets the delivery count of all that is outstanding in first .. end - 1. Cut before. */
 void outstanding_set_deliveries(struct outstanding *set, uint64_t first, uint64_t end, uint32_t deliveries);
+
+/* Sets that flag of all that is outstanding in first .. end - 1, and joins no ranges. Cut before. */
+void outstanding_set_rescheduled(struct outstanding *set, uint64_t first, uint64_t end, bool is_rescheduled);
 
 /* How many entries in first .. end - 1 are outstanding and were delivered before. */
 uint64_t outstanding_delivered(const struct outstanding *set, uint64_t first, uint64_t end);

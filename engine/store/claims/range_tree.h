@@ -30,6 +30,7 @@ struct outstanding_range {
     bool revocable : 1;                /* the end of the lease takes them from the holder */
     bool available : 1;                /* given back, or the lease has ended */
     bool is_later : 1;                 /* delayed by their own headers, until the first of them is due */
+    bool is_rescheduled : 1;           /* they were given a due time, so their headers no longer count */
     /* private to this folder */
     bool waits : 1;           /* for an earlier range of its key */
     bool any_ready : 1;       /* in this subtree */
@@ -45,6 +46,12 @@ struct outstanding_range {
 static inline bool range_is_ready(const struct outstanding_range *range)
 {
     return range->available && !range->waits;
+}
+
+/* The header with a due time holds back only the first delivery, even if the clock is set back. */
+static inline bool range_obeys_header(const struct outstanding_range *range)
+{
+    return range->deliveries == 0 && !range->holder && !range->is_rescheduled;
 }
 
 /* Whether a trim takes it out. Other delayed ranges hold up nothing, and stay until their delay ends. */

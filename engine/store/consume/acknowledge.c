@@ -165,7 +165,8 @@ static enum walrus_code take_locked(struct walrus_cursor *handle, const struct w
 static bool is_at_hand_locked(struct group_cursor *cursor, const struct walrus_read_limits *limits)
 {
     if (limits->max_entries != 1 || group_cursor_again_locked(cursor) || schedule_needs_search_locked(cursor) ||
-        atomic_load(&cursor->group->backoff_ms) != 0 || cursor->ahead_next >= cursor->ahead.count)
+        atomic_load(&cursor->group->backoff_ms) != 0 || group_is_paused(cursor->group) ||
+        cursor->ahead_next >= cursor->ahead.count)
         return false;
     const struct walrus_entry *next = &cursor->ahead.items[cursor->ahead_next];
     /* A caller that cannot wait cannot ask for the missed entries either. */

@@ -17,7 +17,8 @@
 /* The snapshot is a sequence of 64-bit words. These are their indexes in a cursor, a range and a keeper. */
 enum { TOPIC, GROUP, POSITION, OVERTAKEN, REDELIVERIES, DEAD_LETTERS, MISSED, RANGES, KEEPERS, CURSOR_WORDS };
 enum { FIRST, END, HOLDER, KEEPER_WORDS, LEASE_END = KEEPER_WORDS, TAKEN, DELIVERIES, FLAGS, RANGE_WORDS };
-enum { FLAG_AVAILABLE = 1, FLAG_REVOCABLE = 2, FLAG_DELAYED = 4, FLAG_LATER = 8, FLAG_KEY = 16, BACKOFF_SHIFT = 32 };
+enum { FLAG_AVAILABLE = 1, FLAG_REVOCABLE = 2, FLAG_DELAYED = 4, FLAG_LATER = 8, FLAG_KEY = 16, FLAG_RESCHEDULED = 32 };
+enum { BACKOFF_SHIFT = 32 };
 
 /* In a cursor's count of ranges: one more word follows the cursor, which says how far the keys are known. */
 #define HAS_KEYED_END (UINT64_C(1) << 63)
@@ -113,10 +114,8 @@ static void put_range(struct outstanding_range *range, void *context)
 {
     struct writer *writer = context;
     uint64_t words[RANGE_WORDS] = {[FIRST] = range->first, [END] = range->end, [DELIVERIES] = range->deliveries};
-    if (range->holder) {
-        const char *handle = (const char *)range->holder - offsetof(struct walrus_cursor, holder);
-        words[HOLDER] = ((const struct walrus_cursor *)(const void *)handle)->holder_id;
-    }
+    if (range->holder)
+        words[HOLDER] = cursor_of_holder(range->holder)->holder_id;
     if (words[HOLDER] != 0) {
         words[LEASE_END] = range->lease_end_ns == NO_LEASE ? 0 : range->lease_end_ns + writer->clock_offset_ns;
         words[TAKEN] = range->taken_ns + writer->clock_offset_ns;
@@ -127,6 +126,7 @@ static void put_range(struct outstanding_range *range, void *context)
         words[FLAGS] = FLAG_DELAYED | (range->is_later ? FLAG_LATER : 0);
     }
     words[FLAGS] |= range->key != NO_KEY ? FLAG_KEY : 0;
+    words[FLAGS] |= range->is_rescheduled ? FLAG_RESCHEDULED : 0;
     put_words(writer, words, RANGE_WORDS);
     put_words(writer, &range->key, range->key != NO_KEY);
 }
@@ -261,7 +261,8 @@ static bool get_range_locked(struct reader *reader, struct group_cursor *cursor,
                                       .end = words[END],
                                       .deliveries = (uint32_t)words[DELIVERIES],
                                       .lease_end_ns = NO_LEASE,
-                                      .available = true};
+                                      .available = true,
+                                      .is_rescheduled = (words[FLAGS] & FLAG_RESCHEDULED) != 0};
     (void)get_words(reader, &range.key, (words[FLAGS] & FLAG_KEY) != 0);
     struct walrus_cursor *handle = find_handle_locked(cursor, words[HOLDER]);
     if (handle) {

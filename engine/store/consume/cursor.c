@@ -173,6 +173,13 @@ enum walrus_code cursor_fetch_locked(struct group_cursor *cursor, const struct w
 {
     enum walrus_code code;
     run->is_unfinished = false;
+    if (group_is_paused(cursor->group)) {
+        (void)group_cursor_again_locked(cursor); /* a first read creates the cursor at the first retained entry */
+        entries_reset(entries);
+        *run = (struct cursor_run){
+            .purpose = run->purpose, .first = cursor->claims.position.sequence, .after = cursor->claims.position};
+        return WALRUS_OK;
+    }
     if (schedule_needs_search_locked(cursor))
         return schedule_search_locked(cursor, limits, entries, run, error);
     do {
@@ -379,7 +386,7 @@ static bool may_lag(const struct group_cursor *cursor, const struct walrus_consi
 static bool read_one_ahead(struct group_cursor *cursor, const struct walrus_read_limits *limits,
                            const struct walrus_consistency *consistency, unsigned flags, struct walrus_entries *entries)
 {
-    if (cursor->ahead_next >= cursor->ahead.count || cursor->claims.outstanding.root ||
+    if (cursor->ahead_next >= cursor->ahead.count || cursor->claims.outstanding.root || group_is_paused(cursor->group) ||
         !atomic_load_explicit(&cursor->exists, memory_order_relaxed) ||
         atomic_load_explicit(&cursor->topic->first.sequence, memory_order_acquire) !=
             atomic_load_explicit(&cursor->settled_first, memory_order_relaxed))

@@ -225,9 +225,9 @@ uint64_t group_cursor_clock_offset_ns(const struct walrus_log *log)
 void group_cursor_follow_clock_locked(struct group_cursor *cursor)
 {
     uint64_t offset_ns = group_cursor_clock_offset_ns(cursor->topic->log);
-    if ((int64_t)(offset_ns - cursor->schedule.clock_offset_ns) > CLOCK_STEP_NS &&
-        cursor->claims.outstanding.later_entries > 0) {
-        outstanding_recall_later(&cursor->claims.outstanding);
+    uint64_t jump_ns = offset_ns - cursor->schedule.clock_offset_ns;
+    if ((int64_t)jump_ns > CLOCK_STEP_NS && cursor->claims.outstanding.delayed_entries > 0) {
+        outstanding_follow_jump(&cursor->claims.outstanding, jump_ns);
         cursor->wake_due = true;
     }
     cursor->schedule.clock_offset_ns = offset_ns;

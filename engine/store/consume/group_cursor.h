@@ -17,7 +17,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include <walrus/walrus.h>
+#include <walrus/walrus_jobs.h>
 
 #include "base/pace.h"
 #include "format/cursor_slot.h"
@@ -187,7 +187,14 @@ struct walrus_cursor {
     struct walrus_cursor *kept_next, *kept_prev;
     uint64_t holder_id; /* 0: none */
     struct walrus_cursor *identified_next, *identified_prev;
+    uint32_t worker_pid; /* walrus_cursor_set_worker() */
+    char worker_machine[WALRUS_MACHINE_MAX + 1];
 };
+
+static inline const struct walrus_cursor *cursor_of_holder(const struct holder *holder)
+{
+    return (const struct walrus_cursor *)(const void *)((const char *)holder - offsetof(struct walrus_cursor, holder));
+}
 
 /* A cursor that is in no list yet, with one reference. NULL: out of memory. */
 struct group_cursor *group_cursor_create(struct walrus_topic *topic, struct group *group);

@@ -73,6 +73,7 @@ static void record_of_group(const struct group *group, enum catalog_record_type 
     if (type == CATALOG_GROUP_CHANGED) {
         record->backoff_ms = atomic_load(&group->backoff_ms);
         record->is_ordered = group_is_ordered(group);
+        record->is_paused = group_is_paused(group);
     }
     if (type == CATALOG_GROUP_CHANGED && group->queue) {
         record->job_timeout_ms = group->queue->job_timeout_ms;
@@ -101,7 +102,7 @@ static bool copy_queue_settings(uint32_t job_timeout_ms, uint32_t max_deliveries
 
 static bool has_queue_rules(const struct group *group)
 {
-    return group->queue || atomic_load(&group->backoff_ms) != 0 || group_is_ordered(group);
+    return group->queue || atomic_load(&group->backoff_ms) != 0 || group_is_ordered(group) || group_is_paused(group);
 }
 
 void group_queue_settings(struct group_table *table, const struct group *group, struct walrus_queue_settings *settings)
@@ -350,7 +351,8 @@ static enum walrus_code take_changed(struct group_table *table, struct group *gr
     if (!copy_queue_settings(record->job_timeout_ms, record->max_deliveries, dead_letter, &queue))
         return no_memory(error);
     /* A rewritten catalog needs one such record for the queue settings too. */
-    *dead += has_queue_rules(group) || (!queue && record->backoff_ms == 0 && !record->is_ordered);
+    *dead += has_queue_rules(group) || (!queue && record->backoff_ms == 0 && !record->is_ordered && !record->is_paused);
+    atomic_store(&group->is_paused, record->is_paused != 0);
     atomic_store(&group->is_ordered, record->is_ordered != 0);
     atomic_store(&group->backoff_ms, record->backoff_ms);
     free(group->queue);
@@ -509,8 +511,14 @@ enum walrus_code groups_set_queue(struct walrus_log *log, const char *name,
 }
 
 /* NULL leaves a setting as it is. */
-static enum walrus_code set_job_rules(struct walrus_log *log, const char *name, const uint32_t *backoff_ms,
-                                      const bool *is_ordered, struct walrus_error *error)
+struct job_rules {
+    const uint32_t *backoff_ms;
+    const bool *is_ordered;
+    const bool *is_paused;
+};
+
+static enum walrus_code set_job_rules(struct walrus_log *log, const char *name, struct job_rules rules,
+                                      struct walrus_error *error)
 {
     struct group_table *table = log_groups(log);
     struct catalog_record record;
@@ -520,13 +528,15 @@ static enum walrus_code set_job_rules(struct walrus_log *log, const char *name, 
     enum walrus_code code = find_for_change_locked(table, name, &group, error);
     if (code == WALRUS_OK) {
         record_of_group(group, CATALOG_GROUP_CHANGED, &record);
-        record.backoff_ms = backoff_ms ? *backoff_ms : record.backoff_ms;
-        record.is_ordered = is_ordered ? *is_ordered : record.is_ordered;
+        record.backoff_ms = rules.backoff_ms ? *rules.backoff_ms : record.backoff_ms;
+        record.is_ordered = rules.is_ordered ? *rules.is_ordered : record.is_ordered;
+        record.is_paused = rules.is_paused ? *rules.is_paused : record.is_paused;
         code = catalog_append(&log->catalog, &record, &ticket, error);
     }
     if (code == WALRUS_OK) {
         atomic_store(&group->backoff_ms, record.backoff_ms);
         atomic_store(&group->is_ordered, record.is_ordered != 0);
+        atomic_store(&group->is_paused, record.is_paused != 0);
     }
     pthread_mutex_unlock(&table->lock);
     if (code == WALRUS_OK)
@@ -537,13 +547,18 @@ static enum walrus_code set_job_rules(struct walrus_log *log, const char *name, 
 enum walrus_code groups_set_backoff(struct walrus_log *log, const char *name, uint32_t backoff_ms,
                                     struct walrus_error *error)
 {
-    return set_job_rules(log, name, &backoff_ms, NULL, error);
+    return set_job_rules(log, name, (struct job_rules){.backoff_ms = &backoff_ms}, error);
 }
 
 enum walrus_code groups_set_ordered(struct walrus_log *log, const char *name, bool is_ordered,
                                     struct walrus_error *error)
 {
-    return set_job_rules(log, name, NULL, &is_ordered, error);
+    return set_job_rules(log, name, (struct job_rules){.is_ordered = &is_ordered}, error);
+}
+
+enum walrus_code groups_set_paused(struct walrus_log *log, const char *name, bool is_paused, struct walrus_error *error)
+{
+    return set_job_rules(log, name, (struct job_rules){.is_paused = &is_paused}, error);
 }
 
 enum walrus_code groups_delete(struct walrus_log *log, const char *name, struct group **deleted,

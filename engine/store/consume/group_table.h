@@ -33,6 +33,7 @@ struct group {
     _Atomic uint64_t consistency; /* of its own: group_own_consistency(); changed under the table's lock */
     _Atomic uint32_t backoff_ms;  /* 0: none; changed under the table's lock */
     _Atomic bool is_ordered;      /* changed under the table's lock */
+    _Atomic bool is_paused;       /* likewise */
     _Atomic bool deleted;
     bool is_temporary;             /* constant: a commit made it */
     _Atomic uint32_t handle_count; /* on all topics, with those that are being opened; a commit's do not count */
@@ -49,6 +50,11 @@ struct group {
     bool pending; /* its record is being made durable: it is not there yet, or not any more */
     char name[];
 };
+
+static inline bool group_is_paused(const struct group *group)
+{
+    return atomic_load_explicit(&group->is_paused, memory_order_relaxed);
+}
 
 static inline bool group_is_ordered(const struct group *group)
 {
@@ -135,6 +141,7 @@ enum walrus_code groups_set_queue(struct walrus_log *log, const char *name,
 enum walrus_code groups_set_backoff(struct walrus_log *log, const char *name, uint32_t backoff_ms,
                                     struct walrus_error *error);
 /* The caller must then end the order of the group's cursors, if it is off. */
+enum walrus_code groups_set_paused(struct walrus_log *log, const char *name, bool is_paused, struct walrus_error *error);
 enum walrus_code groups_set_ordered(struct walrus_log *log, const char *name, bool is_ordered,
                                     struct walrus_error *error);
 /* Hands out a reference to the deleted group, whose cursors the caller must end. */

@@ -78,11 +78,7 @@ static enum walrus_code store(struct group_cursor *cursor, struct queue_records 
                         cursor->topic->name);
 }
 
-/*
- * A full disk is no failure here, because consumers must go on in order to free space. A later call writes the records.
- * After a failed sync no later call can, so that is reported.
- */
-static enum walrus_code unless_full(const struct group_cursor *cursor, enum walrus_code code)
+enum walrus_code queue_state_unless_full(const struct group_cursor *cursor, enum walrus_code code)
 {
     return code == WALRUS_E_NO_SPACE && !atomic_load(&cursor->topic->log->syncs.any_failed) ? WALRUS_OK : code;
 }
@@ -113,7 +109,7 @@ static enum walrus_code store_done(struct group_cursor *cursor, struct queue_rec
     code = store(cursor, records, !SABOTAGED(gaps_unsynced), error);
     if (code == WALRUS_OK)
         forget_unsaved(&cursor->queue);
-    return unless_full(cursor, code);
+    return queue_state_unless_full(cursor, code);
 }
 
 bool queue_state_ready_locked(struct group_cursor *cursor)
@@ -215,7 +211,7 @@ enum walrus_code queue_state_save_shared_locked(struct group_cursor *cursor, str
     else if ((code = ready_data(cursor, records, error)) == WALRUS_OK)
         code = store(cursor, records, true, error);
     queue_records_free(records);
-    *is_full = code != WALRUS_OK && unless_full(cursor, code) == WALRUS_OK;
+    *is_full = code != WALRUS_OK && queue_state_unless_full(cursor, code) == WALRUS_OK;
     return code;
 }
 
@@ -229,7 +225,7 @@ enum walrus_code queue_state_save_deliveries_locked(struct group_cursor *cursor,
         queue_records_add_range(&records, QUEUE_DELIVERIES, first, end, deliveries_changed(0, change));
     else
         claims_list_deliveries(&cursor->claims, first, end, change, 0, &records);
-    return unless_full(cursor, store(cursor, &records, false, error));
+    return queue_state_unless_full(cursor, store(cursor, &records, false, error));
 }
 
 enum walrus_code queue_state_sync(struct group_cursor *cursor, struct walrus_error *error)
@@ -248,6 +244,19 @@ void queue_state_save_delays_locked(struct group_cursor *cursor, uint64_t first,
         return;
     claims_list_deliveries(&cursor->claims, first, end, 0, group_cursor_clock_offset_ns(log), &records);
     (void)store(cursor, &records, false, NULL);
+}
+
+enum walrus_code queue_state_save_records_locked(struct group_cursor *cursor, struct queue_records *records, bool sync,
+                                                 struct walrus_error *error)
+{
+    if (records->count == 0 && !records->failed)
+        return WALRUS_OK;
+    enum walrus_code code = ready_data(cursor, records, error);
+    if (code == WALRUS_OK)
+        code = store(cursor, records, sync, error);
+    queue_records_free(records);
+    /* A replica does not rely on its records after a crash, and a failure would stop it. */
+    return cursor->topic->log->is_replica ? queue_state_unless_full(cursor, code) : code;
 }
 
 /* ---- closing ---- */
@@ -282,7 +291,7 @@ enum walrus_code queue_state_save_all_locked(struct group_cursor *cursor, struct
         list_claims(cursor, atomic_load(&cursor->durable_sequence), &records);
     enum walrus_code code = store_done(cursor, &records, error);
     /* Also for the records that were only written. */
-    return code == WALRUS_OK ? unless_full(cursor, queue_file_sync(file_of(cursor), error)) : code;
+    return code == WALRUS_OK ? queue_state_unless_full(cursor, queue_file_sync(file_of(cursor), error)) : code;
 }
 
 /* ---- new epochs ---- */

@@ -49,6 +49,16 @@ enum walrus_code queue_state_sync(struct group_cursor *cursor, struct walrus_err
 /* Writes the delays of first .. end - 1, without a sync. If that fails, a crash delivers the entries early. */
 void queue_state_save_delays_locked(struct group_cursor *cursor, uint64_t first, uint64_t end);
 
+/* Writes records for a change that is yet to be made in memory, and frees them. Fails on a full disk. */
+enum walrus_code queue_state_save_records_locked(struct group_cursor *cursor, struct queue_records *records, bool sync,
+                                                 struct walrus_error *error);
+
+/*
+ * WALRUS_OK if `code` only says that the disk is full, because consumers must go on in order to free space. A later
+ * call writes the records. After a failed sync no later call can, so that stays a failure.
+ */
+enum walrus_code queue_state_unless_full(const struct group_cursor *cursor, enum walrus_code code);
+
 /* For closing a handle: saves the noted acknowledgements and the number of missed entries. */
 enum walrus_code queue_state_save_pending_locked(struct group_cursor *cursor, struct walrus_error *error);
 

@@ -52,7 +52,7 @@ static uint64_t now_of(const struct walrus_log *log)
 }
 
 /* Two keys with the same hash only share one order. Replicas must agree on the hash, so it never changes. */
-static uint64_t key_of(const struct walrus_entry *entry)
+uint64_t schedule_key_of(const struct walrus_entry *entry)
 {
     struct walrus_slice rest = metadata_before(entry->data);
     struct walrus_field field;
@@ -79,20 +79,19 @@ static const struct outstanding_range *range_of(const struct group_cursor *curso
     return range && range->first <= sequence ? range : NULL;
 }
 
-/* The header holds back only the first delivery, even if the clock is set back. */
-static bool is_first_delivery(const struct outstanding_range *range)
+static bool obeys_header(const struct outstanding_range *range)
 {
-    return !range || (range->deliveries == 0 && !range->holder);
+    return !range || range_obeys_header(range);
 }
 
 /* Unfinished jobs from `run_first` on do not count for the key, because they go out with this one. */
 static struct job examine(const struct search *search, const struct walrus_entry *entry, uint64_t run_first)
 {
     struct job job = {.entry = entry, .range = range_of(search->cursor, entry->sequence)};
-    job.key = search->is_ordered ? key_of(entry) : NO_KEY;
+    job.key = search->is_ordered ? schedule_key_of(entry) : NO_KEY;
     job.waits_for_key = outstanding_has_key_before(search->set, job.key, run_first) ||
                         outstanding_has_key_before(&search->peeked, job.key, run_first);
-    uint64_t due_ns = is_first_delivery(job.range) ? not_before_of(entry) : 0;
+    uint64_t due_ns = obeys_header(job.range) ? not_before_of(entry) : 0;
     job.due_ns = due_ns > search->now_ns ? due_ns : 0;
     return job;
 }
@@ -338,7 +337,7 @@ bool schedule_cut_run_locked(const struct group_cursor *cursor, struct walrus_en
             continue;
         if (due_ns > now_ns)
             now_ns = now_of(log);
-        if (due_ns <= now_ns || !is_first_delivery(range_of(cursor, entry->sequence)))
+        if (due_ns <= now_ns || !obeys_header(range_of(cursor, entry->sequence)))
             continue;
         run->after = (struct walrus_position){.sequence = entry->sequence, .offset = entry->offset};
         entries->count = i;
@@ -354,7 +353,7 @@ void schedule_note_taken_locked(struct group_cursor *cursor, const struct walrus
         const struct outstanding_span span = span_of(cursor, &entries->items[i]);
         if (span.first != set->keyed_end)
             continue;
-        uint64_t key = key_of(&entries->items[i]);
+        uint64_t key = schedule_key_of(&entries->items[i]);
         if (key == NO_KEY || outstanding_set_key(set, &span, key))
             set->keyed_end = span.end;
     }
@@ -378,7 +377,8 @@ static uint64_t count_waiting_ahead(struct group_cursor *cursor)
         if (entry_window_get(&window, cursor->topic, from, NEW_READ_BYTES, &entry, NULL) != WALRUS_OK || !entry)
             break;
         const struct outstanding_span span = span_of(cursor, entry);
-        uint64_t key = range && range->key != NO_KEY ? NO_KEY : key_of(entry); /* that one is counted already */
+        uint64_t key =
+            range && range->key != NO_KEY ? NO_KEY : schedule_key_of(entry); /* that one is counted already */
         if (outstanding_has_key_before(set, key, UINT64_MAX) || outstanding_has_key_before(&firsts, key, UINT64_MAX))
             waiting++;
         else if (key != NO_KEY && !outstanding_pass_over(&firsts, &span, key, NO_LEASE, false))

@@ -33,6 +33,9 @@ struct cursor_run {
     struct walrus_position after; /* behind its last */
 };
 
+/* The hash by which an ordered group knows the entry's key, or NO_KEY. Needs no lock. */
+uint64_t schedule_key_of(const struct walrus_entry *entry);
+
 /* Whether the next entries have to be found by a search. Otherwise they come from a plain read, which is faster. */
 static inline bool schedule_needs_search_locked(const struct group_cursor *cursor)
 {

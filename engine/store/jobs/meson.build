@@ -1,0 +1,4 @@
+store_sources += files(
+  'job_list.c',
+  'job_steer.c',
+)
