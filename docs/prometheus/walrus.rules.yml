@@ -41,6 +41,25 @@ groups:
         annotations:
           summary: "An entry of {{ $labels.topic }} has waited more than an hour for group {{ $labels.group }}."
 
+      # With shards, the group's cursors may all be on other nodes.
+      - alert: WalrusGroupUnused
+        expr: >-
+          walrus_unused_group_lag_entries > 0 unless (
+            walrus_unused_group_lag_entries
+            and ignoring (group) count without (shard) (walrus_shard_copies)
+            and ignoring (instance) count without (instance, topic) (walrus_group_cursor))
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "Group {{ $labels.group }} has never been used, so it holds back retention. Use it or delete it."
+
+      - alert: WalrusPartitionsUnread
+        expr: walrus_missing_cursors > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "A group on {{ $labels.instance }} holds back partitions that it does not read. Run walrus group describe."
+
       - alert: WalrusManyJobsDelayed
         expr: walrus_group_delayed_entries - walrus_group_due_later_entries > 1000
         for: 15m
@@ -68,7 +87,7 @@ groups:
           summary: "A sync failed on {{ $labels.instance }}. Check the disk, then restart the daemon."
 
       - alert: WalrusDamage
-        expr: walrus_topic_damages > 0 or walrus_damaged_cursors > 0
+        expr: walrus_topic_damages > 0 or walrus_damaged_cursors > 0 or walrus_lost_cursors > 0
         labels: {severity: critical}
         annotations:
           summary: "The log on {{ $labels.instance }} is damaged. Run walrus check."
@@ -128,7 +147,7 @@ groups:
         annotations:
           summary: "The clock of {{ $labels.instance }} differs from the majority's, so that node does not lead."
 
-      # These three combine the nodes of a cluster. With several clusters, give the targets of each a label of their own.
+      # These four combine the nodes of a cluster. With several clusters, give the targets of each a label of their own.
       - alert: WalrusShardUnavailable
         expr: >-
           max without (instance) (walrus_shard_has_leader) == 0
@@ -144,6 +163,17 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Shard {{ $labels.shard }} lacks copies. Run walrus cluster status. If a node is down, start it or remove it."
+
+      # The partition has fewer cursors than there are groups with a cursor in any partition of its topic.
+      - alert: WalrusShardPartitionUnread
+        expr: >-
+          max without (instance) (walrus_shard_partition_cursors) < ignoring (topic) group_left
+          count without (group) (count without (instance, topic) (
+            label_replace(walrus_group_cursor, "parent", "$1", "topic", "(.+)/[0-9]+")))
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "A group of {{ $labels.parent }} holds back {{ $labels.topic }}, which it does not read."
 
       - alert: WalrusDeadLettersStuck
         expr: min without (instance) (walrus_shard_transit_seconds) > 300

@@ -4,6 +4,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "service/report/holds.h"
+
 #define STAT FIGURE_IN_STAT
 #define JSON FIGURE_IN_JSON
 #define BOTH (FIGURE_IN_STAT | FIGURE_IN_JSON)
@@ -212,6 +214,45 @@ void figures_from_cursor(struct figures *figures, const struct service_cursor_re
         NUMBER("last_nonblock_sequence", if_known, last->first_sequence),
     };
     FITS(rows, 0);
+    figures->count = 0;
+    ADD_ROWS(figures, rows);
+}
+
+void figures_from_missing_cursor(struct figures *figures, const struct hold_lag *lag)
+{
+    const struct service_cursor_report report = {.cursor = {.lag_entries = lag->entries, .lag_bytes = lag->bytes}};
+    figures_from_cursor(figures, &report);
+    for (struct figure *figure = figures->items; figure < figures->items + figures->count; figure++) {
+        if (figure->key == NULL || (strcmp(figure->key, "lag") != 0 && strcmp(figure->key, "lag_bytes") != 0)) {
+            figure->metric = NULL;
+        }
+    }
+}
+
+void figures_from_unused_group(struct figures *figures, const struct hold_lag *lag)
+{
+    const struct figure rows[] = {
+        NUMBER(NULL, 0, lag->entries,
+               METRIC("unused_group_lag_entries", "Entries that are kept for a group that has never been used.")),
+        NUMBER(NULL, 0, lag->bytes,
+               METRIC("unused_group_lag_bytes", "Bytes that are kept for a group that has never been used.")),
+    };
+    figures->count = 0;
+    ADD_ROWS(figures, rows);
+}
+
+void figures_from_holds(struct figures *figures, const struct hold_totals *totals)
+{
+    const struct figure rows[] = {
+        NUMBER(NULL, 0, totals->missing_cursors,
+               METRIC("missing_cursors", "Pairs of a partition and a group that holds it back without a cursor.")),
+        NUMBER(NULL, 0, totals->lag.entries,
+               METRIC("missing_cursor_lag_entries", "The lag of all missing cursors, in entries.")),
+        NUMBER(NULL, 0, totals->lag.bytes,
+               METRIC("missing_cursor_lag_bytes", "The lag of all missing cursors, in bytes.")),
+        NUMBER(NULL, 0, totals->lost_positions,
+               METRIC("lost_cursors", "Damaged cursors whose group and topic are known. Each holds back its topic.")),
+    };
     figures->count = 0;
     ADD_ROWS(figures, rows);
 }

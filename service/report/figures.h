@@ -16,6 +16,8 @@
 #include "service/parse/topic_config.h"
 
 struct buffer;
+struct hold_lag;
+struct hold_totals;
 
 enum figure_kind {
     FIGURE_NUMBER,
@@ -56,6 +58,11 @@ struct figures {
 void figures_from_log(struct figures *figures, const struct walrus_log_info *info, const struct service_space *space);
 void figures_from_topic(struct figures *figures, const struct walrus_topic_info *info, const struct topic_rules *rules);
 void figures_from_cursor(struct figures *figures, const struct service_cursor_report *report);
+
+/* The metrics of holds.h. A missing cursor has the rows of a cursor, but only those of its lag are metrics. */
+void figures_from_missing_cursor(struct figures *figures, const struct hold_lag *lag);
+void figures_from_unused_group(struct figures *figures, const struct hold_lag *lag);
+void figures_from_holds(struct figures *figures, const struct hold_totals *totals);
 
 /* "fd" or "mmap". */
 const char *figures_backend(const struct walrus_log_info *info);

@@ -1,6 +1,7 @@
 service_sources += files(
   'figure_tables.c',
   'figures.c',
+  'holds.c',
   'json.c',
   'json_value.c',
   'metadata_json.c',

@@ -7,6 +7,7 @@
 
 #include "service/base/escape.h"
 #include "service/report/figures.h"
+#include "service/report/holds.h"
 
 #define TOPICS_PER_REQUEST 500
 
@@ -23,6 +24,10 @@ struct page {
     const char *topic;
     struct buffer of_topics[FIGURES_MAX];
     struct buffer of_cursors[FIGURES_MAX];
+    struct buffer of_unused_groups[FIGURES_MAX];
+    struct buffer of_shard_partitions;
+
+    struct holds *holds;
 };
 
 void prometheus_add_head(struct buffer *text, const char *name, const char *help)
@@ -46,6 +51,16 @@ static void add_sample(struct buffer *text, const struct figure *figure, const s
     text->failed = text->failed || labels->failed;
 }
 
+static void add_unlabeled(struct buffer *text, const struct figures *figures)
+{
+    for (const struct figure *figure = figures->items; figure < figures->items + figures->count; figure++) {
+        if (figure->metric != NULL) {
+            prometheus_add_head(text, figure->metric, figure->help);
+            add_sample(text, figure, &(struct buffer){0});
+        }
+    }
+}
+
 static enum walrus_code add_log(struct buffer *text, struct service *service, const char *transport,
                                 enum read_mode mode, struct walrus_error *error)
 {
@@ -64,12 +79,7 @@ static enum walrus_code add_log(struct buffer *text, struct service *service, co
         buffer_printf(text, ",transport=\"%s\"", transport);
     }
     buffer_printf(text, "} 1\n");
-    for (const struct figure *figure = figures.items; figure < figures.items + figures.count; figure++) {
-        if (figure->metric != NULL) {
-            prometheus_add_head(text, figure->metric, figure->help);
-            add_sample(text, figure, &(struct buffer){0});
-        }
-    }
+    add_unlabeled(text, &figures);
     return WALRUS_OK;
 }
 
@@ -103,24 +113,31 @@ static void add_label(struct buffer *labels, const char *start, const char *name
     buffer_append(labels, "\"", 1);
 }
 
+static void add_to_lines(struct buffer *lines, const struct figure *figure, const struct buffer *labels)
+{
+    if (lines->length == 0) {
+        prometheus_add_head(lines, figure->metric, figure->help);
+    }
+    add_sample(lines, figure, labels);
+}
+
+/* One of `topic` and `group` may be NULL. */
 static void add_samples(struct buffer lines[FIGURES_MAX], const struct figures *figures, const char *topic,
                         const char *group)
 {
     struct buffer labels = {0};
-    add_label(&labels, "{topic", topic);
+    if (topic != NULL) {
+        add_label(&labels, "{topic", topic);
+    }
     if (group != NULL) {
-        add_label(&labels, ",group", group);
+        add_label(&labels, topic != NULL ? ",group" : "{group", group);
     }
     buffer_append(&labels, "}", 1);
     for (size_t i = 0; i < figures->count; i++) {
         const struct figure *figure = &figures->items[i];
-        if (figure->metric == NULL) {
-            continue;
+        if (figure->metric != NULL) {
+            add_to_lines(&lines[i], figure, &labels);
         }
-        if (lines[i].length == 0) {
-            prometheus_add_head(&lines[i], figure->metric, figure->help);
-        }
-        add_sample(&lines[i], figure, &labels);
     }
     buffer_free(&labels);
 }
@@ -134,6 +151,7 @@ static void add_topic(const char *name, const struct walrus_topic_info *info, vo
     figures_from_topic(&figures, info, &rules);
     page->topic = name;
     add_samples(page->of_topics, &figures, name, NULL);
+    holds_add_topic(page->holds, name, info);
 }
 
 static int add_cursor(const struct service_cursor_report *report, void *context)
@@ -142,7 +160,54 @@ static int add_cursor(const struct service_cursor_report *report, void *context)
     struct figures figures;
     figures_from_cursor(&figures, report);
     add_samples(page->of_cursors, &figures, page->topic, report->cursor.group);
+    holds_add_cursor(page->holds, &report->cursor);
     return 0;
+}
+
+static void add_missing_cursor(const char *partition, const char *group, struct hold_lag lag, void *context)
+{
+    struct page *page = context;
+    struct figures figures;
+    figures_from_missing_cursor(&figures, &lag);
+    add_samples(page->of_cursors, &figures, partition, group);
+}
+
+static void add_unused_group(const char *group, struct hold_lag lag, void *context)
+{
+    struct page *page = context;
+    struct figures figures;
+    figures_from_unused_group(&figures, &lag);
+    add_samples(page->of_unused_groups, &figures, NULL, group);
+}
+
+static void add_shard_partition(const char *partition, const char *parent, uint64_t cursors, void *context)
+{
+    struct page *page = context;
+    const struct figure figure = {.metric = "walrus_shard_partition_cursors",
+                                  .help = "Cursors in a partition of which retention=consumed could free a block.",
+                                  .number = cursors};
+    struct buffer labels = {0};
+    add_label(&labels, "{topic", partition);
+    add_label(&labels, ",parent", parent);
+    buffer_append(&labels, "}", 1);
+    add_to_lines(&page->of_shard_partitions, &figure, &labels);
+    buffer_free(&labels);
+}
+
+static enum walrus_code add_holds(struct page *page, struct buffer *text)
+{
+    const struct hold_reader reader = {.missing_cursor = add_missing_cursor,
+                                       .unused_group = add_unused_group,
+                                       .shard_partition = add_shard_partition,
+                                       .context = page};
+    struct hold_totals totals;
+    struct figures figures;
+    if (!holds_read(page->holds, page->service, page->options->mode, &reader, &totals)) {
+        return service_fail_memory(page->error, "format the metrics");
+    }
+    figures_from_holds(&figures, &totals);
+    add_unlabeled(text, &figures);
+    return WALRUS_OK;
 }
 
 static void keep_name(struct page *page, const char *name)
@@ -167,6 +232,7 @@ static int keep_if_shown(const struct walrus_node *node, void *context)
     struct page *page = context;
     size_t length = strlen(page->path);
     if (!page->options->shows(node, page->options->context)) {
+        holds_note_gap(page->holds);
         return 0;
     }
     (void)snprintf(page->path + length, sizeof page->path - length, "%s%s", length > 0 ? "/" : "", node->name);
@@ -193,7 +259,11 @@ static int compare_names(const void *left, const void *right)
 /* The page goes on without the topics of an unavailable shard. */
 static enum walrus_code accept_incomplete(const struct page *page, enum walrus_code code)
 {
-    return code == WALRUS_E_IO && page->error->system_errno == EREMOTEIO ? WALRUS_OK : code;
+    if (code != WALRUS_E_IO || page->error->system_errno != EREMOTEIO) {
+        return code;
+    }
+    holds_note_gap(page->holds);
+    return WALRUS_OK;
 }
 
 static enum walrus_code collect(struct page *page)
@@ -226,12 +296,17 @@ static enum walrus_code collect(struct page *page)
     return code;
 }
 
+static void move_text(struct buffer *lines, struct buffer *text)
+{
+    buffer_append(text, lines->bytes, lines->length);
+    text->failed = text->failed || lines->failed;
+    buffer_free(lines);
+}
+
 static void move_lines(struct buffer lines[FIGURES_MAX], struct buffer *text)
 {
     for (size_t i = 0; i < FIGURES_MAX; i++) {
-        buffer_append(text, lines[i].bytes, lines[i].length);
-        text->failed = text->failed || lines[i].failed;
-        buffer_free(&lines[i]);
+        move_text(&lines[i], text);
     }
 }
 
@@ -240,11 +315,21 @@ enum walrus_code prometheus_add_all(struct buffer *text, struct service *service
 {
     static const struct prometheus_options defaults;
     struct page page = {.service = service, .options = options != NULL ? options : &defaults, .error = error};
+    page.holds = holds_create();
+    if (page.holds == NULL) {
+        return service_fail_memory(error, "format the metrics");
+    }
     enum walrus_code code = add_log(text, service, page.options->transport, page.options->mode, error);
     if (code == WALRUS_OK) {
         code = collect(&page);
     }
+    if (code == WALRUS_OK) {
+        code = add_holds(&page, text);
+    }
+    holds_destroy(page.holds);
     move_lines(page.of_topics, text);
     move_lines(page.of_cursors, text);
+    move_lines(page.of_unused_groups, text);
+    move_text(&page.of_shard_partitions, text);
     return code == WALRUS_OK && text->failed ? service_fail_memory(error, "format the metrics") : code;
 }

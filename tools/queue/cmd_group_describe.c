@@ -202,9 +202,17 @@ static void print_total(const struct describe *describe, size_t i)
     topic_report_free(&whole);
 }
 
-static void print_group(struct describe *describe, const char *group)
+/* A group without a cursor has no row. Scripts count the lines, so only a terminal gets this one. */
+static void print_no_cursor(const struct walrus_group_info *info)
+{
+    if (shows_backlog() && info->id != 0 && !info->is_temporary)
+        out_text(&std_out, "  no cursor: until its first use, a group holds back retention=consumed in all topics\n");
+}
+
+static void print_group(struct describe *describe, const char *group, const struct walrus_group_info *info)
 {
     bool json = describe->cli->json;
+    size_t first = first_row_of(describe, group);
 
     if (!json && describe->cli->argument_count != 1)
         out_printf(&std_out, "%s%s:\n", describe->printed ? "\n" : "", group);
@@ -212,8 +220,9 @@ static void print_group(struct describe *describe, const char *group)
         out_printf(&std_out, "%-24s %12s %12s %12s %14s%s\n", "TOPIC", "CURSOR", "END", "LAG", "BYTES",
                    shows_backlog() ? "    SECONDS    DELAYED" : "");
     describe->printed = true;
-    for (size_t i = first_row_of(describe, group);
-         i < describe->count && strcmp(describe->rows[i]->report.cursor.group, group) == 0; i++) {
+    if (!json && (first == describe->count || strcmp(describe->rows[first]->report.cursor.group, group) != 0))
+        print_no_cursor(info);
+    for (size_t i = first; i < describe->count && strcmp(describe->rows[i]->report.cursor.group, group) == 0; i++) {
         if (json) {
             print_json(describe->rows[i]);
         } else {
@@ -225,7 +234,7 @@ static void print_group(struct describe *describe, const char *group)
 
 static int print_listed(const struct walrus_group_info *group, void *context)
 {
-    print_group(context, group->name);
+    print_group(context, group->name, group);
     return std_out.error;
 }
 
@@ -245,7 +254,7 @@ static int print_groups(struct describe *describe, struct service *service)
         if (code == WALRUS_E_INVALID)
             error.code = WALRUS_E_NOT_FOUND;
         if (code == WALRUS_OK)
-            print_group(describe, group);
+            print_group(describe, group, &info);
         else
             status = cli_fail_group(cli, &error);
     }

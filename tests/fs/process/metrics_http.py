@@ -20,7 +20,16 @@ needs_prometheus = unittest.skipUnless(shutil.which("promtool") and shutil.which
 
 # For each alert: series that raise it after 90 minutes, and series that must not.
 DISK = {"walrus_undo_bytes": "0x90", "walrus_disk_size_bytes": "1000x90"}
+UNUSED = {'walrus_unused_group_lag_entries{instance="a",group="g"}': "5x90",
+          'walrus_group_cursor{instance="b",topic="t",group="g"}': "1x90"}
+PARTITIONS = {'walrus_shard_partition_cursors{instance="a",topic="t/0",parent="t"}': "1x90",
+              'walrus_group_cursor{instance="a",topic="t/0",group="g"}': "1x90",
+              'walrus_group_cursor{instance="b",topic="t/1",group="g"}': "1x90"}
 ALERTS = {
+    "WalrusGroupUnused": (UNUSED, {**UNUSED, 'walrus_shard_copies{instance="a",shard="1"}': "1x90"}),
+    "WalrusPartitionsUnread": ({"walrus_missing_cursors": "2x90"}, {"walrus_missing_cursors": "0x50 2x40"}),
+    "WalrusShardPartitionUnread": ({**PARTITIONS, 'walrus_group_cursor{instance="b",topic="t/1",group="h"}': "1x90"},
+                                   {**PARTITIONS, 'walrus_group_cursor{instance="b",topic="u/1",group="h"}': "1x90"}),
     "WalrusDown": ({'up{job="walrus"}': "1 0x90"}, {'up{job="walrus"}': "1x89 0"}),
     "WalrusDiskAlmostFull": ({**DISK, "walrus_disk_free_bytes": "40x90"},
                              {**DISK, "walrus_disk_free_bytes": "40x90", "walrus_undo_bytes": "100x90"}),
@@ -80,6 +89,8 @@ class Metrics(MountTest):
 
     def test_paths_and_bad_requests(self):
         self.mount_with_lag()
+        (self.mnt / ".config" / 'a "b\\').write_text("retention=consumed\n")
+        self.walrus("-D", "data", "group", "create", "idle")
         with socket.create_connection(("127.0.0.1", self.port)) as stalled:
             stalled.sendall(b"GET /met")
             self.assertEqual(request(self.port, "/healthz"), (200, "ok\n"))

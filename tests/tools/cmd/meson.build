@@ -29,7 +29,7 @@ test('tools json pages', python, args: [files('json_pages.py'), walrus_tool, fil
 
 if get_option('mount')
   foreach name, suite : {'backup_destination': 'tools', 'metadata': 'tools', 'partitions': 'tools', 'restore': 'tools',
-    'statistics': 'tools'} + (have_cluster ? {'cluster_up': 'long', 'cluster_shards': 'cluster'} : {})
+    'statistics': 'tools', 'holds': 'tools'} + (have_cluster ? {'cluster_up': 'long', 'cluster_shards': 'cluster'} : {})
     test('tools ' + name.replace('_', ' '), bash, args: files(name + '.sh'), env: manual_environment, depends: mounting_programs,
       suite: suite, timeout: 300)
   endforeach
