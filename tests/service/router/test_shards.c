@@ -9,6 +9,7 @@
 #include "service/consumer/consumer.h"
 #include "service/consumer/partitions.h"
 #include "service/remote/router/router_state.h"
+#include "service/report/prometheus.h"
 
 #include "tests/service/conformance/cases.h"
 #include "tests/service/sample_settings.h"
@@ -512,6 +513,36 @@ static void test_metrics_need_no_other_node(void **state)
     assert_int_equal(fake.shards[2].connections, 0);
 }
 
+/* The home of the topic is on another node, and a group has a cursor in one of this node's two partitions. */
+static void test_holds_need_no_other_node(void **state)
+{
+    struct buffer page = {0};
+    (void)state;
+    create_orders();
+    OK(service_group_create(service, "left", NULL, &error));
+    OK(service_group_create(service, "idle", NULL, &error));
+    struct service_topic *unread = open_topic("orders/0", 0);
+    append_letters(unread, "xy");
+    service_topic_close(unread);
+    struct service_topic *read = open_topic("orders/1", 0);
+    struct service_cursor *cursor = NULL;
+    OK(service_cursor_open(read, "left", NULL, &cursor, &error));
+    OK(service_cursor_set(cursor, 0, &error));
+    OK(service_cursor_close(cursor, &error));
+    service_topic_close(read);
+    router_detach(service, 1);
+
+    struct wait_scope scope = {.is_unlimited = true, .stays_local = true};
+    (void)wait_scope_enter(&scope);
+    OK(prometheus_add_all(&page, service, &(struct prometheus_options){.mode = READ_NO_WAIT}, &error));
+    (void)wait_scope_enter(NULL);
+    buffer_append(&page, "", 1);
+    assert_non_null(strstr(page.chars, "walrus_group_lag_entries{topic=\"orders/0\",group=\"left\"} 2\n"));
+    assert_non_null(strstr(page.chars, "walrus_unused_group_lag_entries{group=\"idle\"} 2\n"));
+    assert_int_equal(fake.shards[1].connections, 0);
+    buffer_free(&page);
+}
+
 /* ---- moves ---- */
 
 static void count_wake(void *count)
@@ -726,6 +757,7 @@ int main(void)
         SHARDED(test_groups_reach_every_shard),
         SHARDED(test_an_unavailable_shard),
         SHARDED(test_metrics_need_no_other_node),
+        SHARDED(test_holds_need_no_other_node),
         SHARDED(test_handles_survive_moves),
         SHARDED(test_a_handle_reaches_no_successor_with_its_id),
         SHARDED(test_a_move_waits_for_pending_appends),

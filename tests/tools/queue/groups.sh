@@ -172,6 +172,8 @@ expect 65 "$WALRUS" check
 out_has "it seems to belong to group default"
 expect 0 "$WALRUS" group describe default
 grep -qE '^events .* damaged: the position is lost' "$tmp/out" || fail "the damage is not told"
+expect 0 "$WALRUS" metrics
+out_has "walrus_lost_cursors 1"
 expect 0 "$WALRUS" cursor set events 2
 expect 0 "$WALRUS" group describe default --json
 json '[c["damaged"] for c in o if c["topic"] == "events"] == [False]'
