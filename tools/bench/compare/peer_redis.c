@@ -245,30 +245,41 @@ static int prepare_jobs(struct bench *bench)
     return status;
 }
 
-/* The reply with one entry of one field is nested arrays in 13 lines. The eighth is the entry's id. */
+/*
+ * A worker sends each XACK together with its next XREADGROUP, so that a job costs Redis one round trip and one sync.
+ * The reply with one entry of one field is nested arrays in 13 lines. The eighth is the entry's id.
+ */
 static int take_and_acknowledge(struct bench_load *load)
 {
     enum { ID_LINE = 8, REPLY_LINES = 13 };
     struct wire *wire = load->wire;
+    bool has_ack = wire->put_used > 0;
     bool is_queued = wire_queuef(wire, "XREADGROUP GROUP workers w%u COUNT 1 STREAMS topic-0 >\r\n", load->index);
     const char *line = ask(wire, is_queued);
 
+    if (has_ack && strcmp(line, ":1") != 0)
+        return peer_error(load, "Redis", line);
+    if (has_ack && (line = wire_line(wire)) == NULL)
+        return bench_system_error(load, "cannot take a job from Redis");
     if (strcmp(line, "*1") != 0)
         return peer_error(load, "Redis", line);
     for (unsigned number = 2; number <= REPLY_LINES; number++) {
         line = wire_line(wire);
-        if (line == NULL)
+        if (line == NULL || (number == ID_LINE && !wire_queuef(wire, "XACK topic-0 workers %s\r\n", line)))
             return bench_system_error(load, "cannot take a job from Redis");
-        if (number == ID_LINE)
-            is_queued = wire_queuef(wire, "XACK topic-0 workers %s\r\n", line);
     }
-    line = ask(wire, is_queued);
-    return strcmp(line, ":1") == 0 ? CLI_OK : peer_error(load, "Redis", line);
+    return CLI_OK;
 }
 
 static int run_worker(struct bench_load *load)
 {
-    return jobs_work(load, take_and_acknowledge);
+    struct wire *wire = load->wire;
+    int status = jobs_work(load, take_and_acknowledge);
+
+    if (status != CLI_OK || wire->put_used == 0)
+        return status;
+    const char *line = ask(wire, true); /* the last XACK */
+    return strcmp(line, ":1") == 0 ? CLI_OK : peer_error(load, "Redis", line);
 }
 
 /* Each XACK has reported its entry, so nothing is left to count. */
