@@ -92,6 +92,20 @@ enum walrus_code walrus_cursor_get(struct walrus_cursor *cursor, uint64_t *seque
     return cursor_get(cursor, sequence, error);
 }
 
+enum walrus_code walrus_cursor_move(struct walrus_cursor *cursor, uint64_t from, uint64_t to, uint64_t *dropped_entries,
+                                    struct walrus_error *error)
+{
+    struct walrus_topic *topic = cursor->shared->topic;
+    struct walrus_error own;
+    uint64_t dropped = 0;
+    enum walrus_code code = log_check_writable(topic->log, error);
+    if (code == WALRUS_OK)
+        code = topic_note_fault(topic, cursor_move(cursor, from, to, &dropped, &own), &own, error);
+    if (dropped_entries)
+        *dropped_entries = dropped;
+    return code;
+}
+
 enum walrus_code walrus_cursor_set(struct walrus_cursor *cursor, uint64_t sequence, struct walrus_error *error)
 {
     struct walrus_error own;

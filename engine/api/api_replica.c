@@ -131,6 +131,11 @@ void walrus_replica_label_dead_letters(struct walrus_log *log)
     atomic_store(&log->replica_labels_dead_letters, true);
 }
 
+void walrus_replica_forget_trimmed_delays(struct walrus_log *log)
+{
+    atomic_store(&log->replica_forgets_trimmed_delays, true);
+}
+
 void walrus_replica_schedule_jobs(struct walrus_log *log)
 {
     atomic_store(&log->replica_schedules_jobs, true);

@@ -40,6 +40,7 @@ void queue_record_encode(const struct queue_record *record, uint64_t log_id, uin
         store_le64(bytes + AT_A, record->totals.redeliveries);
         store_le64(bytes + AT_B, record->totals.dead_letters);
         store_le64(bytes + AT_C, record->totals.missed);
+        store_le64(bytes + AT_D, record->totals.counted_end);
     } else if (record->kind == QUEUE_MOVING) {
         store_le32(bytes + AT_SMALL, record->move.payload_crc);
         store_le64(bytes + AT_A, record->move.sequence);
@@ -69,7 +70,7 @@ bool queue_record_decode(const uint8_t bytes[QUEUE_RECORD_BYTES], uint64_t log_i
         .key = {load_le64(bytes + AT_TOPIC_ID), load_le64(bytes + AT_GROUP_ID), load_le32(bytes + AT_EPOCH)},
         .kind = kind};
     if (kind == QUEUE_TOTALS) {
-        record->totals = (struct queue_totals){a, b, c};
+        record->totals = (struct queue_totals){a, b, c, load_le64(bytes + AT_D)};
         return true;
     }
     if (kind == QUEUE_MOVING) {

@@ -25,7 +25,8 @@ struct queue_key {
 struct queue_totals {
     uint64_t redeliveries;
     uint64_t dead_letters;
-    uint64_t missed; /* entries that no consumer was told about yet */
+    uint64_t missed;      /* entries that no consumer was told about yet */
+    uint64_t counted_end; /* every entry before it is finished or was counted as missed; 0: unknown */
 };
 
 /* Identifies the copy of entry `sequence` in the dead-letter topic. */

@@ -18,6 +18,7 @@
 #include "fs/transport/request.h"
 #include "service/base/buffer.h"
 #include "service/base/clock.h"
+#include "service/consumer/cursor_move.h"
 #include "service/core/handover.h"
 #include "service/parse/words.h"
 
@@ -153,48 +154,54 @@ static int parse(const struct request *request, struct offset *offset)
 }
 
 /* The beginning, the end and times are clipped to what is there, even if retention has just moved on. */
-static enum walrus_code move_clipped_locked(struct open_file *file, enum offset_kind kind, uint64_t sequence,
+static enum walrus_code move_clipped_locked(struct open_file *file, enum offset_kind kind, struct cursor_move *move,
                                             struct walrus_error *error)
 {
     bool clips = kind == OFFSET_START || kind == OFFSET_END || kind == OFFSET_TIME || kind == OFFSET_AGO;
     for (;;) {
         struct walrus_topic_info info;
         uint64_t now;
-        enum walrus_code code = consumer_move_locked(file->consuming->consumer, sequence, error);
+        enum walrus_code code = consumer_move_locked(file->consuming->consumer, move, error);
         if (code != WALRUS_E_RANGE || !clips || get_position(file, &now, NULL) != WALRUS_OK ||
             service_topic_info(file->topic, &info, NULL) != WALRUS_OK) {
             return code;
         }
         /* While entries are being freed, a new cursor is behind them already. */
-        uint64_t first = info.first_sequence > sequence ? info.first_sequence : now;
-        if (first <= sequence) {
+        uint64_t first = info.first_sequence > move->to ? info.first_sequence : now;
+        if (first <= move->to) {
             return code;
         }
-        sequence = first;
+        move->to = first;
     }
 }
 
-static int move(struct request *request, struct open_file *file)
+static int move_cursor(struct request *request, struct open_file *file)
 {
     struct fs *fs = request->fs;
     struct walrus_error error;
     struct offset offset;
-    uint64_t now;
-    uint64_t sequence;
+    struct cursor_move move = {.topic = file->topic, .group = consumer_group(file->consuming->consumer)};
+    char text[CURSOR_MOVE_TEXT_BYTES];
     int status = parse(request, &offset);
     if (status != 0) {
         return status;
     }
     consumer_lock(file->consuming->consumer);
-    if (get_position(file, &now, &error) != WALRUS_OK) {
+    if (get_position(file, &move.from, &error) != WALRUS_OK) {
         status = fs_errno(fs, &error);
     } else {
-        status = resolve(fs, file->topic, &offset, now, &sequence);
+        status = resolve(fs, file->topic, &offset, move.from, &move.to);
     }
-    if (status == 0 && move_clipped_locked(file, offset.kind, sequence, &error) != WALRUS_OK) {
+    if (status == 0 && move_clipped_locked(file, offset.kind, &move, &error) != WALRUS_OK) {
         status = fs_errno(fs, &error);
     }
+    if (status == 0) {
+        consuming_note_missed(fs, file);
+    }
     consumer_unlock(file->consuming->consumer);
+    if (status == 0 && cursor_move_describe(&move, text)) {
+        fs_note_refusal(request, ECANCELED, text);
+    }
     if (status == ERANGE) {
         note_range(request, file->topic);
     }
@@ -208,7 +215,7 @@ static bool write_cursor(struct request *request, bool may_wait)
     }
     /* Some programs write the newline apart from the position. A blank write without a position before it is wrong. */
     bool ends_line = request->offset > 0 && word_is(request->data, request->size, "");
-    int status = ends_line ? 0 : move(request, open_file_of(request));
+    int status = ends_line ? 0 : move_cursor(request, open_file_of(request));
     if (status == 0) {
         fuse_reply_write(request->req, request->size);
     } else {

@@ -21,6 +21,7 @@
 
 #include "service/core/service.h"
 
+struct cursor_move;
 struct budget_share;
 struct consumer;
 struct handover;
@@ -83,8 +84,8 @@ struct service_cursor *consumer_cursor(const struct consumer *consumer);
 void consumer_lock(struct consumer *consumer);
 void consumer_unlock(struct consumer *consumer);
 
-/* As service_cursor_set(). It also ends the claim on an entry that leaves in pieces. */
-enum walrus_code consumer_move_locked(struct consumer *consumer, uint64_t sequence, struct walrus_error *error);
+/* As cursor_move_submit(). It also ends the claim on an entry that leaves in pieces. */
+enum walrus_code consumer_move_locked(struct consumer *consumer, struct cursor_move *move, struct walrus_error *error);
 
 /* Waits for the replies of all consumers. Call it after the last reply and before a transport stops. */
 void consumers_await_answers(void);

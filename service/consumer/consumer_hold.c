@@ -422,6 +422,10 @@ static void note_submitted(struct consumer *consumer, const struct mutation *mut
     case MUTATION_DEAD_LETTER:
         sequence_runs_remove(&consumer->unsettled, (struct sequence_run){mutation->sequence, 1});
         break;
+    case MUTATION_CURSOR_MOVE:
+        sequence_runs_remove(&consumer->unsettled,
+                             (struct sequence_run){mutation->sequence, UINT64_MAX - mutation->sequence});
+        break;
     case MUTATION_CURSOR_SET:
         sequence_runs_drop(&consumer->unsettled, consumer->unsettled.count);
         break;
@@ -446,7 +450,8 @@ enum walrus_code consumer_submit(struct consumer *consumer, struct mutation *mut
         code = confirm_locked(consumer, error);
     if (code == WALRUS_OK)
         code = service_submit_held(consumer->cursor, mutation, error);
-    if (code == WALRUS_OK && kind == MUTATION_CURSOR_SET && consumer->shared->cursor != NULL)
+    if (code == WALRUS_OK && (kind == MUTATION_CURSOR_SET || kind == MUTATION_CURSOR_MOVE) &&
+        consumer->shared->cursor != NULL)
         share_end_claim_locked(consumer->shared);
     consumer_unlock(consumer);
     if (code == WALRUS_OK)

@@ -16,6 +16,7 @@
  * A trim or a move of the cursor can remove the entry at any time. The reader still gets its remaining pieces.
  */
 #include "service/consumer/consumer_state.h"
+#include "service/consumer/cursor_move.h"
 
 #include <errno.h>
 #include <sched.h>
@@ -288,9 +289,9 @@ void share_end_claim_locked(struct group_share *shared)
     shared->claimant = NULL;
 }
 
-enum walrus_code consumer_move_locked(struct consumer *consumer, uint64_t sequence, struct walrus_error *error)
+enum walrus_code consumer_move_locked(struct consumer *consumer, struct cursor_move *move, struct walrus_error *error)
 {
-    enum walrus_code code = service_cursor_set(consumer->cursor, sequence, error);
+    enum walrus_code code = cursor_move_submit(consumer->cursor, move, error);
     if (code == WALRUS_OK)
         share_end_claim_locked(consumer->shared);
     return code;

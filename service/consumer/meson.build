@@ -4,6 +4,7 @@ service_sources += files(
   'consumer_peek.c',
   'consumer_save.c',
   'consumer_send.c',
+  'cursor_move.c',
   'guessed_rules.c',
   'partitions.c',
   'partitions_remove.c',

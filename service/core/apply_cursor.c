@@ -73,6 +73,11 @@ static enum walrus_code change_cursor(const struct mutation *mutation, struct wa
         return walrus_cursor_extend(cursor, mutation->sequence, mutation->count, mutation->lease_ms, error);
     case MUTATION_CURSOR_SET:
         return walrus_cursor_set(cursor, mutation->sequence, error);
+    case MUTATION_CURSOR_MOVE:
+        if (mutation->count > UINT64_MAX - mutation->sequence)
+            return service_fail(error, WALRUS_E_RANGE, ERANGE, "cannot move a cursor beyond the end of its topic");
+        return walrus_cursor_move(cursor, mutation->sequence, mutation->sequence + mutation->count,
+                                  mutation->result.number, error);
     case MUTATION_CURSOR_SKIP:
         return walrus_cursor_skip_damage(cursor, mutation->result.number, error);
     case MUTATION_TAKE_JOBS:

@@ -67,6 +67,7 @@ enum mutation_kind {
     MUTATION_MEMBERS_STORE = 51,     /* sequence: the epoch; slices: one, or none to remove the members */
     MUTATION_TOPIC_SPLIT = 52,
     MUTATION_GROUP_SET_RULE = 53, /* id: the tag of a row of group_rules.h; sequence: its value */
+    MUTATION_CURSOR_MOVE = 54,    /* drops the run, and goes to its end; number: unfinished entries dropped */
     MUTATION_KIND_END
 };
 

@@ -121,6 +121,7 @@ static const struct operation_type operations[READ_OPERATION(QUERY_KIND_END)] = 
     CHANGE(GROUP_SET_RULE) = {"change this setting of a group", RIGHT_ADMIN,
                               FIELD_NAME | FIELD_ID | FIELD_START | FIELD_TICKET, 0, FIELD_TICKET,
                               RULES(ROOT, SETTING, 4, MAY_KEEP_MORE)},
+    CHANGE(CURSOR_MOVE) = {"move a cursor", RIGHT_WRITE, RUN, RESULT_NUMBER, RULES(CONSUME, HANDLE, 4, MAY_KEEP_MORE)},
 
     READ(LOOKUP) = {"look a name up", RIGHT_ANY, FIELD_NAME, RESULT_ROW, .barrier = BARRIER_NAMES, &row_node,
                     READ_RULES(REACH, NAME)},

@@ -18,7 +18,7 @@ STEPS = {
         "peek": reads("CURSOR_GET CURSOR_RUN"),
         "nonblock": reads("CURSOR_PEEK"),
         "drain": changes("CURSOR_OPEN CURSOR_READ TAKE_MISSED") + reads("MISSED"),
-        "seek": changes("CURSOR_SET") + reads("SEEK_TIME"),
+        "seek": changes("CURSOR_MOVE") + reads("SEEK_TIME"),
         "configure": changes("TOPIC_CONFIGURE"),
         "get": changes("CURSOR_TAKE TAKE_JOBS") + reads("GROUP_QUEUE"),
         "answer": changes("ACKNOWLEDGE REJECT DELAY EXTEND"),
@@ -58,5 +58,5 @@ WITHOUT_STEP = {name: reason for reason, names in {
     "only a client of the control socket waits like this; the step wait uses the mount":
     reads("TOPIC_WAIT TOPIC_WATCH"),
     "no setting uses it yet": changes("GROUP_SET_RULE") + reads("GROUP_RULE"),
-    "no front end asks a daemon for it": changes("SYNC") + reads("CURSOR_LIST"),
+    "no front end asks a daemon for it": changes("SYNC CURSOR_SET") + reads("CURSOR_LIST"),
 }.items() for name in names}

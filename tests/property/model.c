@@ -152,7 +152,8 @@ void model_settle(struct model_cursor *cursor, uint64_t first)
 {
     size_t kept = 0;
     for (size_t i = 0; i < cursor->taken_count; i++) {
-        if (cursor->taken[i].available && cursor->taken[i].sequence < first)
+        bool is_held = cursor->taken[i].holder != NOBODY && !cursor->taken[i].available;
+        if (!is_held && cursor->taken[i].sequence < first)
             cursor->overtaken++;
         else
             cursor->taken[kept++] = cursor->taken[i];

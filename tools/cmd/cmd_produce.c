@@ -50,6 +50,7 @@ struct produce {
     struct produce_route route;
     int patience_ms; /* before that */
     uint64_t opened_ns;
+    bool has_checked_retention;
     bool was_served; /* by a daemon, which may be started anew */
     struct pipe_input standard_input;
     char *buffer;
@@ -243,6 +244,39 @@ static int notice_growth(struct produce *produce)
     return CLI_OK;
 }
 
+/* Partition 0 has the settings of a partitioned topic. */
+static enum walrus_code read_info(struct produce *produce, struct walrus_topic_info *info, struct walrus_error *error)
+{
+    enum walrus_code code = topic_set_write(&produce->set, 0, error);
+
+    return code == WALRUS_OK ? service_topic_info(produce->set.topics[0], info, error) : code;
+}
+
+/* Retention by age or size does not wait for a job. Only the first batch is checked, since all get the same options. */
+static void check_retention(struct produce *produce, struct walrus_slice metadata)
+{
+    struct walrus_topic_info info;
+    struct walrus_error error = {0};
+    uint64_t now_ns = realtime_ns();
+    uint64_t due_ns = 0;
+
+    produce->has_checked_retention = true;
+    if (walrus_metadata_not_before(metadata, now_ns, &due_ns, NULL) != WALRUS_OK || due_ns <= now_ns ||
+        read_info(produce, &info, &error) != WALRUS_OK)
+        return;
+    const struct walrus_retention *retention = &info.settings.retention;
+
+    if (retention->mode == WALRUS_RETAIN_AGE && (due_ns - now_ns) / 1000000U >= retention->limit)
+        cli_note(produce->cli,
+                 "the age limit of '%s' ends before these jobs are due, so they may never run; raise it, or use the "
+                 "retention `consumed`",
+                 produce->topic_name);
+    else if (retention->mode == WALRUS_RETAIN_BYTES || info.has_size_limit)
+        cli_note(produce->cli,
+                 "the size limit of '%s' can remove these jobs before they are due; the retention `consumed` keeps them",
+                 produce->topic_name);
+}
+
 /* Appends the collected slices. */
 static int append(struct produce *produce)
 {
@@ -255,6 +289,8 @@ static int append(struct produce *produce)
         status = notice_growth(produce);
     if (status != CLI_OK || count == 0)
         return status;
+    if (metadata != NULL && !produce->has_checked_retention)
+        check_retention(produce, metadata[0]);
     return produce->is_partitioned ? append_by_partition(produce, metadata, count)
                                    : append_to(produce, 0, produce->slices, metadata, count);
 }
@@ -389,14 +425,6 @@ static int wait_for_input(struct produce *produce)
         return CLI_OK;
     status = close_topic(produce, make_durable(produce));
     return status == CLI_OK && pipe_input_wait(&produce->standard_input) ? open_topic(produce) : status;
-}
-
-/* Partition 0 has the settings of a partitioned topic. */
-static enum walrus_code read_info(struct produce *produce, struct walrus_topic_info *info, struct walrus_error *error)
-{
-    enum walrus_code code = topic_set_write(&produce->set, 0, error);
-
-    return code == WALRUS_OK ? service_topic_info(produce->set.topics[0], info, error) : code;
 }
 
 /* Asks at the last moment, because the input may have lasted for days. */

@@ -24,6 +24,17 @@ static error_t parse(int key, char *argument, struct argp_state *state)
     return 0;
 }
 
+/* Jobs that are held or wait lie before the cursor. The position that a crash would leave is never past one. */
+static enum walrus_code keep_unfinished(struct service_topic *topic, uint64_t *to, struct walrus_error *error)
+{
+    struct service_cursor_report report = {0};
+    enum walrus_code code = service_cursor_find(topic, NULL, &report, error);
+
+    if (code == WALRUS_OK && report.cursor.durable_sequence < *to)
+        *to = report.cursor.durable_sequence;
+    return code == WALRUS_E_NOT_FOUND ? WALRUS_OK : code;
+}
+
 static int trim(const struct topic_part *part, void *args)
 {
     struct service_topic *topic = part->topic;
@@ -36,6 +47,8 @@ static int trim(const struct topic_part *part, void *args)
 
     if (status != CLI_OK)
         return status;
+    if (arguments->to.at.from.kind == OFFSET_STORED && keep_unfinished(topic, &to, &error) != WALRUS_OK)
+        return cli_fail(arguments->cli, &error, NULL);
     if (service_topic_info(topic, &before, &error) != WALRUS_OK ||
         (!arguments->dry_run && service_topic_trim(topic, to, &error) != WALRUS_OK))
         return cli_fail(arguments->cli, &error, NULL);
@@ -101,7 +114,8 @@ const struct command cmd_trim = {
     .doc = "Removes all entries of TOPIC before OFFSET, even if retention would keep them or a group has not consumed "
            "them. This cannot be undone. A time in the future is refused, and so is a duration such as +1h."
            "\vOFFSET is " OFFSETS_HELP
-           ".\nIn a partitioned topic, OFFSET applies to each partition and cannot be a sequence number.\n"
+           ".\nHere `stored` keeps every job that the default group has not finished.\n"
+           "In a partitioned topic, OFFSET applies to each partition and cannot be a sequence number.\n"
            "--json prints one object, or one for each partition: topic, from, to, entries, trimmed.",
     .options = trim_options,
     .run = run_trim,

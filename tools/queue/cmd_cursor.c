@@ -6,6 +6,7 @@
 
 #include "service/base/clock.h"
 #include "service/consumer/consumer.h"
+#include "service/consumer/cursor_move.h"
 #include "tools/cli/cli.h"
 #include "tools/cli/output.h"
 #include "tools/cli/shared_options.h"
@@ -151,57 +152,87 @@ static void note_what_is_gone(const struct arguments *arguments, struct service_
 }
 
 /* A place that was not given by its number is clipped to what is there, even if retention has just moved on. */
-static enum walrus_code set_clipped(struct service_topic *topic, struct service_cursor *cursor, enum offset_kind kind,
-                                    uint64_t *to, struct walrus_error *error)
+static enum walrus_code move_clipped(struct service_cursor *cursor, enum offset_kind kind, struct cursor_move *move,
+                                     struct walrus_error *error)
 {
     for (;;) {
         struct walrus_topic_info info;
         struct walrus_error ignored = {0};
         uint64_t now;
-        enum walrus_code code = service_cursor_set(cursor, *to, error);
+        enum walrus_code code = cursor_move_submit(cursor, move, error);
 
         if (code != WALRUS_E_RANGE || kind == OFFSET_SEQUENCE ||
             service_cursor_get(cursor, &now, &ignored) != WALRUS_OK ||
-            service_topic_info(topic, &info, &ignored) != WALRUS_OK)
+            service_topic_info(move->topic, &info, &ignored) != WALRUS_OK)
             return code;
         /* While entries are being freed, a new cursor is behind them already. */
-        uint64_t first = info.first_sequence > *to ? info.first_sequence : now;
-        if (first <= *to)
+        uint64_t first = info.first_sequence > move->to ? info.first_sequence : now;
+        if (first <= move->to)
             return code;
-        *to = first;
+        move->to = first;
     }
+}
+
+/* Says which jobs will not run, and which will although they are before the cursor. */
+static void note_jobs(const struct cli *cli, struct service_cursor *cursor, const struct cursor_move *move)
+{
+    const char *topic = service_topic_name(move->topic);
+    struct service_cursor_report report = {0};
+    char text[CURSOR_MOVE_TEXT_BYTES];
+    uint64_t missed = 0;
+
+    if (cursor_move_describe(move, text))
+        cli_note(cli, "%s: %s", topic, text);
+    if (service_cursor_missed(cursor, &missed, NULL) == WALRUS_OK && missed > 0)
+        cli_note(cli, "%s: group '%s' missed %" PRIu64 " %s, which retention or a trim removed", topic, move->group,
+                 missed, missed == 1 ? "entry" : "entries");
+    if (move->to > move->from && service_cursor_find(move->topic, move->group, &report, NULL) == WALRUS_OK &&
+        report.cursor.durable_sequence < move->to)
+        cli_note(cli, "%s: the jobs before %" PRIu64 " that are held or wait will still run; the first is %" PRIu64,
+                 topic, move->from, report.cursor.durable_sequence);
+}
+
+static void print_move(const struct arguments *arguments, const struct topic_part *part, const struct cursor_move *move)
+{
+    const char *topic = service_topic_name(move->topic);
+
+    if (!arguments->cli->json) {
+        out_printf(&std_out, "%s: %" PRIu64 " -> %" PRIu64 "%s\n", topic, move->from, move->to,
+                   arguments->dry_run ? " (not moved)" : "");
+        return;
+    }
+    json_t *object = json_pack("{s:o, s:o, s:o, s:o, s:b}", "topic", json_name(topic), "group", json_name(move->group),
+                               "from", json_u64(move->from), "to", json_u64(move->to), "moved", (int)!arguments->dry_run);
+    if (!arguments->dry_run && !move->is_estimate)
+        (void)json_object_set_new(object, "dropped", json_u64(move->dropped));
+    out_json(&std_out, topic_part_json(part, object));
 }
 
 static int set(const struct topic_part *part, void *args)
 {
-    struct service_topic *topic = part->topic;
     struct arguments *arguments = args;
+    enum offset_kind kind = arguments->to.at.from.kind;
+    struct cursor_move move = {.topic = part->topic, .group = arguments->group};
     struct walrus_error error = {0};
     struct service_cursor *cursor;
-    uint64_t before;
-    uint64_t to;
     uint64_t end;
     int status;
 
     arguments->to.at.group = arguments->group;
-    status = offset_range_resolve(arguments->cli, part, &arguments->to.at, &to, &end);
+    status = offset_range_resolve(arguments->cli, part, &arguments->to.at, &move.to, &end);
     if (status == CLI_OK)
-        status = read_cursor(arguments, topic, &cursor, &before);
+        status = read_cursor(arguments, part->topic, &cursor, &move.from);
     if (status != CLI_OK)
         return status;
-    note_what_is_gone(arguments, topic, to);
-    if (!arguments->dry_run && set_clipped(topic, cursor, arguments->to.at.from.kind, &to, &error) != WALRUS_OK)
-        status = cli_fail(arguments->cli, &error, NULL);
-    if (status == CLI_OK && arguments->cli->json)
-        out_json(&std_out, topic_part_json(part, json_pack("{s:o, s:o, s:o, s:o, s:b}", "topic",
-                                                           json_name(service_topic_name(topic)), "group",
-                                                           json_name(arguments->group), "from", json_u64(before), "to",
-                                                           json_u64(to), "moved", (int)!arguments->dry_run)));
-    else if (status == CLI_OK && arguments->dry_run)
-        out_printf(&std_out, "%s: %" PRIu64 " -> %" PRIu64 " (not moved)\n", service_topic_name(topic), before, to);
-    else if (status == CLI_OK)
-        out_printf(&std_out, "%s: %" PRIu64 " -> %" PRIu64 "\n", service_topic_name(topic), before, to);
-    return close_cursor(arguments, cursor, status);
+    if (kind == OFFSET_STORED) /* a job may have become due since, and must not be passed */
+        move.to = move.from;
+    note_what_is_gone(arguments, part->topic, move.to);
+    if (!arguments->dry_run && move_clipped(cursor, kind, &move, &error) != WALRUS_OK)
+        return close_cursor(arguments, cursor, cli_fail(arguments->cli, &error, NULL));
+    if (!arguments->dry_run)
+        note_jobs(arguments->cli, cursor, &move);
+    print_move(arguments, part, &move);
+    return close_cursor(arguments, cursor, CLI_OK);
 }
 
 static void note_future_time(const struct cli *cli, const struct offset *to)
@@ -240,10 +271,12 @@ const struct command cmd_cursor_set = {
     .arguments_min = 1,
     .arguments_max = 2,
     .doc = "Moves a group's cursor durably, to consume entries again or to skip them. OFFSET: " OFFSETS_HELP ".\v"
+           "A move forward drops the unfinished jobs that it passes, and says how many. Jobs before the cursor that "
+           "are held, delayed or waiting stay unfinished.\n"
            "In a partitioned topic, OFFSET applies to each partition and cannot be a sequence number.\n"
            "A date in the future means the end of the topic. +1h and tomorrow are refused.\n"
            "+N and -N count from the ends of the topic. In MOUNT/.cursor/TOPIC they count from the cursor instead.\n"
-           "--json: one object: topic, group, from, to, moved.",
+           "--json: one object: topic, group, from, to, moved, dropped.",
     .options = cursor_set_options,
     .run = run_cursor_set,
 };

@@ -122,8 +122,17 @@ enum walrus_code walrus_cursor_get(struct walrus_cursor *cursor, uint64_t *seque
 /*
  * Moves the cursor; durable on return. Every entry from `sequence` on is delivered again, and handles lose the entries
  * that they hold. WALRUS_E_RANGE outside first_sequence .. next_sequence. For an offset or a time, seek first.
+ * It drops every unfinished entry before `sequence`, also those that wait. walrus_cursor_move() keeps those.
  */
 enum walrus_code walrus_cursor_set(struct walrus_cursor *cursor, uint64_t sequence, struct walrus_error *error);
+
+/*
+ * Like walrus_cursor_set() to `to`, but drops only the unfinished entries from `from` up to `to`, and gets their number
+ * (NULL is allowed). Pass what walrus_cursor_get() gave as `from`, so a move backward or in place drops none. Entries
+ * before both positions keep their holders, delays and delivery counts. The number of missed entries stays too.
+ */
+enum walrus_code walrus_cursor_move(struct walrus_cursor *cursor, uint64_t from, uint64_t to, uint64_t *dropped_entries,
+                                    struct walrus_error *error);
 
 struct walrus_cursor_info {
     const char *group;          /* valid during the call that hands it out */

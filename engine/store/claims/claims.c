@@ -56,6 +56,27 @@ bool claims_drop_gaps(struct claims *claims, const struct gap_list *gaps)
     return true;
 }
 
+uint64_t claims_overtake(struct claims *claims, struct walrus_position begin, bool forgets_delayed)
+{
+    uint64_t overtaken = outstanding_forget_before(&claims->outstanding, begin.sequence);
+    if (forgets_delayed)
+        overtaken += outstanding_forget_delayed_before(&claims->outstanding, begin.sequence);
+    if (claims->position.sequence < begin.sequence) {
+        overtaken += begin.sequence - claims->position.sequence;
+        claims->position = begin;
+    }
+    return overtaken;
+}
+
+uint64_t claims_count_unfinished(const struct claims *claims, const struct gap_list *gaps, uint64_t first, uint64_t end)
+{
+    uint64_t count = outstanding_count(&claims->outstanding, first, end);
+    uint64_t first_new = max_u64(first, claims->position.sequence);
+    if (first_new < end)
+        count += end - first_new - gaps_entries_between(gaps, first_new, end);
+    return count;
+}
+
 bool claims_apply(struct claims *claims, const struct queue_record *record)
 {
     uint64_t first = record->range.first, end = record->range.end;

@@ -40,6 +40,13 @@ bool claims_extend(struct claims *claims, uint64_t end);
 /* Forgets outstanding entries that a repair has given up. False when out of memory. */
 bool claims_drop_gaps(struct claims *claims, const struct gap_list *gaps);
 
+/* Gives up the unfinished entries before `begin`, and returns their number. Held ones stay, and delayed ones may. */
+uint64_t claims_overtake(struct claims *claims, struct walrus_position begin, bool forgets_delayed);
+
+/* How many entries in first .. end - 1 are unfinished. */
+uint64_t claims_count_unfinished(const struct claims *claims, const struct gap_list *gaps, uint64_t first,
+                                 uint64_t end);
+
 /* Applies a record with a range, to claims whose times count from the epoch. False when out of memory. */
 bool claims_apply(struct claims *claims, const struct queue_record *record);
 

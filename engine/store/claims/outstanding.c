@@ -406,24 +406,53 @@ bool outstanding_release(struct outstanding *set, struct holder *holder)
     return had_some;
 }
 
+/* Removes the part of a range that lies before `sequence`, and returns the number of its entries. */
+static uint64_t forget_part(struct outstanding *set, uint64_t first, uint64_t sequence)
+{
+    struct outstanding_range *range = finish(set, first);
+    uint64_t forgotten = min_u64(range->end, sequence) - range->first;
+    if (range->end <= sequence) {
+        unlink_holder(range);
+        free(range);
+        return forgotten;
+    }
+    range->first = sequence;
+    range->first_offset = OFFSET_UNKNOWN;
+    count(set, range, 1);
+    insert(set, range);
+    return forgotten;
+}
+
 uint64_t outstanding_forget_before(struct outstanding *set, uint64_t sequence)
 {
     uint64_t forgotten = 0;
-    struct outstanding_range *range;
-    while ((range = range_tree_first_forgettable(set->root)) && range->first < sequence) {
-        range = finish(set, range->first);
-        forgotten += min_u64(range->end, sequence) - range->first;
-        if (range->end <= sequence) {
-            unlink_holder(range);
-            free(range);
-            continue;
-        }
-        range->first = sequence;
-        range->first_offset = OFFSET_UNKNOWN;
-        count(set, range, 1);
-        insert(set, range);
+    const struct outstanding_range *range;
+    while ((range = range_tree_first_forgettable(set->root)) && range->first < sequence)
+        forgotten += forget_part(set, range->first, sequence);
+    return forgotten;
+}
+
+uint64_t outstanding_forget_delayed_before(struct outstanding *set, uint64_t sequence)
+{
+    uint64_t forgotten = 0;
+    const struct outstanding_range *range;
+    for (uint64_t at = 0; (range = outstanding_from(set, at)) && range->first < sequence;) {
+        at = range->end;
+        if (!range->holder)
+            forgotten += forget_part(set, range->first, sequence);
     }
     return forgotten;
+}
+
+uint64_t outstanding_count(const struct outstanding *set, uint64_t first, uint64_t end)
+{
+    uint64_t entries = 0;
+    const struct outstanding_range *range;
+    while (first < end && (range = outstanding_from(set, first)) && range->first < end) {
+        entries += min_u64(range->end, end) - max_u64(range->first, first);
+        first = range->end;
+    }
+    return entries;
 }
 
 static void expire(struct outstanding *set, struct outstanding_range *node, uint64_t now_ns)

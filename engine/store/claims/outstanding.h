@@ -160,6 +160,12 @@ bool outstanding_release(struct outstanding *set, struct holder *holder);
  */
 uint64_t outstanding_forget_before(struct outstanding *set, uint64_t sequence);
 
+/* The same for all other entries without a holder, which are delayed. It visits each range before `sequence`. */
+uint64_t outstanding_forget_delayed_before(struct outstanding *set, uint64_t sequence);
+
+/* How many entries in first .. end - 1 are outstanding. It visits each of their ranges. */
+uint64_t outstanding_count(const struct outstanding *set, uint64_t first, uint64_t end);
+
 /* Leases that end by `now_ns` have ended: their entries are available, though still their holder's until somebody else
  * takes them, unless they are revocable. Revocable ones with a backoff are delayed first. True: there were some. */
 bool outstanding_expire(struct outstanding *set, uint64_t now_ns);

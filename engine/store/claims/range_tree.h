@@ -54,7 +54,7 @@ static inline bool range_obeys_header(const struct outstanding_range *range)
     return range->deliveries == 0 && !range->holder && !range->is_rescheduled;
 }
 
-/* Whether a trim takes it out. Other delayed ranges hold up nothing, and stay until their delay ends. */
+/* Whether a trim takes it out at every cluster level. Before level 4, other delayed ranges stay until they are due. */
 static inline bool range_is_forgettable(const struct outstanding_range *range)
 {
     return range->available || range->is_later || (range->key != NO_KEY && !range->holder);

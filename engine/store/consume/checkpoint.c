@@ -143,7 +143,8 @@ static enum walrus_code claim_locked(struct group_cursor *cursor, uint64_t seque
 
 enum walrus_code checkpoint_locked(struct group_cursor *cursor, struct cursor_place place, struct walrus_error *error)
 {
-    return checkpoint_switch_locked(cursor, place, cursor->checkpoint.stream, error);
+    enum walrus_code code = checkpoint_save_missed_locked(cursor, error);
+    return code == WALRUS_OK ? checkpoint_switch_locked(cursor, place, cursor->checkpoint.stream, error) : code;
 }
 
 enum walrus_code checkpoint_switch_locked(struct group_cursor *cursor, struct cursor_place place,
@@ -182,6 +183,53 @@ enum walrus_code checkpoint_switch_locked(struct group_cursor *cursor, struct cu
     return error_prefix(error, code, "save the cursor of '%s' at %" PRIu64, cursor->topic->name, place.sequence);
 }
 
+enum walrus_code checkpoint_start_epoch_locked(struct group_cursor *cursor, struct cursor_place place,
+                                               const struct queue_records *records, struct walrus_error *error)
+{
+    struct queue_file *file = &log_groups(log_of(cursor))->queue;
+    struct queue_key key = {.topic_id = cursor->topic->id, .group_id = cursor->group->id};
+    struct queue_stream *stream = queue_stream_open(file, key, place.sequence);
+    if (!stream)
+        return group_cursor_no_memory(cursor->topic, error);
+    /*
+     * Records count only once the slot names their epoch. They are synced first, so a crash leaves either the old
+     * position with the old records, or the new one with all new ones.
+     */
+    enum walrus_code code = queue_file_append(file, stream, records, true, error);
+    if (code == WALRUS_OK)
+        code = checkpoint_switch_locked(cursor, place, stream, error);
+    if (code != WALRUS_OK)
+        queue_stream_close(file, stream);
+    return code;
+}
+
+static bool has_unsaved_missed_locked(const struct group_cursor *cursor)
+{
+    return !log_of(cursor)->is_replica && atomic_load(&cursor->exists) &&
+           group_cursor_totals_locked(cursor).missed > cursor->queue.saved_missed;
+}
+
+enum walrus_code checkpoint_save_missed_locked(struct group_cursor *cursor, struct walrus_error *error)
+{
+    if (!has_unsaved_missed_locked(cursor))
+        return WALRUS_OK;
+    struct queue_record record = {.kind = QUEUE_TOTALS, .totals = group_cursor_totals_locked(cursor)};
+    const struct queue_records records = {.items = &record, .count = 1};
+    const struct cursor_place durable = {atomic_load(&cursor->durable_sequence), cursor->checkpoint.durable_offset};
+    enum walrus_code code;
+    if (cursor->checkpoint.stream)
+        code = queue_file_append(&log_groups(log_of(cursor))->queue, cursor->checkpoint.stream, &records, true, error);
+    else
+        code = checkpoint_start_epoch_locked(cursor, durable, &records, error);
+    /* Consumers must go on in order to free space. The totals then go with the next record. */
+    bool is_full = code == WALRUS_E_NO_SPACE && !atomic_load(&log_of(cursor)->syncs.any_failed);
+    if (code != WALRUS_OK && !is_full)
+        return error_prefix(error, code, "save how many entries of '%s' were missed", cursor->topic->name);
+    cursor->queue.totals_changed |= is_full;
+    cursor->queue.saved_missed = record.totals.missed;
+    return WALRUS_OK;
+}
+
 static void take_back_locked(struct group_cursor *cursor, const struct checkpoint_write *write, bool was_written)
 {
     if (was_written)
@@ -196,6 +244,8 @@ enum walrus_code checkpoint_begin_locked(struct group_cursor *cursor, struct cur
     *write = (struct checkpoint_write){.existed = atomic_load(&cursor->exists),
                                        .durable_before = atomic_load(&cursor->durable_sequence)};
     enum walrus_code code = group_cursor_check_locked(cursor, error);
+    if (code == WALRUS_OK)
+        code = checkpoint_save_missed_locked(cursor, error);
     if (code == WALRUS_OK)
         code = claim_locked(cursor, place.sequence, error);
     if (code == WALRUS_OK)
@@ -361,10 +411,18 @@ static bool hand_over_locked(struct group_cursor *cursor, const struct cursor_re
     return false;
 }
 
+static void ask_later_locked(struct group_cursor *cursor);
+
 static void ask_locked(struct group_cursor *cursor, struct cursor_place place)
 {
     if (atomic_load(&cursor->checkpoint.ahead_state) != AHEAD_IDLE)
         return;
+    /* The caller may not wait for the sync of that count, so catch_up() stores it. */
+    if (has_unsaved_missed_locked(cursor)) {
+        cursor->checkpoint.due_place = place;
+        ask_later_locked(cursor);
+        return;
+    }
     struct cursor_record record = next_record(cursor, place);
     (void)hand_over_locked(cursor, &record);
 }
@@ -436,6 +494,16 @@ static bool reserves_in_vain_locked(struct group_cursor *cursor)
            reservation->end > cursor->claims.position.sequence + 2 * recent;
 }
 
+/* On the worker's thread. After a failure, the next call that needs the checkpoint reports it. */
+static void save_missed_and_ask_locked(struct group_cursor *cursor, struct cursor_place place)
+{
+    enum walrus_code code = checkpoint_save_missed_locked(cursor, NULL);
+    if (code == WALRUS_OK)
+        ask_locked(cursor, place);
+    else
+        cursor->checkpoint.ahead_code = code;
+}
+
 /* On the worker's thread. The cursor may be further by now, but what a reader has just got may still be on its way. */
 static void catch_up(struct group_cursor *cursor)
 {
@@ -445,9 +513,9 @@ static void catch_up(struct group_cursor *cursor)
     if (atomic_load(&cursor->checkpoint.ahead_state) != AHEAD_IDLE)
         ask_later_locked(cursor);
     else if (reserves_in_vain_locked(cursor))
-        ask_locked(cursor, group_cursor_low_locked(cursor));
+        save_missed_and_ask_locked(cursor, group_cursor_low_locked(cursor));
     else if (lags_locked(cursor))
-        ask_locked(cursor, cursor->checkpoint.due_place);
+        save_missed_and_ask_locked(cursor, cursor->checkpoint.due_place);
     else if (!atomic_load(&cursor->group->deleted))
         ask_later_locked(cursor);
     pthread_mutex_unlock(&cursor->lock);
@@ -528,7 +596,7 @@ bool checkpoint_store_exact_locked(struct group_cursor *cursor, struct cursor_pl
     struct reservation *reservation = &cursor->reservation;
     const struct position_record record = {
         .sequence = exact.sequence, .offset = exact.offset, .older = reservation->older, .newer = reservation->newer};
-    if (position_file_put(&log_of(cursor)->positions, cursor->slot, record))
+    if (!has_unsaved_missed_locked(cursor) && position_file_put(&log_of(cursor)->positions, cursor->slot, record))
         return true;
     reservation->end = 0;
     pace_reset(&reservation->pace); /* so that not every read tries again on a full disk */

@@ -52,6 +52,17 @@ enum walrus_code checkpoint_locked(struct group_cursor *cursor, struct cursor_pl
 enum walrus_code checkpoint_switch_locked(struct group_cursor *cursor, struct cursor_place place,
                                           struct queue_stream *stream, struct walrus_error *error);
 
+/* Starts an epoch that consists of the records, with the cursor durable at `place`. */
+enum walrus_code checkpoint_start_epoch_locked(struct group_cursor *cursor, struct cursor_place place,
+                                               const struct queue_records *records, struct walrus_error *error);
+
+/*
+ * Makes the count of missed entries durable if it has grown. That must precede each slot or record that passes those
+ * entries, because an open could not count them any more. The calls of this file do it themselves. A full disk is no
+ * failure. Unless the cursor has an epoch, the worker must not be at it.
+ */
+enum walrus_code checkpoint_save_missed_locked(struct group_cursor *cursor, struct walrus_error *error);
+
 /* A checkpoint in two steps, so that one sync can serve many cursors. */
 struct checkpoint_write {
     uint64_t ticket; /* for cursor_file_wait() */

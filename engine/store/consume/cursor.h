@@ -23,6 +23,8 @@ enum walrus_code cursor_get(struct walrus_cursor *handle, uint64_t *sequence, st
 enum walrus_code cursor_missed(struct walrus_cursor *handle, uint64_t *missed, struct walrus_error *error);
 enum walrus_code cursor_count_missed(struct walrus_cursor *handle, uint64_t *missed, struct walrus_error *error);
 enum walrus_code cursor_set(struct walrus_cursor *handle, uint64_t sequence, struct walrus_error *error);
+enum walrus_code cursor_move(struct walrus_cursor *handle, uint64_t from, uint64_t to, uint64_t *dropped,
+                             struct walrus_error *error);
 enum walrus_code cursor_close(struct walrus_cursor *handle, struct walrus_error *error);
 
 /* ---- for acknowledge.c ---- */

@@ -137,15 +137,22 @@ static struct cursor_place beginning_locked(const struct group_cursor *cursor, b
     return first;
 }
 
-/* Gives up what the group has not consumed before `begin`, and returns the number of entries. */
-static uint64_t overtake_locked(struct claims *claims, struct cursor_place begin)
+static uint64_t overtake_locked(struct group_cursor *cursor, struct cursor_place begin)
 {
-    uint64_t overtaken = outstanding_forget_before(&claims->outstanding, begin.sequence);
-    if (claims->position.sequence < begin.sequence) {
-        overtaken += begin.sequence - claims->position.sequence;
-        claims->position = (struct walrus_position){.sequence = begin.sequence, .offset = begin.offset};
-    }
-    return overtaken;
+    return claims_overtake(&cursor->claims, (struct walrus_position){.sequence = begin.sequence, .offset = begin.offset},
+                           log_forgets_trimmed_delays(cursor->topic->log));
+}
+
+/* Whether a job that was held during a trim may have been given back since. */
+static bool has_trimmed_jobs_locked(const struct group_cursor *cursor, uint64_t first)
+{
+    const struct outstanding *set = &cursor->claims.outstanding;
+    if (!set->root)
+        return false;
+    if (set->delayed_entries > set->later_entries && log_forgets_trimmed_delays(cursor->topic->log))
+        return outstanding_first(set)->first < first;
+    const struct outstanding_range *range = range_tree_first_forgettable(set->root);
+    return range && range->first < first;
 }
 
 void group_cursor_settle_locked(struct group_cursor *cursor)
@@ -154,15 +161,13 @@ void group_cursor_settle_locked(struct group_cursor *cursor)
     bool exists = atomic_load_explicit(&cursor->exists, memory_order_relaxed);
     if (exists && first == atomic_load_explicit(&cursor->settled_first, memory_order_relaxed)) {
         pass_gap_locked(cursor);
-        struct outstanding_range *root = cursor->claims.outstanding.root;
-        const struct outstanding_range *range = root ? range_tree_first_forgettable(root) : NULL;
-        if (!range || range->first >= first)
+        if (!has_trimmed_jobs_locked(cursor, first))
             return;
     }
     struct cursor_place begin = beginning_locked(cursor, exists);
     struct cursor_place opened = {cursor->opened_first, cursor->opened_first == begin.sequence ? begin.offset : 0};
-    uint64_t earlier = overtake_locked(&cursor->claims, opened);
-    uint64_t overtaken = overtake_locked(&cursor->claims, begin);
+    uint64_t earlier = overtake_locked(cursor, opened);
+    uint64_t overtaken = overtake_locked(cursor, begin);
     if (exists && earlier + overtaken > 0) {
         cursor->overtaken_entries += overtaken;
         cursor->queue.missed += earlier + overtaken;
@@ -170,6 +175,18 @@ void group_cursor_settle_locked(struct group_cursor *cursor)
     }
     cursor->settled_first = begin.sequence;
     pass_gap_locked(cursor);
+}
+
+struct queue_totals group_cursor_totals_locked(const struct group_cursor *cursor)
+{
+    const struct cursor_queue *queue = &cursor->queue;
+    struct queue_totals totals = {queue->redeliveries, queue->dead_letters, queue->missed, 0};
+    /* After a crash, a replica gets its counts from a snapshot. */
+    if (cursor->topic->log->is_replica)
+        return totals;
+    totals.counted_end = min_u64(atomic_load(&cursor->topic->first.sequence), cursor->claims.position.sequence);
+    totals.missed += outstanding_count(&cursor->claims.outstanding, 0, totals.counted_end);
+    return totals;
 }
 
 /* ---- retention ---- */

@@ -91,6 +91,7 @@ struct cursor_queue {
     uint64_t redeliveries;
     uint64_t dead_letters;
     _Atomic uint64_t missed; /* read without the lock */
+    uint64_t saved_missed;   /* a crash leaves at least this count in the queue file */
     bool totals_changed;
     bool claims_changed; /* since the log was opened */
     /* At most `unsaved` acknowledgements out of order are only in memory, all in unsaved_first .. unsaved_end - 1. */
@@ -241,6 +242,8 @@ static inline void cursor_advance_locked(struct group_cursor *cursor, const stru
 
 /* What was retained when the position was set may be gone by now. Needs the lock. */
 void group_cursor_settle_locked(struct group_cursor *cursor);
+/* The totals to store. A crash ends all holds, so held jobs that a trim has removed count as missed. Needs the lock. */
+struct queue_totals group_cursor_totals_locked(const struct group_cursor *cursor);
 /* Delays run by the monotonic clock. If the system's clock has jumped ahead, the due times are read again. Needs the
  * lock, which group_cursor_unlock() must release. */
 void group_cursor_follow_clock_locked(struct group_cursor *cursor);

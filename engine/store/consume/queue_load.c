@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "base/bytes.h"
 #include "store/consume/acknowledged_file.h"
 #include "store/claims/backoff.h"
 #include "store/consume/dead_letter.h"
@@ -34,7 +35,10 @@ static void restore(const struct queue_key *key, const struct claims *claims, co
         cursor->claims.position = claims->position;
     cursor->queue.redeliveries = totals->redeliveries;
     cursor->queue.dead_letters = totals->dead_letters;
-    cursor->queue.missed = totals->missed;
+    cursor->queue.missed = cursor->queue.saved_missed = totals->missed;
+    /* The totals are stored before the slot, so the slot may not have passed the entries that they count. */
+    uint64_t counted_end = min_u64(totals->counted_end, atomic_load(&cursor->topic->first.sequence));
+    (void)claims_overtake(&cursor->claims, (struct walrus_position){.sequence = counted_end}, true);
 }
 
 struct schedule {

@@ -15,11 +15,6 @@ static struct queue_file *file_of(const struct group_cursor *cursor)
     return &log_groups(cursor->topic->log)->queue;
 }
 
-static struct queue_totals totals_of(const struct group_cursor *cursor)
-{
-    return (struct queue_totals){cursor->queue.redeliveries, cursor->queue.dead_letters, cursor->queue.missed};
-}
-
 static void add_totals(struct queue_records *records, struct queue_totals totals)
 {
     queue_records_add(records, &(struct queue_record){.kind = QUEUE_TOTALS, .totals = totals});
@@ -37,42 +32,25 @@ static void forget_unsaved(struct cursor_queue *queue)
         queue_records_free(&queue->unsaved_runs);
 }
 
-/* Starts an epoch that consists of the records, with the cursor durable at `place`. */
-static enum walrus_code start_epoch(struct group_cursor *cursor, struct cursor_place place,
-                                    const struct queue_records *records, struct walrus_error *error)
-{
-    struct queue_file *file = file_of(cursor);
-    struct queue_key key = {.topic_id = cursor->topic->id, .group_id = cursor->group->id};
-    struct queue_stream *stream = queue_stream_open(file, key, place.sequence);
-    if (!stream)
-        return group_cursor_no_memory(cursor->topic, error);
-    /*
-     * Records count only once the slot names their epoch. They are synced first, so a crash leaves either the old
-     * position with the old records, or the new one with all new ones.
-     */
-    enum walrus_code code = queue_file_append(file, stream, records, true, error);
-    if (code == WALRUS_OK)
-        code = checkpoint_switch_locked(cursor, place, stream, error);
-    if (code != WALRUS_OK)
-        queue_stream_close(file, stream);
-    return code;
-}
-
 /* Writes the records and the changed totals, and frees the records. */
 static enum walrus_code store(struct group_cursor *cursor, struct queue_records *records, bool sync,
                               struct walrus_error *error)
 {
     const struct cursor_checkpoint *checkpoint = &cursor->checkpoint;
     struct cursor_place durable = {atomic_load(&cursor->durable_sequence), checkpoint->durable_offset};
-    if (checkpoint->stream ? cursor->queue.totals_changed : has_totals(totals_of(cursor)))
-        add_totals(records, totals_of(cursor));
+    const struct queue_totals totals = group_cursor_totals_locked(cursor);
+    bool has_changed = cursor->queue.totals_changed || totals.missed != cursor->queue.saved_missed;
+    if (checkpoint->stream ? has_changed : has_totals(totals))
+        add_totals(records, totals);
     enum walrus_code code = WALRUS_OK;
     if (checkpoint->stream)
         code = queue_file_append(file_of(cursor), checkpoint->stream, records, sync, error);
     else if (records->count > 0 || records->failed)
-        code = start_epoch(cursor, durable, records, error);
+        code = checkpoint_start_epoch_locked(cursor, durable, records, error);
     if (code == WALRUS_OK)
         cursor->queue.totals_changed = false;
+    if (code == WALRUS_OK && (sync || totals.missed < cursor->queue.saved_missed))
+        cursor->queue.saved_missed = totals.missed;
     queue_records_free(records);
     return error_prefix(error, code, "save the work queue of group '%s' on '%s'", cursor->group->name,
                         cursor->topic->name);
@@ -101,7 +79,9 @@ static enum walrus_code ready_data(struct group_cursor *cursor, const struct que
 static enum walrus_code store_done(struct group_cursor *cursor, struct queue_records *records,
                                    struct walrus_error *error)
 {
-    enum walrus_code code = ready_data(cursor, records, error);
+    enum walrus_code code = checkpoint_save_missed_locked(cursor, error);
+    if (code == WALRUS_OK)
+        code = ready_data(cursor, records, error);
     if (code != WALRUS_OK) {
         queue_records_free(records);
         return code;
@@ -128,7 +108,7 @@ enum walrus_code queue_state_begin_locked(struct group_cursor *cursor, struct wa
     struct queue_records records = {0};
     if (cursor->checkpoint.stream)
         return WALRUS_OK;
-    add_totals(&records, totals_of(cursor));
+    add_totals(&records, group_cursor_totals_locked(cursor));
     return store(cursor, &records, true, error);
 }
 
@@ -205,10 +185,10 @@ static enum walrus_code store_unlocked(struct group_cursor *cursor, const struct
 enum walrus_code queue_state_save_shared_locked(struct group_cursor *cursor, struct queue_records *records,
                                                 bool *is_full, struct walrus_error *error)
 {
-    enum walrus_code code;
-    if (cursor->checkpoint.stream)
+    enum walrus_code code = checkpoint_save_missed_locked(cursor, error);
+    if (code == WALRUS_OK && cursor->checkpoint.stream)
         code = store_unlocked(cursor, records, error);
-    else if ((code = ready_data(cursor, records, error)) == WALRUS_OK)
+    else if (code == WALRUS_OK && (code = ready_data(cursor, records, error)) == WALRUS_OK)
         code = store(cursor, records, true, error);
     queue_records_free(records);
     *is_full = code != WALRUS_OK && queue_state_unless_full(cursor, code) == WALRUS_OK;
@@ -305,7 +285,7 @@ static enum walrus_code replace(struct group_cursor *cursor, struct cursor_place
     bool empty = records->count == 0 && !records->failed, full = false;
     enum walrus_code code = ready_data(cursor, records, error);
     if (code == WALRUS_OK && !empty) {
-        code = start_epoch(cursor, place, records, error);
+        code = checkpoint_start_epoch_locked(cursor, place, records, error);
         full = code == WALRUS_E_NO_SPACE;
     }
     if (full || (code == WALRUS_OK && empty))
@@ -315,6 +295,7 @@ static enum walrus_code replace(struct group_cursor *cursor, struct cursor_place
         return code;
     forget_unsaved(&cursor->queue);
     cursor->queue.claims_changed = cursor->queue.totals_changed = full;
+    cursor->queue.saved_missed = full ? 0 : totals.missed;
     return WALRUS_OK;
 }
 
@@ -323,14 +304,14 @@ enum walrus_code queue_state_rewrite_locked(struct group_cursor *cursor, struct 
     struct queue_records records = {0};
     struct cursor_place low = group_cursor_low_locked(cursor);
     list_claims(cursor, low.sequence, &records);
-    return replace(cursor, low, &records, totals_of(cursor), error);
+    return replace(cursor, low, &records, group_cursor_totals_locked(cursor), error);
 }
 
 enum walrus_code queue_state_reset_locked(struct group_cursor *cursor, struct cursor_place place,
                                           struct walrus_error *error)
 {
     struct queue_records records = {0};
-    struct queue_totals totals = totals_of(cursor);
+    struct queue_totals totals = group_cursor_totals_locked(cursor);
     totals.missed = 0; /* the caller has chosen where the group continues */
     enum walrus_code code = replace(cursor, place, &records, totals, error);
     if (code == WALRUS_OK)
@@ -338,10 +319,24 @@ enum walrus_code queue_state_reset_locked(struct group_cursor *cursor, struct cu
     return code;
 }
 
+enum walrus_code queue_state_move_locked(struct group_cursor *cursor, uint64_t kept_end, struct cursor_place place,
+                                         struct walrus_error *error)
+{
+    struct queue_records records = {0};
+    struct cursor_place low = group_cursor_low_locked(cursor);
+    if (low.sequence >= kept_end)
+        return replace(cursor, place, &records, group_cursor_totals_locked(cursor), error);
+    claims_list_done(&cursor->claims, low.sequence, kept_end, &records);
+    queue_records_add_range(&records, QUEUE_DONE, kept_end, place.sequence, 0);
+    claims_list_deliveries(&cursor->claims, low.sequence, kept_end, 0, group_cursor_clock_offset_ns(cursor->topic->log),
+                           &records);
+    return replace(cursor, low, &records, group_cursor_totals_locked(cursor), error);
+}
+
 bool queue_state_is_blank_locked(const struct group_cursor *cursor)
 {
     return !cursor->checkpoint.stream && !cursor->claims.outstanding.root && cursor->queue.unsaved == 0 &&
-           !has_totals(totals_of(cursor));
+           !has_totals(group_cursor_totals_locked(cursor));
 }
 
 void queue_state_forget_locked(struct group_cursor *cursor)
@@ -351,7 +346,7 @@ void queue_state_forget_locked(struct group_cursor *cursor)
     cursor->checkpoint.stream = NULL;
     forget_unsaved(queue);
     queue->redeliveries = queue->dead_letters = 0;
-    queue->missed = 0;
+    queue->missed = queue->saved_missed = 0;
     queue->claims_changed = queue->totals_changed = false;
 }
 
@@ -360,6 +355,8 @@ uint64_t queue_state_take_missed_locked(struct group_cursor *cursor)
     struct queue_records none = {0};
     uint64_t missed = atomic_exchange(&cursor->queue.missed, 0);
     cursor->queue.totals_changed |= missed > 0;
+    if (missed > 0)
+        cursor->queue.saved_missed = 0;
     /* If this is lost, a consumer is told a second time. */
     if (missed > 0 && cursor->checkpoint.stream && cursor->topic->log->read_only_errno == 0)
         (void)store(cursor, &none, false, NULL);

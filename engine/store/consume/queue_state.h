@@ -72,6 +72,10 @@ enum walrus_code queue_state_rewrite_locked(struct group_cursor *cursor, struct 
 enum walrus_code queue_state_reset_locked(struct group_cursor *cursor, struct cursor_place place,
                                           struct walrus_error *error);
 
+/* The same, but the unfinished entries before `kept_end`, which is at most `place`, and the missed entries stay. */
+enum walrus_code queue_state_move_locked(struct group_cursor *cursor, uint64_t kept_end, struct cursor_place place,
+                                         struct walrus_error *error);
+
 /* Drops the state of a cursor that was deleted. */
 void queue_state_forget_locked(struct group_cursor *cursor);
 

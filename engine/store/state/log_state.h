@@ -107,6 +107,7 @@ struct walrus_log {
     atomic_bool replica_labels_dead_letters; /* likewise for the headers that a move adds */
     atomic_bool replica_forwards_dead_letters;
     atomic_bool replica_schedules_jobs;
+    atomic_bool replica_forgets_trimmed_delays;
     uint64_t log_id;
     _Atomic uint64_t salts; /* of the blocks that are made: random at the open, then moved on for each */
     struct catalog catalog;
@@ -180,6 +181,11 @@ static inline bool log_undo_is_on(const struct walrus_log *log)
 static inline bool log_schedules_jobs(const struct walrus_log *log)
 {
     return !log->is_replica || atomic_load(&log->replica_schedules_jobs);
+}
+
+static inline bool log_forgets_trimmed_delays(const struct walrus_log *log)
+{
+    return !log->is_replica || atomic_load(&log->replica_forgets_trimmed_delays);
 }
 
 /* What undo keeps and could free. */

@@ -131,6 +131,31 @@ refused_move "Numerical result out of range" -1
 refused_move "Numerical result out of range" @0
 expect "unmoved" 10 "$(at)"
 
+# --- a job for later lies before the cursor, and no move or trim drops it ---
+lag() { sed -n 's/^group.default.lag //p' .stat/mail; }
+echo reminder | "$WALRUS" produce --delay 1h ./mail
+seq 5 >>mail
+expect "the job for later is passed over" "1 2 3 4 5" "$(xargs <.drain/mail)"
+echo -2 >.cursor/mail
+expect "unfinished after a move back" 3 "$(lag)"
+echo +1 >.cursor/mail
+grep -q "cursor/mail: the move to 5 dropped 1 unfinished job$" .walrus/errors || fail "no count: $(cat .walrus/errors)"
+expect "what a move to the end says" "walrus cursor set: mail: the move to 6 dropped 1 unfinished job
+walrus cursor set: mail: the jobs before 5 that are held or wait will still run; the first is 0
+mail: 5 -> 6" "$("$WALRUS" cursor set ./mail end 2>&1)"
+"$WALRUS" cursor set ./mail stored >/dev/null
+"$WALRUS" trim ./mail stored >/dev/null
+expect "unfinished after moves and a trim" "1 reminder" "$(lag) $(head -n1 mail)"
+"$WALRUS" trim ./mail end >/dev/null
+"$WALRUS" cursor set ./mail end 2>&1 | grep -q "missed 1 entry" || fail "a move hides a missed job"
+
+# --- a producer hears that retention will not wait for its job ---
+"$WALRUS" topic create --retention age:1d ./brief
+expect "a job within the age limit" "" "$(echo a | "$WALRUS" produce --delay 1h ./brief 2>&1)"
+echo b | "$WALRUS" produce --delay 2d ./brief 2>&1 | grep -q "may never run" || fail "no warning of the age limit"
+"$WALRUS" topic create --retention bytes:1G ./small
+echo c | "$WALRUS" produce --delay 1h ./small 2>&1 | grep -q "size limit" || fail "no warning of the size limit"
+
 # --- whoever may not write a topic may not move cursors on it ---
 if [ "$(id -u)" -eq 0 ] && command -v setpriv >/dev/null; then
     as() { setpriv --reuid 4242 --regid 4242 --clear-groups "$@"; }

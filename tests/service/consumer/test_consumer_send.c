@@ -1,6 +1,8 @@
 /* Consumers with a fixed buffer: replies on their way, entries in pieces, and what the consumers of a group share. */
 #include "service/consumer/consumer_rig.h"
 
+#include "service/consumer/cursor_move.h"
+
 #include <pthread.h>
 #include <semaphore.h>
 #include <stdatomic.h>
@@ -234,7 +236,7 @@ static void a_lost_claim_consumes_nothing(void **state)
     OK(consumer_send_fitting(reader, rig_topic, small, &rig_entries, NULL));
     assert_int_equal(rig_first(), 1);
     consumer_lock(client);
-    OK(consumer_move_locked(client, 1, NULL));
+    OK(consumer_move_locked(client, &(struct cursor_move){.to = 1}, NULL));
     consumer_unlock(client);
     OK(consumer_send_claimed(reader, NULL));
     assert_int_equal(rig_take(client), 1);

@@ -78,6 +78,7 @@ static void change_cursors(struct service *service)
     (void)service_cursor_claim(&cursor, 16, 17, 18, NULL);
     (void)service_cursor_dead_letter(&cursor, 16, "dead", NULL);
     (void)service_cursor_set(&cursor, 16, NULL);
+    (void)service_submit_held(&cursor, &(struct mutation){MUTATION_CURSOR_MOVE, .sequence = 16, .count = 17}, NULL);
     (void)service_cursor_skip_damage(&cursor, NULL, NULL);
     (void)service_cursor_delete(&topic, "g", NULL);
     (void)set_group_queue(service, "g", &queue, NULL);
@@ -250,7 +251,8 @@ static void test_rights(void **state)
     const uint64_t writes = BIT(APPEND) | BIT(APPEND_TOPICS) | BIT(NAMESPACE_CREATE) | BIT(TOPIC_CREATE) |
                             BIT(CURSOR_READ) | BIT(CURSOR_TAKE) | BIT(ACKNOWLEDGE) | BIT(CURSOR_SET) |
                             BIT(CURSOR_SKIP) | BIT(TAKE_JOBS) | BIT(REJECT) | BIT(RELEASE) | BIT(DEAD_LETTER) |
-                            BIT(CLAIM) | BIT(TAKE_MISSED) | BIT(DELAY) | BIT(EXTEND) | BIT(OFFSETS_COMMIT) | BIT(FENCE);
+                            BIT(CLAIM) | BIT(TAKE_MISSED) | BIT(DELAY) | BIT(EXTEND) | BIT(OFFSETS_COMMIT) |
+                            BIT(FENCE) | BIT(CURSOR_MOVE);
     (void)state;
     assert_int_equal(kinds_allowed_by(RIGHT_READ), harmless);
     assert_int_equal(kinds_allowed_by(RIGHT_WRITE), harmless | writes);

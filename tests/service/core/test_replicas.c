@@ -286,6 +286,7 @@ static const struct {
     {MUTATION_ACKNOWLEDGE, 25, choose_for_cursor},
     {MUTATION_GIVE_BACK, 10, choose_for_cursor},
     {MUTATION_CURSOR_SET, 3, choose_for_cursor},
+    {MUTATION_CURSOR_MOVE, 3, choose_for_cursor},
     {MUTATION_CURSOR_SKIP, 1, choose_for_cursor},
     {MUTATION_CURSOR_DELETE, 3, choose_for_topic},
     {MUTATION_FORGET_DAMAGED, 1, choose_for_log},

@@ -62,6 +62,7 @@ def every_change(client):
     yield "TAKE_MISSED", dict(cursor=cursor)
     yield "CURSOR_SKIP", dict(cursor=cursor)
     yield "EXPIRE", {}
+    yield "CURSOR_MOVE", dict(cursor=cursor, start=8, count=2)
     yield "CURSOR_SET", dict(cursor=cursor, start=15)
     yield "CURSOR_CLOSE", dict(cursor=cursor)
     yield "CURSOR_DELETE", dict(topic=topic, name="g")

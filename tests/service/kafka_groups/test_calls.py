@@ -288,8 +288,7 @@ class Calls(ServerCase):
             self.server.walrus("trim", "freed", first)
             for _ in range(2):
                 self.assertEqual({group: self.wire().offsets(group)[0] for group in offsets}, offsets)
-                # The mount closes a cursor in the background, and a kill then can lose the count of missed entries.
-                self.assertEqual(self.server.walrus("cursor", "get", "--group", "plain", "freed"), f"{first}\n")
+                self.assertEqual(self.cursor("plain", "freed"), first)
                 end()
                 self.server.start()
         self.assertEqual(self.wire().commit(("freed", 0, 7, ""), group="noted"), [0])

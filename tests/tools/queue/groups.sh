@@ -102,7 +102,7 @@ expect 64 "$WALRUS" cursor set -g billing a/orders somewhere
 expect 64 "$WALRUS" cursor set -g billing a/orders
 expect 64 "$WALRUS" cursor set -g billing a/orders 1:5
 expect 0 "$WALRUS" cursor set --json events end
-json 'o == [{"topic": "events", "group": "default", "from": 1, "to": 4, "moved": True}]'
+json 'o == [{"topic": "events", "group": "default", "from": 1, "to": 4, "moved": True, "dropped": 3}]'
 expect 1 "$WALRUS" consume events
 
 # what was trimmed does not come again, and who moves a cursor to a time in it is told
