@@ -4,6 +4,7 @@ import contextlib
 import dataclasses
 import os
 
+import accounts
 import events
 import retention
 import rules
@@ -129,7 +130,8 @@ class Pair:
         if step.kind == "grow" and step.user == "guest" and \
                 not rules.modes_allow(self.reference, USERS["guest"].uid, "parts/0", "w"):
             return self.grow_as_owner(step)
-        result = self.call(step)
+        with accounts.checked(self.reference, step):
+            result = self.call(step)
         if result and not has_failed(result):
             self.note_delivery(step)
         if step.kind == "consume" and step.topic == "parts" and refusal_in(result):

@@ -1,0 +1,349 @@
+/*
+ * test_job_accounts.c - every job is accounted for, after each of many random steps.
+ *
+ * The model gives each job a state. A job leaves the unfinished states only by a step that says so: it is acknowledged,
+ * becomes a dead letter, is skipped by a move forward, or counts as missed. check_accounts() compares each job and all
+ * figures with the engine. A new kind of step needs a function that updates the states, and a row in `steps`.
+ */
+#include "scheduling.h"
+
+#include <unistd.h>
+
+#include "../../crash/cursor_state.h"
+#include "base/clock.h"
+
+#define JOBS_MAX 160U
+#define STEP_COUNT 500U
+#define EPISODES 12U
+#define HOUR_MS 3600000U
+
+/* An OPEN job is ready, waits for its key, or is due later. No delay or due time ends during the test. */
+enum job_state { OPEN, HELD, DELAYED, FINISHED };
+
+struct job {
+    enum job_state state;
+    char key; /* 0: none */
+    bool is_later;
+};
+
+struct model {
+    struct temp_log *temp;
+    struct jobs queue;
+    struct job jobs[JOBS_MAX];
+    uint64_t first, end; /* of the topic */
+    uint64_t missed;     /* that nobody was told about */
+    bool is_ordered;
+    uint64_t seed;
+    const char *step;
+};
+
+static uint64_t draw(struct model *model, uint64_t limit)
+{
+    return random_next(&model->seed) % limit;
+}
+
+static uint64_t count_in(const struct model *model, enum job_state state, uint64_t first, uint64_t end)
+{
+    uint64_t count = 0;
+    for (uint64_t i = first; i < end; i++)
+        count += model->jobs[i].state == state;
+    return count;
+}
+
+static uint64_t count_unfinished(const struct model *model, uint64_t first, uint64_t end)
+{
+    return first < end ? end - first - count_in(model, FINISHED, first, end) : 0;
+}
+
+static bool is_ready(const struct model *model, uint64_t sequence)
+{
+    const struct job *job = &model->jobs[sequence];
+    for (uint64_t i = 0; model->is_ordered && job->key != 0 && i < sequence; i++)
+        if (model->jobs[i].key == job->key && model->jobs[i].state != FINISHED)
+            return false;
+    return job->state == OPEN && !job->is_later;
+}
+
+/* A job that a trim has removed is missed as soon as nobody holds it. */
+static void note_missed(struct model *model)
+{
+    for (uint64_t i = 0; i < model->first; i++) {
+        if (model->jobs[i].state == OPEN || model->jobs[i].state == DELAYED) {
+            model->jobs[i].state = FINISHED;
+            model->missed++;
+        }
+    }
+}
+
+/* ---- the check ---- */
+
+static void expect_figure(const struct model *model, const char *name, uint64_t found, uint64_t wanted)
+{
+    if (found != wanted)
+        fail_msg("after the step '%s', %s is %" PRIu64 " and should be %" PRIu64, model->step, name, found, wanted);
+}
+
+static void check_accounts(const struct model *model)
+{
+    struct walrus_topic *topic = model->queue.topic;
+    struct walrus_cursor_info info;
+    struct walrus_queue_info queue;
+    struct walrus_backlog_info backlog;
+    OK(walrus_cursor_find(topic, NULL, &info, &queue, &failure));
+    OK(walrus_cursor_backlog(topic, NULL, &backlog, &failure));
+    for (uint64_t i = model->first; i < model->end; i++) {
+        bool is_finished = cursor_state_of(model->queue.cursor, i).finished;
+        if (is_finished != (model->jobs[i].state == FINISHED))
+            fail_msg("after the step '%s', job %" PRIu64 " %s", model->step, i, is_finished ? "is LOST" : "is back");
+    }
+    expect_figure(model, "the lag", info.lag_entries, count_unfinished(model, model->first, model->end));
+    expect_figure(model, "the number in flight", queue.in_flight, count_in(model, HELD, 0, model->end));
+    expect_figure(model, "the number delayed", backlog.delayed_entries - schedule_of(topic).due_later,
+                  count_in(model, DELAYED, 0, model->end));
+    expect_figure(model, "the number missed", queue.missed_entries, model->missed);
+}
+
+/* ---- steps ---- */
+
+static void append(struct model *model)
+{
+    if (model->end == JOBS_MAX)
+        return;
+    struct job *job = &model->jobs[model->end++];
+    *job = (struct job){.key = "\0abc"[draw(model, 4)], .is_later = draw(model, 8) == 0};
+    append_job(model->queue.topic, job->key != 0 ? (char[]){job->key, '\0'} : NULL,
+               job->is_later ? clock_realtime_ns() + HOUR_NS : 0);
+}
+
+static void take(struct model *model)
+{
+    struct walrus_entries entries = {0};
+    uint64_t wanted = model->first;
+    while (wanted < model->end && !is_ready(model, wanted))
+        wanted++;
+    OK(walrus_cursor_take_jobs(model->queue.cursor, &one, 0, &no_settings, &entries, NULL, &failure));
+    expect_figure(model, "the job", entries.count > 0 ? entries.items[0].sequence : model->end, wanted);
+    if (entries.count > 0)
+        model->jobs[wanted].state = HELD;
+    walrus_entries_free(&entries);
+}
+
+/* Gives some held job from `from` on a new state. False: there is none. */
+static bool pick_held(struct model *model, uint64_t from, enum job_state state, uint64_t *sequence)
+{
+    uint64_t count = count_in(model, HELD, from, model->end);
+    if (count == 0)
+        return false;
+    uint64_t skipped = draw(model, count);
+    for (*sequence = from; model->jobs[*sequence].state != HELD || skipped-- > 0;)
+        ++*sequence;
+    model->jobs[*sequence].state = state;
+    return true;
+}
+
+static void finish(struct model *model)
+{
+    uint64_t sequence = 0;
+    if (pick_held(model, model->first, FINISHED, &sequence))
+        OK(walrus_cursor_acknowledge(model->queue.cursor, sequence, 1, &failure));
+}
+
+static void give_back(struct model *model)
+{
+    uint64_t sequence = 0;
+    if (pick_held(model, 0, OPEN, &sequence))
+        OK(walrus_cursor_give_back(model->queue.cursor, sequence, 1, &failure));
+}
+
+static void delay(struct model *model)
+{
+    uint64_t sequence = 0;
+    if (pick_held(model, 0, DELAYED, &sequence))
+        OK(walrus_cursor_delay(model->queue.cursor, sequence, 1, HOUR_MS, &no_settings, NULL, &failure));
+}
+
+static void make_dead_letter(struct model *model)
+{
+    uint64_t sequence = 0;
+    if (pick_held(model, model->first, FINISHED, &sequence))
+        OK(walrus_cursor_dead_letter(model->queue.cursor, sequence, "dead", &failure));
+}
+
+static void trim(struct model *model)
+{
+    model->first += draw(model, (model->end - model->first) / 2 + 1);
+    OK(walrus_topic_trim(model->queue.topic, model->first, &failure));
+}
+
+static void ask_for_missed(struct model *model)
+{
+    uint64_t missed = 0;
+    OK(walrus_cursor_missed(model->queue.cursor, &missed, &failure));
+    expect_figure(model, "the number told", missed, model->missed);
+    model->missed = 0;
+}
+
+static void move_cursor(struct model *model)
+{
+    uint64_t from = 0;
+    uint64_t dropped = 0;
+    OK(walrus_cursor_get(model->queue.cursor, &from, &failure));
+    uint64_t to = draw(model, 4) == 0 ? from : model->first + draw(model, model->end - model->first + 1);
+    uint64_t passed = count_unfinished(model, from, to);
+    OK(walrus_cursor_move(model->queue.cursor, from, to, &dropped, &failure));
+    for (uint64_t i = from; i < to; i++)
+        model->jobs[i].state = FINISHED;
+    for (uint64_t i = to; i < model->end; i++)
+        model->jobs[i].state = OPEN;
+    expect_figure(model, "the number dropped", dropped, passed);
+}
+
+static void release_held(struct model *model)
+{
+    for (uint64_t i = 0; i < model->end; i++)
+        if (model->jobs[i].state == HELD)
+            model->jobs[i].state = OPEN;
+}
+
+static void reopen(struct model *model)
+{
+    close_jobs(model->temp, model->queue);
+    model->queue = open_jobs(model->temp, 0);
+    release_held(model);
+}
+
+/* A power cut may end a delay early, and may repeat the notice of missed entries. It loses no job and no notice. */
+static void crash(struct model *model)
+{
+    model->queue = cut_power(model->temp, model->queue, random_next(&model->seed));
+    release_held(model);
+    note_missed(model);
+    uint64_t missed = queue_of(model->queue.topic).missed_entries;
+    if (missed < model->missed)
+        expect_figure(model, "the number missed", missed, model->missed);
+    model->missed = missed;
+    for (uint64_t i = model->first; i < model->end; i++)
+        if (model->jobs[i].state == DELAYED && !cursor_state_of(model->queue.cursor, i).delayed)
+            model->jobs[i].state = OPEN;
+}
+
+static const struct step {
+    const char *name;
+    unsigned weight;
+    void (*make)(struct model *model);
+} steps[] = {
+    {"append", 26, append},      {"take", 30, take},
+    {"acknowledge", 14, finish}, {"give back", 3, give_back},
+    {"delay", 5, delay},         {"dead letter", 2, make_dead_letter},
+    {"trim", 4, trim},           {"ask for missed", 2, ask_for_missed},
+    {"move", 4, move_cursor},    {"reopen", 1, reopen},
+    {"crash", 3, crash},
+};
+
+static const struct step *draw_step(struct model *model)
+{
+    uint64_t total = 0;
+    for (size_t i = 0; i < sizeof steps / sizeof *steps; i++)
+        total += steps[i].weight;
+    const struct step *step = steps;
+    for (uint64_t drawn = draw(model, total); drawn >= step->weight; step++)
+        drawn -= step->weight;
+    return step;
+}
+
+static void run_episode(struct temp_log *temp, uint64_t seed, bool is_ordered)
+{
+    struct model model = {.temp = temp, .queue = open_jobs(temp, 0), .is_ordered = is_ordered, .seed = seed};
+    walrus_topic_close(line_topic(temp, "dead"));
+    OK(walrus_group_set_ordered(temp->log, NULL, is_ordered, &failure));
+    OK(walrus_cursor_set(model.queue.cursor, 0, &failure));
+    for (unsigned i = 0; i < STEP_COUNT; i++) {
+        const struct step *step = draw_step(&model);
+        model.step = step->name;
+        step->make(&model);
+        note_missed(&model);
+        check_accounts(&model);
+    }
+    close_jobs(temp, model.queue);
+    temp_log_erase(temp);
+}
+
+static void every_job_is_accounted_for(void **state)
+{
+    struct temp_log *temp = *state;
+    uint64_t seed = random_seed("every_job_is_accounted_for");
+    temp->options.sync = (struct walrus_sync_policy){.mode = WALRUS_SYNC_EACH};
+    for (unsigned i = 0; i < EPISODES; i++)
+        run_episode(temp, random_next(&seed), i % 2 == 0);
+}
+
+/* The model allows a notice to be repeated. A Kafka client needs the exact count, which leads back to its commit. */
+static void a_crash_keeps_the_exact_count_of_missed_entries(void **state)
+{
+    struct temp_log *temp = *state;
+    temp->options.sync = (struct walrus_sync_policy){.mode = WALRUS_SYNC_EACH};
+    for (uint64_t seed = 0; seed < 8; seed++) {
+        struct jobs jobs = open_jobs(temp, 20);
+        OK(walrus_cursor_set(jobs.cursor, 2, &failure));
+        OK(walrus_topic_trim(jobs.topic, 10, &failure));
+        take_job(jobs.cursor, &no_settings, 10, 1);
+        if (seed % 2 == 0)
+            OK(walrus_cursor_acknowledge(jobs.cursor, 10, 1, &failure));
+        jobs = cut_power(temp, jobs, seed);
+        assert_int_equal(queue_of(jobs.topic).missed_entries, 8);
+        close_jobs(temp, jobs);
+        temp_log_erase(temp);
+    }
+}
+
+/* Such a reader leaves its checkpoints to the worker, which must store the count first too. */
+static void a_reader_that_cannot_wait_keeps_the_count_too(void **state)
+{
+    struct temp_log *temp = *state;
+    const struct walrus_consistency lagging = at_least_once(64);
+    struct walrus_entries entries = {0};
+    temp->options.sync = (struct walrus_sync_policy){.mode = WALRUS_SYNC_EACH};
+    struct jobs jobs = open_jobs(temp, 120);
+    struct walrus_cursor *reader = open_cursor(jobs.topic, &lagging);
+    OK(walrus_cursor_set(reader, 2, &failure));
+    OK(walrus_topic_trim(jobs.topic, 100, &failure));
+    enum walrus_code code;
+    while ((code = walrus_cursor_read(reader, &one, WALRUS_NONBLOCK, &entries, &failure)) == WALRUS_E_WOULD_BLOCK)
+        usleep(1000);
+    OK(code);
+    walrus_entries_free(&entries);
+    struct memory_disk *left = memory_disk_crash(temp->disk, 1);
+    close_cursor(reader);
+    close_jobs(temp, jobs);
+    memory_disk_destroy(temp->disk);
+    temp->disk = left;
+    jobs = open_jobs(temp, 0);
+    assert_int_equal(queue_of(jobs.topic).missed_entries, 98);
+    close_jobs(temp, jobs);
+}
+
+/* Replicas of version 0.2.3 keep such a job until its delay ends, and all replicas must have the same state. */
+static void a_replica_keeps_a_trimmed_delay_until_it_is_told(void **state)
+{
+    struct temp_log *temp = *state;
+    OK(log_open_replica_on(memory_disk_open(temp->disk), &temp->options, &temp->log, &failure));
+    struct jobs jobs = open_jobs(temp, 3);
+    take_job(jobs.cursor, &no_settings, 0, 1);
+    OK(walrus_cursor_delay(jobs.cursor, 0, 1, HOUR_MS, &no_settings, NULL, &failure));
+    OK(walrus_topic_trim(jobs.topic, 1, &failure));
+    assert_int_equal(queue_of(jobs.topic).missed_entries, 0);
+    walrus_replica_forget_trimmed_delays(temp->log);
+    assert_int_equal(queue_of(jobs.topic).missed_entries, 1);
+    close_jobs(temp, jobs);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        LOG_TEST(every_job_is_accounted_for),
+        LOG_TEST(a_crash_keeps_the_exact_count_of_missed_entries),
+        LOG_TEST(a_reader_that_cannot_wait_keeps_the_count_too),
+        LOG_TEST(a_replica_keeps_a_trimmed_delay_until_it_is_told),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

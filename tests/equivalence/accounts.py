@@ -1,0 +1,86 @@
+"""Checks on one side by itself that a step lets no job disappear, which a comparison of two sides cannot see.
+
+A step may lower a group's lag only by what its rule in FINISHES allows. A step without a rule may not lower it.
+"""
+import contextlib
+import json
+import math
+from collections.abc import Callable, Iterator
+from typing import NamedTuple
+
+import views
+from plan import LATER, Step
+from rules import demand
+from setups import Side
+
+
+class Account(NamedTuple):
+    """The figures of one group on one topic."""
+    end: int
+    cursor: int
+    lag: int
+    in_flight: int
+    delayed: int
+    due_later: int
+    overtaken: int
+
+
+def passed_by_move(before: Account, after: Account) -> float:
+    return max(0, after.cursor - before.cursor)
+
+
+def missed_by_trim(before: Account, after: Account) -> float:
+    """A held job that was removed counts as missed only when its holder gives it back."""
+    return after.overtaken - before.overtaken + before.in_flight
+
+
+def any_number(_before: Account, _after: Account) -> float:
+    return math.inf
+
+
+# For each kind of step, the most jobs that it may take from a group.
+FINISHES: dict[str, Callable[[Account, Account], float]] = {
+    "seek": passed_by_move,
+    "trim": missed_by_trim,
+    **dict.fromkeys(("drain", "nonblock", "consume", "fail_job", "leave_job", "kafka", "text", "retry"), any_number),
+}
+
+
+def accounts_of(side: Side, topic: str) -> dict[tuple[str, str], Account]:
+    """By the topic's id and the group."""
+    stated = views.figures(side, topic)
+    return {(stated["id"], group): Account(int(stated["next_sequence"]),
+                                           *(int(stated[f"group.{group}.{name}"]) for name in Account._fields[1:]))
+            for group in views.groups_in(stated)}
+
+
+def count_later_from(side: Side, topic: str, sequence: int) -> int:
+    records = map(json.loads, views.read(f"{side.mount}/.records/{topic}").splitlines())
+    return sum(record["sequence"] >= sequence and LATER.rstrip("Z") in str(record) for record in records)
+
+
+def check_move(side: Side, topic: str, before: Account, after: Account, remark: str) -> None:
+    """The jobs before both positions stay as they were."""
+    untouched_end = min(before.cursor, after.cursor)
+    behind = before.lag - (before.end - untouched_end)
+    demand(after.lag - (after.end - after.cursor) >= behind, "a move drops jobs that it does not pass", remark)
+    if after.due_later < before.due_later:
+        demand(before.due_later - after.due_later <= count_later_from(side, topic, untouched_end),
+               "a move drops jobs for later that it does not pass", remark)
+
+
+@contextlib.contextmanager
+def checked(side: Side, step: Step) -> Iterator[None]:
+    kind = step.kind.split()[0]
+    topic = step.topic
+    earlier = accounts_of(side, topic) if topic else {}
+    yield
+    for key, after in (accounts_of(side, topic) if earlier else {}).items():
+        if (before := earlier.get(key)) is None:
+            continue
+        remark = f"{topic}, group {key[1]}: {before} became {after}"
+        allowed = FINISHES[kind](before, after) if kind in FINISHES else 0
+        demand(before.lag - after.lag <= allowed, f"{kind} lets jobs disappear", remark)
+        demand(after.due_later <= after.delayed <= after.lag, "more jobs are delayed than unfinished", remark)
+        if kind == "seek":
+            check_move(side, topic, before, after, remark)
