@@ -131,9 +131,9 @@ void walrus_replica_label_dead_letters(struct walrus_log *log)
     atomic_store(&log->replica_labels_dead_letters, true);
 }
 
-void walrus_replica_forget_trimmed_delays(struct walrus_log *log)
+void walrus_replica_steer_jobs(struct walrus_log *log)
 {
-    atomic_store(&log->replica_forgets_trimmed_delays, true);
+    atomic_store(&log->replica_steers_jobs, true);
 }
 
 void walrus_replica_schedule_jobs(struct walrus_log *log)

@@ -24,6 +24,7 @@ SHARED_BATCHES, JOURNAL, UNLINKED, METADATA, PARTITIONS = 1, 2, 4, 8, 16  # inco
 KNOWN_FEATURES = SHARED_BATCHES | JOURNAL | UNLINKED | METADATA | PARTITIONS
 NAMESPACE_CREATED, NAMESPACE_REMOVED, NODE_CHANGED, FIELD_PARTITIONS, FIELD_TEMPORARY = 3, 4, 5, 24, 25
 FIELD_ORDERED = 26
+FIELD_PAUSED = 27
 NOTE_TYPES = {1: "producer", 2: "replay", 3: "offset", 4: "offset twin", 5: "group used", 6: "reservation", 7: "fence",
               8: "broker", 9: "members"}
 FRAME_HEADER, FRAME_MAX, RANGE_HEADER, BLOT = 32, 1 << 17, 16, b"\xff" * 32
@@ -893,9 +894,10 @@ class Log:
             mode = CONSISTENCIES[fields.get(FIELD_CONSISTENCY, b"\0")[0]]
             interval = struct.unpack("<I", fields.get(FIELD_INTERVAL, bytes(4)))[0]
             self.groups[node]["consistency"] = mode + (f":{interval}" if mode == "at-least-once" else "")
-            self.groups[node].pop("ordered", None)
-            if kind == GROUP_CHANGED and fields.get(FIELD_ORDERED) == b"\1":
-                self.groups[node]["ordered"] = True
+            for switch, field in ("ordered", FIELD_ORDERED), ("paused", FIELD_PAUSED):
+                self.groups[node].pop(switch, None)
+                if kind == GROUP_CHANGED and fields.get(field) == b"\1":
+                    self.groups[node][switch] = True
 
     def read_journal(self):
         """What belongs into segment files: ranges, by log and segment."""

@@ -21,8 +21,8 @@ enum walrus_job_state {
     WALRUS_JOB_WAITING = 1 << 4  /* an earlier job of its key is unfinished in an ordered group */
 };
 
-#define WALRUS_NO_JOB UINT64_MAX
-#define WALRUS_MACHINE_MAX 64U /* bytes of a machine's name */
+#define WALRUS_NO_JOB UINT64_MAX /* in place of a sequence */
+#define WALRUS_MACHINE_MAX 64U   /* bytes of a machine's name */
 
 /* One job. It is valid during the call that hands it out. */
 struct walrus_job {
@@ -76,7 +76,8 @@ enum walrus_code walrus_cursor_cancel(struct walrus_cursor *cursor, const struct
 /*
  * Makes the jobs in `runs` due at `due_ns`, in nanoseconds since the epoch (0: now), in place of their delay and their
  * header WALRUS_NOT_BEFORE. Held jobs are left alone, and a job still waits for its key. `*rescheduled` (may be NULL)
- * is the number of jobs. WALRUS_E_INVALID for runs as above, and for a time more than 3,660 days ahead.
+ * is the number of jobs. WALRUS_E_INVALID for runs as above, and for a time more than 3,660 days ahead. After
+ * another failure, such as a full disk, some of the jobs may get the new time when the log is opened again.
  */
 enum walrus_code walrus_cursor_reschedule(struct walrus_cursor *cursor, const struct walrus_run *runs, size_t run_count,
                                           uint64_t due_ns, uint64_t *rescheduled, struct walrus_error *error);

@@ -53,10 +53,11 @@ void walrus_replica_label_dead_letters(struct walrus_log *log);
 void walrus_replica_schedule_jobs(struct walrus_log *log);
 
 /*
- * From now on, a delayed job that was trimmed counts as missed at once, and not only when its delay ends. Version 0.2.3
- * does not do that, so all replicas must call this at the same change, and again after each open.
+ * Makes a replica treat jobs as other logs do, which the calls of walrus_jobs.h need. For example, a delayed job that
+ * was trimmed counts as missed at once, and jobs that were never delivered come in batches under a limit on deliveries.
+ * Version 0.2.3 differs, so all replicas must call this at the same change, and again after each open.
  */
-void walrus_replica_forget_trimmed_delays(struct walrus_log *log);
+void walrus_replica_steer_jobs(struct walrus_log *log);
 
 /* The namespace in which dead letters wait for another log. */
 #define WALRUS_TRANSIT_NAMESPACE "walrus-transit-5d1c7e40"

@@ -7,9 +7,6 @@
 #include "store/claims/backoff.h"
 #include "store/claims/key_order.h"
 
-/* A range that is due later is read again whenever one of its entries is due. */
-#define LATER_RANGE_MAX 64U
-
 /* ---- the tree ---- */
 
 static void enter_key(struct outstanding *set, struct outstanding_range *node)
@@ -99,6 +96,7 @@ static void count(struct outstanding *set, const struct outstanding_range *range
         set->later_entries += entries;
     if (range->key != NO_KEY)
         set->keyed_entries += entries;
+    set->has_rescheduled |= range->is_rescheduled;
 }
 
 /* Takes a range out of the set, because its entries are finished. */
@@ -371,6 +369,7 @@ void outstanding_set_rescheduled(struct outstanding *set, uint64_t first, uint64
     struct outstanding_range *range;
     for (; (range = outstanding_from(set, first)) && range->first < end; first = range->end)
         range->is_rescheduled = is_rescheduled;
+    set->has_rescheduled |= is_rescheduled;
 }
 
 uint64_t outstanding_delivered(const struct outstanding *set, uint64_t first, uint64_t end)

@@ -23,10 +23,14 @@
 
 #include "store/claims/range_tree.h"
 
+/* A range that is due later is read again whenever one of its entries is due. */
+#define LATER_RANGE_MAX 64U
+
 /* Who has taken entries: part of a handle. Zero-initialised he has none. */
 struct holder {
     struct outstanding_range *first; /* his ranges, in no order */
     bool backs_off;                  /* one of them has or had a backoff */
+    bool is_handle;                  /* otherwise an acknowledgement or a move holds them while it syncs */
 };
 
 /* Zero-initialised it is empty. */
@@ -43,6 +47,7 @@ struct outstanding {
     uint64_t key_count;
     uint64_t keyed_end; /* the keys of the entries before it are known */
     bool has_released;  /* a removal has ended a wait for a key; the owner resets it */
+    bool has_rescheduled; /* some range is or was rescheduled */
     uint64_t random;
     struct outstanding_range *spare; /* saves an allocation for each take */
 };

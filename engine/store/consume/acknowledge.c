@@ -116,13 +116,18 @@ static enum walrus_code fetch_limited_locked(struct group_cursor *cursor, const 
                                              struct walrus_error *error)
 {
     static const struct walrus_read_limits one = {.max_entries = 1};
-    enum walrus_code code = WALRUS_OK;
-    if (!group_cursor_again_locked(cursor))
-        code = cursor_fetch_locked(cursor, limits, entries, run, error);
-    else
-        run->again = true;
-    /* Also when a lease ended between the two looks. */
-    return code == WALRUS_OK && run->again ? cursor_fetch_locked(cursor, &one, entries, run, error) : code;
+    const struct outstanding *set = &cursor->claims.outstanding;
+    const struct outstanding_range *again = group_cursor_again_locked(cursor);
+    /* Outstanding entries may never have been delivered. Older replicas hand those out alone too. */
+    bool looks_at_counts = log_steers_jobs(cursor->topic->log);
+    if (!again || (looks_at_counts && again->deliveries == 0)) {
+        enum walrus_code code = cursor_fetch_locked(cursor, limits, entries, run, error);
+        if (code != WALRUS_OK || !run->again ||
+            (looks_at_counts && outstanding_delivered(set, run->first, run->after.sequence) == 0))
+            return code;
+    }
+    run->again = true;
+    return cursor_fetch_locked(cursor, &one, entries, run, error);
 }
 
 static enum walrus_code take_locked(struct walrus_cursor *handle, const struct walrus_read_limits *limits,

@@ -301,7 +301,8 @@ static enum walrus_code persist_read_locked(struct group_cursor *cursor, const s
     uint64_t end = run->after.sequence;
     bool is_strict = step->consistency.mode == WALRUS_STRICTLY_AT_ONCE;
     uint64_t records_end = is_strict ? end : max_u64(end, cursor->queue.unsaved_end);
-    if (step->after.sequence >= records_end || !run->fetched || !atomic_load(&cursor->schedule.is_used))
+    bool passes_jobs = atomic_load(&cursor->schedule.is_used) || cursor->claims.outstanding.has_rescheduled;
+    if (step->after.sequence >= records_end || !run->fetched || !passes_jobs)
         return checkpoint_step_locked(cursor, step, again, error);
     if (is_strict)
         return save_read_locked(cursor, step, run->first, end, again, error);

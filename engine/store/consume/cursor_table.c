@@ -112,8 +112,10 @@ enum walrus_code group_cursor_enter(struct walrus_topic *topic, struct group *gr
                                     struct walrus_error *error)
 {
     struct walrus_cursor *handle = calloc(1, sizeof(*handle));
-    if (handle)
+    if (handle) {
+        handle->holder.is_handle = true;
         handle->shared = enter(topic, group);
+    }
     if (!handle || !handle->shared) {
         free(handle);
         return group_cursor_no_memory(topic, error);

@@ -230,7 +230,8 @@ void cursor_worker_note_leases(struct group_cursor *cursor)
         pthread_mutex_unlock(&cursor->topic->lock);
     }
     uint64_t end_ns = outstanding_next_lease_end(set);
-    if (set->later_entries > 0 && !cursor->topic->log->is_replica)
+    bool follows_clock = set->later_entries > 0 || (set->delayed_entries > 0 && set->has_rescheduled);
+    if (follows_clock && !cursor->topic->log->is_replica)
         end_ns = min_u64(end_ns, cursor->schedule.clock_looked_ns + CLOCK_LOOK_NS);
     cursor_worker_note_lease(cursor, is_open ? end_ns : NO_LEASE);
 }

@@ -140,7 +140,7 @@ static struct cursor_place beginning_locked(const struct group_cursor *cursor, b
 static uint64_t overtake_locked(struct group_cursor *cursor, struct cursor_place begin)
 {
     return claims_overtake(&cursor->claims, (struct walrus_position){.sequence = begin.sequence, .offset = begin.offset},
-                           log_forgets_trimmed_delays(cursor->topic->log));
+                           log_steers_jobs(cursor->topic->log));
 }
 
 /* Whether a job that was held during a trim may have been given back since. */
@@ -149,7 +149,7 @@ static bool has_trimmed_jobs_locked(const struct group_cursor *cursor, uint64_t 
     const struct outstanding *set = &cursor->claims.outstanding;
     if (!set->root)
         return false;
-    if (set->delayed_entries > set->later_entries && log_forgets_trimmed_delays(cursor->topic->log))
+    if (set->delayed_entries > set->later_entries && log_steers_jobs(cursor->topic->log))
         return outstanding_first(set)->first < first;
     const struct outstanding_range *range = range_tree_first_forgettable(set->root);
     return range && range->first < first;

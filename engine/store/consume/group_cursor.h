@@ -192,6 +192,7 @@ struct walrus_cursor {
     char worker_machine[WALRUS_MACHINE_MAX + 1];
 };
 
+/* Only for a holder that is a handle. */
 static inline const struct walrus_cursor *cursor_of_holder(const struct holder *holder)
 {
     return (const struct walrus_cursor *)(const void *)((const char *)holder - offsetof(struct walrus_cursor, holder));

@@ -140,8 +140,8 @@ enum walrus_code groups_set_queue(struct walrus_log *log, const char *name,
                                   const struct walrus_queue_settings *settings, struct walrus_error *error);
 enum walrus_code groups_set_backoff(struct walrus_log *log, const char *name, uint32_t backoff_ms,
                                     struct walrus_error *error);
-/* The caller must then end the order of the group's cursors, if it is off. */
 enum walrus_code groups_set_paused(struct walrus_log *log, const char *name, bool is_paused, struct walrus_error *error);
+/* The caller must then end the order of the group's cursors, if it is off. */
 enum walrus_code groups_set_ordered(struct walrus_log *log, const char *name, bool is_ordered,
                                     struct walrus_error *error);
 /* Hands out a reference to the deleted group, whose cursors the caller must end. */

@@ -7,6 +7,7 @@
 #include "base/error.h"
 #include "store/consume/checkpoint.h"
 #include "store/consume/queue_state.h"
+#include "store/state/log_state.h"
 #include "store/topic/retention_notes.h"
 #include "store/topic/topic.h"
 
@@ -46,6 +47,22 @@ void kept_end_locked(struct walrus_cursor *handle)
     retention_note_progress(cursor->topic);
 }
 
+/*
+ * The read has forgotten whether its entries were rescheduled, but they were due, so their headers must not count again.
+ * A replica cannot go by has_rescheduled, because a snapshot does not keep it.
+ */
+static bool stays_due_locked(struct group_cursor *cursor, uint64_t first, uint64_t end)
+{
+    struct outstanding *set = &cursor->claims.outstanding;
+    const struct walrus_log *log = cursor->topic->log;
+    if (log->is_replica ? !log_steers_jobs(log) : !set->has_rescheduled)
+        return true;
+    if (!outstanding_cut(set, first, end))
+        return false;
+    outstanding_set_rescheduled(set, first, end, true);
+    return true;
+}
+
 enum walrus_code kept_take_locked(struct walrus_cursor *handle, uint64_t first, uint64_t count,
                                   struct walrus_error *error)
 {
@@ -59,10 +76,11 @@ enum walrus_code kept_take_locked(struct walrus_cursor *handle, uint64_t first, 
                          first, first + count - 1, cursor->topic->name);
     struct outstanding_span span = {first, first + count, OFFSET_UNKNOWN, OFFSET_UNKNOWN};
     struct claim_terms claim = {.holder = &handle->holder, .lease_end_ns = NO_LEASE};
-    if (!outstanding_add(&cursor->claims.outstanding, &span, &claim))
+    if (!outstanding_add(&cursor->claims.outstanding, &span, &claim) || !stays_due_locked(cursor, first, span.end))
         return group_cursor_no_memory(cursor->topic, error);
     cursor->checkpoint.due_place = (struct cursor_place){0}; /* it may lie beyond these entries */
-    if (cursor->checkpoint.stream) /* its records may say that these entries are finished */
+    /* Records may say that these entries are finished. Or only the slot says so of later ones, such as cancelled jobs. */
+    if (cursor->checkpoint.stream || span.end < cursor->claims.position.sequence)
         return queue_state_rewrite_locked(cursor, error);
     struct cursor_place low = group_cursor_low_locked(cursor);
     bool is_past = low.sequence < atomic_load(&cursor->durable_sequence) || cursor->reservation.is_stored;

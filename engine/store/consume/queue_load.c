@@ -68,12 +68,6 @@ static uint32_t delivery_limit(const struct group_cursor *cursor)
     return strcmp(settings.dead_letter, cursor->topic->name) != 0 ? settings.max_deliveries : 0;
 }
 
-static void note_rescheduled(struct outstanding_range *range, void *cursor)
-{
-    if (range->is_rescheduled)
-        atomic_store(&((struct group_cursor *)cursor)->schedule.is_used, true);
-}
-
 /* A replica gets its claims from an import. */
 static void schedule_delays(struct group_cursor *cursor, bool crashed)
 {
@@ -84,7 +78,6 @@ static void schedule_delays(struct group_cursor *cursor, bool crashed)
     outstanding_reschedule(&cursor->claims.outstanding, due_after_load, &schedule);
     if (!log->is_replica)
         outstanding_mark_later(&cursor->claims.outstanding);
-    outstanding_each(&cursor->claims.outstanding, note_rescheduled, cursor);
     cursor->queue.claims_changed |= schedule.backoff_ms != 0;
 }
 

@@ -231,7 +231,9 @@ enum walrus_code queue_state_save_records_locked(struct group_cursor *cursor, st
 {
     if (records->count == 0 && !records->failed)
         return WALRUS_OK;
-    enum walrus_code code = ready_data(cursor, records, error);
+    enum walrus_code code = checkpoint_save_missed_locked(cursor, error);
+    if (code == WALRUS_OK)
+        code = ready_data(cursor, records, error);
     if (code == WALRUS_OK)
         code = store(cursor, records, sync, error);
     queue_records_free(records);

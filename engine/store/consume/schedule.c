@@ -140,7 +140,10 @@ static bool has_room(const struct search *search, const struct job *job)
     size_t most = search->cursor->schedule.runs_max;
     if (search->purpose == RUN_PEEK)
         return search->peeked.range_count < most;
-    if (!job->range)
+    /* Steering a far job makes all before it one range. To split that is to pass over new entries. */
+    bool is_new = !job->range || (job->key == NO_KEY && job->range->end - job->range->first > LATER_RANGE_MAX &&
+                                  is_offered(job->range) && log_steers_jobs(search->cursor->topic->log));
+    if (is_new)
         return search->set->range_count < most;
     return job->range->key == job->key || search->set->keyed_ranges < most;
 }

@@ -87,7 +87,7 @@ static bool view_claim(struct group_cursor *cursor, uint64_t sequence, uint64_t 
     bool is_job = is_outstanding || sequence >= cursor->claims.position.sequence;
     if (is_outstanding)
         view->range = *range;
-    if (is_outstanding && range->holder) {
+    if (is_outstanding && range->holder && range->holder->is_handle) {
         const struct walrus_cursor *handle = cursor_of_holder(range->holder);
         view->worker_pid = handle->worker_pid;
         memcpy(view->worker_machine, handle->worker_machine, sizeof(view->worker_machine));

@@ -33,8 +33,6 @@ static enum walrus_code begin(struct walrus_cursor *handle, struct walrus_error 
         group_cursor_expire_locked(cursor);
         group_cursor_settle_locked(cursor);
     }
-    if (code == WALRUS_OK && !atomic_load(&cursor->exists))
-        code = checkpoint_locked(cursor, group_cursor_low_locked(cursor), error);
     if (code != WALRUS_OK)
         group_cursor_unlock(cursor);
     return code;
@@ -60,6 +58,11 @@ static enum walrus_code reach_locked(struct group_cursor *cursor, struct selecti
                                      struct walrus_error *error)
 {
     struct topic_view view;
+    enum walrus_code code = WALRUS_OK;
+    if (!atomic_load(&cursor->exists))
+        code = checkpoint_locked(cursor, group_cursor_low_locked(cursor), error);
+    if (code != WALRUS_OK)
+        return code;
     topic_view(cursor->topic, &view);
     while (selection.count > 0 && selection.runs[selection.count - 1].first >= view.end_sequence)
         selection.count--;
@@ -70,17 +73,6 @@ static enum walrus_code reach_locked(struct group_cursor *cursor, struct selecti
 }
 
 /* ---- cancelling ---- */
-
-static uint64_t count_jobs(const struct outstanding *set, struct walrus_run run)
-{
-    const struct outstanding_range *range = NULL;
-    uint64_t count = 0;
-    while (run.first < run.end && (range = outstanding_from(set, run.first)) && range->first < run.end) {
-        count += min_u64(range->end, run.end) - max_u64(range->first, run.first);
-        run.first = range->end;
-    }
-    return count;
-}
 
 /* The first job that stays. */
 static uint64_t low_after_cancel(const struct group_cursor *cursor, struct selection selection)
@@ -116,7 +108,7 @@ static uint64_t remove_jobs(struct group_cursor *cursor, struct selection select
         struct walrus_run run = run_at(cursor, selection, i);
         if (run.first == run.end || run.end > limit)
             break;
-        count += count_jobs(&cursor->claims.outstanding, run);
+        count += outstanding_count(&cursor->claims.outstanding, run.first, run.end);
         cursor_finish_locked(cursor, run.first, run.end);
     }
     return count;
@@ -140,7 +132,7 @@ static enum walrus_code cancel_locked(struct group_cursor *cursor, struct select
     struct queue_records records = {0};
     for (size_t i = 0; i < selection.count; i++) {
         struct walrus_run run = run_at(cursor, selection, i);
-        if (count_jobs(&cursor->claims.outstanding, run) > 0)
+        if (outstanding_count(&cursor->claims.outstanding, run.first, run.end) > 0)
             queue_records_add_range(&records, QUEUE_DONE, run.first, run.end, 0);
     }
     code = queue_state_save_records_locked(cursor, &records, true, error);
@@ -230,8 +222,6 @@ static enum walrus_code apply_time_locked(struct group_cursor *cursor, struct se
     struct claim_terms terms = {.lease_end_ns = NO_LEASE, .deliveries = time->is_snooze ? -1 : 0};
     if (time->due_ns > time->now_ns)
         terms.lease_end_ns = group_cursor_local_time(time->due_ns, time->clock_offset_ns);
-    /* Plain reads now go past these jobs, and must be stored as they are past a job for later. */
-    atomic_store(&cursor->schedule.is_used, true);
     for (size_t i = 0; i < selection.count; i++) {
         struct walrus_run run = run_at(cursor, selection, i);
         struct walrus_run part;

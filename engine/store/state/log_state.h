@@ -107,7 +107,7 @@ struct walrus_log {
     atomic_bool replica_labels_dead_letters; /* likewise for the headers that a move adds */
     atomic_bool replica_forwards_dead_letters;
     atomic_bool replica_schedules_jobs;
-    atomic_bool replica_forgets_trimmed_delays;
+    atomic_bool replica_steers_jobs;
     uint64_t log_id;
     _Atomic uint64_t salts; /* of the blocks that are made: random at the open, then moved on for each */
     struct catalog catalog;
@@ -183,9 +183,10 @@ static inline bool log_schedules_jobs(const struct walrus_log *log)
     return !log->is_replica || atomic_load(&log->replica_schedules_jobs);
 }
 
-static inline bool log_forgets_trimmed_delays(const struct walrus_log *log)
+/* See walrus_replica_steer_jobs(). */
+static inline bool log_steers_jobs(const struct walrus_log *log)
 {
-    return !log->is_replica || atomic_load(&log->replica_forgets_trimmed_delays);
+    return !log->is_replica || atomic_load(&log->replica_steers_jobs);
 }
 
 /* What undo keeps and could free. */

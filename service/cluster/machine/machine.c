@@ -405,7 +405,7 @@ void machine_apply_level(struct machine *machine)
     if (machine->level >= LEVEL_3)
         walrus_replica_schedule_jobs(machine->service->log);
     if (machine->level >= LEVEL_4)
-        walrus_replica_forget_trimmed_delays(machine->service->log);
+        walrus_replica_steer_jobs(machine->service->log);
 }
 
 static enum walrus_code command_fence(struct step *step, const uint8_t *body, size_t size)

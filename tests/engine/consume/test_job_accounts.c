@@ -332,7 +332,7 @@ static void a_replica_keeps_a_trimmed_delay_until_it_is_told(void **state)
     OK(walrus_cursor_delay(jobs.cursor, 0, 1, HOUR_MS, &no_settings, NULL, &failure));
     OK(walrus_topic_trim(jobs.topic, 1, &failure));
     assert_int_equal(queue_of(jobs.topic).missed_entries, 0);
-    walrus_replica_forget_trimmed_delays(temp->log);
+    walrus_replica_steer_jobs(temp->log);
     assert_int_equal(queue_of(jobs.topic).missed_entries, 1);
     close_jobs(temp, jobs);
 }

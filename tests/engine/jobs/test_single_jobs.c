@@ -4,7 +4,7 @@
 #include <walrus/walrus_jobs.h>
 
 #include "base/clock.h"
-#include "store/consume/group_cursor.h"
+#include "store/consume/cursor_worker.h"
 
 #define HOUR_MS 3600000U
 
@@ -243,11 +243,60 @@ static void a_new_time_follows_a_clock_that_jumps_ahead(void **state)
     struct jobs jobs = open_jobs(temp, 1);
     struct group_cursor *cursor = jobs.cursor->shared;
     assert_int_equal(reschedule(jobs, 0, 1, in_an_hour()), 1);
+    assert_true(walrus_consumers_next_deadline(temp->log) < clock_realtime_ns() + HOUR_NS / 2);
     pthread_mutex_lock(&cursor->lock);
     cursor->schedule.clock_offset_ns -= 2 * HOUR_NS;
-    group_cursor_follow_clock_locked(cursor);
-    group_cursor_unlock(cursor);
+    cursor_worker_note_lease(cursor, 1); /* the next look at the clock comes now */
+    pthread_mutex_unlock(&cursor->lock);
+    EVENTUALLY(list_jobs(jobs, 0).last.state == WALRUS_JOB_READY);
     take_job(jobs.cursor, &no_settings, 0, 1);
+    close_jobs(temp, jobs);
+}
+
+static void read_and_keep(struct walrus_cursor *cursor, size_t count)
+{
+    struct walrus_entries entries = {0};
+    const struct walrus_read_limits limits = {.max_bytes = 1000, .max_entries = count};
+    OK(walrus_cursor_read(cursor, &limits, WALRUS_KEEP, &entries, &failure));
+    assert_int_equal(entries.count, count);
+    walrus_entries_free(&entries);
+}
+
+static void giving_back_a_read_undoes_no_cancel_and_no_new_time(void **state)
+{
+    struct temp_log *temp = *state;
+    struct jobs jobs = open_jobs(temp, 4);
+    read_and_keep(jobs.cursor, 2);
+    assert_int_equal(cancel(jobs, 2, 4), 2);
+    OK(walrus_cursor_give_back(jobs.cursor, 1, 1, &failure));
+    jobs = cut_power(temp, jobs, 7);
+    EXPECT_JOBS(jobs, 0, "1:ready");
+    append_job(jobs.topic, NULL, in_an_hour());
+    assert_int_equal(cancel(jobs, 1, 2), 1);
+    assert_int_equal(reschedule(jobs, 4, 5, 0), 1);
+    read_and_keep(jobs.cursor, 1);
+    OK(walrus_cursor_give_back(jobs.cursor, 4, 1, &failure));
+    EXPECT_JOBS(jobs, 0, "4:ready");
+    close_jobs(temp, jobs);
+}
+
+static void the_jobs_before_a_cancelled_one_stay_like_new_ones(void **state)
+{
+    struct temp_log *temp = *state;
+    struct jobs jobs = open_jobs(temp, 3);
+    struct walrus_entries entries = {0};
+    const struct walrus_queue_settings twice = {.max_deliveries = 2, .dead_letter = "failed"};
+    jobs.cursor->shared->schedule.runs_max = 10;
+    for (int i = 0; i < 100; i++)
+        append_job(jobs.topic, NULL, in_an_hour());
+    assert_int_equal(cancel(jobs, 102, 103), 1);
+    OK(walrus_cursor_take_jobs(jobs.cursor, &(struct walrus_read_limits){.max_bytes = 1000}, 0, &twice, &entries, NULL,
+                               &failure));
+    assert_int_equal(entries.count, 3);
+    take_none(jobs.cursor);
+    assert_true(schedule_of(jobs.topic).is_at_limit);
+    assert_in_range(schedule_of(jobs.topic).due_later, 1, 10);
+    walrus_entries_free(&entries);
     close_jobs(temp, jobs);
 }
 
@@ -306,6 +355,8 @@ int main(void)
                                        LOG_TEST(a_new_time_leaves_the_neighbors_for_later),
                                        LOG_TEST(strict_reads_behind_a_rescheduled_job_do_not_repeat),
                                        LOG_TEST(a_new_time_follows_a_clock_that_jumps_ahead),
+                                       LOG_TEST(giving_back_a_read_undoes_no_cancel_and_no_new_time),
+                                       LOG_TEST(the_jobs_before_a_cancelled_one_stay_like_new_ones),
                                        LOG_TEST(a_snooze_counts_no_delivery),
                                        LOG_TEST(a_paused_group_gets_nothing_and_can_finish_its_jobs)};
     return cmocka_run_group_tests(tests, NULL, NULL);
