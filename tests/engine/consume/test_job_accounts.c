@@ -2,12 +2,15 @@
  * test_job_accounts.c - every job is accounted for, after each of many random steps.
  *
  * The model gives each job a state. A job leaves the unfinished states only by a step that says so: it is acknowledged,
- * becomes a dead letter, is skipped by a move forward, or counts as missed. check_accounts() compares each job and all
- * figures with the engine. A new kind of step needs a function that updates the states, and a row in `steps`.
+ * becomes a dead letter, is cancelled, is skipped by a move forward, or counts as missed. check_accounts() compares
+ * each job, the listing and all figures with the engine. A new kind of step needs a function that updates the states,
+ * and a row in `steps`.
  */
 #include "scheduling.h"
 
 #include <unistd.h>
+
+#include <walrus/walrus_jobs.h>
 
 #include "../../crash/cursor_state.h"
 #include "base/clock.h"
@@ -24,6 +27,8 @@ struct job {
     enum job_state state;
     char key; /* 0: none */
     bool is_later;
+    bool is_rescheduled; /* is_later no longer counts */
+    bool has_durable_delay;
 };
 
 struct model {
@@ -33,6 +38,7 @@ struct model {
     uint64_t first, end; /* of the topic */
     uint64_t missed;     /* that nobody was told about */
     bool is_ordered;
+    bool is_paused;
     uint64_t seed;
     const char *step;
 };
@@ -55,13 +61,31 @@ static uint64_t count_unfinished(const struct model *model, uint64_t first, uint
     return first < end ? end - first - count_in(model, FINISHED, first, end) : 0;
 }
 
-static bool is_ready(const struct model *model, uint64_t sequence)
+static uint64_t waits_for(const struct model *model, uint64_t sequence)
 {
     const struct job *job = &model->jobs[sequence];
     for (uint64_t i = 0; model->is_ordered && job->key != 0 && i < sequence; i++)
         if (model->jobs[i].key == job->key && model->jobs[i].state != FINISHED)
-            return false;
-    return job->state == OPEN && !job->is_later;
+            return i;
+    return WALRUS_NO_JOB;
+}
+
+/* 0: it is finished. */
+static unsigned listed_state(const struct model *model, uint64_t sequence)
+{
+    const struct job *job = &model->jobs[sequence];
+    if (job->state == FINISHED)
+        return 0;
+    if (job->state != OPEN)
+        return job->state == HELD ? WALRUS_JOB_HELD : WALRUS_JOB_DELAYED;
+    if (job->is_later && !job->is_rescheduled)
+        return WALRUS_JOB_LATER;
+    return waits_for(model, sequence) != WALRUS_NO_JOB ? WALRUS_JOB_WAITING : WALRUS_JOB_READY;
+}
+
+static bool is_ready(const struct model *model, uint64_t sequence)
+{
+    return !model->is_paused && listed_state(model, sequence) == WALRUS_JOB_READY;
 }
 
 /* A job that a trim has removed is missed as soon as nobody holds it. */
@@ -83,7 +107,25 @@ static void expect_figure(const struct model *model, const char *name, uint64_t 
         fail_msg("after the step '%s', %s is %" PRIu64 " and should be %" PRIu64, model->step, name, found, wanted);
 }
 
-static void check_accounts(const struct model *model)
+static int note_listed(const struct walrus_job *job, void *listed)
+{
+    ((struct walrus_job *)listed)[job->sequence] = *job;
+    return 0;
+}
+
+static void check_listing(struct model *model)
+{
+    struct walrus_job listed[JOBS_MAX] = {0};
+    struct walrus_job_filter filter = {.states = draw(model, 2) == 0 ? 31 : (uint32_t)draw(model, 31) + 1};
+    OK(walrus_jobs_list(model->queue.topic, NULL, &filter, note_listed, listed, NULL, &failure));
+    for (uint64_t i = 0; i < model->end; i++) {
+        expect_figure(model, "a listed state", listed[i].state, listed_state(model, i) & filter.states);
+        if (listed[i].state == WALRUS_JOB_WAITING)
+            expect_figure(model, "the job that is waited for", listed[i].waits_for, waits_for(model, i));
+    }
+}
+
+static void check_accounts(struct model *model)
 {
     struct walrus_topic *topic = model->queue.topic;
     struct walrus_cursor_info info;
@@ -101,6 +143,7 @@ static void check_accounts(const struct model *model)
     expect_figure(model, "the number delayed", backlog.delayed_entries - schedule_of(topic).due_later,
                   count_in(model, DELAYED, 0, model->end));
     expect_figure(model, "the number missed", queue.missed_entries, model->missed);
+    check_listing(model);
 }
 
 /* ---- steps ---- */
@@ -158,8 +201,79 @@ static void give_back(struct model *model)
 static void delay(struct model *model)
 {
     uint64_t sequence = 0;
-    if (pick_held(model, 0, DELAYED, &sequence))
-        OK(walrus_cursor_delay(model->queue.cursor, sequence, 1, HOUR_MS, &no_settings, NULL, &failure));
+    if (!pick_held(model, 0, DELAYED, &sequence))
+        return;
+    OK(walrus_cursor_delay(model->queue.cursor, sequence, 1, HOUR_MS, &no_settings, NULL, &failure));
+    model->jobs[sequence].has_durable_delay = false;
+}
+
+static void snooze(struct model *model)
+{
+    uint64_t sequence = 0;
+    if (!pick_held(model, 0, DELAYED, &sequence))
+        return;
+    OK(walrus_cursor_snooze(model->queue.cursor, sequence, 1, HOUR_MS, &failure));
+    model->jobs[sequence].is_rescheduled = true;
+    model->jobs[sequence].has_durable_delay = true;
+}
+
+/* Two short runs, which may begin before the topic's first entry and end after its last. */
+static void draw_runs(struct model *model, struct walrus_run runs[2])
+{
+    uint64_t from = model->first > 2 ? model->first - 2 : 0;
+    for (size_t i = 0; i < 2; i++) {
+        runs[i].first = from + draw(model, i == 0 ? model->end - from + 1 : 4);
+        runs[i].end = runs[i].first + 1 + draw(model, 2);
+        from = runs[i].end;
+    }
+}
+
+static bool is_in(const struct walrus_run runs[2], uint64_t sequence)
+{
+    return (sequence >= runs[0].first && sequence < runs[0].end) ||
+           (sequence >= runs[1].first && sequence < runs[1].end);
+}
+
+static void cancel(struct model *model)
+{
+    struct walrus_run runs[2];
+    uint64_t cancelled = 0;
+    uint64_t wanted = 0;
+    draw_runs(model, runs);
+    OK(walrus_cursor_cancel(model->queue.cursor, runs, 2, &cancelled, &failure));
+    for (uint64_t i = 0; i < model->end; i++) {
+        if (is_in(runs, i) && model->jobs[i].state != FINISHED) {
+            model->jobs[i].state = FINISHED;
+            wanted++;
+        }
+    }
+    expect_figure(model, "the number cancelled", cancelled, wanted);
+}
+
+static void reschedule(struct model *model)
+{
+    struct walrus_run runs[2];
+    uint64_t due_ns = draw(model, 3) == 0 ? clock_realtime_ns() + HOUR_NS : 0;
+    uint64_t rescheduled = 0;
+    uint64_t wanted = 0;
+    draw_runs(model, runs);
+    OK(walrus_cursor_reschedule(model->queue.cursor, runs, 2, due_ns, &rescheduled, &failure));
+    for (uint64_t i = 0; i < model->end; i++) {
+        struct job *job = &model->jobs[i];
+        if (is_in(runs, i) && (job->state == OPEN || job->state == DELAYED)) {
+            job->state = due_ns != 0 ? DELAYED : OPEN;
+            job->is_rescheduled = true;
+            job->has_durable_delay = true;
+            wanted++;
+        }
+    }
+    expect_figure(model, "the number rescheduled", rescheduled, wanted);
+}
+
+static void pause_or_resume(struct model *model)
+{
+    model->is_paused = !model->is_paused && draw(model, 3) == 0;
+    OK(walrus_group_set_paused(model->temp->log, NULL, model->is_paused, &failure));
 }
 
 static void make_dead_letter(struct model *model)
@@ -193,8 +307,10 @@ static void move_cursor(struct model *model)
     OK(walrus_cursor_move(model->queue.cursor, from, to, &dropped, &failure));
     for (uint64_t i = from; i < to; i++)
         model->jobs[i].state = FINISHED;
-    for (uint64_t i = to; i < model->end; i++)
+    for (uint64_t i = to; i < model->end; i++) {
         model->jobs[i].state = OPEN;
+        model->jobs[i].is_rescheduled = false;
+    }
     expect_figure(model, "the number dropped", dropped, passed);
 }
 
@@ -223,7 +339,8 @@ static void crash(struct model *model)
         expect_figure(model, "the number missed", missed, model->missed);
     model->missed = missed;
     for (uint64_t i = model->first; i < model->end; i++)
-        if (model->jobs[i].state == DELAYED && !cursor_state_of(model->queue.cursor, i).delayed)
+        if (model->jobs[i].state == DELAYED && !model->jobs[i].has_durable_delay &&
+            !cursor_state_of(model->queue.cursor, i).delayed)
             model->jobs[i].state = OPEN;
 }
 
@@ -232,12 +349,21 @@ static const struct step {
     unsigned weight;
     void (*make)(struct model *model);
 } steps[] = {
-    {"append", 26, append},      {"take", 30, take},
-    {"acknowledge", 14, finish}, {"give back", 3, give_back},
-    {"delay", 5, delay},         {"dead letter", 2, make_dead_letter},
-    {"trim", 4, trim},           {"ask for missed", 2, ask_for_missed},
-    {"move", 4, move_cursor},    {"reopen", 1, reopen},
+    {"append", 26, append},
+    {"take", 30, take},
+    {"acknowledge", 14, finish},
+    {"give back", 3, give_back},
+    {"delay", 5, delay},
+    {"dead letter", 2, make_dead_letter},
+    {"trim", 4, trim},
+    {"ask for missed", 2, ask_for_missed},
+    {"move", 4, move_cursor},
+    {"reopen", 1, reopen},
     {"crash", 3, crash},
+    {"cancel", 2, cancel},
+    {"reschedule", 4, reschedule},
+    {"snooze", 2, snooze},
+    {"pause", 3, pause_or_resume},
 };
 
 static const struct step *draw_step(struct model *model)
