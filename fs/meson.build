@@ -10,6 +10,7 @@ subdir('revive')
 subdir('transport')
 subdir('state')
 subdir('views')
+subdir('jobs')
 subdir('ops')
 subdir('daemon')
 

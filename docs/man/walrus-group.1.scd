@@ -16,6 +16,8 @@ See *walrus*(1) for global options, exit codes and environment variables.
 @command group config@
 @command group rm@
 @command group describe@
+@command group pause@
+@command group resume@
 @command cursor get@
 @command cursor set@
 @command cursor rm@

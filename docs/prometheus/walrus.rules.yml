@@ -74,6 +74,13 @@ groups:
         annotations:
           summary: "So many jobs of {{ $labels.topic }} wait that group {{ $labels.group }} starts no later ones."
 
+      - alert: WalrusGroupPaused
+        expr: walrus_group_paused == 1
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "Group {{ $labels.group }} is still paused, so no job of {{ $labels.topic }} starts."
+
       - alert: WalrusEntriesMissed
         expr: increase(walrus_group_overtaken_entries[1h]) > 0
         labels: {severity: warning}

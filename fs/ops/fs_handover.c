@@ -42,19 +42,15 @@ static const struct {
     const char *name;
     const struct file_kind *kind;
 } kinds[] = {
-    {"absolute", &file_kind_absolute}, {"append", &file_kind_append},
-    {"batch", &file_kind_batch},       {"config", &file_kind_config},
-    {"cursor", &file_kind_cursor},     {"directory", &file_kind_directory},
-    {"drain", &file_kind_drain},       {"errors", &file_kind_errors},
-    {"follow", &file_kind_follow},     {"hold", &file_kind_hold},
-    {"lost", &file_kind_lost},         {"metrics", &file_kind_metrics},
-    {"nonblock", &file_kind_nonblock}, {"nonblock_peek", &file_kind_nonblock_peek},
-    {"options", &file_kind_options},   {"peek", &file_kind_peek},
-    {"records", &file_kind_records},   {"requests", &file_kind_requests},
-    {"stale", &file_kind_stale},       {"stat", &file_kind_stat},
-    {"stats", &file_kind_stats},       {"take", &file_kind_take},
-    {"topic", &file_kind_topic},       {"version", &file_kind_version},
-    {"work", &file_kind_work},
+    {"absolute", &file_kind_absolute}, {"append", &file_kind_append},     {"batch", &file_kind_batch},
+    {"config", &file_kind_config},     {"cursor", &file_kind_cursor},     {"directory", &file_kind_directory},
+    {"drain", &file_kind_drain},       {"errors", &file_kind_errors},     {"follow", &file_kind_follow},
+    {"hold", &file_kind_hold},         {"jobs", &file_kind_jobs},         {"lost", &file_kind_lost},
+    {"metrics", &file_kind_metrics},   {"nonblock", &file_kind_nonblock}, {"nonblock_peek", &file_kind_nonblock_peek},
+    {"options", &file_kind_options},   {"peek", &file_kind_peek},         {"records", &file_kind_records},
+    {"requests", &file_kind_requests}, {"stale", &file_kind_stale},       {"stat", &file_kind_stat},
+    {"stats", &file_kind_stats},       {"take", &file_kind_take},         {"topic", &file_kind_topic},
+    {"version", &file_kind_version},   {"work", &file_kind_work},
 };
 
 #define KIND_COUNT (sizeof kinds / sizeof kinds[0])

@@ -52,7 +52,7 @@ static bool restore_entry(struct open_file *file, const struct handover_record *
 }
 
 int consuming_attach(struct fs *fs, struct open_file *file, const struct node *node, enum consumer_style style,
-                     const struct handover_record *record)
+                     const struct service_worker *worker, const struct handover_record *record)
 {
     struct walrus_error error;
     const struct consumer_config config = {.service = fs->log,
@@ -62,7 +62,8 @@ int consuming_attach(struct fs *fs, struct open_file *file, const struct node *n
                                            .group = node != NULL ? node->group : NULL,
                                            .group_id = node != NULL && node->group != NULL ? node->group_id : 0,
                                            .share = &file->share,
-                                           .transport = &ring_answers};
+                                           .transport = &ring_answers,
+                                           .worker = worker != NULL ? *worker : (struct service_worker){0}};
     struct consuming *consuming = calloc(1, sizeof *consuming);
     if (consuming == NULL) {
         return ENOMEM;
@@ -88,13 +89,13 @@ int consuming_attach(struct fs *fs, struct open_file *file, const struct node *n
 
 int consuming_open(struct request *request, struct open_file *file, const struct node *node)
 {
-    return consuming_attach(request->fs, file, node, CONSUMER_SHARES, NULL);
+    return consuming_attach(request->fs, file, node, CONSUMER_SHARES, NULL, NULL);
 }
 
 int consuming_restore(struct fs *fs, struct open_file *file, const struct node *node,
                       const struct handover_record *record)
 {
-    return consuming_attach(fs, file, node, CONSUMER_SHARES, record);
+    return consuming_attach(fs, file, node, CONSUMER_SHARES, NULL, record);
 }
 
 void consuming_close(struct fs *fs, struct open_file *file)

@@ -58,10 +58,10 @@ struct consuming {
 
 /*
  * Gives the file a consumer of the group that `node` names (NULL: the default group), from `record` after a restart.
- * May wait. Returns 0 or an errno.
+ * `worker` may be NULL. May wait. Returns 0 or an errno.
  */
 int consuming_attach(struct fs *fs, struct open_file *file, const struct node *node, enum consumer_style style,
-                     const struct handover_record *record);
+                     const struct service_worker *worker, const struct handover_record *record);
 
 /* The hooks of struct file_kind for a kind that adds nothing else. */
 int consuming_open(struct request *request, struct open_file *file, const struct node *node);

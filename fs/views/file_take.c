@@ -26,6 +26,7 @@
 #include "fs/views/consuming.h"
 #include "fs/views/held_entries.h"
 #include "fs/transport/request.h"
+#include "fs/transport/requester.h"
 #include "fs/state/refusal.h"
 #include "fs/state/waiting.h"
 #include "service/base/clock.h"
@@ -257,13 +258,14 @@ static void close_waiters(void *list)
     waiting_close(list);
 }
 
-static int restore_waiting(struct fs *fs, struct open_file *file, const struct node *node,
-                           const struct handover_record *record)
+static int attach_waiting(struct fs *fs, struct open_file *file, const struct node *node,
+                          const struct service_worker *worker, const struct handover_record *record)
 {
     static const struct consumer_waiters waiters = {open_waiters, wake_waiters, close_waiters};
     struct walrus_error error;
     void *list = NULL;
-    int status = consuming_attach(fs, file, node, holds_entries(file) ? CONSUMER_HOLDS : CONSUMER_SHARES, record);
+    int status =
+        consuming_attach(fs, file, node, holds_entries(file) ? CONSUMER_HOLDS : CONSUMER_SHARES, worker, record);
     if (status == 0 && consumer_join_waiters(file->consuming->consumer, &waiters, fs, &list, &error) != WALRUS_OK) {
         status = fs_errno(fs, &error);
     }
@@ -271,9 +273,24 @@ static int restore_waiting(struct fs *fs, struct open_file *file, const struct n
     return status;
 }
 
+static int restore_waiting(struct fs *fs, struct open_file *file, const struct node *node,
+                           const struct handover_record *record)
+{
+    return attach_waiting(fs, file, node, NULL, record);
+}
+
+/* The kernel names the thread, but an operator looks for the process. */
+static struct service_worker worker_of(const struct request *request)
+{
+    pid_t thread_id = fuse_req_ctx(request->req)->pid;
+    struct requester_state state;
+    return service_worker_here((uint32_t)(requester_read_state(thread_id, &state) ? state.process : thread_id));
+}
+
 static int open_waiting(struct request *request, struct open_file *file, const struct node *node)
 {
-    return restore_waiting(request->fs, file, node, NULL);
+    const struct service_worker worker = holds_entries(file) ? worker_of(request) : (struct service_worker){0};
+    return attach_waiting(request->fs, file, node, &worker, NULL);
 }
 
 /* An error is for the read to report. */

@@ -30,5 +30,6 @@ extern const struct file_kind file_kind_hold;          /* file_take.c */
 extern const struct file_kind file_kind_work;          /* file_take.c */
 extern const struct file_kind file_kind_peek;          /* file_peek.c */
 extern const struct file_kind file_kind_cursor;        /* file_cursor.c */
+extern const struct file_kind file_kind_jobs;          /* fs/jobs/file_jobs.c */
 
 #endif

@@ -129,6 +129,19 @@ int view_choose_work(const struct request *request, const struct walrus_topic_in
     return check_consumer(request, info);
 }
 
+int view_choose_jobs(const struct request *request, const struct walrus_topic_info *info, const struct file_kind **kind)
+{
+    (void)kind;
+    if (!view_wants_write(request->file_info.flags)) {
+        return 0;
+    }
+    /* The kernel has checked only the right to write. */
+    if (!access_allowed_request(request->req, &info->settings.attributes, ACCESS_READ)) {
+        return refusal(request, NULL, EACCES, "cannot steer jobs: that needs read and write permission on the topic");
+    }
+    return check_consumer(request, info);
+}
+
 static int make_namespace(struct request *request, const struct node *parent, const char *name)
 {
     char joined[WALRUS_NAME_MAX + 1];

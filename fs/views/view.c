@@ -105,6 +105,15 @@ static const struct view views[] = {
      .kind = &file_kind_work,
      .choose = view_choose_work,
      .names = &view_names_groups},
+    {.name = ".jobs",
+     .shape = VIEW_TREE,
+     .file_mode = 0666,
+     .directory_mode = 01555,
+     .has_groups = true,
+     .writable = true,
+     .kind = &file_kind_jobs,
+     .choose = view_choose_jobs,
+     .names = &view_names_groups},
 };
 
 #define VIEW_COUNT (sizeof views / sizeof views[0])

@@ -66,6 +66,7 @@ struct consumer_config {
     const struct walrus_consistency *consistency; /* NULL: the group's, as always with CONSUMER_SHARES */
     struct budget_share *share;                   /* pays for the list of held entries; NULL: no limit */
     const struct consumer_transport *transport;   /* for CONSUMER_SHARES; NULL: replies arrive at once */
+    struct service_worker worker;                 /* not for CONSUMER_SHARES, whose handle serves many */
 };
 
 /* Fails as service_cursor_open() does. May wait for the disk. */

@@ -156,7 +156,8 @@ static enum walrus_code open_cursor(struct consumer *consumer, const struct cons
                                     struct walrus_group_info *group, struct walrus_error *error)
 {
     struct service_cursor *cursor = NULL;
-    enum walrus_code code = service_cursor_open(config->topic, config->group, config->consistency, &cursor, error);
+    enum walrus_code code =
+        service_cursor_open_for(config->topic, config->group, config->consistency, &config->worker, &cursor, error);
     /* Ask afterwards. If the name stands for the wanted group now, the handle is that group's or a deleted one's. */
     if (code == WALRUS_OK && (config->group != NULL || config->style == CONSUMER_REMOTE))
         code = service_group_find(consumer->service, consumer->group, group, error);
@@ -218,6 +219,7 @@ enum walrus_code consumer_open(const struct consumer_config *config, struct cons
         return service_fail_memory(error, "consume");
     made->service = config->service;
     made->style = config->style;
+    made->worker = config->worker;
     made->unsettled.share = config->share;
     memcpy(made->names, topic, topic_bytes);
     made->group = memcpy(made->names + topic_bytes, group, group_bytes);

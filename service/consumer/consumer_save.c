@@ -11,6 +11,7 @@
 #include "service/consumer/consumer_state.h"
 
 #include <errno.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -95,6 +96,10 @@ void consumer_save(struct consumer *consumer, struct handover *state)
     if (consumer->style == CONSUMER_SHARES && handover_is_brief(state))
         return; /* an at-least-once entry that was leaving in pieces comes again */
     assert(!consumer->is_sending);
+    if (consumer->worker.pid != 0) {
+        handover_put_number(state, "worker_pid", consumer->worker.pid);
+        handover_put_text(state, "worker_machine", consumer->worker.machine);
+    }
     if (consumer->style == CONSUMER_SHARES) {
         save_pieces(consumer, state);
     } else if (consumer->style == CONSUMER_HOLDS) {
@@ -168,6 +173,9 @@ enum walrus_code consumer_restore(const struct consumer_config *config, const st
         .interval_entries = (uint32_t)handover_number(*record, "consistency_entries")};
     struct consumer_config saved = *config;
     struct consumer *made = NULL;
+    const char *machine = handover_text(*record, "worker_machine");
+    saved.worker.pid = (uint32_t)handover_number(*record, "worker_pid");
+    (void)snprintf(saved.worker.machine, sizeof saved.worker.machine, "%s", machine != NULL ? machine : "");
     if (config->style == CONSUMER_REMOTE) {
         saved.group = handover_text(*record, "group");
         saved.consistency = handover_number(*record, "has_consistency") != 0 ? &consistency : NULL;

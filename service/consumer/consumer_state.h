@@ -63,6 +63,7 @@ struct group_share {
 };
 
 struct consumer {
+    struct service_worker worker;
     struct service *service;
     struct group_share *shared;
     struct service_cursor *cursor; /* its own, or shared->cursor */

@@ -3,6 +3,7 @@
 #include <assert.h>
 #include <errno.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "service/core/holders.h"
@@ -51,6 +52,28 @@ static enum walrus_code take_or_reject(const struct mutation *mutation, struct w
     return walrus_cursor_reject(cursor, mutation->sequence, mutation->count, settings, moved, error);
 }
 
+static enum walrus_code steer_jobs(const struct mutation *mutation, struct walrus_cursor *cursor)
+{
+    const struct mutation_result *result = &mutation->result;
+    if (mutation->count != 1 || mutation->slices->length % JOB_RUN_BYTES != 0)
+        return service_fail(result->error, WALRUS_E_INVALID, EINVAL, "cannot %s: the list of runs is malformed",
+                            mutation_name(mutation->kind));
+    const uint8_t *bytes = mutation->slices->data;
+    size_t count = mutation->slices->length / JOB_RUN_BYTES;
+    struct walrus_run *runs = calloc(count + 1, sizeof *runs);
+    if (runs == NULL)
+        return service_fail_memory(result->error, mutation_name(mutation->kind));
+    for (size_t i = 0; i < count; i++, bytes += JOB_RUN_BYTES)
+        runs[i] = (struct walrus_run){wire_load64(bytes), wire_load64(bytes + sizeof(uint64_t))};
+    enum walrus_code code;
+    if (mutation->kind == MUTATION_JOBS_CANCEL)
+        code = walrus_cursor_cancel(cursor, runs, count, result->number, result->error);
+    else
+        code = walrus_cursor_reschedule(cursor, runs, count, mutation->sequence, result->number, result->error);
+    free(runs);
+    return code;
+}
+
 static enum walrus_code change_cursor(const struct mutation *mutation, struct walrus_cursor *cursor,
                                       struct walrus_entries *entries, uint64_t *affected)
 {
@@ -78,6 +101,9 @@ static enum walrus_code change_cursor(const struct mutation *mutation, struct wa
             return service_fail(error, WALRUS_E_RANGE, ERANGE, "cannot move a cursor beyond the end of its topic");
         return walrus_cursor_move(cursor, mutation->sequence, mutation->sequence + mutation->count,
                                   mutation->result.number, error);
+    case MUTATION_JOBS_CANCEL:
+    case MUTATION_JOBS_RESCHEDULE:
+        return steer_jobs(mutation, cursor);
     case MUTATION_CURSOR_SKIP:
         return walrus_cursor_skip_damage(cursor, mutation->result.number, error);
     case MUTATION_TAKE_JOBS:

@@ -99,6 +99,8 @@ enum walrus_code holders_open(struct holder_table *table, const struct mutation 
     holder->cursor = opened;
     if (code == WALRUS_OK) {
         walrus_cursor_set_holder(opened, engine_id(holder->id));
+        if (open->worker_pid != 0)
+            walrus_cursor_set_worker(opened, open->worker_pid, open->worker_machine);
         code = add(table, holder, error);
     }
     if (code == WALRUS_OK)
@@ -257,12 +259,16 @@ int holders_list(struct holder_table *table,
     pthread_rwlock_rdlock(&table->lock);
     for (struct cursor_handle *holder = table->index; holder != NULL && result == 0; holder = holder->hh.next) {
         struct service_topic topic = {.id = holder->topic_id, .name = walrus_topic_name(holder->topic)};
+        struct service_worker worker;
+        walrus_cursor_get_worker(holder->cursor, &worker.pid, worker.machine);
         const struct mutation open = {.kind = MUTATION_CURSOR_OPEN,
                                       .holder = holder->id,
                                       .topic = &topic,
                                       .name = holder->group,
                                       .has_consistency = holder->has_consistency,
-                                      .consistency = holder->consistency};
+                                      .consistency = holder->consistency,
+                                      .worker_pid = worker.pid,
+                                      .worker_machine = worker.machine};
         result = visit(&open, holder->cursor, context);
     }
     pthread_rwlock_unlock(&table->lock);

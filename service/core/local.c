@@ -12,11 +12,16 @@
 #include <unistd.h>
 
 #include <walrus/walrus_broker.h>
+#include <walrus/walrus_metadata.h>
 
 #include "service/core/holders.h"
 #include "service/core/last_consumers.h"
 
 #define LOCAL_SESSION 1
+
+/* A page of jobs ends at either limit, so that one request takes little time and memory. */
+#define JOB_PAGE_STEPS 16384U
+#define JOB_PAGE_BYTES ((size_t)1 << 20)
 
 /* ---- topics ------------------------------------------------------------------------------------------------------ */
 
@@ -189,6 +194,78 @@ static enum walrus_code get_space(struct service *service, struct service_space 
     return walrus_undo_info(service->log, &space->undo, error);
 }
 
+/* ---- jobs -------------------------------------------------------------------------------------------------------- */
+
+static struct service_job row_of_job(const struct walrus_job *job)
+{
+    const struct walrus_entry *entry = job->entry;
+    struct walrus_field key;
+    struct service_job row = {.sequence = job->sequence,
+                              .state = job->state,
+                              .deliveries = job->deliveries,
+                              .due_ns = job->due_ns,
+                              .waits_for = job->waits_for,
+                              .taken_ns = job->taken_ns,
+                              .worker.pid = job->worker_pid,
+                              .is_unreadable = entry == NULL};
+    (void)snprintf(row.worker.machine, sizeof row.worker.machine, "%s", job->worker_machine);
+    if (entry == NULL)
+        return row;
+    row.length = entry->length;
+    row.start = (struct walrus_slice){entry->data, entry->length < JOB_START_BYTES ? entry->length : JOB_START_BYTES};
+    row.has_key = walrus_metadata_find(walrus_entry_metadata(entry), WALRUS_FIELD_KEY, NULL, &key);
+    if (row.has_key)
+        row.key = key.value;
+    return row;
+}
+
+struct job_walk {
+    const struct query *query;
+    uint64_t count;
+    size_t bytes;
+    bool ended;
+};
+
+static int pass_job(const struct walrus_job *job, void *context)
+{
+    struct job_walk *walk = context;
+    const struct service_job row = row_of_job(job);
+    walk->ended = walk->query->visit(&row, walk->query->context) != 0;
+    walk->count++;
+    walk->bytes += sizeof row + row.key.length + row.start.length;
+    return walk->ended || walk->count == walk->query->count || walk->bytes >= JOB_PAGE_BYTES;
+}
+
+static enum walrus_code list_jobs(const struct query *query, struct walrus_error *error)
+{
+    const struct walrus_job_filter filter = {.from = query->start, .limit = JOB_PAGE_STEPS, .states = query->flags};
+    struct job_walk walk = {.query = query};
+    struct service_job last = {0};
+    enum walrus_code code =
+        walrus_jobs_list(query->topic->engine, query->name, &filter, pass_job, &walk, &last.sequence, error);
+    if (code == WALRUS_OK && !walk.ended)
+        (void)query->visit(&last, query->context);
+    return code;
+}
+
+static int note_held_job(const struct walrus_job *job, void *context)
+{
+    struct service_cursor_report *report = context;
+    report->held_sequence = job->sequence;
+    report->held_worker = row_of_job(job).worker;
+    return 1;
+}
+
+/* The report is right without the job, so a failure only leaves it out. */
+static void find_held_job(struct walrus_topic *topic, struct service_cursor_report *report)
+{
+    const struct walrus_job_filter filter = {.limit = JOB_PAGE_STEPS, .states = WALRUS_JOB_HELD};
+    report->held_sequence = 0;
+    report->held_worker = (struct service_worker){0};
+    if (report->queue.in_flight > 0)
+        (void)walrus_jobs_list(topic, report->cursor.group, &filter, note_held_job, report, NULL, NULL);
+}
+
 /* ---- reports ----------------------------------------------------------------------------------------------------- */
 
 /* Succeeds with *topic NULL if the name is no topic: it may have been deleted since it was listed. */
@@ -228,6 +305,9 @@ static int report_cursor(const struct walrus_cursor_info *cursor, const struct w
         (void)walrus_cursor_backlog(walk->topic, cursor->group, &walk->report.backlog, NULL);
         (void)walrus_cursor_schedule(walk->topic, cursor->group, &walk->report.schedule, NULL);
     }
+    find_held_job(walk->topic, &walk->report);
+    walk->report.is_paused = false;
+    (void)walrus_group_get_paused(walk->service->log, cursor->group, &walk->report.is_paused, NULL);
     walk->report.last_consumer = last_consumers_get(walk->service->last_consumers, walk->report.topic, cursor->group);
     walk->ended = walk->query->visit(&walk->report, walk->query->context) != 0;
     return walk->ended;
@@ -407,6 +487,8 @@ __attribute__((noinline)) static enum walrus_code ask_log(struct service *servic
     case QUERY_REPEATS:
     case QUERY_CURSOR_REPORTS:
         return cursor_reports(service, query, error);
+    case QUERY_JOBS:
+        return list_jobs(query, error);
     case QUERY_TOPIC_REPORTS:
         return topic_reports(service, query->names, query->count, query->reader, error);
     case QUERY_CURSOR_PEEK:

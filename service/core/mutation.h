@@ -66,13 +66,18 @@ enum mutation_kind {
     MUTATION_GROUP_SET_ORDERED = 50, /* flags: 1 if the group is ordered, else 0 */
     MUTATION_MEMBERS_STORE = 51,     /* sequence: the epoch; slices: one, or none to remove the members */
     MUTATION_TOPIC_SPLIT = 52,
-    MUTATION_GROUP_SET_RULE = 53, /* id: the tag of a row of group_rules.h; sequence: its value */
-    MUTATION_CURSOR_MOVE = 54,    /* drops the run, and goes to its end; number: unfinished entries dropped */
+    MUTATION_GROUP_SET_RULE = 53,  /* id: the tag of a row of group_rules.h; sequence: its value */
+    MUTATION_CURSOR_MOVE = 54,     /* drops the run, and goes to its end; number: unfinished entries dropped */
+    MUTATION_JOBS_CANCEL = 56,     /* slices: one, see JOB_RUN_BYTES; number: jobs cancelled */
+    MUTATION_JOBS_RESCHEDULE = 57, /* likewise; sequence: the due time */
     MUTATION_KIND_END
 };
 
 /* An entry of MUTATION_OFFSETS_COMMIT is the offset in so many bytes, little-endian, and then the text. */
 #define COMMIT_OFFSET_BYTES 8U
+
+/* The slice of a change of jobs is a list of runs. Each is its first sequence and its end, little-endian. */
+#define JOB_RUN_BYTES 16U
 
 #define MUTATION_BIT(kind) ((uint64_t)1 << (kind))
 
@@ -142,6 +147,8 @@ struct mutation {
     uint64_t retention_bytes;
     uint64_t extras_version;
     const char *annotation;
+    uint32_t worker_pid; /* 0: no worker is named */
+    const char *worker_machine;
 
     /* The rest is not encoded: it has a meaning only in the submitter's process. */
     struct service_cursor *cursor;  /* the handle of `holder`, which saves looking it up */

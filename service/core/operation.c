@@ -52,8 +52,8 @@ static const struct operation_type operations[READ_OPERATION(QUERY_KIND_END)] = 
                                FIELD_CONSISTENCY | FIELD_TICKET, RULES(ROOT, SETTING, 1, MAY_KEEP_MORE)},
     CHANGE(GROUP_DELETE) = {"delete a group", RIGHT_ADMIN, FIELD_NAME | FIELD_TICKET, 0, FIELD_TICKET,
                             RULES(ROOT, SETTING, 1, MAY_KEEP_MORE)},
-    CHANGE(CURSOR_OPEN) = {"open a cursor", RIGHT_ANY, FIELD_TOPIC | FIELD_NAME | FIELD_CONSISTENCY, RESULT_CURSOR,
-                           FIELD_CONSISTENCY, RULES(READ, HANDLE, 1, MAY_KEEP_MORE)},
+    CHANGE(CURSOR_OPEN) = {"open a cursor", RIGHT_ANY, FIELD_TOPIC | FIELD_NAME | FIELD_CONSISTENCY | FIELD_WORKER,
+                           RESULT_CURSOR, FIELD_CONSISTENCY | FIELD_WORKER, RULES(READ, HANDLE, 1, MAY_KEEP_MORE)},
     CHANGE(CURSOR_CLOSE) = {"close a cursor", RIGHT_ANY, FIELD_CURSOR, RULES(ANYONE, HANDLE, 1, KEEPS_NO_MORE)},
     CHANGE(CURSOR_READ) = {"consume", RIGHT_WRITE, TAKE, RESULT_ENTRIES, .haste = WALRUS_NONBLOCK | WALRUS_AT_HAND,
                            RULES(CONSUME, HANDLE, 1, KEEPS_NO_MORE)},
@@ -122,6 +122,10 @@ static const struct operation_type operations[READ_OPERATION(QUERY_KIND_END)] = 
                               FIELD_NAME | FIELD_ID | FIELD_START | FIELD_TICKET, 0, FIELD_TICKET,
                               RULES(ROOT, SETTING, 4, MAY_KEEP_MORE)},
     CHANGE(CURSOR_MOVE) = {"move a cursor", RIGHT_WRITE, RUN, RESULT_NUMBER, RULES(CONSUME, HANDLE, 4, MAY_KEEP_MORE)},
+    CHANGE(JOBS_CANCEL) = {"cancel jobs", RIGHT_WRITE, FIELD_CURSOR | FIELD_ENTRIES, RESULT_NUMBER,
+                           RULES(CONSUME, HANDLE, 4, KEEPS_NO_MORE)},
+    CHANGE(JOBS_RESCHEDULE) = {"reschedule jobs", RIGHT_WRITE, FIELD_CURSOR | FIELD_START | FIELD_ENTRIES,
+                               RESULT_NUMBER, RULES(CONSUME, HANDLE, 4, KEEPS_NO_MORE)},
 
     READ(LOOKUP) = {"look a name up", RIGHT_ANY, FIELD_NAME, RESULT_ROW, .barrier = BARRIER_NAMES, &row_node,
                     READ_RULES(REACH, NAME)},
@@ -196,6 +200,8 @@ static const struct operation_type operations[READ_OPERATION(QUERY_KIND_END)] = 
                           &row_extras, READ_RULES(REACH, HANDLE)},
     READ(GROUP_RULE) = {"get a setting of a group", RIGHT_ANY, FIELD_NAME | FIELD_START, RESULT_ROW, FIELD_NAME,
                         .barrier = BARRIER_NAMES, &row_number, READ_RULES(ANYONE, SETTING)},
+    READ(JOBS) = {"list jobs", RIGHT_READ, FIELD_TOPIC | FIELD_NAME | FIELD_FLAGS | FIELD_START | FIELD_COUNT,
+                  RESULT_ROWS, .barrier = BARRIER_NAMES, &row_job, READ_RULES(READ, HANDLE)},
 };
 
 /* Static, so that the compiler may inline it in position-independent code. Each append looks up its row often. */
@@ -254,6 +260,9 @@ const struct field_type field_types[FIELD_BITS] = {
                        .need = {LEVEL_2, "append as an idempotent producer"}},
     /* An earlier level would store the header, and deliver the entry at once. */
     FIELD(DUE_TIME) = {.presence = {PRESENT_IF_DUE_TIME}, .need = {LEVEL_3, "deliver an entry later"}},
+    FIELD(WORKER) = {{{NUMBER(worker_pid)}, {SHORT_TEXT(worker_machine, WALRUS_MACHINE_MAX)}},
+                     PRESENT(IF_NONZERO, worker_pid),
+                     .need = {LEVEL_4, "name the worker of a cursor"}},
     FIELD(EXTRAS) = {{{NUMBER(retention_bytes)},
                       {NUMBER(extras_version)},
                       {SHORT_TEXT(annotation, WALRUS_ANNOTATION_MAX)}},
@@ -393,6 +402,8 @@ enum walrus_code mutation_check(const struct mutation *mutation, struct walrus_e
     if (mutation->has_extras && (mutation->annotation == NULL ||
                                  strnlen(mutation->annotation, WALRUS_ANNOTATION_MAX + 1) > WALRUS_ANNOTATION_MAX))
         return refuse(operation, "valid annotation", error);
+    if (mutation->worker_pid != 0 && mutation->worker_machine == NULL)
+        return refuse(operation, "machine", error);
     if (mutation->kind == MUTATION_GROUP_SET_RULE) {
         enum walrus_code code = group_rule_check(mutation->id, mutation->sequence, error);
         if (code != WALRUS_OK)

@@ -2,7 +2,7 @@
 
 #include <string.h>
 
-enum form { FORM_NUMBER, FORM_FLAG, FORM_CHARACTERS, FORM_POINTER };
+enum form { FORM_NUMBER, FORM_FLAG, FORM_CHARACTERS, FORM_POINTER, FORM_SLICE };
 
 struct row_field {
     uint16_t offset;
@@ -18,6 +18,7 @@ struct row_field {
 #define FLAG(field) FIELD(field, FORM_FLAG)
 #define CHARACTERS(field) FIELD(field, FORM_CHARACTERS)
 #define POINTER(field) FIELD(field, FORM_POINTER)
+#define SLICE(field) FIELD(field, FORM_SLICE)
 
 /*
  * If a struct grows, append the new field to its list and correct the size. tests/structure/test_control_fields.py
@@ -218,8 +219,22 @@ static const struct row_field report_fields[] = {
     NUMBER(schedule.waiting_for_key),
     NUMBER(schedule.due_later),
     FLAG(schedule.is_at_limit),
+    NUMBER(held_sequence),
+    NUMBER(held_worker.pid),
+    CHARACTERS(held_worker.machine),
+    FLAG(is_paused),
 };
-TABLE(report, 280);
+TABLE(report, 368);
+#undef STRUCT
+
+#define STRUCT struct service_job
+static const struct row_field job_fields[] = {
+    NUMBER(sequence),  NUMBER(state),       NUMBER(deliveries), NUMBER(due_ns),
+    NUMBER(waits_for), NUMBER(taken_ns),    NUMBER(worker.pid), CHARACTERS(worker.machine),
+    FLAG(has_key),     FLAG(is_unreadable), SLICE(key),         SLICE(start),
+    NUMBER(length),
+};
+TABLE(job, 160);
 #undef STRUCT
 
 #define STRUCT struct service_space
@@ -315,6 +330,9 @@ void row_put(struct buffer *wire, const struct row_type *type, const void *row)
             row_put_text(wire, place);
         else if (field->form == FORM_POINTER)
             row_put_text(wire, *(const char *const *)place != NULL ? *(const char *const *)place : "");
+        else if (field->form == FORM_SLICE)
+            wire_put_block(wire, ((const struct walrus_slice *)place)->data,
+                           ((const struct walrus_slice *)place)->length);
         else
             wire_put_number(wire, row_load_number(place, field->bytes));
     }
@@ -334,6 +352,8 @@ void row_get(struct wire_reader *reader, const struct row_type *type, void *row)
         } else if (fields.left > 0 && field->form == FORM_CHARACTERS) {
             const char *text = row_get_text(&fields);
             memcpy(place, text, strnlen(text, field->bytes - 1U));
+        } else if (fields.left > 0 && field->form == FORM_SLICE) {
+            *(struct walrus_slice *)place = wire_block(&fields);
         } else if (fields.left > 0) {
             (void)row_store_number(place, field->bytes, wire_number(&fields));
         }

@@ -16,9 +16,9 @@ struct row_type {
     size_t bytes; /* of the struct */
 };
 
-extern const struct row_type row_broker, row_consistency, row_cursor, row_deleted, row_error, row_group, row_limits,
-    row_log_info, row_node, row_number, row_offset, row_queue, row_receipt, row_report, row_run, row_settings,
-    row_extras, row_space, row_topic_info, row_undo;
+extern const struct row_type row_broker, row_consistency, row_cursor, row_deleted, row_error, row_group, row_job,
+    row_limits, row_log_info, row_node, row_number, row_offset, row_queue, row_receipt, row_report, row_run,
+    row_settings, row_extras, row_space, row_topic_info, row_undo;
 
 /* Room for the result of any query. */
 union any_row {
@@ -35,6 +35,7 @@ union any_row {
     struct service_offset offset;
     struct service_broker broker;
     struct service_cursor_report report;
+    struct service_job job;
 };
 
 void row_put(struct buffer *wire, const struct row_type *type, const void *row);

@@ -17,6 +17,7 @@
 #include <stdint.h>
 
 #include <walrus/walrus.h>
+#include <walrus/walrus_jobs.h>
 #include <walrus/walrus_undo.h>
 
 #include "service/base/failure.h"
@@ -350,6 +351,21 @@ enum walrus_code service_group_set_rules(struct service *service, const char *gr
 
 typedef int service_cursor_visitor(const struct walrus_cursor_info *cursor, void *context);
 
+/* The process that works on the jobs of a cursor handle. */
+struct service_worker {
+    uint32_t pid; /* 0: unknown */
+    char machine[WALRUS_MACHINE_MAX + 1];
+};
+
+/* A process of this machine. */
+struct service_worker service_worker_here(uint32_t pid);
+
+/* service_cursor_open() for a worker. An older daemon or cluster level opens the handle without it. */
+enum walrus_code service_cursor_open_for(struct service_topic *topic, const char *group,
+                                         const struct walrus_consistency *consistency,
+                                         const struct service_worker *worker, struct service_cursor **cursor,
+                                         struct walrus_error *error);
+
 enum walrus_code service_cursor_open(struct service_topic *topic, const char *group,
                                      const struct walrus_consistency *consistency, struct service_cursor **cursor,
                                      struct walrus_error *error);
@@ -442,7 +458,49 @@ struct service_cursor_report {
     struct service_last_consumer last_consumer;
     struct walrus_backlog_info backlog;   /* all 0 from a daemon before 0.2.2 */
     struct walrus_schedule_info schedule; /* all 0 from a daemon before 0.2.3 */
+    /* The rest is 0 from a daemon before 0.2.4. */
+    uint64_t held_sequence;            /* of the earliest job that is held */
+    struct service_worker held_worker; /* pid 0: no job is held, or its worker is unknown */
+    bool is_paused;
 };
+
+/* A struct walrus_job as it travels. Its slices are valid as long as the call that gives it says. */
+struct service_job {
+    uint64_t sequence;
+    uint32_t state; /* enum walrus_job_state */
+    uint32_t deliveries;
+    uint64_t due_ns;
+    uint64_t waits_for;
+    uint64_t taken_ns;
+    struct service_worker worker;
+    bool has_key;
+    bool is_unreadable; /* its entry is damaged, or was trimmed while it was held */
+    struct walrus_slice key;
+    struct walrus_slice start; /* of the payload, up to JOB_START_BYTES */
+    uint64_t length;           /* of the whole payload */
+};
+
+#define JOB_START_BYTES 64U
+
+/* One page of a group's jobs. A page also ends at limits of its own, so it may have no job and still not be the last.
+ */
+struct service_job_page {
+    uint64_t from;   /* the first sequence; the call sets it to that of the next page, or to WALRUS_NO_JOB */
+    uint32_t states; /* enum walrus_job_state; 0: all */
+    size_t max_jobs; /* 0: no limit */
+    void (*visit)(const struct service_job *job, void *context); /* may not use the service */
+    void *context;
+};
+
+/* Changes nothing, and needs no cursor handle. service/jobs/job_pager.h goes through all pages. */
+enum walrus_code service_jobs_list(struct service_topic *topic, const char *group, struct service_job_page *page,
+                                   struct walrus_error *error);
+
+enum walrus_code service_cursor_cancel(struct service_cursor *cursor, const struct walrus_run *runs, size_t run_count,
+                                       uint64_t *cancelled, struct walrus_error *error);
+enum walrus_code service_cursor_reschedule(struct service_cursor *cursor, const struct walrus_run *runs,
+                                           size_t run_count, uint64_t due_ns, uint64_t *rescheduled,
+                                           struct walrus_error *error);
 
 typedef int service_report_visitor(const struct service_cursor_report *report, void *context);
 

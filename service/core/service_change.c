@@ -14,6 +14,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "service/base/clock.h"
 #include "service/base/invariant.h"
 #include "service/base/wait_scope.h"
 #include "service/core/local.h"
@@ -527,9 +528,36 @@ static const char *name_or_default(const char *group)
     return group != NULL ? group : "default";
 }
 
+/* A cluster may be upgraded at any time, so a refused worker is tried again after this time. */
+#define WORKER_RETRY_MS 10000U
+
+static enum walrus_code submit_open(struct service_cursor *cursor, struct mutation *open,
+                                    const struct service_worker *worker, struct walrus_error *error)
+{
+    struct service *service = cursor->service;
+    if (worker != NULL && worker->pid != 0 && monotonic_ms() >= service->omits_worker_until_ms) {
+        struct mutation named = *open;
+        named.worker_pid = worker->pid;
+        named.worker_machine = worker->machine;
+        enum walrus_code code = service_submit_held(cursor, &named, error);
+        if (code != WALRUS_E_VERSION)
+            return code;
+        service->omits_worker_until_ms = monotonic_ms() + WORKER_RETRY_MS;
+    }
+    return service_submit_held(cursor, open, error);
+}
+
 enum walrus_code service_cursor_open(struct service_topic *topic, const char *group,
                                      const struct walrus_consistency *consistency, struct service_cursor **cursor,
                                      struct walrus_error *error)
+{
+    return service_cursor_open_for(topic, group, consistency, NULL, cursor, error);
+}
+
+enum walrus_code service_cursor_open_for(struct service_topic *topic, const char *group,
+                                         const struct walrus_consistency *consistency,
+                                         const struct service_worker *worker, struct service_cursor **cursor,
+                                         struct walrus_error *error)
 {
     struct service *service = topic->service;
     struct mutation open = {.kind = MUTATION_CURSOR_OPEN, .topic = topic, .name = name_or_default(group)};
@@ -539,7 +567,7 @@ enum walrus_code service_cursor_open(struct service_topic *topic, const char *gr
     *made = (struct service_cursor){.service = service,
                                     .holder = {.session = service->session, .number = ++service->last_holder_number}};
     set_consistency(&open, consistency);
-    enum walrus_code code = service_submit_held(made, &open, error);
+    enum walrus_code code = submit_open(made, &open, worker, error);
     if (code == WALRUS_E_TIMED_OUT) /* it may still be applied, and the handle would hold entries back for ever */
         (void)service_submit_held(made, &(struct mutation){.kind = MUTATION_CURSOR_CLOSE}, NULL);
     if (code == WALRUS_OK)

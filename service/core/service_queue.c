@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <string.h>
+#include <unistd.h>
 
 enum walrus_code service_put_queue(struct mutation *mutation, const struct walrus_queue_settings *settings,
                                    struct walrus_error *error)
@@ -118,4 +119,83 @@ enum walrus_code service_cursor_missed(struct service_cursor *cursor, uint64_t *
     struct mutation reset = {.kind = MUTATION_TAKE_MISSED};
     reset.result.number = missed_entries;
     return service_submit_held(cursor, &reset, error);
+}
+
+/* ---- single jobs ------------------------------------------------------------------------------------------------- */
+
+struct service_worker service_worker_here(uint32_t pid)
+{
+    struct service_worker worker = {.pid = pid};
+    (void)gethostname(worker.machine, sizeof worker.machine);
+    return worker;
+}
+
+struct page_reading {
+    struct service_job_page *page;
+    bool is_complete;
+};
+
+static int read_job_row(const void *row, void *context)
+{
+    const struct service_job *job = row;
+    struct page_reading *reading = context;
+    reading->is_complete = job->state == 0;
+    if (reading->is_complete)
+        reading->page->from = job->sequence;
+    else
+        reading->page->visit(job, reading->page->context);
+    return 0;
+}
+
+enum walrus_code service_jobs_list(struct service_topic *topic, const char *group, struct service_job_page *page,
+                                   struct walrus_error *error)
+{
+    struct page_reading reading = {.page = page};
+    struct query query = {.kind = QUERY_JOBS,
+                          .topic = topic,
+                          .name = group != NULL ? group : "default",
+                          .flags = page->states,
+                          .start = page->from,
+                          .count = page->max_jobs,
+                          .visit = read_job_row,
+                          .context = &reading};
+    enum walrus_code code = service_query(topic->service, &query, READ_FRESH, error);
+    if (code == WALRUS_OK && !reading.is_complete)
+        return service_fail(error, WALRUS_E_IO, EPROTO, "the daemon sent an incomplete list of jobs");
+    return code;
+}
+
+static enum walrus_code submit_runs(struct service_cursor *cursor, struct mutation change,
+                                    const struct walrus_run *runs, size_t run_count, uint64_t *changed,
+                                    struct walrus_error *error)
+{
+    struct buffer list = {0};
+    for (size_t i = 0; i < run_count; i++) {
+        wire_put_number(&list, runs[i].first);
+        wire_put_number(&list, runs[i].end);
+    }
+    const struct walrus_slice slice = {list.bytes, list.length};
+    change.slices = &slice;
+    change.count = 1;
+    change.result.number = changed;
+    if (changed != NULL)
+        *changed = 0;
+    enum walrus_code code = list.failed ? service_fail_memory(error, mutation_name(change.kind))
+                                        : service_submit_held(cursor, &change, error);
+    buffer_free(&list);
+    return code;
+}
+
+enum walrus_code service_cursor_cancel(struct service_cursor *cursor, const struct walrus_run *runs, size_t run_count,
+                                       uint64_t *cancelled, struct walrus_error *error)
+{
+    return submit_runs(cursor, (struct mutation){.kind = MUTATION_JOBS_CANCEL}, runs, run_count, cancelled, error);
+}
+
+enum walrus_code service_cursor_reschedule(struct service_cursor *cursor, const struct walrus_run *runs,
+                                           size_t run_count, uint64_t due_ns, uint64_t *rescheduled,
+                                           struct walrus_error *error)
+{
+    const struct mutation change = {.kind = MUTATION_JOBS_RESCHEDULE, .sequence = due_ns};
+    return submit_runs(cursor, change, runs, run_count, rescheduled, error);
 }

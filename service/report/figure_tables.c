@@ -173,6 +173,7 @@ void figures_from_cursor(struct figures *figures, const struct service_cursor_re
     const struct walrus_queue_info *queue = &report->queue;
     const struct service_last_consumer *last = &report->last_consumer;
     unsigned if_known = last->time_ns != 0 ? STAT : 0;
+    unsigned if_held = report->held_worker.pid != 0 ? STAT : 0;
     const struct figure rows[] = {
         NUMBER("cursor", BOTH, cursor->sequence,
                METRIC("group_cursor", "Sequence of the entry that the group gets next.")),
@@ -208,6 +209,10 @@ void figures_from_cursor(struct figures *figures, const struct service_cursor_re
                METRIC("group_waiting_for_key_entries", "Jobs that wait for an earlier job of their key.")),
         FLAG("at_limit", BOTH, report->schedule.is_at_limit,
              METRIC("group_at_limit", "1 while so many jobs wait that the group looks at no further ones.")),
+        FLAG("paused", BOTH, report->is_paused, METRIC("group_paused", "1 while the group is paused.")),
+        NUMBER("held_sequence", if_held, report->held_sequence),
+        NUMBER("held_pid", if_held, report->held_worker.pid),
+        WORDS("held_machine", if_held, report->held_worker.machine),
         WORDS("last_nonblock_program", if_known, last->program[0] != '\0' ? last->program : "?"),
         NUMBER("last_nonblock_pid", if_known, last->pid),
         TIME("last_nonblock_ns", if_known, last->time_ns),

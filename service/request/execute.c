@@ -3,6 +3,7 @@
 
 #include <assert.h>
 #include <errno.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 /* One request while it runs. */
@@ -59,11 +60,14 @@ static enum walrus_code open_handle(const struct execution *run)
         return run->error->code;
     if ((run->request->results & RESULT_TOPIC) != 0)
         return open_topic(run, &handle->topic);
-    const struct consumer_config config = {.service = run->caller->service,
-                                           .topic = open->topic,
-                                           .style = CONSUMER_REMOTE,
-                                           .group = open->name,
-                                           .consistency = open->has_consistency ? &open->consistency : NULL};
+    struct consumer_config config = {.service = run->caller->service,
+                                     .topic = open->topic,
+                                     .style = CONSUMER_REMOTE,
+                                     .group = open->name,
+                                     .consistency = open->has_consistency ? &open->consistency : NULL,
+                                     .worker.pid = open->worker_pid};
+    if (open->worker_pid != 0)
+        (void)snprintf(config.worker.machine, sizeof config.worker.machine, "%s", open->worker_machine);
     return consumer_open(&config, &handle->consumer, run->error);
 }
 

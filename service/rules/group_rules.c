@@ -3,6 +3,8 @@
 #include <errno.h>
 #include <inttypes.h>
 
+#include <walrus/walrus_jobs.h>
+
 #include "service/base/failure.h"
 
 #define MEMBER(member) RULE_MEMBER(struct group_rules, member)
@@ -75,6 +77,21 @@ static const struct rule rows[GROUP_RULE_COUNT] = {
             .opposite_help = "let jobs with the same key run side by side (the default)",
             .set_switch = walrus_group_set_ordered,
             .get_switch = walrus_group_get_ordered,
+        },
+    [GROUP_PAUSED] =
+        {
+            .name = "paused",
+            .json_key = "paused",
+            .type = RULE_SWITCH,
+            MEMBER(is_paused),
+            .hides_default = true,
+            .level = LEVEL_4,
+            .action = "pause a group",
+            .help = "deliver nothing, as after `walrus group pause`",
+            .opposite = "resumed",
+            .opposite_help = "deliver again, as after `walrus group resume` (the default)",
+            .set_switch = walrus_group_set_paused,
+            .get_switch = walrus_group_get_paused,
         },
 };
 

@@ -9,6 +9,7 @@ struct group_rules {
     struct walrus_queue_settings queue;
     uint32_t backoff_ms;
     bool is_ordered;
+    bool is_paused;
 };
 
 /* The rows of the table. A row's number is its tag in requests and in the Raft log: add new ones only at the end. */
@@ -19,6 +20,7 @@ enum group_rule {
     GROUP_DEAD_LETTER,
     GROUP_BACKOFF,
     GROUP_ORDERED,
+    GROUP_PAUSED,
     GROUP_RULE_COUNT
 };
 

@@ -34,6 +34,13 @@ def missed_by_trim(before: Account, after: Account) -> float:
     return after.overtaken - before.overtaken + before.in_flight
 
 
+def chosen_by_cancel(step: Step, group: str) -> float:
+    _job, _cancel, _option, chosen_group, _topic, selection, *_ = step.arguments[0]
+    if group != chosen_group:
+        return 0
+    return 1 if selection.isdigit() else math.inf
+
+
 def any_number(_before: Account, _after: Account) -> float:
     return math.inf
 
@@ -80,6 +87,8 @@ def checked(side: Side, step: Step) -> Iterator[None]:
             continue
         remark = f"{topic}, group {key[1]}: {before} became {after}"
         allowed = FINISHES[kind](before, after) if kind in FINISHES else 0
+        if kind == "job_cancel":
+            allowed = chosen_by_cancel(step, key[1])
         demand(before.lag - after.lag <= allowed, f"{kind} lets jobs disappear", remark)
         demand(after.due_later <= after.delayed <= after.lag, "more jobs are delayed than unfinished", remark)
         if kind == "seek":

@@ -37,6 +37,10 @@ STEPS = {
         "fail_job": changes("DEAD_LETTER") + reads("DELIVERIES GROUP_BACKOFF"),
         "describe": reads("CURSOR_REPORTS TOPIC_REPORTS GROUP_ORDERED"),
         "group_config": changes("GROUP_CONFIGURE GROUP_SET_QUEUE GROUP_SET_BACKOFF GROUP_SET_ORDERED"),
+        "job_list": reads("JOBS"),
+        "job_cancel": changes("JOBS_CANCEL"),
+        "job_run": changes("JOBS_RESCHEDULE"),
+        "pause": changes("GROUP_SET_RULE") + reads("GROUP_RULE"),
         "cursor_command": changes("CURSOR_DELETE FORGET_DAMAGED"),
         "topic_rm": changes("TOPIC_DELETE"),
         "undo": changes("TOPIC_RESTORE TOPIC_PURGE") + reads("DELETED"),
@@ -57,6 +61,5 @@ WITHOUT_STEP = {name: reason for reason, names in {
     reads("REPEATS"),
     "only a client of the control socket waits like this; the step wait uses the mount":
     reads("TOPIC_WAIT TOPIC_WATCH"),
-    "no setting uses it yet": changes("GROUP_SET_RULE") + reads("GROUP_RULE"),
     "no front end asks a daemon for it": changes("SYNC CURSOR_SET") + reads("CURSOR_LIST"),
 }.items() for name in names}

@@ -29,7 +29,7 @@ KAFKA_CONFIGS = {"cleanup.policy": ["compact", "compact,delete"], "retention.ms"
                  "retention.bytes": ["1073741824"], "max.message.bytes": ["1000"], "segment.ms": ["1", "never"]}
 GROUP_SETTINGS = {"consistency": ["strict", "at-least-once:3", "log"], "job-timeout": ["1h", "none"],
                   "max-deliveries": ["1", "2", "none"], "dead-letter": LETTER_TOPICS + [""], "backoff": ["1h", "none"],
-                  "ordered": ["yes", "yes", "no"], "unordered": ["yes", "no"]}
+                  "ordered": ["yes", "yes", "no"], "unordered": ["yes", "no"], "paused": ["no"], "resumed": ["yes"]}
 LOG_SETTINGS = {"retention": ["default", "all", "age:30d"], "undo": ["1d", "2d"],
                 "undo_bytes": ["1073741824", "2147483648"]}
 LATER = f"{time.gmtime().tm_year + 5}-01-01T00:00:00Z"
@@ -417,6 +417,34 @@ def group_config(plan):
     if settings[0].startswith("max-deliveries"):
         settings.append(f"dead-letter={plan.pick(LETTER_TOPICS)}")
     return command(plan.pick(ADMINISTRATORS), ["group", "config", plan.group(), *settings])
+
+
+@kind(8)
+def job_list(plan):
+    topic = plan.file()
+    options = plan.pick([[], [], ["--key", "k1"], ["--state", "held,waiting"]])
+    return plan.pick(["root", "ann"]), "describe", [["job", "ls", "-g", plan.group(), topic, *options, "--json"]], topic, "r"
+
+
+def steer(plan, verb, *options):
+    topic = plan.file()
+    selection = plan.pick([[str(plan.random.randrange(8))]] * 3 + [["--key", "k2"], ["--state", "later"], ["--all"]])
+    return command(plan.pick(WITH_COMMANDS), ["job", verb, "-g", plan.group(), topic, *selection, *options], topic, "rw")
+
+
+@kind(6)
+def job_cancel(plan):
+    return steer(plan, "cancel")
+
+
+@kind(6)
+def job_run(plan):
+    return steer(plan, "run", *plan.pick([[], [], ["--at", LATER]]))
+
+
+@kind(4)
+def pause(plan):
+    return command(plan.pick(ADMINISTRATORS), ["group", plan.pick(["pause", "resume", "resume"]), plan.group()])
 
 
 @kind(4)

@@ -12,7 +12,8 @@ import sys
 NESTED = {"sync": "sync.mode", "consistency": "consistency.mode", "retention": "retention.mode",
           "settings": "settings.framing", "attributes": "attributes.mode", "undo": "undo.configured",
           "cursor": "cursor.group", "queue": "queue.in_flight", "last_consumer": "last_consumer.pid",
-          "backlog": "backlog.lag_ns", "schedule": "schedule.due_later"}
+          "backlog": "backlog.lag_ns", "schedule": "schedule.due_later", "worker": "worker.pid",
+          "held_worker": "held_worker.pid"}
 
 
 def fields_of(headers, struct):
@@ -30,7 +31,7 @@ def fields_of(headers, struct):
 def missing(headers, source):
     found = []
     for struct, table in re.findall(r"#define STRUCT struct (\w+)\n.*?\{(.*?)\};\nTABLE", source, re.S):
-        sent = set(re.findall(r"(?:NUMBER|FLAG|CHARACTERS|POINTER)\(([\w.]+)\)", table))
+        sent = set(re.findall(r"(?:NUMBER|FLAG|CHARACTERS|POINTER|SLICE)\(([\w.]+)\)", table))
         found += [f"struct {struct}: {name} is not sent" for name in fields_of(headers, struct)
                   if NESTED.get(name, name) not in sent and name not in sent]
     return found
@@ -43,7 +44,7 @@ def main():
     source = (root / "service/core/rows.c").read_text()
     found = missing(headers, source)
     if "--self" in sys.argv[2:]:
-        fields = list(re.finditer(r"(?:NUMBER|FLAG|CHARACTERS|POINTER)\((\w+)\)(?=,|\})", source))
+        fields = list(re.finditer(r"(?:NUMBER|FLAG|CHARACTERS|POINTER|SLICE)\((\w+)\)(?=,|\})", source))
         assert len(fields) > 50, len(fields)
         found = [f"{field.group()} was taken out, and nobody noticed" for field in fields
                  if not missing(headers, source[:field.start()] + source[field.end():])]

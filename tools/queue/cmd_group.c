@@ -1,4 +1,5 @@
-/* walrus group ls|create|config|rm - consumer groups: names in the log with a cursor on each topic they use. */
+/* walrus group ls|create|config|pause|resume|rm - consumer groups: names in the log with a cursor on each topic they
+ * use. */
 #include <ctype.h>
 #include <errno.h>
 #include <stdlib.h>
@@ -183,7 +184,7 @@ const struct command cmd_group_ls = {
     .summary = "list consumer groups",
     .doc = "Lists the consumer groups of a log with their settings.\v"
            "--json: one object per group: group, id, consistency, consistency_inherited, created_ns, job_timeout_ms, "
-           "max_deliveries, dead_letter, backoff_ms, ordered.",
+           "max_deliveries, dead_letter, backoff_ms, ordered, paused.",
     .run = run_group_ls,
 };
 
@@ -306,6 +307,48 @@ const struct command cmd_group_config = {
            "--json: nothing is printed.",
     .rules = &group_rule_table,
     .run = run_group_config,
+};
+
+static int run_pausing(struct cli *cli, int argc, char **argv, bool is_paused)
+{
+    struct groups groups = {
+        .cli = cli, .run = config, .options = {.rules.is_paused = is_paused, .given = RULE_BIT(GROUP_PAUSED)}};
+
+    cli_parse(cli, argc, argv, &groups);
+    return cli_on_log(cli, false, for_each, &groups);
+}
+
+static int run_group_pause(struct cli *cli, int argc, char **argv)
+{
+    return run_pausing(cli, argc, argv, true);
+}
+
+static int run_group_resume(struct cli *cli, int argc, char **argv)
+{
+    return run_pausing(cli, argc, argv, false);
+}
+
+const struct command cmd_group_pause = {
+    .name = "group pause",
+    .summary = "stop the deliveries to groups",
+    .arguments = "GROUP...",
+    .arguments_min = 1,
+    .arguments_max = COMMAND_ARGUMENTS_ANY,
+    .doc = "Stops the deliveries to groups in all topics, until `walrus group resume`. Workers wait, and can finish "
+           "the jobs that they hold. The pause outlasts a restart. A cluster needs level 4.\v"
+           "--json: nothing is printed.",
+    .run = run_group_pause,
+};
+
+const struct command cmd_group_resume = {
+    .name = "group resume",
+    .summary = "deliver to paused groups again",
+    .arguments = "GROUP...",
+    .arguments_min = 1,
+    .arguments_max = COMMAND_ARGUMENTS_ANY,
+    .doc = "Ends the pause of groups, and wakes their waiting workers.\v"
+           "--json: nothing is printed.",
+    .run = run_group_resume,
 };
 
 static enum walrus_code rm(struct groups *groups, struct service *log, const char *name, struct walrus_error *error)

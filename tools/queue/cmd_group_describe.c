@@ -116,6 +116,14 @@ static json_t *last_consumer_json(const struct service_last_consumer *last)
                      json_u64(last->time_ns), "first_sequence", json_u64(last->first_sequence));
 }
 
+static json_t *held_job_json(const struct service_cursor_report *report)
+{
+    if (report->held_worker.pid == 0)
+        return json_null();
+    return json_pack("{s:o, s:o, s:o}", "sequence", json_u64(report->held_sequence), "pid",
+                     json_u64(report->held_worker.pid), "machine", json_name(report->held_worker.machine));
+}
+
 static void print_json(const struct row *row)
 {
     const struct service_cursor_report *report = &row->report;
@@ -125,7 +133,7 @@ static void print_json(const struct row *row)
 
     json_t *object = json_pack(
         "{s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:s, s:b, "
-        "s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:b}",
+        "s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:b, s:b, s:o}",
         "group", json_name(cursor->group), "topic", json_name(report->topic), "cursor", json_u64(cursor->sequence),
         "durable", json_u64(cursor->durable_sequence), "end", json_u64(report->next_sequence), "lag",
         json_u64(cursor->lag_entries), "lag_bytes", json_u64(cursor->lag_bytes), "taken",
@@ -136,7 +144,7 @@ static void print_json(const struct row *row)
         json_u64(queue->dead_letters), "last_consumer", last_consumer_json(&report->last_consumer), "lag_ns",
         json_u64(report->backlog.lag_ns), "delayed", json_u64(report->backlog.delayed_entries), "due_later",
         json_u64(report->schedule.due_later), "waiting_for_key", json_u64(report->schedule.waiting_for_key), "at_limit",
-        (int)report->schedule.is_at_limit);
+        (int)report->schedule.is_at_limit, "paused", (int)report->is_paused, "held_job", held_job_json(report));
     if (object != NULL && row->whole_length > 0)
         json_object_set_new(object, "partition", json_u64(row->partition));
     out_json(&std_out, object);
@@ -174,6 +182,9 @@ static void print_text(const struct service_cursor_report *report)
         out_printf(
             &std_out, "  in flight: %" PRIu64 ", oldest: %s, redeliveries: %" PRIu64 ", dead letters: %" PRIu64 "\n",
             queue->in_flight, duration_text(queue->oldest_age_ns, text), queue->redeliveries, queue->dead_letters);
+    if (shows_backlog() && report->held_worker.pid != 0)
+        out_printf(&std_out, "  oldest held job: %" PRIu64 ", by pid %" PRIu32 " on %s; see `walrus job ls`\n",
+                   report->held_sequence, report->held_worker.pid, report->held_worker.machine);
     if (last->time_ns != 0)
         out_printf(&std_out, "  last O_NONBLOCK consumer: %s, pid %" PRIu32 ", at %s, from sequence %" PRIu64 "\n",
                    last->program[0] != '\0' ? last->program : "unknown program", last->pid,
@@ -209,6 +220,15 @@ static void print_no_cursor(const struct walrus_group_info *info)
         out_text(&std_out, "  no cursor: until its first use, a group holds back retention=consumed in all topics\n");
 }
 
+static void print_pause(struct service *service, const char *group)
+{
+    struct group_rules rules;
+
+    if (service_group_get_rules(service, group, RULE_BIT(GROUP_PAUSED), &rules, READ_FRESH, NULL) == WALRUS_OK &&
+        rules.is_paused)
+        out_text(&std_out, "  paused: no job starts until `walrus group resume`\n");
+}
+
 static void print_group(struct describe *describe, const char *group, const struct walrus_group_info *info)
 {
     bool json = describe->cli->json;
@@ -220,6 +240,8 @@ static void print_group(struct describe *describe, const char *group, const stru
         out_printf(&std_out, "%-24s %12s %12s %12s %14s%s\n", "TOPIC", "CURSOR", "END", "LAG", "BYTES",
                    shows_backlog() ? "    SECONDS    DELAYED" : "");
     describe->printed = true;
+    if (!json)
+        print_pause(describe->service, group);
     if (!json && (first == describe->count || strcmp(describe->rows[first]->report.cursor.group, group) != 0))
         print_no_cursor(info);
     for (size_t i = first; i < describe->count && strcmp(describe->rows[i]->report.cursor.group, group) == 0; i++) {
@@ -302,13 +324,13 @@ const struct command cmd_group_describe = {
     .doc = "Shows, for each topic that a group uses, the group's next entry, the end of the topic, and the entries and "
            "bytes that are not consumed yet. On a terminal, SECONDS is the age of the oldest such entry, and DELAYED "
            "counts those that are not due yet; scripts get both from --json. "
-           "Without GROUP, it shows all groups.\v"
+           "Without GROUP, it shows all groups. `walrus job ls` lists the single jobs and their workers.\v"
            "Indented lines add the jobs that wait for their key or were produced for later, the entries in flight "
            "(held but not acknowledged), the age of the oldest one, the totals "
            "of redeliveries and dead letters, and the last program that consumed by opening the topic with "
            "O_NONBLOCK. A partitioned topic has a line for each partition, and an indented line with the total.\n"
            "--json: one object per cursor: group, topic, cursor, durable, end, lag, lag_bytes, taken, overtaken, "
            "checkpointed_ns, consistency, damaged, in_flight, oldest_age_ns, redeliveries, dead_letters, "
-           "last_consumer, lag_ns, delayed, due_later, waiting_for_key, at_limit.",
+           "last_consumer, lag_ns, delayed, due_later, waiting_for_key, at_limit, paused, held_job.",
     .run = run_group_describe,
 };

@@ -1,6 +1,7 @@
 #include "tools/queue/consume_loop.h"
 
 #include <inttypes.h>
+#include <unistd.h>
 
 #include "service/base/clock.h"
 #include "service/base/outage.h"
@@ -92,6 +93,18 @@ static int wait_for_more(struct consume *consume)
     return CLI_OK;
 }
 
+/* Otherwise a paused group would look like an empty one. */
+static void note_pause(const struct consume *consume)
+{
+    struct group_rules rules;
+    enum walrus_code code =
+        service_group_get_rules(consume->look.log, consume->group, RULE_BIT(GROUP_PAUSED), &rules, READ_STALE, NULL);
+
+    if (code == WALRUS_OK && rules.is_paused)
+        cli_note(consume->cli, "group '%s' is paused; `walrus group resume %s` ends that", consume->group,
+                 consume->group);
+}
+
 static int ended(const struct consume *consume)
 {
     return consume->taken == 0 && std_out.error == 0 ? CLI_NOTHING : CLI_OK;
@@ -117,7 +130,8 @@ static int open_cursor(struct consume *consume, const struct topic_part *part)
                                            .topic = consume->lane->topic,
                                            .style = CONSUMER_HOLDS,
                                            .group = consume->group,
-                                           .consistency = &consume->consistency};
+                                           .consistency = &consume->consistency,
+                                           .worker = service_worker_here((uint32_t)getpid())};
 
     if ((!consume->has_consistency && inherit_consistency(consume, log, &error) != WALRUS_OK) ||
         service_topic_info(consume->lane->topic, &info, &error) != WALRUS_OK)
@@ -351,6 +365,8 @@ int consume_log(struct consume *consume)
 
     while (status == CLI_OK && consume->look.log != NULL) {
         status = consume_topic(consume);
+        if (status == CLI_NOTHING && !consume->follow)
+            note_pause(consume);
         if (service_is_cut_off(consume->look.log) && consume->served && consume->follow && consume->printing.count > 0)
             status = ALONE;
         if (look_end(&consume->look, &error) != WALRUS_OK && (status == CLI_OK || status == ALONE))

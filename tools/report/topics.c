@@ -199,6 +199,7 @@ static int take_group(const struct service_cursor_report *cursor, void *context)
     group->queue = cursor->queue;
     group->backlog = cursor->backlog;
     group->schedule = cursor->schedule;
+    group->is_paused = cursor->is_paused;
     snprintf(group->name, sizeof(group->name), "%s", cursor->cursor.group);
     return 0;
 }
@@ -261,6 +262,7 @@ static void add_group(struct group_report *sum, const struct group_report *group
     sum->backlog.lag_ns = MAX(sum->backlog.lag_ns, group->backlog.lag_ns);
     sum->backlog.delayed_entries += group->backlog.delayed_entries;
     sum->schedule.waiting_for_key += group->schedule.waiting_for_key;
+    sum->is_paused |= group->is_paused;
     sum->schedule.due_later += group->schedule.due_later;
     sum->schedule.is_at_limit |= group->schedule.is_at_limit;
 }
@@ -513,7 +515,8 @@ json_t *topic_report_json(const char *name, const struct topic_report *report)
 
     for (size_t i = 0; i < report->group_count; i++) {
         struct service_cursor_report cursor = {
-            .cursor = report->groups[i].cursor, .queue = report->groups[i].queue, .backlog = report->groups[i].backlog, .schedule = report->groups[i].schedule};
+            .cursor = report->groups[i].cursor, .queue = report->groups[i].queue, .backlog = report->groups[i].backlog, .schedule = report->groups[i].schedule,
+            .is_paused = report->groups[i].is_paused};
 
         figures_from_cursor(&figures, &cursor);
         json_array_append_new(

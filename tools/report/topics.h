@@ -42,6 +42,7 @@ struct topic_report {
         struct walrus_queue_info queue;
         struct walrus_backlog_info backlog;
         struct walrus_schedule_info schedule;
+        bool is_paused;
         struct topic_extent {
             uint64_t first_sequence;
             uint64_t entries;

@@ -7,6 +7,7 @@
 #include "service/remote/client/client_state.h"
 
 #include <errno.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 #define HASH_NONFATAL_OOM 1
@@ -30,6 +31,7 @@ struct known_cursor {
     uint64_t number;
     struct cursor_state state;
     struct mutation open; /* with a topic handle of its own */
+    char machine[WALRUS_MACHINE_MAX + 1];
     UT_hash_handle hh;
     char group[];
 };
@@ -83,6 +85,9 @@ enum walrus_code cursors_open(struct client *client, struct mutation *open)
     known->open = *open;
     known->open.topic = topic;
     known->open.name = memcpy(known->group, open->name, group_bytes);
+    if (open->worker_pid != 0)
+        (void)snprintf(known->machine, sizeof known->machine, "%s", open->worker_machine);
+    known->open.worker_machine = known->machine;
     enum walrus_code code = open_in_session(client, known, open->result.error);
     if (code == WALRUS_OK) {
         pthread_mutex_lock(&client->mutex);

@@ -7,6 +7,7 @@
  */
 #include "service/remote/router/router_state.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 
 #include <utlist.h>
@@ -18,6 +19,7 @@ struct routed_cursor {
     struct service_cursor *_Atomic inner; /* on the current route; NULL until the next call if a switch failed */
     bool has_consistency;
     struct walrus_consistency consistency;
+    struct service_worker worker;
     _Atomic uint32_t lease_ms; /* of its last take */
     atomic_bool has_groups_lease;
     struct routed_cursor *prev, *next;
@@ -39,8 +41,8 @@ static enum walrus_code cursor_on_route(struct routed_cursor *cursor, struct ser
         return WALRUS_OK;
     enum walrus_code code = routed_topic_on_route(topic, route, &topic, error);
     if (code == WALRUS_OK)
-        code = service_cursor_open(topic, cursor->group, cursor->has_consistency ? &cursor->consistency : NULL, &opened,
-                                   error);
+        code = service_cursor_open_for(topic, cursor->group, cursor->has_consistency ? &cursor->consistency : NULL,
+                                       &cursor->worker, &opened, error);
     if (code == WALRUS_OK && atomic_compare_exchange_strong(&cursor->inner, inner, opened))
         *inner = opened;
     else if (code == WALRUS_OK)
@@ -66,6 +68,9 @@ static enum walrus_code open_cursor(struct route *route, const struct mutation *
     memcpy(cursor->group, open->name, group_bytes);
     cursor->has_consistency = open->has_consistency;
     cursor->consistency = open->consistency;
+    cursor->worker.pid = open->worker_pid;
+    if (open->worker_pid != 0)
+        (void)snprintf(cursor->worker.machine, sizeof cursor->worker.machine, "%s", open->worker_machine);
     enum walrus_code code = cursor_on_route(cursor, open->topic, route, &inner, error);
     if (code != WALRUS_OK) {
         free_cursor(cursor);

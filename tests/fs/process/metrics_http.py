@@ -47,6 +47,7 @@ ALERTS = {
                               {"walrus_group_delayed_entries": "5000x90",
                                "walrus_group_due_later_entries": "5000x85 0x5"}),
     "WalrusGroupAtLimit": ({"walrus_group_at_limit": "1x90"}, {"walrus_group_at_limit": "0x88 1x2"}),
+    "WalrusGroupPaused": ({"walrus_group_paused": "1x90"}, {"walrus_group_paused": "0x88 1x2"}),
     "WalrusNodeUnhealthy": ({'walrus_cluster_health{state="damaged"}': "1x90"},
                             {'walrus_cluster_health{state="ok"}': "1x90",
                              'walrus_cluster_health{state="healing"}': "0x89 1"}),

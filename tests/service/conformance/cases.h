@@ -53,6 +53,9 @@ void test_watch(void **state);
 void test_listeners(void **state);
 void test_named_requests(void **state);
 
+/* cases_jobs.c */
+void test_single_jobs(void **state);
+
 /* cases_consume.c */
 void test_groups(void **state);
 void test_group_rules(void **state);

@@ -18,7 +18,8 @@
 #define OK(call) assert_int_equal(call, WALRUS_OK)
 #define BIT(kind) MUTATION_BIT(MUTATION_##kind)
 #define NOT_FOR_CLIENTS (BIT(END_SESSION) | BIT(RELOADED) | BIT(MEMBERS_STORE))
-#define ALL_KINDS (MUTATION_BIT(MUTATION_KIND_END) - 2)
+#define UNUSED_KINDS (MUTATION_BIT(0) | MUTATION_BIT(55))
+#define ALL_KINDS ((MUTATION_BIT(MUTATION_KIND_END) - 1) & ~UNUSED_KINDS)
 
 /* ---- a back end that only sends each mutation through the codec of requests ---- */
 
@@ -50,6 +51,8 @@ static enum submit_outcome submit(struct service *service, struct mutation *muta
         buffer_append(&bytes, "xyz", 3);
     if (mutation->kind == MUTATION_OFFSETS_COMMIT)
         buffer_append(&bytes, mutation->batch->data, mutation->batch->length);
+    if (mutation->kind == MUTATION_JOBS_CANCEL || mutation->kind == MUTATION_JOBS_RESCHEDULE)
+        buffer_append(&bytes, mutation->slices->data, mutation->slices->length);
     inspect(mutation, &bytes);
     buffer_free(&bytes);
     seen_kinds |= MUTATION_BIT(mutation->kind);
@@ -79,6 +82,8 @@ static void change_cursors(struct service *service)
     (void)service_cursor_dead_letter(&cursor, 16, "dead", NULL);
     (void)service_cursor_set(&cursor, 16, NULL);
     (void)service_submit_held(&cursor, &(struct mutation){MUTATION_CURSOR_MOVE, .sequence = 16, .count = 17}, NULL);
+    (void)service_cursor_cancel(&cursor, &(struct walrus_run){16, 17}, 1, NULL, NULL);
+    (void)service_cursor_reschedule(&cursor, &(struct walrus_run){16, 17}, 1, 18, NULL, NULL);
     (void)service_cursor_skip_damage(&cursor, NULL, NULL);
     (void)service_cursor_delete(&topic, "g", NULL);
     (void)set_group_queue(service, "g", &queue, NULL);
@@ -140,6 +145,8 @@ static void change_everything(void)
     (void)set_group_consistency(service, "g", &consistency, NULL);
     (void)service_group_delete(service, "g", NULL);
     (void)service_cursor_open(&topic, "g", &consistency, &(struct service_cursor *){NULL}, NULL);
+    (void)service_cursor_open_for(&topic, "g", NULL, &(struct service_worker){7, "host"},
+                                  &(struct service_cursor *){NULL}, NULL);
     (void)service_cursors_forget_damaged(service, NULL, NULL);
     (void)service_submit(service, &(struct mutation){.kind = MUTATION_EXPIRE}, NULL);
     change_cursors(service);
@@ -175,7 +182,8 @@ static void test_every_row_has_its_rules(void **state)
     (void)state;
     for (unsigned number = 1; number < READ_OPERATION(QUERY_KIND_END); number++) {
         const struct operation_type *operation = operation_of(number);
-        bool is_kind = number < MUTATION_KIND_END || number > READ_OPERATION(0);
+        bool is_kind =
+            number >= READ_OPERATION(0) ? number > READ_OPERATION(0) : (ALL_KINDS & MUTATION_BIT(number)) != 0;
         assert_int_equal(operation_is_known(number), is_kind);
         if (is_kind && (operation->permission == PERMIT_UNSET || operation->route == ROUTE_UNSET ||
                         operation->level == 0 || operation->retention == RETENTION_UNSET))
@@ -252,7 +260,7 @@ static void test_rights(void **state)
                             BIT(CURSOR_READ) | BIT(CURSOR_TAKE) | BIT(ACKNOWLEDGE) | BIT(CURSOR_SET) |
                             BIT(CURSOR_SKIP) | BIT(TAKE_JOBS) | BIT(REJECT) | BIT(RELEASE) | BIT(DEAD_LETTER) |
                             BIT(CLAIM) | BIT(TAKE_MISSED) | BIT(DELAY) | BIT(EXTEND) | BIT(OFFSETS_COMMIT) |
-                            BIT(FENCE) | BIT(CURSOR_MOVE);
+                            BIT(FENCE) | BIT(CURSOR_MOVE) | BIT(JOBS_CANCEL) | BIT(JOBS_RESCHEDULE);
     (void)state;
     assert_int_equal(kinds_allowed_by(RIGHT_READ), harmless);
     assert_int_equal(kinds_allowed_by(RIGHT_WRITE), harmless | writes);

@@ -138,6 +138,17 @@ static void choose_queue(struct mutation *mutation)
     mutation->other_name = "dead";
 }
 
+static void choose_jobs(struct mutation *mutation)
+{
+    static uint8_t run[JOB_RUN_BYTES];
+    static const struct walrus_slice slice = {run, sizeof run};
+    wire_store64(run, mutation->sequence);
+    wire_store64(run + sizeof(uint64_t), mutation->sequence + 1 + below(4));
+    mutation->slices = &slice;
+    mutation->count = 1;
+    mutation->sequence = below(2) * (sender.time_ns + 1000000000);
+}
+
 static void choose_for_cursor(struct mutation *mutation)
 {
     mutation->holder = sender.holders[sender.slot];
@@ -151,6 +162,8 @@ static void choose_for_cursor(struct mutation *mutation)
         choose_queue(mutation);
     else if ((operation_of(mutation->kind)->fields & FIELD_MILLISECONDS) != 0)
         mutation->lease_ms = (uint32_t)below(2) * 3000;
+    else if ((operation_of(mutation->kind)->fields & FIELD_ENTRIES) != 0)
+        choose_jobs(mutation);
     else if (mutation->kind == MUTATION_DEAD_LETTER)
         mutation->other_name = "dead";
     else if (mutation->kind == MUTATION_CURSOR_READ && below(4) == 0)
@@ -189,6 +202,8 @@ static void choose_for_topic(struct mutation *mutation)
     }
     if (mutation->kind == MUTATION_CURSOR_OPEN) {
         mutation->holder = (struct holder_id){1 + below(3), ++sender.last_number};
+        mutation->worker_pid = (uint32_t)below(3);
+        mutation->worker_machine = "host";
         choose_consistency(mutation);
     }
 }
@@ -287,6 +302,8 @@ static const struct {
     {MUTATION_GIVE_BACK, 10, choose_for_cursor},
     {MUTATION_CURSOR_SET, 3, choose_for_cursor},
     {MUTATION_CURSOR_MOVE, 3, choose_for_cursor},
+    {MUTATION_JOBS_CANCEL, 3, choose_for_cursor},
+    {MUTATION_JOBS_RESCHEDULE, 4, choose_for_cursor},
     {MUTATION_CURSOR_SKIP, 1, choose_for_cursor},
     {MUTATION_CURSOR_DELETE, 3, choose_for_topic},
     {MUTATION_FORGET_DAMAGED, 1, choose_for_log},

@@ -63,6 +63,8 @@ def every_change(client):
     yield "CURSOR_SKIP", dict(cursor=cursor)
     yield "EXPIRE", {}
     yield "CURSOR_MOVE", dict(cursor=cursor, start=8, count=2)
+    yield "JOBS_RESCHEDULE", dict(cursor=cursor, start=0, entries=[numbers(10, 12)])
+    yield "JOBS_CANCEL", dict(cursor=cursor, entries=[numbers(10, 12)])
     yield "CURSOR_SET", dict(cursor=cursor, start=15)
     yield "CURSOR_CLOSE", dict(cursor=cursor)
     yield "CURSOR_DELETE", dict(topic=topic, name="g")

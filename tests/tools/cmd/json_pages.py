@@ -18,11 +18,11 @@ from crate_writer import HEADER, Crate
 
 NOTHING = {"mount", "umount", "help", "completion", "group config", "metrics", "top", "restart", "serve",
            "cluster remove", "cluster transfer", "cluster move", "cluster key", "cluster down", "cluster shards",
-           "cluster drain", "cluster abandon",
+           "cluster drain", "cluster abandon", "group pause", "group resume",
            "credential create", "credential revoke"}
 # Only a mount can delete a topic so that it can be restored.
 MOUNTS = "WALRUSFS" in os.environ and os.access("/dev/fuse", os.W_OK)
-UNSEEN = set() if MOUNTS else {"topic restore", "deleted topic"}
+UNSEEN = set() if MOUNTS else {"topic restore", "deleted topic", "holder"}
 CLUSTERS = MOUNTS and "WALRUS_TEST_CLUSTER" in os.environ
 UNSEEN |= set() if CLUSTERS else {"cluster up", "cluster status", "bench cluster", "local node", "cluster", "node", "cluster topic"}
 UNSEEN |= set() if CLUSTERS else {"credential show", "credential"}
@@ -119,6 +119,10 @@ def run_undo(runner):
     try:
         with open(mount / "t", "a") as topic:
             topic.write("entry\n")
+        with open(mount / ".work/t", "r+b", buffering=0) as worker:
+            worker.read(100)
+            runner.run("group describe", "-D", data)
+            runner.run("job ls", "t", "-D", data)
         (mount / "t").unlink()
     finally:
         subprocess.run([runner.walrus, "umount", mount], check=True)
@@ -175,6 +179,7 @@ def run_all(runner):
     run("group ls")
     run("group create", "g", "--consistency", "at-least-once:5")
     run("group ls")
+    run("job ls", "t")
     run("consume", "t", "-n", "2")
     run("consume", "t", "-g", "g", "-n", "3")
     run("peek", "t")
@@ -191,6 +196,9 @@ def run_all(runner):
     run("topic create", "split", "--partitions", "2")
     run("topic grow", "split", "--partitions", "3")
     run("produce", "split", stdin=b"one\ntwo\n")
+    run("job ls", "split")
+    run("job run", "split", "--all")
+    run("job cancel", "split", "--key", "none")
     for command in ("consume", "cursor get"):
         run(command, "split")
     run("group describe", "default")

@@ -1,0 +1,29 @@
+walrus-job(1)
+
+# NAME
+
+walrus-job - list, cancel and reschedule single jobs
+
+# SYNOPSIS
+
+@usages@
+# DESCRIPTION
+
+See *walrus*(1) for global options, exit codes and environment variables.
+
+@command job ls@
+@command job cancel@
+@command job run@
+# EXAMPLES
+
+```
+$ seq 3 | walrus produce --delay 1d reminders
+$ walrus job ls reminders
+$ walrus job cancel reminders 0
+$ walrus job run reminders 1
+$ walrus job run --delay 2h --state later reminders
+```
+
+# SEE ALSO
+
+*walrus*(1), *walrus-group*(1)

@@ -1,0 +1,269 @@
+/*
+ * file_jobs.c - .jobs: the unfinished jobs of a group, as one JSON object on each line.
+ *
+ * The file shows one window of whole lines after the other. A read before the window starts the listing again.
+ * Each line of a write is `cancel SEQUENCE` or `run SEQUENCE`, and is durable when the write returns.
+ */
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "fs/state/fs_state.h"
+#include "fs/state/open_files.h"
+#include "fs/transport/request.h"
+#include "fs/views/kinds.h"
+#include "service/core/handover.h"
+#include "service/jobs/job_json.h"
+#include "service/jobs/job_steer.h"
+#include "service/parse/words.h"
+
+#define WINDOW_BYTES ((size_t)32 << 10) /* small enough for the brief form of a handover */
+#define COMMAND_BYTES_MAX 64U
+
+/* Guarded by the open file's mutex. */
+struct jobs_file {
+    struct job_pager pager;
+    bool knows_order;
+    uint64_t next_sequence; /* after the last job in the window */
+    uint64_t window_start;  /* in the file */
+    struct buffer window;
+    size_t counted_bytes; /* in the file's share */
+    char group[];
+};
+
+/* ---- reading ----------------------------------------------------------------------------------------------------- */
+
+static enum walrus_code fill_window(struct service *log, struct jobs_file *jobs, struct walrus_error *error)
+{
+    struct group_rules rules;
+    struct service_job job;
+    enum walrus_code code = WALRUS_OK;
+    if (!jobs->knows_order) {
+        code = service_group_get_rules(log, jobs->group, RULE_BIT(GROUP_ORDERED), &rules, READ_FRESH, error);
+        jobs->pager.is_ordered = rules.is_ordered;
+        jobs->knows_order = code == WALRUS_OK;
+    }
+    while (code == WALRUS_OK && jobs->window.length < WINDOW_BYTES && !jobs->window.failed) {
+        code = job_pager_next(&jobs->pager, &job, error);
+        if (code != WALRUS_OK || job.state == 0) {
+            break;
+        }
+        json_add(&jobs->window, job_json(service_topic_name(jobs->pager.topic), jobs->group, &job));
+        buffer_append(&jobs->window, "\n", 1);
+        jobs->next_sequence = job.sequence + 1;
+    }
+    /* The next window reports a failure that lasts. */
+    return jobs->window.length > 0 ? WALRUS_OK : code;
+}
+
+static void start_again(struct jobs_file *jobs)
+{
+    job_pager_reset(&jobs->pager);
+    buffer_free(&jobs->window);
+    jobs->knows_order = false;
+    jobs->next_sequence = 0;
+    jobs->window_start = 0;
+}
+
+/* Moves the window until it contains `offset`. At the end it is empty. */
+static int move_window(struct fs *fs, struct open_file *file, uint64_t offset)
+{
+    struct jobs_file *jobs = file->state;
+    struct walrus_error error;
+    if (offset == 0 || offset < jobs->window_start) {
+        start_again(jobs);
+    }
+    while (offset - jobs->window_start >= jobs->window.length) {
+        jobs->window_start += jobs->window.length;
+        buffer_clear(&jobs->window);
+        if (fill_window(fs->log, jobs, &error) != WALRUS_OK) {
+            return fs_errno(fs, &error);
+        }
+        size_t bytes = jobs->window.capacity + job_pager_bytes(&jobs->pager);
+        if (jobs->window.failed || !budget_count(&file->share, &jobs->counted_bytes, bytes)) {
+            fs_note_error(fs, ENOMEM, "cannot list jobs: " BUDGET_REFUSAL);
+            start_again(jobs);
+            (void)budget_count(&file->share, &jobs->counted_bytes, 0);
+            return ENOMEM;
+        }
+        if (jobs->window.length == 0) {
+            break;
+        }
+    }
+    return 0;
+}
+
+static bool read_jobs(struct request *request, bool may_wait)
+{
+    struct open_file *file = open_file_of(request);
+    const struct jobs_file *jobs = file->state;
+    if (!may_wait || !open_file_lock_or_answer(request, true)) {
+        return may_wait;
+    }
+    int status = move_window(request->fs, file, (uint64_t)request->offset);
+    uint64_t skip = (uint64_t)request->offset - jobs->window_start;
+    if (status != 0) {
+        fuse_reply_err(request->req, status);
+    } else if (skip >= jobs->window.length) {
+        fuse_reply_buf(request->req, NULL, 0);
+    } else {
+        size_t left = jobs->window.length - (size_t)skip;
+        size_t length = left < request->size ? left : request->size;
+        file->read_end = (uint64_t)request->offset + length;
+        fuse_reply_buf(request->req, jobs->window.chars + skip, length);
+    }
+    open_file_unlock(file);
+    return true;
+}
+
+/* ---- steering ---------------------------------------------------------------------------------------------------- */
+
+/* The line is trimmed. */
+static bool parse_command(const char *line, size_t length, enum job_action *action, uint64_t *sequence)
+{
+    char text[COMMAND_BYTES_MAX + 1];
+    if (length > COMMAND_BYTES_MAX || memchr(line, '\0', length) != NULL) {
+        return false;
+    }
+    memcpy(text, line, length);
+    text[length] = '\0';
+    size_t verb_length = strcspn(text, " \t");
+    const char *number = text + verb_length + strspn(text + verb_length, " \t");
+    if (word_is(text, verb_length, "cancel")) {
+        *action = JOB_CANCEL;
+    } else if (word_is(text, verb_length, "run")) {
+        *action = JOB_RUN;
+    } else {
+        return false;
+    }
+    errno = 0;
+    *sequence = strtoull(number, NULL, 10);
+    return errno == 0 && number[0] != '\0' && number[strspn(number, "0123456789")] == '\0';
+}
+
+static int run_command(struct request *request, struct job_steering *steering, const char *line, size_t length)
+{
+    struct walrus_error error;
+    uint64_t sequence;
+    if (!parse_command(line, length, &steering->action, &sequence)) {
+        fs_note_refusal(request, EINVAL, "invalid command: expected 'cancel SEQUENCE' or 'run SEQUENCE'");
+        return EINVAL;
+    }
+    if (steering->cursor == NULL &&
+        service_cursor_open(steering->topic, steering->group, NULL, &steering->cursor, &error) != WALRUS_OK) {
+        return fs_errno(request->fs, &error);
+    }
+    enum walrus_code code = job_steer_one(steering, sequence, &error);
+    if (code == WALRUS_E_RANGE || code == WALRUS_E_BUSY) {
+        int status = code == WALRUS_E_RANGE ? ERANGE : EBUSY;
+        fs_note_refusal(request, status, error.message);
+        return status;
+    }
+    return code == WALRUS_OK ? 0 : fs_errno(request->fs, &error);
+}
+
+/* Stops at the first line that fails. */
+static int run_commands(struct request *request, struct open_file *file)
+{
+    const struct jobs_file *jobs = file->state;
+    struct job_steering steering = {.topic = file->topic, .group = jobs->group};
+    const char *bytes = request->data;
+    int status = 0;
+    for (size_t at = 0; status == 0 && at < request->size;) {
+        const char *newline = memchr(bytes + at, '\n', request->size - at);
+        size_t end = newline != NULL ? (size_t)(newline - bytes) : request->size;
+        size_t length = end - at;
+        const char *line = word_trim(bytes + at, &length);
+        if (length > 0) {
+            status = run_command(request, &steering, line, length);
+        }
+        at = end + 1;
+    }
+    (void)service_cursor_close(steering.cursor, NULL); /* each change is durable already */
+    return status;
+}
+
+static bool write_jobs(struct request *request, bool may_wait)
+{
+    if (!may_wait) {
+        return false;
+    }
+    int status = run_commands(request, open_file_of(request));
+    if (status == 0) {
+        fuse_reply_write(request->req, request->size);
+    } else {
+        fuse_reply_err(request->req, status);
+    }
+    return true;
+}
+
+/* ---- opening, and restarts --------------------------------------------------------------------------------------- */
+
+static int open_jobs(struct request *request, struct open_file *file, const struct node *node)
+{
+    const char *group = node->group != NULL ? node->group : "default";
+    size_t group_bytes = strlen(group) + 1;
+    struct jobs_file *jobs = calloc(1, sizeof *jobs + group_bytes);
+    (void)request;
+    if (jobs == NULL) {
+        return ENOMEM;
+    }
+    jobs->pager.topic = file->topic;
+    jobs->pager.group = memcpy(jobs->group, group, group_bytes);
+    file->state = jobs;
+    return 0;
+}
+
+/* Only the unread part of the window goes along. */
+static void save_jobs(struct open_file *file, struct handover *state)
+{
+    const struct jobs_file *jobs = file->state;
+    uint64_t skip = file->read_end - jobs->window_start;
+    if (skip > jobs->window.length) {
+        skip = 0;
+    }
+    handover_put_number(state, "next_sequence", jobs->next_sequence);
+    handover_put_number(state, "window_start", jobs->window_start + skip);
+    if (skip < jobs->window.length) {
+        handover_put_bytes(state, "window", jobs->window.bytes + skip, jobs->window.length - skip);
+    }
+}
+
+static int restore_jobs(struct fs *fs, struct open_file *file, const struct node *node,
+                        const struct handover_record *record)
+{
+    size_t length = 0;
+    const void *bytes = handover_bytes(record, "window", &length);
+    (void)fs;
+    if (open_jobs(NULL, file, node) != 0) {
+        return ENOMEM;
+    }
+    struct jobs_file *jobs = file->state;
+    jobs->next_sequence = handover_number(record, "next_sequence");
+    jobs->pager.next_page = jobs->next_sequence;
+    jobs->window_start = handover_number(record, "window_start");
+    if (length > 0) {
+        buffer_append(&jobs->window, bytes, length);
+    }
+    return jobs->window.failed ? ENOMEM : 0;
+}
+
+static void close_jobs(struct fs *fs, struct open_file *file)
+{
+    struct jobs_file *jobs = file->state;
+    (void)fs;
+    if (jobs != NULL) {
+        start_again(jobs);
+        (void)budget_count(&file->share, &jobs->counted_bytes, 0);
+        free(jobs);
+    }
+}
+
+const struct file_kind file_kind_jobs = {
+    .open = open_jobs,
+    .save = save_jobs,
+    .restore = restore_jobs,
+    .read = read_jobs,
+    .write = write_jobs,
+    .close = close_jobs,
+};

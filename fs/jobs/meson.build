@@ -1,0 +1,1 @@
+fs_sources += files('file_jobs.c')

@@ -1,0 +1,16 @@
+/* job_json.h - a job as `walrus job ls --json` and .jobs show it, and the names of its states. */
+#ifndef WALRUS_SERVICE_JOB_JSON_H
+#define WALRUS_SERVICE_JOB_JSON_H
+
+#include "service/report/json_value.h"
+
+/* "unknown" for a state of a newer daemon. */
+const char *job_state_name(uint32_t state);
+
+/* 0 if no state has this name. */
+uint32_t job_state_of_name(const char *name, size_t length);
+
+/* NULL without memory. */
+json_t *job_json(const char *topic, const char *group, const struct service_job *job);
+
+#endif

@@ -1,0 +1,1 @@
+service_sources += files('job_json.c', 'job_pager.c', 'job_steer.c')

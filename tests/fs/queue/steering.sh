@@ -1,0 +1,70 @@
+#!/bin/bash
+# An operator lists jobs, cancels and reschedules them, and pauses their group.
+# shellcheck source=tests/fs/lib.sh
+. "$(dirname "$0")/../lib.sh"
+: "${WALRUS:?}"
+setup
+start -o retention=all
+export WALRUS_DATA_DIR=$DATA
+
+produce() { "$WALRUS" produce --key-separator : "$@"; }
+states() { "$WALRUS" job ls "$@" | awk 'NR > 1 { print $1 ":" $3 }' | xargs; }
+next() { dd iflag=nonblock bs=4096 count=1 status=none <&"$1" 2>/dev/null || echo none; }
+# shellcheck disable=SC2317 # called by `refused`
+say() { echo "$1" >>"$MNT/.jobs/jobs"; }
+
+# ---- A listing names the worker, and the job that another one waits for.
+"$WALRUS" group config default --ordered
+printf '%s\n' a:hang a:next b:free | produce jobs
+echo c:remind | produce --delay 30d jobs
+exec 5<>"$MNT/.work/jobs"
+expect "the first job" hang "$(next 5)"
+expect "the states" "0:held 1:waiting 2:ready 3:later" "$(states jobs)"
+expect "by key and state" "1:waiting" "$(states --key a --state ready,waiting jobs)"
+"$WALRUS" job ls jobs | grep -q "pid $$ on $(uname -n) since" || fail "the worker: $("$WALRUS" job ls jobs)"
+grep -qx "group.default.held_pid $$" "$MNT/.stat/jobs" || fail "the worker in .stat"
+expect ".jobs" "$("$WALRUS" job ls --json jobs | sed 's/"taken_ns":[0-9]*//')" "$(sed 's/"taken_ns":[0-9]*//' "$MNT/.jobs/jobs")"
+
+# ---- Bad input changes nothing.
+refused "no jobs chosen" "$WALRUS" job cancel jobs
+refused "no unfinished job" "$WALRUS" job cancel jobs 9
+refused "running already" "$WALRUS" job run jobs 0
+for command in cancel "cancel -1" "cancel 1 2" "stop 1"; do
+    refused "Invalid argument" say "$command"
+done
+refused "out of range" say "cancel 9"
+grep -q "9 is no unfinished job" "$MNT/.walrus/errors" || fail "no reason in .walrus/errors"
+
+# ---- The holder loses a cancelled job, and goes on.
+expect "cancelling" "jobs: cancelled 1 job" "$("$WALRUS" job cancel jobs 0)"
+if echo ack >&5 2>/dev/null; then fail "a cancelled job was acknowledged"; fi
+expect "the next job of its key" next "$(next 5)"
+echo ack >&5
+say "run 3"
+expect "peeking at a job that was made due" "free remind" "$(xargs <"$MNT/.peek/jobs")"
+"$WALRUS" job run --delay 1h --key b jobs >/dev/null
+expect "after rescheduling" "2:delayed 3:ready" "$(states jobs)"
+
+# ---- A worker of a paused group waits, and wakes when the pause ends.
+"$WALRUS" group pause default
+expect "a paused group" none "$(next 5)"
+expect "peeking in a paused group" remind "$(cat "$MNT/.peek/jobs")"
+refused "is paused" "$WALRUS" consume jobs
+grep -qx 'group.default.paused yes' "$MNT/.stat/jobs" || fail "the pause in .stat: $(cat "$MNT/.stat/jobs")"
+exec 7<>"$MNT/.work/jobs"
+exec 6< <(timeout 20 dd bs=4096 count=1 status=none <&7)
+"$WALRUS" group describe default | grep -q paused || fail "the pause in group describe"
+"$WALRUS" group resume default
+expect "after the pause" remind "$(cat <&6)"
+expect "cancelling all" "jobs: cancelled 2 jobs" "$("$WALRUS" job cancel --all jobs)"
+exec 5<&- 6<&- 7<&-
+
+# ---- A job waits for one on an earlier page, and a peek passes pages of jobs for later.
+{ echo a:first; seq -f b:%g 17000; } | produce --delay 30d long
+echo a:last | produce long
+expect "across pages" "17001:waiting" "$(states --state ready,waiting long)"
+expect "lines of .jobs" 17002 "$(wc -l <"$MNT/.jobs/long")"
+"$WALRUS" job run long 16900 >/dev/null
+"$WALRUS" group config default --unordered
+expect "peeking" "16900 last" "$("$WALRUS" peek -n 5 long | xargs)"
+finish

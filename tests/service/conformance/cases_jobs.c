@@ -1,0 +1,59 @@
+/* cases_jobs.c - conformance of listing and steering single jobs. */
+#include "cases.h"
+
+#include "service/jobs/job_steer.h"
+
+static void expect_job(struct job_pager *pager, uint64_t sequence, uint32_t state, struct service_job *job)
+{
+    OK(job_pager_next(pager, job, &error));
+    assert_int_equal(job->sequence, sequence);
+    assert_int_equal(job->state, state);
+}
+
+void test_single_jobs(void **state)
+{
+    const struct service_worker worker = {77, "far"};
+    const struct walrus_read_limits one = {.max_entries = 1};
+    struct job_pager pager = {.topic = topic, .group = "default"};
+    struct job_steering steering = {.topic = topic, .group = "default", .action = JOB_RUN};
+    struct walrus_entries entries = {0};
+    struct service_cursor_report report;
+    struct service_job job;
+    (void)state;
+    for (unsigned i = 0; i < 4; i++)
+        OK(service_append(topic, "a\0b", 3, 0, NULL, &error));
+    OK(service_cursor_open_for(topic, NULL, NULL, &worker, &steering.cursor, &error));
+    OK(service_cursor_take(steering.cursor, &one, 0, 0, &entries, &error));
+    OK(service_cursor_find(topic, NULL, &report, &error));
+    assert_int_equal(report.held_worker.pid, 77);
+
+    FAILS(WALRUS_E_BUSY, job_steer_one(&steering, 0, &error));
+    FAILS(WALRUS_E_RANGE, job_steer_one(&steering, 4, &error));
+    steering.due_ns = UINT64_MAX;
+    FAILS(WALRUS_E_INVALID, job_steer_one(&steering, 1, &error));
+    steering.due_ns = 0;
+    OK(job_steer_one(&steering, 1, &error));
+    steering.action = JOB_CANCEL;
+    OK(job_steer_one(&steering, 2, &error));
+
+    expect_job(&pager, 0, WALRUS_JOB_HELD, &job);
+    assert_int_equal(job.worker.pid, 77);
+    assert_string_equal(job.worker.machine, "far");
+    assert_int_equal(job.start.length, 3);
+    assert_memory_equal(job.start.data, "a\0b", 3);
+    expect_job(&pager, 1, WALRUS_JOB_READY, &job);
+    expect_job(&pager, 3, WALRUS_JOB_READY, &job);
+    expect_job(&pager, 0, 0, &job);
+    job_pager_reset(&pager);
+
+    steering.changed = 0;
+    OK(job_steer_matching(&steering, &(struct job_filter){.states = WALRUS_JOB_READY}, false, &error));
+    assert_int_equal(steering.changed, 2);
+    OK(job_steer_matching(&steering, &(struct job_filter){0}, false, &error));
+    assert_int_equal(steering.changed, 3);
+    FAILS(WALRUS_E_RANGE, service_cursor_acknowledge(steering.cursor, 0, 1, &error));
+    expect_job(&pager, 0, 0, &job);
+    job_pager_reset(&pager);
+    walrus_entries_free(&entries);
+    OK(service_cursor_close(steering.cursor, &error));
+}

@@ -1,0 +1,330 @@
+/* walrus job ls|cancel|run - sees and steers the unfinished jobs of a group. */
+#include <inttypes.h>
+#include <string.h>
+
+#include "service/base/clock.h"
+#include "service/jobs/job_json.h"
+#include "service/jobs/job_steer.h"
+#include "service/parse/words.h"
+#include "tools/cli/shared_options.h"
+#include "tools/cli/time_options.h"
+#include "tools/queue/job_table.h"
+
+#define DELAY_MAX_NS (UINT64_C(3660) * 86400 * 1000000000)
+
+struct arguments {
+    struct cli *cli;
+    const char *group;
+    struct job_filter filter;
+    bool steers;
+    enum job_action action;
+    bool all;
+    const char *at;
+    bool has_delay;
+    uint64_t due_ns;
+
+    bool has_rules;
+    struct group_rules rules;
+    bool has_heading;
+};
+
+enum { KEY_STATE = CLI_KEY_PRIVATE, KEY_KEY, KEY_ALL, KEY_AT, KEY_DELAY };
+
+/* ---- arguments --------------------------------------------------------------------------------------------------- */
+
+static uint32_t parse_states(const char *list, struct argp_state *state)
+{
+    uint32_t states = 0;
+
+    for (const char *name = list;; name++) {
+        size_t length = strcspn(name, ",");
+        uint32_t one = job_state_of_name(name, length);
+
+        if (one == 0)
+            argp_error(state, "invalid --state '%s': expected ready, held, delayed, later or waiting", list);
+        states |= one;
+        name += length;
+        if (*name == '\0')
+            return states;
+    }
+}
+
+static void check_selection(const struct arguments *arguments, struct argp_state *state)
+{
+    const struct cli *cli = arguments->cli;
+    bool has_filter = arguments->filter.states != 0 || arguments->filter.key != NULL;
+    bool has_sequences = cli->argument_count > 1;
+    uint64_t sequence;
+
+    for (unsigned i = 1; i < cli->argument_count; i++) {
+        time_option_check_quotes(cli, state, arguments->at, cli->arguments[i]);
+        if (!cli_parse_u64(cli->arguments[i], &sequence))
+            argp_error(state, "invalid SEQUENCE '%s': expected a number from `walrus job ls`", cli->arguments[i]);
+    }
+    if (!has_sequences && !has_filter && !arguments->all)
+        argp_error(state, "no jobs chosen: give their sequences, --key, --state or --all");
+    if (has_sequences && (has_filter || arguments->all))
+        argp_error(state, "sequences do not go with --key, --state or --all");
+    if (arguments->at != NULL && arguments->has_delay)
+        argp_error(state, "--at does not go with --delay");
+}
+
+static error_t parse(int key, char *argument, struct argp_state *state)
+{
+    struct arguments *arguments = state->input;
+
+    switch (key) {
+    case 'g':
+        arguments->group = word_group(argument);
+        return 0;
+    case KEY_STATE:
+        arguments->filter.states |= parse_states(argument, state);
+        return 0;
+    case KEY_KEY:
+        if (arguments->filter.key != NULL)
+            argp_error(state, "--key can be given only once");
+        arguments->filter.key = argument;
+        return 0;
+    case KEY_ALL:
+        arguments->all = true;
+        return 0;
+    case KEY_AT:
+        arguments->at = argument;
+        arguments->due_ns = time_option_parse_due(arguments->cli, state, "--at", argument);
+        return 0;
+    case KEY_DELAY:
+        arguments->has_delay = true;
+        arguments->due_ns = realtime_ns() + cli_duration_option(state, "--delay", argument, 0, DELAY_MAX_NS,
+                                                                "a time such as 30s or 2h, up to 3660d");
+        return 0;
+    case ARGP_KEY_END:
+        if (arguments->steers)
+            check_selection(arguments, state);
+        return 0;
+    default:
+        return ARGP_ERR_UNKNOWN;
+    }
+}
+
+/* Asks only once for all partitions. Returns an exit code. */
+static int read_rules(struct arguments *arguments, struct service *log)
+{
+    struct walrus_error error = {0};
+
+    if (arguments->has_rules)
+        return CLI_OK;
+    if (service_group_get_rules(log, arguments->group, RULE_BIT(GROUP_ORDERED) | RULE_BIT(GROUP_PAUSED),
+                                &arguments->rules, READ_FRESH, &error) != WALRUS_OK)
+        return cli_fail_group(arguments->cli, &error);
+    arguments->has_rules = true;
+    if (arguments->rules.is_paused)
+        cli_note(arguments->cli, "group '%s' is paused, so no job starts; `walrus group resume %s` ends that",
+                 arguments->group, arguments->group);
+    return CLI_OK;
+}
+
+#define STATE_OPTION                                                                                                   \
+    {                                                                                                                  \
+        "state", KEY_STATE, "ready|held|delayed|later|waiting", 0,                                                     \
+            "only jobs in this state; separate several by commas", 0                                                   \
+    }
+#define KEY_OPTION                                                                                                     \
+    {                                                                                                                  \
+        "key", KEY_KEY, "KEY", 0, "only jobs with this key", 0                                                         \
+    }
+#define ALL_OPTION                                                                                                     \
+    {                                                                                                                  \
+        "all", KEY_ALL, NULL, 0, "all unfinished jobs", 0                                                              \
+    }
+
+/* ---- ls ---------------------------------------------------------------------------------------------------------- */
+
+static void print_job(struct arguments *arguments, const struct topic_part *part, const struct service_job *job)
+{
+    if (arguments->cli->json) {
+        out_json(&std_out, topic_part_json(part, job_json(service_topic_name(part->topic), arguments->group, job)));
+        return;
+    }
+    if (!arguments->has_heading)
+        job_table_print_heading(part);
+    arguments->has_heading = true;
+    job_table_print_row(part, job);
+}
+
+static int list(const struct topic_part *part, void *args)
+{
+    struct arguments *arguments = args;
+    struct walrus_error error = {0};
+    struct service_job job;
+    int status = read_rules(arguments, part->log);
+    struct job_pager pager = {.topic = part->topic,
+                              .group = arguments->group,
+                              .filter = arguments->filter,
+                              .is_ordered = arguments->rules.is_ordered};
+
+    while (status == CLI_OK && std_out.error == 0) {
+        if (job_pager_next(&pager, &job, &error) != WALRUS_OK)
+            status = cli_fail_group(arguments->cli, &error);
+        else if (job.state == 0)
+            break;
+        else
+            print_job(arguments, part, &job);
+    }
+    job_pager_reset(&pager);
+    return status;
+}
+
+static int run_job_ls(struct cli *cli, int argc, char **argv)
+{
+    struct arguments arguments = {.cli = cli, .group = "default"};
+
+    cli_parse(cli, argc, argv, &arguments);
+    cli->only_reads = true;
+    return cli_on_topic(cli, cli->arguments[0], list, &arguments);
+}
+
+static const struct argp_option ls_options[] = {GROUP_OPTION, STATE_OPTION, KEY_OPTION, {0}};
+
+const struct command cmd_job_ls = {
+    .name = "job ls",
+    .summary = "list unfinished jobs, and the workers that hold them",
+    .parse = parse,
+    .arguments = "TOPIC",
+    .arguments_min = 1,
+    .arguments_max = 1,
+    .doc = "Lists the jobs that a group has not finished, and changes nothing. To find a stuck job, use --state held: "
+           "it shows which process holds each job, and since when. End that process to have the job run again, or "
+           "drop the job with `walrus job cancel`.\v"
+           "A job is ready for the next worker, held by a worker, delayed after a failure or by `walrus job run`, "
+           "produced for later, or waiting for an earlier job of its key in an ordered group. Times are UTC.\n"
+           "--json: one object per job: topic, group, sequence, state, deliveries, due_ns, waits_for, taken_ns, pid, "
+           "machine, length, key, start.",
+    .options = ls_options,
+    .run = run_job_ls,
+};
+
+/* ---- cancel and run ---------------------------------------------------------------------------------------------- */
+
+/* Goes on after a sequence that is no job, or is held. */
+static int steer_named(const struct cli *cli, struct job_steering *steering)
+{
+    int status = CLI_OK;
+
+    for (unsigned i = 1; i < cli->argument_count; i++) {
+        struct walrus_error error = {0};
+        uint64_t sequence = 0;
+
+        (void)cli_parse_u64(cli->arguments[i], &sequence);
+        enum walrus_code code = job_steer_one(steering, sequence, &error);
+        if (code == WALRUS_E_RANGE)
+            status = cli_error(cli, CLI_NO_INPUT, "%s; `walrus job ls` lists them", error.message);
+        else if (code == WALRUS_E_BUSY)
+            status = cli_error(cli, CLI_LOCKED, "%s; `walrus job ls --state held` names the worker", error.message);
+        else if (code != WALRUS_OK)
+            return cli_fail(cli, &error, NULL);
+    }
+    return status;
+}
+
+static void print_changed(const struct cli *cli, const struct topic_part *part, const struct job_steering *steering)
+{
+    const char *topic = service_topic_name(part->topic);
+    const char *verb = steering->action == JOB_CANCEL ? "cancelled" : "rescheduled";
+
+    if (cli->json)
+        out_json(&std_out,
+                 topic_part_json(part, json_pack("{s:o, s:o, s:o}", "topic", json_name(topic), "group",
+                                                 json_name(steering->group), verb, json_u64(steering->changed))));
+    else
+        out_printf(&std_out, "%s: %s %" PRIu64 " %s\n", topic, verb, steering->changed,
+                   steering->changed == 1 ? "job" : "jobs");
+}
+
+static int steer(const struct topic_part *part, void *args)
+{
+    struct arguments *arguments = args;
+    const struct cli *cli = arguments->cli;
+    struct walrus_error error = {0};
+    struct job_steering steering = {
+        .topic = part->topic, .group = arguments->group, .action = arguments->action, .due_ns = arguments->due_ns};
+
+    if (part->is_partition && cli->argument_count > 1)
+        return cli_error(cli, CLI_USAGE, "each partition of '%s' has its own sequences; name one, such as '%s'",
+                         part->name, service_topic_name(part->topic));
+    int status = read_rules(arguments, part->log);
+    if (status != CLI_OK)
+        return status;
+    if (service_cursor_open(part->topic, arguments->group, NULL, &steering.cursor, &error) != WALRUS_OK)
+        return cli_fail_group(cli, &error);
+    if (cli->argument_count > 1)
+        status = steer_named(cli, &steering);
+    else if (job_steer_matching(&steering, &arguments->filter, arguments->rules.is_ordered, &error) != WALRUS_OK)
+        status = cli_fail(cli, &error, NULL);
+    if (status == CLI_OK || steering.changed > 0)
+        print_changed(cli, part, &steering);
+    if (service_cursor_close(steering.cursor, &error) != WALRUS_OK && status == CLI_OK)
+        return cli_fail(cli, &error, NULL);
+    return status;
+}
+
+static int run_steering(struct cli *cli, int argc, char **argv, enum job_action action)
+{
+    struct arguments arguments = {.cli = cli, .group = "default", .steers = true, .action = action};
+
+    cli_parse(cli, argc, argv, &arguments);
+    return cli_on_topic(cli, cli->arguments[0], steer, &arguments);
+}
+
+static int run_job_cancel(struct cli *cli, int argc, char **argv)
+{
+    return run_steering(cli, argc, argv, JOB_CANCEL);
+}
+
+static int run_job_run(struct cli *cli, int argc, char **argv)
+{
+    return run_steering(cli, argc, argv, JOB_RUN);
+}
+
+#define SELECTION_HELP                                                                                                 \
+    "Choose the jobs by the sequences that `walrus job ls` shows, by --key and --state, or with --all. A sequence "    \
+    "that is no unfinished job gives exit code 66. In a partitioned topic, sequences need a partition such as "        \
+    "TOPIC/0. A cluster needs level 4.\n"
+
+static const struct argp_option cancel_options[] = {GROUP_OPTION, STATE_OPTION, KEY_OPTION, ALL_OPTION, {0}};
+
+const struct command cmd_job_cancel = {
+    .name = "job cancel",
+    .summary = "finish jobs without running them, such as a stuck one",
+    .parse = parse,
+    .arguments = "TOPIC [SEQUENCE...]",
+    .arguments_min = 1,
+    .arguments_max = COMMAND_ARGUMENTS_ANY,
+    .doc = "Finishes jobs for one group without running them, durably. A worker that holds one is not stopped, but "
+           "loses the job as after a timeout.\v" SELECTION_HELP "--json: one object: topic, group, cancelled.",
+    .options = cancel_options,
+    .run = run_job_cancel,
+};
+
+static const struct argp_option run_options[] = {
+    GROUP_OPTION,
+    STATE_OPTION,
+    KEY_OPTION,
+    ALL_OPTION,
+    {"at", KEY_AT, "DATE", 0, "make the jobs due at this time instead of now", 0},
+    {"delay", KEY_DELAY, "TIME", 0, "make the jobs due after this time instead of now", 0},
+    {0},
+};
+
+const struct command cmd_job_run = {
+    .name = "job run",
+    .summary = "make jobs due now, or at another time",
+    .parse = parse,
+    .arguments = "TOPIC [SEQUENCE...]",
+    .arguments_min = 1,
+    .arguments_max = COMMAND_ARGUMENTS_ANY,
+    .doc = "Makes jobs due now for one group, durably. A job of an ordered group still waits for its key. Held jobs "
+           "are left alone, and naming one gives exit code 75.\v" SELECTION_HELP
+           "--json: one object: topic, group, rescheduled.",
+    .options = run_options,
+    .run = run_job_run,
+};
