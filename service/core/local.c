@@ -236,13 +236,14 @@ static int pass_job(const struct walrus_job *job, void *context)
     return walk->ended || walk->count == walk->query->count || walk->bytes >= JOB_PAGE_BYTES;
 }
 
-static enum walrus_code list_jobs(const struct query *query, struct walrus_error *error)
+/* Not inlined, like ask_log(). */
+__attribute__((noinline)) static enum walrus_code list_jobs(struct walrus_topic *topic, const struct query *query,
+                                                            struct walrus_error *error)
 {
     const struct walrus_job_filter filter = {.from = query->start, .limit = JOB_PAGE_STEPS, .states = query->flags};
     struct job_walk walk = {.query = query};
     struct service_job last = {0};
-    enum walrus_code code =
-        walrus_jobs_list(query->topic->engine, query->name, &filter, pass_job, &walk, &last.sequence, error);
+    enum walrus_code code = walrus_jobs_list(topic, query->name, &filter, pass_job, &walk, &last.sequence, error);
     if (code == WALRUS_OK && !walk.ended)
         (void)query->visit(&last, query->context);
     return code;
@@ -487,8 +488,6 @@ __attribute__((noinline)) static enum walrus_code ask_log(struct service *servic
     case QUERY_REPEATS:
     case QUERY_CURSOR_REPORTS:
         return cursor_reports(service, query, error);
-    case QUERY_JOBS:
-        return list_jobs(query, error);
     case QUERY_TOPIC_REPORTS:
         return topic_reports(service, query->names, query->count, query->reader, error);
     case QUERY_CURSOR_PEEK:
@@ -532,6 +531,8 @@ static enum walrus_code local_query(struct service *service, struct query *query
     case QUERY_STREAM_GONE:
         *(uint64_t *)query->row = walrus_stream_gone(topic, query->start, query->count);
         return WALRUS_OK;
+    case QUERY_JOBS:
+        return list_jobs(topic, query, error);
     case QUERY_CURSOR_LIST:
         return walrus_cursor_list(topic, pass_cursor, query, error);
     default:

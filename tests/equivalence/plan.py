@@ -423,13 +423,15 @@ def group_config(plan):
 def job_list(plan):
     topic = plan.file()
     options = plan.pick([[], [], ["--key", "k1"], ["--state", "held,waiting"]])
-    return plan.pick(["root", "ann"]), "describe", [["job", "ls", "-g", plan.group(), topic, *options, "--json"]], topic, "r"
+    words = ["job", "ls", "-g", plan.group(), topic, *options, "--json"]
+    return plan.pick(["root", "ann"]), "describe", [words], topic, "r"
 
 
 def steer(plan, verb, *options):
     topic = plan.file()
     selection = plan.pick([[str(plan.random.randrange(8))]] * 3 + [["--key", "k2"], ["--state", "later"], ["--all"]])
-    return command(plan.pick(WITH_COMMANDS), ["job", verb, "-g", plan.group(), topic, *selection, *options], topic, "rw")
+    words = ["job", verb, "-g", plan.group(), topic, *selection, *options]
+    return command(plan.pick(WITH_COMMANDS), words, topic, "rw")
 
 
 @kind(6)
