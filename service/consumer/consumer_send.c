@@ -431,7 +431,12 @@ static bool must_try_a_take(const struct consumer *consumer)
     struct service_cursor_report report;
     if (topic == NULL || !has_unnoted_entries(consumer, topic))
         return false;
-    return service_cursor_find(topic, consumer->group, &report, NULL) != WALRUS_OK || !report.schedule.is_at_limit;
+    if (service_cursor_find(topic, consumer->group, &report, NULL) == WALRUS_OK)
+        return !report.schedule.is_at_limit && !report.is_paused;
+    /* A group without a cursor has no report. */
+    struct group_rules rules;
+    (void)service_group_get_rules(consumer->service, consumer->group, RULE_BIT(GROUP_PAUSED), &rules, READ_STALE, NULL);
+    return !rules.is_paused;
 }
 
 enum walrus_code consumer_has_next(struct consumer *consumer, bool *found, struct walrus_error *error)

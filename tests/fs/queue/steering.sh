@@ -52,6 +52,7 @@ expect "peeking in a paused group" remind "$(cat "$MNT/.peek/jobs")"
 refused "is paused" "$WALRUS" consume jobs
 grep -qx 'group.default.paused yes' "$MNT/.stat/jobs" || fail "the pause in .stat: $(cat "$MNT/.stat/jobs")"
 exec 7<>"$MNT/.work/jobs"
+if read -rt 0 -u 7; then fail "poll says that a paused group has a job"; fi
 exec 6< <(timeout 20 dd bs=4096 count=1 status=none <&7)
 "$WALRUS" group describe default | grep -q paused || fail "the pause in group describe"
 "$WALRUS" group resume default
