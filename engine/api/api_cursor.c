@@ -336,6 +336,12 @@ enum walrus_code walrus_cursor_take_jobs(struct walrus_cursor *cursor, const str
             break;
         struct exhausted_jobs job = {exhausted, exhausted + 1, terms.max_deliveries};
         code = move_exhausted(cursor, &job, settings->dead_letter, moved, &own);
+        /* The other replicas may have moved the job, so a replica must not go on without it. */
+        if (code == WALRUS_E_NO_SPACE && !topic->log->is_replica && !atomic_load(&topic->log->syncs.any_failed)) {
+            (void)topic_note_fault(topic, code, &own, NULL);
+            dead_letter_postpone(cursor, terms.max_deliveries);
+            code = WALRUS_OK;
+        }
     }
     code = entries_outcome(entries, code);
     PROBE4(read_end, topic->id, entries->count, entries_stream_bytes(entries), code);

@@ -19,6 +19,7 @@
 #include "base/error.h"
 #include "base/random.h"
 #include "io/io_overlay.h"
+#include "store/consume/cursor_table.h"
 #include "store/files/rollback.h"
 #include "store/log/log.h"
 #include "store/write/producers.h"
@@ -122,15 +123,22 @@ static bool add_segment(struct segment *segment, void *context)
     return capture->rc == 0;
 }
 
+static int copy_small_file(struct walrus_log *log, const char *name, uint8_t **bytes, uint64_t *size)
+{
+    if (strcmp(name, NOTES_NAME) == 0)
+        return notes_copy(&log->notes, bytes, size);
+    if (strcmp(name, QUEUE_FILE_NAME) == 0)
+        return queue_file_copy(&log_groups(log)->queue, bytes, size);
+    return rollback_read_file(log->small_io, name, bytes, size);
+}
+
 static int add_small_files(struct capture *capture)
 {
     struct manifest *manifest = &capture->manifest;
     for (const char *const *name = rollback_small_files; *name; name++) {
         struct manifest_file *file = &manifest->files[manifest->file_count];
         uint8_t *bytes = NULL;
-        int rc = strcmp(*name, NOTES_NAME) == 0
-                     ? notes_copy(&capture->log->notes, &bytes, &file->size)
-                     : rollback_read_file(capture->log->small_io, *name, &bytes, &file->size);
+        int rc = copy_small_file(capture->log, *name, &bytes, &file->size);
         if (rc == -ENOENT)
             continue;
         if (rc < 0)
@@ -179,6 +187,7 @@ static enum walrus_code capture_once(struct walrus_log *log, struct walrus_point
 static enum walrus_code capture_point(struct walrus_log *log, struct walrus_point **point, struct walrus_error *error)
 {
     enum walrus_code code = log->is_replica ? producers_save(log, false, error) : WALRUS_OK;
+    cursors_save_finished(log);
     for (int attempt = 0; code == WALRUS_OK && attempt < CAPTURE_ATTEMPTS; attempt++) {
         struct walrus_point *made = calloc(1, sizeof(*made));
         uint64_t before = catalog_state(log);

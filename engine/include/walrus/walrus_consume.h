@@ -189,8 +189,8 @@ enum walrus_code walrus_cursor_take(struct walrus_cursor *cursor, const struct w
  * Acknowledgements become durable in any order: at once (strict), or every n acknowledgements and at close
  * (at-least-once). If that fails, the handle still holds the entries. Concurrent calls of a group share their syncs.
  *
- * On a full disk an acknowledgement out of order succeeds, and becomes durable with a later one or at close. In an
- * ordered group it is WALRUS_E_NO_SPACE instead.
+ * On a full disk they use space that the log has set aside. If that runs out, an acknowledgement out of order succeeds,
+ * and becomes durable with a later one or at close. In an ordered group it is WALRUS_E_NO_SPACE instead.
  */
 enum walrus_code walrus_cursor_acknowledge(struct walrus_cursor *cursor, uint64_t sequence, uint64_t count,
                                            struct walrus_error *error);
@@ -288,7 +288,8 @@ uint32_t walrus_backoff_delay_ms(uint32_t backoff_ms, uint32_t deliveries, uint6
  *
  * With max_deliveries, entries that were delivered before are handed out one at a time, and an entry that has reached
  * the limit is moved as by walrus_cursor_dead_letter() instead. `*dead_letters` (may be NULL) is the number moved,
- * also on failure. If a move fails, the call fails and the entry stays in the queue. The limit does not apply to
+ * also on failure. If a move fails, the entry stays in the queue. For lack of space it is delayed by a second, and the
+ * call goes on to the next entry. After another failure, and on a replica, the call fails. The limit does not apply to
  * consumers of the dead-letter topic itself.
  */
 enum walrus_code walrus_cursor_take_jobs(struct walrus_cursor *cursor, const struct walrus_read_limits *limits,

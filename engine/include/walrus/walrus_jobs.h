@@ -69,6 +69,9 @@ void walrus_cursor_get_worker(struct walrus_cursor *cursor, uint32_t *pid, char 
  * jobs, also on failure. WALRUS_E_INVALID unless the runs ascend without overlap.
  *
  * Cancelling the oldest jobs needs no space on the disk. After a failure, a crash may still cancel the others.
+ *
+ * A log opens even if it has no memory for a cursor's waiting jobs. Calls on that cursor then give WALRUS_E_NO_MEMORY
+ * until all those jobs are cancelled in one run, or trimmed. The count may then include jobs that were finished.
  */
 enum walrus_code walrus_cursor_cancel(struct walrus_cursor *cursor, const struct walrus_run *runs, size_t run_count,
                                       uint64_t *cancelled, struct walrus_error *error);

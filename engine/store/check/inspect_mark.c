@@ -2,6 +2,7 @@
  * inspect_mark.c - inspecting the clean mark: whether every record of it holds, and whether it agrees with the log as a
  * walk without it finds it.
  */
+#include "store/queue/queue_open.h"
 #include "store/check/inspection.h"
 
 #include <errno.h>
@@ -14,7 +15,7 @@
 #include "base/error.h"
 #include "format/file_header.h"
 #include "format/mark_record.h"
-#include "store/consume/queue_file.h"
+#include "store/queue/queue_file.h"
 #include "store/log/clean_mark.h"
 
 #define COSTS_NO_DATA "; no data is lost: the next open scans the log instead"

@@ -118,6 +118,8 @@ void claims_list_deliveries(const struct claims *claims, uint64_t first, uint64_
                       deliveries_changed(range->deliveries, change),
                       outstanding_is_delayed(range) ? min_u64(range->lease_end_ns + clock_offset_ns, INT64_MAX) : 0}};
         record.range.is_rescheduled = range->is_rescheduled;
+        if (range->is_later && claims->outstanding.later_entries > HEADER_DELAYS_MAX)
+            record.range.due_ns = 0;
         if (range->deliveries > 0 || change != 0 || record.range.due_ns != 0 || range->is_rescheduled)
             queue_records_add(records, &record);
         first = range->end;

@@ -17,6 +17,12 @@
 #include "store/block/gaps.h"
 #include "store/claims/outstanding.h"
 
+/*
+ * The header of a job says when it is due, so its delay need not be stored. A few are, so that the figures of a queue
+ * are right before its first take.
+ */
+#define HEADER_DELAYS_MAX 1024U
+
 struct claims {
     struct walrus_position position;
     struct outstanding outstanding;

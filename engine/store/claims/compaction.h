@@ -5,7 +5,7 @@
  * over between finished ones, because each compaction meets them all.
  *
  * Use: compaction_add_done() for all records, compaction_merge(), compaction_add_deliveries() for all records in their
- * order, and compaction_list().
+ * order, and compaction_list(). With `ranges_max`, repeat these steps while compaction_next_pass() returns true.
  */
 #ifndef WALRUS_STORE_COMPACTION_H
 #define WALRUS_STORE_COMPACTION_H
@@ -14,7 +14,9 @@
 
 /* Zero-initialize it, and set `floor`. */
 struct compaction {
-    uint64_t floor; /* entries before it are finished without a record */
+    uint64_t floor;    /* entries before it are finished without a record */
+    size_t ranges_max; /* 0: no limit */
+    uint64_t ceiling;  /* the entries from here on are left to the next pass; 0: none are */
     struct walrus_run *done;
     size_t done_count;
     size_t done_capacity;
@@ -29,6 +31,14 @@ void compaction_merge(struct compaction *compaction);
 /* Calls `write` with a few records at a time. Returns 0, -ENOMEM, or the first result of `write` that is not 0. */
 int compaction_list(const struct compaction *compaction,
                     int (*write)(const struct queue_records *records, void *context), void *context);
+
+static inline uint64_t compaction_ceiling(const struct compaction *compaction)
+{
+    return compaction->ceiling != 0 ? compaction->ceiling : UINT64_MAX;
+}
+
+/* Frees the memory, and goes on to the entries that this pass has left. False: there are none. */
+bool compaction_next_pass(struct compaction *compaction);
 
 void compaction_free(struct compaction *compaction);
 

@@ -74,6 +74,8 @@ static enum walrus_code ready_slot(struct group_cursor *cursor, struct walrus_er
     enum walrus_code code = cursor_file_take_slot(&log_of(cursor)->cursors, SLOT_OF_CURSOR, &cursor->slot,
                                                   &cursor->checkpoint.generation, error);
     cursor->has_slot = code == WALRUS_OK;
+    if (cursor->has_slot)
+        queue_file_keep_room(&log_groups(log_of(cursor))->queue);
     cursor->checkpoint.highest_generation = cursor->checkpoint.generation;
     return code;
 }

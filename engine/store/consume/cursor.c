@@ -56,6 +56,8 @@ enum walrus_code cursor_lock(struct walrus_cursor *handle, unsigned flags, struc
         pthread_mutex_lock(&cursor->lock);
     }
     enum walrus_code code = group_cursor_check_locked(cursor, error);
+    if (code == WALRUS_OK && cursor->queue.unloaded_end != 0)
+        code = group_cursor_check_loaded_locked(cursor, error);
     if (code != WALRUS_OK)
         pthread_mutex_unlock(&cursor->lock);
     return code;
@@ -359,6 +361,8 @@ static enum walrus_code read_locked(struct walrus_cursor *handle, const struct w
     if (code != WALRUS_OK || *again)
         return code;
     cursor->queue.claims_changed = true;
+    if (cursor->claims.outstanding.root && consistency->mode == WALRUS_STRICTLY_AT_ONCE)
+        cursor->queue.has_unsaved_finished = true;
     if (run->again)
         outstanding_remove(&cursor->claims.outstanding, run->first, run->after.sequence);
     else

@@ -410,6 +410,29 @@ enum walrus_code cursors_persist(struct walrus_topic *topic, struct walrus_error
     return code;
 }
 
+static enum walrus_code save_finished(struct walrus_topic *topic, void *context, struct walrus_error *error)
+{
+    (void)context;
+    size_t count = 0;
+    struct group_cursor **cursors = cursors_snapshot(topic, &count);
+    enum walrus_code code = cursors ? WALRUS_OK : group_cursor_no_memory(topic, error);
+    for (size_t i = 0; cursors && i < count; i++) {
+        pthread_mutex_lock(&cursors[i]->lock);
+        if (code == WALRUS_OK)
+            code = queue_state_save_finished_locked(cursors[i], error);
+        pthread_mutex_unlock(&cursors[i]->lock);
+        group_cursor_release(cursors[i]);
+    }
+    free(cursors);
+    return code;
+}
+
+void cursors_save_finished(struct walrus_log *log)
+{
+    if (log->read_only_errno == 0)
+        (void)topic_table_each(&log->names, save_finished, NULL, &(struct walrus_error){0});
+}
+
 static enum walrus_code look_again(struct walrus_topic *topic, void *context, struct walrus_error *error)
 {
     (void)context;

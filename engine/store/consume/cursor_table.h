@@ -39,4 +39,10 @@ void cursors_note_stood(struct walrus_topic *topic);
 /* Persists every cursor of a topic that has moved. For the end of a log, when no handle is open. */
 enum walrus_code cursors_persist(struct walrus_topic *topic, struct walrus_error *error);
 
+/*
+ * Writes the acknowledgements that are only in memory, so that a copy of the files repeats no job. A failing disk must
+ * not prevent a backup, so a failure only leaves them out.
+ */
+void cursors_save_finished(struct walrus_log *log);
+
 #endif

@@ -18,6 +18,8 @@
 #include "store/topic/topic_table.h"
 #include "store/write/append.h"
 
+#define POSTPONE_NS UINT64_C(1000000000)
+
 static const struct walrus_read_limits one_entry = {.max_entries = 1};
 
 /* ---- moving ---- */
@@ -187,6 +189,22 @@ enum walrus_code dead_letter_move_exhausted(struct walrus_cursor *handle, const 
     }
     group_cursor_unlock(cursor);
     return code;
+}
+
+void dead_letter_postpone(struct walrus_cursor *handle, uint32_t max_deliveries)
+{
+    struct group_cursor *cursor = handle->shared;
+    struct outstanding *set = &cursor->claims.outstanding;
+    struct exhausted_jobs rest = {0, UINT64_MAX, max_deliveries};
+    pthread_mutex_lock(&cursor->lock);
+    const struct claim_terms delayed = {.lease_end_ns = group_cursor_clock_ns(cursor->topic->log) + POSTPONE_NS};
+    while (find_exhausted_locked(cursor, &rest, &rest.first)) {
+        uint64_t end = outstanding_from(set, rest.first)->end;
+        outstanding_pass(set, rest.first, end, &delayed);
+        rest.first = end;
+    }
+    cursor_worker_note_leases(cursor);
+    group_cursor_unlock(cursor);
 }
 
 enum walrus_code dead_letter_move_held(struct walrus_cursor *handle, uint64_t sequence,

@@ -28,6 +28,9 @@ enum walrus_code dead_letter_move_exhausted(struct walrus_cursor *handle, const 
                                             const struct letter_target *target, uint64_t *moved,
                                             struct walrus_error *error);
 
+/* Delays all exhausted jobs for a moment, so that the jobs after them can run while there is no space for a move. */
+void dead_letter_postpone(struct walrus_cursor *handle, uint32_t max_deliveries);
+
 /* Moves an entry that the handle holds. */
 enum walrus_code dead_letter_move_held(struct walrus_cursor *handle, uint64_t sequence,
                                        const struct letter_target *target, struct walrus_error *error);

@@ -85,6 +85,17 @@ enum walrus_code group_cursor_check_locked(const struct group_cursor *cursor, st
                      cursor->group->name);
 }
 
+enum walrus_code group_cursor_check_loaded_locked(const struct group_cursor *cursor, struct walrus_error *error)
+{
+    uint64_t end = cursor->queue.unloaded_end;
+    if (end == 0 || end <= atomic_load(&cursor->durable_sequence) || end <= atomic_load(&cursor->topic->first.sequence))
+        return WALRUS_OK;
+    return error_set(error, WALRUS_E_NO_MEMORY, 0,
+                     "the waiting jobs of group '%s' on '%s' do not fit into memory; cancel them all, or trim the "
+                     "topic or add memory and then open the log again",
+                     cursor->group->name, cursor->topic->name);
+}
+
 /* What lies before the topic's beginning is handed out no more, and holds nothing back. */
 static uint64_t lowest_locked(const struct group_cursor *cursor, uint64_t first, uint64_t end)
 {

@@ -25,7 +25,7 @@
 #include "store/claims/claims.h"
 #include "store/read/entry_window.h"
 #include "store/consume/group_table.h"
-#include "store/consume/queue_file.h"
+#include "store/queue/queue_file.h"
 #include "store/topic/topic.h"
 
 /* A place for a cursor to be durable at. */
@@ -94,6 +94,8 @@ struct cursor_queue {
     uint64_t saved_missed;   /* a crash leaves at least this count in the queue file */
     bool totals_changed;
     bool claims_changed; /* since the log was opened */
+    bool has_unsaved_finished; /* a job may have finished without a write, since the last backup */
+    uint64_t unloaded_end;     /* the open had no memory for the state of the entries before it */
     /* At most `unsaved` acknowledgements out of order are only in memory, all in unsaved_first .. unsaved_end - 1. */
     uint64_t unsaved, unsaved_first, unsaved_end;
     /* If not empty, the runs that hold all of them. Among many delayed entries, that span is too long to list. */
@@ -228,6 +230,9 @@ static inline uint64_t group_cursor_local_time(uint64_t epoch_ns, uint64_t offse
 
 /* WALRUS_E_DELETED when the group is no more. Needs the lock. */
 enum walrus_code group_cursor_check_locked(const struct group_cursor *cursor, struct walrus_error *error);
+
+/* WALRUS_E_NO_MEMORY while jobs remain whose state the open could not load. Needs the lock. */
+enum walrus_code group_cursor_check_loaded_locked(const struct group_cursor *cursor, struct walrus_error *error);
 
 /* The first entry that is not done with: where the cursor may be durable. Needs the lock. */
 struct cursor_place group_cursor_low_locked(const struct group_cursor *cursor);

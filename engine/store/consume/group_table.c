@@ -507,6 +507,8 @@ enum walrus_code groups_set_queue(struct walrus_log *log, const char *name,
     free(unused);
     if (code == WALRUS_OK)
         code = catalog_wait(&log->catalog, ticket, error);
+    if (code == WALRUS_OK)
+        queue_file_keep_room(&table->queue);
     return error_prefix(error, code, "configure group '%s'", name);
 }
 
@@ -541,7 +543,17 @@ static enum walrus_code set_job_rules(struct walrus_log *log, const char *name, 
     pthread_mutex_unlock(&table->lock);
     if (code == WALRUS_OK)
         code = catalog_wait(&log->catalog, ticket, error);
+    if (code == WALRUS_OK)
+        queue_file_keep_room(&table->queue);
     return error_prefix(error, code, "configure group '%s'", name);
+}
+
+bool groups_have_jobs(struct group_table *table)
+{
+    bool has_jobs = table->cursors != NULL;
+    for (const struct group *group = table->names; group && !has_jobs; group = group->by_name.next)
+        has_jobs = has_queue_rules(group);
+    return has_jobs;
 }
 
 enum walrus_code groups_set_backoff(struct walrus_log *log, const char *name, uint32_t backoff_ms,

@@ -18,7 +18,7 @@
 #include <walrus/walrus.h>
 
 #include "format/catalog_record.h"
-#include "store/consume/queue_file.h"
+#include "store/queue/queue_file.h"
 
 struct catalog;
 struct walrus_log;
@@ -151,5 +151,8 @@ enum walrus_code groups_find(struct walrus_log *log, const char *name, struct wa
                              struct walrus_error *error);
 enum walrus_code groups_list(struct walrus_log *log, int (*visit)(const struct walrus_group_info *group, void *context),
                              void *context, struct walrus_error *error);
+
+/* Whether some group has a cursor or the settings of a work queue. Only for an open, because it takes no lock. */
+bool groups_have_jobs(struct group_table *table);
 
 #endif

@@ -17,7 +17,6 @@ store_sources += files(
   'letter_readers.c',
   'offset_notes.c',
   'offsets.c',
-  'queue_file.c',
   'queue_load.c',
   'queue_state.c',
   'read_ahead.c',

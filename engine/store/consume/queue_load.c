@@ -7,6 +7,7 @@
 #include "store/claims/backoff.h"
 #include "store/consume/dead_letter.h"
 #include "store/consume/group_cursor.h"
+#include "store/queue/queue_open.h"
 #include "store/state/log_state.h"
 
 /* Every open stream belongs to a cursor. */
@@ -27,9 +28,10 @@ static enum walrus_code has_copy(const struct queue_move *move, void *log, bool 
 }
 
 static void restore(const struct queue_key *key, const struct claims *claims, const struct queue_totals *totals,
-                    void *log)
+                    uint64_t unloaded_end, void *log)
 {
     struct group_cursor *cursor = cursor_of(log, key);
+    cursor->queue.unloaded_end = unloaded_end;
     cursor->claims.outstanding = claims->outstanding;
     if (claims->position.sequence > cursor->claims.position.sequence)
         cursor->claims.position = claims->position;
@@ -85,7 +87,8 @@ enum walrus_code queue_load(struct walrus_log *log, bool crashed, uint64_t *inva
 {
     struct group_table *groups = log_groups(log);
     const struct queue_loader loader = {topic_end, has_copy, restore, log};
-    groups->queue.skips_syncs = log->is_replica;
+    log->queue = &groups->queue;
+    groups->queue.is_replica = log->is_replica;
     enum walrus_code code =
         queue_file_load(&groups->queue, log->small_io, log->log_id, &log->syncs, &loader, invalid, error);
     if (code == WALRUS_OK)

@@ -9,6 +9,8 @@
 /* With more outstanding ranges than the first, unsaved acknowledgements are noted one by one, up to the second. */
 #define MANY_RANGES 64u
 #define UNSAVED_RUNS_MAX 65536u
+/* A cursor can have a million ranges, so their records are written in pieces. */
+#define RANGES_AT_ONCE 128U
 
 static struct queue_file *file_of(const struct group_cursor *cursor)
 {
@@ -257,65 +259,154 @@ enum walrus_code queue_state_save_pending_locked(struct group_cursor *cursor, st
     return pending && is_live(cursor) ? queue_state_save_done_locked(cursor, 0, 0, error) : WALRUS_OK;
 }
 
-static void list_claims(const struct group_cursor *cursor, uint64_t from, struct queue_records *records)
+/* The entries from `first` to `end` as they are in memory, and then those up to `dropped_end` as finished. */
+struct stored_part {
+    uint64_t first, end, dropped_end;
+};
+
+struct piece_writer {
+    struct group_cursor *cursor;
+    struct queue_stream *stream; /* NULL: the first record opens one for a new epoch */
+    uint64_t floor;              /* of that stream */
+    struct queue_records records;
+};
+
+static enum walrus_code write_piece(struct piece_writer *writer, bool sync, struct walrus_error *error)
 {
-    claims_list_done(&cursor->claims, from, UINT64_MAX, records);
-    claims_list_deliveries(&cursor->claims, from, UINT64_MAX, 0, group_cursor_clock_offset_ns(cursor->topic->log),
-                           records);
+    struct group_cursor *cursor = writer->cursor;
+    if (writer->records.count == 0 && !writer->records.failed)
+        return WALRUS_OK;
+    const struct queue_key key = {.topic_id = cursor->topic->id, .group_id = cursor->group->id};
+    if (!writer->stream)
+        writer->stream = queue_stream_open(file_of(cursor), key, writer->floor);
+    if (!writer->stream)
+        return group_cursor_no_memory(cursor->topic, error);
+    enum walrus_code code = ready_data(cursor, &writer->records, error);
+    if (code == WALRUS_OK)
+        code = queue_file_append(file_of(cursor), writer->stream, &writer->records, sync, error);
+    writer->records.count = 0;
+    return code;
+}
+
+/* A piece cuts no range, and has at most RANGES_AT_ONCE + 1 of them. */
+static uint64_t end_of_piece(const struct outstanding *set, uint64_t first, uint64_t end)
+{
+    const struct outstanding_range *range = outstanding_from(set, first);
+    if (range)
+        range = outstanding_from(set, range->end + RANGES_AT_ONCE - 1);
+    return range ? min_u64(range->end, end) : end;
+}
+
+/* Leaves at least the last record in the writer, so that the caller's write of the rest can sync them all. */
+static enum walrus_code write_kind(struct piece_writer *writer, enum queue_record_kind kind, struct stored_part part,
+                                   struct walrus_error *error)
+{
+    const struct claims *claims = &writer->cursor->claims;
+    struct queue_records *records = &writer->records;
+    uint64_t offset_ns = group_cursor_clock_offset_ns(writer->cursor->topic->log);
+    enum walrus_code code = WALRUS_OK;
+    for (uint64_t first = part.first, end = 0; code == WALRUS_OK && first < part.end; first = end) {
+        end = end_of_piece(&claims->outstanding, first, part.end);
+        if (kind == QUEUE_DONE)
+            claims_list_done(claims, first, end, records);
+        else
+            claims_list_deliveries(claims, first, end, 0, offset_ns, records);
+        if (records->count > RANGES_AT_ONCE) {
+            const struct queue_record last = records->items[--records->count];
+            code = write_piece(writer, false, error);
+            queue_records_add(records, &last);
+        }
+    }
+    return code;
+}
+
+/* Acknowledgements come first, because they matter most if the disk fills. */
+static enum walrus_code write_part(struct piece_writer *writer, struct stored_part part, struct walrus_error *error)
+{
+    enum walrus_code code = write_kind(writer, QUEUE_DONE, part, error);
+    queue_records_add_range(&writer->records, QUEUE_DONE, part.end, part.dropped_end, 0);
+    return code == WALRUS_OK ? write_kind(writer, QUEUE_DELIVERIES, part, error) : code;
+}
+
+static enum walrus_code save_claims(struct group_cursor *cursor, struct walrus_error *error)
+{
+    const struct stored_part all = {.first = atomic_load(&cursor->durable_sequence), .end = UINT64_MAX};
+    enum walrus_code code = checkpoint_save_missed_locked(cursor, error);
+    /* With fewer ranges no piece is written ahead, and the last write begins an epoch only if it has records. */
+    if (code == WALRUS_OK && cursor->claims.outstanding.range_count >= RANGES_AT_ONCE / 2)
+        code = queue_state_begin_locked(cursor, error);
+    struct piece_writer writer = {.cursor = cursor, .stream = cursor->checkpoint.stream};
+    if (code == WALRUS_OK)
+        code = write_part(&writer, all, error);
+    if (code == WALRUS_OK)
+        return store_done(cursor, &writer.records, error);
+    queue_records_free(&writer.records);
+    return queue_state_unless_full(cursor, code);
 }
 
 enum walrus_code queue_state_save_all_locked(struct group_cursor *cursor, struct walrus_error *error)
 {
-    struct queue_records records = {0};
     if (!is_live(cursor))
         return WALRUS_OK;
-    if (cursor->queue.claims_changed)
-        list_claims(cursor, atomic_load(&cursor->durable_sequence), &records);
-    enum walrus_code code = store_done(cursor, &records, error);
+    enum walrus_code code = cursor->queue.claims_changed ? save_claims(cursor, error)
+                                                         : store_done(cursor, &(struct queue_records){0}, error);
     /* Also for the records that were only written. */
     return code == WALRUS_OK ? queue_state_unless_full(cursor, queue_file_sync(file_of(cursor), error)) : code;
 }
 
+enum walrus_code queue_state_save_finished_locked(struct group_cursor *cursor, struct walrus_error *error)
+{
+    struct cursor_queue *queue = &cursor->queue;
+    bool has_unsaved = queue->has_unsaved_finished || queue->unsaved_end > atomic_load(&cursor->durable_sequence);
+    if (!has_unsaved || !is_live(cursor))
+        return WALRUS_OK;
+    checkpoint_await_locked(cursor);
+    enum walrus_code code = is_live(cursor) ? save_claims(cursor, error) : WALRUS_OK;
+    if (code == WALRUS_OK)
+        queue->has_unsaved_finished = false;
+    return code;
+}
+
 /* ---- new epochs ---- */
 
-/* Replaces all records of the cursor with these and the totals, and frees them. */
-static enum walrus_code replace(struct group_cursor *cursor, struct cursor_place place, struct queue_records *records,
+/* Replaces all records of the cursor with those of `part` and the totals. The slot names them once they are durable. */
+static enum walrus_code replace(struct group_cursor *cursor, struct cursor_place place, struct stored_part part,
                                 struct queue_totals totals, struct walrus_error *error)
 {
+    struct piece_writer writer = {.cursor = cursor, .floor = place.sequence};
+    enum walrus_code code = write_part(&writer, part, error);
     if (has_totals(totals))
-        add_totals(records, totals);
-    bool empty = records->count == 0 && !records->failed, full = false;
-    enum walrus_code code = ready_data(cursor, records, error);
-    if (code == WALRUS_OK && !empty) {
-        code = checkpoint_start_epoch_locked(cursor, place, records, error);
-        full = code == WALRUS_E_NO_SPACE;
-    }
-    if (full || (code == WALRUS_OK && empty))
-        code = checkpoint_switch_locked(cursor, place, NULL, error);
-    queue_records_free(records);
+        add_totals(&writer.records, totals);
+    if (code == WALRUS_OK)
+        code = write_piece(&writer, true, error);
+    queue_records_free(&writer.records);
+    bool full = code == WALRUS_E_NO_SPACE;
+    if (code == WALRUS_OK || full)
+        code = checkpoint_switch_locked(cursor, place, full ? NULL : writer.stream, error);
+    if (code != WALRUS_OK || full)
+        queue_stream_close(file_of(cursor), writer.stream);
     if (code != WALRUS_OK)
         return code;
     forget_unsaved(&cursor->queue);
-    cursor->queue.claims_changed = cursor->queue.totals_changed = full;
+    cursor->queue.claims_changed = cursor->queue.totals_changed = cursor->queue.has_unsaved_finished = full;
     cursor->queue.saved_missed = full ? 0 : totals.missed;
+    cursor->queue.unloaded_end = 0;
     return WALRUS_OK;
 }
 
 enum walrus_code queue_state_rewrite_locked(struct group_cursor *cursor, struct walrus_error *error)
 {
-    struct queue_records records = {0};
     struct cursor_place low = group_cursor_low_locked(cursor);
-    list_claims(cursor, low.sequence, &records);
-    return replace(cursor, low, &records, group_cursor_totals_locked(cursor), error);
+    const struct stored_part all = {.first = low.sequence, .end = UINT64_MAX};
+    return replace(cursor, low, all, group_cursor_totals_locked(cursor), error);
 }
 
 enum walrus_code queue_state_reset_locked(struct group_cursor *cursor, struct cursor_place place,
                                           struct walrus_error *error)
 {
-    struct queue_records records = {0};
     struct queue_totals totals = group_cursor_totals_locked(cursor);
     totals.missed = 0; /* the caller has chosen where the group continues */
-    enum walrus_code code = replace(cursor, place, &records, totals, error);
+    enum walrus_code code = replace(cursor, place, (struct stored_part){0}, totals, error);
     if (code == WALRUS_OK)
         cursor->queue.missed = 0;
     return code;
@@ -324,15 +415,11 @@ enum walrus_code queue_state_reset_locked(struct group_cursor *cursor, struct cu
 enum walrus_code queue_state_move_locked(struct group_cursor *cursor, uint64_t kept_end, struct cursor_place place,
                                          struct walrus_error *error)
 {
-    struct queue_records records = {0};
     struct cursor_place low = group_cursor_low_locked(cursor);
     if (low.sequence >= kept_end)
-        return replace(cursor, place, &records, group_cursor_totals_locked(cursor), error);
-    claims_list_done(&cursor->claims, low.sequence, kept_end, &records);
-    queue_records_add_range(&records, QUEUE_DONE, kept_end, place.sequence, 0);
-    claims_list_deliveries(&cursor->claims, low.sequence, kept_end, 0, group_cursor_clock_offset_ns(cursor->topic->log),
-                           &records);
-    return replace(cursor, low, &records, group_cursor_totals_locked(cursor), error);
+        return replace(cursor, place, (struct stored_part){0}, group_cursor_totals_locked(cursor), error);
+    const struct stored_part kept = {low.sequence, kept_end, place.sequence};
+    return replace(cursor, low, kept, group_cursor_totals_locked(cursor), error);
 }
 
 bool queue_state_is_blank_locked(const struct group_cursor *cursor)
@@ -349,6 +436,7 @@ void queue_state_forget_locked(struct group_cursor *cursor)
     forget_unsaved(queue);
     queue->redeliveries = queue->dead_letters = 0;
     queue->missed = queue->saved_missed = 0;
+    queue->unloaded_end = 0;
     queue->claims_changed = queue->totals_changed = false;
 }
 

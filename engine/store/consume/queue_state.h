@@ -4,7 +4,8 @@
  * A cursor's records count only under the epoch that its slot names. To start an epoch, the records are made durable
  * first and the slot is written second. Moving a cursor back therefore drops its old records atomically.
  *
- * Consumers must be able to drain a full disk. So if there is no space for a record, the call succeeds, the state stays
+ * Consumers must be able to drain a full disk. The queue file keeps space for that, but a state of any size cannot fit
+ * into it. If there is no space for a record, the call succeeds, the state stays
  * in memory, and a later call tries again. A crash meanwhile repeats entries and loses none. In an ordered group the
  * acknowledgement then fails: see cursor_allow_unsaved().
  *
@@ -64,6 +65,9 @@ enum walrus_code queue_state_save_pending_locked(struct group_cursor *cursor, st
 
 /* For closing the log: saves everything that has changed. */
 enum walrus_code queue_state_save_all_locked(struct group_cursor *cursor, struct walrus_error *error);
+
+/* For a backup: saves the finished jobs that only memory knows of. It waits by itself, and may give up the lock. */
+enum walrus_code queue_state_save_finished_locked(struct group_cursor *cursor, struct walrus_error *error);
 
 /* Makes the cursor durable exactly as it is in memory, in a new epoch. */
 enum walrus_code queue_state_rewrite_locked(struct group_cursor *cursor, struct walrus_error *error);

@@ -182,6 +182,14 @@ static enum walrus_code walk_jobs(struct walk *walk, uint64_t limit,
     return WALRUS_OK;
 }
 
+static enum walrus_code check_loaded(struct group_cursor *cursor, struct walrus_error *error)
+{
+    pthread_mutex_lock(&cursor->lock);
+    enum walrus_code code = group_cursor_check_loaded_locked(cursor, error);
+    pthread_mutex_unlock(&cursor->lock);
+    return code;
+}
+
 enum walrus_code jobs_list(struct walrus_topic *topic, const char *group, const struct walrus_job_filter *filter,
                            int (*visit)(const struct walrus_job *job, void *context), void *context, uint64_t *next,
                            struct walrus_error *error)
@@ -196,7 +204,9 @@ enum walrus_code jobs_list(struct walrus_topic *topic, const char *group, const 
     if (!walk.group)
         return group_not_found(group, error);
     walk.cursor = cursors_find(topic, walk.group);
-    enum walrus_code code = walk_jobs(&walk, filter->limit != 0 ? filter->limit : UINT64_MAX, visit, context, error);
+    enum walrus_code code = walk.cursor ? check_loaded(walk.cursor, error) : WALRUS_OK;
+    if (code == WALRUS_OK)
+        code = walk_jobs(&walk, filter->limit != 0 ? filter->limit : UINT64_MAX, visit, context, error);
     *next = walk.from < walk.end ? walk.from : WALRUS_NO_JOB;
     outstanding_clear(&walk.firsts);
     entry_window_free(&walk.window);

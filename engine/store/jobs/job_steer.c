@@ -13,26 +13,32 @@
 /* A change can concern a million ranges, so its records are written in pieces. */
 #define RECORDS_AT_ONCE 1024U
 
+#define NO_JOBS ((struct walrus_run){0})
+
 struct selection {
     const struct walrus_run *runs;
     size_t count;
 };
 
-/* Takes the lock, and waits until nobody else writes for the cursor. On failure the lock is free. */
-static enum walrus_code begin(struct walrus_cursor *handle, struct walrus_error *error)
+/*
+ * Takes the lock, and waits until nobody else writes for the cursor. On failure the lock is free. The caller needs no
+ * state of the jobs in `cancelled`.
+ */
+static enum walrus_code begin(struct walrus_cursor *handle, struct walrus_run cancelled, struct walrus_error *error)
 {
     struct group_cursor *cursor = handle->shared;
-    enum walrus_code code = cursor_lock(handle, 0, error);
-    if (code != WALRUS_OK)
-        return code;
+    pthread_mutex_lock(&cursor->lock);
     checkpoint_await_locked(cursor);
-    code = checkpoint_write_back_locked(cursor, error);
+    enum walrus_code code = checkpoint_write_back_locked(cursor, error);
     if (code == WALRUS_OK)
         code = group_cursor_check_locked(cursor, error);
     if (code == WALRUS_OK) {
         group_cursor_expire_locked(cursor);
         group_cursor_settle_locked(cursor);
     }
+    if (code == WALRUS_OK &&
+        (cancelled.first > group_cursor_low_locked(cursor).sequence || cancelled.end < cursor->queue.unloaded_end))
+        code = group_cursor_check_loaded_locked(cursor, error);
     if (code != WALRUS_OK)
         group_cursor_unlock(cursor);
     return code;
@@ -144,7 +150,7 @@ static enum walrus_code cancel_locked(struct group_cursor *cursor, struct select
 enum walrus_code jobs_cancel(struct walrus_cursor *handle, const struct walrus_run *runs, size_t run_count,
                              uint64_t *cancelled, struct walrus_error *error)
 {
-    enum walrus_code code = begin(handle, error);
+    enum walrus_code code = begin(handle, run_count > 0 ? runs[0] : NO_JOBS, error);
     if (code != WALRUS_OK)
         return code;
     code = cancel_locked(handle->shared, (struct selection){runs, run_count}, cancelled, error);
@@ -241,7 +247,7 @@ enum walrus_code jobs_reschedule(struct walrus_cursor *handle, const struct walr
 {
     struct group_cursor *cursor = handle->shared;
     const struct selection selection = {runs, run_count};
-    enum walrus_code code = begin(handle, error);
+    enum walrus_code code = begin(handle, NO_JOBS, error);
     if (code != WALRUS_OK)
         return code;
     group_cursor_follow_clock_locked(cursor); /* an earlier jump of the clock must not move the new time */
@@ -263,7 +269,7 @@ enum walrus_code jobs_snooze(struct walrus_cursor *handle, uint64_t sequence, ui
     const struct walrus_run run = {sequence, sequence + count};
     const struct selection selection = {&run, 1};
     uint64_t snoozed = 0;
-    enum walrus_code code = begin(handle, error);
+    enum walrus_code code = begin(handle, NO_JOBS, error);
     if (code != WALRUS_OK)
         return code;
     group_cursor_follow_clock_locked(cursor);

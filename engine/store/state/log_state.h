@@ -121,6 +121,7 @@ struct walrus_log {
     struct notes notes;
     struct producer_table *producers;
     struct group_table *groups;
+    struct queue_file *queue; /* part of `groups`; NULL until it is loaded */
     struct cursor_worker *cursor_worker;
     struct read_ahead *read_ahead;
     struct flusher flusher;

@@ -1,3 +1,4 @@
+#include "store/queue/queue_file.h"
 #include "store/write/append.h"
 
 #include <errno.h>
@@ -218,7 +219,11 @@ enum walrus_code append_allow_metadata(struct walrus_log *log, unsigned flags, s
         return WALRUS_OK;
     if (flags & WALRUS_NONBLOCK)
         return error_set(error, WALRUS_E_WOULD_BLOCK, 0, "the log's first entry with metadata would wait for a sync");
-    return catalog_require(&log->catalog, FORMAT_METADATA, error);
+    enum walrus_code code = catalog_require(&log->catalog, FORMAT_METADATA, error);
+    /* Jobs with a key or a due time finish out of order, and may fill the disk before their first worker comes. */
+    if (code == WALRUS_OK && log->queue)
+        queue_file_keep_room(log->queue);
+    return code;
 }
 
 enum walrus_code append_admit(struct walrus_topic *topic, const struct append_turn *turn, struct producer_turn *producer,

@@ -19,6 +19,7 @@ on_backends += {
 on_memory += {
   'ack_commit': files('test_ack_commit.c'),
   'due_later': files('test_due_later.c'),
+  'full_queue': files('test_full_queue.c'),
   'job_accounts': files('test_job_accounts.c'),
   'many_passed': files('test_many_passed.c'),
   'offsets': files('test_offsets.c'),

@@ -31,24 +31,29 @@ static void compare(uint64_t *random, size_t count)
 {
     static struct queue_record records[RECORDS_MAX];
     uint64_t span = count * 5;
-    struct compaction compaction = {.floor = random_next(random) % span / 4};
+    struct compaction compaction = {.floor = random_next(random) % span / 4,
+                                    .ranges_max = count % 3 * (count / 20 + 1)};
     struct claims claims[2] = {{.position.sequence = compaction.floor}, {.position.sequence = compaction.floor}};
     for (size_t i = 0; i < count; i++) {
         uint64_t first = random_next(random) % span;
         records[i] = (struct queue_record){.kind = QUEUE_DONE, .range = {first, first + 1 + random_next(random) % 8}};
         if (random_next(random) % 2 == 0) {
-            assert_true(compaction_add_done(&compaction, first, records[i].range.end));
-        } else {
             records[i].kind = QUEUE_DELIVERIES;
             records[i].range.deliveries = (uint32_t)(random_next(random) % 3);
             records[i].range.due_ns = random_next(random) % 3;
         }
         assert_true(claims_apply(&claims[0], &records[i]));
     }
-    compaction_merge(&compaction);
-    for (size_t i = 0; i < count; i++)
-        assert_true(records[i].kind == QUEUE_DONE || compaction_add_deliveries(&compaction, &records[i]));
-    assert_int_equal(compaction_list(&compaction, apply_all, &claims[1]), 0);
+    do {
+        for (size_t i = 0; i < count; i++)
+            assert_true(records[i].kind != QUEUE_DONE ||
+                        compaction_add_done(&compaction, records[i].range.first, records[i].range.end));
+        compaction_merge(&compaction);
+        for (size_t i = 0; i < count; i++)
+            assert_true(records[i].kind == QUEUE_DONE || compaction_add_deliveries(&compaction, &records[i]));
+        assert_true(compaction.ranges_max == 0 || compaction.counted.range_count <= compaction.ranges_max);
+        assert_int_equal(compaction_list(&compaction, apply_all, &claims[1]), 0);
+    } while (compaction_next_pass(&compaction));
     for (uint64_t sequence = 0; sequence < span + 9; sequence++)
         assert_same_entry(claims, sequence);
     compaction_free(&compaction);

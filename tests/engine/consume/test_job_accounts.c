@@ -39,6 +39,7 @@ struct model {
     uint64_t missed;     /* that nobody was told about */
     bool is_ordered;
     bool is_paused;
+    bool is_full; /* the disk */
     uint64_t seed;
     const char *step;
 };
@@ -150,7 +151,7 @@ static void check_accounts(struct model *model)
 
 static void append(struct model *model)
 {
-    if (model->end == JOBS_MAX)
+    if (model->end == JOBS_MAX || model->is_full)
         return;
     struct job *job = &model->jobs[model->end++];
     *job = (struct job){.key = "\0abc"[draw(model, 4)], .is_later = draw(model, 8) == 0};
@@ -279,7 +280,7 @@ static void pause_or_resume(struct model *model)
 static void make_dead_letter(struct model *model)
 {
     uint64_t sequence = 0;
-    if (pick_held(model, model->first, FINISHED, &sequence))
+    if (!model->is_full && pick_held(model, model->first, FINISHED, &sequence))
         OK(walrus_cursor_dead_letter(model->queue.cursor, sequence, "dead", &failure));
 }
 
@@ -312,6 +313,17 @@ static void move_cursor(struct model *model)
         model->jobs[i].is_rescheduled = false;
     }
     expect_figure(model, "the number dropped", dropped, passed);
+}
+
+static void limit_disk(struct model *model)
+{
+    temp_limit_disk(model->temp, model->is_full ? memory_disk_used_bytes(model->temp->disk) : 0);
+}
+
+/* While the disk is full, another program takes all space that the log frees. */
+static void fill_or_free_disk(struct model *model)
+{
+    model->is_full = !model->is_full && draw(model, 2) == 0;
 }
 
 static void release_held(struct model *model)
@@ -364,6 +376,7 @@ static const struct step {
     {"reschedule", 4, reschedule},
     {"snooze", 2, snooze},
     {"pause", 3, pause_or_resume},
+    {"full disk", 3, fill_or_free_disk},
 };
 
 static const struct step *draw_step(struct model *model)
@@ -386,11 +399,13 @@ static void run_episode(struct temp_log *temp, uint64_t seed, bool is_ordered)
     for (unsigned i = 0; i < STEP_COUNT; i++) {
         const struct step *step = draw_step(&model);
         model.step = step->name;
+        limit_disk(&model);
         step->make(&model);
         note_missed(&model);
         check_accounts(&model);
     }
     close_jobs(temp, model.queue);
+    temp_limit_disk(temp, 0);
     temp_log_erase(temp);
 }
 

@@ -87,7 +87,7 @@ static void memory_and_disk_grow_with_the_gaps(void **state)
     memory_disk_knobs(temp->disk)->on_operation = NULL;
     assert_true(cuts.count > 0);
     assert_int_equal(jobs.cursor->shared->claims.outstanding.range_count, JOBS / HUNG_EVERY);
-    assert_true(file_size(temp, QUEUE_FILE_NAME) <= 65536);
+    assert_true(file_size(temp, QUEUE_FILE_NAME) <= QUEUE_COMPACT_MIN_BYTES + 16384); /* with the room that it keeps */
     jobs = cut_power(temp, jobs);
     assert_int_equal(lag_of(jobs), JOBS / HUNG_EVERY);
     close_jobs(temp, jobs);
@@ -209,6 +209,7 @@ static void a_full_disk_can_be_drained(void **state)
     NEEDS_FAULTS(temp);
     struct jobs jobs = open_jobs(temp, 7);
     OK(walrus_cursor_set(jobs.cursor, 0, &failure));
+    file_remove(temp, QUEUE_FILE_NEW_NAME); /* the disk had no space to set aside */
     temp_limit_disk(temp, memory_disk_used_bytes(temp->disk));
     make_gaps(jobs);
     take_job(jobs.cursor, &no_settings, 6, 1);

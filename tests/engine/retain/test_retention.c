@@ -71,9 +71,9 @@ static void consumed_blocks_go(void **state)
     append_keyed(topic, ENTRY_BYTES, 300);
     let_it_be(temp);
     assert_kept_from(topic, 0, 300); /* nobody consumes: nothing goes */
-    uint64_t full = log_disk_bytes(temp);
 
     consume(topic, 1);
+    uint64_t full = log_disk_bytes(temp); /* with the space that a consumer sets aside */
     consume(topic, 2);
     let_it_be(temp);
     assert_kept_from(topic, 0, 300); /* only whole blocks */

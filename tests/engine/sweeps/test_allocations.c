@@ -15,6 +15,7 @@
 #include <string.h>
 
 #include <walrus/walrus.h>
+#include <walrus/walrus_jobs.h>
 
 #include "allocation_faults.h"
 #include "fault_sweeps.h"
@@ -290,6 +291,96 @@ static void every_allocation_fails_on_real_files(void **state)
     file_work_end(&work);
 }
 
+/* ---- a queue that is too large for the memory ---- */
+
+#define DELAYED_JOBS 3000U
+
+struct large_queue {
+    struct walrus_log *log;
+    struct walrus_topic *topic;
+    struct walrus_cursor *cursor;
+};
+
+static struct large_queue open_queue(struct memory_disk *disk)
+{
+    const struct walrus_options options = {.data_dir = "memory",
+                                           .create = true,
+                                           .sync.mode = WALRUS_SYNC_NONE,
+                                           .consistency.mode = WALRUS_STRICTLY_AT_ONCE,
+                                           .retention.mode = WALRUS_RETAIN_ALL,
+                                           .batch_entries_max = WALRUS_BATCH_ENTRIES_MAX,
+                                           .segment_bytes = 1 << 20,
+                                           .block_bytes_max = 64 << 10};
+    struct large_queue queue = {0};
+    assert_int_equal(log_open_on(memory_disk_open(disk), &options, &queue.log, NULL), WALRUS_OK);
+    assert_int_equal(walrus_topic_open(queue.log, "jobs", WALRUS_CREATE, NULL, &queue.topic, NULL), WALRUS_OK);
+    assert_int_equal(walrus_cursor_open(queue.topic, NULL, NULL, &queue.cursor, NULL), WALRUS_OK);
+    return queue;
+}
+
+static void close_queue(struct large_queue queue)
+{
+    assert_int_equal(walrus_cursor_close(queue.cursor, NULL), WALRUS_OK);
+    walrus_topic_close(queue.topic);
+    assert_int_equal(walrus_close(queue.log, NULL), WALRUS_OK);
+}
+
+static void expect_take(struct large_queue queue, enum walrus_code code, size_t count)
+{
+    struct walrus_entries entries = {0};
+    assert_int_equal(walrus_cursor_take(queue.cursor, &(struct walrus_read_limits){0}, 0, 0, &entries, NULL), code);
+    assert_int_equal(entries.count, count);
+    walrus_entries_free(&entries);
+}
+
+/* Nearly all allocations of the open are for the delays. */
+static struct large_queue open_without_memory(struct memory_disk *disk)
+{
+    allocation_faults_arm(DELAYED_JOBS * 2 / 3, false);
+    struct large_queue queue = open_queue(disk);
+    assert_true(allocation_faults_hit());
+    (void)allocation_faults_disarm();
+    expect_take(queue, WALRUS_E_NO_MEMORY, 0);
+    return queue;
+}
+
+static void too_many_jobs_can_be_cancelled_or_trimmed(void **state)
+{
+    (void)state;
+    struct memory_disk *disk = memory_disk_create();
+    struct large_queue queue = open_queue(disk);
+    for (uint32_t i = 0; i < DELAYED_JOBS; i++) {
+        assert_int_equal(walrus_append(queue.topic, "job", 3, 0, NULL, NULL), WALRUS_OK);
+        expect_take(queue, WALRUS_OK, 1);
+        assert_int_equal(walrus_cursor_delay(queue.cursor, i, 1, 3600000 + i, NULL, NULL, NULL), WALRUS_OK);
+    }
+    close_queue(queue);
+    close_queue(open_without_memory(disk));
+    queue = open_queue(disk);
+    expect_take(queue, WALRUS_OK, 0); /* the delays are still there */
+    close_queue(queue);
+    for (unsigned trims = 0; trims < 2; trims++) {
+        struct memory_disk *copy = memory_disk_clone(disk);
+        uint64_t count = 0;
+        queue = open_without_memory(copy);
+        assert_int_equal(walrus_cursor_cancel(queue.cursor, &(struct walrus_run){1, 2}, 1, NULL, NULL),
+                         WALRUS_E_NO_MEMORY);
+        if (trims) {
+            assert_int_equal(walrus_topic_trim(queue.topic, DELAYED_JOBS, NULL), WALRUS_OK);
+            assert_int_equal(walrus_cursor_missed(queue.cursor, &count, NULL), WALRUS_OK);
+        } else {
+            assert_int_equal(walrus_cursor_cancel(queue.cursor, &(struct walrus_run){0, UINT64_MAX}, 1, &count, NULL),
+                             WALRUS_OK);
+        }
+        assert_int_equal(count, DELAYED_JOBS);
+        assert_int_equal(walrus_append(queue.topic, "job", 3, 0, NULL, NULL), WALRUS_OK);
+        expect_take(queue, WALRUS_OK, 1);
+        close_queue(queue);
+        memory_disk_destroy(copy);
+    }
+    memory_disk_destroy(disk);
+}
+
 static void the_sweeps_reach_what_they_should(void **state)
 {
     size_t failed, places = allocation_faults_places(&failed);
@@ -310,6 +401,7 @@ int main(void)
         cmocka_unit_test(every_allocation_fails_once),
         cmocka_unit_test(every_allocation_fails_for_good),
         cmocka_unit_test(every_allocation_fails_on_real_files),
+        cmocka_unit_test(too_many_jobs_can_be_cancelled_or_trimmed),
         cmocka_unit_test(the_sweeps_reach_what_they_should),
     };
     some = some_sites();

@@ -5,6 +5,9 @@
  * Records are appended. When most of the file is obsolete, the writer that notices replaces it with a compact one. The
  * file is created with the first record, so a log whose consumers acknowledge in order never has one.
  *
+ * Consumers must be able to work on a full disk. So the file's first space is set aside early, the file grows ahead of
+ * its records, and when it cannot grow it is compacted inside the space that it has.
+ *
  * A caller may hold a cursor's lock or a topic's append_lock. The file takes no lock but its own.
  */
 #ifndef WALRUS_STORE_QUEUE_FILE_H
@@ -23,6 +26,7 @@
 
 #define QUEUE_FILE_NAME "queue.state"
 #define QUEUE_FILE_NEW_NAME "queue.state.new"
+#define QUEUE_COMPACT_MIN_BYTES 65536U
 
 /* The records of one cursor in one epoch. Compaction drops records that belong to no stream. */
 struct queue_stream;
@@ -31,7 +35,8 @@ struct queue_file {
     struct io *io;
     uint64_t log_id;
     struct sync_figures *figures;
-    bool skips_syncs;              /* on a replica: records are synced only when the log is closed */
+    bool is_replica;               /* its records are synced only when the log is closed */
+    atomic_bool has_room;          /* queue_file_keep_room() has nothing more to do */
     pthread_rwlock_t replace_lock; /* shared from a write until its sync, exclusive to replace the file */
     struct io_file *file;          /* replace_lock; NULL until there is one */
     struct sync_point sync;
@@ -39,13 +44,21 @@ struct queue_file {
     pthread_mutex_t lock;   /* taken after replace_lock; guards the rest */
     struct queue_stream *streams;
     uint32_t last_epoch;
-    uint64_t end;        /* where the next record goes */
-    uint64_t size;       /* zeros are written up to here */
-    uint64_t compact_at; /* value of `end` at which the file is compacted */
+    uint64_t end;           /* where the next record goes */
+    uint64_t size;          /* zeros are written up to here */
+    uint64_t compact_at;    /* value of `end` at which the file is compacted */
+    uint64_t reuse_at;      /* before `end` reaches it, a compaction inside the file is not tried again */
+    uint64_t compact_bytes; /* `end` after the last compaction */
 };
 
 void queue_file_init(struct queue_file *file);
 void queue_file_fini(struct queue_file *file);
+
+/* Sets space aside for the first records, if the disk has some. Call it when a log shows that it is used as a queue. */
+void queue_file_keep_room(struct queue_file *file);
+
+/* For a backup: the file without most of its unused space, which the caller frees. Returns 0 or a negated errno. */
+int queue_file_copy(struct queue_file *file, uint8_t **bytes, uint64_t *size);
 
 /* Makes all records durable. */
 enum walrus_code queue_file_sync(struct queue_file *file, struct walrus_error *error);
@@ -71,27 +84,5 @@ void queue_file_commit_move(struct queue_file *file, const struct queue_stream *
                             uint64_t place);
 /* The copy is certain not to appear. */
 void queue_file_abandon_move(struct queue_file *file);
-
-/* What loading asks about the recovered topics. */
-struct queue_loader {
-    /* The next sequence of the stream's topic. */
-    uint64_t (*topic_end)(const struct queue_key *key, void *context);
-    /* Whether the dead-letter topic has the copy. */
-    enum walrus_code (*has_copy)(const struct queue_move *move, void *context, bool *found, struct walrus_error *error);
-    /* Receives the stored state of each stream, and owns the ranges of `claims` from then on. */
-    void (*restore)(const struct queue_key *key, const struct claims *claims, const struct queue_totals *totals,
-                    void *context);
-    void *context;
-};
-
-/*
- * Opens the file if there is one, settles unfinished moves, erases invalid records and restores the open streams.
- * `*invalid` is the number of records that were torn or damaged. Call it once, before other threads use the log.
- */
-enum walrus_code queue_file_load(struct queue_file *file, struct io *io, uint64_t log_id, struct sync_figures *figures,
-                                 const struct queue_loader *loader, uint64_t *invalid, struct walrus_error *error);
-
-/* Counts the torn or damaged records, the header included, and changes nothing. A log without the file has none. */
-enum walrus_code queue_file_inspect(struct io *io, uint64_t log_id, uint64_t *invalid, struct walrus_error *error);
 
 #endif

@@ -1,0 +1,379 @@
+#include "store/queue/queue_file.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/bytes.h"
+#include "base/error.h"
+#include "format/file_header.h"
+#include "store/queue/queue_compact.h"
+
+/* Records overwrite zeros, so that their sync needs no journal commit of the file system. */
+#define GROW_BYTES 16384U
+#define COMPACT_FACTOR 3U
+#define REUSE_STEP_MIN_BYTES 1024U
+
+void queue_file_init(struct queue_file *file)
+{
+    pthread_rwlockattr_t attributes;
+    memset(file, 0, sizeof(*file));
+    pthread_rwlockattr_init(&attributes);
+    pthread_rwlockattr_setkind_np(&attributes, PTHREAD_RWLOCK_PREFER_WRITER_NONRECURSIVE_NP);
+    pthread_rwlock_init(&file->replace_lock, &attributes);
+    pthread_rwlockattr_destroy(&attributes);
+    pthread_mutex_init(&file->lock, NULL);
+}
+
+void queue_file_fini(struct queue_file *file)
+{
+    if (file->file)
+        file->file->ops->close(file->file);
+    pthread_mutex_destroy(&file->lock);
+    pthread_rwlock_destroy(&file->replace_lock);
+}
+
+/* ---- streams ---- */
+
+struct queue_stream *queue_stream_open(struct queue_file *file, struct queue_key key, uint64_t floor)
+{
+    struct queue_stream *stream = calloc(1, sizeof(*stream));
+    if (!stream)
+        return NULL;
+    atomic_init(&stream->floor, floor);
+    pthread_mutex_lock(&file->lock);
+    if (key.epoch == 0)
+        key.epoch = file->last_epoch = file->last_epoch % UINT32_MAX + 1;
+    file->last_epoch = (uint32_t)max_u64(file->last_epoch, key.epoch);
+    stream->key = key;
+    HASH_ADD(hh, file->streams, key, sizeof(key), stream);
+    pthread_mutex_unlock(&file->lock);
+    if (!stream->insert_failed)
+        return stream;
+    free(stream);
+    return NULL;
+}
+
+void queue_stream_close(struct queue_file *file, struct queue_stream *stream)
+{
+    if (!stream)
+        return;
+    pthread_mutex_lock(&file->lock);
+    HASH_DEL(file->streams, stream);
+    pthread_mutex_unlock(&file->lock);
+    free(stream);
+}
+
+uint32_t queue_stream_epoch(const struct queue_stream *stream)
+{
+    return stream ? (uint32_t)stream->key.epoch : 0;
+}
+
+void queue_stream_set_floor(struct queue_stream *stream, uint64_t floor)
+{
+    atomic_store(&stream->floor, floor);
+}
+
+/* ---- space ---- */
+
+/* The size that leaves room for a compact copy of the records after `end`. */
+static uint64_t size_for(uint64_t end, uint64_t compact_bytes)
+{
+    return round_up(end + max_u64(GROW_BYTES, compact_bytes), GROW_BYTES);
+}
+
+static int open_new(struct io *io, struct io_file **opened)
+{
+    int rc = io->ops->open(io, QUEUE_FILE_NEW_NAME, IO_CREATE, opened);
+    if (rc != -EEXIST)
+        return rc;
+    if (io->ops->open(io, QUEUE_FILE_NEW_NAME, 0, opened) == 0)
+        return 0;
+    rc = io->ops->unlink(io, QUEUE_FILE_NEW_NAME);
+    return rc == 0 ? io->ops->open(io, QUEUE_FILE_NEW_NAME, IO_CREATE, opened) : rc;
+}
+
+/* The space gets the name of the file only with the first record, so this needs no sync. */
+static bool set_aside_locked(struct queue_file *file)
+{
+    struct io_file *spare = NULL;
+    uint64_t size = 0;
+    if (open_new(file->io, &spare) != 0)
+        return false;
+    int rc = spare->ops->size(spare, &size);
+    if (rc == 0)
+        rc = queue_io_write_zeros(spare, size, size_for(FILE_HEADER_BYTES, 0));
+    spare->ops->close(spare);
+    return rc == 0;
+}
+
+void queue_file_keep_room(struct queue_file *file)
+{
+    if (file->is_replica || !file->io || atomic_load(&file->has_room))
+        return;
+    pthread_rwlock_rdlock(&file->replace_lock);
+    pthread_mutex_lock(&file->lock);
+    atomic_store(&file->has_room, file->file != NULL || set_aside_locked(file));
+    pthread_mutex_unlock(&file->lock);
+    pthread_rwlock_unlock(&file->replace_lock);
+}
+
+static int grow_locked(struct queue_file *file, uint64_t size)
+{
+    if (size <= file->size)
+        return 0;
+    int rc = queue_io_write_zeros(file->file, max_u64(file->size, file->end), size);
+    if (rc == 0)
+        file->size = size;
+    return rc;
+}
+
+/* ---- compaction; these need both locks ---- */
+
+static int write_compact(struct queue_file *file, struct io_file *to, uint64_t *end)
+{
+    struct queue_compact compact = {file->streams,     file->log_id, file->file, file->end, to,
+                                    FILE_HEADER_BYTES, UINT64_MAX};
+    uint64_t old_size = 0;
+    int rc = queue_io_write_header(to, file->log_id);
+    if (rc == 0)
+        rc = queue_compact(&compact);
+    *end = compact.to_end;
+    uint64_t size = size_for(*end, *end);
+    if (rc == 0)
+        rc = queue_io_write_zeros(to, *end, size);
+    if (rc == 0)
+        rc = to->ops->size(to, &old_size);
+    if (rc == 0 && old_size > size) /* an interrupted compaction has left it */
+        rc = to->ops->truncate(to, size);
+    return rc == 0 ? sync_figures_note_error(file->figures, to->ops->sync(to)) : rc;
+}
+
+static void note_compact_locked(struct queue_file *file, uint64_t end)
+{
+    file->end = end;
+    file->compact_bytes = end;
+    file->compact_at = max_u64(QUEUE_COMPACT_MIN_BYTES, end * COMPACT_FACTOR);
+    file->reuse_at = 0;
+}
+
+/* Creates the file, or replaces it with a compact one. */
+static int replace_locked(struct queue_file *file)
+{
+    struct io *io = file->io;
+    struct io_file *fresh = NULL;
+    uint64_t end = 0;
+    int rc = open_new(io, &fresh);
+    if (rc != 0)
+        return rc;
+    rc = write_compact(file, fresh, &end);
+    if (rc == 0)
+        rc = io->ops->rename(io, QUEUE_FILE_NEW_NAME, QUEUE_FILE_NAME);
+    if (rc != 0) {
+        fresh->ops->close(fresh);
+        if (file->file || !atomic_load(&file->has_room))
+            (void)io->ops->unlink(io, QUEUE_FILE_NEW_NAME);
+        return rc;
+    }
+    if (file->file)
+        file->file->ops->close(file->file);
+    file->file = fresh;
+    file->size = size_for(end, end);
+    note_compact_locked(file, end);
+    sync_point_init(&file->sync, fresh, file->figures);
+    /* A crash may bring the old file back until this succeeds, so no record in the new one may count as durable. */
+    rc = sync_figures_note_error(file->figures, io->ops->sync_directory(io));
+    atomic_store(&file->sync.failed, rc);
+    return rc;
+}
+
+static int sync_locked(struct queue_file *file)
+{
+    return sync_point_wait(&file->sync, sync_point_note_write(&file->sync));
+}
+
+/*
+ * Compacts the file inside its own space, which no other writer on the disk can take. The compact records first follow
+ * the old ones, then replace them, and then the first copy is erased. So a complete copy is durable at all times.
+ */
+static int reuse_locked(struct queue_file *file)
+{
+    uint64_t old_end = file->end;
+    uint64_t limit = min_u64(file->size, 2 * old_end - FILE_HEADER_BYTES);
+    struct queue_compact copy = {file->streams, file->log_id, file->file, old_end, file->file, old_end, limit};
+    int rc = queue_compact(&copy);
+    uint64_t bytes = copy.to_end - old_end;
+    if (rc != 0 && queue_io_write_zeros(file->file, old_end, copy.to_end) == 0)
+        return rc;
+    file->end = copy.to_end;
+    if (rc == 0)
+        rc = sync_locked(file);
+    if (rc == 0)
+        rc = queue_io_copy(file->file, old_end, FILE_HEADER_BYTES, bytes);
+    if (rc == 0)
+        rc = queue_io_write_zeros(file->file, FILE_HEADER_BYTES + bytes, old_end);
+    if (rc == 0)
+        rc = sync_locked(file);
+    if (rc == 0)
+        rc = queue_io_write_zeros(file->file, old_end, copy.to_end);
+    if (rc == 0)
+        rc = sync_locked(file);
+    if (rc == 0)
+        note_compact_locked(file, FILE_HEADER_BYTES + bytes);
+    return rc;
+}
+
+/* ---- appending ---- */
+
+/*
+ * Compaction drops QUEUE_MOVING records and gives all others new places. So it waits while a dead letter is being
+ * moved: a crash needs that move's record, and the move will write its result to the place after that record.
+ */
+static bool may_compact_locked(const struct queue_file *file)
+{
+    return atomic_load(&file->moves) == 0 && sync_point_failed(&file->sync) == 0;
+}
+
+static bool needs_replacing_locked(const struct queue_file *file)
+{
+    return !file->file || (file->end >= file->compact_at && may_compact_locked(file));
+}
+
+/* Grows the file ahead of `bytes` more. True: the disk is full, and the file should make room in its own space. */
+static bool needs_reusing_locked(struct queue_file *file, uint64_t bytes)
+{
+    int rc = grow_locked(file, size_for(file->end + bytes, file->compact_bytes));
+    return io_lacks_room(rc) && file->end >= file->reuse_at && may_compact_locked(file);
+}
+
+/* Fails only if there is no file afterwards. */
+static int compact(struct queue_file *file, uint64_t bytes)
+{
+    pthread_rwlock_wrlock(&file->replace_lock);
+    pthread_mutex_lock(&file->lock);
+    int rc = needs_replacing_locked(file) ? replace_locked(file) : 0;
+    if (rc != 0)
+        file->compact_at = file->end + QUEUE_COMPACT_MIN_BYTES; /* the old file still works */
+    if (file->file) {
+        rc = 0;
+        if (needs_reusing_locked(file, bytes) && reuse_locked(file) != 0)
+            file->reuse_at = file->end + max_u64(REUSE_STEP_MIN_BYTES, file->end / 8);
+    }
+    pthread_mutex_unlock(&file->lock);
+    pthread_rwlock_unlock(&file->replace_lock);
+    return rc;
+}
+
+/* Takes replace_lock shared and the lock, with a file that is ready for records. On failure it holds neither. */
+static int lock_for_writing(struct queue_file *file, uint64_t bytes)
+{
+    pthread_rwlock_rdlock(&file->replace_lock);
+    pthread_mutex_lock(&file->lock);
+    if (!needs_replacing_locked(file) && !needs_reusing_locked(file, bytes))
+        return 0;
+    pthread_mutex_unlock(&file->lock);
+    pthread_rwlock_unlock(&file->replace_lock);
+    int rc = compact(file, bytes);
+    if (rc != 0)
+        return rc;
+    pthread_rwlock_rdlock(&file->replace_lock);
+    pthread_mutex_lock(&file->lock);
+    return 0;
+}
+
+/* A QUEUE_MOVING record comes alone. It reserves the place after it and counts as an unfinished move. */
+static int append(struct queue_file *file, const struct queue_stream *stream, const struct queue_record *records,
+                  size_t count, bool sync, uint64_t *place)
+{
+    bool is_move = records[0].kind == QUEUE_MOVING;
+    uint64_t bytes = (count + is_move) * QUEUE_RECORD_BYTES;
+    uint64_t ticket = 0;
+    int rc = lock_for_writing(file, bytes);
+    if (rc != 0)
+        return rc;
+    *place = file->end;
+    rc = sync_point_failed(&file->sync);
+    if (rc == 0)
+        rc = grow_locked(file, file->end + bytes);
+    bool begun = rc == 0;
+    if (begun) {
+        file->end += bytes;
+        rc = queue_io_write(file->file, file->log_id, &stream->key, records, count, *place);
+        ticket = sync_point_note_write(&file->sync);
+    }
+    pthread_mutex_unlock(&file->lock);
+    if (rc == 0 && sync && !file->is_replica)
+        rc = sync_point_wait(&file->sync, ticket);
+    /* The caller hears of a failure, so the next open should not find these records and act on them. */
+    if (rc != 0 && begun)
+        (void)queue_io_write_zeros(file->file, *place, *place + bytes);
+    if (rc == 0 && is_move)
+        atomic_fetch_add(&file->moves, 1);
+    pthread_rwlock_unlock(&file->replace_lock);
+    return rc;
+}
+
+enum walrus_code queue_file_append(struct queue_file *file, const struct queue_stream *stream,
+                                   const struct queue_records *records, bool sync, struct walrus_error *error)
+{
+    uint64_t place;
+    int rc = records->failed ? -ENOMEM : 0;
+    if (rc == 0 && records->count > 0)
+        rc = append(file, stream, records->items, records->count, sync, &place);
+    return rc == 0 ? WALRUS_OK : error_system(error, rc, "write %s", QUEUE_FILE_NAME);
+}
+
+enum walrus_code queue_file_sync(struct queue_file *file, struct walrus_error *error)
+{
+    pthread_rwlock_rdlock(&file->replace_lock);
+    /* A file that has replaced the old one has no write to wait for, even if its name did not become durable. */
+    int rc = atomic_load(&file->sync.failed);
+    if (rc == 0 && file->file)
+        rc = sync_point_wait_all(&file->sync);
+    pthread_rwlock_unlock(&file->replace_lock);
+    return rc == 0 ? WALRUS_OK : error_system(error, rc, "sync %s", QUEUE_FILE_NAME);
+}
+
+int queue_file_copy(struct queue_file *file, uint8_t **bytes, uint64_t *size)
+{
+    int rc = -ENOENT;
+    pthread_rwlock_rdlock(&file->replace_lock); /* a compaction would move records during the read */
+    pthread_mutex_lock(&file->lock);
+    uint64_t wanted = max_u64(file->end, min_u64(file->size, size_for(file->end, 0)));
+    pthread_mutex_unlock(&file->lock);
+    uint8_t *copy = file->file ? malloc(wanted) : NULL;
+    if (file->file)
+        rc = copy ? io_read_padded(file->file, copy, wanted, 0) : -ENOMEM;
+    pthread_rwlock_unlock(&file->replace_lock);
+    if (rc != 0) {
+        free(copy);
+        return rc;
+    }
+    *bytes = copy;
+    *size = wanted;
+    return 0;
+}
+
+/* ---- moves ---- */
+
+enum walrus_code queue_file_begin_move(struct queue_file *file, const struct queue_stream *stream,
+                                       const struct queue_move *move, uint64_t *place, struct walrus_error *error)
+{
+    int rc = append(file, stream, &(struct queue_record){.kind = QUEUE_MOVING, .move = *move}, 1, true, place);
+    return rc == 0 ? WALRUS_OK : error_system(error, rc, "write %s", QUEUE_FILE_NAME);
+}
+
+void queue_file_commit_move(struct queue_file *file, const struct queue_stream *stream, uint64_t sequence,
+                            uint64_t place)
+{
+    pthread_rwlock_rdlock(&file->replace_lock);
+    int rc = queue_io_write_moved(file->file, file->log_id, &stream->key, sequence, place);
+    uint64_t ticket = sync_point_note_write(&file->sync);
+    if (rc == 0 && (file->is_replica || sync_point_wait(&file->sync, ticket) == 0))
+        atomic_fetch_sub(&file->moves, 1);
+    pthread_rwlock_unlock(&file->replace_lock);
+}
+
+void queue_file_abandon_move(struct queue_file *file)
+{
+    atomic_fetch_sub(&file->moves, 1);
+}
