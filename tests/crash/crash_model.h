@@ -60,6 +60,7 @@ struct model_group {
     const char *name;
     bool exists;
     bool changing; /* it is being made, or deleted */
+    bool may_be_paused;
 };
 
 /* A batch over several topics: its part in each of them is there, or in none. */

@@ -49,6 +49,7 @@ void expect_from_model(struct expected_log *expected, const struct model *model)
     }
     for (size_t g = 0; g < MODEL_GROUPS; g++) {
         expected->groups[g].name = model->groups[g].name;
+        expected->groups[g].may_be_paused = model->groups[g].may_be_paused;
         expected->groups[g].may_exist = model->groups[g].exists || model->groups[g].changing;
         expected->groups[g].must_exist = model->groups[g].exists && !model->groups[g].changing;
     }
@@ -373,6 +374,8 @@ static bool verify_cursor(struct walrus_topic *handle, const struct expected_log
     else if (*at != wanted->set_to && (*at < low || *at > high))
         finding_set(finding, "topic %s: CURSOR of %s at %llu, not in %llu..%llu", topic->name, group,
                     (unsigned long long)*at, (unsigned long long)low, (unsigned long long)high);
+    else if (expected->groups[g].may_be_paused && group_is_paused(cursor->shared->group))
+        verify_peek(cursor, topic, 0, *at, finding);
     else
         verify_peek(cursor, topic, count, *at, finding);
     if (!finding->found) {

@@ -49,6 +49,7 @@ struct expected_log {
         const char *name;
         bool may_exist;
         bool must_exist;
+        bool may_be_paused;
     } groups[MODEL_GROUPS];
     const struct model_shared *shared; /* the first is not used */
     size_t shared_count;

@@ -8,6 +8,7 @@ struct entry_state {
     bool finished;
     uint32_t deliveries;
     bool delayed;
+    bool rescheduled;
 };
 
 /* The first entry that was never handed out. */
@@ -26,7 +27,8 @@ static inline struct entry_state cursor_state_of(struct walrus_cursor *handle, u
     const struct outstanding_range *range = outstanding_from(&claims->outstanding, sequence);
     bool outstanding = range && range->first <= sequence;
     struct entry_state state = {!outstanding && sequence < claims->position.sequence,
-                                outstanding ? range->deliveries : 0, outstanding && outstanding_is_delayed(range)};
+                                outstanding ? range->deliveries : 0, outstanding && outstanding_is_delayed(range),
+                                outstanding && range->is_rescheduled};
     pthread_mutex_unlock(&handle->shared->lock);
     return state;
 }

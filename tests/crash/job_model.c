@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include <walrus/walrus_jobs.h>
 #include <walrus/walrus_metadata.h>
 
 #include "base/clock.h"
@@ -67,7 +68,8 @@ static bool succeeds(struct job_model *model, enum walrus_code code)
 
 static bool is_due(const struct job_model *model, const struct model_job *job)
 {
-    return job->back_hour <= model->hour && (job->deliveries > 0 || job->due_hour <= model->hour);
+    return job->back_hour <= model->hour &&
+           (job->deliveries > 0 || job->is_rescheduled || job->due_hour <= model->hour);
 }
 
 static bool is_ready(const struct job_model *model, size_t sequence)
@@ -118,7 +120,7 @@ static void check_figures(struct job_model *model, bool has_met_all)
         if (job->state == JOB_FINISHED)
             continue;
         waiting += model->is_ordered && job->key != 0 && of_key[job->key]++ > 0;
-        later += job->state == JOB_WAITING && job->deliveries == 0 && !is_due(model, job);
+        later += job->state == JOB_WAITING && job->deliveries == 0 && !job->is_rescheduled && !is_due(model, job);
     }
     enum walrus_code code = walrus_cursor_schedule(model->topic, NULL, &schedule, &failure);
     /* A peek creates no cursor. */
@@ -140,7 +142,7 @@ static bool is_read_promised(const struct job_model *model, size_t sequence)
 {
     for (size_t i = model->first; !model->is_ordered && i < sequence; i++)
         if (model->jobs[i].state != JOB_FINISHED &&
-            (model->jobs[i].deliveries > 0 || model->jobs[i].due_hour <= model->hour))
+            (model->jobs[i].deliveries > 0 || model->jobs[i].is_rescheduled || model->jobs[i].due_hour <= model->hour))
             return false;
     return true;
 }
@@ -233,7 +235,7 @@ static void answer(struct job_model *model)
         return;
     struct model_job *job = &model->jobs[sequence];
     struct walrus_cursor *handle = model->handles[job->holder];
-    uint64_t choice = random_below(&model->random, 10);
+    uint64_t choice = random_below(&model->random, 11);
     if (choice < 7) {
         finish(model, sequence, choice == 0);
         return;
@@ -244,6 +246,12 @@ static void answer(struct job_model *model)
     } else if (choice == 8) {
         job->deliveries--;
         (void)succeeds(model, walrus_cursor_release(handle, sequence, 1, &failure));
+    } else if (choice == 9) {
+        job->may_be_rescheduled = true;
+        (void)succeeds(model, walrus_cursor_snooze(handle, sequence, 1, HOUR_MS * 3 / 2, &failure));
+        job->deliveries--;
+        job->back_hour = model->hour + 2;
+        job->is_rescheduled = true;
     } else {
         job->back_hour = model->hour + 2;
         (void)succeeds(model, walrus_cursor_delay(handle, sequence, 1, HOUR_MS * 3 / 2, NULL, NULL, &failure));
@@ -295,17 +303,98 @@ static void move_cursor(struct job_model *model)
     start_again(model, model->moves_to);
 }
 
-static void trim(struct job_model *model)
+/* Unlike move_cursor(), it keeps the unfinished jobs before the cursor. */
+static void move_and_keep(struct job_model *model)
 {
-    model->trims_to = random_between(&model->random, model->first, first_in_state(model, model->first, JOB_HELD));
-    (void)succeeds(model, walrus_topic_trim(model->topic, model->trims_to, &failure));
-    model->first = model->trims_to;
+    uint64_t from = 0;
+    size_t to = random_between(&model->random, model->first, model->count);
+    (void)succeeds(model, walrus_cursor_get(model->handles[0], &from, &failure));
+    for (size_t i = from; i < to; i++)
+        model->jobs[i].may_finish = true;
+    for (size_t i = to; i < model->count; i++) {
+        model->jobs[i].is_promised = false;
+        model->jobs[i].may_be_rescheduled = true;
+    }
+    (void)succeeds(model, walrus_cursor_move(model->handles[0], from, to, NULL, &failure));
+    for (size_t i = from; i < to; i++) {
+        model->jobs[i].state = JOB_FINISHED;
+        model->jobs[i].is_promised = true;
+    }
+    for (size_t i = to; i < model->count; i++)
+        model->jobs[i] = (struct model_job){.key = model->jobs[i].key, .due_hour = model->jobs[i].due_hour};
+}
+
+static struct walrus_run draw_run(struct job_model *model)
+{
+    uint64_t first = random_between(&model->random, model->first, model->count);
+    uint64_t end = first + random_between(&model->random, 1, RUN_MAX);
+    return (struct walrus_run){first, end < model->count ? end : model->count};
+}
+
+static void cancel(struct job_model *model)
+{
+    const struct walrus_run run = draw_run(model);
+    if (run.first == run.end)
+        return;
+    for (size_t i = run.first; i < run.end; i++)
+        model->jobs[i].may_finish = true;
+    (void)succeeds(model, walrus_cursor_cancel(model->handles[0], &run, 1, NULL, &failure));
+    for (size_t i = run.first; i < run.end; i++) {
+        model->jobs[i].is_promised |= model->jobs[i].state != JOB_FINISHED;
+        model->jobs[i].state = JOB_FINISHED;
+    }
+}
+
+static void reschedule(struct job_model *model)
+{
+    const struct walrus_run run = draw_run(model);
+    unsigned hour = random_percent(&model->random, 50) ? model->hour + 2 : 0;
+    uint64_t due_ns = hour != 0 ? model->start_ns + hour * HOUR_NS - HOUR_NS / 2 : 0;
+    if (run.first == run.end)
+        return;
+    for (size_t i = run.first; i < run.end; i++)
+        model->jobs[i].may_be_rescheduled = model->jobs[i].state == JOB_WAITING;
+    (void)succeeds(model, walrus_cursor_reschedule(model->handles[0], &run, 1, due_ns, NULL, &failure));
+    for (size_t i = run.first; i < run.end; i++) {
+        if (model->jobs[i].state == JOB_WAITING) {
+            model->jobs[i].is_rescheduled = true;
+            model->jobs[i].back_hour = hour;
+        }
+    }
+}
+
+static void set_paused(struct job_model *model, bool is_paused)
+{
+    model->changes_pause = true;
+    (void)succeeds(model, walrus_group_set_paused(model->log, NULL, is_paused, &failure));
+    model->is_paused = is_paused;
+    model->changes_pause = false;
 }
 
 static void sync_log(struct job_model *model)
 {
     (void)succeeds(model, walrus_sync(model->log, &failure));
     model->durable_count = model->count;
+}
+
+/* The sync gives a crash the chance to meet a paused group. */
+static void pause_briefly(struct job_model *model)
+{
+    struct walrus_entries entries = {0};
+    set_paused(model, true);
+    append(model);
+    sync_log(model);
+    if (succeeds(model, fetch(model->handles[0], BY_TAKE, 1, &entries)) && entries.count > 0)
+        differ(model, "a paused group hands out a job");
+    walrus_entries_free(&entries);
+    set_paused(model, false);
+}
+
+static void trim(struct job_model *model)
+{
+    model->trims_to = random_between(&model->random, model->first, first_in_state(model, model->first, JOB_HELD));
+    (void)succeeds(model, walrus_topic_trim(model->topic, model->trims_to, &failure));
+    model->first = model->trims_to;
 }
 
 static void open_handle(struct job_model *model, unsigned holder)
@@ -336,8 +425,10 @@ static void end_call(struct job_model *model)
     model->changes_order = false;
     model->moves_to = SIZE_MAX;
     model->trims_to = model->first;
-    for (size_t i = 0; i < model->count; i++)
+    for (size_t i = 0; i < model->count; i++) {
         model->jobs[i].may_finish = false;
+        model->jobs[i].may_be_rescheduled = false;
+    }
 }
 
 void job_model_call(struct job_model *model)
@@ -346,11 +437,20 @@ void job_model_call(struct job_model *model)
         unsigned share;
         void (*call)(struct job_model *model);
         const char *name;
-    } calls[] = {{170, append, "append"},           {270, take, "take"},
-                 {370, answer, "answer"},           {80, read_or_peek, "read or peek"},
-                 {45, pass_an_hour, "wait"},        {15, change_order, "change the order"},
-                 {5, move_cursor, "move"},          {10, trim, "trim"},
-                 {20, replace_worker, "reconnect"}, {15, sync_log, "sync"}};
+    } calls[] = {{170, append, "append"},
+                 {255, take, "take"},
+                 {330, answer, "answer"},
+                 {80, read_or_peek, "read or peek"},
+                 {45, pass_an_hour, "wait"},
+                 {15, change_order, "change the order"},
+                 {5, move_cursor, "move"},
+                 {10, trim, "trim"},
+                 {20, replace_worker, "reconnect"},
+                 {15, sync_log, "sync"},
+                 {10, move_and_keep, "move and keep"},
+                 {15, cancel, "cancel"},
+                 {22, reschedule, "reschedule"},
+                 {8, pause_briefly, "pause"}};
     uint64_t drawn = random_below(&model->random, 1000);
     size_t i = 0;
     while (drawn >= calls[i].share)
@@ -440,10 +540,14 @@ static void recover_job(struct job_model *model, size_t sequence)
         differ(model, "job %zu is LOST: nobody finished it", sequence);
     if (!found.finished && job->is_promised)
         differ(model, "job %zu CAME BACK though it was finished durably", sequence);
+    if (!found.finished && job->state != JOB_FINISHED && found.rescheduled != job->is_rescheduled &&
+        !job->may_be_rescheduled)
+        differ(model, "job %zu has %s a new due time", sequence, found.rescheduled ? "gained" : "lost");
+    job->is_rescheduled = found.rescheduled;
     job->state = found.finished ? JOB_FINISHED : JOB_WAITING;
     job->is_promised = found.finished;
     job->deliveries = found.deliveries;
-    job->back_hour = found.delayed && found.deliveries > 0 ? back_hour_of(model, sequence) : 0;
+    job->back_hour = found.delayed && (found.deliveries > 0 || found.rescheduled) ? back_hour_of(model, sequence) : 0;
 }
 
 void job_model_recover(struct job_model *model, struct memory_disk *disk)
@@ -453,6 +557,12 @@ void job_model_recover(struct job_model *model, struct memory_disk *disk)
     if (!open_log(model, disk) || !succeeds(model, walrus_topic_info(model->topic, &info, &failure)) ||
         !succeeds(model, walrus_group_get_ordered(model->log, NULL, &is_ordered, &failure)))
         return;
+    bool is_paused = false;
+    if (succeeds(model, walrus_group_get_paused(model->log, NULL, &is_paused, &failure)) &&
+        is_paused != model->is_paused && !model->changes_pause)
+        differ(model, "the group's pause has changed");
+    if (is_paused)
+        set_paused(model, false);
     if (is_ordered != model->is_ordered && !model->changes_order)
         differ(model, "the group's order has changed");
     if (info.next_sequence < model->durable_count || info.next_sequence > model->count ||

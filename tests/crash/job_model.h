@@ -25,8 +25,10 @@ struct model_job {
     enum job_state state;
     unsigned holder;
     uint32_t deliveries;
-    bool is_promised; /* it is finished durably */
-    bool may_finish;  /* by the call in flight */
+    bool is_rescheduled;     /* durably, so its header no longer counts */
+    bool may_be_rescheduled; /* the call in flight may change that */
+    bool is_promised;        /* it is finished durably */
+    bool may_finish;         /* by the call in flight */
 };
 
 struct job_model {
@@ -43,6 +45,8 @@ struct job_model {
     /* the call in flight */
     const char *call;
     bool changes_order;
+    bool changes_pause;
+    bool is_paused;
     size_t moves_to; /* SIZE_MAX: it does not move the cursor */
     size_t trims_to;
     uint64_t handed_out;

@@ -1,6 +1,8 @@
 /* fault_sweeps.c - see fault_sweeps.h. */
 #include "fault_sweeps.h"
 
+#include <walrus/walrus_jobs.h>
+
 static const struct walrus_consistency strict = {WALRUS_STRICTLY_AT_ONCE, 0};
 static const struct walrus_consistency every_two = {WALRUS_AT_LEAST_ONCE, 2};
 
@@ -183,6 +185,38 @@ static void acknowledgement_over_a_restart(struct rig *rig)
         expect_unacknowledged(rig, RIG_NONE, done, 5);
 }
 
+/* Of four held jobs, the second is cancelled and the last gets a new due time. */
+static void steering(struct rig *rig)
+{
+    struct model_cursor *cursor = &rig->model.topics[RIG_NONE].cursors[0];
+    struct walrus_error error = {0};
+    if (rig_take(rig, RIG_NONE, 0, 4) != WALRUS_OK)
+        return;
+    const struct walrus_run second = {cursor->taken[1].sequence, cursor->taken[1].sequence + 1};
+    const struct walrus_run last = {cursor->taken[3].sequence, cursor->taken[3].sequence + 1};
+    rig_checked(rig, walrus_cursor_move(cursor->handle, cursor->next, cursor->next, NULL, &error), &error);
+    if (rig_checked(rig, walrus_cursor_snooze(cursor->handle, last.first, 1, 0, &error), &error) == WALRUS_OK)
+        cursor->taken[3].given_back = true;
+    rig_checked(rig, walrus_cursor_reschedule(cursor->handle, &last, 1, 0, NULL, &error), &error);
+    model_cursor_acknowledging(cursor, 1, 1);
+    if (rig_checked(rig, walrus_cursor_cancel(cursor->handle, &second, 1, NULL, &error), &error) == WALRUS_OK)
+        model_cursor_acknowledged(cursor, 1, 1);
+}
+
+static void pausing(struct rig *rig)
+{
+    const char *name = rig->model.groups[1].name;
+    struct walrus_error error = {0};
+    if (rig_make_group(rig, 1) != WALRUS_OK)
+        return;
+    bool is_paused = false;
+    rig->model.groups[1].may_be_paused = true;
+    enum walrus_code code = rig_checked(rig, walrus_group_set_paused(rig->log, name, true, &error), &error);
+    if (code == WALRUS_OK && walrus_group_get_paused(rig->log, name, &is_paused, &error) == WALRUS_OK && !is_paused)
+        rig_complain(rig, "the group is not paused");
+    rig_checked(rig, walrus_group_set_paused(rig->log, name, false, &error), &error);
+}
+
 static void groups(struct rig *rig)
 {
     if (rig_make_group(rig, 1) == WALRUS_OK) {
@@ -230,6 +264,8 @@ const struct fault_sweep fault_sweeps[] = {
     {"at-least-once checkpoints", checkpoints_at_least_once},
     {"take and acknowledge", acknowledgement},
     {"acknowledge out of turn, close and open", acknowledgement_over_a_restart},
+    {"move, snooze, reschedule and cancel", steering},
+    {"pause", pausing},
     {"groups", groups},
     {"trim", trims},
     {"retention", retention},
