@@ -10,11 +10,16 @@
 #define RANGES_MIN 4096U
 #define SECTION_BYTES 65536U
 
+/* The sequences that the records in a part of the file name. */
+struct section {
+    struct walrus_run done;
+    struct walrus_run deliveries;
+};
+
 struct pass {
     struct queue_compact *compact;
     bool is_first;
-    /* The sequences that each section of the file names. A pass skips the sections that do not concern it. */
-    struct walrus_run *sections;
+    struct section *sections; /* a pass skips those that do not concern it */
     size_t section_count;
     const struct queue_stream *writing;
 };
@@ -26,9 +31,10 @@ static int gather_done(const struct queue_record *record, uint64_t place, void *
     struct pass *pass = context;
     struct queue_stream *streams = pass->compact->streams;
     if (pass->is_first && queue_io_fold_totals(streams, record)) {
-        struct walrus_run *section = &pass->sections[(place - FILE_HEADER_BYTES) / SECTION_BYTES];
-        section->first = section->end == 0 ? record->range.first : min_u64(section->first, record->range.first);
-        section->end = max_u64(section->end, record->range.end);
+        struct section *section = &pass->sections[(place - FILE_HEADER_BYTES) / SECTION_BYTES];
+        struct walrus_run *run = record->kind == QUEUE_DELIVERIES ? &section->deliveries : &section->done;
+        run->first = run->end == 0 ? record->range.first : min_u64(run->first, record->range.first);
+        run->end = max_u64(run->end, record->range.end);
     }
     if (!record || (record->kind != QUEUE_DONE && record->kind != QUEUE_MOVED))
         return 0;
@@ -57,25 +63,28 @@ static bool is_needed(const struct pass *pass, struct walrus_run section)
     return false;
 }
 
-static int scan_sections(struct pass *pass, bool reads_all, record_visit *visit)
+static int scan_sections(struct pass *pass, enum queue_record_kind kind)
 {
+    bool is_done = kind == QUEUE_DONE;
     const struct queue_compact *compact = pass->compact;
     int rc = 0;
     for (size_t i = 0; rc == 0 && i < pass->section_count; i++) {
         uint64_t first = FILE_HEADER_BYTES + i * (uint64_t)SECTION_BYTES;
         uint64_t end = min_u64(first + SECTION_BYTES, compact->from_end);
-        if (reads_all || is_needed(pass, pass->sections[i]))
-            rc = queue_io_scan(compact->from, compact->log_id, first, end, visit, pass);
+        const struct section *section = &pass->sections[i];
+        if ((is_done && pass->is_first) || is_needed(pass, is_done ? section->done : section->deliveries))
+            rc = queue_io_scan(compact->from, compact->log_id, first, end, is_done ? gather_done : gather_deliveries,
+                               pass);
     }
     return rc;
 }
 
 static int gather(struct pass *pass)
 {
-    int rc = scan_sections(pass, pass->is_first, gather_done);
+    int rc = scan_sections(pass, QUEUE_DONE);
     for (struct queue_stream *stream = pass->compact->streams; stream; stream = stream->hh.next)
         compaction_merge(&stream->compaction);
-    return rc == 0 ? scan_sections(pass, false, gather_deliveries) : rc;
+    return rc == 0 ? scan_sections(pass, QUEUE_DELIVERIES) : rc;
 }
 
 /* ---- writing ---- */
