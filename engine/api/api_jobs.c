@@ -36,14 +36,6 @@ void walrus_cursor_set_worker(struct walrus_cursor *cursor, uint32_t pid, const 
     pthread_mutex_unlock(&cursor->shared->lock);
 }
 
-void walrus_cursor_get_worker(struct walrus_cursor *cursor, uint32_t *pid, char *machine)
-{
-    pthread_mutex_lock(&cursor->shared->lock);
-    *pid = cursor->worker_pid;
-    memcpy(machine, cursor->worker_machine, sizeof(cursor->worker_machine));
-    pthread_mutex_unlock(&cursor->shared->lock);
-}
-
 static enum walrus_code check_runs(struct walrus_cursor *cursor, const struct walrus_run *runs, size_t run_count,
                                    struct walrus_error *error)
 {

@@ -2,7 +2,9 @@
  * file_jobs.c - .jobs: the unfinished jobs of a group, as one JSON object on each line.
  *
  * The file shows one window of whole lines after the other. A read before the window starts the listing again.
- * Each line of a write is `cancel SEQUENCE` or `run SEQUENCE`, and is durable when the write returns.
+ * Each line of a write is `cancel SEQUENCE` or `run SEQUENCE`, and is durable when the write returns. A program's
+ * buffer can end in the middle of a number, so an unfinished last line waits for the next write. Only a write without
+ * any newline is a command by itself.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -27,7 +29,9 @@ struct jobs_file {
     uint64_t next_sequence; /* after the last job in the window */
     uint64_t window_start;  /* in the file */
     struct buffer window;
-    size_t counted_bytes; /* in the file's share */
+    size_t counted_bytes;         /* in the file's share */
+    char tail[COMMAND_BYTES_MAX]; /* the unfinished line of the last write */
+    size_t tail_length;
     char group[];
 };
 
@@ -162,23 +166,56 @@ static int run_command(struct request *request, struct job_steering *steering, c
     return code == WALRUS_OK ? 0 : fs_errno(request->fs, &error);
 }
 
+static int run_line(struct request *request, struct job_steering *steering, const char *bytes, size_t length)
+{
+    const char *line = word_trim(bytes, &length);
+    return length > 0 ? run_command(request, steering, line, length) : 0;
+}
+
+static int add_to_tail(struct request *request, struct jobs_file *jobs, const char *bytes, size_t length)
+{
+    if (length > sizeof jobs->tail - jobs->tail_length) {
+        fs_note_refusal(request, EINVAL, "invalid command: the line is too long");
+        return EINVAL;
+    }
+    memcpy(jobs->tail + jobs->tail_length, bytes, length);
+    jobs->tail_length += length;
+    return 0;
+}
+
 /* Stops at the first line that fails. */
+static int run_lines(struct request *request, struct jobs_file *jobs, struct job_steering *steering)
+{
+    const char *at = request->data;
+    const char *end = at + request->size;
+    const char *newline = memchr(at, '\n', request->size);
+    if (newline == NULL && jobs->tail_length == 0) {
+        return run_line(request, steering, at, request->size);
+    }
+    for (; newline != NULL; newline = memchr(at, '\n', (size_t)(end - at))) {
+        int status = add_to_tail(request, jobs, at, (size_t)(newline - at));
+        if (status == 0) {
+            status = run_line(request, steering, jobs->tail, jobs->tail_length);
+        }
+        if (status != 0) {
+            return status;
+        }
+        jobs->tail_length = 0;
+        at = newline + 1;
+    }
+    return add_to_tail(request, jobs, at, (size_t)(end - at));
+}
+
 static int run_commands(struct request *request, struct open_file *file)
 {
-    const struct jobs_file *jobs = file->state;
+    struct jobs_file *jobs = file->state;
     struct job_steering steering = {.topic = file->topic, .group = jobs->group};
-    const char *bytes = request->data;
-    int status = 0;
-    for (size_t at = 0; status == 0 && at < request->size;) {
-        const char *newline = memchr(bytes + at, '\n', request->size - at);
-        size_t end = newline != NULL ? (size_t)(newline - bytes) : request->size;
-        size_t length = end - at;
-        const char *line = word_trim(bytes + at, &length);
-        if (length > 0) {
-            status = run_command(request, &steering, line, length);
-        }
-        at = end + 1;
+    open_file_lock(file, true);
+    int status = run_lines(request, jobs, &steering);
+    if (status != 0) {
+        jobs->tail_length = 0;
     }
+    open_file_unlock(file);
     (void)service_cursor_close(steering.cursor, NULL); /* each change is durable already */
     return status;
 }
@@ -224,6 +261,7 @@ static void save_jobs(struct open_file *file, struct handover *state)
     }
     handover_put_number(state, "next_sequence", jobs->next_sequence);
     handover_put_number(state, "window_start", jobs->window_start + skip);
+    handover_put_bytes(state, "tail", jobs->tail, jobs->tail_length);
     if (skip < jobs->window.length) {
         handover_put_bytes(state, "window", jobs->window.bytes + skip, jobs->window.length - skip);
     }
@@ -245,13 +283,20 @@ static int restore_jobs(struct fs *fs, struct open_file *file, const struct node
     if (length > 0) {
         buffer_append(&jobs->window, bytes, length);
     }
+    bytes = handover_bytes(record, "tail", &length);
+    if (length > 0 && length <= sizeof jobs->tail) {
+        memcpy(jobs->tail, bytes, length);
+        jobs->tail_length = length;
+    }
     return jobs->window.failed ? ENOMEM : 0;
 }
 
 static void close_jobs(struct fs *fs, struct open_file *file)
 {
     struct jobs_file *jobs = file->state;
-    (void)fs;
+    if (jobs != NULL && jobs->tail_length > 0 && !fs->abandoning) {
+        fs_note_error(fs, EINVAL, "the last command for .jobs has no newline, so it was not run");
+    }
     if (jobs != NULL) {
         start_again(jobs);
         (void)budget_count(&file->share, &jobs->counted_bytes, 0);

@@ -297,7 +297,7 @@ enum walrus_code consumer_move_locked(struct consumer *consumer, struct cursor_m
     return code;
 }
 
-/* Reads the claimed entry if it is the next one. If an earlier job has become ready, the claim takes its entry. */
+/* Reads the claimed entry if it is the next one. If another job or none is next, the claim takes its entry. */
 static enum walrus_code read_claimed_locked(struct consumer *consumer, struct walrus_error *error)
 {
     struct group_share *shared = consumer->shared;
@@ -305,7 +305,8 @@ static enum walrus_code read_claimed_locked(struct consumer *consumer, struct wa
     enum walrus_code code = peek_locked(consumer, &next, error);
     if (code == WALRUS_OK && next.count > 0 && next.items[0].sequence == shared->claimed_sequence)
         code = read_locked(consumer, &one, WALRUS_KEEP, &next, error);
-    uint64_t sequence = next.count > 0 ? next.items[0].sequence : shared->claimed_sequence;
+    bool has_next = next.count > 0; /* a paused group has none */
+    uint64_t sequence = has_next ? next.items[0].sequence : shared->claimed_sequence;
     walrus_entries_free(&next);
     if (consumer->is_sending && sequence != shared->claimed_sequence) { /* that has happened after the peek */
         consumer->is_sending = false;
@@ -313,7 +314,7 @@ static enum walrus_code read_claimed_locked(struct consumer *consumer, struct wa
     } else if (consumer->is_sending) {
         stop_keeping_locked(consumer);
     }
-    if (code != WALRUS_OK || sequence >= shared->claimed_sequence)
+    if (code != WALRUS_OK || (has_next && sequence >= shared->claimed_sequence))
         return code;
     code = service_cursor_claim(consumer->cursor, shared->claimed_sequence, 1, 0, error);
     shared->holds_claimed = code == WALRUS_OK;

@@ -1,6 +1,7 @@
 #include "service/core/holders.h"
 
 #include <errno.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -17,6 +18,7 @@ struct cursor_handle {
     atomic_bool is_obstacle;
     bool has_consistency;
     struct walrus_consistency consistency;
+    struct service_worker worker; /* the engine has it too, but behind a lock that is held across syncs */
     struct cursor_handle *next_ended;
     UT_hash_handle hh;
     char group[];
@@ -94,6 +96,9 @@ enum walrus_code holders_open(struct holder_table *table, const struct mutation 
     holder->has_consistency = open->has_consistency;
     holder->consistency = open->consistency;
     memcpy(holder->group, open->name, group_bytes);
+    holder->worker.pid = open->worker_pid;
+    if (open->worker_pid != 0)
+        (void)snprintf(holder->worker.machine, sizeof holder->worker.machine, "%s", open->worker_machine);
     enum walrus_code code =
         walrus_cursor_open(topic, open->name, open->has_consistency ? &open->consistency : NULL, &opened, error);
     holder->cursor = opened;
@@ -132,6 +137,7 @@ static void take_cursor(struct cursor_handle *holder, const struct cursor_handle
     holder->cursor = from->cursor;
     holder->has_consistency = from->has_consistency;
     holder->consistency = from->consistency;
+    holder->worker = from->worker;
     walrus_cursor_set_holder(holder->cursor, engine_id(holder->id));
 }
 
@@ -259,16 +265,14 @@ int holders_list(struct holder_table *table,
     pthread_rwlock_rdlock(&table->lock);
     for (struct cursor_handle *holder = table->index; holder != NULL && result == 0; holder = holder->hh.next) {
         struct service_topic topic = {.id = holder->topic_id, .name = walrus_topic_name(holder->topic)};
-        struct service_worker worker;
-        walrus_cursor_get_worker(holder->cursor, &worker.pid, worker.machine);
         const struct mutation open = {.kind = MUTATION_CURSOR_OPEN,
                                       .holder = holder->id,
                                       .topic = &topic,
                                       .name = holder->group,
                                       .has_consistency = holder->has_consistency,
                                       .consistency = holder->consistency,
-                                      .worker_pid = worker.pid,
-                                      .worker_machine = worker.machine};
+                                      .worker_pid = holder->worker.pid,
+                                      .worker_machine = holder->worker.machine};
         result = visit(&open, holder->cursor, context);
     }
     pthread_rwlock_unlock(&table->lock);

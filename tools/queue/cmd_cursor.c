@@ -173,8 +173,22 @@ static enum walrus_code move_clipped(struct service_cursor *cursor, enum offset_
     }
 }
 
+/* A move forward can land before entries that were finished out of order. Other clients can only lower this count. */
+static uint64_t count_repeated(const struct cursor_move *move, const struct service_cursor_report *before,
+                               const struct service_cursor_report *after)
+{
+    struct walrus_topic_info info;
+
+    if (before->next_sequence == 0 || service_topic_info(move->topic, &info, NULL) != WALRUS_OK)
+        return 0;
+    uint64_t explained = before->cursor.lag_entries + (info.next_sequence - before->next_sequence);
+    uint64_t unfinished = after->cursor.lag_entries + move->dropped;
+    return unfinished > explained && !move->is_estimate ? unfinished - explained : 0;
+}
+
 /* Says which jobs will not run, and which will although they are before the cursor. */
-static void note_jobs(const struct cli *cli, struct service_cursor *cursor, const struct cursor_move *move)
+static void note_jobs(const struct cli *cli, struct service_cursor *cursor, const struct cursor_move *move,
+                      const struct service_cursor_report *before)
 {
     const char *topic = service_topic_name(move->topic);
     struct service_cursor_report report = {0};
@@ -186,8 +200,13 @@ static void note_jobs(const struct cli *cli, struct service_cursor *cursor, cons
     if (service_cursor_missed(cursor, &missed, NULL) == WALRUS_OK && missed > 0)
         cli_note(cli, "%s: group '%s' missed %" PRIu64 " %s, which retention or a trim removed", topic, move->group,
                  missed, missed == 1 ? "entry" : "entries");
-    if (move->to > move->from && service_cursor_find(move->topic, move->group, &report, NULL) == WALRUS_OK &&
-        report.cursor.durable_sequence < move->to)
+    if (move->to <= move->from || service_cursor_find(move->topic, move->group, &report, NULL) != WALRUS_OK)
+        return;
+    uint64_t repeated = count_repeated(move, before, &report);
+    if (repeated > 0)
+        cli_note(cli, "%s: %" PRIu64 " finished %s from %" PRIu64 " on will run again; `walrus job cancel` skips single jobs",
+                 topic, repeated, repeated == 1 ? "job" : "jobs", move->to);
+    if (report.cursor.durable_sequence < move->to)
         cli_note(cli, "%s: the jobs before %" PRIu64 " that are held or wait will still run; the first is %" PRIu64,
                  topic, move->from, report.cursor.durable_sequence);
 }
@@ -227,10 +246,12 @@ static int set(const struct topic_part *part, void *args)
     if (kind == OFFSET_STORED) /* a job may have become due since, and must not be passed */
         move.to = move.from;
     note_what_is_gone(arguments, part->topic, move.to);
+    struct service_cursor_report before = {0};
+    (void)service_cursor_find(part->topic, move.group, &before, NULL); /* it may have no cursor yet */
     if (!arguments->dry_run && move_clipped(cursor, kind, &move, &error) != WALRUS_OK)
         return close_cursor(arguments, cursor, cli_fail(arguments->cli, &error, NULL));
     if (!arguments->dry_run)
-        note_jobs(arguments->cli, cursor, &move);
+        note_jobs(arguments->cli, cursor, &move, &before);
     print_move(arguments, part, &move);
     return close_cursor(arguments, cursor, CLI_OK);
 }

@@ -183,7 +183,7 @@ static void print_text(const struct service_cursor_report *report)
             &std_out, "  in flight: %" PRIu64 ", oldest: %s, redeliveries: %" PRIu64 ", dead letters: %" PRIu64 "\n",
             queue->in_flight, duration_text(queue->oldest_age_ns, text), queue->redeliveries, queue->dead_letters);
     if (shows_backlog() && report->held_worker.pid != 0)
-        out_printf(&std_out, "  oldest held job: %" PRIu64 ", by pid %" PRIu32 " on %s; see `walrus job ls`\n",
+        out_printf(&std_out, "  first held job: %" PRIu64 ", by pid %" PRIu32 " on %s; see `walrus job ls`\n",
                    report->held_sequence, report->held_worker.pid, report->held_worker.machine);
     if (last->time_ns != 0)
         out_printf(&std_out, "  last O_NONBLOCK consumer: %s, pid %" PRIu32 ", at %s, from sequence %" PRIu64 "\n",

@@ -40,7 +40,7 @@ static void note_due(struct consume *consume, const struct consume_lane *lane)
     struct service_cursor_report report;
 
     if (consume->peek || service_cursor_find(lane->topic, consume->group, &report, NULL) != WALRUS_OK ||
-        report.cursor.lag_entries == 0)
+        report.cursor.lag_entries == 0 || report.is_paused)
         return;
     uint64_t due_ns = monotonic_ns() + report.backlog.next_due_in_ns;
     if (consume->due_ns == 0 || due_ns < consume->due_ns)

@@ -40,7 +40,7 @@ struct walrus_job {
 /* Which jobs to list. All zero: every job. */
 struct walrus_job_filter {
     uint64_t from;   /* the first sequence */
-    uint64_t limit;  /* the call ends when it has looked at so many entries or runs; 0: no limit */
+    uint64_t limit;  /* the call ends when it has looked at so many entries, runs or KiB; 0: no limit */
     uint32_t states; /* enum walrus_job_state; 0: all */
 };
 
@@ -59,9 +59,6 @@ enum walrus_code walrus_jobs_list(struct walrus_topic *topic, const char *group,
 
 /* Says which process works on the jobs that this handle takes. A longer name of the machine is cut, and NULL is "". */
 void walrus_cursor_set_worker(struct walrus_cursor *cursor, uint32_t pid, const char *machine);
-
-/* Gets what walrus_cursor_set_worker() has set. `machine` has room for WALRUS_MACHINE_MAX + 1 bytes. */
-void walrus_cursor_get_worker(struct walrus_cursor *cursor, uint32_t *pid, char *machine);
 
 /*
  * Finishes the jobs in `runs` without running them. Their holders lose them, and get WALRUS_E_RANGE for an answer.

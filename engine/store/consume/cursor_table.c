@@ -399,12 +399,14 @@ enum walrus_code cursors_persist(struct walrus_topic *topic, struct walrus_error
 {
     enum walrus_code code = WALRUS_OK;
     for (struct group_cursor *cursor = topic->cursors; cursor; cursor = cursor->next) {
-        struct walrus_error second;
+        struct walrus_error own; /* a full disk fills it without a failure */
         pthread_mutex_lock(&cursor->lock);
-        enum walrus_code one = checkpoint_low_locked(cursor, code == WALRUS_OK ? error : &second);
+        enum walrus_code one = checkpoint_low_locked(cursor, &own);
         if (one == WALRUS_OK)
-            one = queue_state_save_all_locked(cursor, code == WALRUS_OK ? error : &second);
+            one = queue_state_save_all_locked(cursor, &own);
         pthread_mutex_unlock(&cursor->lock);
+        if (code == WALRUS_OK && one != WALRUS_OK && error)
+            *error = own;
         code = code == WALRUS_OK ? one : code;
     }
     return code;

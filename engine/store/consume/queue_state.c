@@ -262,6 +262,7 @@ enum walrus_code queue_state_save_pending_locked(struct group_cursor *cursor, st
 /* The entries from `first` to `end` as they are in memory, and then those up to `dropped_end` as finished. */
 struct stored_part {
     uint64_t first, end, dropped_end;
+    bool is_required; /* a full disk is a failure, because the slot alone would bring finished jobs back */
 };
 
 struct piece_writer {
@@ -380,7 +381,7 @@ static enum walrus_code replace(struct group_cursor *cursor, struct cursor_place
     if (code == WALRUS_OK)
         code = write_piece(&writer, true, error);
     queue_records_free(&writer.records);
-    bool full = code == WALRUS_E_NO_SPACE;
+    bool full = code == WALRUS_E_NO_SPACE && (!part.is_required || cursor->topic->log->is_replica);
     if (code == WALRUS_OK || full)
         code = checkpoint_switch_locked(cursor, place, full ? NULL : writer.stream, error);
     if (code != WALRUS_OK || full)
@@ -418,7 +419,7 @@ enum walrus_code queue_state_move_locked(struct group_cursor *cursor, uint64_t k
     struct cursor_place low = group_cursor_low_locked(cursor);
     if (low.sequence >= kept_end)
         return replace(cursor, place, (struct stored_part){0}, group_cursor_totals_locked(cursor), error);
-    const struct stored_part kept = {low.sequence, kept_end, place.sequence};
+    const struct stored_part kept = {low.sequence, kept_end, place.sequence, .is_required = true};
     return replace(cursor, low, kept, group_cursor_totals_locked(cursor), error);
 }
 

@@ -11,6 +11,7 @@
 #include "store/state/log_state.h"
 
 #define READ_BYTES (16U << 10)
+#define STEP_BYTES 1024U /* of a payload that count as a further step */
 
 struct walk {
     struct walrus_topic *topic;
@@ -178,6 +179,7 @@ static enum walrus_code walk_jobs(struct walk *walk, uint64_t limit,
         enum walrus_code code = describe_job(walk, &view, &job, error);
         if (code != WALRUS_OK || ((job.state & walk->states) != 0 && visit(&job, context) != 0))
             return code;
+        steps += job.entry ? job.entry->length / STEP_BYTES : 0;
     }
     return WALRUS_OK;
 }

@@ -64,15 +64,16 @@ static enum walrus_code reach_locked(struct group_cursor *cursor, struct selecti
                                      struct walrus_error *error)
 {
     struct topic_view view;
-    enum walrus_code code = WALRUS_OK;
-    if (!atomic_load(&cursor->exists))
-        code = checkpoint_locked(cursor, group_cursor_low_locked(cursor), error);
-    if (code != WALRUS_OK)
-        return code;
     topic_view(cursor->topic, &view);
     while (selection.count > 0 && selection.runs[selection.count - 1].first >= view.end_sequence)
         selection.count--;
     uint64_t end = selection.count > 0 ? min_u64(selection.runs[selection.count - 1].end, view.end_sequence) : 0;
+    /* A mistyped sequence must not create the cursor, which would end the hold of a new group on other topics. */
+    enum walrus_code code = WALRUS_OK;
+    if (!atomic_load(&cursor->exists) && end > cursor->claims.position.sequence)
+        code = checkpoint_locked(cursor, group_cursor_low_locked(cursor), error);
+    if (code != WALRUS_OK)
+        return code;
     if (claims_extend(&cursor->claims, end) && claims_drop_gaps(&cursor->claims, &cursor->topic->gaps))
         return WALRUS_OK;
     return group_cursor_no_memory(cursor->topic, error);

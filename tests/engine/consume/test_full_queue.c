@@ -173,6 +173,23 @@ static void many_delays_survive_a_move_and_a_close(void **state)
     close_jobs(temp, jobs);
 }
 
+static void a_move_without_space_for_its_jobs_changes_nothing(void **state)
+{
+    enum { JOBS = 4000 };
+    struct temp_log *temp = *state;
+    struct jobs jobs = open_jobs(temp, JOBS + 1);
+    take_expect(jobs.cursor, JOBS, 0, 0, JOBS);
+    for (uint64_t job = 1; job < JOBS; job += 2)
+        acknowledge(jobs.cursor, job, 1);
+    fill_disk(temp);
+    assert_int_equal(walrus_cursor_move(jobs.cursor, JOBS, JOBS + 1, NULL, NULL), WALRUS_E_NO_SPACE);
+    close_jobs(temp, jobs);
+    jobs = open_jobs(temp, 0);
+    for (uint64_t job = 0; job <= JOBS; job++)
+        assert_int_equal(cursor_state_of(jobs.cursor, job).finished, job % 2 == 1);
+    close_jobs(temp, jobs);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -182,6 +199,7 @@ int main(void)
         LOG_TEST(a_point_has_the_acknowledgements_that_were_only_in_memory),
         LOG_TEST(many_later_jobs_take_no_records_and_no_memory_at_the_open),
         LOG_TEST(many_delays_survive_a_move_and_a_close),
+        LOG_TEST(a_move_without_space_for_its_jobs_changes_nothing),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -170,6 +170,8 @@ static void bad_runs_and_times_change_nothing(void **state)
     assert_int_equal(walrus_cursor_reschedule(jobs.cursor, falling, 1, UINT64_MAX, NULL, NULL), WALRUS_E_INVALID);
     assert_int_equal(walrus_cursor_snooze(jobs.cursor, 0, 1, HOUR_MS, NULL), WALRUS_E_RANGE);
     assert_int_equal(cancel(jobs, 2, 9), 0);
+    assert_int_equal(walrus_cursor_find(jobs.topic, NULL, &(struct walrus_cursor_info){0}, NULL, NULL),
+                     WALRUS_E_NOT_FOUND);
     EXPECT_JOBS(jobs, 0, "0:ready 1:ready");
     close_jobs(temp, jobs);
 }

@@ -60,6 +60,25 @@ expect "after the pause" remind "$(cat <&6)"
 expect "cancelling all" "jobs: cancelled 2 jobs" "$("$WALRUS" job cancel --all jobs)"
 exec 5<&- 6<&- 7<&-
 
+# ---- An entry that is leaving in pieces when the pause begins is consumed once.
+printf '%s\n' abcdef next >>"$MNT/pieces"
+python3 - "$MNT/pieces" "$WALRUS" <<'END' || fail "an entry in pieces during a pause"
+import os, subprocess, sys
+fd = os.open(sys.argv[1], os.O_RDONLY | os.O_NONBLOCK)
+start = os.read(fd, 3)
+subprocess.run([sys.argv[2], "group", "pause", "default"], check=True)
+assert start + os.read(fd, 100) == b"abcdef\n"
+subprocess.run([sys.argv[2], "group", "resume", "default"], check=True)
+assert os.read(fd, 100) == b"next\n"
+END
+
+# ---- A buffer that ends in the middle of a number cancels no other job.
+seq 20 >>"$MNT/many"
+printf 'cancel 0\ncancel 12\ncancel 1' | dd bs=17 iflag=fullblock status=none >>"$MNT/.jobs/many"
+printf 'cancel 19' >>"$MNT/.jobs/many"
+expect "the jobs that are left" "$(seq 18 | grep -vx 12 | xargs)" "$(states many | sed 's/:ready//g')"
+"$WALRUS" cursor set many 2 2>&1 | grep -q "2 finished jobs from 2 on will run again" || fail "a move revives jobs in silence"
+
 # ---- A job waits for one on an earlier page, and a peek passes pages of jobs for later.
 { echo a:first; seq -f b:%g 17000; } | produce --delay 30d long
 echo a:last | produce long
