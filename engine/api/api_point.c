@@ -132,26 +132,43 @@ static int copy_small_file(struct walrus_log *log, const char *name, uint8_t **b
     return rollback_read_file(log->small_io, name, bytes, size);
 }
 
-static int add_small_files(struct capture *capture)
+static int add_small_file(struct capture *capture, const char *name)
 {
     struct manifest *manifest = &capture->manifest;
-    for (const char *const *name = rollback_small_files; *name; name++) {
-        struct manifest_file *file = &manifest->files[manifest->file_count];
-        uint8_t *bytes = NULL;
-        int rc = copy_small_file(capture->log, *name, &bytes, &file->size);
-        if (rc == -ENOENT)
-            continue;
-        if (rc < 0)
-            return rc;
-        (void)snprintf(file->name, sizeof(file->name), "%s", *name);
-        file->bytes = bytes;
-        manifest->file_count++;
+    struct manifest_file *file = &manifest->files[manifest->file_count];
+    uint8_t *bytes = NULL;
+    int rc = copy_small_file(capture->log, name, &bytes, &file->size);
+    if (rc < 0)
+        return rc == -ENOENT ? 0 : rc;
+    (void)snprintf(file->name, sizeof(file->name), "%s", name);
+    file->bytes = bytes;
+    manifest->file_count++;
+    if (strcmp(name, CURSOR_FILE_NAME) == 0)
+        rc = position_file_correct_all(&capture->log->positions, bytes, file->size);
+    return rc < 0 ? rc : 0;
+}
+
+static int add_consumer_files(struct capture *capture)
+{
+    struct queue_file *queue = &log_groups(capture->log)->queue;
+    queue_file_hold(queue);
+    int rc = add_small_file(capture, CURSOR_FILE_NAME);
+    if (rc == 0)
+        rc = add_small_file(capture, QUEUE_FILE_NAME);
+    queue_file_release(queue);
+    return rc;
+}
+
+static int add_small_files(struct capture *capture)
+{
+    int rc = 0;
+    for (const char *const *name = rollback_small_files; rc == 0 && *name; name++) {
         if (strcmp(*name, CURSOR_FILE_NAME) == 0)
-            rc = position_file_correct_all(&capture->log->positions, bytes, file->size);
-        if (rc < 0)
-            return rc;
+            rc = add_consumer_files(capture);
+        else if (strcmp(*name, QUEUE_FILE_NAME) != 0)
+            rc = add_small_file(capture, *name);
     }
-    return 0;
+    return rc;
 }
 
 /* Changes with every record and with every rewrite of the catalog. */

@@ -17,7 +17,8 @@ extern "C" {
 struct walrus_point;
 
 /*
- * Captures the present state of the log. No other thread may change the log during the call, which waits for no sync.
+ * Captures the present state of the log. No other thread may change the log during the call. It waits for a sync
+ * only to store acknowledgements that were in memory.
  * Call walrus_sync() afterwards, before relying on the point. Release every point before walrus_close().
  * WALRUS_E_READ_ONLY if a read-only open has recovered entries in memory, so that the files differ from the point.
  * walrus_point_create_source() works in that case too.

@@ -308,7 +308,8 @@ enum walrus_code walrus_cursor_deliveries(struct walrus_cursor *cursor, uint64_t
 /*
  * Reports failed jobs: gives entries back as walrus_cursor_give_back() does, but moves those that have reached
  * max_deliveries (`settings` NULL: the group's) to the dead-letter topic at once. `*dead_letters` (may be NULL) is the
- * number moved. An entry that cannot be moved is given back; the next walrus_cursor_take_jobs() reports why.
+ * number moved. An entry that cannot be moved is given back; the next walrus_cursor_take_jobs() reports why,
+ * or delays the entry by a second if the disk is full.
  */
 enum walrus_code walrus_cursor_reject(struct walrus_cursor *cursor, uint64_t sequence, uint64_t count,
                                       const struct walrus_queue_settings *settings, uint64_t *dead_letters,

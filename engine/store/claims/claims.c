@@ -27,6 +27,30 @@ void queue_records_free(struct queue_records *records)
     *records = (struct queue_records){0};
 }
 
+static bool delays_new_jobs(const struct queue_record *record)
+{
+    return record->kind == QUEUE_DELIVERIES && record->range.due_ns != 0 && record->range.deliveries == 0 &&
+           !record->range.is_rescheduled;
+}
+
+bool queue_record_join_delays(struct queue_record *record, const struct queue_record *next)
+{
+    if (!delays_new_jobs(record) || !delays_new_jobs(next) || record->range.end != next->range.first)
+        return false;
+    record->range.end = next->range.end;
+    record->range.due_ns = min_u64(record->range.due_ns, next->range.due_ns);
+    return true;
+}
+
+void queue_records_join_delays(struct queue_records *records)
+{
+    size_t kept = 0;
+    for (size_t i = 0; i < records->count; i++)
+        if (kept == 0 || !queue_record_join_delays(&records->items[kept - 1], &records->items[i]))
+            records->items[kept++] = records->items[i];
+    records->count = kept;
+}
+
 bool claims_extend(struct claims *claims, uint64_t end)
 {
     struct outstanding_span span = {claims->position.sequence, end, OFFSET_UNKNOWN, OFFSET_UNKNOWN};
@@ -118,8 +142,6 @@ void claims_list_deliveries(const struct claims *claims, uint64_t first, uint64_
                       deliveries_changed(range->deliveries, change),
                       outstanding_is_delayed(range) ? min_u64(range->lease_end_ns + clock_offset_ns, INT64_MAX) : 0}};
         record.range.is_rescheduled = range->is_rescheduled;
-        if (range->is_later && claims->outstanding.later_entries > HEADER_DELAYS_MAX)
-            record.range.due_ns = 0;
         if (range->deliveries > 0 || change != 0 || record.range.due_ns != 0 || range->is_rescheduled)
             queue_records_add(records, &record);
         first = range->end;

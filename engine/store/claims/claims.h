@@ -17,12 +17,6 @@
 #include "store/block/gaps.h"
 #include "store/claims/outstanding.h"
 
-/*
- * The header of a job says when it is due, so its delay need not be stored. A few are, so that the figures of a queue
- * are right before its first take.
- */
-#define HEADER_DELAYS_MAX 1024U
-
 struct claims {
     struct walrus_position position;
     struct outstanding outstanding;
@@ -39,6 +33,14 @@ void queue_records_add(struct queue_records *records, const struct queue_record 
 void queue_records_add_range(struct queue_records *records, enum queue_record_kind kind, uint64_t first, uint64_t end,
                              uint32_t deliveries);
 void queue_records_free(struct queue_records *records);
+
+/*
+ * Extends `record` by `next` if both delay adjacent jobs that were never delivered, and keeps the earlier time. Their
+ * headers still hold these jobs back, so this costs only the exactness of the figures. False: nothing has changed.
+ */
+bool queue_record_join_delays(struct queue_record *record, const struct queue_record *next);
+/* The same for all neighbors. */
+void queue_records_join_delays(struct queue_records *records);
 
 /* Moves the position up to `end`. The entries that it passes wait to be handed out. False when out of memory. */
 bool claims_extend(struct claims *claims, uint64_t end);

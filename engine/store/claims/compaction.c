@@ -119,8 +119,8 @@ bool compaction_add_deliveries(struct compaction *compaction, const struct queue
     return true;
 }
 
-int compaction_list(const struct compaction *compaction,
-                    int (*write)(const struct queue_records *records, void *context), void *context)
+int compaction_list(const struct compaction *compaction, int (*write)(struct queue_records *records, void *context),
+                    void *context)
 {
     const struct claims counted = {.outstanding.root = compaction->counted.root};
     const struct outstanding_range *range = outstanding_first(&compaction->counted);

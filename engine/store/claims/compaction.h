@@ -29,8 +29,8 @@ bool compaction_add_deliveries(struct compaction *compaction, const struct queue
 void compaction_merge(struct compaction *compaction);
 
 /* Calls `write` with a few records at a time. Returns 0, -ENOMEM, or the first result of `write` that is not 0. */
-int compaction_list(const struct compaction *compaction,
-                    int (*write)(const struct queue_records *records, void *context), void *context);
+int compaction_list(const struct compaction *compaction, int (*write)(struct queue_records *records, void *context),
+                    void *context);
 
 static inline uint64_t compaction_ceiling(const struct compaction *compaction)
 {

@@ -405,7 +405,8 @@ static enum walrus_code acknowledge_locked(struct walrus_cursor *handle, uint64_
     if (code != WALRUS_OK || *again)
         return code;
     cursor_finish_locked(cursor, first, first + count);
-    cursor->queue.has_unsaved_finished |= step.consistency.mode != WALRUS_STRICTLY_AT_ONCE;
+    if (step.consistency.mode != WALRUS_STRICTLY_AT_ONCE)
+        queue_state_note_finished_locked(cursor, first, first + count);
     if (leased)
         cursor_worker_note_leases(cursor);
     return WALRUS_OK;

@@ -162,19 +162,23 @@ static enum walrus_code export_with(struct walrus_log *log, uint64_t clock_offse
     if (!list_cursors(log, &list))
         return no_memory(error);
     put_words(&writer, &(uint64_t){MAGIC}, 1);
-    for (size_t i = 0; i < list.count; i++) {
+    enum walrus_code code = WALRUS_OK;
+    for (size_t i = 0; code == WALRUS_OK && i < list.count; i++) {
         struct group_cursor *cursor = list.items[i];
         pthread_mutex_lock(&cursor->lock);
         checkpoint_await_locked(cursor); /* until every holder is a handle again */
-        if (atomic_load(&cursor->exists))
+        code = group_cursor_check_loaded_locked(cursor, error);
+        if (code == WALRUS_OK && atomic_load(&cursor->exists))
             put_cursor_locked(&writer, cursor);
         pthread_mutex_unlock(&cursor->lock);
     }
     release_cursors(&list);
     put_words(&writer, &(uint64_t){crc32c(0, writer.bytes, writer.size)}, 1);
-    if (writer.failed) {
+    if (code == WALRUS_OK && writer.failed)
+        code = no_memory(error);
+    if (code != WALRUS_OK) {
         free(writer.bytes);
-        return no_memory(error);
+        return code;
     }
     *bytes = writer.bytes;
     *size = writer.size;

@@ -361,8 +361,10 @@ static enum walrus_code read_locked(struct walrus_cursor *handle, const struct w
     if (code != WALRUS_OK || *again)
         return code;
     cursor->queue.claims_changed = true;
-    if (cursor->claims.outstanding.root && consistency->mode == WALRUS_STRICTLY_AT_ONCE)
-        cursor->queue.has_unsaved_finished = true;
+    if (consistency->mode != WALRUS_STRICTLY_AT_ONCE)
+        cursor->queue.last_read = (struct walrus_run){run->first, run->after.sequence};
+    else if (cursor->claims.outstanding.root)
+        queue_state_note_finished_locked(cursor, run->first, run->after.sequence);
     if (run->again)
         outstanding_remove(&cursor->claims.outstanding, run->first, run->after.sequence);
     else
@@ -409,6 +411,7 @@ static bool read_one_ahead(struct group_cursor *cursor, const struct walrus_read
         return false;
     }
     entries_settle(entries);
+    cursor->queue.last_read = (struct walrus_run){next->sequence, after.sequence};
     cursor->ahead_next++;
     cursor->claims.position.sequence = after.sequence;
     cursor->claims.position.offset = after.offset;

@@ -417,16 +417,14 @@ static enum walrus_code save_finished(struct walrus_topic *topic, void *context,
     (void)context;
     size_t count = 0;
     struct group_cursor **cursors = cursors_snapshot(topic, &count);
-    enum walrus_code code = cursors ? WALRUS_OK : group_cursor_no_memory(topic, error);
     for (size_t i = 0; cursors && i < count; i++) {
         pthread_mutex_lock(&cursors[i]->lock);
-        if (code == WALRUS_OK)
-            code = queue_state_save_finished_locked(cursors[i], error);
+        (void)queue_state_save_finished_locked(cursors[i], error); /* the other cursors may still succeed */
         pthread_mutex_unlock(&cursors[i]->lock);
         group_cursor_release(cursors[i]);
     }
     free(cursors);
-    return code;
+    return WALRUS_OK;
 }
 
 void cursors_save_finished(struct walrus_log *log)

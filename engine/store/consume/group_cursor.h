@@ -94,7 +94,8 @@ struct cursor_queue {
     uint64_t saved_missed;   /* a crash leaves at least this count in the queue file */
     bool totals_changed;
     bool claims_changed; /* since the log was opened */
-    bool has_unsaved_finished; /* a job may have finished without a write, since the last backup */
+    struct walrus_run finished;  /* covers the jobs that have finished without a write since the last backup */
+    struct walrus_run last_read; /* of an at-least-once reader, which may not have handled it yet */
     uint64_t unloaded_end;     /* the open had no memory for the state of the entries before it */
     /* At most `unsaved` acknowledgements out of order are only in memory, all in unsaved_first .. unsaved_end - 1. */
     uint64_t unsaved, unsaved_first, unsaved_end;

@@ -550,7 +550,9 @@ static enum walrus_code set_job_rules(struct walrus_log *log, const char *name, 
 
 bool groups_have_jobs(struct group_table *table)
 {
+    pthread_mutex_lock(&table->cursors_lock);
     bool has_jobs = table->cursors != NULL;
+    pthread_mutex_unlock(&table->cursors_lock);
     for (const struct group *group = table->names; group && !has_jobs; group = group->by_name.next)
         has_jobs = has_queue_rules(group);
     return has_jobs;

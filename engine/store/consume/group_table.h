@@ -152,7 +152,7 @@ enum walrus_code groups_find(struct walrus_log *log, const char *name, struct wa
 enum walrus_code groups_list(struct walrus_log *log, int (*visit)(const struct walrus_group_info *group, void *context),
                              void *context, struct walrus_error *error);
 
-/* Whether some group has a cursor or the settings of a work queue. Only for an open, because it takes no lock. */
+/* Whether some group has a cursor or the settings of a work queue. No thread may change a group meanwhile. */
 bool groups_have_jobs(struct group_table *table);
 
 #endif

@@ -135,6 +135,20 @@ void queue_state_note_done_locked(struct group_cursor *cursor, uint64_t first, u
     queue->unsaved += end - first;
 }
 
+static void cover(struct walrus_run *run, uint64_t first, uint64_t end)
+{
+    run->first = run->end == 0 ? first : min_u64(run->first, first);
+    run->end = max_u64(run->end, end);
+}
+
+void queue_state_note_finished_locked(struct group_cursor *cursor, uint64_t first, uint64_t end)
+{
+    struct cursor_queue *queue = &cursor->queue;
+    cover(&queue->finished, first, end);
+    if (first < queue->last_read.end && queue->last_read.first < end) /* these entries have come again since */
+        queue->last_read = (struct walrus_run){0};
+}
+
 uint64_t queue_state_unsaved_locked(struct group_cursor *cursor, uint64_t low, uint64_t more)
 {
     const struct cursor_queue *queue = &cursor->queue;
@@ -269,6 +283,7 @@ struct piece_writer {
     struct group_cursor *cursor;
     struct queue_stream *stream; /* NULL: the first record opens one for a new epoch */
     uint64_t floor;              /* of that stream */
+    bool restates;               /* the stream may have these records already; they are not synced */
     struct queue_records records;
 };
 
@@ -283,7 +298,9 @@ static enum walrus_code write_piece(struct piece_writer *writer, bool sync, stru
     if (!writer->stream)
         return group_cursor_no_memory(cursor->topic, error);
     enum walrus_code code = ready_data(cursor, &writer->records, error);
-    if (code == WALRUS_OK)
+    if (code == WALRUS_OK && writer->restates)
+        code = queue_file_restate(file_of(cursor), writer->stream, &writer->records, error);
+    else if (code == WALRUS_OK)
         code = queue_file_append(file_of(cursor), writer->stream, &writer->records, sync, error);
     writer->records.count = 0;
     return code;
@@ -329,20 +346,43 @@ static enum walrus_code write_part(struct piece_writer *writer, struct stored_pa
     return code == WALRUS_OK ? write_kind(writer, QUEUE_DELIVERIES, part, error) : code;
 }
 
-static enum walrus_code save_claims(struct group_cursor *cursor, struct walrus_error *error)
+static enum walrus_code begin_restating(struct group_cursor *cursor, struct piece_writer *writer,
+                                        struct walrus_error *error)
 {
-    const struct stored_part all = {.first = atomic_load(&cursor->durable_sequence), .end = UINT64_MAX};
     enum walrus_code code = checkpoint_save_missed_locked(cursor, error);
     /* With fewer ranges no piece is written ahead, and the last write begins an epoch only if it has records. */
     if (code == WALRUS_OK && cursor->claims.outstanding.range_count >= RANGES_AT_ONCE / 2)
         code = queue_state_begin_locked(cursor, error);
-    struct piece_writer writer = {.cursor = cursor, .stream = cursor->checkpoint.stream};
+    *writer = (struct piece_writer){.cursor = cursor, .stream = cursor->checkpoint.stream, .restates = true};
+    return code;
+}
+
+/* Writes the rest and the totals if `code` is WALRUS_OK, makes all durable, and frees the records. */
+static enum walrus_code end_restating(struct piece_writer *writer, enum walrus_code code, struct walrus_error *error)
+{
+    struct group_cursor *cursor = writer->cursor;
+    if (code == WALRUS_OK && writer->stream)
+        code = write_piece(writer, false, error);
+    if (code == WALRUS_OK)
+        code = ready_data(cursor, &writer->records, error);
+    if (code == WALRUS_OK)
+        code = store(cursor, &writer->records, false, error);
+    queue_records_free(&writer->records);
+    if (code == WALRUS_OK)
+        code = queue_state_sync(cursor, error);
+    if (code == WALRUS_OK)
+        forget_unsaved(&cursor->queue);
+    return code;
+}
+
+static enum walrus_code save_claims(struct group_cursor *cursor, struct walrus_error *error)
+{
+    const struct stored_part all = {.first = atomic_load(&cursor->durable_sequence), .end = UINT64_MAX};
+    struct piece_writer writer;
+    enum walrus_code code = begin_restating(cursor, &writer, error);
     if (code == WALRUS_OK)
         code = write_part(&writer, all, error);
-    if (code == WALRUS_OK)
-        return store_done(cursor, &writer.records, error);
-    queue_records_free(&writer.records);
-    return queue_state_unless_full(cursor, code);
+    return queue_state_unless_full(cursor, end_restating(&writer, code, error));
 }
 
 enum walrus_code queue_state_save_all_locked(struct group_cursor *cursor, struct walrus_error *error)
@@ -355,17 +395,48 @@ enum walrus_code queue_state_save_all_locked(struct group_cursor *cursor, struct
     return code == WALRUS_OK ? queue_state_unless_full(cursor, queue_file_sync(file_of(cursor), error)) : code;
 }
 
+/* Covers the finished jobs that the files may lack. */
+static struct walrus_run unsaved_span(const struct group_cursor *cursor)
+{
+    struct walrus_run span = cursor->queue.finished;
+    if (cursor->queue.unsaved_end > 0)
+        cover(&span, cursor->queue.unsaved_first, cursor->queue.unsaved_end);
+    span.first = max_u64(span.first, atomic_load(&cursor->durable_sequence));
+    return span;
+}
+
+static bool has_unsaved_finished(const struct group_cursor *cursor)
+{
+    const struct walrus_run span = unsaved_span(cursor);
+    return span.first < span.end && is_live(cursor);
+}
+
 enum walrus_code queue_state_save_finished_locked(struct group_cursor *cursor, struct walrus_error *error)
 {
     struct cursor_queue *queue = &cursor->queue;
-    bool has_unsaved = queue->has_unsaved_finished || queue->unsaved_end > atomic_load(&cursor->durable_sequence);
-    if (!has_unsaved || !is_live(cursor))
+    if (has_unsaved_finished(cursor))
+        checkpoint_await_locked(cursor);
+    if (!has_unsaved_finished(cursor))
         return WALRUS_OK;
-    checkpoint_await_locked(cursor);
-    enum walrus_code code = is_live(cursor) ? save_claims(cursor, error) : WALRUS_OK;
+    /* A kill must still repeat the last read. */
+    const struct walrus_run span = unsaved_span(cursor);
+    const struct walrus_run read = queue->last_read;
+    const struct stored_part before = {.first = span.first, .end = min_u64(span.end, read.first)};
+    const struct stored_part after = {.first = max_u64(span.first, read.end), .end = span.end};
+    bool is_read_noted = read.first < queue->unsaved_end && queue->unsaved_first < read.end;
+    struct piece_writer writer;
+    enum walrus_code code = begin_restating(cursor, &writer, error);
     if (code == WALRUS_OK)
-        queue->has_unsaved_finished = false;
-    return code;
+        code = write_kind(&writer, QUEUE_DONE, before, error);
+    if (code == WALRUS_OK)
+        code = write_kind(&writer, QUEUE_DONE, after, error);
+    code = end_restating(&writer, code, error);
+    if (code != WALRUS_OK)
+        return code;
+    queue->finished = (struct walrus_run){0};
+    if (is_read_noted)
+        queue_state_note_done_locked(cursor, read.first, read.end);
+    return WALRUS_OK;
 }
 
 /* ---- new epochs ---- */
@@ -389,7 +460,8 @@ static enum walrus_code replace(struct group_cursor *cursor, struct cursor_place
     if (code != WALRUS_OK)
         return code;
     forget_unsaved(&cursor->queue);
-    cursor->queue.claims_changed = cursor->queue.totals_changed = cursor->queue.has_unsaved_finished = full;
+    cursor->queue.claims_changed = cursor->queue.totals_changed = full;
+    cursor->queue.finished = (struct walrus_run){0, full ? UINT64_MAX : 0};
     cursor->queue.saved_missed = full ? 0 : totals.missed;
     cursor->queue.unloaded_end = 0;
     return WALRUS_OK;
@@ -438,6 +510,7 @@ void queue_state_forget_locked(struct group_cursor *cursor)
     queue->redeliveries = queue->dead_letters = 0;
     queue->missed = queue->saved_missed = 0;
     queue->unloaded_end = 0;
+    queue->finished = queue->last_read = (struct walrus_run){0};
     queue->claims_changed = queue->totals_changed = false;
 }
 

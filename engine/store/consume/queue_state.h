@@ -26,6 +26,9 @@ enum walrus_code queue_state_begin_locked(struct group_cursor *cursor, struct wa
 /* Notes that first .. end - 1 were acknowledged out of order, so far only in memory. */
 void queue_state_note_done_locked(struct group_cursor *cursor, uint64_t first, uint64_t end);
 
+/* Notes for the next backup that first .. end - 1 have finished, perhaps without a write. */
+void queue_state_note_finished_locked(struct group_cursor *cursor, uint64_t first, uint64_t end);
+
 /* How many acknowledgements above `low` a crash would lose, counting `more` entries that are still outstanding. */
 uint64_t queue_state_unsaved_locked(struct group_cursor *cursor, uint64_t low, uint64_t more);
 

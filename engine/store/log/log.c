@@ -189,6 +189,13 @@ static void release_parts(struct walrus_log *log)
         position_file_fini(&log->positions);
 }
 
+/* Not part of recovery, because a thaw would then need this space in order to succeed. */
+static void keep_queue_room(struct walrus_log *log)
+{
+    if (groups_have_jobs(log_groups(log)) || catalog_has(&log->catalog, FORMAT_METADATA))
+        queue_file_keep_room(&log_groups(log)->queue);
+}
+
 static void start_writing(struct walrus_log *log)
 {
     janitor_start(&log->janitor);
@@ -200,6 +207,8 @@ static void make_writable(struct walrus_log *log)
     pthread_mutex_lock(&log->thaw_lock);
     if (log->awaits_change) {
         int rc = io_overlay_thaw(log->io);
+        if (rc == 0)
+            keep_queue_room(log);
         log->read_only_errno = -rc;
         log->awaits_change = false;
         if (rc == 0)
@@ -278,6 +287,7 @@ static enum walrus_code open_on(struct io *io, const struct walrus_options *opti
         io_overlay_freeze(io);
         made->read_only_errno = EROFS;
     } else {
+        keep_queue_room(made);
         start_writing(made);
     }
     *log = made;

@@ -450,8 +450,6 @@ enum walrus_code recovery_run(struct walrus_log *log, struct walrus_error *error
     if (code == WALRUS_OK) {
         catalog_keep_room(&log->catalog);
         cursor_file_keep_room(&log->cursors);
-        if (!recovery.read_only && (groups_have_jobs(log_groups(log)) || catalog_has(&log->catalog, FORMAT_METADATA)))
-            queue_file_keep_room(&log_groups(log)->queue);
     }
 
     recovery_fini(&recovery);

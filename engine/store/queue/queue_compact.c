@@ -22,6 +22,7 @@ struct pass {
     struct section *sections; /* a pass skips those that do not concern it */
     size_t section_count;
     const struct queue_stream *writing;
+    struct queue_record last; /* that was written for that stream */
 };
 
 /* ---- reading ---- */
@@ -51,8 +52,7 @@ static int gather_deliveries(const struct queue_record *record, uint64_t place, 
     struct queue_stream *stream = queue_io_find_stream(pass->compact->streams, &record->key);
     if (!stream || record->range.end <= stream->compaction.floor)
         return 0;
-    const struct queue_record limited = queue_io_limit_header_delays(stream, record);
-    return compaction_add_deliveries(&stream->compaction, &limited) ? 0 : -ENOMEM;
+    return compaction_add_deliveries(&stream->compaction, record) ? 0 : -ENOMEM;
 }
 
 static bool is_needed(const struct pass *pass, struct walrus_run section)
@@ -89,21 +89,31 @@ static int gather(struct pass *pass)
 
 /* ---- writing ---- */
 
-static int write_more(const struct queue_records *records, void *context)
+static int write_more(struct queue_records *records, void *context)
 {
-    const struct pass *pass = context;
+    struct pass *pass = context;
     struct queue_compact *compact = pass->compact;
-    uint64_t place = compact->to_end;
+    bool replaces_last = false;
+    if (compact->joins_delays && records->count > 0) {
+        replaces_last = queue_record_join_delays(&pass->last, &records->items[0]);
+        if (replaces_last)
+            records->items[0] = pass->last;
+        queue_records_join_delays(records);
+        pass->last = records->items[records->count - 1];
+    }
+    uint64_t place = compact->to_end - (replaces_last ? QUEUE_RECORD_BYTES : 0);
     uint64_t bytes = records->count * QUEUE_RECORD_BYTES;
     if (place + bytes > compact->to_limit)
         return -ENOSPC;
-    compact->to_end += bytes;
+    compact->to_end = place + bytes;
     return queue_io_write(compact->to, compact->log_id, &pass->writing->key, records->items, records->count, place);
 }
 
 static int write_stream(struct pass *pass, const struct queue_stream *stream)
 {
     struct queue_record totals = {.kind = QUEUE_TOTALS, .totals = stream->totals};
+    if (pass->writing != stream)
+        pass->last = (struct queue_record){0};
     pass->writing = stream;
     int rc = compaction_list(&stream->compaction, write_more, pass);
     if (rc == 0 && pass->is_first && !bytes_are_zero(&totals.totals, sizeof(totals.totals)))
@@ -122,7 +132,6 @@ int queue_compact(struct queue_compact *compact)
     for (struct queue_stream *stream = compact->streams; stream; stream = stream->hh.next) {
         stream->compaction = (struct compaction){.floor = atomic_load(&stream->floor), .ranges_max = ranges_max};
         stream->totals = (struct queue_totals){0};
-        stream->header_delays = 0;
     }
     int rc = 0;
     bool has_more = true;

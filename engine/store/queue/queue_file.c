@@ -12,6 +12,8 @@
 #define GROW_BYTES 16384U
 #define COMPACT_FACTOR 3U
 #define REUSE_STEP_MIN_BYTES 1024U
+/* A compaction inside the file needs room for a copy. A crash can leave that copy, so there is room for another. */
+#define SPARE_COPIES 2U
 
 void queue_file_init(struct queue_file *file)
 {
@@ -75,10 +77,32 @@ void queue_stream_set_floor(struct queue_stream *stream, uint64_t floor)
 
 /* ---- space ---- */
 
-/* The size that leaves room for a compact copy of the records after `end`. */
+/* The size that leaves room for compact copies of the records after `end`. */
 static uint64_t size_for(uint64_t end, uint64_t compact_bytes)
 {
-    return round_up(end + max_u64(GROW_BYTES, compact_bytes), GROW_BYTES);
+    return round_up(end + SPARE_COPIES * max_u64(GROW_BYTES, compact_bytes), GROW_BYTES);
+}
+
+/* Records up to here leave that room in a file that cannot grow. */
+static uint64_t safe_end_locked(const struct queue_file *file)
+{
+    return file->size / (SPARE_COPIES + 1);
+}
+
+static int grow_locked(struct queue_file *file, uint64_t size)
+{
+    if (size <= file->size)
+        return 0;
+    int rc = queue_io_write_zeros(file->file, max_u64(file->size, file->end), size);
+    if (rc == 0)
+        file->size = size;
+    return rc;
+}
+
+/* Grows the file ahead of `bytes` more. */
+static int grow_ahead_locked(struct queue_file *file, uint64_t bytes)
+{
+    return grow_locked(file, size_for(file->end + bytes, file->compact_bytes));
 }
 
 static int open_new(struct io *io, struct io_file **opened)
@@ -112,27 +136,22 @@ void queue_file_keep_room(struct queue_file *file)
         return;
     pthread_rwlock_rdlock(&file->replace_lock);
     pthread_mutex_lock(&file->lock);
-    atomic_store(&file->has_room, file->file != NULL || set_aside_locked(file));
+    atomic_store(&file->has_room, file->file ? grow_ahead_locked(file, 0) == 0 : set_aside_locked(file));
     pthread_mutex_unlock(&file->lock);
     pthread_rwlock_unlock(&file->replace_lock);
-}
-
-static int grow_locked(struct queue_file *file, uint64_t size)
-{
-    if (size <= file->size)
-        return 0;
-    int rc = queue_io_write_zeros(file->file, max_u64(file->size, file->end), size);
-    if (rc == 0)
-        file->size = size;
-    return rc;
 }
 
 /* ---- compaction; these need both locks ---- */
 
 static int write_compact(struct queue_file *file, struct io_file *to, uint64_t *end)
 {
-    struct queue_compact compact = {file->streams,     file->log_id, file->file, file->end, to,
-                                    FILE_HEADER_BYTES, UINT64_MAX};
+    struct queue_compact compact = {.streams = file->streams,
+                                    .log_id = file->log_id,
+                                    .from = file->file,
+                                    .from_end = file->end,
+                                    .to = to,
+                                    .to_end = FILE_HEADER_BYTES,
+                                    .to_limit = UINT64_MAX};
     uint64_t old_size = 0;
     int rc = queue_io_write_header(to, file->log_id);
     if (rc == 0)
@@ -153,7 +172,7 @@ static void note_compact_locked(struct queue_file *file, uint64_t end)
     file->end = end;
     file->compact_bytes = end;
     file->compact_at = max_u64(QUEUE_COMPACT_MIN_BYTES, end * COMPACT_FACTOR);
-    file->reuse_at = 0;
+    file->reuse_wait = 0;
 }
 
 /* Creates the file, or replaces it with a compact one. */
@@ -199,7 +218,14 @@ static int reuse_locked(struct queue_file *file)
 {
     uint64_t old_end = file->end;
     uint64_t limit = min_u64(file->size, 2 * old_end - FILE_HEADER_BYTES);
-    struct queue_compact copy = {file->streams, file->log_id, file->file, old_end, file->file, old_end, limit};
+    struct queue_compact copy = {.streams = file->streams,
+                                 .log_id = file->log_id,
+                                 .from = file->file,
+                                 .from_end = old_end,
+                                 .to = file->file,
+                                 .to_end = old_end,
+                                 .to_limit = limit,
+                                 .joins_delays = true};
     int rc = queue_compact(&copy);
     uint64_t bytes = copy.to_end - old_end;
     if (rc != 0 && queue_io_write_zeros(file->file, old_end, copy.to_end) == 0)
@@ -241,8 +267,14 @@ static bool needs_replacing_locked(const struct queue_file *file)
 /* Grows the file ahead of `bytes` more. True: the disk is full, and the file should make room in its own space. */
 static bool needs_reusing_locked(struct queue_file *file, uint64_t bytes)
 {
-    int rc = grow_locked(file, size_for(file->end + bytes, file->compact_bytes));
-    return io_lacks_room(rc) && file->end >= file->reuse_at && may_compact_locked(file);
+    return io_lacks_room(grow_ahead_locked(file, bytes)) && file->end + bytes > safe_end_locked(file) &&
+           file->reuse_wait == 0 && may_compact_locked(file);
+}
+
+/* A compaction reads the whole file, so it must not come with every record. */
+static uint64_t reuse_step_locked(const struct queue_file *file)
+{
+    return max_u64(REUSE_STEP_MIN_BYTES, file->end / 8);
 }
 
 /* Fails only if there is no file afterwards. */
@@ -255,8 +287,10 @@ static int compact(struct queue_file *file, uint64_t bytes)
         file->compact_at = file->end + QUEUE_COMPACT_MIN_BYTES; /* the old file still works */
     if (file->file) {
         rc = 0;
-        if (needs_reusing_locked(file, bytes) && reuse_locked(file) != 0)
-            file->reuse_at = file->end + max_u64(REUSE_STEP_MIN_BYTES, file->end / 8);
+        if (needs_reusing_locked(file, bytes)) {
+            (void)reuse_locked(file);
+            file->reuse_wait = reuse_step_locked(file);
+        }
     }
     pthread_mutex_unlock(&file->lock);
     pthread_rwlock_unlock(&file->replace_lock);
@@ -268,6 +302,8 @@ static int lock_for_writing(struct queue_file *file, uint64_t bytes)
 {
     pthread_rwlock_rdlock(&file->replace_lock);
     pthread_mutex_lock(&file->lock);
+    /* Records count even if they find no space, so that a full file is tried again. */
+    file->reuse_wait -= min_u64(file->reuse_wait, bytes);
     if (!needs_replacing_locked(file) && !needs_reusing_locked(file, bytes))
         return 0;
     pthread_mutex_unlock(&file->lock);
@@ -322,6 +358,53 @@ enum walrus_code queue_file_append(struct queue_file *file, const struct queue_s
     return rc == 0 ? WALRUS_OK : error_system(error, rc, "write %s", QUEUE_FILE_NAME);
 }
 
+/* Makes room for the records, and lowers `*count` to those that leave the space of the next compaction. */
+static int find_room(struct queue_file *file, size_t *count)
+{
+    uint64_t bytes = *count * QUEUE_RECORD_BYTES;
+    int rc = lock_for_writing(file, bytes);
+    if (rc != 0)
+        return rc;
+    uint64_t room = safe_end_locked(file) - min_u64(safe_end_locked(file), file->end);
+    rc = grow_ahead_locked(file, bytes);
+    if (io_lacks_room(rc) && room >= min_u64(bytes, reuse_step_locked(file))) {
+        *count = min_u64(bytes, room) / QUEUE_RECORD_BYTES;
+        rc = 0;
+    }
+    pthread_mutex_unlock(&file->lock);
+    pthread_rwlock_unlock(&file->replace_lock);
+    return rc;
+}
+
+static bool lacks_room(struct queue_file *file, uint64_t bytes)
+{
+    pthread_rwlock_rdlock(&file->replace_lock);
+    pthread_mutex_lock(&file->lock);
+    bool is_full = file->file && io_lacks_room(grow_ahead_locked(file, bytes));
+    pthread_mutex_unlock(&file->lock);
+    pthread_rwlock_unlock(&file->replace_lock);
+    return is_full;
+}
+
+enum walrus_code queue_file_restate(struct queue_file *file, const struct queue_stream *stream,
+                                    struct queue_records *records, struct walrus_error *error)
+{
+    uint64_t place = 0;
+    uint64_t bytes = records->count * QUEUE_RECORD_BYTES;
+    /* A few records take no more than a round of acknowledgements does. */
+    if (records->failed || bytes <= REUSE_STEP_MIN_BYTES || !lacks_room(file, bytes))
+        return queue_file_append(file, stream, records, false, error);
+    queue_records_join_delays(records);
+    int rc = 0;
+    for (size_t next = 0, count = 0; rc == 0 && next < records->count; next += count) {
+        count = records->count - next;
+        rc = find_room(file, &count);
+        if (rc == 0)
+            rc = append(file, stream, records->items + next, count, false, &place);
+    }
+    return rc == 0 ? WALRUS_OK : error_system(error, rc, "write %s", QUEUE_FILE_NAME);
+}
+
 enum walrus_code queue_file_sync(struct queue_file *file, struct walrus_error *error)
 {
     pthread_rwlock_rdlock(&file->replace_lock);
@@ -333,17 +416,25 @@ enum walrus_code queue_file_sync(struct queue_file *file, struct walrus_error *e
     return rc == 0 ? WALRUS_OK : error_system(error, rc, "sync %s", QUEUE_FILE_NAME);
 }
 
+void queue_file_hold(struct queue_file *file)
+{
+    pthread_rwlock_rdlock(&file->replace_lock);
+}
+
+void queue_file_release(struct queue_file *file)
+{
+    pthread_rwlock_unlock(&file->replace_lock);
+}
+
 int queue_file_copy(struct queue_file *file, uint8_t **bytes, uint64_t *size)
 {
     int rc = -ENOENT;
-    pthread_rwlock_rdlock(&file->replace_lock); /* a compaction would move records during the read */
     pthread_mutex_lock(&file->lock);
     uint64_t wanted = max_u64(file->end, min_u64(file->size, size_for(file->end, 0)));
     pthread_mutex_unlock(&file->lock);
     uint8_t *copy = file->file ? malloc(wanted) : NULL;
     if (file->file)
         rc = copy ? io_read_padded(file->file, copy, wanted, 0) : -ENOMEM;
-    pthread_rwlock_unlock(&file->replace_lock);
     if (rc != 0) {
         free(copy);
         return rc;

@@ -47,7 +47,7 @@ struct queue_file {
     uint64_t end;           /* where the next record goes */
     uint64_t size;          /* zeros are written up to here */
     uint64_t compact_at;    /* value of `end` at which the file is compacted */
-    uint64_t reuse_at;      /* before `end` reaches it, a compaction inside the file is not tried again */
+    uint64_t reuse_wait;    /* bytes to be offered before the next compaction inside the file */
     uint64_t compact_bytes; /* `end` after the last compaction */
 };
 
@@ -57,7 +57,14 @@ void queue_file_fini(struct queue_file *file);
 /* Sets space aside for the first records, if the disk has some. Call it when a log shows that it is used as a queue. */
 void queue_file_keep_room(struct queue_file *file);
 
-/* For a backup: the file without most of its unused space, which the caller frees. Returns 0 or a negated errno. */
+/*
+ * Keeps compactions away. A compaction drops the records that a slot has passed, so a backup must copy the slots and
+ * this file without one in between. The caller must not write records meanwhile.
+ */
+void queue_file_hold(struct queue_file *file);
+void queue_file_release(struct queue_file *file);
+
+/* The held file without most of its unused space, which the caller frees. Returns 0 or a negated errno. */
 int queue_file_copy(struct queue_file *file, uint8_t **bytes, uint64_t *size);
 
 /* Makes all records durable. */
@@ -75,6 +82,13 @@ void queue_stream_set_floor(struct queue_stream *stream, uint64_t floor);
 /* Appends the records, and with `sync` makes them durable. On failure they are overwritten if the disk allows it. */
 enum walrus_code queue_file_append(struct queue_file *file, const struct queue_stream *stream,
                                    const struct queue_records *records, bool sync, struct walrus_error *error);
+
+/*
+ * Appends records that the file may have already, without a sync. On a full disk it joins their delays, and fails
+ * rather than take the space of the next compaction. Some of the records may then have been written.
+ */
+enum walrus_code queue_file_restate(struct queue_file *file, const struct queue_stream *stream,
+                                    struct queue_records *records, struct walrus_error *error);
 
 /* Makes the QUEUE_MOVING record durable. After success, exactly one of the next two calls must follow. */
 enum walrus_code queue_file_begin_move(struct queue_file *file, const struct queue_stream *stream,

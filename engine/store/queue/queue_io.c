@@ -46,16 +46,6 @@ struct queue_stream *queue_io_fold_totals(struct queue_stream *streams, const st
     return stream;
 }
 
-struct queue_record queue_io_limit_header_delays(struct queue_stream *stream, const struct queue_record *record)
-{
-    struct queue_record limited = *record;
-    bool repeats_header = record->kind == QUEUE_DELIVERIES && record->range.due_ns != 0 &&
-                          record->range.deliveries == 0 && !record->range.is_rescheduled;
-    if (repeats_header && ++stream->header_delays > HEADER_DELAYS_MAX)
-        limited.range.due_ns = 0;
-    return limited;
-}
-
 int queue_io_write_header(struct io_file *to, uint64_t log_id)
 {
     uint8_t bytes[FILE_HEADER_BYTES];

@@ -20,7 +20,6 @@ struct queue_stream {
     struct claims claims;
     struct compaction compaction;
     struct queue_totals totals;
-    size_t header_delays;
     uint64_t records_end; /* no record names an entry from here on */
     bool is_too_large;    /* its claims did not fit into memory */
 };
@@ -29,9 +28,6 @@ struct queue_stream *queue_io_find_stream(struct queue_stream *streams, const st
 
 /* Adds the record to the totals of its stream. Returns that stream if the record has a range, or else NULL. */
 struct queue_stream *queue_io_fold_totals(struct queue_stream *streams, const struct queue_record *record);
-
-/* Returns the record, without its delay if that only repeats a header and the stream has had many such delays. */
-struct queue_record queue_io_limit_header_delays(struct queue_stream *stream, const struct queue_record *record);
 
 /* `record` is NULL for bytes that are neither a record nor blank. */
 typedef int record_visit(const struct queue_record *record, uint64_t place, void *context);

@@ -20,8 +20,7 @@ static int fold_record(const struct queue_record *record, uint64_t place, void *
     stream->records_end = max_u64(stream->records_end, record->range.end);
     if (stream->is_too_large || record->range.end <= atomic_load(&stream->floor))
         return 0;
-    const struct queue_record limited = queue_io_limit_header_delays(stream, record);
-    return claims_apply(&stream->claims, &limited) ? 0 : -ENOMEM;
+    return claims_apply(&stream->claims, record) ? 0 : -ENOMEM;
 }
 
 static void drop_folds(struct queue_file *file)
@@ -36,7 +35,6 @@ static int fold(struct queue_file *file)
     for (struct queue_stream *stream = file->streams; stream; stream = stream->hh.next) {
         stream->claims = (struct claims){.position.sequence = atomic_load(&stream->floor)};
         stream->totals = (struct queue_totals){0};
-        stream->header_delays = 0;
     }
     return queue_io_scan(file->file, file->log_id, FILE_HEADER_BYTES, file->end, fold_record, file->streams);
 }

@@ -51,6 +51,37 @@ static enum walrus_code back_up(struct pair *pair)
     return code;
 }
 
+static void each_update_has_the_acknowledgements_that_were_in_memory(void **state)
+{
+    const struct walrus_consistency lazy = {.mode = WALRUS_AT_LEAST_ONCE, .interval_entries = 1000};
+    const struct walrus_read_limits three = {.max_bytes = SIZE_MAX, .max_entries = 3};
+    struct pair pair;
+    struct walrus_entries entries = {0};
+    struct walrus_cursor *worker = NULL;
+    begin(state, &pair);
+    struct walrus_topic *topic = filled_topic(pair.source, "t", 10);
+    OK(walrus_cursor_open(topic, NULL, &lazy, &worker, &failure));
+    for (uint64_t end = 3; end < 10; end += 3) {
+        uint64_t next = 0;
+        OK(walrus_cursor_take(worker, &three, 0, 0, &entries, &failure));
+        OK(walrus_cursor_acknowledge(worker, end - 3, 3, &failure));
+        OK(back_up(&pair));
+        pair.copy.options.access = WALRUS_READ_ONLY;
+        temp_log_open(&pair.copy);
+        struct walrus_topic *copied = NULL;
+        OK(walrus_topic_open(pair.copy.log, "t", 0, NULL, &copied, &failure));
+        struct walrus_cursor *cursor = cursor_on(copied, NULL);
+        OK(walrus_cursor_get(cursor, &next, &failure));
+        assert_int_equal(next, end);
+        OK(walrus_cursor_close(cursor, &failure));
+        walrus_topic_close(copied);
+        temp_log_close(&pair.copy);
+    }
+    OK(walrus_cursor_close(worker, &failure));
+    walrus_entries_free(&entries);
+    walrus_topic_close(topic);
+}
+
 static void the_copy_has_the_state_of_the_point(void **state)
 {
     struct pair pair;

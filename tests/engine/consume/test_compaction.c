@@ -5,7 +5,7 @@
 
 #define RECORDS_MAX 4000U
 
-static int apply_all(const struct queue_records *records, void *claims)
+static int apply_all(struct queue_records *records, void *claims)
 {
     for (size_t i = 0; i < records->count; i++)
         assert_true(claims_apply(claims, &records->items[i]));

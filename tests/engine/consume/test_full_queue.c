@@ -121,25 +121,253 @@ static void a_point_has_the_acknowledgements_that_were_only_in_memory(void **sta
     close_jobs(temp, jobs);
 }
 
-static void many_later_jobs_take_no_records_and_no_memory_at_the_open(void **state)
+static struct jobs reopen(struct temp_log *temp, struct jobs jobs)
 {
+    close_jobs(temp, jobs);
+    return open_jobs(temp, 0);
+}
+
+static void make_point(struct temp_log *temp)
+{
+    struct walrus_point *point = NULL;
+    OK(walrus_point_create(temp->log, &point, &failure));
+    walrus_point_release(point);
+}
+
+static void a_point_leaves_out_what_a_reader_has_just_got(void **state)
+{
+    const struct walrus_consistency lazy = at_least_once(1000);
+    struct temp_log *temp = *state;
+    struct walrus_entries entries = {0};
+    struct jobs jobs = open_jobs(temp, 0);
+    append_job(jobs.topic, NULL, clock_realtime_ns() + HOUR_NS);
+    append_keys(jobs.topic, "------");
+    struct walrus_cursor *reader = open_cursor(jobs.topic, &lazy);
+    take_expect(reader, 1, 0, 1, 1);
+    acknowledge(reader, 1, 1);
+    OK(walrus_cursor_read(reader, &(struct walrus_read_limits){.max_entries = 5, .max_bytes = 1000}, 0, &entries,
+                          &failure));
+    assert_int_equal(entries.count, 5);
+    make_point(temp);
+    struct temp_log killed = {.options = temp->options, .disk = memory_disk_clone(temp->disk)};
+    struct jobs left = open_jobs(&killed, 0);
+    take_expect(left.cursor, 5, 0, 2, 5);
+    close_jobs(&killed, left);
+    memory_disk_destroy(killed.disk);
+    walrus_entries_free(&entries);
+    close_cursor(reader);
+    jobs = cut_power(temp, jobs, 1);
+    take_none(jobs.cursor);
+    close_jobs(temp, jobs);
+}
+
+static void a_point_writes_what_an_earlier_one_had_no_space_for(void **state)
+{
+    const struct walrus_consistency lazy = at_least_once(1000);
+    struct temp_log *temp = *state;
+    struct jobs jobs = open_jobs(temp, 3);
+    struct walrus_cursor *worker = open_cursor(jobs.topic, &lazy);
+    take_expect(worker, 3, 0, 0, 3);
+    acknowledge(worker, 0, 2);
+    file_remove(temp, QUEUE_FILE_NEW_NAME);
+    fill_disk(temp);
+    make_point(temp);
+    temp_limit_disk(temp, 0);
+    make_point(temp);
+    struct temp_log copy = {.options = temp->options, .disk = memory_disk_clone(temp->disk)};
+    struct jobs copied = open_jobs(&copy, 0);
+    take_expect(copied.cursor, 3, 0, 2, 1);
+    close_jobs(&copy, copied);
+    memory_disk_destroy(copy.disk);
+    close_cursor(worker);
+    close_jobs(temp, jobs);
+}
+
+/* Appends jobs that are due later, each with its own key and time. */
+static void append_later(struct walrus_topic *topic, unsigned count, bool alternates)
+{
+    char key[16];
+    for (unsigned i = 0; i < count; i++) {
+        (void)snprintf(key, sizeof key, "k%u", i);
+        append_job(topic, key, clock_realtime_ns() + HOUR_NS + i);
+        if (alternates)
+            append_job(topic, NULL, 0);
+    }
+}
+
+static void finish_jobs(struct jobs jobs, uint64_t first, uint64_t end, uint64_t step)
+{
+    for (uint64_t job = first; job < end; job += step) {
+        take_job(jobs.cursor, NULL, job, 1);
+        acknowledge(jobs.cursor, job, 1);
+    }
+}
+
+static void assert_waiting(struct jobs jobs, uint64_t next, uint64_t later)
+{
+    uint64_t sequence = 0;
+    OK(walrus_cursor_get(jobs.cursor, &sequence, &failure));
+    assert_int_equal(sequence, next);
+    assert_int_equal(schedule_of(jobs.topic).due_later, later);
+}
+
+static void later_jobs_still_wait_after_each_close(void **state)
+{
+    enum { LATER = 1100, OPENS = 3 };
     struct temp_log *temp = *state;
     struct jobs jobs = open_jobs(temp, 0);
-    char key[16];
     OK(walrus_group_set_ordered(temp->log, NULL, true, &failure));
-    for (unsigned i = 0; i < 2 * HEADER_DELAYS_MAX; i++) {
-        (void)snprintf(key, sizeof key, "k%u", i);
-        append_job(jobs.topic, key, clock_realtime_ns() + HOUR_NS + i);
+    append_later(jobs.topic, LATER, false);
+    for (uint64_t job = LATER; job < LATER + OPENS; job++) {
+        append_job(jobs.topic, NULL, 0);
+        finish_jobs(jobs, job, job + 1, 1);
+        jobs = reopen(temp, jobs);
+        assert_waiting(jobs, job + 1, LATER);
     }
-    append_job(jobs.topic, NULL, 0);
-    take_job(jobs.cursor, NULL, 2 * (uint64_t)HEADER_DELAYS_MAX, 1);
-    acknowledge(jobs.cursor, 2 * (uint64_t)HEADER_DELAYS_MAX, 1);
     close_jobs(temp, jobs);
-    assert_true(file_size(temp, QUEUE_FILE_NAME) <= 32768);
+}
+
+static void closes_and_points_leave_the_space_for_a_compaction(void **state)
+{
+    enum { LATER = 100, FIRST = 2 * LATER, EACH_OPEN = 100, END = FIRST + 5 * EACH_OPEN };
+    struct temp_log *temp = *state;
+    struct jobs jobs = open_jobs(temp, 0);
+    OK(walrus_group_set_ordered(temp->log, NULL, true, &failure));
+    append_later(jobs.topic, LATER, true);
+    append_keyed(jobs.topic, 10, END - FIRST);
+    jobs = reopen(temp, jobs);
+    fill_disk(temp);
+    finish_jobs(jobs, 1, FIRST, 2);
+    for (uint64_t job = FIRST; job < END; job += EACH_OPEN) {
+        finish_jobs(jobs, job, job + EACH_OPEN, 1);
+        make_point(temp);
+        jobs = reopen(temp, jobs);
+        assert_waiting(jobs, job + EACH_OPEN, LATER);
+    }
+    close_jobs(temp, jobs);
+}
+
+static void many_stored_delays_do_not_stop_a_queue_on_a_full_disk(void **state)
+{
+    enum { LATER = 1100, END = LATER + 600 };
+    struct temp_log *temp = *state;
+    struct jobs jobs = open_jobs(temp, 0);
+    OK(walrus_group_set_ordered(temp->log, NULL, true, &failure));
+    append_later(jobs.topic, LATER, false);
+    append_keyed(jobs.topic, 10, END - LATER);
+    finish_jobs(jobs, LATER, LATER + 1, 1);
+    jobs = reopen(temp, jobs);
+    fill_disk(temp);
+    finish_jobs(jobs, LATER + 1, END, 1);
+    jobs = reopen(temp, jobs);
+    assert_waiting(jobs, END, LATER);
+    close_jobs(temp, jobs);
+}
+
+struct kill {
+    unsigned syncs; /* of the call that is under way */
+    struct memory_disk *left;
+};
+
+/* Only a compaction gives an acknowledgement a second sync. The file then has both copies. */
+static void kill_in_compaction(struct memory_disk *disk, enum memory_disk_kind kind, void *context)
+{
+    struct kill *kill = context;
+    if (kind == MEMORY_DISK_SYNC && ++kill->syncs == 2 && !kill->left)
+        kill->left = memory_disk_clone(disk);
+}
+
+static void a_kill_in_a_compaction_leaves_the_space_for_the_next(void **state)
+{
+    enum { LATER = 200, FIRST = 2 * LATER, END = FIRST + 400 };
+    struct temp_log *temp = *state;
+    struct kill kill = {0};
+    struct jobs jobs = open_jobs(temp, 0);
+    OK(walrus_group_set_ordered(temp->log, NULL, true, &failure));
+    append_later(jobs.topic, LATER, true);
+    append_keyed(jobs.topic, 10, END - FIRST);
+    fill_disk(temp);
+    for (uint64_t job = 1; job < FIRST; job += 2) {
+        take_expect(jobs.cursor, 1, 0, job, 1);
+        acknowledge(jobs.cursor, job, 1);
+    }
+    memory_disk_knobs(temp->disk)->on_operation_context = &kill;
+    memory_disk_knobs(temp->disk)->on_operation = kill_in_compaction;
+    uint64_t job = FIRST;
+    for (; !kill.left; job++) {
+        kill.syncs = 0;
+        take_expect(jobs.cursor, 1, 0, job, 1);
+        acknowledge(jobs.cursor, job, 1);
+    }
+    memory_disk_knobs(temp->disk)->on_operation = NULL;
+    close_jobs(temp, jobs);
+    memory_disk_destroy(temp->disk);
+    temp->disk = kill.left;
+    temp_limit_disk(temp, memory_disk_used_bytes(temp->disk));
     jobs = open_jobs(temp, 0);
-    assert_int_equal(jobs.cursor->shared->claims.outstanding.range_count, 1);
-    take_none(jobs.cursor);
-    assert_int_equal(schedule_of(jobs.topic).due_later, 2 * HEADER_DELAYS_MAX);
+    finish_jobs(jobs, job - 1, END, 1);
+    close_jobs(temp, jobs);
+}
+
+static void count_sync(struct memory_disk *disk, enum memory_disk_kind kind, void *syncs)
+{
+    (void)disk;
+    *(unsigned *)syncs += kind == MEMORY_DISK_SYNC;
+}
+
+static void a_small_file_of_an_older_version_works_and_then_grows(void **state)
+{
+    enum { JOBS = 300, OLD_BYTES = 16384 };
+    struct temp_log *temp = *state;
+    unsigned syncs = 0;
+    struct jobs jobs = open_jobs(temp, 0);
+    append_later(jobs.topic, 1, false);
+    append_keyed(jobs.topic, 10, JOBS);
+    finish_jobs(jobs, 1, 2, 1);
+    close_jobs(temp, jobs);
+    file_truncate(temp, QUEUE_FILE_NAME, OLD_BYTES);
+    temp_limit_disk(temp, memory_disk_used_bytes(temp->disk));
+    jobs = open_jobs(temp, 0);
+    memory_disk_knobs(temp->disk)->on_operation_context = &syncs;
+    memory_disk_knobs(temp->disk)->on_operation = count_sync;
+    finish_jobs(jobs, 2, JOBS, 1);
+    memory_disk_knobs(temp->disk)->on_operation = NULL;
+    assert_in_range(syncs, JOBS - 2, 2 * JOBS);
+    close_jobs(temp, jobs);
+    temp_limit_disk(temp, 0);
+    jobs = open_jobs(temp, 0);
+    assert_true(file_size(temp, QUEUE_FILE_NAME) >= 3 * (uint64_t)OLD_BYTES);
+    close_jobs(temp, jobs);
+}
+
+static void a_log_that_was_only_read_thaws_on_a_full_disk(void **state)
+{
+    struct temp_log *temp = *state;
+    struct jobs jobs = open_jobs(temp, 2);
+    take_expect(jobs.cursor, 1, 0, 0, 1);
+    acknowledge(jobs.cursor, 0, 1);
+    close_jobs(temp, jobs);
+    temp->options.access = WALRUS_READ_UNTIL_CHANGED;
+    for (int is_full = 1; is_full >= 0; is_full--) {
+        if (file_exists(temp, QUEUE_FILE_NEW_NAME))
+            file_remove(temp, QUEUE_FILE_NEW_NAME);
+        temp_limit_disk(temp, is_full ? memory_disk_used_bytes(temp->disk) : 0);
+        jobs = open_jobs(temp, 0);
+        OK(walrus_cursor_set(jobs.cursor, 2, &failure));
+        close_jobs(temp, jobs);
+    }
+    assert_true(file_size(temp, QUEUE_FILE_NEW_NAME) > 0);
+}
+
+static void an_export_refuses_jobs_that_were_not_loaded(void **state)
+{
+    struct temp_log *temp = *state;
+    void *bytes = NULL;
+    size_t size = 0;
+    struct jobs jobs = open_jobs(temp, 2);
+    take_expect(jobs.cursor, 1, 0, 0, 1);
+    jobs.cursor->shared->queue.unloaded_end = 2;
+    FAILS(WALRUS_E_NO_MEMORY, walrus_consumers_export(temp->log, &bytes, &size, &failure));
     close_jobs(temp, jobs);
 }
 
@@ -197,7 +425,15 @@ int main(void)
         LOG_TEST(a_later_job_sets_space_aside_before_any_worker_comes),
         LOG_TEST(a_dead_letter_without_space_stops_only_its_key),
         LOG_TEST(a_point_has_the_acknowledgements_that_were_only_in_memory),
-        LOG_TEST(many_later_jobs_take_no_records_and_no_memory_at_the_open),
+        LOG_TEST(a_point_leaves_out_what_a_reader_has_just_got),
+        LOG_TEST(a_point_writes_what_an_earlier_one_had_no_space_for),
+        LOG_TEST(later_jobs_still_wait_after_each_close),
+        LOG_TEST(closes_and_points_leave_the_space_for_a_compaction),
+        LOG_TEST(many_stored_delays_do_not_stop_a_queue_on_a_full_disk),
+        LOG_TEST(a_kill_in_a_compaction_leaves_the_space_for_the_next),
+        LOG_TEST(a_small_file_of_an_older_version_works_and_then_grows),
+        LOG_TEST(a_log_that_was_only_read_thaws_on_a_full_disk),
+        LOG_TEST(an_export_refuses_jobs_that_were_not_loaded),
         LOG_TEST(many_delays_survive_a_move_and_a_close),
         LOG_TEST(a_move_without_space_for_its_jobs_changes_nothing),
     };

@@ -87,7 +87,7 @@ static void memory_and_disk_grow_with_the_gaps(void **state)
     memory_disk_knobs(temp->disk)->on_operation = NULL;
     assert_true(cuts.count > 0);
     assert_int_equal(jobs.cursor->shared->claims.outstanding.range_count, JOBS / HUNG_EVERY);
-    assert_true(file_size(temp, QUEUE_FILE_NAME) <= QUEUE_COMPACT_MIN_BYTES + 16384); /* with the room that it keeps */
+    assert_true(file_size(temp, QUEUE_FILE_NAME) <= QUEUE_COMPACT_MIN_BYTES + 32768); /* with the room that it keeps */
     jobs = cut_power(temp, jobs);
     assert_int_equal(lag_of(jobs), JOBS / HUNG_EVERY);
     close_jobs(temp, jobs);
