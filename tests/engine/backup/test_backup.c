@@ -370,11 +370,17 @@ static void a_log_returns_to_its_own_preserved_point(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        LOG_TEST(the_copy_has_the_state_of_the_point),      LOG_TEST(a_later_copy_reads_only_new_bytes),
-        LOG_TEST(batches_stay_whole_while_retention_frees), LOG_TEST(other_directories_are_left_alone),
-        LOG_TEST(a_copy_that_is_ahead_is_refused),          LOG_TEST(a_copy_with_other_entries_is_refused),
-        LOG_TEST(a_copy_with_another_topic_is_refused),     LOG_TEST(a_staged_point_replaces_a_log_that_was_open),
-        LOG_TEST(a_log_returns_to_its_own_preserved_point), LOG_TEST(a_staged_point_replaces_a_last_block_that_differs),
+        LOG_TEST(the_copy_has_the_state_of_the_point),
+        LOG_TEST(a_later_copy_reads_only_new_bytes),
+        LOG_TEST(each_update_has_the_acknowledgements_that_were_in_memory),
+        LOG_TEST(batches_stay_whole_while_retention_frees),
+        LOG_TEST(other_directories_are_left_alone),
+        LOG_TEST(a_copy_that_is_ahead_is_refused),
+        LOG_TEST(a_copy_with_other_entries_is_refused),
+        LOG_TEST(a_copy_with_another_topic_is_refused),
+        LOG_TEST(a_staged_point_replaces_a_log_that_was_open),
+        LOG_TEST(a_log_returns_to_its_own_preserved_point),
+        LOG_TEST(a_staged_point_replaces_a_last_block_that_differs),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

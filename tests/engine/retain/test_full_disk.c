@@ -69,6 +69,12 @@ static void a_topic_can_be_trimmed(void **state)
     temp_log_close(temp);
 }
 
+/* A new cursor takes the first space that becomes free for the queue file. */
+static uint64_t bytes_without_queue_room(struct temp_log *temp)
+{
+    return log_disk_bytes(temp) - (file_exists(temp, "queue.state.new") ? file_size(temp, "queue.state.new") : 0);
+}
+
 static void consuming_gives_space_back(void **state)
 {
     struct temp_log *temp = *state;
@@ -79,9 +85,9 @@ static void consuming_gives_space_back(void **state)
         name_of(i, name);
         struct walrus_topic *topic = line_topic(temp, name);
         struct walrus_cursor *cursor = open_cursor(topic, NULL);
-        uint64_t before = log_disk_bytes(temp);
+        uint64_t before = bytes_without_queue_room(temp);
         read_expect(cursor, 0, 30);
-        EVENTUALLY(log_disk_bytes(temp) < before);
+        EVENTUALLY(bytes_without_queue_room(temp) < before);
         close_cursor(cursor);
         walrus_topic_close(topic);
     }
