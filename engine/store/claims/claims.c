@@ -131,6 +131,15 @@ void claims_list_done(const struct claims *claims, uint64_t first, uint64_t end,
     }
 }
 
+void claims_list_new_deliveries(const struct claims *claims, uint64_t first, uint64_t end, uint64_t clock_offset_ns,
+                                struct queue_records *records)
+{
+    const struct outstanding_range *range;
+    for (; first < end && (range = outstanding_from(&claims->outstanding, first)); first = range->end)
+        if (!range->is_later || !range->is_as_loaded)
+            claims_list_deliveries(claims, first, min_u64(range->end, end), 0, clock_offset_ns, records);
+}
+
 void claims_list_deliveries(const struct claims *claims, uint64_t first, uint64_t end, int change,
                             uint64_t clock_offset_ns, struct queue_records *records)
 {

@@ -68,4 +68,8 @@ void claims_list_done(const struct claims *claims, uint64_t first, uint64_t end,
 void claims_list_deliveries(const struct claims *claims, uint64_t first, uint64_t end, int change,
                             uint64_t clock_offset_ns, struct queue_records *records);
 
+/* The same without a change, and without the delays of later jobs that are as the open has loaded them. */
+void claims_list_new_deliveries(const struct claims *claims, uint64_t first, uint64_t end, uint64_t clock_offset_ns,
+                                struct queue_records *records);
+
 #endif

@@ -575,6 +575,7 @@ bool outstanding_pass_over(struct outstanding *set, const struct outstanding_spa
         range->end = span->end;
         range->end_offset = span->end_offset;
         range->lease_end_ns = min_u64(range->lease_end_ns, due_ns);
+        range->is_as_loaded = false;
         count(set, range, 1);
         range_tree_sum_up_to(set->root, range);
         return true;
@@ -625,6 +626,7 @@ static void mark_later(struct outstanding_range *range, const void *context)
 {
     (void)context;
     range->is_later = outstanding_is_delayed(range) && range_obeys_header(range);
+    range->is_as_loaded = range->is_later;
 }
 
 void outstanding_mark_later(struct outstanding *set)

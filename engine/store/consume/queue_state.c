@@ -327,6 +327,8 @@ static enum walrus_code write_kind(struct piece_writer *writer, enum queue_recor
         end = end_of_piece(&claims->outstanding, first, part.end);
         if (kind == QUEUE_DONE)
             claims_list_done(claims, first, end, records);
+        else if (queue_stream_was_loaded(writer->stream))
+            claims_list_new_deliveries(claims, first, end, offset_ns, records);
         else
             claims_list_deliveries(claims, first, end, 0, offset_ns, records);
         if (records->count > RANGES_AT_ONCE) {

@@ -101,6 +101,12 @@ static int write_more(struct queue_records *records, void *context)
         queue_records_join_delays(records);
         pass->last = records->items[records->count - 1];
     }
+    for (size_t i = 0; !compact->joins_delays && i < records->count; i++) {
+        if (queue_record_join_delays(&pass->last, &records->items[i]))
+            compact->joinable_bytes += QUEUE_RECORD_BYTES;
+        else
+            pass->last = records->items[i];
+    }
     uint64_t place = compact->to_end - (replaces_last ? QUEUE_RECORD_BYTES : 0);
     uint64_t bytes = records->count * QUEUE_RECORD_BYTES;
     if (place + bytes > compact->to_limit)

@@ -15,9 +15,10 @@ struct queue_compact {
     struct io_file *from; /* NULL: there are no records */
     uint64_t from_end;
     struct io_file *to;
-    uint64_t to_end;   /* where the next record goes; the call moves it */
-    uint64_t to_limit; /* records that would end after it give -ENOSPC */
-    bool joins_delays; /* see queue_record_join_delays() */
+    uint64_t to_end;         /* where the next record goes; the call moves it */
+    uint64_t to_limit;       /* records that would end after it give -ENOSPC */
+    bool joins_delays;       /* see queue_record_join_delays() */
+    uint64_t joinable_bytes; /* result: how much less it would have written with that */
 };
 
 /* Returns 0 or a negated errno, and syncs nothing. Needs both locks of the file. */

@@ -10,7 +10,6 @@
 
 /* Records overwrite zeros, so that their sync needs no journal commit of the file system. */
 #define GROW_BYTES 16384U
-#define COMPACT_FACTOR 3U
 #define REUSE_STEP_MIN_BYTES 1024U
 /* A compaction inside the file needs room for a copy. A crash can leave that copy, so there is room for another. */
 #define SPARE_COPIES 2U
@@ -68,6 +67,11 @@ void queue_stream_close(struct queue_file *file, struct queue_stream *stream)
 uint32_t queue_stream_epoch(const struct queue_stream *stream)
 {
     return stream ? (uint32_t)stream->key.epoch : 0;
+}
+
+bool queue_stream_was_loaded(const struct queue_stream *stream)
+{
+    return stream && stream->was_loaded;
 }
 
 void queue_stream_set_floor(struct queue_stream *stream, uint64_t floor)
@@ -143,7 +147,7 @@ void queue_file_keep_room(struct queue_file *file)
 
 /* ---- compaction; these need both locks ---- */
 
-static int write_compact(struct queue_file *file, struct io_file *to, uint64_t *end)
+static int write_compact(struct queue_file *file, struct io_file *to, uint64_t *end, uint64_t *joined_end)
 {
     struct queue_compact compact = {.streams = file->streams,
                                     .log_id = file->log_id,
@@ -157,7 +161,8 @@ static int write_compact(struct queue_file *file, struct io_file *to, uint64_t *
     if (rc == 0)
         rc = queue_compact(&compact);
     *end = compact.to_end;
-    uint64_t size = size_for(*end, *end);
+    *joined_end = *end - compact.joinable_bytes;
+    uint64_t size = size_for(*end, *joined_end);
     if (rc == 0)
         rc = queue_io_write_zeros(to, *end, size);
     if (rc == 0)
@@ -167,11 +172,11 @@ static int write_compact(struct queue_file *file, struct io_file *to, uint64_t *
     return rc == 0 ? sync_figures_note_error(file->figures, to->ops->sync(to)) : rc;
 }
 
-static void note_compact_locked(struct queue_file *file, uint64_t end)
+static void note_compact_locked(struct queue_file *file, uint64_t end, uint64_t joined_end)
 {
     file->end = end;
-    file->compact_bytes = end;
-    file->compact_at = max_u64(QUEUE_COMPACT_MIN_BYTES, end * COMPACT_FACTOR);
+    file->compact_bytes = joined_end;
+    file->compact_at = max_u64(QUEUE_COMPACT_MIN_BYTES, end * QUEUE_COMPACT_FACTOR);
     file->reuse_wait = 0;
 }
 
@@ -181,10 +186,11 @@ static int replace_locked(struct queue_file *file)
     struct io *io = file->io;
     struct io_file *fresh = NULL;
     uint64_t end = 0;
+    uint64_t joined_end = 0;
     int rc = open_new(io, &fresh);
     if (rc != 0)
         return rc;
-    rc = write_compact(file, fresh, &end);
+    rc = write_compact(file, fresh, &end, &joined_end);
     if (rc == 0)
         rc = io->ops->rename(io, QUEUE_FILE_NEW_NAME, QUEUE_FILE_NAME);
     if (rc != 0) {
@@ -196,8 +202,8 @@ static int replace_locked(struct queue_file *file)
     if (file->file)
         file->file->ops->close(file->file);
     file->file = fresh;
-    file->size = size_for(end, end);
-    note_compact_locked(file, end);
+    file->size = size_for(end, joined_end);
+    note_compact_locked(file, end, joined_end);
     sync_point_init(&file->sync, fresh, file->figures);
     /* A crash may bring the old file back until this succeeds, so no record in the new one may count as durable. */
     rc = sync_figures_note_error(file->figures, io->ops->sync_directory(io));
@@ -244,7 +250,7 @@ static int reuse_locked(struct queue_file *file)
     if (rc == 0)
         rc = sync_locked(file);
     if (rc == 0)
-        note_compact_locked(file, FILE_HEADER_BYTES + bytes);
+        note_compact_locked(file, FILE_HEADER_BYTES + bytes, FILE_HEADER_BYTES + bytes);
     return rc;
 }
 
@@ -386,11 +392,22 @@ static bool lacks_room(struct queue_file *file, uint64_t bytes)
     return is_full;
 }
 
+/* Only a close restates deliveries. Most of them are new, so they are no reason to replace the file. */
+static void put_off_replacing(struct queue_file *file, const struct queue_records *records)
+{
+    pthread_mutex_lock(&file->lock);
+    for (size_t i = 0; i < records->count; i++)
+        if (records->items[i].kind == QUEUE_DELIVERIES)
+            file->compact_at += QUEUE_RECORD_BYTES;
+    pthread_mutex_unlock(&file->lock);
+}
+
 enum walrus_code queue_file_restate(struct queue_file *file, const struct queue_stream *stream,
                                     struct queue_records *records, struct walrus_error *error)
 {
     uint64_t place = 0;
     uint64_t bytes = records->count * QUEUE_RECORD_BYTES;
+    put_off_replacing(file, records);
     /* A few records take no more than a round of acknowledgements does. */
     if (records->failed || bytes <= REUSE_STEP_MIN_BYTES || !lacks_room(file, bytes))
         return queue_file_append(file, stream, records, false, error);

@@ -27,6 +27,7 @@
 #define QUEUE_FILE_NAME "queue.state"
 #define QUEUE_FILE_NEW_NAME "queue.state.new"
 #define QUEUE_COMPACT_MIN_BYTES 65536U
+#define QUEUE_COMPACT_FACTOR 3U
 
 /* The records of one cursor in one epoch. Compaction drops records that belong to no stream. */
 struct queue_stream;
@@ -48,7 +49,7 @@ struct queue_file {
     uint64_t size;          /* zeros are written up to here */
     uint64_t compact_at;    /* value of `end` at which the file is compacted */
     uint64_t reuse_wait;    /* bytes to be offered before the next compaction inside the file */
-    uint64_t compact_bytes; /* `end` after the last compaction */
+    uint64_t compact_bytes; /* what a compaction inside the file would have left after the last one, or the open */
 };
 
 void queue_file_init(struct queue_file *file);
@@ -76,6 +77,8 @@ struct queue_stream *queue_stream_open(struct queue_file *file, struct queue_key
 void queue_stream_close(struct queue_file *file, struct queue_stream *stream);
 /* 0 for NULL. */
 uint32_t queue_stream_epoch(const struct queue_stream *stream);
+/* Whether the open has read its records. False for NULL. */
+bool queue_stream_was_loaded(const struct queue_stream *stream);
 /* The cursor is durable at `floor`, so compaction may drop what lies below it. */
 void queue_stream_set_floor(struct queue_stream *stream, uint64_t floor);
 

@@ -16,6 +16,7 @@ struct queue_stream {
     _Atomic uint64_t floor;
     UT_hash_handle hh;
     bool insert_failed;
+    bool was_loaded;
     /* What the file says. Filled only while it is loaded, or compacted. */
     struct claims claims;
     struct compaction compaction;

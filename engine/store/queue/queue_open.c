@@ -62,6 +62,39 @@ static int fold_what_fits(struct queue_file *file)
     return rc;
 }
 
+struct estimate {
+    uint64_t records;  /* that a compaction would write, at most */
+    uint64_t joinable; /* of these; see queue_record_join_delays() */
+    const struct outstanding_range *last;
+};
+
+static bool is_delayed_and_new(const struct outstanding_range *range)
+{
+    return outstanding_is_delayed(range) && range_obeys_header(range);
+}
+
+static void estimate_range(struct outstanding_range *range, void *context)
+{
+    struct estimate *estimate = context;
+    bool is_adjacent = estimate->last && estimate->last->end == range->first;
+    estimate->records += is_adjacent ? 1 : 2;
+    estimate->joinable += is_adjacent && is_delayed_and_new(estimate->last) && is_delayed_and_new(range);
+    estimate->last = range;
+}
+
+/* Without this, the first record after each open would compact a large file that has nothing to drop. */
+static void estimate_compact_size(struct queue_file *file)
+{
+    struct estimate estimate = {0};
+    for (const struct queue_stream *stream = file->streams; stream; stream = stream->hh.next) {
+        estimate.last = NULL;
+        outstanding_each(&stream->claims.outstanding, estimate_range, &estimate);
+    }
+    uint64_t bytes = min_u64(file->end, estimate.records * QUEUE_RECORD_BYTES);
+    file->compact_at = max_u64(QUEUE_COMPACT_MIN_BYTES, bytes * QUEUE_COMPACT_FACTOR);
+    file->compact_bytes = min_u64(bytes, (estimate.records - estimate.joinable) * QUEUE_RECORD_BYTES);
+}
+
 /* ---- checking ---- */
 
 struct loading {
@@ -204,10 +237,12 @@ enum walrus_code queue_file_load(struct queue_file *file, struct io *io, uint64_
     file->file = opened;
     sync_point_init(&file->sync, opened, figures);
     enum walrus_code code = check_file(&loading);
+    estimate_compact_size(file);
     for (struct queue_stream *stream = file->streams; code == WALRUS_OK && stream; stream = stream->hh.next) {
         uint64_t unloaded_end = stream->is_too_large ? stream->records_end : 0;
         loader->restore(&stream->key, &stream->claims, &stream->totals, unloaded_end, loader->context);
         stream->claims = (struct claims){0};
+        stream->was_loaded = true;
     }
     *invalid = loading.invalid;
     return code;

@@ -6,6 +6,7 @@
 
 #include "../../crash/cursor_state.h"
 #include "base/clock.h"
+#include "store/state/log_state.h"
 
 static void fill_disk(struct temp_log *temp)
 {
@@ -223,7 +224,11 @@ static void later_jobs_still_wait_after_each_close(void **state)
         finish_jobs(jobs, job, job + 1, 1);
         jobs = reopen(temp, jobs);
         assert_waiting(jobs, job + 1, LATER);
+        assert_in_range(log_groups(temp->log)->queue.end / QUEUE_RECORD_BYTES, LATER, LATER + 20); /* each delay once */
     }
+    OK(walrus_cursor_move(jobs.cursor, LATER + OPENS, LATER + OPENS, NULL, &failure));
+    jobs = reopen(temp, jobs);
+    assert_waiting(jobs, LATER + OPENS, LATER);
     close_jobs(temp, jobs);
 }
 
@@ -394,7 +399,8 @@ static void many_delays_survive_a_move_and_a_close(void **state)
             assert_int_equal(found.finished, job % 2 == 1);
             assert_int_equal(found.delayed, job % 2 == 0);
         }
-        take_job(jobs.cursor, &no_settings, JOBS + opens, 1); /* the first record after an open compacts the file */
+        log_groups(temp->log)->queue.compact_at = 0;
+        take_job(jobs.cursor, &no_settings, JOBS + opens, 1);
         acknowledge(jobs.cursor, JOBS + opens, 1);
         jobs.cursor->shared->queue.claims_changed = false; /* so the next open sees only what compaction wrote */
     }
