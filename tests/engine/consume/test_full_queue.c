@@ -252,6 +252,21 @@ static void closes_and_points_leave_the_space_for_a_compaction(void **state)
     close_jobs(temp, jobs);
 }
 
+static void a_close_leaves_out_delays_that_would_stop_the_queue(void **state)
+{
+    enum { LATER = 300, FIRST = 2 * LATER, END = FIRST + 300 };
+    struct temp_log *temp = *state;
+    struct jobs jobs = open_jobs(temp, 0);
+    OK(walrus_group_set_ordered(temp->log, NULL, true, &failure));
+    append_later(jobs.topic, LATER, true);
+    append_keyed(jobs.topic, 10, END - FIRST);
+    fill_disk(temp);
+    finish_jobs(jobs, 1, FIRST, 2);
+    jobs = reopen(temp, jobs);
+    finish_jobs(jobs, FIRST, END, 1);
+    close_jobs(temp, jobs);
+}
+
 static void many_stored_delays_do_not_stop_a_queue_on_a_full_disk(void **state)
 {
     enum { LATER = 1100, END = LATER + 600 };
@@ -435,6 +450,7 @@ int main(void)
         LOG_TEST(a_point_writes_what_an_earlier_one_had_no_space_for),
         LOG_TEST(later_jobs_still_wait_after_each_close),
         LOG_TEST(closes_and_points_leave_the_space_for_a_compaction),
+        LOG_TEST(a_close_leaves_out_delays_that_would_stop_the_queue),
         LOG_TEST(many_stored_delays_do_not_stop_a_queue_on_a_full_disk),
         LOG_TEST(a_kill_in_a_compaction_leaves_the_space_for_the_next),
         LOG_TEST(a_small_file_of_an_older_version_works_and_then_grows),
