@@ -8,6 +8,7 @@
 #include "api/api_check.h"
 #include "api/api_consume.h"
 #include "api/api_room.h"
+#include "base/bytes.h"
 #include "base/checksum.h"
 #include "base/error.h"
 #include "base/probes.h"
@@ -297,9 +298,10 @@ static enum walrus_code open_dead_letter(struct walrus_topic *source, const char
 }
 
 static enum walrus_code move_exhausted(struct walrus_cursor *cursor, const struct exhausted_jobs *jobs,
-                                       const char *dead_letter, uint64_t *moved, struct walrus_error *error)
+                                       const char *dead_letter, const char *detail, uint64_t *moved,
+                                       struct walrus_error *error)
 {
-    struct letter_target target = {0};
+    struct letter_target target = {.detail = detail};
     enum walrus_code code = open_dead_letter(cursor->shared->topic, dead_letter, &target, error);
     struct room_wanted wanted = {.bytes = DEAD_LETTER_ROOM_BYTES};
     for (bool tries = code == WALRUS_OK; tries; tries = api_retry(target.topic->log, &wanted, &code, error))
@@ -335,7 +337,7 @@ enum walrus_code walrus_cursor_take_jobs(struct walrus_cursor *cursor, const str
         if (exhausted == NOTHING_EXHAUSTED)
             break;
         struct exhausted_jobs job = {exhausted, exhausted + 1, terms.max_deliveries};
-        code = move_exhausted(cursor, &job, settings->dead_letter, moved, &own);
+        code = move_exhausted(cursor, &job, settings->dead_letter, NULL, moved, &own);
         /* The other replicas may have moved the job, so a replica must not go on without it. */
         if (code == WALRUS_E_NO_SPACE && !topic->log->is_replica && !atomic_load(&topic->log->syncs.any_failed)) {
             (void)topic_note_fault(topic, code, &own, NULL);
@@ -366,7 +368,7 @@ enum walrus_code walrus_cursor_find_run(struct walrus_cursor *cursor, enum walru
 
 static enum walrus_code reject(struct walrus_cursor *cursor, uint64_t sequence, uint64_t count,
                                struct return_terms terms, const struct walrus_queue_settings *settings,
-                               uint64_t *dead_letters, struct walrus_error *error)
+                               const char *detail, uint64_t *dead_letters, struct walrus_error *error)
 {
     struct walrus_queue_settings stored;
     struct exhausted_jobs jobs = {.first = sequence, .end = sequence + count};
@@ -377,7 +379,7 @@ static enum walrus_code reject(struct walrus_cursor *cursor, uint64_t sequence, 
         code = give_back(cursor, sequence, count, &terms, error);
     if (code == WALRUS_OK && jobs.max_deliveries > 0 && dead_letter_is_due(cursor, &jobs)) {
         struct walrus_error own;
-        enum walrus_code move_code = move_exhausted(cursor, &jobs, settings->dead_letter, &moved, &own);
+        enum walrus_code move_code = move_exhausted(cursor, &jobs, settings->dead_letter, detail, &moved, &own);
         /* The other replicas may have moved the entry, so a replica must not hide its failure. */
         if (cursor->shared->topic->log->is_replica && move_code != WALRUS_E_NOT_TOPIC &&
             move_code != WALRUS_E_NOT_NAMESPACE)
@@ -392,7 +394,7 @@ enum walrus_code walrus_cursor_reject(struct walrus_cursor *cursor, uint64_t seq
                                       const struct walrus_queue_settings *settings, uint64_t *dead_letters,
                                       struct walrus_error *error)
 {
-    return reject(cursor, sequence, count, (struct return_terms){0}, settings, dead_letters, error);
+    return reject(cursor, sequence, count, (struct return_terms){0}, settings, NULL, dead_letters, error);
 }
 
 enum walrus_code walrus_cursor_delay(struct walrus_cursor *cursor, uint64_t sequence, uint64_t count, uint32_t delay_ms,
@@ -400,7 +402,16 @@ enum walrus_code walrus_cursor_delay(struct walrus_cursor *cursor, uint64_t sequ
                                      struct walrus_error *error)
 {
     const struct return_terms terms = {.has_delay = true, .delay_ms = delay_ms};
-    return reject(cursor, sequence, count, terms, settings, dead_letters, error);
+    return reject(cursor, sequence, count, terms, settings, NULL, dead_letters, error);
+}
+
+enum walrus_code walrus_cursor_reject_with_detail(struct walrus_cursor *cursor, uint64_t sequence, uint64_t count,
+                                                  const uint32_t *delay_ms,
+                                                  const struct walrus_queue_settings *settings, const char *detail,
+                                                  uint64_t *dead_letters, struct walrus_error *error)
+{
+    const struct return_terms terms = {.has_delay = delay_ms != NULL, .delay_ms = delay_ms ? *delay_ms : 0};
+    return reject(cursor, sequence, count, terms, settings, detail, dead_letters, error);
 }
 
 enum walrus_code walrus_cursor_extend(struct walrus_cursor *cursor, uint64_t sequence, uint64_t count,
@@ -418,8 +429,14 @@ enum walrus_code walrus_cursor_release(struct walrus_cursor *cursor, uint64_t se
 enum walrus_code walrus_cursor_dead_letter(struct walrus_cursor *cursor, uint64_t sequence, const char *dead_letter,
                                            struct walrus_error *error)
 {
+    return walrus_cursor_fail(cursor, sequence, dead_letter, NULL, error);
+}
+
+enum walrus_code walrus_cursor_fail(struct walrus_cursor *cursor, uint64_t sequence, const char *dead_letter,
+                                    const char *detail, struct walrus_error *error)
+{
     struct walrus_topic *topic = cursor->shared->topic;
-    struct letter_target target = {0};
+    struct letter_target target = {.detail = detail};
     struct walrus_error own;
     uint32_t deliveries;
     enum walrus_code code = error_prefix(error, api_check_name(dead_letter, error), "dead-letter topic");
@@ -438,6 +455,40 @@ enum walrus_code walrus_cursor_dead_letter(struct walrus_cursor *cursor, uint64_
     for (bool tries = code == WALRUS_OK; tries; tries = api_retry(topic->log, &wanted, &code, &own))
         code = dead_letter_move_held(cursor, sequence, &target, &own);
     walrus_topic_close(target.topic);
+    return topic_note_fault(topic, code, &own, error);
+}
+
+/* The way back creates no topic, and its target may have more readers than the dead-letter topic. */
+static enum walrus_code open_origin(struct walrus_topic *letters, const char *name, struct letter_target *target,
+                                    struct walrus_error *error)
+{
+    enum walrus_code code = api_check_name(name, error);
+    if (code == WALRUS_OK && strcmp(name, letters->name) == 0)
+        code = error_set(error, WALRUS_E_INVALID, EINVAL, "dead letters cannot go back to '%s' itself", name);
+    if (code == WALRUS_OK)
+        code = log_check_writable(letters->log, error);
+    if (code == WALRUS_OK && atomic_load(&letters->log->replica_forwards_dead_letters))
+        code = open_transit(letters, name, target, error);
+    if (code == WALRUS_OK && !target->topic)
+        code = walrus_topic_open(letters->log, name, 0, NULL, &target->topic, error);
+    return code;
+}
+
+enum walrus_code walrus_cursor_redrive(struct walrus_cursor *cursor, uint64_t sequence, uint64_t count,
+                                       const char *target, uint64_t *moved, struct walrus_error *error)
+{
+    struct walrus_topic *topic = cursor->shared->topic;
+    struct letter_target origin = {.is_redrive = true};
+    struct room_wanted wanted = {.bytes = DEAD_LETTER_ROOM_BYTES};
+    struct walrus_error own;
+    uint64_t end = sequence + min_u64(count, UINT64_MAX - sequence);
+    uint64_t copies = 0;
+    enum walrus_code code = open_origin(topic, target, &origin, &own);
+    for (bool tries = code == WALRUS_OK; tries; tries = api_retry(topic->log, &wanted, &code, &own))
+        code = dead_letter_redrive(cursor, sequence, end, &origin, &copies, &own);
+    walrus_topic_close(origin.topic);
+    if (moved)
+        *moved = copies;
     return topic_note_fault(topic, code, &own, error);
 }
 

@@ -95,3 +95,8 @@ struct walrus_slice walrus_item_metadata(const struct walrus_item *item)
 {
     return item && item->payload ? metadata_before(item->payload) : NO_METADATA;
 }
+
+bool walrus_metadata_is_redriven(struct walrus_slice metadata)
+{
+    return metadata.data && metadata_is_redriven(metadata);
+}

@@ -6,11 +6,11 @@
 
 #include "format/record_header.h"
 
-enum tag { TAG_KEY = 1, TAG_HEADER, TAG_NULL_HEADER, TAG_PRODUCER_TIME, TAG_NULL, TAG_PRODUCER };
+enum tag { TAG_KEY = 1, TAG_HEADER = METADATA_HEADER_TAG, TAG_NULL_HEADER, TAG_PRODUCER_TIME, TAG_NULL, TAG_PRODUCER };
 
 enum {
     FIELD_HEAD_BYTES = METADATA_FIELD_HEAD_BYTES,
-    NAME_HEAD_BYTES = 2, /* a header's body starts with the length of its name */
+    NAME_HEAD_BYTES = METADATA_NAME_HEAD_BYTES,
     TIME_BYTES = 8,
     DEAD_LETTER_HEADERS = 5,
 };
@@ -205,28 +205,111 @@ const char *metadata_problem(struct walrus_slice metadata, size_t payload_bytes,
     return NULL;
 }
 
+static bool is_header(const struct walrus_field *field, const char *name)
+{
+    return field->kind == WALRUS_FIELD_HEADER && is_named(field, name);
+}
+
+static struct walrus_field text_header(const char *name, const char *value, size_t length)
+{
+    return (struct walrus_field){.kind = WALRUS_FIELD_HEADER, .name = {name, strlen(name)}, .value = {value, length}};
+}
+
+/* Copies the fields that no move has added, and returns their length. A detail is a letter's only after its reason. */
+static size_t copy_own_fields(struct walrus_slice rest, bool keeps_newer_headers, uint8_t *buffer)
+{
+    size_t length = 0;
+    bool follows_reason = false;
+    for (struct walrus_slice bytes = take_field(&rest); bytes.length > 0; bytes = take_field(&rest)) {
+        struct walrus_field field = {0};
+        (void)decode_field(bytes, &field);
+        bool is_newer = is_header(&field, WALRUS_REDRIVE) || (follows_reason && is_header(&field, WALRUS_DETAIL));
+        if (!is_dead_letter_header(&field) && (keeps_newer_headers || !is_newer))
+            length = (size_t)(put(buffer + length, bytes) - buffer);
+        follows_reason = is_header(&field, "walrus.reason");
+    }
+    return length;
+}
+
+/* A text that is too long is cut between two characters of UTF-8. */
+static size_t detail_length(const char *detail)
+{
+    enum { TAIL_BYTES_MAX = 3, TAIL_MASK = 0xc0, TAIL_BITS = 0x80 };
+    size_t length = strnlen(detail, WALRUS_DETAIL_MAX);
+    while (length > WALRUS_DETAIL_MAX - TAIL_BYTES_MAX && ((uint8_t)detail[length] & TAIL_MASK) == TAIL_BITS)
+        length--;
+    return length;
+}
+
 size_t metadata_of_dead_letter(struct walrus_slice metadata, const struct dead_letter_origin *origin, uint8_t *buffer)
 {
     char sequence[24];
     char deliveries[12];
     const char *values[DEAD_LETTER_HEADERS] = {origin->topic, origin->group, sequence, deliveries, origin->reason};
-    struct walrus_slice rest = metadata;
+    const size_t own_bytes = copy_own_fields(metadata, origin->keeps_newer_headers, buffer);
     struct walrus_field field;
-    size_t length = 0;
+    size_t length = own_bytes;
     (void)snprintf(sequence, sizeof(sequence), "%" PRIu64, origin->sequence);
     (void)snprintf(deliveries, sizeof(deliveries), "%" PRIu32, origin->deliveries);
-    for (struct walrus_slice bytes = take_field(&rest); bytes.length > 0; bytes = take_field(&rest)) {
-        if (!decode_field(bytes, &field) || !is_dead_letter_header(&field))
-            length = (size_t)(put(buffer + length, bytes) - buffer);
-    }
     for (size_t i = 0; i < DEAD_LETTER_HEADERS; i++) {
-        field = (struct walrus_field){.kind = WALRUS_FIELD_HEADER,
-                                      .name = {dead_letter_names[i], strlen(dead_letter_names[i])},
-                                      .value = {values[i], strlen(values[i])}};
+        field = text_header(dead_letter_names[i], values[i], strlen(values[i]));
         if (!metadata_add(buffer, WALRUS_METADATA_BUFFER_BYTES, &length, &field))
             return (size_t)(put(buffer, metadata) - buffer);
     }
+    /* The detail counts for the limit, so that a letter can always be appended to another log. */
+    if (origin->detail && origin->detail[0] != '\0') {
+        field = text_header(WALRUS_DETAIL, origin->detail, detail_length(origin->detail));
+        (void)metadata_add(buffer, WALRUS_METADATA_MAX + (length - own_bytes), &length, &field);
+    }
     return length;
+}
+
+bool metadata_letter_group(struct walrus_slice metadata, char group[WALRUS_NAME_COMPONENT_MAX + 1])
+{
+    struct walrus_slice name = NO_METADATA;
+    for (struct walrus_field field; metadata_next(&metadata, &field);) {
+        if (is_header(&field, "walrus.group"))
+            name = field.value;
+    }
+    if (name.length == 0 || name.length > WALRUS_NAME_COMPONENT_MAX || memchr(name.data, '\0', name.length) ||
+        memchr(name.data, '/', name.length))
+        return false;
+    *put((uint8_t *)group, name) = '\0';
+    return true;
+}
+
+size_t metadata_of_redriven(struct walrus_slice letter, const struct dead_letter_origin *origin, uint8_t *buffer)
+{
+    /* The letter's place makes each copy unique, which a shard needs in order to recognize one that it has sent. */
+    char value[WALRUS_NAME_COMPONENT_MAX + WALRUS_NAME_MAX + 32];
+    uint8_t marker[sizeof value + 32];
+    size_t marker_bytes = 0;
+    (void)snprintf(value, sizeof value, "%s/%s/%" PRIu64, origin->group, origin->topic, origin->sequence);
+    const struct walrus_field field = text_header(WALRUS_REDRIVE, value, strlen(value));
+    (void)metadata_add(marker, sizeof marker, &marker_bytes, &field);
+    size_t own_bytes = copy_own_fields(letter, false, buffer);
+    if (marker_bytes + own_bytes > WALRUS_METADATA_MAX)
+        return 0;
+    memmove(buffer + marker_bytes, buffer, own_bytes);
+    memcpy(buffer, marker, marker_bytes);
+    return marker_bytes + own_bytes;
+}
+
+bool metadata_is_redriven_to(struct walrus_slice metadata, const char *group)
+{
+    struct walrus_field field = {0};
+    size_t length = strlen(group);
+    if (!metadata_next(&metadata, &field) || !field.value.data || field.value.length < length)
+        return false;
+    const char *value = field.value.data;
+    return memcmp(value, group, length) == 0 && (field.value.length == length || value[length] == '/');
+}
+
+void metadata_hide_redrive(uint8_t *payload)
+{
+    struct walrus_slice rest = metadata_before(payload);
+    (void)take_field(&rest);
+    store_le16(payload - METADATA_LENGTH_BYTES, (uint16_t)rest.length);
 }
 
 void metadata_store(struct walrus_slice metadata, uint8_t *extension)

@@ -8,13 +8,18 @@
 #ifndef WALRUS_FORMAT_METADATA_H
 #define WALRUS_FORMAT_METADATA_H
 
+#include <string.h>
+
 #include <walrus/walrus_broker.h>
+#include <walrus/walrus_jobs.h>
 #include <walrus/walrus_metadata.h>
 
 #include "base/bytes.h"
 
 #define METADATA_LENGTH_BYTES 2U
 #define METADATA_FIELD_HEAD_BYTES 3U /* the tag, and the length of the body */
+#define METADATA_NAME_HEAD_BYTES 2U  /* a header's body starts with the length of its name */
+#define METADATA_HEADER_TAG 2U
 
 #define NO_METADATA ((struct walrus_slice){NULL, 0})
 
@@ -68,13 +73,44 @@ struct dead_letter_origin {
     uint64_t sequence;
     uint32_t deliveries;
     const char *reason;
+    const char *detail;       /* NULL or "": none */
+    bool keeps_newer_headers; /* for a replica before level 4, to which walrus.detail and walrus.redrive mean nothing */
 };
 
 /*
  * Copies metadata to `buffer`, which has WALRUS_METADATA_BUFFER_BYTES, and adds the five headers of a dead letter in
- * place of any earlier ones. Returns the length. Metadata that leaves no room for them is copied unchanged.
+ * place of any earlier ones, and its detail. Returns the length. Metadata that leaves no room for the five is copied
+ * unchanged.
  */
 size_t metadata_of_dead_letter(struct walrus_slice metadata, const struct dead_letter_origin *origin, uint8_t *buffer);
+
+/* Gets the group in which a dead letter failed. False if the metadata is not that of a dead letter. */
+bool metadata_letter_group(struct walrus_slice metadata, char group[WALRUS_NAME_COMPONENT_MAX + 1]);
+
+/*
+ * Writes the header WALRUS_REDRIVE for `origin` to `buffer`, which has WALRUS_METADATA_BUFFER_BYTES, and then the
+ * letter's metadata without its own headers. Returns the length, or 0 if that would exceed WALRUS_METADATA_MAX.
+ */
+size_t metadata_of_redriven(struct walrus_slice letter, const struct dead_letter_origin *origin, uint8_t *buffer);
+
+/* Whether the first field is the header WALRUS_REDRIVE. It is quick, because every entry that a group gets is asked. */
+static inline bool metadata_is_redriven(struct walrus_slice metadata)
+{
+    const size_t name_bytes = sizeof WALRUS_REDRIVE - 1;
+    const size_t name_start = METADATA_FIELD_HEAD_BYTES + METADATA_NAME_HEAD_BYTES;
+    const uint8_t *bytes = metadata.data;
+    if (metadata.length < name_start + name_bytes || bytes[0] != METADATA_HEADER_TAG)
+        return false;
+    size_t field_bytes = METADATA_FIELD_HEAD_BYTES + (size_t)load_le16(bytes + 1);
+    return load_le16(bytes + METADATA_FIELD_HEAD_BYTES) == name_bytes && field_bytes >= name_start + name_bytes &&
+           field_bytes <= metadata.length && memcmp(bytes + name_start, WALRUS_REDRIVE, name_bytes) == 0;
+}
+
+/* Whether that header, which the metadata must have, names `group`. */
+bool metadata_is_redriven_to(struct walrus_slice metadata, const char *group);
+
+/* Takes that header out of the metadata before `payload`, which is in the layout of a read and must have it. */
+void metadata_hide_redrive(uint8_t *payload);
 
 /* The bytes that the metadata takes in a record. */
 static inline size_t metadata_extension_bytes(struct walrus_slice metadata)

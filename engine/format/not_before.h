@@ -25,4 +25,10 @@ static inline uint64_t not_before_of(const struct walrus_entry *entry)
     return due_ns;
 }
 
+/* Whether every group gets the entry at once and as it is. Only then may a fast path hand it out. */
+static inline bool entry_is_plain_job(const struct walrus_entry *entry)
+{
+    return not_before_of(entry) == 0 && !metadata_is_redriven(metadata_before(entry->data));
+}
+
 #endif

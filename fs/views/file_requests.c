@@ -152,10 +152,15 @@ static enum walrus_code operate_moving(struct request *request, struct operation
                    : code;
     }
     const char *target = permission_letter_target(arguments, &groups, service_topic_name(file->topic));
-    if (target == NULL || check_dead_letter(request, target, groups.dead_letter, &refusal) == WALRUS_OK) {
+    const char *creatable = arguments->kind == MUTATION_REDRIVE ? "" : groups.dead_letter;
+    if (target == NULL || check_dead_letter(request, target, creatable, &refusal) == WALRUS_OK) {
         return execute(request, operation, reply, error);
     }
-    if (arguments->kind != MUTATION_DEAD_LETTER) {
+    if (arguments->kind == MUTATION_REDRIVE && refusal.code == WALRUS_E_PERMISSION) {
+        return service_fail(error, WALRUS_E_PERMISSION, EPERM, "you have no write permission on the topic '%s'",
+                            target);
+    }
+    if (!mutation_names_target(arguments)) {
         uint32_t limit = permission_stop_letters(arguments, &groups);
         arguments->limits.max_entries = 1;
         code = execute(request, operation, reply, error);

@@ -135,10 +135,62 @@ enum walrus_code held_entries_take(struct fs *fs, struct open_file *file, struct
     return code;
 }
 
+static enum walrus_code fail_jobs(struct fs *fs, struct open_file *file, const char *reason,
+                                  struct consumer_tally *tally, struct walrus_error *error)
+{
+    struct consumer *consumer = file->consuming->consumer;
+    const char *group = consumer_group(consumer);
+    struct consumer_rules rules = {.detail = reason};
+    const char *target = rules.settings.dead_letter;
+    bool allowed = false;
+    enum walrus_code code = service_group_get_queue(fs->log, group, &rules.settings, error);
+    if (code == WALRUS_E_NOT_FOUND) {
+        return service_fail(error, WALRUS_E_DELETED, ESTALE, "group '%s' was deleted", group);
+    }
+    if (code == WALRUS_OK && target[0] == '\0') {
+        return service_fail(error, WALRUS_E_INVALID, EINVAL,
+                            "group '%s' has no dead-letter topic; set one with `walrus group config`", group);
+    }
+    if (code == WALRUS_OK) {
+        code = access_may_append(fs->log, file->state, target, &allowed, error);
+    }
+    if (code == WALRUS_OK && !allowed) {
+        return service_fail(error, WALRUS_E_INVALID, EACCES,
+                            "uid %u may not write the dead-letter topic '%s'; create that topic and grant write access",
+                            (unsigned)file->uid, target);
+    }
+    return code == WALRUS_OK ? consumer_settle(consumer, CONSUMER_DEAD_LETTER, &rules, tally, error) : code;
+}
+
+/* Answers `nack`, `snooze` or `fail`. */
+static enum walrus_code settle_unfinished(struct fs *fs, struct open_file *file, const struct job_answer *answer,
+                                          struct consumer_tally *tally, struct walrus_error *error)
+{
+    struct consumer_rules rules = {.delay_ms = answer->time_ms};
+    if (answer->verb == JOB_SNOOZE) {
+        return consumer_settle(file->consuming->consumer, CONSUMER_SNOOZE, &rules, tally, error);
+    }
+    if (answer->verb == JOB_FAIL) {
+        enum walrus_code code = fail_jobs(fs, file, answer->reason, tally, error);
+        if (code == WALRUS_E_INVALID || code == WALRUS_E_NOT_TOPIC || code == WALRUS_E_NOT_NAMESPACE) {
+            consuming_note(fs, file, error->system_errno, "%s: fail: %s", service_topic_name(file->topic),
+                           error->message);
+        }
+        return code;
+    }
+    enum walrus_code code = read_rules(fs, file, &rules, error);
+    if (code == WALRUS_OK) {
+        rules.has_delay = answer->has_time;
+        rules.delay_ms = answer->time_ms;
+        code = consumer_settle(file->consuming->consumer, CONSUMER_REJECT, &rules, tally, error);
+        note_moved(fs, file, &rules, tally->dead_letters);
+    }
+    return code;
+}
+
 static enum walrus_code settle(struct fs *fs, struct open_file *file, const struct job_answer *answer,
                                struct consumer_tally *tally, struct walrus_error *error)
 {
-    struct consumer_rules rules;
     if (answer->verb == JOB_EXTEND) {
         return consumer_extend(file->consuming->consumer, answer->time_ms, tally, error);
     }
@@ -150,13 +202,7 @@ static enum walrus_code settle(struct fs *fs, struct open_file *file, const stru
     if (answer->verb == JOB_ACK) {
         return consumer_settle(file->consuming->consumer, CONSUMER_ACKNOWLEDGE, NULL, tally, error);
     }
-    enum walrus_code code = read_rules(fs, file, &rules, error);
-    if (code == WALRUS_OK) {
-        rules.has_delay = answer->has_time;
-        rules.delay_ms = answer->time_ms;
-        code = consumer_settle(file->consuming->consumer, CONSUMER_REJECT, &rules, tally, error);
-        note_moved(fs, file, &rules, tally->dead_letters);
-    }
+    enum walrus_code code = settle_unfinished(fs, file, answer, tally, error);
     file->consuming->owes_nack = code == WALRUS_E_TIMED_OUT;
     return code;
 }
@@ -202,7 +248,8 @@ static int take_word(struct request *request, struct open_file *file)
     }
     if (tally.lost > 0) {
         return refuse(request, ERANGE, word,
-                      "the cursor was moved or the job timeout passed, so this file no longer holds the entry");
+                      "the cursor was moved or the job timeout passed, so this file no longer holds the entry; "
+                      "or the job was cancelled");
     }
     if (answer.verb == JOB_BLANK || answer.verb == JOB_EXTEND) {
         /* These only move the file position. A blank line may be a newline that was written apart from its word. */

@@ -112,7 +112,8 @@ struct consumer_rules {
     uid_t uid;                /* that user, for the message */
     bool is_target_down;      /* that topic's shard is unavailable, so the user only cannot be checked */
     bool has_delay;           /* CONSUMER_REJECT delays entries by `delay_ms`, not by the group's backoff */
-    uint32_t delay_ms;
+    uint32_t delay_ms;        /* also for CONSUMER_SNOOZE */
+    const char *detail;       /* why the job failed, for its dead letter; may be NULL */
 };
 
 enum consumer_outcome {
@@ -121,12 +122,13 @@ enum consumer_outcome {
     CONSUMER_GIVE_BACK,   /* the delivery counts */
     CONSUMER_RELEASE,     /* give back; the delivery does not count */
     CONSUMER_DEAD_LETTER, /* move to the dead-letter topic now */
+    CONSUMER_SNOOZE,      /* give back for later; the delivery does not count */
 };
 
 /* What a call did besides its main work, also if it failed. Calls add to the counts. */
 struct consumer_tally {
     uint64_t dead_letters;
-    uint64_t lost; /* entries that the job timeout or a move of the cursor had taken from the consumer */
+    uint64_t lost; /* entries that the job timeout, a cancel or a move of the cursor had taken from the consumer */
 };
 
 /*

@@ -195,6 +195,7 @@ static enum walrus_code settle_run(struct consumer *consumer, const struct chang
                                    struct walrus_error *error)
 {
     struct service_cursor *cursor = consumer->cursor;
+    const struct consumer_rules *rules = change->rules;
     enum walrus_code code = WALRUS_E_RANGE;
     uint64_t moved = 0;
     switch (change->outcome) {
@@ -204,15 +205,16 @@ static enum walrus_code settle_run(struct consumer *consumer, const struct chang
         return service_cursor_give_back(cursor, run.first, run.count, error);
     case CONSUMER_RELEASE:
         return service_cursor_release(cursor, run.first, run.count, error);
+    case CONSUMER_SNOOZE:
+        return service_cursor_snooze(cursor, run.first, run.count, rules->delay_ms, error);
     case CONSUMER_REJECT:
-        code = change->rules->has_delay
-                   ? service_cursor_delay(cursor, run.first, run.count, change->rules->delay_ms,
-                                          &change->rules->settings, &moved, error)
-                   : service_cursor_reject(cursor, run.first, run.count, &change->rules->settings, &moved, error);
+        code =
+            service_cursor_reject_with_detail(cursor, run.first, run.count, rules->has_delay ? &rules->delay_ms : NULL,
+                                              &rules->settings, rules->detail, &moved, error);
         break;
     case CONSUMER_DEAD_LETTER: /* the engine moves one entry at a time, so a longer run is halved */
         if (run.count == 1)
-            code = service_cursor_dead_letter(cursor, run.first, change->rules->settings.dead_letter, error);
+            code = service_cursor_fail(cursor, run.first, rules->settings.dead_letter, rules->detail, error);
         moved = code == WALRUS_OK;
         break;
     }
@@ -416,6 +418,7 @@ static void note_submitted(struct consumer *consumer, const struct mutation *mut
     case MUTATION_GIVE_BACK:
     case MUTATION_REJECT:
     case MUTATION_DELAY:
+    case MUTATION_SNOOZE:
     case MUTATION_RELEASE:
         sequence_runs_remove(&consumer->unsettled, (struct sequence_run){mutation->sequence, mutation->count});
         break;

@@ -31,15 +31,17 @@ enum walrus_code consumer_peek_begin(struct consumer *consumer, struct consumer_
     return code;
 }
 
-/* The runs leave out only those entries that a take has already passed over. */
+/* The runs leave out only those entries that a take has already passed over. False: only the listing can tell. */
 static bool header_is_due(const struct walrus_entry *entry)
 {
     uint64_t due_ns = 0;
+    if (walrus_metadata_is_redriven(walrus_entry_metadata(entry)))
+        return false;
     (void)walrus_metadata_not_before(walrus_entry_metadata(entry), entry->time_ns, &due_ns, NULL);
     return due_ns == 0 || due_ns <= realtime_ns();
 }
 
-/* Which jobs are due although their header is not, because an operator has rescheduled them. */
+/* Which jobs are due although their header is not, because an operator has rescheduled or redriven them. */
 struct due_jobs {
     struct service_topic *topic;
     const char *group;

@@ -35,6 +35,11 @@ enum walrus_code apply_group_queue(struct walrus_log *log, const struct mutation
     return code == WALRUS_OK ? walrus_group_set_queue(log, mutation->name, &room, mutation->result.error) : code;
 }
 
+static const char *detail_of(const struct mutation *mutation)
+{
+    return mutation->has_detail ? mutation->detail : NULL;
+}
+
 static enum walrus_code take_or_reject(const struct mutation *mutation, struct walrus_cursor *cursor,
                                        struct walrus_entries *entries, uint64_t *moved)
 {
@@ -46,10 +51,17 @@ static enum walrus_code take_or_reject(const struct mutation *mutation, struct w
         return code;
     if (mutation->kind == MUTATION_TAKE_JOBS)
         return walrus_cursor_take_jobs(cursor, &mutation->limits, mutation->flags, settings, entries, moved, error);
-    if (mutation->kind == MUTATION_DELAY)
-        return walrus_cursor_delay(cursor, mutation->sequence, mutation->count, mutation->delay_ms, settings, moved,
-                                   error);
-    return walrus_cursor_reject(cursor, mutation->sequence, mutation->count, settings, moved, error);
+    const uint32_t *delay_ms = mutation->kind == MUTATION_DELAY ? &mutation->delay_ms : NULL;
+    return walrus_cursor_reject_with_detail(cursor, mutation->sequence, mutation->count, delay_ms, settings,
+                                            detail_of(mutation), moved, error);
+}
+
+/* A refusal must have moved nothing. So after some letters it only ends the run, and the next attempt meets it. */
+static enum walrus_code redrive(const struct mutation *mutation, struct walrus_cursor *cursor, uint64_t *moved)
+{
+    enum walrus_code code = walrus_cursor_redrive(cursor, mutation->sequence, mutation->count, mutation->other_name,
+                                                  moved, mutation->result.error);
+    return *moved > 0 && !mutation_failed_locally(code) ? WALRUS_OK : code;
 }
 
 static enum walrus_code steer_jobs(const struct mutation *mutation, struct walrus_cursor *cursor)
@@ -94,6 +106,8 @@ static enum walrus_code change_cursor(const struct mutation *mutation, struct wa
         return walrus_cursor_claim(cursor, mutation->sequence, mutation->count, mutation->lease_ms, error);
     case MUTATION_EXTEND:
         return walrus_cursor_extend(cursor, mutation->sequence, mutation->count, mutation->lease_ms, error);
+    case MUTATION_SNOOZE:
+        return walrus_cursor_snooze(cursor, mutation->sequence, mutation->count, mutation->delay_ms, error);
     case MUTATION_CURSOR_SET:
         return walrus_cursor_set(cursor, mutation->sequence, error);
     case MUTATION_CURSOR_MOVE:
@@ -112,8 +126,11 @@ static enum walrus_code change_cursor(const struct mutation *mutation, struct wa
         code = take_or_reject(mutation, cursor, entries, affected);
         break;
     case MUTATION_DEAD_LETTER:
-        code = walrus_cursor_dead_letter(cursor, mutation->sequence, mutation->other_name, error);
+        code = walrus_cursor_fail(cursor, mutation->sequence, mutation->other_name, detail_of(mutation), error);
         *affected = code == WALRUS_OK;
+        break;
+    case MUTATION_REDRIVE:
+        code = redrive(mutation, cursor, affected);
         break;
     case MUTATION_TAKE_MISSED:
         code = walrus_cursor_missed(cursor, affected, error);
@@ -165,7 +182,7 @@ static void tell_dead_letters(struct service *service, const struct mutation *mu
     struct walrus_queue_settings settings;
     struct walrus_node node;
     const char *name = mutation->other_name;
-    if (mutation->kind != MUTATION_DEAD_LETTER && !mutation->has_queue)
+    if (!mutation_names_target(mutation) && !mutation->has_queue)
         name = walrus_group_get_queue(service->log, group, &settings, NULL) == WALRUS_OK ? settings.dead_letter : NULL;
     if (name != NULL && walrus_lookup(service->log, name, &node, NULL) == WALRUS_OK) {
         struct service_topic topic = {.id = node.id, .name = name};

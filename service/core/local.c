@@ -196,6 +196,16 @@ static enum walrus_code get_space(struct service *service, struct service_space 
 
 /* ---- jobs -------------------------------------------------------------------------------------------------------- */
 
+static struct walrus_slice letter_header(const struct walrus_entry *entry, const char *name)
+{
+    struct walrus_field field;
+    if (!walrus_metadata_find(walrus_entry_metadata(entry), WALRUS_FIELD_HEADER, name, &field))
+        return (struct walrus_slice){0};
+    if (field.value.length > WALRUS_DETAIL_MAX)
+        field.value.length = WALRUS_DETAIL_MAX;
+    return field.value;
+}
+
 static struct service_job row_of_job(const struct walrus_job *job)
 {
     const struct walrus_entry *entry = job->entry;
@@ -216,6 +226,12 @@ static struct service_job row_of_job(const struct walrus_job *job)
     row.has_key = walrus_metadata_find(walrus_entry_metadata(entry), WALRUS_FIELD_KEY, NULL, &key);
     if (row.has_key)
         row.key = key.value;
+    row.failed_topic = letter_header(entry, "walrus.topic");
+    if (row.failed_topic.length > 0) {
+        row.failed_group = letter_header(entry, "walrus.group");
+        row.reason = letter_header(entry, "walrus.reason");
+        row.detail = letter_header(entry, WALRUS_DETAIL);
+    }
     return row;
 }
 
@@ -233,6 +249,7 @@ static int pass_job(const struct walrus_job *job, void *context)
     walk->ended = walk->query->visit(&row, walk->query->context) != 0;
     walk->count++;
     walk->bytes += sizeof row + row.key.length + row.start.length;
+    walk->bytes += row.failed_topic.length + row.failed_group.length + row.reason.length + row.detail.length;
     return walk->ended || walk->count == walk->query->count || walk->bytes >= JOB_PAGE_BYTES;
 }
 

@@ -66,10 +66,12 @@ enum mutation_kind {
     MUTATION_GROUP_SET_ORDERED = 50, /* flags: 1 if the group is ordered, else 0 */
     MUTATION_MEMBERS_STORE = 51,     /* sequence: the epoch; slices: one, or none to remove the members */
     MUTATION_TOPIC_SPLIT = 52,
-    MUTATION_GROUP_SET_RULE = 53,  /* id: the tag of a row of group_rules.h; sequence: its value */
-    MUTATION_CURSOR_MOVE = 54,     /* drops the run, and goes to its end; number: unfinished entries dropped */
+    MUTATION_GROUP_SET_RULE = 53, /* id: the tag of a row of group_rules.h; sequence: its value */
+    MUTATION_CURSOR_MOVE = 54,    /* drops the run, and goes to its end; number: unfinished entries dropped */
+    MUTATION_SNOOZE = 55,
     MUTATION_JOBS_CANCEL = 56,     /* slices: one, see JOB_RUN_BYTES; number: jobs cancelled */
     MUTATION_JOBS_RESCHEDULE = 57, /* likewise; sequence: the due time */
+    MUTATION_REDRIVE = 58,         /* other_name: the target; number: dead letters moved */
     MUTATION_KIND_END
 };
 
@@ -149,6 +151,8 @@ struct mutation {
     const char *annotation;
     uint32_t worker_pid; /* 0: no worker is named */
     const char *worker_machine;
+    bool has_detail;
+    const char *detail; /* for the dead letters that the mutation makes */
 
     /* The rest is not encoded: it has a meaning only in the submitter's process. */
     struct service_cursor *cursor;  /* the handle of `holder`, which saves looking it up */

@@ -70,6 +70,7 @@ static const struct number_field numbers[] = {
     NUMBER(retention_bytes),
     NUMBER(extras_version),
     NUMBER(worker_pid),
+    NUMBER(has_detail),
 };
 
 #define NUMBER_COUNT (sizeof numbers / sizeof numbers[0])
@@ -160,6 +161,8 @@ static size_t put_mutation(const struct mutation *mutation, void *bytes)
         put_text(&output, mutation->annotation);
     if (mutation->worker_pid != 0)
         put_text(&output, mutation->worker_machine);
+    if (mutation->has_detail)
+        put_text(&output, mutation->detail);
     if ((operation_of(mutation->kind)->fields & FIELD_ENTRIES) != 0) {
         for (uint64_t i = 0; i < mutation->count; i++)
             put_payload(&output, mutation->slices[i].data, mutation->slices[i].length);
@@ -285,6 +288,8 @@ static void get_fields(struct wire_reader *input, uint64_t present, struct decod
         mutation->annotation = get_text(input);
     if (mutation->worker_pid != 0)
         mutation->worker_machine = get_text(input);
+    if (mutation->has_detail)
+        mutation->detail = get_text(input);
     /* Whether a call would wait differs between replicas. */
     if (mutation_haste_flags(mutation) != 0)
         input->failed = true;

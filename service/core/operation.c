@@ -83,17 +83,18 @@ static const struct operation_type operations[READ_OPERATION(QUERY_KIND_END)] = 
                                FIELD_TICKET, RULES(ROOT, SETTING, 1, MAY_KEEP_MORE)},
     CHANGE(TAKE_JOBS) = {"take jobs", RIGHT_WRITE, TAKE | FIELD_QUEUE, RESULT_NUMBER | RESULT_ENTRIES, FIELD_QUEUE,
                          .haste = WALRUS_NONBLOCK, RULES(CONSUME, HANDLE, 1, KEEPS_NO_MORE)},
-    CHANGE(REJECT) = {"reject jobs", RIGHT_WRITE, RUN | FIELD_QUEUE, RESULT_NUMBER, FIELD_QUEUE,
-                      RULES(CONSUME, HANDLE, 1, KEEPS_NO_MORE)},
+    CHANGE(REJECT) = {"reject jobs", RIGHT_WRITE, RUN | FIELD_QUEUE | FIELD_DETAIL, RESULT_NUMBER,
+                      FIELD_QUEUE | FIELD_DETAIL, RULES(CONSUME, HANDLE, 1, KEEPS_NO_MORE)},
     CHANGE(RELEASE) = {"release jobs", RIGHT_WRITE, RUN, RULES(CONSUME, HANDLE, 1, KEEPS_NO_MORE)},
     CHANGE(DEAD_LETTER) = {"move a job to a dead-letter topic", RIGHT_WRITE,
-                           FIELD_CURSOR | FIELD_OTHER_NAME | FIELD_START, RULES(CONSUME, HANDLE, 1, KEEPS_NO_MORE)},
+                           FIELD_CURSOR | FIELD_OTHER_NAME | FIELD_START | FIELD_DETAIL, 0, FIELD_DETAIL,
+                           RULES(CONSUME, HANDLE, 1, KEEPS_NO_MORE)},
     CHANGE(CLAIM) = {"claim entries", RIGHT_WRITE, RUN | FIELD_MILLISECONDS, RULES(CONSUME, HANDLE, 1, KEEPS_NO_MORE)},
     CHANGE(TAKE_MISSED) = {"count missed entries", RIGHT_WRITE, FIELD_CURSOR, RESULT_NUMBER,
                            RULES(CONSUME, HANDLE, 1, KEEPS_NO_MORE)},
     CHANGE(EXPIRE) = {"end expired leases", RIGHT_ADMIN, RULES(ROOT, AVAILABLE, 1, KEEPS_NO_MORE)},
-    CHANGE(DELAY) = {"delay jobs", RIGHT_WRITE, RUN | FIELD_QUEUE | FIELD_DELAY, RESULT_NUMBER, FIELD_QUEUE,
-                     RULES(CONSUME, HANDLE, 2, KEEPS_NO_MORE)},
+    CHANGE(DELAY) = {"delay jobs", RIGHT_WRITE, RUN | FIELD_QUEUE | FIELD_DELAY | FIELD_DETAIL, RESULT_NUMBER,
+                     FIELD_QUEUE | FIELD_DETAIL, RULES(CONSUME, HANDLE, 2, KEEPS_NO_MORE)},
     CHANGE(EXTEND) = {"extend a job timeout", RIGHT_WRITE, RUN | FIELD_MILLISECONDS,
                       RULES(CONSUME, HANDLE, 2, KEEPS_NO_MORE)},
     CHANGE(GROUP_SET_BACKOFF) = {"set a group's backoff", RIGHT_ADMIN, FIELD_NAME | FIELD_DELAY | FIELD_TICKET, 0,
@@ -126,6 +127,9 @@ static const struct operation_type operations[READ_OPERATION(QUERY_KIND_END)] = 
                            RULES(CONSUME, HANDLE, 4, KEEPS_NO_MORE)},
     CHANGE(JOBS_RESCHEDULE) = {"reschedule jobs", RIGHT_WRITE, FIELD_CURSOR | FIELD_START | FIELD_ENTRIES,
                                RESULT_NUMBER, RULES(CONSUME, HANDLE, 4, KEEPS_NO_MORE)},
+    CHANGE(SNOOZE) = {"snooze jobs", RIGHT_WRITE, RUN | FIELD_DELAY, RULES(CONSUME, HANDLE, 4, KEEPS_NO_MORE)},
+    CHANGE(REDRIVE) = {"redrive dead letters", RIGHT_WRITE, RUN | FIELD_OTHER_NAME, RESULT_NUMBER,
+                       RULES(CONSUME, HANDLE, 4, KEEPS_NO_MORE)},
 
     READ(LOOKUP) = {"look a name up", RIGHT_ANY, FIELD_NAME, RESULT_ROW, .barrier = BARRIER_NAMES, &row_node,
                     READ_RULES(REACH, NAME)},
@@ -263,6 +267,9 @@ const struct field_type field_types[FIELD_BITS] = {
     FIELD(WORKER) = {{{NUMBER(worker_pid)}, {SHORT_TEXT(worker_machine, WALRUS_MACHINE_MAX)}},
                      PRESENT(IF_NONZERO, worker_pid),
                      .need = {LEVEL_4, "name the worker of a cursor"}},
+    FIELD(DETAIL) = {{{SHORT_TEXT(detail, WALRUS_DETAIL_MAX)}},
+                     PRESENT(IF_FLAG, has_detail),
+                     .need = {LEVEL_4, "record why a job failed"}},
     FIELD(EXTRAS) = {{{NUMBER(retention_bytes)},
                       {NUMBER(extras_version)},
                       {SHORT_TEXT(annotation, WALRUS_ANNOTATION_MAX)}},
@@ -404,6 +411,8 @@ enum walrus_code mutation_check(const struct mutation *mutation, struct walrus_e
         return refuse(operation, "valid annotation", error);
     if (mutation->worker_pid != 0 && mutation->worker_machine == NULL)
         return refuse(operation, "machine", error);
+    if (mutation->has_detail && mutation->detail == NULL)
+        return refuse(operation, "detail", error);
     if (mutation->kind == MUTATION_GROUP_SET_RULE) {
         enum walrus_code code = group_rule_check(mutation->id, mutation->sequence, error);
         if (code != WALRUS_OK)

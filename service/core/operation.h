@@ -40,7 +40,8 @@ enum operation_field {
     FIELD_PRODUCER = 1 << 18,
     FIELD_DUE_TIME = 1 << 19, /* has no bytes; a daemon that would ignore walrus.not-before refuses the request */
     FIELD_WORKER = 1 << 20,   /* worker_pid and worker_machine */
-    FIELD_EXTRAS = 1 << 24,   /* retention_bytes, extras_version and annotation */
+    FIELD_DETAIL = 1 << 21,
+    FIELD_EXTRAS = 1 << 24, /* retention_bytes, extras_version and annotation */
     FIELD_TICKET = 1 << 25,
     FIELD_METADATA = 1 << 26, /* of the entries that follow */
     /* Each of these runs to the end of a request, so it has a higher bit than all other fields. */
@@ -191,10 +192,16 @@ struct operation_type {
 const struct operation_type *operation_of(uint64_t number);
 bool operation_is_known(uint64_t number);
 
-/* True if it may move jobs to a dead-letter topic. */
+/* True if it may move jobs to a dead-letter topic, or back. */
 static inline bool operation_moves_letters(const struct operation_type *operation)
 {
     return (operation->fields & FIELD_CURSOR) != 0 && (operation->fields & (FIELD_QUEUE | FIELD_OTHER_NAME)) != 0;
+}
+
+/* True if its purpose is to move entries to the topic `other_name`. */
+static inline bool mutation_names_target(const struct mutation *mutation)
+{
+    return mutation->kind == MUTATION_DEAD_LETTER || mutation->kind == MUTATION_REDRIVE;
 }
 
 /* Those of `fields` that `arguments` lacks. */

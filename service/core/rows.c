@@ -229,12 +229,13 @@ TABLE(report, 368);
 
 #define STRUCT struct service_job
 static const struct row_field job_fields[] = {
-    NUMBER(sequence),  NUMBER(state),       NUMBER(deliveries), NUMBER(due_ns),
-    NUMBER(waits_for), NUMBER(taken_ns),    NUMBER(worker.pid), CHARACTERS(worker.machine),
-    FLAG(has_key),     FLAG(is_unreadable), SLICE(key),         SLICE(start),
-    NUMBER(length),
+    NUMBER(sequence),  NUMBER(state),       NUMBER(deliveries),  NUMBER(due_ns),
+    NUMBER(waits_for), NUMBER(taken_ns),    NUMBER(worker.pid),  CHARACTERS(worker.machine),
+    FLAG(has_key),     FLAG(is_unreadable), SLICE(key),          SLICE(start),
+    NUMBER(length),    SLICE(failed_topic), SLICE(failed_group), SLICE(reason),
+    SLICE(detail),
 };
-TABLE(job, 160);
+TABLE(job, 224);
 #undef STRUCT
 
 #define STRUCT struct service_space

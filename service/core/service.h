@@ -478,6 +478,8 @@ struct service_job {
     struct walrus_slice key;
     struct walrus_slice start; /* of the payload, up to JOB_START_BYTES */
     uint64_t length;           /* of the whole payload */
+    /* The headers of a dead letter, each cut to WALRUS_DETAIL_MAX; empty if the job has none. */
+    struct walrus_slice failed_topic, failed_group, reason, detail;
 };
 
 #define JOB_START_BYTES 64U
@@ -501,6 +503,20 @@ enum walrus_code service_cursor_cancel(struct service_cursor *cursor, const stru
 enum walrus_code service_cursor_reschedule(struct service_cursor *cursor, const struct walrus_run *runs,
                                            size_t run_count, uint64_t due_ns, uint64_t *rescheduled,
                                            struct walrus_error *error);
+enum walrus_code service_cursor_snooze(struct service_cursor *cursor, uint64_t sequence, uint64_t count,
+                                       uint32_t delay_ms, struct walrus_error *error);
+
+/* In these two calls, `detail` has at most WALRUS_DETAIL_MAX bytes. An older daemon or cluster level leaves it out. */
+enum walrus_code service_cursor_fail(struct service_cursor *cursor, uint64_t sequence, const char *dead_letter,
+                                     const char *detail, struct walrus_error *error);
+enum walrus_code service_cursor_reject_with_detail(struct service_cursor *cursor, uint64_t sequence, uint64_t count,
+                                                   const uint32_t *delay_ms,
+                                                   const struct walrus_queue_settings *settings, const char *detail,
+                                                   uint64_t *dead_letters, struct walrus_error *error);
+
+/* A letter that has to stay makes the call fail only if it has moved no other before. */
+enum walrus_code service_cursor_redrive(struct service_cursor *cursor, uint64_t sequence, uint64_t count,
+                                        const char *target, uint64_t *moved, struct walrus_error *error);
 
 typedef int service_report_visitor(const struct service_cursor_report *report, void *context);
 

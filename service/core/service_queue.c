@@ -19,6 +19,20 @@ enum walrus_code service_put_queue(struct mutation *mutation, const struct walru
     return WALRUS_OK;
 }
 
+/* A job must move even if the daemon or the cluster's level cannot record why. */
+static enum walrus_code submit_with_detail(struct service_cursor *cursor, struct mutation *mutation,
+                                           struct walrus_error *error)
+{
+    if (mutation->detail != NULL && mutation->detail[0] != '\0') {
+        struct mutation detailed = *mutation;
+        detailed.has_detail = true;
+        enum walrus_code code = service_submit_held(cursor, &detailed, error);
+        if (code != WALRUS_E_VERSION)
+            return code;
+    }
+    return service_submit_held(cursor, mutation, error);
+}
+
 /* For the kinds that may move entries to a dead-letter topic. */
 static enum walrus_code submit_moving(struct service_cursor *cursor, struct mutation *mutation,
                                       const struct walrus_queue_settings *settings, uint64_t *dead_letters,
@@ -28,7 +42,7 @@ static enum walrus_code submit_moving(struct service_cursor *cursor, struct muta
         *dead_letters = 0;
     mutation->result.number = dead_letters;
     enum walrus_code code = service_put_queue(mutation, settings, error);
-    return code == WALRUS_OK ? service_submit_held(cursor, mutation, error) : code;
+    return code == WALRUS_OK ? submit_with_detail(cursor, mutation, error) : code;
 }
 
 enum walrus_code service_cursor_take_jobs(struct service_cursor *cursor, const struct walrus_read_limits *limits,
@@ -61,20 +75,31 @@ static enum walrus_code submit_return(struct service_cursor *cursor, struct muta
     return code;
 }
 
+enum walrus_code service_cursor_reject_with_detail(struct service_cursor *cursor, uint64_t sequence, uint64_t count,
+                                                   const uint32_t *delay_ms,
+                                                   const struct walrus_queue_settings *settings, const char *detail,
+                                                   uint64_t *dead_letters, struct walrus_error *error)
+{
+    struct mutation reject = {.kind = MUTATION_REJECT, .sequence = sequence, .count = count, .detail = detail};
+    if (delay_ms != NULL) {
+        reject.kind = MUTATION_DELAY;
+        reject.delay_ms = *delay_ms;
+    }
+    return submit_return(cursor, &reject, settings, dead_letters, error);
+}
+
 enum walrus_code service_cursor_reject(struct service_cursor *cursor, uint64_t sequence, uint64_t count,
                                        const struct walrus_queue_settings *settings, uint64_t *dead_letters,
                                        struct walrus_error *error)
 {
-    struct mutation reject = {.kind = MUTATION_REJECT, .sequence = sequence, .count = count};
-    return submit_return(cursor, &reject, settings, dead_letters, error);
+    return service_cursor_reject_with_detail(cursor, sequence, count, NULL, settings, NULL, dead_letters, error);
 }
 
 enum walrus_code service_cursor_delay(struct service_cursor *cursor, uint64_t sequence, uint64_t count,
                                       uint32_t delay_ms, const struct walrus_queue_settings *settings,
                                       uint64_t *dead_letters, struct walrus_error *error)
 {
-    struct mutation delay = {.kind = MUTATION_DELAY, .sequence = sequence, .count = count, .delay_ms = delay_ms};
-    return submit_return(cursor, &delay, settings, dead_letters, error);
+    return service_cursor_reject_with_detail(cursor, sequence, count, &delay_ms, settings, NULL, dead_letters, error);
 }
 
 enum walrus_code service_cursor_extend(struct service_cursor *cursor, uint64_t sequence, uint64_t count,
@@ -95,8 +120,15 @@ enum walrus_code service_cursor_release(struct service_cursor *cursor, uint64_t 
 enum walrus_code service_cursor_dead_letter(struct service_cursor *cursor, uint64_t sequence, const char *dead_letter,
                                             struct walrus_error *error)
 {
-    struct mutation move = {.kind = MUTATION_DEAD_LETTER, .sequence = sequence, .other_name = dead_letter};
-    return service_submit_held(cursor, &move, error);
+    return service_cursor_fail(cursor, sequence, dead_letter, NULL, error);
+}
+
+enum walrus_code service_cursor_fail(struct service_cursor *cursor, uint64_t sequence, const char *dead_letter,
+                                     const char *detail, struct walrus_error *error)
+{
+    struct mutation move = {
+        .kind = MUTATION_DEAD_LETTER, .sequence = sequence, .other_name = dead_letter, .detail = detail};
+    return submit_with_detail(cursor, &move, error);
 }
 
 enum walrus_code service_cursor_claim(struct service_cursor *cursor, uint64_t sequence, uint64_t count,
@@ -198,4 +230,18 @@ enum walrus_code service_cursor_reschedule(struct service_cursor *cursor, const 
 {
     const struct mutation change = {.kind = MUTATION_JOBS_RESCHEDULE, .sequence = due_ns};
     return submit_runs(cursor, change, runs, run_count, rescheduled, error);
+}
+
+enum walrus_code service_cursor_snooze(struct service_cursor *cursor, uint64_t sequence, uint64_t count,
+                                       uint32_t delay_ms, struct walrus_error *error)
+{
+    struct mutation snooze = {.kind = MUTATION_SNOOZE, .sequence = sequence, .count = count, .delay_ms = delay_ms};
+    return service_submit_held(cursor, &snooze, error);
+}
+
+enum walrus_code service_cursor_redrive(struct service_cursor *cursor, uint64_t sequence, uint64_t count,
+                                        const char *target, uint64_t *moved, struct walrus_error *error)
+{
+    struct mutation redrive = {.kind = MUTATION_REDRIVE, .sequence = sequence, .count = count, .other_name = target};
+    return submit_moving(cursor, &redrive, NULL, moved, error);
 }

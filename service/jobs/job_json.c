@@ -56,6 +56,19 @@ static bool set_key(json_t *object, const struct service_job *job)
     return json_set_bytes(object, "key", "key_base64", job->key.data, job->key.length);
 }
 
+static bool set_header(json_t *object, const char *name, const char *binary_name, struct walrus_slice value)
+{
+    return value.length == 0 || json_set_bytes(object, name, binary_name, value.data, value.length);
+}
+
+static bool set_failure(json_t *object, const struct service_job *job)
+{
+    return set_header(object, "failed_topic", "failed_topic_base64", job->failed_topic) &&
+           set_header(object, "failed_group", "failed_group_base64", job->failed_group) &&
+           set_header(object, "reason", "reason_base64", job->reason) &&
+           set_header(object, "detail", "detail_base64", job->detail);
+}
+
 json_t *job_json(const char *topic, const char *group, const struct service_job *job)
 {
     bool has_worker = job->worker.pid != 0;
@@ -66,7 +79,7 @@ json_t *job_json(const char *topic, const char *group, const struct service_job 
                                time_json(job->taken_ns), "pid", has_worker ? json_u64(job->worker.pid) : json_null(),
                                "machine", has_worker ? json_name(job->worker.machine) : json_null(), "length",
                                job->is_unreadable ? json_null() : json_u64(job->length));
-    if (object != NULL && set_key(object, job) &&
+    if (object != NULL && set_key(object, job) && set_failure(object, job) &&
         (job->is_unreadable || json_set_bytes(object, "start", "start_base64", job->start.data, shown_length(job))))
         return object;
     json_decref(object);

@@ -209,7 +209,7 @@ static enum walrus_code check_batch(const struct check *check)
 const char *permission_letter_target(const struct mutation *change, const struct walrus_queue_settings *groups,
                                      const char *source)
 {
-    if (change->kind == MUTATION_DEAD_LETTER)
+    if (mutation_names_target(change))
         return change->other_name;
     const char *target = change->has_queue ? change->other_name : groups->dead_letter;
     uint32_t limit = change->has_queue ? change->max_deliveries : groups->max_deliveries;
@@ -234,11 +234,14 @@ static enum walrus_code check_letters(const struct check *check, const char *sou
     struct walrus_queue_settings groups = {0};
     bool is_allowed = true;
     enum walrus_code code = WALRUS_OK;
-    if (!change->has_queue && change->kind != MUTATION_DEAD_LETTER)
+    if (!change->has_queue && !mutation_names_target(change))
         code = service_group_get_queue_with(check->scope.shard, group, &groups, check->scope.mode, check->error);
     const char *target = code == WALRUS_OK ? permission_letter_target(change, &groups, source) : NULL;
     if (target != NULL)
         code = permission_may_append(check->scope, check->user, target, &is_allowed, check->error);
+    /* The right to create a topic is not enough, because the copy could wait in transit for another user's topic. */
+    if (code == WALRUS_OK && is_allowed && change->kind == MUTATION_REDRIVE)
+        return look_up(check->scope, target, &(struct walrus_node){0}, check->error);
     if (is_allowed)
         return code;
     if ((change->kind == MUTATION_REJECT || change->kind == MUTATION_DELAY) &&

@@ -220,7 +220,7 @@ static void finish(struct job_model *model, size_t sequence, bool moves)
     struct model_job *job = &model->jobs[sequence];
     struct walrus_cursor *handle = model->handles[job->holder];
     job->may_finish = true;
-    (void)succeeds(model, moves ? walrus_cursor_dead_letter(handle, sequence, "dead", &failure)
+    (void)succeeds(model, moves ? walrus_cursor_fail(handle, sequence, "dead", "why", &failure)
                                 : walrus_cursor_acknowledge(handle, sequence, 1, &failure));
     job->state = JOB_FINISHED;
     job->is_promised = moves || model->is_ordered || job->holder == 0;
@@ -363,6 +363,52 @@ static void reschedule(struct job_model *model)
     }
 }
 
+/* The key of a dead letter. False if there is no such letter. */
+static bool read_letter(struct walrus_topic *dead, uint64_t sequence, unsigned *key)
+{
+    struct walrus_position position = {.sequence = sequence};
+    struct walrus_entries entries = {0};
+    struct walrus_field field;
+    (void)walrus_read_entries(dead, &position, &(struct walrus_read_limits){.max_entries = 1}, &entries, NULL);
+    bool exists = entries.count > 0;
+    *key = 0;
+    if (exists && walrus_metadata_find(walrus_entry_metadata(entries.items), WALRUS_FIELD_KEY, NULL, &field))
+        memcpy(key, field.value.data, sizeof *key);
+    walrus_entries_free(&entries);
+    return exists;
+}
+
+/* It names all earlier letters too, so a letter that a crash has brought back gets a second copy and is noticed. */
+static void redrive(struct job_model *model)
+{
+    struct walrus_topic *dead = NULL;
+    struct walrus_cursor *cursor = NULL;
+    unsigned key = 0;
+    uint64_t moved = 0;
+    for (unsigned i = 0; i < RUN_MAX; i++) { /* so that several letters go back in one move */
+        size_t held = first_in_state(model, model->first, JOB_HELD);
+        if (held < model->count)
+            finish(model, held, true);
+    }
+    if (walrus_topic_open(model->log, "dead", 0, NULL, &dead, NULL) != WALRUS_OK)
+        return;
+    for (; model->count < JOBS_MAX && model->redrives < RUN_MAX &&
+           read_letter(dead, model->redriven_count + model->redrives, &key);
+         model->redrives++)
+        model->jobs[model->count++] = (struct model_job){.key = key};
+    if (model->redrives > 0 && succeeds(model, walrus_cursor_open(dead, NULL, NULL, &cursor, &failure))) {
+        uint64_t end = model->redriven_count + model->redrives;
+        (void)succeeds(model, walrus_cursor_redrive(cursor, 0, end, "jobs", &moved, &failure));
+        if (moved != model->redrives)
+            differ(model, "a redrive has copied %" PRIu64 " letters, not %u", moved, model->redrives);
+        model->redrives = 0;
+        model->redriven_count = end;
+        model->durable_count = model->count;
+        (void)succeeds(model, walrus_cursor_close(cursor, &failure));
+    }
+    walrus_topic_close(dead);
+}
+
 static void set_paused(struct job_model *model, bool is_paused)
 {
     model->changes_pause = true;
@@ -437,7 +483,7 @@ void job_model_call(struct job_model *model)
         unsigned share;
         void (*call)(struct job_model *model);
         const char *name;
-    } calls[] = {{170, append, "append"},
+    } calls[] = {{150, append, "append"},
                  {255, take, "take"},
                  {330, answer, "answer"},
                  {80, read_or_peek, "read or peek"},
@@ -449,6 +495,7 @@ void job_model_call(struct job_model *model)
                  {15, sync_log, "sync"},
                  {10, move_and_keep, "move and keep"},
                  {15, cancel, "cancel"},
+                 {20, redrive, "redrive"},
                  {22, reschedule, "reschedule"},
                  {8, pause_briefly, "pause"}};
     uint64_t drawn = random_below(&model->random, 1000);
@@ -550,6 +597,23 @@ static void recover_job(struct job_model *model, size_t sequence)
     job->back_hour = found.delayed && (found.deliveries > 0 || found.rescheduled) ? back_hour_of(model, sequence) : 0;
 }
 
+/* A dead letter is finished if, and only if, its copy exists. */
+static void check_letters(struct job_model *model)
+{
+    struct walrus_topic *dead = NULL;
+    struct walrus_topic_info info = {0};
+    struct walrus_cursor_info cursor;
+    uint64_t finished = 0;
+    if (walrus_topic_open(model->log, "dead", 0, NULL, &dead, NULL) == WALRUS_OK &&
+        succeeds(model, walrus_topic_info(dead, &info, &failure)) &&
+        walrus_cursor_find(dead, NULL, &cursor, NULL, NULL) == WALRUS_OK)
+        finished = info.next_sequence - cursor.lag_entries;
+    if (finished != model->redriven_count)
+        differ(model, "%" PRIu64 " dead letters are finished, but %" PRIu64 " have a copy", finished,
+               model->redriven_count);
+    walrus_topic_close(dead);
+}
+
 void job_model_recover(struct job_model *model, struct memory_disk *disk)
 {
     struct walrus_topic_info info = {0};
@@ -573,6 +637,10 @@ void job_model_recover(struct job_model *model, struct memory_disk *disk)
     for (size_t i = info.next_sequence; i < model->count; i++)
         if (model->jobs[i].is_promised)
             differ(model, "job %zu is gone, though it was finished durably", i);
+    if (info.next_sequence + model->redrives > model->count)
+        model->redriven_count += info.next_sequence + model->redrives - model->count;
+    model->redrives = 0;
+    check_letters(model);
     model->is_ordered = is_ordered;
     model->first = info.first_sequence;
     model->count = model->durable_count = info.next_sequence;

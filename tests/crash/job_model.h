@@ -42,10 +42,12 @@ struct job_model {
     size_t first;
     size_t count;
     size_t durable_count;
+    uint64_t redriven_count; /* the dead letters before it have their copy */
     /* the call in flight */
     const char *call;
     bool changes_order;
     bool changes_pause;
+    unsigned redrives; /* the call in flight adds copies of so many dead letters, or none */
     bool is_paused;
     size_t moves_to; /* SIZE_MAX: it does not move the cursor */
     size_t trims_to;

@@ -5,6 +5,7 @@ A step may lower a group's lag only by what its rule in FINISHES allows. A step 
 import contextlib
 import json
 import math
+import os
 from collections.abc import Callable, Iterator
 from typing import NamedTuple
 
@@ -76,6 +77,17 @@ def check_move(side: Side, topic: str, before: Account, after: Account, remark: 
                "a move drops jobs for later that it does not pass", remark)
 
 
+def count_copies(side: Side, letters: str, group: str, step: Step) -> int:
+    """The entries in all topics that were redriven from `letters`, if `group` has made this redrive."""
+    _job, _redrive, _option, chosen_group, *_ = step.arguments[0]
+    if group != chosen_group:
+        return 0
+    paths = (os.path.join(folder, name) for folder, _, names in os.walk(f"{side.mount}/.records") for name in names)
+    records = (json.loads(line) for path in paths for line in views.read(path).splitlines())
+    return sum(header["key"] == "walrus.redrive" and f"/{letters}/" in header["value"]
+               for record in records for header in record.get("headers", []))
+
+
 @contextlib.contextmanager
 def checked(side: Side, step: Step) -> Iterator[None]:
     kind = step.kind.split()[0]
@@ -89,6 +101,8 @@ def checked(side: Side, step: Step) -> Iterator[None]:
         allowed = FINISHES[kind](before, after) if kind in FINISHES else 0
         if kind == "job_cancel":
             allowed = chosen_by_cancel(step, key[1])
+        if kind == "job_redrive":
+            allowed = count_copies(side, topic, key[1], step)
         demand(before.lag - after.lag <= allowed, f"{kind} lets jobs disappear", remark)
         demand(after.due_later <= after.delayed <= after.lag, "more jobs are delayed than unfinished", remark)
         if kind == "seek":

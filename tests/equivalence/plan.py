@@ -269,7 +269,7 @@ def get(plan):
 @kind(80)
 def answer(plan):
     if slot := plan.worker():
-        word = plan.pick(["ack", "ack", "nack", "nack", "nack 1h", "nack 0", "extend 2h"])
+        word = plan.pick(["ack", "ack", "nack", "nack", "nack 1h", "nack 0", "extend 2h", "snooze 1h", "fail why"])
         return slot[0], "put", [slot[1], word + "\n"]
 
 
@@ -442,6 +442,13 @@ def job_cancel(plan):
 @kind(6)
 def job_run(plan):
     return steer(plan, "run", *plan.pick([[], [], ["--at", LATER]]))
+
+
+@kind(6)
+def job_redrive(plan):
+    topic = plan.pick(LETTER_TOPICS)
+    selection = plan.pick([[], [], [], ["--key", "k1"], ["--failed-in", plan.group()], ["0"]])
+    return command(plan.pick(WITH_COMMANDS), ["job", "redrive", "-g", plan.group(), topic, *selection], topic, "rw")
 
 
 @kind(4)

@@ -46,7 +46,7 @@ static void through_a_batch(struct walrus_slice metadata)
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    const struct dead_letter_origin origin = {.topic = "t", .group = "g", .reason = "rejected"};
+    const struct dead_letter_origin origin = {.topic = "t", .group = "g", .reason = "rejected", .detail = "why"};
     const struct walrus_slice metadata = {data, size};
     struct walrus_field field;
     struct buffer json = {0};
@@ -64,6 +64,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     if (is_valid) {
         MUST(walrus_metadata_check(letter, 0, NULL) == WALRUS_OK);
         MUST(walrus_metadata_find(letter, WALRUS_FIELD_HEADER, "walrus.reason", &field) && field.value.length == 8);
+        static uint8_t back[WALRUS_METADATA_BUFFER_BYTES];
+        const struct walrus_slice redriven = {back, metadata_of_redriven(letter, &origin, back)};
+        MUST(redriven.length == 0 || (walrus_metadata_check(redriven, 0, NULL) == WALRUS_OK &&
+                                      metadata_is_redriven(redriven) && metadata_is_redriven_to(redriven, "g")));
         through_a_record(metadata);
         through_a_batch(metadata);
     }

@@ -49,7 +49,10 @@ enum ack_answer ack_input_read(const struct cli *cli, struct ack_input *input, s
     size_t length;
 
     while (answer == ANSWER_NONE && (length = read_line(input)) > 0) {
-        answer = parse_line(cli, input->buffer, length, given);
+        if (!input->is_in_long_line)
+            answer = parse_line(cli, input->buffer, length, given);
+        bool has_end = input->buffer[length - 1] == '\n' || input->buffer[length - 1] == '\r';
+        input->is_in_long_line = !has_end && (input->is_in_long_line || given->verb == JOB_FAIL);
         input->used -= length;
         memmove(input->buffer, input->buffer + length, input->used);
     }

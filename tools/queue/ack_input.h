@@ -19,6 +19,7 @@ struct ack_input {
     char buffer[4096];
     size_t used;
     bool ended;
+    bool is_in_long_line; /* the last answer filled the buffer, so the rest of its line is no answer */
 };
 
 /* Reads the next line that is not blank. LF, CR and the end of the input all end a line. */

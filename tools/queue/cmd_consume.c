@@ -46,8 +46,6 @@ static void check_options(struct consume *consume, struct argp_state *state)
     consume->source.runs_jobs = runs_jobs;
     if (!consume->takes && queue->given != 0)
         argp_error(state, "--job-timeout, --max-deliveries and --dead-letter need --exec or --ack=manual");
-    if (!runs_jobs && queue_options_have(queue, GROUP_DEAD_LETTER) && !queue_options_have(queue, GROUP_MAX_DELIVERIES))
-        argp_error(state, "without --exec, --dead-letter needs --max-deliveries");
     if (consume->peek && consume->takes)
         argp_error(state, "--peek cannot be combined with --exec or --ack=manual");
 }
@@ -204,7 +202,8 @@ static const struct argp_option consume_options[] = {
     {"peek", 'p', NULL, 0, "print the next entries without moving the cursor", 0},
     {"ack", KEY_ACK, "auto|manual", 0,
      "auto (the default): printing an entry consumes it. manual: after each entry, read a line `ack`, `nack`, "
-     "`nack TIME` or `extend TIME` from standard input; at the end of the input, give the entry back",
+     "`nack TIME`, `extend TIME`, `snooze TIME` (retry later without counting the delivery) or `fail REASON` (make a "
+     "dead letter now) from standard input; at the end of the input, give the entry back",
      0},
     SKIP_DAMAGE_OPTION,
     GROUP_OPTION,

@@ -196,9 +196,10 @@ const struct command cmd_job_ls = {
            "it shows which process holds each job, and since when. End that process to have the job run again, or "
            "drop the job with `walrus job cancel`.\v"
            "A job is ready for the next worker, held by a worker, delayed after a failure or by `walrus job run`, "
-           "produced for later, or waiting for an earlier job of its key in an ordered group. Times are UTC.\n"
+           "produced for later, or waiting for an earlier job of its key in an ordered group. Times are UTC. "
+           "On a dead-letter topic it shows where and why each job failed; `walrus job redrive` replays them.\n"
            "--json: one object per job: topic, group, sequence, state, deliveries, due_ns, waits_for, taken_ns, pid, "
-           "machine, length, key, start.",
+           "machine, length, key, start; for a dead letter also failed_topic, failed_group, reason, detail.",
     .options = ls_options,
     .run = run_job_ls,
 };

@@ -21,6 +21,8 @@
 
 #include <errno.h>
 #include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
 
 #include "service/base/clock.h"
 #include "service/base/outage.h"
@@ -128,8 +130,10 @@ static enum walrus_code give_back(struct consume *consume, size_t from, struct w
 
     if (code != WALRUS_E_RANGE)
         return code;
-    cli_note(consume->cli, "entry %" PRIu64 " was not given back: the cursor of group '%s' was moved", first,
-             consume->group);
+    cli_note(consume->cli,
+             "entry %" PRIu64 " was not given back: the cursor of group '%s' was moved, "
+             "or the job was cancelled",
+             first, consume->group);
     return WALRUS_OK;
 }
 
@@ -166,27 +170,55 @@ enum walrus_code consume_deliver(struct consume *consume, struct walrus_error *e
     return begun == entries->count ? WALRUS_OK : give_back(consume, begun, error);
 }
 
+/* Handles the answers after which the entry is still held, and returns true for them. */
+static bool keeps_entry(struct consume *consume, const struct walrus_entry *entry, const struct job_answer *given)
+{
+    struct walrus_error error;
+
+    if (given->verb == JOB_FAIL && consume->source.rules.dead_letter[0] == '\0') {
+        cli_note(consume->cli, "entry %" PRIu64 " is still held: `fail` needs a dead-letter topic; use --dead-letter",
+                 entry->sequence);
+        return true;
+    }
+    if (given->verb == JOB_EXTEND && job_source_extend(&consume->source, given->time_ms, &error) != WALRUS_OK)
+        cli_note(consume->cli, "entry %" PRIu64 " keeps its deadline: %s", entry->sequence, error.message);
+    return given->verb == JOB_EXTEND;
+}
+
+static enum consumer_outcome outcome_of(enum job_verb verb)
+{
+    switch (verb) {
+    case JOB_ACK:
+        return CONSUMER_ACKNOWLEDGE;
+    case JOB_SNOOZE:
+        return CONSUMER_SNOOZE;
+    case JOB_FAIL:
+        return CONSUMER_DEAD_LETTER;
+    default:
+        return CONSUMER_REJECT;
+    }
+}
+
 /* Prints the entry and reads the answer. Without one, this entry is the last. */
 static enum consumer_outcome ask(struct consume *consume, const struct walrus_entry *entry, int *status)
 {
-    struct walrus_error error;
     struct job_answer given = {0};
+    bool was_refused = false;
     enum ack_answer answer;
 
     print_entry(&std_out, &consume->lane->printer, entry);
     if (!out_flush(&std_out))
         return CONSUMER_RELEASE;
     while ((answer = ack_input_read(consume->cli, &consume->input, &given)) == ANSWER_GIVEN &&
-           given.verb == JOB_EXTEND) {
-        if (job_source_extend(&consume->source, given.time_ms, &error) != WALRUS_OK)
-            cli_note(consume->cli, "entry %" PRIu64 " keeps its deadline: %s", entry->sequence, error.message);
-    }
+           keeps_entry(consume, entry, &given))
+        was_refused |= given.verb == JOB_FAIL;
     if (answer == ANSWER_GIVEN) {
         consume->source.has_delay = given.has_time;
         consume->source.delay_ms = given.time_ms;
-        return given.verb == JOB_ACK ? CONSUMER_ACKNOWLEDGE : CONSUMER_REJECT;
+        memcpy(consume->source.detail, given.reason, sizeof given.reason);
+        return outcome_of(given.verb);
     }
-    if (answer == ANSWER_INVALID)
+    if (answer == ANSWER_INVALID || was_refused)
         *status = CLI_DATA;
     return cli_stop_signal() != 0 ? CONSUMER_RELEASE : CONSUMER_GIVE_BACK;
 }
@@ -205,7 +237,13 @@ enum walrus_code consume_settle(struct consume *consume, int *status, struct wal
         consume->printing.count = 0;
     else if (!consume->worker.cut_off && consume->printing.count != UINT64_MAX)
         consume->printing.count--;
-    const char *why = runs_jobs ? consume->worker.why : "it has reached the limit of --max-deliveries";
+    const char *why = "it has reached the limit of --max-deliveries";
+    if (runs_jobs) {
+        why = consume->worker.why;
+        (void)snprintf(consume->source.detail, sizeof consume->source.detail, "%s", why);
+    } else if (outcome == CONSUMER_DEAD_LETTER) {
+        why = "the answer was `fail`";
+    }
     enum walrus_code code = job_source_settle(&consume->source, entry, outcome, why, error);
     while (repeats(consume, code, error))
         code = job_source_settle(&consume->source, entry, outcome, why, error);

@@ -80,6 +80,7 @@ enum walrus_code job_source_take(struct job_source *source, struct walrus_entrie
     if (source->runs_jobs)
         rules.settings.job_timeout_ms = 0;
     source->has_delay = false;
+    source->detail[0] = '\0';
     code = consumer_take(source->consumer, &rules, entries, &tally, error);
     if (tally.dead_letters > 0)
         cli_note(source->cli, "moved %" PRIu64 " %s to '%s' after %" PRIu32 " deliveries (--max-deliveries)",
@@ -124,8 +125,11 @@ static enum walrus_code append_dead_letter(const struct job_source *source, cons
 static enum walrus_code submit(const struct job_source *source, const struct walrus_entry *entry,
                                enum consumer_outcome outcome, struct consumer_tally *tally, struct walrus_error *error)
 {
-    const struct consumer_rules rules = {
-        .settings = source->rules, .has_delay = source->has_delay, .delay_ms = source->delay_ms};
+    bool may_move = outcome == CONSUMER_DEAD_LETTER || source->rules.max_deliveries > 0;
+    const struct consumer_rules rules = {.settings = source->rules,
+                                         .has_delay = source->has_delay,
+                                         .delay_ms = source->delay_ms,
+                                         .detail = may_move ? source->detail : NULL};
 
     if (outcome == CONSUMER_DEAD_LETTER && source->old_daemon) {
         enum walrus_code code = append_dead_letter(source, entry, error);
@@ -172,14 +176,16 @@ enum walrus_code job_source_settle(struct job_source *source, const struct walru
         source->has_backoff = source->has_delay = false;
         code = submit(source, entry, outcome, &tally, error);
     }
-    bool is_delayed = outcome == CONSUMER_REJECT && source->has_delay && source->delay_ms > 0;
+    bool is_delayed =
+        (outcome == CONSUMER_REJECT || outcome == CONSUMER_SNOOZE) && source->has_delay && source->delay_ms > 0;
     uint64_t due_ns = monotonic_ns() + ((uint64_t)source->delay_ms + DELAY_SLACK_MS) * 1000000U;
     bool was_applied = tally.lost > 0 && source->is_repeat;
 
     source->is_repeat = code == WALRUS_E_TIMED_OUT || (source->is_repeat && code == WALRUS_E_IO);
     if (tally.lost > 0 && !was_applied) {
         cli_note(source->cli,
-                 "entry %" PRIu64 " is no longer held by this consumer: %sthe cursor of group '%s' was moved",
+                 "entry %" PRIu64 " is no longer held by this consumer: %sthe cursor of group '%s' was moved, "
+                 "or the job was cancelled",
                  entry->sequence, source->rules.job_timeout_ms > 0 && !source->runs_jobs ? "it timed out, or " : "",
                  source->group);
         return WALRUS_OK;

@@ -35,6 +35,21 @@ static void add_holder(struct buffer *text, const struct service_job *job)
         buffer_printf(text, ", times out %.19sZ", time_text(job->due_ns, time));
 }
 
+static void add_part(struct buffer *text, const char *before, struct walrus_slice part)
+{
+    if (part.length == 0)
+        return;
+    buffer_printf(text, "%s", before);
+    escape_add(text, part.data, part.length);
+}
+
+static void add_failure(struct buffer *text, const struct service_job *job)
+{
+    add_part(text, text->length > 0 ? ", from " : "from ", job->failed_topic);
+    add_part(text, ", failed in ", job->failed_group);
+    add_part(text, ": ", job->detail.length > 0 ? job->detail : job->reason);
+}
+
 static void add_detail(struct buffer *text, const struct service_job *job)
 {
     char time[TIME_TEXT_MAX];
@@ -45,6 +60,7 @@ static void add_detail(struct buffer *text, const struct service_job *job)
         buffer_printf(text, "due %.19sZ", time_text(job->due_ns, time));
     if (job->waits_for != WALRUS_NO_JOB)
         buffer_printf(text, "%swaits for job %" PRIu64, text->length > 0 ? ", " : "", job->waits_for);
+    add_failure(text, job);
 }
 
 /* Prints and empties the text. */

@@ -5,6 +5,7 @@ tool_sources += files(
   'cmd_group.c',
   'cmd_group_describe.c',
   'cmd_job.c',
+  'cmd_job_redrive.c',
   'consume_idle.c',
   'consume_loop.c',
   'consume_turn.c',

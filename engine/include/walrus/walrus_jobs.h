@@ -89,6 +89,45 @@ enum walrus_code walrus_cursor_reschedule(struct walrus_cursor *cursor, const st
 enum walrus_code walrus_cursor_snooze(struct walrus_cursor *cursor, uint64_t sequence, uint64_t count,
                                       uint32_t delay_ms, struct walrus_error *error);
 
+/* The header of a dead letter that says why its job failed, and the most bytes of its value. */
+#define WALRUS_DETAIL "walrus.detail"
+#define WALRUS_DETAIL_MAX 1024U
+
+/*
+ * As walrus_cursor_dead_letter(), and the letter gets `detail` as its header WALRUS_DETAIL. A longer text is cut. The
+ * header is left out if `detail` is NULL or "", or if it would take the metadata over WALRUS_METADATA_MAX.
+ */
+enum walrus_code walrus_cursor_fail(struct walrus_cursor *cursor, uint64_t sequence, const char *dead_letter,
+                                    const char *detail, struct walrus_error *error);
+
+/* As walrus_cursor_delay(), or walrus_cursor_reject() if `delay_ms` is NULL. Dead letters get `detail` as above. */
+enum walrus_code walrus_cursor_reject_with_detail(struct walrus_cursor *cursor, uint64_t sequence, uint64_t count,
+                                                  const uint32_t *delay_ms,
+                                                  const struct walrus_queue_settings *settings, const char *detail,
+                                                  uint64_t *dead_letters, struct walrus_error *error);
+
+/*
+ * An entry whose first field is this header is a job of one group only. The value is the name of that group, and after
+ * a slash the topic and sequence of the dead letter. Cursors hand the entry out without the header.
+ */
+#define WALRUS_REDRIVE "walrus.redrive"
+
+/* Whether the metadata begins with the header WALRUS_REDRIVE. */
+bool walrus_metadata_is_redriven(struct walrus_slice metadata);
+
+/*
+ * Gives dead letters back to the groups in which they failed. `cursor` is on the dead-letter topic, and need not take
+ * the letters first. Each unfinished one of the `count` entries from `sequence` on is finished and copied to the end of
+ * `target`, atomically. The copy has the header WALRUS_REDRIVE in place of the letter's own headers, and is due at
+ * once. `target` must exist, and is usually the letters' header walrus.topic. `*moved` (may be NULL) is the number of
+ * copies, also on failure.
+ *
+ * The call ends at the first letter that has to stay: WALRUS_E_BUSY if it is held, WALRUS_E_INVALID if it is no dead
+ * letter, WALRUS_E_NOT_FOUND if its group is gone, and WALRUS_E_TOO_LARGE if its metadata has no room for the header.
+ */
+enum walrus_code walrus_cursor_redrive(struct walrus_cursor *cursor, uint64_t sequence, uint64_t count,
+                                       const char *target, uint64_t *moved, struct walrus_error *error);
+
 /*
  * Stores whether a group (NULL: "default") is paused. The reads, peeks and takes of a paused group find no entry, and
  * its handles can still answer for those that they hold. Watches are woken when the pause ends.

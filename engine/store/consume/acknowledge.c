@@ -175,7 +175,7 @@ static bool is_at_hand_locked(struct group_cursor *cursor, const struct walrus_r
         return false;
     const struct walrus_entry *next = &cursor->ahead.items[cursor->ahead_next];
     /* A caller that cannot wait cannot ask for the missed entries either. */
-    return next->sequence == cursor->claims.position.sequence && not_before_of(next) == 0 &&
+    return next->sequence == cursor->claims.position.sequence && entry_is_plain_job(next) &&
            atomic_load(&cursor->queue.missed) == 0;
 }
 
@@ -271,7 +271,8 @@ enum walrus_code cursor_check_held_locked(const struct walrus_cursor *handle, ui
         return WALRUS_OK;
     return error_set(error, WALRUS_E_RANGE, 0,
                      "this consumer does not hold entries %" PRIu64 " to %" PRIu64
-                     " of '%s': they timed out, were already acknowledged or given back, or the cursor was moved",
+                     " of '%s': they timed out, were already acknowledged or given back, or the cursor was moved, "
+                     "or they were cancelled",
                      first, first + count - 1, cursor->topic->name);
 }
 

@@ -402,7 +402,7 @@ static bool read_one_ahead(struct group_cursor *cursor, const struct walrus_read
     struct cursor_place after = {next->sequence + 1, next->offset + next->length + cursor->topic->delimiter_bytes};
     bool lags = may_lag(cursor, consistency, after.sequence);
     if (next->sequence != cursor->claims.position.sequence ||
-        !fits(limits, next->length, cursor->topic->delimiter_bytes) || not_before_of(next) != 0 ||
+        !fits(limits, next->length, cursor->topic->delimiter_bytes) || !entry_is_plain_job(next) ||
         (!lags && !reserve_applies_locked(cursor, limits, consistency, flags)))
         return false;
     entries_reset(entries);

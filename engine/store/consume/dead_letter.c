@@ -8,6 +8,8 @@
 #include "base/bytes.h"
 #include "base/checksum.h"
 #include "base/error.h"
+#include "base/stamp.h"
+#include "format/not_before.h"
 #include "store/consume/acknowledge.h"
 #include "store/consume/checkpoint.h"
 #include "store/consume/letter_readers.h"
@@ -16,9 +18,15 @@
 #include "store/state/log_state.h"
 #include "store/read/read.h"
 #include "store/topic/topic_table.h"
-#include "store/write/append.h"
+#include "store/write/batch.h"
 
 #define POSTPONE_NS UINT64_C(1000000000)
+
+/* A move takes three syncs, so a redrive moves several letters at once. */
+#define MOVE_ENTRIES_MAX 64U
+#define MOVE_BYTES_MAX (1U << 20)
+/* What the header WALRUS_REDRIVE and an envelope add to a letter's metadata, at most. */
+#define REDRIVE_GROWTH_BYTES_MAX (2 * WALRUS_NAME_MAX + WALRUS_NAME_COMPONENT_MAX + 128)
 
 static const struct walrus_read_limits one_entry = {.max_entries = 1};
 
@@ -27,7 +35,8 @@ static const struct walrus_read_limits one_entry = {.max_entries = 1};
 struct move {
     struct queue_file *file;
     const struct queue_stream *stream;
-    struct queue_move record;
+    struct queue_record records[MOVE_ENTRIES_MAX];
+    size_t count;
     struct dead_letter_origin origin;
     bool announced;
     uint64_t place;
@@ -40,37 +49,106 @@ struct move {
 static enum walrus_code announce(uint64_t sequence, uint64_t time_ns, void *context, struct walrus_error *error)
 {
     struct move *move = context;
-    move->record.target_sequence = sequence;
-    move->record.target_time_ns = time_ns + SABOTAGED(move_unannounced);
-    enum walrus_code code = queue_file_begin_move(move->file, move->stream, &move->record, &move->place, error);
+    for (size_t i = 0; i < move->count; i++) {
+        move->records[i].move.target_sequence = sequence + i;
+        move->records[i].move.target_time_ns = time_ns + SABOTAGED(move_unannounced);
+    }
+    enum walrus_code code =
+        queue_file_begin_move(move->file, move->stream, move->records, move->count, &move->place, error);
     move->announced = code == WALRUS_OK;
     return code;
 }
 
-static enum walrus_code append_copy(struct move *move, struct walrus_topic *source, const struct letter_target *to,
-                                    const struct walrus_entry *entry, struct walrus_error *error)
+/* `buffer` has WALRUS_METADATA_BUFFER_BYTES. `*metadata` is the entry's, and becomes that of the copy. */
+static enum walrus_code label_letter(const struct move *move, struct walrus_topic *source,
+                                     const struct letter_target *to, uint8_t *buffer, struct walrus_slice *metadata,
+                                     struct walrus_error *error)
+{
+    if (to->forward_to || !source->log->is_replica || atomic_load(&source->log->replica_labels_dead_letters))
+        *metadata = (struct walrus_slice){buffer, metadata_of_dead_letter(*metadata, &move->origin, buffer)};
+    if (to->forward_to && !dead_letter_wrap(source, to->forward_to, buffer, &metadata->length))
+        return error_set(error, WALRUS_E_TOO_LARGE, 0, "its metadata is too large");
+    return WALRUS_OK;
+}
+
+/* A shard may not know the group yet, so there the caller has to check. */
+static enum walrus_code check_group(struct walrus_log *log, const char *name, struct walrus_error *error)
+{
+    if (atomic_load(&log->replica_forwards_dead_letters))
+        return WALRUS_OK;
+    struct group *group = group_table_find(log_groups(log), name);
+    if (!group)
+        return group_not_found(name, error);
+    group_release(group);
+    return WALRUS_OK;
+}
+
+/* As label_letter(), for the way back. */
+static enum walrus_code label_redriven(const struct move *move, struct walrus_topic *source,
+                                       const struct letter_target *to, uint8_t *buffer, struct walrus_slice *metadata,
+                                       struct walrus_error *error)
+{
+    char group[WALRUS_NAME_COMPONENT_MAX + 1];
+    const struct dead_letter_origin letter = {.topic = source->name, .group = group, .sequence = move->origin.sequence};
+    uint64_t due_ns = 0;
+    if (!metadata_letter_group(*metadata, group))
+        return error_set(error, WALRUS_E_INVALID, EINVAL, "it is no dead letter");
+    *metadata = (struct walrus_slice){buffer, metadata_of_redriven(*metadata, &letter, buffer)};
+    /* The other log would refuse such a copy, and all later ones would wait behind it. */
+    if (to->forward_to && not_before_read(*metadata, stamp_time_ns(), &due_ns) != NOT_BEFORE_OK)
+        return error_set(error, WALRUS_E_INVALID, EINVAL, "its header " WALRUS_NOT_BEFORE " is invalid");
+    if (metadata->length == 0 ||
+        (to->forward_to && !dead_letter_wrap_redriven(to->forward_to, buffer, &metadata->length)))
+        return error_set(error, WALRUS_E_TOO_LARGE, EMSGSIZE,
+                         "its metadata has no room for the header " WALRUS_REDRIVE);
+    return check_group(source->log, group, error);
+}
+
+/* The caller frees `*labels`, which holds the metadata of all copies. */
+static enum walrus_code label_copies(struct move *move, struct walrus_topic *source, const struct letter_target *to,
+                                     const struct walrus_entry *entries, uint8_t **labels,
+                                     struct walrus_slice *metadata, struct walrus_error *error)
+{
+    size_t size = WALRUS_METADATA_BUFFER_BYTES;
+    for (size_t i = 1; i < move->count; i++)
+        size += metadata_before(entries[i - 1].data).length + REDRIVE_GROWTH_BYTES_MAX;
+    uint8_t *buffer = *labels = malloc(size);
+    if (!buffer)
+        return error_system(error, -ENOMEM, "add the headers");
+    for (size_t i = 0; i < move->count; i++) {
+        metadata[i] = metadata_before(entries[i].data);
+        move->origin.sequence = entries[i].sequence;
+        enum walrus_code code = to->is_redrive ? label_redriven(move, source, to, buffer, &metadata[i], error)
+                                               : label_letter(move, source, to, buffer, &metadata[i], error);
+        if (code != WALRUS_OK)
+            return code;
+        buffer += metadata[i].length;
+    }
+    return WALRUS_OK;
+}
+
+static enum walrus_code append_copies(struct move *move, struct walrus_topic *source, const struct letter_target *to,
+                                      const struct walrus_entry *entries, struct walrus_error *error)
 {
     struct walrus_topic *target = to->topic;
-    move->record = (struct queue_move){
-        .sequence = entry->sequence, .target_id = target->id, .payload_crc = crc32c(0, entry->data, entry->length)};
-    struct walrus_slice metadata = metadata_before(entry->data);
-    uint8_t *labeled = NULL;
-    if (to->forward_to || !target->log->is_replica || atomic_load(&target->log->replica_labels_dead_letters)) {
-        labeled = malloc(WALRUS_METADATA_BUFFER_BYTES);
-        if (!labeled)
-            return error_system(error, -ENOMEM, "add the headers");
-        metadata = (struct walrus_slice){labeled, metadata_of_dead_letter(metadata, &move->origin, labeled)};
+    struct walrus_slice payloads[MOVE_ENTRIES_MAX];
+    struct walrus_slice metadata[MOVE_ENTRIES_MAX];
+    uint8_t *labels = NULL;
+    for (size_t i = 0; i < move->count; i++) {
+        payloads[i] = (struct walrus_slice){entries[i].data, entries[i].length};
+        move->records[i] =
+            (struct queue_record){.kind = QUEUE_MOVING,
+                                  .move = {.sequence = entries[i].sequence,
+                                           .target_id = target->id,
+                                           .payload_crc = crc32c(0, entries[i].data, entries[i].length)}};
     }
-    if (to->forward_to && !dead_letter_wrap(source, to->forward_to, labeled, &metadata.length)) {
-        free(labeled);
-        return error_set(error, WALRUS_E_TOO_LARGE, 0, "its metadata is too large");
-    }
-    enum walrus_code code = topic_append_announced(target, (struct walrus_slice){entry->data, entry->length}, metadata,
-                                                   announce, move, error);
-    free(labeled);
-    /* After a failed sync the copy may still appear, so the next open has to decide. */
+    enum walrus_code code = label_copies(move, source, to, entries, &labels, metadata, error);
     if (code == WALRUS_OK)
-        queue_file_commit_move(move->file, move->stream, entry->sequence, move->place);
+        code = topic_append_batch_announced(target, payloads, metadata, move->count, announce, move, error);
+    free(labels);
+    /* After a failed sync the copies may still appear, so the next open has to decide. */
+    if (code == WALRUS_OK)
+        queue_file_commit_move(move->file, move->stream, entries[0].sequence, move->count, move->place);
     else if (move->announced && !atomic_load(&target->refuses))
         queue_file_abandon_move(move->file);
     return code;
@@ -86,55 +164,67 @@ static void advance_slot_locked(struct walrus_cursor *handle)
     }
 }
 
-/* Gives up the lock for the append. On failure the entry passes to `fallback`. */
-static enum walrus_code move_locked(struct walrus_cursor *handle, uint64_t sequence, const struct letter_target *target,
-                                    const char *reason, const struct claim_terms *fallback, struct walrus_error *error)
+/*
+ * Moves entries from run->first on, which are in one range, and sets run->end after the last. Gives up the lock for the
+ * append. On failure the entries pass to `fallback`.
+ */
+static enum walrus_code move_locked(struct walrus_cursor *handle, struct walrus_run *run,
+                                    const struct letter_target *target, const char *reason,
+                                    const struct claim_terms *fallback, struct walrus_error *error)
 {
     struct group_cursor *cursor = handle->shared;
     struct outstanding *set = &cursor->claims.outstanding;
+    const uint64_t sequence = run->first;
+    const struct walrus_read_limits limits = {.max_entries = (size_t)min_u64(run->end - sequence, MOVE_ENTRIES_MAX),
+                                              .max_bytes = MOVE_BYTES_MAX};
     struct walrus_position position = {.sequence = sequence};
     struct walrus_entries entries = {0};
-    enum walrus_code code = topic_read_entries(cursor->topic, &position, &one_entry, &entries, error);
+    enum walrus_code code = topic_read_entries(cursor->topic, &position, &limits, &entries, error);
+    const uint64_t end = run->end = sequence + max_u64(entries.count, 1);
     /* The move calls the entry finished, so the entry must be durable first; see ready_data() in queue_state.c. */
     if (code == WALRUS_OK)
-        code = checkpoint_ready_data(cursor, sequence + 1, error);
+        code = checkpoint_ready_data(cursor, end, error);
     if (code == WALRUS_OK)
         code = queue_state_begin_locked(cursor, error);
     /* An earlier job of the key may be finished only in memory: by a plain read, or before the group was ordered. */
     if (code == WALRUS_OK && group_is_ordered(cursor->group))
         code = queue_state_save_pending_locked(cursor, error);
-    if (code == WALRUS_OK && !outstanding_cut(set, sequence, sequence + 1))
+    if (code == WALRUS_OK && !outstanding_cut(set, sequence, end))
         code = group_cursor_no_memory(cursor->topic, error);
     if (code == WALRUS_OK) {
-        struct move move = {.file = &log_groups(cursor->topic->log)->queue, .stream = cursor->checkpoint.stream};
+        struct move move = {.file = &log_groups(cursor->topic->log)->queue,
+                            .stream = cursor->checkpoint.stream,
+                            .count = entries.count};
         move.origin = (struct dead_letter_origin){.topic = cursor->topic->name,
                                                   .group = cursor->group->name,
-                                                  .sequence = sequence,
                                                   .deliveries = outstanding_from(set, sequence)->deliveries,
-                                                  .reason = reason};
+                                                  .reason = reason,
+                                                  .detail = target->detail,
+                                                  .keeps_newer_headers = !log_steers_jobs(cursor->topic->log)};
         struct holder mover = {0};
         struct claim_terms moving = {&mover, NO_LEASE, .taken_ns = group_cursor_clock_ns(cursor->topic->log)};
-        outstanding_pass(set, sequence, sequence + 1, &moving);
+        outstanding_pass(set, sequence, end, &moving);
         cursor->checkpoint.moves++;
         group_cursor_unlock(cursor);
-        code = append_copy(&move, cursor->topic, target, &entries.items[0], error);
+        code = append_copies(&move, cursor->topic, target, entries.items, error);
         pthread_mutex_lock(&cursor->lock);
         cursor->checkpoint.moves--;
         pthread_cond_broadcast(&cursor->checkpoint.ended);
         if (code == WALRUS_OK) {
-            outstanding_remove(set, sequence, sequence + 1);
-            cursor->queue.dead_letters++;
+            outstanding_remove(set, sequence, end);
+            cursor->queue.dead_letters += !target->is_redrive;
             cursor->queue.totals_changed = true;
         } else {
-            outstanding_pass(set, sequence, sequence + 1, fallback);
+            outstanding_pass(set, sequence, end, fallback);
         }
         cursor_worker_note_leases(cursor);
     }
-    if (code == WALRUS_OK)
+    if (code == WALRUS_OK && !target->is_redrive)
         advance_slot_locked(handle);
     walrus_entries_free(&entries);
-    return error_prefix(error, code, "move entry %" PRIu64 " of '%s' to the dead-letter topic '%s'", sequence,
-                        cursor->topic->name, target->forward_to ? target->forward_to : target->topic->name);
+    return error_prefix(error, code, "move entry %" PRIu64 " of '%s' %s '%s'", sequence, cursor->topic->name,
+                        target->is_redrive ? "back to" : "to the dead-letter topic",
+                        target->forward_to ? target->forward_to : target->topic->name);
 }
 
 /* Waits, perhaps without the lock, until a move can start. */
@@ -182,7 +272,8 @@ enum walrus_code dead_letter_move_exhausted(struct walrus_cursor *handle, const 
     enum walrus_code code;
     pthread_mutex_lock(&cursor->lock);
     while ((code = prepare_locked(cursor, error)) == WALRUS_OK && find_exhausted_locked(cursor, &rest, &rest.first)) {
-        code = move_locked(handle, rest.first, target, "max-deliveries", &CLAIM_NONE, error);
+        code = move_locked(handle, &(struct walrus_run){rest.first, rest.first + 1}, target, "max-deliveries",
+                           &CLAIM_NONE, error);
         if (code != WALRUS_OK)
             break;
         (*moved)++;
@@ -221,8 +312,84 @@ enum walrus_code dead_letter_move_held(struct walrus_cursor *handle, uint64_t se
                                    .lease_end_ns = range->available ? 1 : range->lease_end_ns, /* 1: long over */
                                    .taken_ns = range->taken_ns,
                                    .revocable = range->revocable};
-        code = move_locked(handle, sequence, target, "rejected", &held, error);
+        code = move_locked(handle, &(struct walrus_run){sequence, sequence + 1}, target, "rejected", &held, error);
     }
+    group_cursor_unlock(cursor);
+    return code;
+}
+
+/* ---- the way back ---- */
+
+/* Waits for the moves of other redrives, and makes the letters before `end` outstanding. */
+static enum walrus_code reach_letters_locked(struct group_cursor *cursor, uint64_t end, struct walrus_error *error)
+{
+    checkpoint_await_locked(cursor);
+    enum walrus_code code = checkpoint_write_back_locked(cursor, error);
+    if (code == WALRUS_OK)
+        code = prepare_locked(cursor, error);
+    if (code == WALRUS_OK)
+        code = group_cursor_check_loaded_locked(cursor, error);
+    if (code == WALRUS_OK && !atomic_load(&cursor->exists))
+        code = checkpoint_locked(cursor, group_cursor_low_locked(cursor), error);
+    if (code != WALRUS_OK)
+        return code;
+    cursor->queue.claims_changed = true;
+    if (claims_extend(&cursor->claims, end) && claims_drop_gaps(&cursor->claims, &cursor->topic->gaps))
+        return WALRUS_OK;
+    return group_cursor_no_memory(cursor->topic, error);
+}
+
+static bool concerns_one_letter(enum walrus_code code)
+{
+    return code == WALRUS_E_INVALID || code == WALRUS_E_NOT_FOUND || code == WALRUS_E_TOO_LARGE;
+}
+
+static enum walrus_code redrive_locked(struct walrus_cursor *handle, uint64_t first, uint64_t end,
+                                       const struct letter_target *target, uint64_t *moved, struct walrus_error *error)
+{
+    struct group_cursor *cursor = handle->shared;
+    bool goes_singly = false; /* to find the letter that has to stay */
+    for (uint64_t sequence = first; sequence < end;) {
+        enum walrus_code code = reach_letters_locked(cursor, end, error);
+        const struct outstanding_range *range = outstanding_from(&cursor->claims.outstanding, sequence);
+        if (code != WALRUS_OK || !range || range->first >= end)
+            return code;
+        sequence = max_u64(sequence, range->first);
+        if (range->holder && !range->available)
+            return error_set(error, WALRUS_E_BUSY, EBUSY, "a worker holds entry %" PRIu64 " of '%s'", sequence,
+                             cursor->topic->name);
+        const struct claim_terms as_before = {.lease_end_ns = range->available ? NO_LEASE : range->lease_end_ns};
+        struct walrus_run run = {sequence, goes_singly ? sequence + 1 : min_u64(range->end, end)};
+        code = move_locked(handle, &run, target, NULL, &as_before, error);
+        if (code == WALRUS_OK) {
+            *moved += run.end - run.first;
+            sequence = run.end;
+        } else if (concerns_one_letter(code) && !goes_singly) {
+            goes_singly = true;
+        } else {
+            return code;
+        }
+    }
+    return WALRUS_OK;
+}
+
+enum walrus_code dead_letter_redrive(struct walrus_cursor *handle, uint64_t first, uint64_t end,
+                                     const struct letter_target *target, uint64_t *moved, struct walrus_error *error)
+{
+    struct group_cursor *cursor = handle->shared;
+    uint64_t moved_before = *moved;
+    struct topic_view view;
+    topic_view(cursor->topic, &view);
+    pthread_mutex_lock(&cursor->lock);
+    enum walrus_code code = redrive_locked(handle, first, min_u64(end, view.end_sequence), target, moved, error);
+    if (*moved > moved_before) {
+        /* An open counts each move after the last totals as a dead letter. This writes the totals. */
+        checkpoint_await_locked(cursor);
+        if (group_cursor_check_locked(cursor, NULL) == WALRUS_OK)
+            (void)queue_state_save_done_locked(cursor, 0, 0, NULL);
+        advance_slot_locked(handle);
+    }
+    cursor->wake_due = true;
     group_cursor_unlock(cursor);
     return code;
 }

@@ -4,6 +4,8 @@
  * While it holds the target's append_lock, a move makes a record durable that names the sequence, time and checksum of
  * the copy. Then it appends the copy. After a crash the entry counts as acknowledged if, and only if, the target has
  * that copy. The cursor's lock is free during the append, and the move holds the entry meanwhile.
+ *
+ * A redrive is the same move from the dead-letter topic back to the source, with other headers.
  */
 #ifndef WALRUS_STORE_DEAD_LETTER_H
 #define WALRUS_STORE_DEAD_LETTER_H
@@ -13,6 +15,8 @@
 struct letter_target {
     struct walrus_topic *topic;
     const char *forward_to; /* the name of the real target if `topic` is one for transit, else NULL */
+    const char *detail;     /* for the header WALRUS_DETAIL; may be NULL */
+    bool is_redrive;        /* the entries are dead letters, and go back */
 };
 
 /* The entries in first .. end - 1 that wait to be handed out and were delivered at least max_deliveries times. */
@@ -34,6 +38,10 @@ void dead_letter_postpone(struct walrus_cursor *handle, uint32_t max_deliveries)
 /* Moves an entry that the handle holds. */
 enum walrus_code dead_letter_move_held(struct walrus_cursor *handle, uint64_t sequence,
                                        const struct letter_target *target, struct walrus_error *error);
+
+/* As walrus_cursor_redrive(), for first .. end - 1. Adds to *moved. */
+enum walrus_code dead_letter_redrive(struct walrus_cursor *handle, uint64_t first, uint64_t end,
+                                     const struct letter_target *target, uint64_t *moved, struct walrus_error *error);
 
 /* For recovery: whether the copy that a move announced is in the log. */
 enum walrus_code dead_letter_find_copy(struct walrus_log *log, const struct queue_move *move, bool *found,

@@ -160,6 +160,21 @@ enum { GROUP_PASSES = 1, OTHERS_PASS = 2 };
 /* With so many, the envelope still fits beside the largest metadata and the five headers. */
 #define GATES_MAX 100
 
+static bool add_envelope(struct walrus_slice value, uint8_t *buffer, size_t *length)
+{
+    const struct walrus_field field = {
+        .kind = WALRUS_FIELD_HEADER, .name = {ENVELOPE_NAME, strlen(ENVELOPE_NAME)}, .value = value};
+    return metadata_add(buffer, WALRUS_METADATA_BUFFER_BYTES, length, &field);
+}
+
+bool dead_letter_wrap_redriven(const char *target, uint8_t *buffer, size_t *length)
+{
+    uint8_t value[AT_GATES + WALRUS_NAME_MAX + 1] = {0};
+    store_le32(value + AT_MODE, 0444); /* as from a source that everybody may read */
+    memcpy(value + AT_GATES, target, strlen(target) + 1);
+    return add_envelope((struct walrus_slice){value, AT_GATES + strlen(target)}, buffer, length);
+}
+
 bool dead_letter_wrap(struct walrus_topic *source, const char *target, uint8_t *buffer, size_t *length)
 {
     uint8_t value[AT_GATES + GATES_MAX * GATE_BYTES + WALRUS_NAME_MAX + 1];
@@ -184,10 +199,7 @@ bool dead_letter_wrap(struct walrus_topic *source, const char *target, uint8_t *
         at[GATE_AT_PASSES] = (uint8_t)((gate->group ? GROUP_PASSES : 0) | (gate->others ? OTHERS_PASS : 0));
     }
     memcpy(at, target, strlen(target) + 1);
-    const struct walrus_field field = {.kind = WALRUS_FIELD_HEADER,
-                                       .name = {ENVELOPE_NAME, strlen(ENVELOPE_NAME)},
-                                       .value = {value, (size_t)(at - value) + strlen(target)}};
-    return metadata_add(buffer, WALRUS_METADATA_BUFFER_BYTES, length, &field);
+    return add_envelope((struct walrus_slice){value, (size_t)(at - value) + strlen(target)}, buffer, length);
 }
 
 static bool is_header(const struct walrus_field *field, const char *name)

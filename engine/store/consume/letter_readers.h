@@ -22,6 +22,9 @@ enum walrus_code dead_letter_check_readers(struct walrus_topic *source, struct w
 /* Adds the envelope after `*length` bytes of a buffer of WALRUS_METADATA_BUFFER_BYTES. False if it does not fit. */
 bool dead_letter_wrap(struct walrus_topic *source, const char *target, uint8_t *buffer, size_t *length);
 
+/* The same for a letter on its way back, whose target may have any readers. */
+bool dead_letter_wrap_redriven(const char *target, uint8_t *buffer, size_t *length);
+
 /* As walrus_letter_read() and walrus_letter_admit(). */
 bool dead_letter_unwrap(struct walrus_slice metadata, struct walrus_letter *letter);
 enum walrus_code dead_letter_admit(const struct walrus_letter *letter, const struct walrus_attributes *path,

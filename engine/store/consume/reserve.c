@@ -57,7 +57,7 @@ static uint64_t end_before_scheduled_locked(struct group_cursor *cursor, uint64_
     uint64_t checked_end = first;
     bool was_read = topic_read_entries(cursor->topic, &position, &limits, &entries, NULL) == WALRUS_OK;
     for (size_t i = 0; was_read && i < entries.count && entries.items[i].sequence == checked_end; i++) {
-        if (not_before_of(&entries.items[i]) != 0) {
+        if (!entry_is_plain_job(&entries.items[i])) {
             cursor->reservation.scheduled_sequence = checked_end;
             break;
         }

@@ -4,6 +4,7 @@
 #include "base/clock.h"
 #include "base/stamp.h"
 #include "format/not_before.h"
+#include "store/consume/checkpoint.h"
 #include "store/consume/cursor_table.h"
 #include "store/consume/cursor_worker.h"
 #include "store/files/sabotage.h"
@@ -33,12 +34,14 @@ struct search {
     uint64_t passed_entries;
     uint64_t passed_bytes;
     bool has_new_delay;
+    bool has_finished;         /* an entry of another group */
     struct outstanding peeked; /* a peek must not change the cursor, so it notes here which keys it has passed */
 };
 
 struct job {
     const struct walrus_entry *entry;
     const struct outstanding_range *range; /* NULL: it is new */
+    enum job_audience audience;
     uint64_t key;
     bool waits_for_key;
     uint64_t due_ns; /* 0: it is due */
@@ -67,6 +70,15 @@ uint64_t schedule_key_of(const struct walrus_entry *entry)
     return NO_KEY;
 }
 
+enum job_audience schedule_audience_of(const struct walrus_log *log, const struct group *group,
+                                       const struct walrus_entry *entry)
+{
+    const struct walrus_slice metadata = metadata_before(entry->data);
+    if (!metadata_is_redriven(metadata) || !log_steers_jobs(log))
+        return FOR_ALL_GROUPS;
+    return metadata_is_redriven_to(metadata, group->name) ? FOR_THIS_GROUP : FOR_ANOTHER_GROUP;
+}
+
 static struct outstanding_span span_of(const struct group_cursor *cursor, const struct walrus_entry *entry)
 {
     return (struct outstanding_span){entry->sequence, entry->sequence + 1, entry->offset,
@@ -88,10 +100,13 @@ static bool obeys_header(const struct outstanding_range *range)
 static struct job examine(const struct search *search, const struct walrus_entry *entry, uint64_t run_first)
 {
     struct job job = {.entry = entry, .range = range_of(search->cursor, entry->sequence)};
+    job.audience = schedule_audience_of(search->cursor->topic->log, search->cursor->group, entry);
+    if (job.audience == FOR_ANOTHER_GROUP)
+        return job;
     job.key = search->is_ordered ? schedule_key_of(entry) : NO_KEY;
     job.waits_for_key = outstanding_has_key_before(search->set, job.key, run_first) ||
                         outstanding_has_key_before(&search->peeked, job.key, run_first);
-    uint64_t due_ns = obeys_header(job.range) ? not_before_of(entry) : 0;
+    uint64_t due_ns = job.audience == FOR_ALL_GROUPS && obeys_header(job.range) ? not_before_of(entry) : 0;
     job.due_ns = due_ns > search->now_ns ? due_ns : 0;
     return job;
 }
@@ -103,7 +118,7 @@ static bool is_offered(const struct outstanding_range *range)
 
 static bool is_ready(const struct job *job)
 {
-    return is_offered(job->range) && !job->waits_for_key && job->due_ns == 0;
+    return is_offered(job->range) && !job->waits_for_key && job->due_ns == 0 && job->audience != FOR_ANOTHER_GROUP;
 }
 
 static enum walrus_code read_entry(const struct search *search, uint64_t sequence, const struct walrus_entry **entry,
@@ -138,6 +153,8 @@ static uint64_t next_to_examine(const struct search *search)
 static bool has_room(const struct search *search, const struct job *job)
 {
     size_t most = search->cursor->schedule.runs_max;
+    if (job->audience == FOR_ANOTHER_GROUP)
+        return true;
     if (search->purpose == RUN_PEEK)
         return search->peeked.range_count < most;
     /* Steering a far job makes all before it one range. To split that is to pass over new entries. */
@@ -148,6 +165,35 @@ static bool has_room(const struct search *search, const struct job *job)
     return job->range->key == job->key || search->set->keyed_ranges < most;
 }
 
+/* Finishes an entry that is a job of another group only. False when out of memory. */
+static bool finish_foreign(struct search *search, const struct job *job, const struct outstanding_span *span)
+{
+    if (job->range && job->range->holder && !job->range->available) /* it was claimed by its sequence */
+        return true;
+    if (!job->range)
+        cursor_advance_locked(search->cursor,
+                              &(struct walrus_position){.sequence = span->end, .offset = span->end_offset});
+    else if (outstanding_cut(search->set, span->first, span->end))
+        outstanding_remove(search->set, span->first, span->end);
+    else
+        return false;
+    search->has_finished = true;
+    search->cursor->queue.claims_changed = true;
+    return true;
+}
+
+/* No job may follow the entries that a search has finished, so the search itself lets the slot and retention follow. */
+static void let_slot_follow(struct group_cursor *cursor)
+{
+    const struct cursor_place low = group_cursor_low_locked(cursor);
+    if (!atomic_load(&cursor->exists) || low.sequence <= atomic_load(&cursor->durable_sequence))
+        return;
+    if (cursor->topic->log->is_replica)
+        (void)checkpoint_locked(cursor, low, NULL);
+    else
+        checkpoint_soon_locked(cursor);
+}
+
 /* False when out of memory. */
 static bool pass_over(struct search *search, const struct job *job)
 {
@@ -156,6 +202,8 @@ static bool pass_over(struct search *search, const struct job *job)
     if (search->purpose == RUN_PEEK)
         return job->key == NO_KEY || job->waits_for_key ||
                outstanding_pass_over(&search->peeked, &span, job->key, NO_LEASE, false);
+    if (job->audience == FOR_ANOTHER_GROUP)
+        return finish_foreign(search, job, &span);
     /* A job that waits for its key is examined again in its turn, so its time is not needed before. */
     bool is_later = is_offered(job->range) && !job->waits_for_key;
     if (job->range && !is_later)
@@ -255,6 +303,17 @@ static bool is_among(uint64_t key, const uint64_t *keys, size_t count)
     return false;
 }
 
+/* A worker sees a redriven job as it was produced. If it passes the headers on, every group gets that entry. */
+static void hide_markers(const struct group_cursor *cursor, struct walrus_entries *entries)
+{
+    for (size_t i = 0; i < entries->count; i++) {
+        const struct walrus_entry *entry = &entries->items[i];
+        if (schedule_audience_of(cursor->topic->log, cursor->group, entry) == FOR_THIS_GROUP)
+            metadata_hide_redrive((uint8_t *)entries->buffer +
+                                  ((const uint8_t *)entry->data - (uint8_t *)entries->buffer));
+    }
+}
+
 /* Copies the job, and the ready ones that follow it directly. */
 static enum walrus_code collect(const struct search *search, struct job job, const struct walrus_read_limits *limits,
                                 struct walrus_entries *entries, struct cursor_run *run, struct walrus_error *error)
@@ -289,6 +348,7 @@ static enum walrus_code collect(const struct search *search, struct job job, con
         job = examine(search, entry, run->first);
     } while (is_ready(&job) && !(keys_differ && is_among(job.key, keys, entries->count)));
     entries_settle(entries);
+    hide_markers(cursor, entries);
     return WALRUS_OK;
 }
 
@@ -321,12 +381,25 @@ enum walrus_code schedule_search_locked(struct group_cursor *cursor, const struc
         code = entries_outcome(entries, collect(&search, job, limits, entries, run, error));
         run->fetched = code == WALRUS_OK;
     }
-    if (search.has_new_delay)
+    if (search.has_new_delay || search.has_finished)
         cursor_worker_note_leases(cursor);
+    if (search.has_finished)
+        let_slot_follow(cursor);
     outstanding_clear(&search.peeked);
     shrink(&cursor->schedule.of_new);
     shrink(&cursor->schedule.of_old);
     return code;
+}
+
+/* `*now_ns` is 0 until an entry has needed the time. */
+static bool is_due_later(const struct group_cursor *cursor, const struct walrus_entry *entry, uint64_t *now_ns)
+{
+    uint64_t due_ns = not_before_of(entry);
+    if (due_ns == 0 || !log_schedules_jobs(cursor->topic->log))
+        return false;
+    if (due_ns > *now_ns)
+        *now_ns = now_of(cursor->topic->log);
+    return due_ns > *now_ns && obeys_header(range_of(cursor, entry->sequence));
 }
 
 bool schedule_cut_run_locked(const struct group_cursor *cursor, struct walrus_entries *entries, struct cursor_run *run)
@@ -335,12 +408,8 @@ bool schedule_cut_run_locked(const struct group_cursor *cursor, struct walrus_en
     uint64_t now_ns = 0;
     for (size_t i = 0; i < entries->count; i++) {
         const struct walrus_entry *entry = &entries->items[i];
-        uint64_t due_ns = not_before_of(entry);
-        if (due_ns == 0 || !log_schedules_jobs(log))
-            continue;
-        if (due_ns > now_ns)
-            now_ns = now_of(log);
-        if (due_ns <= now_ns || !obeys_header(range_of(cursor, entry->sequence)))
+        bool is_redriven = metadata_is_redriven(metadata_before(entry->data)) && log_steers_jobs(log);
+        if (!is_redriven && !is_due_later(cursor, entry, &now_ns))
             continue;
         run->after = (struct walrus_position){.sequence = entry->sequence, .offset = entry->offset};
         entries->count = i;
@@ -382,6 +451,8 @@ static uint64_t count_waiting_ahead(struct group_cursor *cursor)
         const struct outstanding_span span = span_of(cursor, entry);
         uint64_t key =
             range && range->key != NO_KEY ? NO_KEY : schedule_key_of(entry); /* that one is counted already */
+        if (schedule_audience_of(cursor->topic->log, cursor->group, entry) == FOR_ANOTHER_GROUP)
+            key = NO_KEY;
         if (outstanding_has_key_before(set, key, UINT64_MAX) || outstanding_has_key_before(&firsts, key, UINT64_MAX))
             waiting++;
         else if (key != NO_KEY && !outstanding_pass_over(&firsts, &span, key, NO_LEASE, false))

@@ -7,6 +7,8 @@
  * available. Keys and due times are in the entries, so nothing here has to be durable: after an open, the search reads
  * them again for the entries that are unfinished.
  *
+ * A search also finishes each entry that was redriven to another group. That need not be durable either.
+ *
  * A search decides entry by entry, from the claims and the time of the call, and counts its work in entries. So
  * replicas with the same claims reach the same result, whatever they have in memory.
  *
@@ -36,13 +38,21 @@ struct cursor_run {
 /* The hash by which an ordered group knows the entry's key, or NO_KEY. Needs no lock. */
 uint64_t schedule_key_of(const struct walrus_entry *entry);
 
+/* A dead letter that was redriven is a job of one group only. */
+enum job_audience { FOR_ALL_GROUPS, FOR_THIS_GROUP, FOR_ANOTHER_GROUP };
+
+/* Needs no lock. */
+enum job_audience schedule_audience_of(const struct walrus_log *log, const struct group *group,
+                                       const struct walrus_entry *entry);
+
 /* Whether the next entries have to be found by a search. Otherwise they come from a plain read, which is faster. */
 static inline bool schedule_needs_search_locked(const struct group_cursor *cursor)
 {
     return cursor->claims.outstanding.later_entries > 0 || group_is_ordered(cursor->group);
 }
 
-/* Ends the run of such a plain read before its first entry that is due later. False: that leaves nothing. */
+/* Ends the run of such a plain read before its first entry that is due later or redriven. False: that leaves nothing.
+ */
 bool schedule_cut_run_locked(const struct group_cursor *cursor, struct walrus_entries *entries, struct cursor_run *run);
 
 /* As cursor_fetch_locked(). Sets run->is_unfinished, with no entries, if the search has to be repeated. */

@@ -110,7 +110,8 @@ static bool note_key(struct walk *walk, uint64_t key, uint64_t known_first, stru
 }
 
 /* No report ends a lease on a replica, so this compares the times itself. */
-static void set_state(const struct walrus_log *log, const struct claim_view *view, struct walrus_job *job)
+static void set_state(const struct walrus_log *log, const struct claim_view *view, enum job_audience audience,
+                      struct walrus_job *job)
 {
     const struct outstanding_range *range = &view->range;
     uint64_t offset_ns = group_cursor_clock_offset_ns(log);
@@ -118,7 +119,7 @@ static void set_state(const struct walrus_log *log, const struct claim_view *vie
     bool is_leased = !range->available && range->lease_end_ns > now_ns;
     uint64_t lease_end_ns = range->lease_end_ns != NO_LEASE ? range->lease_end_ns + offset_ns : 0;
     uint64_t header_ns = 0;
-    if (job->entry && log_schedules_jobs(log) && range_obeys_header(range))
+    if (job->entry && audience == FOR_ALL_GROUPS && log_schedules_jobs(log) && range_obeys_header(range))
         header_ns = not_before_of(job->entry);
     if (is_leased && range->holder) {
         job->state = WALRUS_JOB_HELD;
@@ -153,13 +154,17 @@ static enum walrus_code describe_job(struct walk *walk, struct claim_view *view,
         return WALRUS_OK;
     }
     walk->from++;
+    enum job_audience audience =
+        job->entry ? schedule_audience_of(topic->log, walk->group, job->entry) : FOR_ALL_GROUPS;
+    if (audience == FOR_ANOTHER_GROUP)
+        return WALRUS_OK;
     uint64_t key = job->entry && group_is_ordered(walk->group) ? schedule_key_of(job->entry) : NO_KEY;
     if (!view_claim(walk->cursor, job->sequence, key, view) || (is_trimmed && !view->range.holder))
         return WALRUS_OK;
     if (!note_key(walk, key, view->first_of_key, job))
         return group_cursor_no_memory(topic, error);
     job->deliveries = view->range.deliveries;
-    set_state(topic->log, view, job);
+    set_state(topic->log, view, audience, job);
     return WALRUS_OK;
 }
 

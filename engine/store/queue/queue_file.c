@@ -322,12 +322,26 @@ static int lock_for_writing(struct queue_file *file, uint64_t bytes)
     return 0;
 }
 
-/* A QUEUE_MOVING record comes alone. It reserves the place after it and counts as an unfinished move. */
+/* Each QUEUE_MOVING record reserves the place after it. */
+#define MOVE_BYTES (UINT64_C(2) * QUEUE_RECORD_BYTES)
+
+static int write_records(struct queue_file *file, const struct queue_stream *stream, const struct queue_record *records,
+                         size_t count, uint64_t place)
+{
+    if (records[0].kind != QUEUE_MOVING)
+        return queue_io_write(file->file, file->log_id, &stream->key, records, count, place);
+    int rc = 0;
+    for (size_t i = 0; rc == 0 && i < count; i++)
+        rc = queue_io_write(file->file, file->log_id, &stream->key, &records[i], 1, place + i * MOVE_BYTES);
+    return rc;
+}
+
+/* QUEUE_MOVING records come with no others, and together count as one unfinished move. */
 static int append(struct queue_file *file, const struct queue_stream *stream, const struct queue_record *records,
                   size_t count, bool sync, uint64_t *place)
 {
     bool is_move = records[0].kind == QUEUE_MOVING;
-    uint64_t bytes = (count + is_move) * QUEUE_RECORD_BYTES;
+    uint64_t bytes = count * (is_move ? MOVE_BYTES : QUEUE_RECORD_BYTES);
     uint64_t ticket = 0;
     int rc = lock_for_writing(file, bytes);
     if (rc != 0)
@@ -339,7 +353,7 @@ static int append(struct queue_file *file, const struct queue_stream *stream, co
     bool begun = rc == 0;
     if (begun) {
         file->end += bytes;
-        rc = queue_io_write(file->file, file->log_id, &stream->key, records, count, *place);
+        rc = write_records(file, stream, records, count, *place);
         ticket = sync_point_note_write(&file->sync);
     }
     pthread_mutex_unlock(&file->lock);
@@ -464,17 +478,20 @@ int queue_file_copy(struct queue_file *file, uint8_t **bytes, uint64_t *size)
 /* ---- moves ---- */
 
 enum walrus_code queue_file_begin_move(struct queue_file *file, const struct queue_stream *stream,
-                                       const struct queue_move *move, uint64_t *place, struct walrus_error *error)
+                                       const struct queue_record *records, size_t count, uint64_t *place,
+                                       struct walrus_error *error)
 {
-    int rc = append(file, stream, &(struct queue_record){.kind = QUEUE_MOVING, .move = *move}, 1, true, place);
+    int rc = append(file, stream, records, count, true, place);
     return rc == 0 ? WALRUS_OK : error_system(error, rc, "write %s", QUEUE_FILE_NAME);
 }
 
-void queue_file_commit_move(struct queue_file *file, const struct queue_stream *stream, uint64_t sequence,
+void queue_file_commit_move(struct queue_file *file, const struct queue_stream *stream, uint64_t first, size_t count,
                             uint64_t place)
 {
     pthread_rwlock_rdlock(&file->replace_lock);
-    int rc = queue_io_write_moved(file->file, file->log_id, &stream->key, sequence, place);
+    int rc = 0;
+    for (size_t i = 0; rc == 0 && i < count; i++)
+        rc = queue_io_write_moved(file->file, file->log_id, &stream->key, first + i, place + i * MOVE_BYTES);
     uint64_t ticket = sync_point_note_write(&file->sync);
     if (rc == 0 && (file->is_replica || sync_point_wait(&file->sync, ticket) == 0))
         atomic_fetch_sub(&file->moves, 1);

@@ -15,12 +15,12 @@ static void note_runs(const struct batch_plan *plan, const struct batch_part *pa
     }
 }
 
-enum walrus_code topic_append_batch(struct walrus_topic *topic, const struct walrus_slice *entries,
-                                    const struct walrus_slice *metadata, size_t entry_count,
-                                    struct producer_turn *producer, unsigned flags, struct walrus_pending *pending,
+/* `announce` may be NULL. */
+static enum walrus_code append_part(struct batch_part part, struct producer_turn *producer, append_announce *announce,
+                                    void *context, unsigned flags, struct walrus_pending *pending,
                                     struct walrus_receipt *receipt, struct walrus_error *error)
 {
-    struct batch_part part = {.topic = topic, .entries = entries, .metadata = metadata, .entry_count = entry_count};
+    struct walrus_topic *topic = part.topic;
     struct batch_plan plan = {.log = topic->log, .parts = &part, .part_count = 1, .flags = flags};
     enum walrus_code code = marker_await(&topic->log->marker, flags, error);
     if (code == WALRUS_OK)
@@ -31,6 +31,8 @@ enum walrus_code topic_append_batch(struct walrus_topic *topic, const struct wal
     code = append_admit(topic, &part.turn, producer, error);
     if (code == WALRUS_OK)
         code = batch_lay_out(&plan, error);
+    if (code == WALRUS_OK && announce)
+        code = announce(topic->writer.next_sequence, plan.time_ns, context, error);
     if (code == WALRUS_OK)
         code = batch_reserve(&plan, 0, error);
     if (code != WALRUS_OK) {
@@ -57,4 +59,25 @@ enum walrus_code topic_append_batch(struct walrus_topic *topic, const struct wal
     if (code == WALRUS_OK && receipt)
         *receipt = (struct walrus_receipt){.sequence = part.first_sequence, .offset = part.first_offset};
     return code;
+}
+
+enum walrus_code topic_append_batch(struct walrus_topic *topic, const struct walrus_slice *entries,
+                                    const struct walrus_slice *metadata, size_t entry_count,
+                                    struct producer_turn *producer, unsigned flags, struct walrus_pending *pending,
+                                    struct walrus_receipt *receipt, struct walrus_error *error)
+{
+    const struct batch_part part = {
+        .topic = topic, .entries = entries, .metadata = metadata, .entry_count = entry_count};
+    return append_part(part, producer, NULL, NULL, flags, pending, receipt, error);
+}
+
+enum walrus_code topic_append_batch_announced(struct walrus_topic *topic, const struct walrus_slice *entries,
+                                              const struct walrus_slice *metadata, size_t entry_count,
+                                              append_announce *announce, void *context, struct walrus_error *error)
+{
+    const struct batch_part part = {
+        .topic = topic, .entries = entries, .metadata = metadata, .entry_count = entry_count};
+    if (entry_count == 1)
+        return topic_append_announced(topic, entries[0], metadata[0], announce, context, error);
+    return append_part(part, NULL, announce, context, WALRUS_DURABLE, NULL, NULL, error);
 }

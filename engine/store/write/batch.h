@@ -12,6 +12,7 @@
 #ifndef WALRUS_STORE_BATCH_H
 #define WALRUS_STORE_BATCH_H
 
+#include "store/write/append.h"
 #include "store/write/producers.h"
 
 /* entry_count >= 2; limits were checked. `metadata` is NULL or has an element for each entry. `producer` may be
@@ -20,5 +21,10 @@ enum walrus_code topic_append_batch(struct walrus_topic *topic, const struct wal
                                     const struct walrus_slice *metadata, size_t entry_count,
                                     struct producer_turn *producer, unsigned flags, struct walrus_pending *pending,
                                     struct walrus_receipt *receipt, struct walrus_error *error);
+
+/* As topic_append_announced(), for any number of entries. They follow the announced sequence, and share its time. */
+enum walrus_code topic_append_batch_announced(struct walrus_topic *topic, const struct walrus_slice *entries,
+                                              const struct walrus_slice *metadata, size_t entry_count,
+                                              append_announce *announce, void *context, struct walrus_error *error);
 
 #endif

@@ -70,7 +70,9 @@ static enum walrus_code open_target(struct service *router, const struct walrus_
     enum walrus_code code = find_path(router, letter->target, target, error);
     if (code == WALRUS_OK)
         code = walrus_letter_admit(letter, target->path, target->depth, true, &settings.attributes, error);
-    if (code == WALRUS_OK)
+    if (code == WALRUS_OK && walrus_metadata_is_redriven(letter->metadata)) /* the way back creates no topic */
+        code = service_topic_open(router, letter->target, 0, NULL, &target->topic, error);
+    else if (code == WALRUS_OK)
         code = service_topic_open(router, letter->target, WALRUS_CREATE | WALRUS_CREATE_PARENTS, &settings,
                                   &target->topic, error);
     return code == WALRUS_E_NOT_TOPIC ? follow_split(router, letter->target, target, error) : code;

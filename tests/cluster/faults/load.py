@@ -12,6 +12,7 @@ import random
 import time
 import zlib
 
+import steering
 import turns
 from client_files import opened, timed_write
 from history import Delivery, Read, Write
@@ -95,6 +96,10 @@ class Load:
         if turns.create_group(first):
             first.walrus("topic", "create", turns.TOPIC, "--retention", "all")
             self.more_actions = [functools.partial(turns.write_jobs, cluster.root)], [turns.work], [turns.work]
+        if steering.create_groups(first):
+            first.walrus("topic", "create", steering.TOPIC, "--retention", "all")
+            self.more_actions[0].append(steering.work)
+            self.more_actions[1].append(steering.operate)
         self.cluster, self.stop, self.clients = cluster, multiprocessing.Event(), []
         for node in cluster.nodes:
             self.add(node)

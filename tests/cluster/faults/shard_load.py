@@ -12,6 +12,7 @@ import pickle
 import random
 import time
 
+import steering
 import turns
 from client_files import opened, timed_write
 from history import Delivery, Write, check_history, check_writes, ids_of
@@ -83,10 +84,11 @@ class ShardLoad:
         (cluster.root / "deleted").mkdir()
         insist(cluster.nodes[0], "group", "create", GROUP, done="exists")
         self.has_turns = turns.create_group(cluster.nodes[0])
+        self.has_steering = steering.create_groups(cluster.nodes[0])
 
     def use(self, folder):
         node = self.cluster.nodes[0]
-        for topic in ("probe", *TOPICS, CHURN, turns.TOPIC):
+        for topic in ("probe", *TOPICS, CHURN, turns.TOPIC, steering.TOPIC):
             insist(node, "topic", "create", f"{folder}/{topic}", "--retention",
                    "bytes:256K" if topic == CHURN else "all", done="exists")
         wait_until(lambda: append_probe(node, folder, FIRST_LINE), "the probe has its first line")
@@ -102,7 +104,9 @@ class ShardLoad:
 
         write_jobs = [functools.partial(turns.write_jobs, self.cluster.root)] if self.has_turns else []
         work = [turns.work] if self.has_turns else []
-        for actions in (anywhere(write_lines, write_batch, *write_jobs), anywhere(write_lines, write_churn, look),
+        steer = [steering.work, steering.work, steering.operate] if self.has_steering else []
+        for actions in (anywhere(write_lines, write_batch, *write_jobs),
+                        anywhere(write_lines, write_churn, look, *steer),
                         anywhere(consume, read_tail, *work), anywhere(consume, write_lines, look, *work),
                         [create_and_delete, create_again, create_again], [create_again, *anywhere(write_batch)]):
             name = f"c{len(self.clients)}"
@@ -170,6 +174,8 @@ class ShardLoad:
         for folder in self.folders:
             self.check_folder(folder, events[folder])
         in_order = sum(turns.judge_turns(self.cluster, events[folder], folder) for folder in self.folders)
+        redriven = sum(steering.judge_steering(self.cluster, events[folder], folder)
+                       for folder in self.folders if self.has_steering)
         self.check_names(events[""], places(await_balanced(self.cluster)))
         insist(self.cluster.nodes[0], "cluster", "verify")
         for node in self.cluster.nodes:
@@ -184,4 +190,5 @@ class ShardLoad:
         written = sum(bool(write.ok) for write in writes)
         expect(written > 0 and acks > 0, "the clients got nothing done")
         return (f"{written} writes acknowledged, {len(writes) - written} failed, {acks} jobs done, "
-                f"{in_order} ordered ones, {len({write.topic for write in events['']})} names created again")
+                f"{in_order} ordered ones, {redriven} redriven ones, "
+                f"{len({write.topic for write in events['']})} names created again")

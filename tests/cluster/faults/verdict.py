@@ -2,6 +2,7 @@
 import json
 import os
 
+import steering
 import turns
 from history import Delivery, Write, check_history, ids_of
 from client_files import opened
@@ -71,6 +72,7 @@ def judge(cluster, events, segment_entries):
     wait_until(drained, "the group has finished")
     check_history(events, contents, set(waiting))
     in_order = turns.judge_turns(cluster, events) if (first.mount / turns.TOPIC).exists() else "no"
+    redriven = steering.judge_steering(cluster, events) if (first.mount / steering.TOPIC).exists() else "no"
     for node in cluster.nodes:
         node.stop()
     for node in cluster.nodes:
@@ -80,4 +82,4 @@ def judge(cluster, events, segment_entries):
     written = sum(bool(write.ok) for write in writes)
     expect(written > 0 and acks > 0, "the clients got nothing done")
     return (f"{written} writes acknowledged, {len(writes) - written} failed, "
-            f"{acks} jobs done, {in_order} ordered ones, {sealed} segments sealed")
+            f"{acks} jobs done, {in_order} ordered ones, {redriven} redriven ones, {sealed} segments sealed")

@@ -5,6 +5,9 @@
  * becomes a dead letter, is cancelled, is skipped by a move forward, or counts as missed. check_accounts() compares
  * each job, the listing and all figures with the engine. A new kind of step needs a function that updates the states,
  * and a row in `steps`.
+ *
+ * A redrive adds a job that only the group in which it failed may see. A second group's letters thus become entries
+ * that the first one finishes unseen, when a search comes to them.
  */
 #include "scheduling.h"
 
@@ -13,6 +16,7 @@
 #include <walrus/walrus_jobs.h>
 
 #include "../../crash/cursor_state.h"
+#include "base/bytes.h"
 #include "base/clock.h"
 
 #define JOBS_MAX 160U
@@ -23,20 +27,26 @@
 /* An OPEN job is ready, waits for its key, or is due later. No delay or due time ends during the test. */
 enum job_state { OPEN, HELD, DELAYED, FINISHED };
 
+#define OTHER_GROUP "other"
+
 struct job {
     enum job_state state;
     char key; /* 0: none */
     bool is_later;
     bool is_rescheduled; /* is_later no longer counts */
     bool has_durable_delay;
+    bool is_copy;    /* of a dead letter */
+    bool is_foreign; /* it was redriven to the other group */
 };
 
 struct model {
     struct temp_log *temp;
     struct jobs queue;
     struct job jobs[JOBS_MAX];
-    uint64_t first, end; /* of the topic */
-    uint64_t missed;     /* that nobody was told about */
+    uint64_t first, end;          /* of the topic */
+    struct job letters[JOBS_MAX]; /* as the jobs that they become */
+    uint64_t letter_count, redriven_count;
+    uint64_t missed; /* that nobody was told about */
     bool is_ordered;
     bool is_paused;
     bool is_full; /* the disk */
@@ -66,7 +76,7 @@ static uint64_t waits_for(const struct model *model, uint64_t sequence)
 {
     const struct job *job = &model->jobs[sequence];
     for (uint64_t i = 0; model->is_ordered && job->key != 0 && i < sequence; i++)
-        if (model->jobs[i].key == job->key && model->jobs[i].state != FINISHED)
+        if (model->jobs[i].key == job->key && model->jobs[i].state != FINISHED && !model->jobs[i].is_foreign)
             return i;
     return WALRUS_NO_JOB;
 }
@@ -75,7 +85,7 @@ static uint64_t waits_for(const struct model *model, uint64_t sequence)
 static unsigned listed_state(const struct model *model, uint64_t sequence)
 {
     const struct job *job = &model->jobs[sequence];
-    if (job->state == FINISHED)
+    if (job->state == FINISHED || job->is_foreign)
         return 0;
     if (job->state != OPEN)
         return job->state == HELD ? WALRUS_JOB_HELD : WALRUS_JOB_DELAYED;
@@ -136,6 +146,8 @@ static void check_accounts(struct model *model)
     OK(walrus_cursor_backlog(topic, NULL, &backlog, &failure));
     for (uint64_t i = model->first; i < model->end; i++) {
         bool is_finished = cursor_state_of(model->queue.cursor, i).finished;
+        if (is_finished && model->jobs[i].is_foreign)
+            model->jobs[i].state = FINISHED;
         if (is_finished != (model->jobs[i].state == FINISHED))
             fail_msg("after the step '%s', job %" PRIu64 " %s", model->step, i, is_finished ? "is LOST" : "is back");
     }
@@ -169,6 +181,12 @@ static void take(struct model *model)
     expect_figure(model, "the job", entries.count > 0 ? entries.items[0].sequence : model->end, wanted);
     if (entries.count > 0)
         model->jobs[wanted].state = HELD;
+    if (entries.count > 0 && walrus_metadata_is_redriven(walrus_entry_metadata(entries.items)))
+        fail_msg("a worker sees the header of a redrive");
+    /* check_accounts() then fails unless the search has finished them. */
+    for (uint64_t i = model->first; !model->is_paused && i < wanted; i++)
+        if (model->jobs[i].is_foreign && model->jobs[i].state == OPEN)
+            model->jobs[i].state = FINISHED;
     walrus_entries_free(&entries);
 }
 
@@ -280,8 +298,50 @@ static void pause_or_resume(struct model *model)
 static void make_dead_letter(struct model *model)
 {
     uint64_t sequence = 0;
-    if (!model->is_full && pick_held(model, model->first, FINISHED, &sequence))
-        OK(walrus_cursor_dead_letter(model->queue.cursor, sequence, "dead", &failure));
+    if (model->is_full || model->letter_count == JOBS_MAX || !pick_held(model, model->first, FINISHED, &sequence))
+        return;
+    OK(walrus_cursor_fail(model->queue.cursor, sequence, "dead", draw(model, 2) == 0 ? "why" : NULL, &failure));
+    model->letters[model->letter_count++] = (struct job){.key = model->jobs[sequence].key};
+}
+
+static void fail_in_other_group(struct model *model)
+{
+    struct walrus_cursor *other = NULL;
+    struct walrus_entries entries = {0};
+    if (model->is_full || model->letter_count == JOBS_MAX)
+        return;
+    OK(walrus_cursor_open(model->queue.topic, OTHER_GROUP, NULL, &other, &failure));
+    OK(walrus_cursor_take(other, &one, 0, 0, &entries, &failure));
+    if (entries.count > 0) {
+        const struct job *job = &model->jobs[entries.items[0].sequence];
+        if (job->is_copy && !job->is_foreign)
+            fail_msg("the other group gets a job that was not redriven to it");
+        OK(walrus_cursor_fail(other, entries.items[0].sequence, "dead", NULL, &failure));
+        model->letters[model->letter_count++] = (struct job){.key = job->key, .is_foreign = true};
+    }
+    walrus_entries_free(&entries);
+    close_cursor(other);
+}
+
+/* It names the letters from the first on, so it also checks that none goes back twice. A full disk may stop it. */
+static void redrive(struct model *model)
+{
+    struct walrus_topic *dead = line_topic(model->temp, "dead");
+    struct walrus_cursor *cursor = open_cursor(dead, NULL);
+    uint64_t wanted = min_u64(model->letter_count - model->redriven_count, JOBS_MAX - model->end);
+    uint64_t moved = 0;
+    enum walrus_code code = walrus_cursor_redrive(cursor, 0, model->redriven_count + wanted,
+                                                  walrus_topic_name(model->queue.topic), &moved, &failure);
+    if (code != WALRUS_E_NO_SPACE || !model->is_full) {
+        OK(code);
+        expect_figure(model, "the number redriven", moved, wanted);
+    }
+    for (; moved > 0; moved--) {
+        model->jobs[model->end] = model->letters[model->redriven_count++];
+        model->jobs[model->end++].is_copy = true;
+    }
+    close_cursor(cursor);
+    walrus_topic_close(dead);
 }
 
 static void trim(struct model *model)
@@ -340,12 +400,23 @@ static void reopen(struct model *model)
     release_held(model);
 }
 
+/* To finish another group's job is not durable. It comes back with any time that a reschedule gave it. */
+static void recover_foreign_jobs(struct model *model)
+{
+    for (uint64_t i = model->first; i < model->end; i++) {
+        const struct entry_state found = cursor_state_of(model->queue.cursor, i);
+        if (model->jobs[i].is_foreign && model->jobs[i].state == FINISHED && !found.finished)
+            model->jobs[i].state = found.delayed ? DELAYED : OPEN;
+    }
+}
+
 /* A power cut may end a delay early, and may repeat the notice of missed entries. It loses no job and no notice. */
 static void crash(struct model *model)
 {
     model->queue = cut_power(model->temp, model->queue, random_next(&model->seed));
     release_held(model);
     note_missed(model);
+    recover_foreign_jobs(model);
     uint64_t missed = queue_of(model->queue.topic).missed_entries;
     if (missed < model->missed)
         expect_figure(model, "the number missed", missed, model->missed);
@@ -366,7 +437,9 @@ static const struct step {
     {"acknowledge", 14, finish},
     {"give back", 3, give_back},
     {"delay", 5, delay},
-    {"dead letter", 2, make_dead_letter},
+    {"dead letter", 4, make_dead_letter},
+    {"dead letter of the other group", 3, fail_in_other_group},
+    {"redrive", 3, redrive},
     {"trim", 4, trim},
     {"ask for missed", 2, ask_for_missed},
     {"move", 4, move_cursor},
@@ -394,8 +467,13 @@ static void run_episode(struct temp_log *temp, uint64_t seed, bool is_ordered)
 {
     struct model model = {.temp = temp, .queue = open_jobs(temp, 0), .is_ordered = is_ordered, .seed = seed};
     walrus_topic_close(line_topic(temp, "dead"));
+    OK(walrus_group_create(temp->log, OTHER_GROUP, NULL, &failure));
     OK(walrus_group_set_ordered(temp->log, NULL, is_ordered, &failure));
     OK(walrus_cursor_set(model.queue.cursor, 0, &failure));
+    /* The room for a full disk is certain to survive a crash only once the queue file has a record. */
+    append_job(model.queue.topic, NULL, 0);
+    OK(walrus_cursor_reschedule(model.queue.cursor, &(struct walrus_run){0, 1}, 1, 0, NULL, &failure));
+    model.jobs[model.end++] = (struct job){.is_rescheduled = true, .has_durable_delay = true};
     for (unsigned i = 0; i < STEP_COUNT; i++) {
         const struct step *step = draw_step(&model);
         model.step = step->name;

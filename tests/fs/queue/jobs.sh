@@ -110,7 +110,7 @@ expect "dead letters" "poison fails" "$(xargs <"$MNT/dead")"
 
 # ---- Options that cannot work are refused before anything is taken.
 for options in '--max-deliveries 2 --exec true' '--job-timeout 1s' '--stop-timeout 1s' '--exec true --job-timeout 50d' \
-    '--exec true --dead-letter .x' '--ack=manual --dead-letter x'; do
+    '--exec true --dead-letter .x' '--dead-letter x'; do
     # shellcheck disable=SC2086
     "$WALRUS" consume $options finish 2>/dev/null
     expect "$options" "64 b" "$? $(waiting finish)"

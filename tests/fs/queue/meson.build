@@ -11,6 +11,7 @@ mount_tests += {
   'overtaken': [files('overtaken.sh'), 'asan'],
   'peek': [files('peek.sh'), 'fs'],
   'queue': [files('queue.sh'), 'fs'],
+  'redrive': [files('redrive.sh'), 'fs'],
   'steering': [files('steering.sh'), 'fs'],
   'reserve': [files('reserve.sh'), 'fs', 'fs'],
   'restart consumers': [files('restart.sh'), 'fs'],

@@ -55,6 +55,7 @@ void test_named_requests(void **state);
 
 /* cases_jobs.c */
 void test_single_jobs(void **state);
+void test_redrive(void **state);
 
 /* cases_consume.c */
 void test_groups(void **state);

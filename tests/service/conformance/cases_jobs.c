@@ -1,6 +1,9 @@
 /* cases_jobs.c - conformance of listing and steering single jobs. */
 #include "cases.h"
 
+#include <walrus/walrus_metadata.h>
+
+#include "service/jobs/job_redrive.h"
 #include "service/jobs/job_steer.h"
 
 static void expect_job(struct job_pager *pager, uint64_t sequence, uint32_t state, struct service_job *job)
@@ -56,4 +59,58 @@ void test_single_jobs(void **state)
     job_pager_reset(&pager);
     walrus_entries_free(&entries);
     OK(service_cursor_close(steering.cursor, &error));
+}
+
+static void count_refusal(struct walrus_run letters, const struct walrus_error *why, void *count)
+{
+    assert_int_equal(why->code, WALRUS_E_INVALID);
+    *(uint64_t *)count += letters.end - letters.first;
+}
+
+void test_redrive(void **state)
+{
+    const struct walrus_read_limits two = {.max_entries = 2, .max_bytes = 100};
+    const struct walrus_queue_settings once = {.max_deliveries = 1, .dead_letter = "dead"};
+    const struct walrus_run all = {0, UINT64_MAX};
+    uint64_t refused = 0;
+    struct job_redrive redrive = {
+        .log = service, .group = "default", .on_refusal = count_refusal, .context = &refused};
+    struct walrus_entries entries = {0};
+    struct service_cursor *worker = NULL;
+    struct service_job job;
+    (void)state;
+    for (unsigned i = 0; i < 2; i++)
+        OK(service_append(topic, "job", 3, 0, NULL, &error));
+    OK(service_cursor_open(topic, NULL, NULL, &worker, &error));
+    OK(service_cursor_take(worker, &two, 0, 0, &entries, &error));
+    OK(service_cursor_snooze(worker, 1, 1, 0, &error));
+    OK(service_cursor_fail(worker, 0, "dead", "first", &error));
+    OK(service_cursor_take_jobs(worker, &two, 0, &once, &entries, NULL, &error));
+    assert_int_equal(entries.count, 1);
+    OK(service_cursor_reject_with_detail(worker, 1, 1, NULL, &once, "second", NULL, &error));
+
+    OK(service_topic_open(redrive.log, "dead", 0, NULL, &redrive.topic, &error));
+    struct job_pager pager = {.topic = redrive.topic, .group = "default"};
+    expect_job(&pager, 0, WALRUS_JOB_READY, &job);
+    assert_int_equal(job.detail.length, 5);
+    expect_job(&pager, 1, WALRUS_JOB_READY, &job);
+    assert_memory_equal(job.detail.data, "second", 6);
+    job_pager_reset(&pager);
+
+    OK(service_append(redrive.topic, "no letter", 9, 0, NULL, &error));
+    OK(service_cursor_open(redrive.topic, NULL, NULL, &redrive.cursor, &error));
+    FAILS(WALRUS_E_NOT_FOUND, service_cursor_redrive(redrive.cursor, 0, 1, "missing", NULL, &error));
+    for (unsigned i = 1; i <= 2; i++) {
+        OK(job_redrive_run(&redrive, all, &error));
+        assert_int_equal(redrive.moved, 2);
+        assert_int_equal(refused, i);
+    }
+    OK(service_cursor_take(worker, &two, 0, 0, &entries, &error));
+    assert_int_equal(entries.count, 2);
+    assert_int_equal(entries.items[0].sequence, 2);
+    assert_int_equal(walrus_entry_metadata(&entries.items[1]).length, 0);
+    walrus_entries_free(&entries);
+    OK(service_cursor_close(worker, &error));
+    OK(service_cursor_close(redrive.cursor, &error));
+    service_topic_close(redrive.topic);
 }

@@ -18,7 +18,7 @@
 #define OK(call) assert_int_equal(call, WALRUS_OK)
 #define BIT(kind) MUTATION_BIT(MUTATION_##kind)
 #define NOT_FOR_CLIENTS (BIT(END_SESSION) | BIT(RELOADED) | BIT(MEMBERS_STORE))
-#define UNUSED_KINDS (MUTATION_BIT(0) | MUTATION_BIT(55))
+#define UNUSED_KINDS MUTATION_BIT(0)
 #define ALL_KINDS ((MUTATION_BIT(MUTATION_KIND_END) - 1) & ~UNUSED_KINDS)
 
 /* ---- a back end that only sends each mutation through the codec of requests ---- */
@@ -84,6 +84,9 @@ static void change_cursors(struct service *service)
     (void)service_submit_held(&cursor, &(struct mutation){MUTATION_CURSOR_MOVE, .sequence = 16, .count = 17}, NULL);
     (void)service_cursor_cancel(&cursor, &(struct walrus_run){16, 17}, 1, NULL, NULL);
     (void)service_cursor_reschedule(&cursor, &(struct walrus_run){16, 17}, 1, 18, NULL, NULL);
+    (void)service_cursor_snooze(&cursor, 16, 17, 18, NULL);
+    (void)service_cursor_fail(&cursor, 16, "dead", "why", NULL);
+    (void)service_cursor_redrive(&cursor, 16, 17, "jobs", NULL, NULL);
     (void)service_cursor_skip_damage(&cursor, NULL, NULL);
     (void)service_cursor_delete(&topic, "g", NULL);
     (void)set_group_queue(service, "g", &queue, NULL);
@@ -260,7 +263,8 @@ static void test_rights(void **state)
                             BIT(CURSOR_READ) | BIT(CURSOR_TAKE) | BIT(ACKNOWLEDGE) | BIT(CURSOR_SET) |
                             BIT(CURSOR_SKIP) | BIT(TAKE_JOBS) | BIT(REJECT) | BIT(RELEASE) | BIT(DEAD_LETTER) |
                             BIT(CLAIM) | BIT(TAKE_MISSED) | BIT(DELAY) | BIT(EXTEND) | BIT(OFFSETS_COMMIT) |
-                            BIT(FENCE) | BIT(CURSOR_MOVE) | BIT(JOBS_CANCEL) | BIT(JOBS_RESCHEDULE);
+                            BIT(FENCE) | BIT(CURSOR_MOVE) | BIT(JOBS_CANCEL) | BIT(JOBS_RESCHEDULE) | BIT(SNOOZE) |
+                            BIT(REDRIVE);
     (void)state;
     assert_int_equal(kinds_allowed_by(RIGHT_READ), harmless);
     assert_int_equal(kinds_allowed_by(RIGHT_WRITE), harmless | writes);

@@ -38,6 +38,7 @@ static unsigned successes[MUTATION_KIND_END];
 static struct {
     uint64_t time_ns;
     uint64_t last_number;
+    uint64_t letters_number; /* of the last handle that was opened for a redrive */
     struct holder_id holders[HOLDERS];
     uint64_t last_taken[HOLDERS];
     size_t slot; /* the holder of the mutation at hand */
@@ -157,7 +158,9 @@ static void choose_for_cursor(struct mutation *mutation)
     mutation->count = 1 + (below(5) == 0);
     mutation->limits.max_bytes = below(3) * 2000;
     mutation->limits.max_entries = below(5);
-    mutation->delay_ms = mutation->kind == MUTATION_DELAY ? (uint32_t)below(3) * 1000 : 0;
+    mutation->delay_ms = (operation_of(mutation->kind)->fields & FIELD_DELAY) != 0 ? (uint32_t)below(3) * 1000 : 0;
+    mutation->has_detail = (operation_of(mutation->kind)->fields & FIELD_DETAIL) != 0 && below(2) == 0;
+    mutation->detail = mutation->has_detail ? "why" : NULL;
     if ((operation_of(mutation->kind)->fields & FIELD_QUEUE) != 0 && below(2) == 0)
         choose_queue(mutation);
     else if ((operation_of(mutation->kind)->fields & FIELD_MILLISECONDS) != 0)
@@ -206,6 +209,25 @@ static void choose_for_topic(struct mutation *mutation)
         mutation->worker_machine = "host";
         choose_consistency(mutation);
     }
+}
+
+/* Opens a cursor on the dead-letter topic first, unless the sender has one. */
+static void choose_redrive(struct mutation *mutation)
+{
+    struct walrus_node node = {0};
+    for (size_t slot = 0; slot < HOLDERS; slot++) {
+        if (sender.letters_number != 0 && sender.holders[slot].number == sender.letters_number) {
+            mutation->holder = sender.holders[slot];
+            mutation->count = 1 + below(30);
+            mutation->other_name = PICK(names);
+            return;
+        }
+    }
+    (void)service_lookup(replicas[0].service, "dead", &node, NULL);
+    sender.topics[0] = (struct service_topic){.id = node.id, .name = "dead"};
+    sender.letters_number = ++sender.last_number;
+    *mutation = (struct mutation){
+        .kind = MUTATION_CURSOR_OPEN, .topic = sender.topics, .name = "default", .holder = {1, sender.letters_number}};
 }
 
 static void choose_for_group(struct mutation *mutation)
@@ -302,6 +324,8 @@ static const struct {
     {MUTATION_GIVE_BACK, 10, choose_for_cursor},
     {MUTATION_CURSOR_SET, 3, choose_for_cursor},
     {MUTATION_CURSOR_MOVE, 3, choose_for_cursor},
+    {MUTATION_SNOOZE, 8, choose_for_cursor},
+    {MUTATION_REDRIVE, 8, choose_redrive},
     {MUTATION_JOBS_CANCEL, 3, choose_for_cursor},
     {MUTATION_JOBS_RESCHEDULE, 4, choose_for_cursor},
     {MUTATION_CURSOR_SKIP, 1, choose_for_cursor},

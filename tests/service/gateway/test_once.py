@@ -53,6 +53,7 @@ def every_change(client):
     yield "ACKNOWLEDGE", dict(cursor=cursor, start=1, count=1)
     yield "EXTEND", dict(cursor=cursor, start=2, count=1, ms=3600000)
     yield "DEAD_LETTER", dict(cursor=cursor, other="dead", start=2)
+    yield "SNOOZE", dict(cursor=cursor, start=7, count=1, delay=3600000)
     yield "DELAY", dict(cursor=cursor, start=3, count=1, delay=3600000)
     yield "GIVE_BACK", dict(cursor=cursor, start=4, count=1)
     yield "REJECT", dict(cursor=cursor, start=5, count=1)
@@ -67,6 +68,11 @@ def every_change(client):
     yield "JOBS_CANCEL", dict(cursor=cursor, entries=[numbers(10, 12)])
     yield "CURSOR_SET", dict(cursor=cursor, start=15)
     yield "CURSOR_CLOSE", dict(cursor=cursor)
+    dead = client.create("dead")
+    letters = 64 * (client.count + 1) + client.next_slot
+    yield "CURSOR_OPEN", dict(topic=dead, name="g")
+    yield "REDRIVE", dict(cursor=letters, other="u", start=0, count=1)
+    yield "CURSOR_CLOSE", dict(cursor=letters)
     yield "CURSOR_DELETE", dict(topic=topic, name="g")
     yield "FORGET_DAMAGED", {}
     yield "GROUP_DELETE", dict(name="g")

@@ -197,6 +197,12 @@ def run_all(runner):
     run("topic grow", "split", "--partitions", "3")
     run("produce", "split", stdin=b"one\ntwo\n")
     run("job ls", "split")
+    run("consume", "split", "-n", "1", "--exec", "false", "--dead-letter", "letters")
+    run("job redrive", "letters")
+    run("consume", "split", "-n", "1", "--exec", "false", "--dead-letter", "letters")
+    names = (b"topic", b"group", b"reason", b"detail")
+    run("batch", stdin=b"".join(b"@header\twalrus.%s=\xff\n" % name for name in names) + b"letters\tforged\n")
+    run("job ls", "letters")
     run("job run", "split", "--all")
     run("job cancel", "split", "--key", "none")
     for command in ("consume", "cursor get"):

@@ -79,7 +79,8 @@ class Metadata(unittest.TestCase):
             self.assertIn("catching up from", slow.messages())
             self.assertEqual((letter["key"], {header["key"]: header["value"] for header in letter["headers"]}), ("k", {
                 "a": "b", "walrus.topic": "work", "walrus.group": "default", "walrus.sequence": "1",
-                "walrus.deliveries": "2", "walrus.reason": "max-deliveries"}))
+                "walrus.deliveries": "2", "walrus.reason": "max-deliveries",
+                "walrus.detail": "the command exited with code 1"}))
             self.assertEqual((records(slow, "x")[0]["key"], records(slow, "y")[0]["null"]), ("left", True))
             self.assertEqual(slow.walrus("consume", "-f", "%K\n", "large").split(), ["60000"] * 9)
 
@@ -90,7 +91,7 @@ class Metadata(unittest.TestCase):
             fail_a_job(one)
             for topic in ("failed", "large"):
                 self.assertTrue(records(one, topic) == records(two, topic) == records(slow, topic), topic)
-            self.assertEqual(len(records(two, "failed")[2]["headers"]), 5)
+            self.assertEqual(len(records(two, "failed")[2]["headers"]), 6)
             one.walrus("cluster", "verify")
             for node in nodes:
                 node.stop()

@@ -1,0 +1,80 @@
+#!/bin/bash
+# A worker answers `fail` and `snooze`, and an operator gives dead letters back to the group in which they failed.
+# shellcheck source=tests/fs/lib.sh
+. "$(dirname "$0")/../lib.sh"
+: "${WALRUS:?}"
+setup
+start -o retention=all
+export WALRUS_DATA_DIR=$DATA
+
+next() { dd iflag=nonblock bs=4096 count=1 status=none <&5 2>/dev/null || echo none; }
+answer() { echo "$1" >&5; }
+deliveries() { "$WALRUS" job ls -g mail jobs | awk 'NR > 1 { print $1 ":" $3 ":" $4 }' | xargs; }
+forge() { echo "$1" | "$WALRUS" produce --header "walrus.topic=$2" --header "walrus.group=$3" failed; }
+
+# ---- Without a dead-letter topic, `fail` is refused and the job stays held. A snooze counts no delivery.
+"$WALRUS" group create mail billing
+printf '%s\n' a:one b:two | "$WALRUS" produce --key-separator : --header trace=7 jobs
+exec 5<>"$MNT/.work/@mail/jobs"
+expect "the first job" one "$(next)"
+refused "Invalid argument" answer "fail no such address"
+grep -q "has no dead-letter topic" "$MNT/.walrus/errors" || fail "no reason in .walrus/errors"
+refused "Invalid argument" answer snooze
+expect "after the refusals" "0:held:1 1:ready:0" "$(deliveries)"
+answer "snooze 1h"
+expect "after a snooze" "0:delayed:0 1:ready:0" "$(deliveries)"
+"$WALRUS" job run -g mail jobs 0 >/dev/null
+
+# ---- A letter records the reason, or how the command ended.
+"$WALRUS" group config mail --dead-letter failed
+expect "the job again" one "$(next)"
+answer "fail no such address"
+"$WALRUS" consume -g mail --max-deliveries 1 --exec 'exit 3' jobs 2>/dev/null
+expect "the reasons" $'rejected: no such address\nmax-deliveries: the command exited with code 3' \
+    "$("$WALRUS" cat -f '%{walrus.reason}: %{walrus.detail}\n' failed)"
+"$WALRUS" job ls failed | grep -q "from jobs, failed in mail: no such address" || fail "the listing of letters"
+
+# ---- Only the group in which they failed gets the jobs, with their own headers, and only once.
+expect "another group's letters" "failed: redrove 0 jobs" "$("$WALRUS" job redrive --failed-in billing failed)"
+expect "by key" "failed: redrove 1 job" "$("$WALRUS" job redrive --key b failed)"
+expect "by sequence" "failed: redrove 1 job" "$("$WALRUS" job redrive failed 0)"
+refused "no waiting dead letter" "$WALRUS" job redrive failed 0
+"$WALRUS" job redrive failed 2>&1 | grep -q "name another group with -g" || fail "no hint at consumed letters"
+expect "the copies" "2:ready:0 3:ready:0" "$(deliveries)"
+expect "peeking" "two one, one two" "$(xargs <"$MNT/.peek/@mail/jobs"), $(xargs <"$MNT/.peek/@billing/jobs")"
+expect "another group" "one two" "$(xargs <"$MNT/.drain/@billing/jobs")"
+grep -qx "group.billing.lag 0" "$MNT/.stat/jobs" || fail "the lag of another group"
+expect "the headers" "b trace=7 two" "$("$WALRUS" consume -g mail -n 1 -f '%k %h %s' jobs)"
+
+# ---- A job that fails again is an ordinary letter. A long reason is cut, and its rest is no answer.
+printf 'fail %05000d\n' 1 | "$WALRUS" consume -g mail --ack=manual jobs >/dev/null 2>&1
+origin=walrus.topic=jobs,walrus.group=mail,walrus.sequence=3,walrus.deliveries=1,walrus.reason=rejected
+expect "the second letter" "trace=7,$origin,walrus.detail=$(printf %01024d 0)" "$("$WALRUS" tail -n 1 --format %h failed)"
+
+# ---- A redriven job is due at once, whatever its header says.
+echo early | "$WALRUS" produce --delay 30d reminders
+"$WALRUS" job run reminders 0 >/dev/null
+"$WALRUS" consume --exec false --dead-letter late reminders 2>/dev/null
+"$WALRUS" job redrive late >/dev/null
+expect "its state" ready "$("$WALRUS" job ls reminders | awk 'NR > 1 { print $3 }')"
+expect "a job that was for later" early "$(cat "$MNT/.drain/reminders")"
+
+# ---- A manual worker can answer again after a refused `fail`, and can name its own dead-letter topic.
+seq 2 | "$WALRUS" produce manual
+printf '%s\n' fail "snooze 1h" | "$WALRUS" consume -n 1 --ack=manual manual 2>&1 | grep -q "entry 0 is still held" ||
+    fail "no refusal without a dead-letter topic"
+echo fail | "$WALRUS" consume -n 1 --ack=manual --dead-letter own manual >/dev/null 2>&1
+expect "what is left, and the letter" "delayed 2" "$("$WALRUS" job ls manual | awk 'NR > 1 { print $3 }') $(cat "$MNT/own")"
+
+# ---- A letter that cannot go back stays, and the others go on, also after their topic was split.
+echo junk >>"$MNT/failed"
+forge lost gone mail
+forge stray jobs nobody
+forge last jobs mail
+exec 5<&-
+"$WALRUS" topic grow jobs --partitions 2 >/dev/null 2>&1
+refused "entry 3 stays: not a dead letter" "$WALRUS" job redrive failed
+expect "what stays" "junk lost stray" "$(xargs <"$MNT/.peek/failed")"
+[ ! -e "$MNT/gone" ] || fail "a redrive has created a topic"
+expect "after the split" "one last" "$(xargs <"$MNT/.drain/@mail/jobs/0")"
+finish

@@ -1,0 +1,210 @@
+/* walrus job redrive - gives dead letters back to the groups in which they failed. */
+#include <inttypes.h>
+
+#include "service/core/broker.h"
+#include "service/jobs/job_json.h"
+#include "service/jobs/job_redrive.h"
+#include "service/parse/words.h"
+#include "tools/cli/shared_options.h"
+#include "tools/cli/topic_set.h"
+
+struct arguments {
+    struct cli *cli;
+    const char *group;
+    const char *key;
+    const char *failed_in;
+    bool all;
+
+    int refusal_status; /* the exit code for the last letter that had to stay */
+};
+
+enum { KEY_KEY = CLI_KEY_PRIVATE, KEY_FAILED_IN, KEY_ALL };
+
+static void check_selection(const struct arguments *arguments, struct argp_state *state)
+{
+    const struct cli *cli = arguments->cli;
+    uint64_t sequence;
+
+    for (unsigned i = 1; i < cli->argument_count; i++) {
+        if (!cli_parse_u64(cli->arguments[i], &sequence))
+            argp_error(state, "invalid SEQUENCE '%s': expected a number from `walrus job ls`", cli->arguments[i]);
+    }
+    if (cli->argument_count > 1 && (arguments->key != NULL || arguments->failed_in != NULL || arguments->all))
+        argp_error(state, "sequences do not go with --key, --failed-in or --all");
+}
+
+static error_t parse(int key, char *argument, struct argp_state *state)
+{
+    struct arguments *arguments = state->input;
+
+    switch (key) {
+    case 'g':
+        arguments->group = word_group(argument);
+        return 0;
+    case KEY_KEY:
+        if (arguments->key != NULL)
+            argp_error(state, "--key can be given only once");
+        arguments->key = argument;
+        return 0;
+    case KEY_FAILED_IN:
+        if (arguments->failed_in != NULL)
+            argp_error(state, "--failed-in can be given only once");
+        arguments->failed_in = word_group(argument);
+        return 0;
+    case KEY_ALL:
+        arguments->all = true;
+        return 0;
+    case ARGP_KEY_END:
+        check_selection(arguments, state);
+        return 0;
+    default:
+        return ARGP_ERR_UNKNOWN;
+    }
+}
+
+static int status_of_refusal(enum walrus_code code)
+{
+    switch (code) {
+    case WALRUS_E_INVALID:
+    case WALRUS_E_TOO_LARGE:
+        return CLI_DATA;
+    case WALRUS_E_BUSY:
+        return CLI_LOCKED;
+    case WALRUS_E_PERMISSION:
+        return CLI_PERMISSION;
+    default:
+        return CLI_NO_INPUT;
+    }
+}
+
+static void report_refusal(struct walrus_run letters, const struct walrus_error *why, void *context)
+{
+    struct arguments *arguments = context;
+
+    arguments->refusal_status = status_of_refusal(why->code);
+    if (letters.end - letters.first == 1)
+        cli_note(arguments->cli, "entry %" PRIu64 " stays: %s", letters.first, why->message);
+    else
+        cli_note(arguments->cli, "entries %" PRIu64 " to %" PRIu64 " stay: %s", letters.first, letters.end - 1,
+                 why->message);
+}
+
+static enum walrus_code redrive_named(struct arguments *arguments, struct job_redrive *redrive,
+                                      struct walrus_error *error)
+{
+    const struct cli *cli = arguments->cli;
+    enum walrus_code code = WALRUS_OK;
+
+    for (unsigned i = 1; code == WALRUS_OK && i < cli->argument_count; i++) {
+        uint64_t chosen_before = redrive->chosen;
+        uint64_t sequence = 0;
+
+        (void)cli_parse_u64(cli->arguments[i], &sequence);
+        code = job_redrive_run(redrive, (struct walrus_run){sequence, sequence + 1}, error);
+        if (code == WALRUS_OK && redrive->chosen == chosen_before)
+            arguments->refusal_status = cli_error(
+                cli, CLI_NO_INPUT, "%" PRIu64 " is no waiting dead letter; `walrus job ls` lists them", sequence);
+    }
+    return code;
+}
+
+/* Somebody who has looked at the letters with `walrus consume` has finished them for that group. */
+static void explain_consumed(const struct job_redrive *redrive, const struct walrus_topic_info *info)
+{
+    const struct arguments *arguments = redrive->context;
+    const char *topic = service_topic_name(redrive->topic);
+    struct service_cursor_report report;
+
+    if (service_cursor_find(redrive->topic, redrive->group, &report, NULL) != WALRUS_OK ||
+        report.cursor.lag_entries >= info->next_sequence - info->first_sequence)
+        return;
+    cli_note(arguments->cli,
+             "group '%s' has already redriven, cancelled or consumed letters that '%s' still has; to redrive them "
+             "anyway, name another group with -g, or move this one's cursor back with `walrus cursor set`",
+             redrive->group, topic);
+}
+
+static void print_moved(const struct cli *cli, const struct topic_part *part, const struct job_redrive *redrive)
+{
+    const char *topic = service_topic_name(part->topic);
+
+    if (cli->json)
+        out_json(&std_out,
+                 topic_part_json(part, json_pack("{s:o, s:o, s:o}", "topic", json_name(topic), "group",
+                                                 json_name(redrive->group), "redriven", json_u64(redrive->moved))));
+    else
+        out_printf(&std_out, "%s: redrove %" PRIu64 " %s\n", topic, redrive->moved,
+                   redrive->moved == 1 ? "job" : "jobs");
+}
+
+static int redrive_part(const struct topic_part *part, void *args)
+{
+    struct arguments *arguments = args;
+    const struct cli *cli = arguments->cli;
+    struct walrus_error error = {0};
+    struct walrus_topic_info info = {0};
+    struct job_redrive redrive = {.log = part->log,
+                                  .topic = part->topic,
+                                  .group = arguments->group,
+                                  .key = arguments->key,
+                                  .failed_in = arguments->failed_in,
+                                  .on_refusal = report_refusal,
+                                  .context = arguments};
+
+    if (part->is_partition && cli->argument_count > 1)
+        return cli_error(cli, CLI_USAGE, "each partition of '%s' has its own sequences; name one, such as '%s'",
+                         part->name, service_topic_name(part->topic));
+    if (service_cursor_open(part->topic, arguments->group, NULL, &redrive.cursor, &error) != WALRUS_OK)
+        return cli_fail_group(cli, &error);
+    /* The run ends at the letters that exist now, so that a job which fails again does not go round. */
+    enum walrus_code code = service_topic_info_current(part->topic, &info, &error);
+    if (code == WALRUS_OK && cli->argument_count > 1)
+        code = redrive_named(arguments, &redrive, &error);
+    else if (code == WALRUS_OK)
+        code = job_redrive_run(&redrive, (struct walrus_run){0, info.next_sequence}, &error);
+    int status = code == WALRUS_OK ? CLI_OK : cli_fail(cli, &error, NULL);
+    if (status == CLI_OK && redrive.chosen == 0)
+        explain_consumed(&redrive, &info);
+    if (status == CLI_OK || redrive.moved > 0)
+        print_moved(cli, part, &redrive);
+    if (service_cursor_close(redrive.cursor, &error) != WALRUS_OK && status == CLI_OK)
+        return cli_fail(cli, &error, NULL);
+    return status;
+}
+
+static int run_job_redrive(struct cli *cli, int argc, char **argv)
+{
+    struct arguments arguments = {.cli = cli, .group = "default"};
+
+    cli_parse(cli, argc, argv, &arguments);
+    int status = cli_on_topic(cli, cli->arguments[0], redrive_part, &arguments);
+    return status != CLI_OK ? status : arguments.refusal_status;
+}
+
+static const struct argp_option options[] = {
+    {"group", 'g', "GROUP", 0, "the group that consumes the dead-letter topic (default: default)", 0},
+    {"failed-in", KEY_FAILED_IN, "GROUP", 0, "only jobs that failed in this group", 0},
+    {"key", KEY_KEY, "KEY", 0, "only jobs with this key", 0},
+    {"all", KEY_ALL, NULL, 0, "all waiting dead letters (the default)", 0},
+    {0},
+};
+
+const struct command cmd_job_redrive = {
+    .name = "job redrive",
+    .summary = "replay dead letters in the group in which they failed",
+    .parse = parse,
+    .arguments = "TOPIC [SEQUENCE...]",
+    .arguments_min = 1,
+    .arguments_max = COMMAND_ARGUMENTS_ANY,
+    .doc = "Gives the dead letters in TOPIC back to the group in which they failed, and to no other. TOPIC is the "
+           "dead-letter topic, which `walrus group ls` shows. `walrus job ls TOPIC` lists the letters with their "
+           "origin and reason, and `walrus job cancel` discards some.\v"
+           "Each job goes to the end of its own topic with its bytes, key and headers, is due at once, and has no "
+           "deliveries. A redrive consumes the letters, so a second or interrupted one repeats nothing. You need "
+           "write permission on the jobs' topics. A cluster needs level 4.\n"
+           "A letter that cannot go back stays, and the others go on. The exit code is then 65 if it is no dead "
+           "letter, 66 if its topic or group is gone, 75 if a worker holds it, and 77 without permission.\n"
+           "--json: one object: topic, group, redriven.",
+    .options = options,
+    .run = run_job_redrive,
+};
