@@ -60,10 +60,40 @@ static enum walrus_code check_metadata(const struct walrus_log *log, struct walr
 {
     uint64_t due_ns = 0;
     enum walrus_code code = walrus_metadata_check(metadata, payload_bytes, error);
+    /* Before level 4, the other replicas do not know the mark. */
+    if (code == WALRUS_OK && metadata_has_mark(metadata) && !log_steers_jobs(log))
+        code = error_set(error, WALRUS_E_INVALID, 0, "the metadata of an entry is invalid: its bytes are malformed");
     if (code == WALRUS_OK && metadata_may_have_not_before(metadata) && log_schedules_jobs(log))
         code = walrus_metadata_not_before(metadata, stamp_time_ns(), &due_ns, error);
     *bytes += metadata.length;
     return code == WALRUS_OK ? check_entry("", payload_bytes + metadata.length, error) : code;
+}
+
+static void remove_marks(struct walrus_slice *metadata, size_t entry_count)
+{
+    for (size_t i = 0; i < entry_count; i++)
+        metadata[i] = metadata_without_mark(metadata[i]);
+}
+
+/*
+ * A program may pass on the metadata that it has read, and the new entry is then for all groups. If an entry has the
+ * mark of a redriven job, this points `*metadata` to a list without marks. The caller frees `*copy`.
+ */
+static enum walrus_code leave_marks_out(const struct walrus_slice **metadata, size_t entry_count,
+                                        struct walrus_slice **copy, struct walrus_error *error)
+{
+    bool has_mark = false;
+    for (size_t i = 0; *metadata && i < entry_count; i++)
+        has_mark |= metadata_has_mark((*metadata)[i]);
+    if (!has_mark)
+        return WALRUS_OK;
+    *copy = malloc(entry_count * sizeof(**copy));
+    if (!*copy)
+        return error_system(error, -ENOMEM, "append a redriven job");
+    memcpy(*copy, *metadata, entry_count * sizeof(**copy));
+    remove_marks(*copy, entry_count);
+    *metadata = *copy;
+    return WALRUS_OK;
 }
 
 enum walrus_code walrus_append(struct walrus_topic *topic, const void *data, size_t length, unsigned flags,
@@ -121,6 +151,9 @@ static enum walrus_code append_entries(struct walrus_topic *topic, const struct 
         flags |= APPEND_DEFERRED;
     if (code == WALRUS_OK)
         code = check_entries(topic->log, entries, metadata, entry_count, &bytes, error);
+    struct walrus_slice *unmarked = NULL;
+    if (code == WALRUS_OK)
+        code = leave_marks_out(&metadata, entry_count, &unmarked, error);
     if (code != WALRUS_OK)
         return code;
     struct walrus_error own;
@@ -138,6 +171,7 @@ static enum walrus_code append_entries(struct walrus_topic *topic, const struct 
         while (api_retry(topic->log, &wanted, &code, &own));
         PROBE4(batch_end, topic->id, entry_count, bytes, code);
     }
+    free(unmarked);
     if (entry_count > 0)
         return topic_note_fault(topic, code, &own, error);
     if (receipt) {
@@ -194,7 +228,7 @@ static enum walrus_code check_numbered(const struct walrus_log *log, const struc
 }
 
 /* The metadata of all entries, with the producer's field in the first. End it with free(). NULL without memory. */
-static struct walrus_slice *metadata_with_producer(const struct walrus_numbered_batch *batch)
+static struct walrus_slice *metadata_with_producer(const struct walrus_numbered_batch *batch, bool keeps_marks)
 {
     struct walrus_slice first = batch->metadata ? batch->metadata[0] : NO_METADATA;
     size_t list_bytes = batch->entry_count * sizeof(struct walrus_slice);
@@ -206,6 +240,9 @@ static struct walrus_slice *metadata_with_producer(const struct walrus_numbered_
         memcpy(list, batch->metadata, list_bytes);
     else
         memset(list, 0, list_bytes);
+    if (!keeps_marks)
+        remove_marks(list, batch->entry_count);
+    first = list[0];
     metadata_put_producer(&batch->producer, (uint32_t)batch->entry_count, bytes);
     if (first.length > 0)
         memcpy(bytes + METADATA_PRODUCER_BYTES, first.data, first.length);
@@ -220,12 +257,14 @@ enum walrus_code walrus_append_once(struct walrus_topic *topic, struct walrus_nu
     if (!batch)
         return error_set(error, WALRUS_E_INVALID, 0, "the argument 'batch' is NULL");
     struct room_wanted wanted = {.flags = flags};
-    enum walrus_code code = api_check_flags(flags, WALRUS_DURABLE, error);
+    const unsigned redriven = log_steers_jobs(topic->log) ? WALRUS_REDRIVEN : 0;
+    enum walrus_code code = api_check_flags(flags, WALRUS_DURABLE | redriven, error);
     if (code == WALRUS_OK)
         code = check_numbered(topic->log, batch, &wanted.bytes, error);
     if (code != WALRUS_OK)
         return code;
-    struct walrus_slice *metadata = metadata_with_producer(batch);
+    struct walrus_slice *metadata = metadata_with_producer(batch, (flags & WALRUS_REDRIVEN) != 0);
+    flags &= ~WALRUS_REDRIVEN;
     if (!metadata)
         return error_system(error, -ENOMEM, "append to '%s'", topic->name);
     struct producer_turn turn = {.producer = batch->producer, .entry_count = (uint32_t)batch->entry_count};
@@ -303,6 +342,9 @@ enum walrus_code walrus_append_topics_with_metadata(struct walrus_log *log, cons
         code = check_metadata(log, metadata[i], entries[i].length, &bytes, error);
     if (code == WALRUS_OK)
         code = check_bytes(bytes, error);
+    struct walrus_slice *unmarked = NULL;
+    if (code == WALRUS_OK)
+        code = leave_marks_out(&metadata, entry_count, &unmarked, error);
     if (code != WALRUS_OK || entry_count == 0)
         return code;
     struct walrus_error own;
@@ -312,6 +354,7 @@ enum walrus_code walrus_append_topics_with_metadata(struct walrus_log *log, cons
         code = log_append_batch(log, entries, metadata, entry_count, flags, receipts, &own);
     while (api_retry(log, &wanted, &code, &own));
     PROBE4(batch_end, (uint64_t)0, entry_count, bytes, code);
+    free(unmarked);
     for (size_t i = 0; code != WALRUS_OK && i < entry_count; i++)
         topic_keep_fault(entries[i].topic, &own);
     return error_pass(error, code, &own);

@@ -341,7 +341,7 @@ enum walrus_code walrus_cursor_take_jobs(struct walrus_cursor *cursor, const str
         /* The other replicas may have moved the job, so a replica must not go on without it. */
         if (code == WALRUS_E_NO_SPACE && !topic->log->is_replica && !atomic_load(&topic->log->syncs.any_failed)) {
             (void)topic_note_fault(topic, code, &own, NULL);
-            dead_letter_postpone(cursor, terms.max_deliveries);
+            dead_letter_postpone(cursor, exhausted, terms.max_deliveries);
             code = WALRUS_OK;
         }
     }

@@ -41,8 +41,9 @@ enum walrus_code walrus_metadata_check(struct walrus_slice metadata, size_t payl
     size_t counted = 0;
     if (metadata.length > WALRUS_METADATA_BUFFER_BYTES)
         return too_large(error);
-    const char *problem =
-        is_missing(metadata) ? "its data is NULL" : metadata_problem(metadata, payload_bytes, &counted);
+    const char *problem = is_missing(metadata)
+                              ? "its data is NULL"
+                              : metadata_problem(metadata_without_mark(metadata), payload_bytes, &counted);
     if (problem)
         return error_set(error, WALRUS_E_INVALID, 0, "the metadata of an entry is invalid: %s", problem);
     return counted > WALRUS_METADATA_MAX ? too_large(error) : WALRUS_OK;
@@ -98,5 +99,15 @@ struct walrus_slice walrus_item_metadata(const struct walrus_item *item)
 
 bool walrus_metadata_is_redriven(struct walrus_slice metadata)
 {
-    return metadata.data && metadata_is_redriven(metadata);
+    return metadata_is_redriven(metadata);
+}
+
+void walrus_entries_hide_redrive(struct walrus_entries *entries)
+{
+    for (size_t i = 0; entries && i < entries->count; i++) {
+        const uint8_t *payload = entries->items[i].data;
+        uint8_t *buffer = entries->buffer;
+        if (metadata_is_redriven(metadata_before(payload)))
+            metadata_hide_redrive(buffer + (payload - buffer));
+    }
 }

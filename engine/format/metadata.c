@@ -6,11 +6,11 @@
 
 #include "format/record_header.h"
 
-enum tag { TAG_KEY = 1, TAG_HEADER = METADATA_HEADER_TAG, TAG_NULL_HEADER, TAG_PRODUCER_TIME, TAG_NULL, TAG_PRODUCER };
+enum tag { TAG_KEY = 1, TAG_HEADER, TAG_NULL_HEADER, TAG_PRODUCER_TIME, TAG_NULL, TAG_PRODUCER };
 
 enum {
     FIELD_HEAD_BYTES = METADATA_FIELD_HEAD_BYTES,
-    NAME_HEAD_BYTES = METADATA_NAME_HEAD_BYTES,
+    NAME_HEAD_BYTES = 2, /* a header's body starts with the length of its name */
     TIME_BYTES = 8,
     DEAD_LETTER_HEADERS = 5,
 };
@@ -215,16 +215,27 @@ static struct walrus_field text_header(const char *name, const char *value, size
     return (struct walrus_field){.kind = WALRUS_FIELD_HEADER, .name = {name, strlen(name)}, .value = {value, length}};
 }
 
-/* Copies the fields that no move has added, and returns their length. A detail is a letter's only after its reason. */
-static size_t copy_own_fields(struct walrus_slice rest, bool keeps_newer_headers, uint8_t *buffer)
+/* The fields after a redrive's mark and header, or all fields if there is no mark. */
+static struct walrus_slice without_redrive(struct walrus_slice metadata)
 {
+    if (!metadata_has_mark(metadata))
+        return metadata;
+    struct walrus_slice rest = metadata_without_mark(metadata);
+    (void)take_field(&rest);
+    return rest;
+}
+
+/* Copies the fields that no move has added, and returns their length. A detail is a letter's only after its reason. */
+static size_t copy_own_fields(struct walrus_slice metadata, bool keeps_old_detail, uint8_t *buffer)
+{
+    struct walrus_slice rest = without_redrive(metadata);
     size_t length = 0;
     bool follows_reason = false;
     for (struct walrus_slice bytes = take_field(&rest); bytes.length > 0; bytes = take_field(&rest)) {
         struct walrus_field field = {0};
         (void)decode_field(bytes, &field);
-        bool is_newer = is_header(&field, WALRUS_REDRIVE) || (follows_reason && is_header(&field, WALRUS_DETAIL));
-        if (!is_dead_letter_header(&field) && (keeps_newer_headers || !is_newer))
+        bool is_detail = follows_reason && is_header(&field, WALRUS_DETAIL);
+        if (!is_dead_letter_header(&field) && (keeps_old_detail || !is_detail))
             length = (size_t)(put(buffer + length, bytes) - buffer);
         follows_reason = is_header(&field, "walrus.reason");
     }
@@ -246,7 +257,7 @@ size_t metadata_of_dead_letter(struct walrus_slice metadata, const struct dead_l
     char sequence[24];
     char deliveries[12];
     const char *values[DEAD_LETTER_HEADERS] = {origin->topic, origin->group, sequence, deliveries, origin->reason};
-    const size_t own_bytes = copy_own_fields(metadata, origin->keeps_newer_headers, buffer);
+    const size_t own_bytes = copy_own_fields(metadata, origin->keeps_old_detail, buffer);
     struct walrus_field field;
     size_t length = own_bytes;
     (void)snprintf(sequence, sizeof(sequence), "%" PRIu64, origin->sequence);
@@ -280,10 +291,11 @@ bool metadata_letter_group(struct walrus_slice metadata, char group[WALRUS_NAME_
 
 size_t metadata_of_redriven(struct walrus_slice letter, const struct dead_letter_origin *origin, uint8_t *buffer)
 {
-    /* The letter's place makes each copy unique, which a shard needs in order to recognize one that it has sent. */
     char value[WALRUS_NAME_COMPONENT_MAX + WALRUS_NAME_MAX + 32];
-    uint8_t marker[sizeof value + 32];
-    size_t marker_bytes = 0;
+    uint8_t marker[METADATA_MARK_BYTES + sizeof value + 32] = {METADATA_MARK_TAG, TIME_BYTES};
+    size_t marker_bytes = METADATA_MARK_BYTES;
+    /* A shard recognizes a copy that it has sent by its bytes. The time tells two redrives of one letter apart. */
+    store_le64(marker + FIELD_HEAD_BYTES, origin->time_ns);
     (void)snprintf(value, sizeof value, "%s/%s/%" PRIu64, origin->group, origin->topic, origin->sequence);
     const struct walrus_field field = text_header(WALRUS_REDRIVE, value, strlen(value));
     (void)metadata_add(marker, sizeof marker, &marker_bytes, &field);
@@ -293,6 +305,20 @@ size_t metadata_of_redriven(struct walrus_slice letter, const struct dead_letter
     memmove(buffer + marker_bytes, buffer, own_bytes);
     memcpy(buffer, marker, marker_bytes);
     return marker_bytes + own_bytes;
+}
+
+bool metadata_mark_counts(struct walrus_slice metadata)
+{
+    struct walrus_slice rest = metadata_without_mark(metadata);
+    struct walrus_slice header = take_field(&rest);
+    struct walrus_field field;
+    if (header.length == 0 || !decode_field(header, &field) || !is_header(&field, WALRUS_REDRIVE))
+        return false;
+    while (metadata_next(&rest, &field)) {
+        if (is_header(&field, "walrus.reason"))
+            return false;
+    }
+    return true;
 }
 
 bool metadata_is_redriven_to(struct walrus_slice metadata, const char *group)
@@ -307,8 +333,7 @@ bool metadata_is_redriven_to(struct walrus_slice metadata, const char *group)
 
 void metadata_hide_redrive(uint8_t *payload)
 {
-    struct walrus_slice rest = metadata_before(payload);
-    (void)take_field(&rest);
+    struct walrus_slice rest = without_redrive(metadata_before(payload));
     store_le16(payload - METADATA_LENGTH_BYTES, (uint16_t)rest.length);
 }
 

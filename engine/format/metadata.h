@@ -18,8 +18,6 @@
 
 #define METADATA_LENGTH_BYTES 2U
 #define METADATA_FIELD_HEAD_BYTES 3U /* the tag, and the length of the body */
-#define METADATA_NAME_HEAD_BYTES 2U  /* a header's body starts with the length of its name */
-#define METADATA_HEADER_TAG 2U
 
 #define NO_METADATA ((struct walrus_slice){NULL, 0})
 
@@ -73,8 +71,9 @@ struct dead_letter_origin {
     uint64_t sequence;
     uint32_t deliveries;
     const char *reason;
-    const char *detail;       /* NULL or "": none */
-    bool keeps_newer_headers; /* for a replica before level 4, to which walrus.detail and walrus.redrive mean nothing */
+    uint64_t time_ns;      /* of a redrive */
+    const char *detail;    /* NULL or "": none */
+    bool keeps_old_detail; /* for a replica before level 4, to which walrus.detail means nothing */
 };
 
 /*
@@ -88,28 +87,46 @@ size_t metadata_of_dead_letter(struct walrus_slice metadata, const struct dead_l
 bool metadata_letter_group(struct walrus_slice metadata, char group[WALRUS_NAME_COMPONENT_MAX + 1]);
 
 /*
- * Writes the header WALRUS_REDRIVE for `origin` to `buffer`, which has WALRUS_METADATA_BUFFER_BYTES, and then the
+ * A redriven job begins with a mark, and then has the header WALRUS_REDRIVE. The header alone means nothing, because
+ * any producer can set it. The mark has a tag of its own, which appends remove and which older versions refuse.
+ */
+#define METADATA_MARK_TAG 7U
+#define METADATA_MARK_BYTES 11U
+
+/*
+ * Writes the mark and the header for `origin` to `buffer`, which has WALRUS_METADATA_BUFFER_BYTES, and then the
  * letter's metadata without its own headers. Returns the length, or 0 if that would exceed WALRUS_METADATA_MAX.
  */
 size_t metadata_of_redriven(struct walrus_slice letter, const struct dead_letter_origin *origin, uint8_t *buffer);
 
-/* Whether the first field is the header WALRUS_REDRIVE. It is quick, because every entry that a group gets is asked. */
-static inline bool metadata_is_redriven(struct walrus_slice metadata)
+static inline bool metadata_has_mark(struct walrus_slice metadata)
 {
-    const size_t name_bytes = sizeof WALRUS_REDRIVE - 1;
-    const size_t name_start = METADATA_FIELD_HEAD_BYTES + METADATA_NAME_HEAD_BYTES;
     const uint8_t *bytes = metadata.data;
-    if (metadata.length < name_start + name_bytes || bytes[0] != METADATA_HEADER_TAG)
-        return false;
-    size_t field_bytes = METADATA_FIELD_HEAD_BYTES + (size_t)load_le16(bytes + 1);
-    return load_le16(bytes + METADATA_FIELD_HEAD_BYTES) == name_bytes && field_bytes >= name_start + name_bytes &&
-           field_bytes <= metadata.length && memcmp(bytes + name_start, WALRUS_REDRIVE, name_bytes) == 0;
+    return metadata.length >= METADATA_MARK_BYTES && bytes && bytes[0] == METADATA_MARK_TAG &&
+           load_le16(bytes + 1) == METADATA_MARK_BYTES - METADATA_FIELD_HEAD_BYTES;
 }
 
-/* Whether that header, which the metadata must have, names `group`. */
+static inline struct walrus_slice metadata_without_mark(struct walrus_slice metadata)
+{
+    if (!metadata_has_mark(metadata))
+        return metadata;
+    return (struct walrus_slice){(const uint8_t *)metadata.data + METADATA_MARK_BYTES,
+                                 metadata.length - METADATA_MARK_BYTES};
+}
+
+/* False if the header is missing, or if an older version has made a dead letter of the job and has kept the mark. */
+bool metadata_mark_counts(struct walrus_slice metadata);
+
+/* Whether the entry is a job of one group only. It is quick, because every entry that a group gets is asked. */
+static inline bool metadata_is_redriven(struct walrus_slice metadata)
+{
+    return metadata_has_mark(metadata) && metadata_mark_counts(metadata);
+}
+
+/* Whether a redriven job is for `group`. */
 bool metadata_is_redriven_to(struct walrus_slice metadata, const char *group);
 
-/* Takes that header out of the metadata before `payload`, which is in the layout of a read and must have it. */
+/* Takes the mark and its header out of a redriven job, which is in the layout of a read. */
 void metadata_hide_redrive(uint8_t *payload);
 
 /* The bytes that the metadata takes in a record. */

@@ -215,6 +215,9 @@ static enum walrus_code settle_run(struct consumer *consumer, const struct chang
     case CONSUMER_DEAD_LETTER: /* the engine moves one entry at a time, so a longer run is halved */
         if (run.count == 1)
             code = service_cursor_fail(cursor, run.first, rules->settings.dead_letter, rules->detail, error);
+        /* A job that was trimmed has no bytes to move, and would stay held. Once it is back, it counts as missed. */
+        if (run.count == 1 && code == WALRUS_E_RANGE)
+            (void)service_cursor_release(cursor, run.first, 1, NULL);
         moved = code == WALRUS_OK;
         break;
     }

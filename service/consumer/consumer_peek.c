@@ -104,6 +104,7 @@ static enum walrus_code keep_next(struct consumer *consumer, struct due_jobs *du
             entries->items[kept++] = entries->items[i];
     }
     entries->count = kept;
+    walrus_entries_hide_redrive(entries);
     return code;
 }
 

@@ -206,6 +206,16 @@ static struct walrus_slice letter_header(const struct walrus_entry *entry, const
     return field.value;
 }
 
+/* A move puts the detail after the reason. One that comes earlier is the producer's own header. */
+static struct walrus_slice letter_detail(const struct walrus_entry *entry)
+{
+    const struct walrus_slice reason = letter_header(entry, "walrus.reason");
+    const struct walrus_slice detail = letter_header(entry, WALRUS_DETAIL);
+    if (reason.data == NULL || detail.data == NULL || detail.data < reason.data)
+        return (struct walrus_slice){0};
+    return detail;
+}
+
 static struct service_job row_of_job(const struct walrus_job *job)
 {
     const struct walrus_entry *entry = job->entry;
@@ -230,7 +240,7 @@ static struct service_job row_of_job(const struct walrus_job *job)
     if (row.failed_topic.length > 0) {
         row.failed_group = letter_header(entry, "walrus.group");
         row.reason = letter_header(entry, "walrus.reason");
-        row.detail = letter_header(entry, WALRUS_DETAIL);
+        row.detail = letter_detail(entry);
     }
     return row;
 }

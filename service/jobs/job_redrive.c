@@ -6,7 +6,9 @@
 #include "service/jobs/job_redrive.h"
 
 #include <errno.h>
+#include <stdio.h>
 #include <string.h>
+#include <sys/stat.h>
 
 #include "service/core/broker.h"
 #include "service/core/operation.h"
@@ -66,6 +68,66 @@ static enum walrus_code find_target(struct service *log, const struct origin *or
     return WALRUS_OK;
 }
 
+/* Whether each class of users that may write to the dead-letter topic also has `right` (of "others") on `node`. */
+static bool admits_writers(const struct walrus_attributes *letters, const struct walrus_attributes *node,
+                           uint32_t right)
+{
+    bool admits_group = (node->mode & right << 3) != 0;
+    bool admits_all = admits_group && (node->mode & right) != 0;
+    if ((letters->mode & S_IWOTH) != 0)
+        return admits_all;
+    return (letters->mode & S_IWGRP) == 0 || admits_all || (admits_group && node->gid == letters->gid);
+}
+
+/* A dead-letter topic that walrus creates has its source's owner, or root if it had to be stricter. */
+static bool has_fitting_owner(const struct walrus_node *letters, const struct walrus_node *target)
+{
+    return target->attributes.uid == letters->attributes.uid ||
+           (letters->attributes.uid == 0 && target->created_ns <= letters->created_ns);
+}
+
+/*
+ * Whoever may write to the dead-letter topic can forge a letter, and a topic's name can pass to another user. So the
+ * headers alone must not make the operator write where those users cannot, or to a stranger's topic.
+ */
+static enum walrus_code check_trust(const struct job_redrive *redrive, const char *origin, const char *target,
+                                    struct walrus_error *error)
+{
+    const char *letters_name = service_topic_name(redrive->topic);
+    struct walrus_node letters = {0};
+    struct walrus_node node = {0};
+    enum walrus_code code = service_lookup(redrive->log, letters_name, &letters, error);
+    if (code == WALRUS_OK)
+        code = service_lookup(redrive->log, target, &node, error);
+    bool is_trusted =
+        has_fitting_owner(&letters, &node) && admits_writers(&letters.attributes, &node.attributes, S_IWOTH);
+    for (const char *slash = strchr(target, '/'); code == WALRUS_OK && slash != NULL; slash = strchr(slash + 1, '/')) {
+        char above[WALRUS_NAME_MAX + 1];
+        size_t length = (size_t)(slash - target);
+        if (strncmp(letters_name, target, length + 1) == 0) /* the writers have passed this namespace */
+            continue;
+        (void)snprintf(above, sizeof above, "%.*s", (int)length, target);
+        code = service_lookup(redrive->log, above, &node, error);
+        is_trusted = is_trusted && admits_writers(&letters.attributes, &node.attributes, S_IXOTH);
+    }
+    if (code != WALRUS_OK || is_trusted)
+        return code;
+    return service_fail(error, WALRUS_E_PERMISSION, EACCES,
+                        "'%s' has another owner or fewer writers than '%s'; if the letters are genuine, add --from %s",
+                        target, letters_name, origin);
+}
+
+static enum walrus_code send_run(struct job_redrive *redrive, struct walrus_run letters, const char *target,
+                                 uint64_t *moved, struct walrus_error *error)
+{
+    enum walrus_code code =
+        service_cursor_redrive(redrive->cursor, letters.first, letters.end - letters.first, target, moved, error);
+    redrive->moved += *moved;
+    if (*moved > 0 && redrive->on_moved != NULL)
+        redrive->on_moved(target, *moved, redrive->context);
+    return code;
+}
+
 /* Reports a failure that concerns only these letters, and returns any other. */
 static enum walrus_code note_outcome(const struct job_redrive *redrive, struct walrus_run letters,
                                      enum walrus_code code, const struct walrus_error *error)
@@ -82,9 +144,9 @@ static enum walrus_code send_singly(struct job_redrive *redrive, struct walrus_r
     enum walrus_code code = WALRUS_OK;
     for (uint64_t sequence = letters.first; code == WALRUS_OK && sequence < letters.end; sequence++) {
         uint64_t moved = 0;
-        code = service_cursor_redrive(redrive->cursor, sequence, 1, target, &moved, error);
-        code = note_outcome(redrive, (struct walrus_run){sequence, sequence + 1}, code, error);
-        redrive->moved += moved;
+        const struct walrus_run letter = {sequence, sequence + 1};
+        code = send_run(redrive, letter, target, &moved, error);
+        code = note_outcome(redrive, letter, code, error);
     }
     return code;
 }
@@ -98,10 +160,11 @@ static enum walrus_code send_batch(struct job_redrive *redrive, const struct bat
     if (count == 0)
         return WALRUS_OK;
     enum walrus_code code = find_target(redrive->log, &batch->origin, room, &target, error);
+    if (code == WALRUS_OK && redrive->from == NULL)
+        code = check_trust(redrive, batch->origin.topic, target, error);
     if (code != WALRUS_OK)
         return note_outcome(redrive, batch->letters, code, error);
-    code = service_cursor_redrive(redrive->cursor, batch->letters.first, count, target, &moved, error);
-    redrive->moved += moved;
+    code = send_run(redrive, batch->letters, target, &moved, error);
     if (moved == count || mutation_failed_locally(code))
         return note_outcome(redrive, batch->letters, code, error);
     /* One letter has ended the batch, or another redrive was faster. */
@@ -121,6 +184,8 @@ static enum walrus_code add_letter(struct job_redrive *redrive, struct batch *ba
     const struct origin origin = origin_of(job);
     enum walrus_code code = WALRUS_OK;
     if (redrive->failed_in != NULL && strcmp(origin.group, redrive->failed_in) != 0)
+        return WALRUS_OK;
+    if (redrive->from != NULL && strcmp(origin.topic, redrive->from) != 0)
         return WALRUS_OK;
     if (!can_join(batch, job->sequence, &origin)) {
         code = send_batch(redrive, batch, error);

@@ -11,6 +11,9 @@ struct job_redrive {
     struct service_cursor *cursor; /* a handle of that group on that topic */
     const char *key;               /* NULL: any, or none */
     const char *failed_in;         /* a group; NULL: any */
+    const char *from;              /* the origin, which is then trusted; NULL: any that fits the topic's permissions */
+    /* Hears of the letters that have gone back. May be NULL. */
+    void (*on_moved)(const char *target, uint64_t count, void *context);
     /* Hears of the letters that have to stay, and why. */
     void (*on_refusal)(struct walrus_run letters, const struct walrus_error *why, void *context);
     void *context;

@@ -3,6 +3,8 @@
 #include <errno.h>
 #include <inttypes.h>
 
+#include "service/base/clock.h"
+
 #define PIECE_RUNS 2048U
 
 static enum walrus_code change_runs(struct job_steering *steering, const struct walrus_run *runs, size_t count,
@@ -74,7 +76,9 @@ static enum walrus_code change_listed(struct job_steering *steering, struct job_
 enum walrus_code job_steer_matching(struct job_steering *steering, const struct job_filter *filter, bool is_ordered,
                                     struct walrus_error *error)
 {
-    if (filter->states == 0 && filter->key == NULL)
+    /* A run also covers jobs that were redriven to other groups. Delayed, those would hold back retention unseen. */
+    bool delays = steering->action == JOB_RUN && steering->due_ns > realtime_ns();
+    if (filter->states == 0 && filter->key == NULL && !delays)
         return change_runs(steering, &(struct walrus_run){0, UINT64_MAX}, 1, error);
     struct job_pager pager = {
         .topic = steering->topic, .group = steering->group, .filter = *filter, .is_ordered = is_ordered};

@@ -47,7 +47,8 @@ static void through_a_batch(struct walrus_slice metadata)
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     const struct dead_letter_origin origin = {.topic = "t", .group = "g", .reason = "rejected", .detail = "why"};
-    const struct walrus_slice metadata = {data, size};
+    const struct walrus_slice given = {data, size};
+    const struct walrus_slice metadata = metadata_without_mark(given); /* as an append stores it */
     struct walrus_field field;
     struct buffer json = {0};
     size_t length = 0;
@@ -58,7 +59,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     json_add_metadata(&json, metadata);
     MUST(!json.failed && (json.length == 0 || memchr(json.bytes, '\n', json.length) == NULL));
     buffer_free(&json);
-    bool is_valid = walrus_metadata_check(metadata, 0, NULL) == WALRUS_OK;
+    bool is_valid = walrus_metadata_check(given, 0, NULL) == WALRUS_OK;
     MUST(!is_valid || is_same((struct walrus_slice){built, length}, metadata));
     const struct walrus_slice letter = {built, metadata_of_dead_letter(metadata, &origin, built)};
     if (is_valid) {

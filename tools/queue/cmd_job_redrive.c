@@ -13,12 +13,14 @@ struct arguments {
     const char *group;
     const char *key;
     const char *failed_in;
+    const char *from;
     bool all;
 
+    json_t *targets;    /* for each topic, the number of jobs that went there */
     int refusal_status; /* the exit code for the last letter that had to stay */
 };
 
-enum { KEY_KEY = CLI_KEY_PRIVATE, KEY_FAILED_IN, KEY_ALL };
+enum { KEY_KEY = CLI_KEY_PRIVATE, KEY_FAILED_IN, KEY_FROM, KEY_ALL };
 
 static void check_selection(const struct arguments *arguments, struct argp_state *state)
 {
@@ -50,6 +52,13 @@ static error_t parse(int key, char *argument, struct argp_state *state)
         if (arguments->failed_in != NULL)
             argp_error(state, "--failed-in can be given only once");
         arguments->failed_in = word_group(argument);
+        return 0;
+    case KEY_FROM:
+        if (arguments->from != NULL)
+            argp_error(state, "--from can be given only once");
+        if (!walrus_name_is_valid(argument))
+            argp_error(state, "invalid --from '%s': expected a topic as `walrus job ls` shows it", argument);
+        arguments->from = argument;
         return 0;
     case KEY_ALL:
         arguments->all = true;
@@ -87,6 +96,23 @@ static void report_refusal(struct walrus_run letters, const struct walrus_error 
     else
         cli_note(arguments->cli, "entries %" PRIu64 " to %" PRIu64 " stay: %s", letters.first, letters.end - 1,
                  why->message);
+}
+
+static void count_moved(const char *target, uint64_t count, void *context)
+{
+    struct arguments *arguments = context;
+    json_int_t before = json_integer_value(json_object_get(arguments->targets, target));
+
+    (void)json_object_set_new_nocheck(arguments->targets, target, json_integer(before + (json_int_t)count));
+}
+
+static void report_targets(const struct arguments *arguments)
+{
+    const char *target;
+    json_t *count;
+
+    json_object_foreach(arguments->targets, target, count)
+        cli_note(arguments->cli, "%" JSON_INTEGER_FORMAT " went to '%s'", json_integer_value(count), target);
 }
 
 static enum walrus_code redrive_named(struct arguments *arguments, struct job_redrive *redrive,
@@ -148,6 +174,8 @@ static int redrive_part(const struct topic_part *part, void *args)
                                   .group = arguments->group,
                                   .key = arguments->key,
                                   .failed_in = arguments->failed_in,
+                                  .from = arguments->from,
+                                  .on_moved = count_moved,
                                   .on_refusal = report_refusal,
                                   .context = arguments};
 
@@ -174,16 +202,19 @@ static int redrive_part(const struct topic_part *part, void *args)
 
 static int run_job_redrive(struct cli *cli, int argc, char **argv)
 {
-    struct arguments arguments = {.cli = cli, .group = "default"};
+    struct arguments arguments = {.cli = cli, .group = "default", .targets = json_object()};
 
     cli_parse(cli, argc, argv, &arguments);
     int status = cli_on_topic(cli, cli->arguments[0], redrive_part, &arguments);
+    report_targets(&arguments);
+    json_decref(arguments.targets);
     return status != CLI_OK ? status : arguments.refusal_status;
 }
 
 static const struct argp_option options[] = {
     {"group", 'g', "GROUP", 0, "the group that consumes the dead-letter topic (default: default)", 0},
     {"failed-in", KEY_FAILED_IN, "GROUP", 0, "only jobs that failed in this group", 0},
+    {"from", KEY_FROM, "ORIGIN", 0, "only jobs from this topic, also if its owner or writers differ from TOPIC's", 0},
     {"key", KEY_KEY, "KEY", 0, "only jobs with this key", 0},
     {"all", KEY_ALL, NULL, 0, "all waiting dead letters (the default)", 0},
     {0},
@@ -202,6 +233,8 @@ const struct command cmd_job_redrive = {
            "Each job goes to the end of its own topic with its bytes, key and headers, is due at once, and has no "
            "deliveries. A redrive consumes the letters, so a second or interrupted one repeats nothing. You need "
            "write permission on the jobs' topics. A cluster needs level 4.\n"
+           "Anyone who may write to TOPIC can forge a letter. So without --from, a letter stays if its topic has "
+           "another owner or fewer writers than TOPIC. Standard error gets the count for each topic.\n"
            "A letter that cannot go back stays, and the others go on. The exit code is then 65 if it is no dead "
            "letter, 66 if its topic or group is gone, 75 if a worker holds it, and 77 without permission.\n"
            "--json: one object: topic, group, redriven.",

@@ -107,13 +107,20 @@ enum walrus_code walrus_cursor_reject_with_detail(struct walrus_cursor *cursor, 
                                                   uint64_t *dead_letters, struct walrus_error *error);
 
 /*
- * An entry whose first field is this header is a job of one group only. The value is the name of that group, and after
- * a slash the topic and sequence of the dead letter. Cursors hand the entry out without the header.
+ * The first header of a redriven job. The value is the name of the only group that gets the job, and after a slash the
+ * topic and sequence of the dead letter. Cursors hand the entry out without the header. It counts only together with a
+ * mark that appends remove, so an entry that a producer gives this header is a job of every group.
  */
 #define WALRUS_REDRIVE "walrus.redrive"
 
-/* Whether the metadata begins with the header WALRUS_REDRIVE. */
+/* A flag of walrus_append_once() that keeps the mark, for a job in transit. A replica before level 4 refuses it. */
+#define WALRUS_REDRIVEN (1U << 20)
+
+/* Whether the metadata is that of a job for one group only. */
 bool walrus_metadata_is_redriven(struct walrus_slice metadata);
+
+/* Makes the redriven jobs that a plain read has returned look as a cursor hands them out. */
+void walrus_entries_hide_redrive(struct walrus_entries *entries);
 
 /*
  * Gives dead letters back to the groups in which they failed. `cursor` is on the dead-letter topic, and need not take

@@ -188,6 +188,8 @@ enum walrus_code cursor_fetch_locked(struct group_cursor *cursor, const struct w
         const struct outstanding_range *range = group_cursor_again_locked(cursor);
         if (!range && run->fetched && !run->again && run->first == cursor->claims.position.sequence)
             return WALRUS_OK;
+        if (schedule_expects_redriven_locked(cursor, range ? range->first : cursor->claims.position.sequence))
+            return schedule_search_locked(cursor, limits, entries, run, error);
         run->fetched = false;
         if (range) {
             code = fetch_again(cursor, range, limits, entries, run, error);

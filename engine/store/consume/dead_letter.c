@@ -26,7 +26,7 @@
 #define MOVE_ENTRIES_MAX 64U
 #define MOVE_BYTES_MAX (1U << 20)
 /* What the header WALRUS_REDRIVE and an envelope add to a letter's metadata, at most. */
-#define REDRIVE_GROWTH_BYTES_MAX (2 * WALRUS_NAME_MAX + WALRUS_NAME_COMPONENT_MAX + 128)
+#define REDRIVE_GROWTH_BYTES_MAX (2 * WALRUS_NAME_MAX + WALRUS_NAME_COMPONENT_MAX + 160)
 
 static const struct walrus_read_limits one_entry = {.max_entries = 1};
 
@@ -89,7 +89,8 @@ static enum walrus_code label_redriven(const struct move *move, struct walrus_to
                                        struct walrus_error *error)
 {
     char group[WALRUS_NAME_COMPONENT_MAX + 1];
-    const struct dead_letter_origin letter = {.topic = source->name, .group = group, .sequence = move->origin.sequence};
+    const struct dead_letter_origin letter = {
+        .topic = source->name, .group = group, .sequence = move->origin.sequence, .time_ns = stamp_time_ns()};
     uint64_t due_ns = 0;
     if (!metadata_letter_group(*metadata, group))
         return error_set(error, WALRUS_E_INVALID, EINVAL, "it is no dead letter");
@@ -200,7 +201,7 @@ static enum walrus_code move_locked(struct walrus_cursor *handle, struct walrus_
                                                   .deliveries = outstanding_from(set, sequence)->deliveries,
                                                   .reason = reason,
                                                   .detail = target->detail,
-                                                  .keeps_newer_headers = !log_steers_jobs(cursor->topic->log)};
+                                                  .keeps_old_detail = !log_steers_jobs(cursor->topic->log)};
         struct holder mover = {0};
         struct claim_terms moving = {&mover, NO_LEASE, .taken_ns = group_cursor_clock_ns(cursor->topic->log)};
         outstanding_pass(set, sequence, end, &moving);
@@ -282,17 +283,17 @@ enum walrus_code dead_letter_move_exhausted(struct walrus_cursor *handle, const 
     return code;
 }
 
-void dead_letter_postpone(struct walrus_cursor *handle, uint32_t max_deliveries)
+void dead_letter_postpone(struct walrus_cursor *handle, uint64_t first, uint32_t max_deliveries)
 {
     struct group_cursor *cursor = handle->shared;
     struct outstanding *set = &cursor->claims.outstanding;
-    struct exhausted_jobs rest = {0, UINT64_MAX, max_deliveries};
+    const struct outstanding_range *range;
     pthread_mutex_lock(&cursor->lock);
     const struct claim_terms delayed = {.lease_end_ns = group_cursor_clock_ns(cursor->topic->log) + POSTPONE_NS};
-    while (find_exhausted_locked(cursor, &rest, &rest.first)) {
-        uint64_t end = outstanding_from(set, rest.first)->end;
-        outstanding_pass(set, rest.first, end, &delayed);
-        rest.first = end;
+    for (uint64_t at = first; (range = range_tree_ready_from(set->root, at)) != NULL;) {
+        at = range->end;
+        if (range->deliveries >= max_deliveries)
+            outstanding_pass(set, range->first, range->end, &delayed);
     }
     cursor_worker_note_leases(cursor);
     group_cursor_unlock(cursor);

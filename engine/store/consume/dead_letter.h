@@ -32,8 +32,8 @@ enum walrus_code dead_letter_move_exhausted(struct walrus_cursor *handle, const 
                                             const struct letter_target *target, uint64_t *moved,
                                             struct walrus_error *error);
 
-/* Delays all exhausted jobs for a moment, so that the jobs after them can run while there is no space for a move. */
-void dead_letter_postpone(struct walrus_cursor *handle, uint32_t max_deliveries);
+/* Delays the exhausted jobs from `first` on for a moment, so that others can run while there is no space for a move. */
+void dead_letter_postpone(struct walrus_cursor *handle, uint64_t first, uint32_t max_deliveries);
 
 /* Moves an entry that the handle holds. */
 enum walrus_code dead_letter_move_held(struct walrus_cursor *handle, uint64_t sequence,

@@ -112,6 +112,7 @@ struct cursor_schedule {
     size_t runs_max;                    /* WALRUS_PASSED_RUNS_MAX, except in tests */
     uint64_t joins_from;                /* with fewer entries that are due later, none shares a range; likewise */
     size_t stopped_at_runs;             /* a search has met that limit with so many ranges; 0: none has */
+    bool met_redriven; /* the last read came to a redriven job */
     uint64_t clock_offset_ns;           /* when somebody last looked */
     uint64_t clock_looked_ns;           /* that time, by the monotonic clock */
     atomic_bool is_used;                /* there was a search; a trim reads it without the lock */

@@ -402,7 +402,16 @@ static bool is_due_later(const struct group_cursor *cursor, const struct walrus_
     return due_ns > *now_ns && obeys_header(range_of(cursor, entry->sequence));
 }
 
-bool schedule_cut_run_locked(const struct group_cursor *cursor, struct walrus_entries *entries, struct cursor_run *run)
+bool schedule_next_is_redriven_locked(struct group_cursor *cursor, uint64_t sequence)
+{
+    const struct search search = {.cursor = cursor};
+    const struct walrus_entry *entry = NULL;
+    cursor->schedule.met_redriven = read_entry(&search, sequence, &entry, NULL) == WALRUS_OK && entry &&
+                                    metadata_is_redriven(metadata_before(entry->data));
+    return cursor->schedule.met_redriven;
+}
+
+bool schedule_cut_run_locked(struct group_cursor *cursor, struct walrus_entries *entries, struct cursor_run *run)
 {
     const struct walrus_log *log = cursor->topic->log;
     uint64_t now_ns = 0;
@@ -412,6 +421,7 @@ bool schedule_cut_run_locked(const struct group_cursor *cursor, struct walrus_en
         if (!is_redriven && !is_due_later(cursor, entry, &now_ns))
             continue;
         run->after = (struct walrus_position){.sequence = entry->sequence, .offset = entry->offset};
+        cursor->schedule.met_redriven = is_redriven;
         entries->count = i;
         return i > 0;
     }

@@ -53,7 +53,16 @@ static inline bool schedule_needs_search_locked(const struct group_cursor *curso
 
 /* Ends the run of such a plain read before its first entry that is due later or redriven. False: that leaves nothing.
  */
-bool schedule_cut_run_locked(const struct group_cursor *cursor, struct walrus_entries *entries, struct cursor_run *run);
+bool schedule_cut_run_locked(struct group_cursor *cursor, struct walrus_entries *entries, struct cursor_run *run);
+
+bool schedule_next_is_redriven_locked(struct group_cursor *cursor, uint64_t sequence);
+
+/* Redriven jobs come in crowds. After one, this looks at the next entry, to save a read that would be cut to nothing.
+ */
+static inline bool schedule_expects_redriven_locked(struct group_cursor *cursor, uint64_t sequence)
+{
+    return cursor->schedule.met_redriven && schedule_next_is_redriven_locked(cursor, sequence);
+}
 
 /* As cursor_fetch_locked(). Sets run->is_unfinished, with no entries, if the search has to be repeated. */
 enum walrus_code schedule_search_locked(struct group_cursor *cursor, const struct walrus_read_limits *limits,

@@ -162,6 +162,9 @@ static enum walrus_code append_once(struct round *round, const struct walrus_ent
                                   .has_producer = true,
                                   .producer = {.id = crc64_sum(0, identity, sizeof identity) >> 1,
                                                .first_number = (uint32_t)entry->sequence & NUMBER_MASK}};
+    /* A shard before level 4 would give the job to all groups. It refuses this flag, so the job waits. */
+    if (walrus_metadata_is_redriven(letter->metadata))
+        batch.flags |= WALRUS_REDRIVEN;
     enum walrus_code code = service_batch_start(&batch, error);
     if (code == WALRUS_OK)
         code = service_batch_complete(&batch, error);

@@ -7,6 +7,7 @@
 #include <sys/param.h>
 
 #include <isa-l/crc.h>
+#include <walrus/walrus_jobs.h>
 #include <walrus/walrus_metadata.h>
 
 #include "service/kafka/wire/codec.h"
@@ -332,13 +333,20 @@ static uint8_t *put_headers(uint8_t *at, const struct walrus_entry *entry)
     return at;
 }
 
+bool kafka_batch_is_empty(size_t batch_bytes)
+{
+    return batch_bytes == HEAD_BYTES;
+}
+
 size_t kafka_batch_encode(const struct walrus_entry *entries, size_t count, size_t bytes_max, struct buffer *to)
 {
     size_t start = to->length;
     size_t taken = 0;
+    uint32_t record_count = 0;
     int64_t first_ms = kafka_entry_time(entries);
     int64_t last_ms = first_ms;
-    (void)buffer_extend(to, HEAD_BYTES);
+    if (buffer_extend(to, HEAD_BYTES) == NULL)
+        return 0;
     for (; taken < count; taken++) {
         struct record record = record_of(&entries[taken]);
         uint64_t distance = entries[taken].sequence - entries->sequence;
@@ -346,8 +354,11 @@ size_t kafka_batch_encode(const struct walrus_entry *entries, size_t count, size
                       field_bytes(record.key) + field_bytes(record.value) + zigzag_bytes((int64_t)record.header_count) +
                       record.header_bytes;
         size_t whole = zigzag_bytes((int64_t)size) + size;
-        if (taken > 0 && (to->length - start + whole > bytes_max || distance > INT32_MAX))
+        if ((record_count > 0 && to->length - start + whole > bytes_max) || distance > INT32_MAX)
             break;
+        if (walrus_metadata_is_redriven(walrus_entry_metadata(&entries[taken])))
+            continue;
+        record_count++;
         uint8_t *at = buffer_extend(to, whole);
         if (at == NULL)
             return 0;
@@ -368,7 +379,7 @@ size_t kafka_batch_encode(const struct walrus_entry *entries, size_t count, size
     kafka_store32(head + AT_LAST_OFFSET, (uint32_t)(entries[taken - 1].sequence - entries->sequence));
     kafka_store64(head + AT_FIRST_TIME, (uint64_t)first_ms);
     kafka_store64(head + AT_LAST_TIME, (uint64_t)last_ms);
-    kafka_store32(head + AT_COUNT, (uint32_t)taken);
+    kafka_store32(head + AT_COUNT, record_count);
     kafka_store32(head + AT_CHECKSUM, kafka_batch_checksum(head, to->length - start));
     return taken;
 }

@@ -97,6 +97,17 @@ class ThreeCopies(Letters):
         self.assertEqual(sorted(os.listdir(node.mount)), before)
         self.assertIn("is reserved", node.attempt("topic", "create", f"{TRANSIT}/x").stderr)
 
+    def test_a_redriven_job_keeps_its_group(self):
+        self.prepare("back")
+        node = self.nodes[0]
+        node.walrus("group", "create", "bystander")
+        job = self.fail_jobs(1)
+        wait_until(lambda: size_of(node.mount / self.target) == len(job), "the letter has arrived")
+        node.walrus("job", "redrive", self.target)
+        wait_until(lambda: size_of(node.mount / self.source) == 2 * len(job), "the job is back")
+        for group in "back", "bystander":
+            self.assertEqual(node.walrus("consume", "-g", group, self.source), job)
+
     def test_new_target_is_private(self):
         node = self.nodes[0]
         names = name_on_each_shard(node, "secret", "jobs")

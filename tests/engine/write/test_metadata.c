@@ -2,6 +2,8 @@
 #include "checking.h"
 #include "queueing.h"
 
+#include <walrus/walrus_broker.h>
+#include <walrus/walrus_jobs.h>
 #include <walrus/walrus_metadata.h>
 #include <walrus/walrus_replica.h>
 
@@ -355,6 +357,56 @@ static void test_a_replica_adds_headers_only_when_told(void **state)
     close_jobs(temp, jobs);
 }
 
+/* The metadata of a job that was redriven to the group "mail", as a plain reader gets it. */
+static struct walrus_slice marked(struct built *built)
+{
+    static const uint8_t mark[11] = {7, 8};
+    memcpy(built->bytes, mark, sizeof(mark));
+    built->length = sizeof(mark);
+    return add(built, header(WALRUS_REDRIVE, "mail/dead/0"));
+}
+
+static void test_only_a_job_in_transit_keeps_its_mark(void **state)
+{
+    static struct built built;
+    struct temp_log *temp = *state;
+    temp_log_open(temp);
+    struct walrus_topic *topic = line_topic(temp, "t");
+    struct walrus_entries entries = {0};
+    const struct walrus_slice metadata = marked(&built);
+    const struct walrus_slice payload = TEXT("job");
+    const struct walrus_batch_entry entry = {.topic = topic, .data = "job", .length = 3};
+    struct walrus_numbered_batch batch = {.entries = &payload, .metadata = &metadata, .entry_count = 1};
+    OK(walrus_append_with_metadata(topic, &payload, &metadata, 1, 0, NULL, NULL, &failure));
+    OK(walrus_append_topics_with_metadata(temp->log, &entry, &metadata, 1, 0, NULL, &failure));
+    OK(walrus_append_once(topic, &batch, 0, NULL, NULL, &failure));
+    batch.producer.first_number++;
+    OK(walrus_append_once(topic, &batch, WALRUS_REDRIVEN, NULL, NULL, &failure));
+    for (uint64_t sequence = 0; sequence < 4; sequence++) {
+        read_one(topic, sequence, &entries);
+        assert_header(entries.items, WALRUS_REDRIVE, "mail/dead/0");
+        assert_int_equal(walrus_metadata_is_redriven(walrus_entry_metadata(entries.items)), sequence == 3);
+    }
+    /* An older version keeps the mark when it makes a dead letter. */
+    assert_false(walrus_metadata_is_redriven(add(&built, header("walrus.reason", "rejected"))));
+    walrus_entries_free(&entries);
+    walrus_topic_close(topic);
+}
+
+static void test_a_replica_before_level_4_refuses_the_mark(void **state)
+{
+    static struct built built;
+    struct temp_log *temp = *state;
+    open_as_replica(temp);
+    struct walrus_topic *topic = line_topic(temp, "t");
+    const struct walrus_slice metadata = marked(&built);
+    const struct walrus_slice payload = TEXT("job");
+    struct walrus_numbered_batch batch = {.entries = &payload, .metadata = &metadata, .entry_count = 1};
+    assert_int_equal(walrus_append_once(topic, &batch, WALRUS_REDRIVEN, NULL, NULL, NULL), WALRUS_E_INVALID);
+    assert_int_equal(walrus_append_with_metadata(topic, &payload, &metadata, 1, 0, NULL, NULL, NULL), WALRUS_E_INVALID);
+    walrus_topic_close(topic);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -367,6 +419,8 @@ int main(void)
         LOG_TEST(test_a_new_catalog_has_the_feature_only_if_needed),
         LOG_TEST(test_a_dead_letter_says_where_it_came_from),
         LOG_TEST(test_a_replica_adds_headers_only_when_told),
+        LOG_TEST(test_only_a_job_in_transit_keeps_its_mark),
+        LOG_TEST(test_a_replica_before_level_4_refuses_the_mark),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -66,6 +66,34 @@ printf '%s\n' fail "snooze 1h" | "$WALRUS" consume -n 1 --ack=manual manual 2>&1
 echo fail | "$WALRUS" consume -n 1 --ack=manual --dead-letter own manual >/dev/null 2>&1
 expect "what is left, and the letter" "delayed 2" "$("$WALRUS" job ls manual | awk 'NR > 1 { print $3 }') $(cat "$MNT/own")"
 
+# ---- The header alone hides nothing, and a peek shows a job as a take does.
+echo own | "$WALRUS" produce --header walrus.redrive=mail --header walrus.detail=mine open
+expect "a producer's header" own "$(cat "$MNT/.drain/@billing/open")"
+"$WALRUS" consume -g mail --ack=manual --dead-letter closed open <<<fail >/dev/null 2>&1
+expect "a producer's detail" 0 "$("$WALRUS" job ls closed | grep -c mine)"
+
+# ---- A letter does not go where its writers cannot, unless the operator names that topic.
+chmod 666 "$MNT/closed"
+chmod 644 "$MNT/open"
+refused "add --from open" "$WALRUS" job redrive closed
+expect "another origin" "closed: redrove 0 jobs" "$("$WALRUS" job redrive --from jobs closed)"
+"$WALRUS" job redrive --from open closed 2>&1 | grep -q "1 went to 'open'" || fail "no count for the target"
+expect "a peek" walrus.redrive=mail,walrus.detail=mine "$("$WALRUS" peek -g mail --format %h open)"
+
+# ---- Another group cannot delay the job.
+"$WALRUS" job run -g billing --all --delay 30d open >/dev/null
+expect "another group's jobs" "" "$(cat "$MNT/.drain/@billing/open")"
+grep -qx "group.billing.lag 0" "$MNT/.stat/open" || fail "a foreign job was delayed"
+
+# ---- A job that is trimmed while it is held cannot become a letter, and does not stay held.
+echo gone | "$WALRUS" produce short
+exec 6<>"$MNT/.work/@mail/short"
+expect "the job to trim" gone "$(next 5<&6)"
+"$WALRUS" trim short 1 >/dev/null
+refused "out of range" answer fail 5>&6
+expect "held jobs" 0 "$("$WALRUS" job ls -g mail short | grep -c held)"
+exec 6<&-
+
 # ---- A letter that cannot go back stays, and the others go on, also after their topic was split.
 echo junk >>"$MNT/failed"
 forge lost gone mail

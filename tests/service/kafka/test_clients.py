@@ -69,6 +69,26 @@ class Clients(Case):
         kcat(server, "-P", "-t", "t", "-H", "walrus.not-before=2020-01-31T12:00:00Z", given="good\n")
         self.assertEqual(server.attempt("consume", "t").stdout, "good\n")
 
+    def test_consumers_get_no_redriven_job(self):
+        server = self.broker().start()
+        kcat(server, "-P", "-t", "t", "-H", "walrus.redrive=other", given="a\nb\n")
+        server.attempt("consume", "--exec", "false", "--dead-letter", "dead", "t")
+        self.assertIn("redrove 2 jobs", server.attempt("job", "redrive", "dead").stdout)
+
+        def read_to_end(offset):
+            return kcat(server, "-C", "-t", "t", "-e", "-o", offset, "-X", "check.crcs=true",
+                        "-X", "fetch.wait.max.ms=10", "-f", "%o:%s ").stdout
+
+        self.assertEqual((read_to_end("0"), read_to_end("2")), ("0:a 1:b ", ""))
+        consumer = kafka.KafkaConsumer(bootstrap_servers=server.kafka_address, api_version=(2, 0), fetch_max_wait_ms=10)
+        self.addCleanup(consumer.close)
+        consumer.assign([kafka.TopicPartition("t", 0)])
+        consumer.seek(kafka.TopicPartition("t", 0), 2)
+        wait_until(lambda: self.assertEqual(consumer.poll(20), {}) or consumer.highwater(kafka.TopicPartition("t", 0)),
+                   "a fetch has ended")
+        kcat(server, "-P", "-t", "t", given="c\n")
+        self.assertEqual((read_to_end("1"), next(consumer).offset), ("1:b 4:c ", 4))
+
     def test_compressions(self):
         server = self.broker().start()
         for codec in "gzip", "snappy", "lz4", "zstd":
