@@ -127,6 +127,10 @@ int framing_prepare(struct framing *framing, const void *data, size_t length)
     if (framing->refusal.status != 0) {
         drop_line_unless_repeated(framing, data, length);
     }
+    /* Skipping the rest of the line would report success, although the topic is deleted. */
+    if (framing->skips && framing->refusal.status == ESTALE) {
+        return ESTALE;
+    }
     if (framing->mode == WALRUS_FRAMING_WRITE) {
         /* A line that was begun before the framing was changed is an entry of its own. */
         status = framing_prepare_held(framing);

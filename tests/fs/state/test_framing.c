@@ -245,12 +245,24 @@ static void test_refused_lines(void **state)
     REFUSALS("next|", "long", "!er", "!er", "\nnext\n");
 }
 
+static void test_repeat_on_a_deleted_topic(void **state)
+{
+    struct framing framing = {.mode = WALRUS_FRAMING_LINE};
+    struct output output = {0};
+    (void)state;
+    write_piece(&framing, &output, "o", 1, 0);
+    write_piece(&framing, &output, "ne\n", 3, 0);
+    framing_fail_committed(&framing, "ne\n", 3, ESTALE, true);
+    assert_int_equal(framing_prepare(&framing, "ne\n", 3), ESTALE);
+    framing_fini(&framing);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_lines),         cmocka_unit_test(test_other_modes), cmocka_unit_test(test_abandon),
         cmocka_unit_test(test_any_pieces),    cmocka_unit_test(test_entry_limit), cmocka_unit_test(test_changed_mode),
-        cmocka_unit_test(test_refused_lines),
+        cmocka_unit_test(test_refused_lines), cmocka_unit_test(test_repeat_on_a_deleted_topic),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
