@@ -8,10 +8,8 @@ import stored
 from released import require_release
 from sharded import (FLAGS, await_balanced, await_sound, await_status, convert, holders, insist, name_on_each_shard,
                      node_of, shard_in, shards_on)
-from support.nodes import Cluster
+from support.nodes import NEWEST_LEVEL, Cluster
 from support.programs import WALRUS, can_unshare, numbered, run_tests
-
-NEWEST_LEVEL = 4
 
 
 def levels_in(status):

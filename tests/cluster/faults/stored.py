@@ -10,7 +10,7 @@ import unittest
 
 from sharded import await_balanced, convert, name_on_each_shard, places
 from support.checks import expect, wait_until
-from support.nodes import Cluster
+from support.nodes import NEWEST_LEVEL, Cluster
 from support.programs import can_unshare, run
 
 FIXTURES = pathlib.Path(__file__).resolve().parent.parent / "fixtures"
@@ -230,7 +230,10 @@ class Stored(unittest.TestCase):
         self.assertTrue(archives)
         for archive in archives:
             with self.subTest(archive.name), Cluster(*FLAGS) as cluster:
-                self.assertEqual(describe(cluster, archive), json.loads(description_of(archive).read_text()))
+                expected = json.loads(description_of(archive).read_text())
+                if is_backup(archive) and "level" in expected:  # a restore makes a new cluster
+                    expected["level"] = NEWEST_LEVEL
+                self.assertEqual(describe(cluster, archive), expected)
                 cluster.nodes[0].walrus("backup", "--verify", cluster.root / "verified")
                 for node in cluster.nodes:
                     node.stop()

@@ -11,14 +11,13 @@ from released import require_release
 from shard_load import ShardLoad
 from sharded import await_balanced, convert, insist, read_when_possible
 from support.checks import wait_until
-from support.nodes import Client, Cluster, Node
+from support.nodes import NEWEST_LEVEL, Client, Cluster, Node
 from support.programs import WALRUS, faketime_library, numbered, run_tests
 from support.remote_mount import RemoteMount, url_of
 from verdict import judge, settle
 
 FLAGS = ["--election-timeout", "400ms", "--write-timeout", "60s", "--raft-log-bytes", "128K", "-o", "undo=0"]
 SEGMENT_ENTRIES = 100
-NEWEST_LEVEL = 4
 
 
 def replace(node, program):

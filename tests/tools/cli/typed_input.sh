@@ -121,7 +121,7 @@ while IFS=: read -r words guess; do
 done <<'TABLE'
 prodcue t:did you mean `walrus produce`?
 topics:did you mean `walrus topic`?
-ls:did you mean `walrus topic ls` or `walrus group ls`?
+ls:did you mean `walrus topic ls` or `walrus job ls` or `walrus group ls`?
 topic delete t:did you mean `walrus topic rm`?
 group descibe:did you mean `walrus group describe`?
 xyzzy:unknown command 'xyzzy'; `walrus help`

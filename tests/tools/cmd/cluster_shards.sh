@@ -88,9 +88,10 @@ eventually "advice on the directory" shows "The directory has no leader"
 grep -qF "walrus cluster recover" shown || fail "no advice on a recovery: $(cat shown)"
 ! grep -F "cluster remove" shown || fail "a removal is advised without a majority"
 eventually "the metric of the leader" reports "$asked" "walrus_shard_has_leader{shard=\"$shard\"} 0"
+# walrus_shard_partition_cursors needs a large partition, so the router's test of shards checks it.
 while read -r name; do
     grep -q "^$name{" "c/mnt$asked/.walrus/metrics" || fail "$name is not served"
-done < <(grep -hoE 'walrus_shard_\w+' "$docs/prometheus/walrus.rules.yml" "$docs/monitoring.md")
+done < <(grep -hoE 'walrus_shard_\w+' "$docs/prometheus/walrus.rules.yml" "$docs/monitoring.md" | grep -v _partition_)
 grow
 
 # A replica whose folder is locked cannot start, though the rest of its node does.
