@@ -97,3 +97,23 @@ uint64_t time_option_parse_due(const struct cli *cli, struct argp_state *state, 
                  time_text(due_ns, due), time_text(context.now_ns, now));
     return due_ns;
 }
+
+void time_option_check_retention(const struct cli *cli, const char *topic, const struct walrus_topic_info *info,
+                                 uint64_t due_ns)
+{
+    const struct walrus_retention *retention = &info->settings.retention;
+    uint64_t now_ns = realtime_ns();
+
+    if (due_ns <= now_ns)
+        return;
+    if (retention->mode == WALRUS_RETAIN_AGE && (due_ns - now_ns) / 1000000U >= retention->limit)
+        cli_note(cli,
+                 "the age limit of '%s' ends before these jobs are due, so they may never run; raise it, or use the "
+                 "retention `consumed`",
+                 topic);
+    else if (retention->mode == WALRUS_RETAIN_BYTES || info->has_size_limit)
+        cli_note(
+            cli,
+            "the size limit of '%s' can remove these jobs before they are due; the retention `consumed` keeps them",
+            topic);
+}

@@ -27,4 +27,8 @@ uint64_t time_option_parse(const struct cli *cli, struct argp_state *state, cons
 /* The same for the time at which jobs are due. It also warns about a time in the past. */
 uint64_t time_option_parse_due(const struct cli *cli, struct argp_state *state, const char *option, const char *text);
 
+/* Retention by age or size does not wait for a job. Warns if it can remove a job that is due then. */
+void time_option_check_retention(const struct cli *cli, const char *topic, const struct walrus_topic_info *info,
+                                 uint64_t due_ns);
+
 #endif

@@ -20,6 +20,7 @@
 #include "tools/cmd/produce_metadata.h"
 #include "tools/cmd/produce_route.h"
 #include "tools/cli/output.h"
+#include "tools/cli/time_options.h"
 #include "tools/cli/pipe_input.h"
 #include "tools/cli/progress.h"
 
@@ -252,7 +253,7 @@ static enum walrus_code read_info(struct produce *produce, struct walrus_topic_i
     return code == WALRUS_OK ? service_topic_info(produce->set.topics[0], info, error) : code;
 }
 
-/* Retention by age or size does not wait for a job. Only the first batch is checked, since all get the same options. */
+/* Only the first batch is checked, since all get the same options. */
 static void check_retention(struct produce *produce, struct walrus_slice metadata)
 {
     struct walrus_topic_info info;
@@ -264,17 +265,7 @@ static void check_retention(struct produce *produce, struct walrus_slice metadat
     if (walrus_metadata_not_before(metadata, now_ns, &due_ns, NULL) != WALRUS_OK || due_ns <= now_ns ||
         read_info(produce, &info, &error) != WALRUS_OK)
         return;
-    const struct walrus_retention *retention = &info.settings.retention;
-
-    if (retention->mode == WALRUS_RETAIN_AGE && (due_ns - now_ns) / 1000000U >= retention->limit)
-        cli_note(produce->cli,
-                 "the age limit of '%s' ends before these jobs are due, so they may never run; raise it, or use the "
-                 "retention `consumed`",
-                 produce->topic_name);
-    else if (retention->mode == WALRUS_RETAIN_BYTES || info.has_size_limit)
-        cli_note(produce->cli,
-                 "the size limit of '%s' can remove these jobs before they are due; the retention `consumed` keeps them",
-                 produce->topic_name);
+    time_option_check_retention(produce->cli, produce->topic_name, &info, due_ns);
 }
 
 /* Appends the collected slices. */

@@ -173,7 +173,7 @@ static enum walrus_code move_clipped(struct service_cursor *cursor, enum offset_
     }
 }
 
-/* A move forward can land before entries that were finished out of order. Other clients can only lower this count. */
+/* A move forward or in place can land before entries that were finished out of order. Other clients can only lower this count. */
 static uint64_t count_repeated(const struct cursor_move *move, const struct service_cursor_report *before,
                                const struct service_cursor_report *after)
 {
@@ -187,27 +187,29 @@ static uint64_t count_repeated(const struct cursor_move *move, const struct serv
 }
 
 /* Says which jobs will not run, and which will although they are before the cursor. */
-static void note_jobs(const struct cli *cli, struct service_cursor *cursor, const struct cursor_move *move,
+static void note_jobs(const struct cli *cli, const struct topic_part *part, struct service_cursor *cursor, const struct cursor_move *move,
                       const struct service_cursor_report *before)
 {
-    const char *topic = service_topic_name(move->topic);
+    char topic[WALRUS_NAME_MAX + sizeof ": "] = ""; /* the notes on a partition name it already */
     struct service_cursor_report report = {0};
     char text[CURSOR_MOVE_TEXT_BYTES];
     uint64_t missed = 0;
 
+    if (!part->is_partition)
+        (void)snprintf(topic, sizeof topic, "%s: ", part->name);
     if (cursor_move_describe(move, text))
-        cli_note(cli, "%s: %s", topic, text);
+        cli_note(cli, "%s%s", topic, text);
     if (service_cursor_missed(cursor, &missed, NULL) == WALRUS_OK && missed > 0)
-        cli_note(cli, "%s: group '%s' missed %" PRIu64 " %s, which retention or a trim removed", topic, move->group,
+        cli_note(cli, "%sgroup '%s' missed %" PRIu64 " %s, which retention or a trim removed", topic, move->group,
                  missed, missed == 1 ? "entry" : "entries");
-    if (move->to <= move->from || service_cursor_find(move->topic, move->group, &report, NULL) != WALRUS_OK)
+    if (move->to < move->from || service_cursor_find(move->topic, move->group, &report, NULL) != WALRUS_OK)
         return;
     uint64_t repeated = count_repeated(move, before, &report);
     if (repeated > 0)
-        cli_note(cli, "%s: %" PRIu64 " finished %s from %" PRIu64 " on will run again; `walrus job cancel` skips single jobs",
+        cli_note(cli, "%s%" PRIu64 " finished %s from %" PRIu64 " on will run again; `walrus job cancel` skips single jobs",
                  topic, repeated, repeated == 1 ? "job" : "jobs", move->to);
-    if (report.cursor.durable_sequence < move->to)
-        cli_note(cli, "%s: the jobs before %" PRIu64 " that are held or wait will still run; the first is %" PRIu64,
+    if (move->to > move->from && report.cursor.durable_sequence < move->to)
+        cli_note(cli, "%sthe jobs before %" PRIu64 " that are held or wait will still run; the first is %" PRIu64,
                  topic, move->from, report.cursor.durable_sequence);
 }
 
@@ -251,7 +253,7 @@ static int set(const struct topic_part *part, void *args)
     if (!arguments->dry_run && move_clipped(cursor, kind, &move, &error) != WALRUS_OK)
         return close_cursor(arguments, cursor, cli_fail(arguments->cli, &error, NULL));
     if (!arguments->dry_run)
-        note_jobs(arguments->cli, cursor, &move, &before);
+        note_jobs(arguments->cli, part, cursor, &move, &before);
     print_move(arguments, part, &move);
     return close_cursor(arguments, cursor, CLI_OK);
 }

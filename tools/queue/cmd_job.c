@@ -15,6 +15,7 @@
 struct arguments {
     struct cli *cli;
     const char *group;
+    bool has_group;
     struct job_filter filter;
     bool steers;
     enum job_action action;
@@ -76,6 +77,7 @@ static error_t parse(int key, char *argument, struct argp_state *state)
     switch (key) {
     case 'g':
         arguments->group = word_group(argument);
+        arguments->has_group = true;
         return 0;
     case KEY_STATE:
         arguments->filter.states |= parse_states(argument, state);
@@ -106,9 +108,37 @@ static error_t parse(int key, char *argument, struct argp_state *state)
     }
 }
 
-/* Asks only once for all partitions. Returns an exit code. */
-static int read_rules(struct arguments *arguments, struct service *log)
+struct consumers {
+    bool has_default;
+    char other[WALRUS_NAME_COMPONENT_MAX + 1];
+};
+
+static int note_consumer(const struct walrus_cursor_info *cursor, void *context)
 {
+    struct consumers *consumers = context;
+
+    if (strcmp(cursor->group, "default") == 0)
+        consumers->has_default = true;
+    else
+        (void)snprintf(consumers->other, sizeof(consumers->other), "%s", cursor->group);
+    return 0;
+}
+
+/* Without -g, all of a topic's entries look like ready jobs if its workers use another group. */
+static void note_other_group(const struct cli *cli, struct service_topic *topic)
+{
+    struct consumers consumers = {0};
+
+    if (service_cursor_list(topic, note_consumer, &consumers, NULL) == WALRUS_OK && !consumers.has_default &&
+        consumers.other[0] != '\0')
+        cli_note(cli, "these are the jobs of group 'default', which has not used this topic; did you mean -g %s?",
+                 consumers.other);
+}
+
+/* Asks only once for all partitions. Returns an exit code. */
+static int read_rules(struct arguments *arguments, const struct topic_part *part)
+{
+    struct service *log = part->log;
     struct walrus_error error = {0};
 
     if (arguments->has_rules)
@@ -117,6 +147,8 @@ static int read_rules(struct arguments *arguments, struct service *log)
                                 &arguments->rules, READ_FRESH, &error) != WALRUS_OK)
         return cli_fail_group(arguments->cli, &error);
     arguments->has_rules = true;
+    if (!arguments->has_group)
+        note_other_group(arguments->cli, part->topic);
     if (arguments->rules.is_paused)
         cli_note(arguments->cli, "group '%s' is paused, so no job starts; `walrus group resume %s` ends that",
                  arguments->group, arguments->group);
@@ -156,7 +188,7 @@ static int list(const struct topic_part *part, void *args)
     struct arguments *arguments = args;
     struct walrus_error error = {0};
     struct service_job job;
-    int status = read_rules(arguments, part->log);
+    int status = read_rules(arguments, part);
     struct job_pager pager = {.topic = part->topic,
                               .group = arguments->group,
                               .filter = arguments->filter,
@@ -192,14 +224,16 @@ const struct command cmd_job_ls = {
     .arguments = "TOPIC",
     .arguments_min = 1,
     .arguments_max = 1,
-    .doc = "Lists the jobs that a group has not finished, and changes nothing. To find a stuck job, use --state held: "
-           "it shows which process holds each job, and since when. End that process to have the job run again, or "
-           "drop the job with `walrus job cancel`.\v"
-           "A job is ready for the next worker, held by a worker, delayed after a failure or by `walrus job run`, "
-           "produced for later, or waiting for an earlier job of its key in an ordered group. Times are UTC. "
-           "On a dead-letter topic it shows where and why each job failed; `walrus job redrive` replays them.\n"
-           "--json: one object per job: topic, group, sequence, state, deliveries, due_ns, waits_for, taken_ns, pid, "
-           "machine, length, key, start; for a dead letter also failed_topic, failed_group, reason, detail.",
+    .doc =
+        "Lists the jobs that a group has not finished, and changes nothing. To find a stuck job, use --state held: "
+        "it shows which process holds each job, and since when. End that process to have the job run again, or "
+        "drop the job with `walrus job cancel`.\v"
+        "A job is ready for the next worker, held by a worker, delayed after a failure or by `walrus job run`, "
+        "produced for later, or waiting for an earlier job of its key in an ordered group. Times are UTC. "
+        "Without a mount or server, a running worker has the log to itself, and this command only names its process. "
+        "On a dead-letter topic it shows where and why each job failed; `walrus job redrive` replays them.\n"
+        "--json: one object per job: topic, group, sequence, state, deliveries, due_ns, waits_for, taken_ns, pid, "
+        "machine, length, key, start; for a dead letter also failed_topic, failed_group, reason, detail.",
     .options = ls_options,
     .run = run_job_ls,
 };
@@ -246,13 +280,14 @@ static int steer(const struct topic_part *part, void *args)
     struct arguments *arguments = args;
     const struct cli *cli = arguments->cli;
     struct walrus_error error = {0};
+    struct walrus_topic_info info;
     struct job_steering steering = {
         .topic = part->topic, .group = arguments->group, .action = arguments->action, .due_ns = arguments->due_ns};
 
     if (part->is_partition && cli->argument_count > 1)
         return cli_error(cli, CLI_USAGE, "each partition of '%s' has its own sequences; name one, such as '%s'",
                          part->name, service_topic_name(part->topic));
-    int status = read_rules(arguments, part->log);
+    int status = read_rules(arguments, part);
     if (status != CLI_OK)
         return status;
     if (service_cursor_open(part->topic, arguments->group, NULL, &steering.cursor, &error) != WALRUS_OK)
@@ -263,6 +298,8 @@ static int steer(const struct topic_part *part, void *args)
         status = cli_fail(cli, &error, NULL);
     if (status == CLI_OK || steering.changed > 0)
         print_changed(cli, part, &steering);
+    if (steering.changed > 0 && arguments->due_ns != 0 && service_topic_info(part->topic, &info, NULL) == WALRUS_OK)
+        time_option_check_retention(cli, part->name, &info, arguments->due_ns);
     if (service_cursor_close(steering.cursor, &error) != WALRUS_OK && status == CLI_OK)
         return cli_fail(cli, &error, NULL);
     return status;

@@ -55,6 +55,20 @@ static bool is_due(const struct consume *consume)
            (!consume->follow && now_ns >= consume->source.delayed_until_ns);
 }
 
+/* False if none of the jobs that this worker has delayed can be left, as after a cancel. */
+static bool may_have_delayed(const struct consume *consume)
+{
+    for (const struct consume_lane *lane = consume->lanes; lane < consume->lanes + consume->set.found.count; lane++) {
+        struct service_cursor_report report;
+
+        if (lane->consumer != NULL &&
+            (service_cursor_find(lane->topic, consume->group, &report, NULL) != WALRUS_OK ||
+             report.backlog.delayed_entries > report.schedule.due_later || report.queue.waiting_again > 0))
+            return true;
+    }
+    return false;
+}
+
 static int idle_ms(const struct consume *consume)
 {
     return IDLE_POLL_MS + (int)consume->set.found.count - 1;
@@ -69,6 +83,8 @@ static int wait_for_more(struct consume *consume)
 
     if (consume_has_timed_out(consume))
         return CLI_TIMEOUT;
+    if (!consume->follow && !may_have_delayed(consume))
+        consume->source.delayed_until_ns = 0;
     consume->due_ns = 0;
     for (struct consume_lane *lane = consume->lanes; lane < consume->lanes + consume->set.found.count; lane++) {
         if (lane->consumer == NULL || lane->is_quiet)

@@ -100,6 +100,14 @@ uint32_t job_source_deliveries(const struct job_source *source, uint64_t sequenc
     return deliveries;
 }
 
+bool job_source_has_lost(const struct job_source *source, uint64_t sequence)
+{
+    uint32_t deliveries;
+
+    return !source->old_daemon &&
+           service_cursor_deliveries(consumer_cursor(source->consumer), sequence, &deliveries, NULL) == WALRUS_E_RANGE;
+}
+
 /* For a daemon of 0.2.0. A kill before the acknowledgement leaves the entry in both topics. */
 static enum walrus_code append_dead_letter(const struct job_source *source, const struct walrus_entry *entry,
                                            struct walrus_error *error)

@@ -25,7 +25,8 @@ static uint64_t sum_of_file(const struct stat *file)
 /* The files that hold topics, entries and cursors (docs/internals/format.md); `lock` and `mark` are written by who only looks. */
 static bool holds_the_log(const char *name)
 {
-    return strcmp(name, "catalog") == 0 || strcmp(name, "cursors") == 0 || strncmp(name, "segment-", 8) == 0;
+    return strcmp(name, "catalog") == 0 || strcmp(name, "cursors") == 0 || strcmp(name, "queue.state") == 0 ||
+           strncmp(name, "segment-", 8) == 0;
 }
 
 /*

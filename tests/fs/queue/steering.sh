@@ -72,6 +72,27 @@ subprocess.run([sys.argv[2], "group", "resume", "default"], check=True)
 assert os.read(fd, 100) == b"next\n"
 END
 
+# ---- A worker does not retry a cancelled job, and does not wait for one that it has delayed.
+echo x >>"$MNT/retried"
+"$WALRUS" consume retried --retries 2 --backoff 1ms --exec "echo ran; '$WALRUS' job cancel retried 0; false" >"$WORK/runs" 2>&1
+expect "runs of a cancelled job" 1 "$(grep -c '^ran' "$WORK/runs")"
+echo x >>"$MNT/waited"
+"$WALRUS" consume waited --max-deliveries 3 --dead-letter failed --backoff 1h --exec false 2>/dev/null &
+worker=$!
+# shellcheck disable=SC2317 # called by `eventually`
+is_delayed() { [ "$(states waited)" = 0:delayed ]; }
+eventually is_delayed
+"$WALRUS" job cancel waited 0 >/dev/null
+wait "$worker" || fail "the worker of a cancelled job"
+
+# ---- A forgotten -g, and a time beyond the retention, get a warning.
+"$WALRUS" group create mail
+"$WALRUS" topic create --retention age:1h letters
+seq 2 >>"$MNT/letters"
+"$WALRUS" consume -g mail -n 1 letters >/dev/null
+"$WALRUS" job ls letters 2>&1 | grep -q "did you mean -g mail" || fail "no hint at the group"
+"$WALRUS" job run -g mail --delay 1d letters 1 2>&1 | grep -q "may never run" || fail "no warning of the retention"
+
 # ---- A buffer that ends in the middle of a number cancels no other job.
 seq 20 >>"$MNT/many"
 printf 'cancel 0\ncancel 12\ncancel 1' | dd bs=17 iflag=fullblock status=none >>"$MNT/.jobs/many"
