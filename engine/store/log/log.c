@@ -189,11 +189,22 @@ static void release_parts(struct walrus_log *log)
         position_file_fini(&log->positions);
 }
 
+static bool add_used_bytes(struct segment *segment, void *sum)
+{
+    *(uint64_t *)sum += segment->used_end;
+    return true;
+}
+
 /* Not part of recovery, because a thaw would then need this space in order to succeed. */
 static void keep_queue_room(struct walrus_log *log)
 {
-    if (groups_have_jobs(log_groups(log)) || catalog_has(&log->catalog, FORMAT_METADATA))
-        queue_file_keep_room(&log_groups(log)->queue);
+    struct queue_file *queue = &log_groups(log)->queue;
+    uint64_t bytes = 0;
+    segment_set_each(&log->segments, add_used_bytes, &bytes);
+    atomic_store(&queue->log_bytes, bytes);
+    if (bytes >= QUEUE_ROOM_LOG_BYTES || groups_have_jobs(log_groups(log)) ||
+        catalog_has(&log->catalog, FORMAT_METADATA))
+        queue_file_keep_room(queue);
 }
 
 static void start_writing(struct walrus_log *log)

@@ -13,6 +13,8 @@
 #define REUSE_STEP_MIN_BYTES 1024U
 /* A compaction inside the file needs room for a copy. A crash can leave that copy, so there is room for another. */
 #define SPARE_COPIES 2U
+#define SPARE_MARK "reserved"
+#define PAGE_BYTES 4096U
 
 void queue_file_init(struct queue_file *file)
 {
@@ -120,34 +122,96 @@ static int open_new(struct io *io, struct io_file **opened)
     return rc == 0 ? io->ops->open(io, QUEUE_FILE_NEW_NAME, IO_CREATE, opened) : rc;
 }
 
-/* The space gets the name of the file only with the first record, so this needs no sync. */
-static bool set_aside_locked(struct queue_file *file)
+static bool is_durable_spare(struct io_file *spare)
+{
+    char found[sizeof SPARE_MARK];
+    return io_read_padded(spare, found, sizeof found, 0) == 0 && memcmp(found, SPARE_MARK, sizeof found) == 0;
+}
+
+/* The mark follows the syncs, and saves later opens from repeating them. */
+static int make_spare_durable(struct queue_file *file, struct io_file *spare)
+{
+    int rc = sync_figures_note_error(file->figures, spare->ops->sync(spare));
+    if (rc == 0)
+        rc = sync_figures_note_error(file->figures, file->io->ops->sync_directory(file->io));
+    return rc == 0 ? io_full_write_bytes(spare, SPARE_MARK, sizeof SPARE_MARK, 0) : rc;
+}
+
+/* A crash can leave a file's size without its space, so the size says nothing. True: all space is there, and durable. */
+static bool set_aside_locked(struct queue_file *file, bool sync)
 {
     struct io_file *spare = NULL;
-    uint64_t size = 0;
     if (open_new(file->io, &spare) != 0)
         return false;
-    int rc = spare->ops->size(spare, &size);
-    if (rc == 0)
-        rc = queue_io_write_zeros(spare, size, size_for(FILE_HEADER_BYTES, 0));
+    bool is_done = is_durable_spare(spare);
+    if (!is_done && queue_io_write_zeros(spare, 0, size_for(FILE_HEADER_BYTES, 0)) == 0 && sync)
+        is_done = make_spare_durable(file, spare) == 0;
     spare->ops->close(spare);
-    return rc == 0;
+    return is_done;
+}
+
+static int sync_locked(struct queue_file *file)
+{
+    return sync_point_wait(&file->sync, sync_point_note_write(&file->sync));
+}
+
+static bool grow_durably_locked(struct queue_file *file)
+{
+    uint64_t old_size = file->size;
+    return grow_ahead_locked(file, 0) == 0 && (file->size == old_size || sync_locked(file) == 0);
+}
+
+static bool needs_room(const struct queue_file *file)
+{
+    return !file->is_replica && file->io && !atomic_load(&file->has_room);
 }
 
 void queue_file_keep_room(struct queue_file *file)
 {
-    if (file->is_replica || !file->io || atomic_load(&file->has_room))
+    if (!needs_room(file))
         return;
     pthread_rwlock_rdlock(&file->replace_lock);
     pthread_mutex_lock(&file->lock);
-    atomic_store(&file->has_room, file->file ? grow_ahead_locked(file, 0) == 0 : set_aside_locked(file));
+    atomic_store(&file->has_room, file->file ? grow_durably_locked(file) : set_aside_locked(file, true));
+    pthread_mutex_unlock(&file->lock);
+    pthread_rwlock_unlock(&file->replace_lock);
+}
+
+void queue_file_note_log_growth(struct queue_file *file, uint64_t bytes)
+{
+    if (!needs_room(file))
+        return;
+    uint64_t before = atomic_fetch_add(&file->log_bytes, bytes);
+    if (before >= QUEUE_ROOM_LOG_BYTES || before + bytes < QUEUE_ROOM_LOG_BYTES)
+        return;
+    pthread_rwlock_rdlock(&file->replace_lock);
+    pthread_mutex_lock(&file->lock);
+    if (!file->file)
+        atomic_store(&file->has_room, set_aside_locked(file, false));
     pthread_mutex_unlock(&file->lock);
     pthread_rwlock_unlock(&file->replace_lock);
 }
 
 /* ---- compaction; these need both locks ---- */
 
-static int write_compact(struct queue_file *file, struct io_file *to, uint64_t *end, uint64_t *joined_end)
+/* Writes zeros from `place` to *size, and lowers *size to what the disk has space for. */
+static int write_zeros_that_fit(struct io_file *to, uint64_t place, uint64_t *size)
+{
+    int rc = queue_io_write_zeros(to, place, *size);
+    if (!io_lacks_room(rc))
+        return rc;
+    for (rc = 0; rc == 0 && place < *size;) {
+        uint64_t page_end = round_up(place + 1, PAGE_BYTES);
+        rc = queue_io_write_zeros(to, place, page_end);
+        if (rc == 0)
+            place = page_end;
+    }
+    *size = place;
+    return io_lacks_room(rc) ? 0 : rc;
+}
+
+static int write_compact(struct queue_file *file, struct io_file *to, uint64_t *end, uint64_t *joined_end,
+                         uint64_t *size)
 {
     struct queue_compact compact = {.streams = file->streams,
                                     .log_id = file->log_id,
@@ -162,13 +226,14 @@ static int write_compact(struct queue_file *file, struct io_file *to, uint64_t *
         rc = queue_compact(&compact);
     *end = compact.to_end;
     *joined_end = *end - compact.joinable_bytes;
-    uint64_t size = size_for(*end, *joined_end);
+    *size = size_for(*end, *joined_end);
+    /* A small first file is better than none, but a file must not replace one that has more room. */
     if (rc == 0)
-        rc = queue_io_write_zeros(to, *end, size);
+        rc = file->file ? queue_io_write_zeros(to, *end, *size) : write_zeros_that_fit(to, *end, size);
     if (rc == 0)
         rc = to->ops->size(to, &old_size);
-    if (rc == 0 && old_size > size) /* an interrupted compaction has left it */
-        rc = to->ops->truncate(to, size);
+    if (rc == 0 && old_size > *size) /* an interrupted compaction has left it */
+        rc = to->ops->truncate(to, *size);
     return rc == 0 ? sync_figures_note_error(file->figures, to->ops->sync(to)) : rc;
 }
 
@@ -187,33 +252,29 @@ static int replace_locked(struct queue_file *file)
     struct io_file *fresh = NULL;
     uint64_t end = 0;
     uint64_t joined_end = 0;
+    uint64_t size = 0;
     int rc = open_new(io, &fresh);
     if (rc != 0)
         return rc;
-    rc = write_compact(file, fresh, &end, &joined_end);
+    rc = write_compact(file, fresh, &end, &joined_end, &size);
     if (rc == 0)
         rc = io->ops->rename(io, QUEUE_FILE_NEW_NAME, QUEUE_FILE_NAME);
     if (rc != 0) {
         fresh->ops->close(fresh);
-        if (file->file || !atomic_load(&file->has_room))
+        if (file->file) /* otherwise it is the space that was set aside */
             (void)io->ops->unlink(io, QUEUE_FILE_NEW_NAME);
         return rc;
     }
     if (file->file)
         file->file->ops->close(file->file);
     file->file = fresh;
-    file->size = size_for(end, joined_end);
+    file->size = size;
     note_compact_locked(file, end, joined_end);
     sync_point_init(&file->sync, fresh, file->figures);
     /* A crash may bring the old file back until this succeeds, so no record in the new one may count as durable. */
     rc = sync_figures_note_error(file->figures, io->ops->sync_directory(io));
     atomic_store(&file->sync.failed, rc);
     return rc;
-}
-
-static int sync_locked(struct queue_file *file)
-{
-    return sync_point_wait(&file->sync, sync_point_note_write(&file->sync));
 }
 
 /*

@@ -28,6 +28,8 @@
 #define QUEUE_FILE_NEW_NAME "queue.state.new"
 #define QUEUE_COMPACT_MIN_BYTES 65536U
 #define QUEUE_COMPACT_FACTOR 3U
+/* A log of this size gets the room even if it has had no consumer yet. */
+#define QUEUE_ROOM_LOG_BYTES (UINT64_C(1) << 20)
 
 /* The records of one cursor in one epoch. Compaction drops records that belong to no stream. */
 struct queue_stream;
@@ -38,6 +40,7 @@ struct queue_file {
     struct sync_figures *figures;
     bool is_replica;               /* its records are synced only when the log is closed */
     atomic_bool has_room;          /* queue_file_keep_room() has nothing more to do */
+    _Atomic uint64_t log_bytes;    /* about the size of the log; counted only until there is room */
     pthread_rwlock_t replace_lock; /* shared from a write until its sync, exclusive to replace the file */
     struct io_file *file;          /* replace_lock; NULL until there is one */
     struct sync_point sync;
@@ -57,6 +60,12 @@ void queue_file_fini(struct queue_file *file);
 
 /* Sets space aside for the first records, if the disk has some. Call it when a log shows that it is used as a queue. */
 void queue_file_keep_room(struct queue_file *file);
+
+/*
+ * Call it before the log takes `bytes` more, so that a producer cannot fill the disk before the first worker comes. It
+ * sets the space aside once, without a sync. The next queue_file_keep_room() makes it durable.
+ */
+void queue_file_note_log_growth(struct queue_file *file, uint64_t bytes);
 
 /*
  * Keeps compactions away. A compaction drops the records that a slot has passed, so a backup must copy the slots and

@@ -470,10 +470,6 @@ static void run_episode(struct temp_log *temp, uint64_t seed, bool is_ordered)
     OK(walrus_group_create(temp->log, OTHER_GROUP, NULL, &failure));
     OK(walrus_group_set_ordered(temp->log, NULL, is_ordered, &failure));
     OK(walrus_cursor_set(model.queue.cursor, 0, &failure));
-    /* The room for a full disk is certain to survive a crash only once the queue file has a record. */
-    append_job(model.queue.topic, NULL, 0);
-    OK(walrus_cursor_reschedule(model.queue.cursor, &(struct walrus_run){0, 1}, 1, 0, NULL, &failure));
-    model.jobs[model.end++] = (struct job){.is_rescheduled = true, .has_durable_delay = true};
     for (unsigned i = 0; i < STEP_COUNT; i++) {
         const struct step *step = draw_step(&model);
         model.step = step->name;
