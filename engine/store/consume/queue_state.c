@@ -283,7 +283,7 @@ struct piece_writer {
     struct group_cursor *cursor;
     struct queue_stream *stream; /* NULL: the first record opens one for a new epoch */
     uint64_t floor;              /* of that stream */
-    bool restates;               /* the stream may have these records already; they are not synced */
+    bool restates;               /* the records must leave the space of the next compaction; they are not synced */
     struct queue_records records;
 };
 
@@ -297,6 +297,8 @@ static enum walrus_code write_piece(struct piece_writer *writer, bool sync, stru
         writer->stream = queue_stream_open(file_of(cursor), key, writer->floor);
     if (!writer->stream)
         return group_cursor_no_memory(cursor->topic, error);
+    if (writer->stream == cursor->checkpoint.stream)
+        queue_file_put_off_replacing(file_of(cursor), &writer->records);
     enum walrus_code code = ready_data(cursor, &writer->records, error);
     if (code == WALRUS_OK && writer->restates)
         code = queue_file_restate(file_of(cursor), writer->stream, &writer->records, error);
@@ -447,12 +449,14 @@ enum walrus_code queue_state_save_finished_locked(struct group_cursor *cursor, s
 static enum walrus_code replace(struct group_cursor *cursor, struct cursor_place place, struct stored_part part,
                                 struct queue_totals totals, struct walrus_error *error)
 {
-    struct piece_writer writer = {.cursor = cursor, .floor = place.sequence};
+    struct piece_writer writer = {.cursor = cursor, .floor = place.sequence, .restates = part.is_required};
     enum walrus_code code = write_part(&writer, part, error);
     if (has_totals(totals))
         add_totals(&writer.records, totals);
     if (code == WALRUS_OK)
         code = write_piece(&writer, true, error);
+    if (code == WALRUS_OK && writer.restates)
+        code = queue_state_sync(cursor, error);
     queue_records_free(&writer.records);
     bool full = code == WALRUS_E_NO_SPACE && (!part.is_required || cursor->topic->log->is_replica);
     if (code == WALRUS_OK || full)

@@ -467,8 +467,7 @@ static bool lacks_room(struct queue_file *file, uint64_t bytes)
     return is_full;
 }
 
-/* Only a close restates deliveries. Most of them are new, so they are no reason to replace the file. */
-static void put_off_replacing(struct queue_file *file, const struct queue_records *records)
+void queue_file_put_off_replacing(struct queue_file *file, const struct queue_records *records)
 {
     pthread_mutex_lock(&file->lock);
     for (size_t i = 0; i < records->count; i++)
@@ -482,7 +481,6 @@ enum walrus_code queue_file_restate(struct queue_file *file, const struct queue_
 {
     uint64_t place = 0;
     uint64_t bytes = records->count * QUEUE_RECORD_BYTES;
-    put_off_replacing(file, records);
     /* A few records take no more than a round of acknowledgements does. */
     if (records->failed || bytes <= REUSE_STEP_MIN_BYTES || !lacks_room(file, bytes))
         return queue_file_append(file, stream, records, false, error);

@@ -95,6 +95,9 @@ void queue_stream_set_floor(struct queue_stream *stream, uint64_t floor);
 enum walrus_code queue_file_append(struct queue_file *file, const struct queue_stream *stream,
                                    const struct queue_records *records, bool sync, struct walrus_error *error);
 
+/* For a close. Most of the deliveries that it restates are new, so they are no reason to replace the file. */
+void queue_file_put_off_replacing(struct queue_file *file, const struct queue_records *records);
+
 /*
  * Appends records that the file may have already, without a sync. On a full disk it joins their delays, and fails
  * rather than take the space of the next compaction. Some of the records may then have been written.
