@@ -393,8 +393,9 @@ enum walrus_code queue_state_save_all_locked(struct group_cursor *cursor, struct
 {
     if (!is_live(cursor))
         return WALRUS_OK;
-    enum walrus_code code = cursor->queue.claims_changed ? save_claims(cursor, error)
-                                                         : store_done(cursor, &(struct queue_records){0}, error);
+    bool has_changed = cursor->queue.claims_changed || queue_stream_has_stale_delays(cursor->checkpoint.stream);
+    enum walrus_code code =
+        has_changed ? save_claims(cursor, error) : store_done(cursor, &(struct queue_records){0}, error);
     /* Also for the records that were only written. */
     return code == WALRUS_OK ? queue_state_unless_full(cursor, queue_file_sync(file_of(cursor), error)) : code;
 }

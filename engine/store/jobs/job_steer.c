@@ -190,7 +190,7 @@ static const struct outstanding_range *next_part(const struct outstanding *set, 
 }
 
 /* A job that is due now gets a time too. After a crash, one without a time would get its group's backoff. */
-static enum walrus_code store_time_locked(struct group_cursor *cursor, struct selection selection,
+static enum walrus_code write_time_locked(struct group_cursor *cursor, struct selection selection,
                                           const struct new_time *time, struct walrus_error *error)
 {
     struct queue_records records = {0};
@@ -220,6 +220,15 @@ static enum walrus_code store_time_locked(struct group_cursor *cursor, struct se
         }
     }
     return queue_state_save_records_locked(cursor, &records, true, error);
+}
+
+static enum walrus_code store_time_locked(struct group_cursor *cursor, struct selection selection,
+                                          const struct new_time *time, struct walrus_error *error)
+{
+    enum walrus_code code = write_time_locked(cursor, selection, time, error);
+    if (code != WALRUS_OK) /* the file may have the first pieces */
+        queue_stream_note_stale_delays(cursor->checkpoint.stream);
+    return code;
 }
 
 static enum walrus_code apply_time_locked(struct group_cursor *cursor, struct selection selection,

@@ -21,7 +21,7 @@ struct pass {
     bool is_first;
     struct section *sections; /* a pass skips those that do not concern it */
     size_t section_count;
-    const struct queue_stream *writing;
+    struct queue_stream *writing;
     struct queue_record last; /* that was written for that stream */
 };
 
@@ -95,11 +95,14 @@ static int write_more(struct queue_records *records, void *context)
     struct queue_compact *compact = pass->compact;
     bool replaces_last = false;
     if (compact->joins_delays && records->count > 0) {
+        size_t offered = records->count;
         replaces_last = queue_record_join_delays(&pass->last, &records->items[0]);
         if (replaces_last)
             records->items[0] = pass->last;
         queue_records_join_delays(records);
         pass->last = records->items[records->count - 1];
+        if (replaces_last || records->count < offered)
+            atomic_store(&pass->writing->has_stale_delays, true);
     }
     for (size_t i = 0; !compact->joins_delays && i < records->count; i++) {
         if (queue_record_join_delays(&pass->last, &records->items[i]))
@@ -115,7 +118,7 @@ static int write_more(struct queue_records *records, void *context)
     return queue_io_write(compact->to, compact->log_id, &pass->writing->key, records->items, records->count, place);
 }
 
-static int write_stream(struct pass *pass, const struct queue_stream *stream)
+static int write_stream(struct pass *pass, struct queue_stream *stream)
 {
     struct queue_record totals = {.kind = QUEUE_TOTALS, .totals = stream->totals};
     if (pass->writing != stream)

@@ -73,7 +73,18 @@ uint32_t queue_stream_epoch(const struct queue_stream *stream)
 
 bool queue_stream_was_loaded(const struct queue_stream *stream)
 {
-    return stream && stream->was_loaded;
+    return stream && stream->was_loaded && !queue_stream_has_stale_delays(stream);
+}
+
+void queue_stream_note_stale_delays(struct queue_stream *stream)
+{
+    if (stream)
+        atomic_store(&stream->has_stale_delays, true);
+}
+
+bool queue_stream_has_stale_delays(const struct queue_stream *stream)
+{
+    return stream && atomic_load(&stream->has_stale_delays);
 }
 
 void queue_stream_set_floor(struct queue_stream *stream, uint64_t floor)
@@ -476,7 +487,7 @@ void queue_file_put_off_replacing(struct queue_file *file, const struct queue_re
     pthread_mutex_unlock(&file->lock);
 }
 
-enum walrus_code queue_file_restate(struct queue_file *file, const struct queue_stream *stream,
+enum walrus_code queue_file_restate(struct queue_file *file, struct queue_stream *stream,
                                     struct queue_records *records, struct walrus_error *error)
 {
     uint64_t place = 0;
@@ -484,7 +495,10 @@ enum walrus_code queue_file_restate(struct queue_file *file, const struct queue_
     /* A few records take no more than a round of acknowledgements does. */
     if (records->failed || bytes <= REUSE_STEP_MIN_BYTES || !lacks_room(file, bytes))
         return queue_file_append(file, stream, records, false, error);
+    size_t offered = records->count;
     queue_records_join_delays(records);
+    if (records->count < offered)
+        queue_stream_note_stale_delays(stream);
     int rc = 0;
     for (size_t next = 0, count = 0; rc == 0 && next < records->count; next += count) {
         count = records->count - next;

@@ -86,8 +86,12 @@ struct queue_stream *queue_stream_open(struct queue_file *file, struct queue_key
 void queue_stream_close(struct queue_file *file, struct queue_stream *stream);
 /* 0 for NULL. */
 uint32_t queue_stream_epoch(const struct queue_stream *stream);
-/* Whether the open has read its records. False for NULL. */
+/* Whether the open has read its records, and their delays are not stale. False for NULL. */
 bool queue_stream_was_loaded(const struct queue_stream *stream);
+/* The delays on record may differ from those in memory, so the close must write all of them. NULL is allowed. */
+void queue_stream_note_stale_delays(struct queue_stream *stream);
+/* False for NULL. */
+bool queue_stream_has_stale_delays(const struct queue_stream *stream);
 /* The cursor is durable at `floor`, so compaction may drop what lies below it. */
 void queue_stream_set_floor(struct queue_stream *stream, uint64_t floor);
 
@@ -102,7 +106,7 @@ void queue_file_put_off_replacing(struct queue_file *file, const struct queue_re
  * Appends records that the file may have already, without a sync. On a full disk it joins their delays, and fails
  * rather than take the space of the next compaction. Some of the records may then have been written.
  */
-enum walrus_code queue_file_restate(struct queue_file *file, const struct queue_stream *stream,
+enum walrus_code queue_file_restate(struct queue_file *file, struct queue_stream *stream,
                                     struct queue_records *records, struct walrus_error *error);
 
 /*

@@ -17,6 +17,7 @@ struct queue_stream {
     UT_hash_handle hh;
     bool insert_failed;
     bool was_loaded;
+    atomic_bool has_stale_delays;
     /* What the file says. Filled only while it is loaded, or compacted. */
     struct claims claims;
     struct compaction compaction;
