@@ -10,6 +10,8 @@
 
 /* Records overwrite zeros, so that their sync needs no journal commit of the file system. */
 #define GROW_BYTES 16384U
+/* A larger growth reserves its space first, so that it fails before it has written all that is free. */
+#define LARGE_GROWTH_BYTES 65536U
 #define REUSE_STEP_MIN_BYTES 1024U
 /* A compaction inside the file needs room for a copy. A crash can leave that copy, so there is room for another. */
 #define SPARE_COPIES 2U
@@ -106,13 +108,21 @@ static uint64_t safe_end_locked(const struct queue_file *file)
     return file->size / (SPARE_COPIES + 1);
 }
 
+/* A failure gives back what it has taken, because dead letters and producers need that space. */
 static int grow_locked(struct queue_file *file, uint64_t size)
 {
+    uint64_t from = max_u64(file->size, file->end);
+    int rc = 0;
     if (size <= file->size)
         return 0;
-    int rc = queue_io_write_zeros(file->file, max_u64(file->size, file->end), size);
+    if (size > from + LARGE_GROWTH_BYTES)
+        rc = file->file->ops->allocate(file->file, from, size - from);
+    if (rc == 0)
+        rc = queue_io_write_zeros(file->file, from, size);
     if (rc == 0)
         file->size = size;
+    else if (io_lacks_room(rc))
+        (void)file->file->ops->truncate(file->file, from);
     return rc;
 }
 
@@ -342,17 +352,21 @@ static bool needs_replacing_locked(const struct queue_file *file)
     return !file->file || (file->end >= file->compact_at && may_compact_locked(file));
 }
 
-/* Grows the file ahead of `bytes` more. True: the disk is full, and the file should make room in its own space. */
-static bool needs_reusing_locked(struct queue_file *file, uint64_t bytes)
-{
-    return io_lacks_room(grow_ahead_locked(file, bytes)) && file->end + bytes > safe_end_locked(file) &&
-           file->reuse_wait == 0 && may_compact_locked(file);
-}
-
 /* A compaction reads the whole file, so it must not come with every record. */
 static uint64_t reuse_step_locked(const struct queue_file *file)
 {
     return max_u64(REUSE_STEP_MIN_BYTES, file->end / 8);
+}
+
+/* Grows the file ahead of `bytes` more. True: the disk is full, and the file should make room in its own space. */
+static bool needs_reusing_locked(struct queue_file *file, uint64_t bytes)
+{
+    bool is_due = file->end + bytes > safe_end_locked(file) && file->reuse_wait == 0 && may_compact_locked(file);
+    if (!is_due && file->grow_wait > 0)
+        return false;
+    bool is_full = io_lacks_room(grow_ahead_locked(file, bytes));
+    file->grow_wait = is_full ? reuse_step_locked(file) : 0;
+    return is_full && is_due;
 }
 
 /* Fails only if there is no file afterwards. */
@@ -382,6 +396,7 @@ static int lock_for_writing(struct queue_file *file, uint64_t bytes)
     pthread_mutex_lock(&file->lock);
     /* Records count even if they find no space, so that a full file is tried again. */
     file->reuse_wait -= min_u64(file->reuse_wait, bytes);
+    file->grow_wait -= min_u64(file->grow_wait, bytes);
     if (!needs_replacing_locked(file) && !needs_reusing_locked(file, bytes))
         return 0;
     pthread_mutex_unlock(&file->lock);

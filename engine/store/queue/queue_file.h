@@ -52,6 +52,7 @@ struct queue_file {
     uint64_t size;          /* zeros are written up to here */
     uint64_t compact_at;    /* value of `end` at which the file is compacted */
     uint64_t reuse_wait;    /* bytes to be offered before the next compaction inside the file */
+    uint64_t grow_wait;     /* the same before the next attempt to grow ahead of the records */
     uint64_t compact_bytes; /* what a compaction inside the file would have left after the last one, or the open */
 };
 
