@@ -53,7 +53,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     }
     compare(&claims, entries, 100);
     claims_list_done(&claims, 0, UINT64_MAX, &records);
-    claims_list_deliveries(&claims, 0, UINT64_MAX, 0, 0, &records);
+    claims_list_deliveries(&claims, 0, UINT64_MAX, 0, (struct claims_clock){0}, &records);
     for (size_t i = 0; i < records.count; i++)
         apply(&compacted, &records.items[i]);
     compare(&compacted, entries, 0);

@@ -131,17 +131,27 @@ void claims_list_done(const struct claims *claims, uint64_t first, uint64_t end,
     }
 }
 
-void claims_list_new_deliveries(const struct claims *claims, uint64_t first, uint64_t end, uint64_t clock_offset_ns,
+static uint64_t due_time(const struct outstanding_range *range, struct claims_clock clock)
+{
+    if (!outstanding_is_delayed(range))
+        return 0;
+    uint64_t due_ns = range->lease_end_ns + clock.offset_ns;
+    if (range->is_later || range->is_rescheduled)
+        due_ns -= clock.jump_ns;
+    return min_u64(due_ns, INT64_MAX);
+}
+
+void claims_list_new_deliveries(const struct claims *claims, uint64_t first, uint64_t end, struct claims_clock clock,
                                 struct queue_records *records)
 {
     const struct outstanding_range *range;
     for (; first < end && (range = outstanding_from(&claims->outstanding, first)); first = range->end)
         if (!range->is_later || !range->is_as_loaded)
-            claims_list_deliveries(claims, first, min_u64(range->end, end), 0, clock_offset_ns, records);
+            claims_list_deliveries(claims, first, min_u64(range->end, end), 0, clock, records);
 }
 
 void claims_list_deliveries(const struct claims *claims, uint64_t first, uint64_t end, int change,
-                            uint64_t clock_offset_ns, struct queue_records *records)
+                            struct claims_clock clock, struct queue_records *records)
 {
     const struct outstanding_range *range;
     while (first < end && (range = outstanding_from(&claims->outstanding, first)) && range->first < end) {
@@ -149,7 +159,7 @@ void claims_list_deliveries(const struct claims *claims, uint64_t first, uint64_
             .kind = QUEUE_DELIVERIES,
             .range = {max_u64(range->first, first), min_u64(range->end, end),
                       deliveries_changed(range->deliveries, change),
-                      outstanding_is_delayed(range) ? min_u64(range->lease_end_ns + clock_offset_ns, INT64_MAX) : 0}};
+                      due_time(range, clock)}};
         record.range.is_rescheduled = range->is_rescheduled;
         if (range->deliveries > 0 || change != 0 || record.range.due_ns != 0 || range->is_rescheduled)
             queue_records_add(records, &record);

@@ -61,15 +61,21 @@ bool claims_apply(struct claims *claims, const struct queue_record *record);
 /* Adds a QUEUE_DONE for each finished run in first .. end - 1. */
 void claims_list_done(const struct claims *claims, uint64_t first, uint64_t end, struct queue_records *records);
 
+/* Turns the times of the claims into times since the epoch. */
+struct claims_clock {
+    uint64_t offset_ns;
+    uint64_t jump_ns; /* the part of the offset that the due times of later and rescheduled jobs have not followed */
+};
+
 /*
  * Adds a QUEUE_DELIVERIES for each outstanding run in first .. end - 1 whose delay or count, plus `change`, has to be
- * stored. `clock_offset_ns` turns the times of the claims into times since the epoch.
+ * stored.
  */
 void claims_list_deliveries(const struct claims *claims, uint64_t first, uint64_t end, int change,
-                            uint64_t clock_offset_ns, struct queue_records *records);
+                            struct claims_clock clock, struct queue_records *records);
 
 /* The same without a change, and without the delays of later jobs that are as the open has loaded them. */
-void claims_list_new_deliveries(const struct claims *claims, uint64_t first, uint64_t end, uint64_t clock_offset_ns,
+void claims_list_new_deliveries(const struct claims *claims, uint64_t first, uint64_t end, struct claims_clock clock,
                                 struct queue_records *records);
 
 #endif

@@ -131,7 +131,7 @@ int compaction_list(const struct compaction *compaction, int (*write)(struct que
             queue_records_add_range(&records, QUEUE_DONE, compaction->done[next].first,
                                     min_u64(compaction->done[next].end, compaction_ceiling(compaction)), 0);
         for (; range && records.count < RECORDS_AT_ONCE; range = outstanding_from(&compaction->counted, range->end))
-            claims_list_deliveries(&counted, range->first, range->end, 0, 0, &records);
+            claims_list_deliveries(&counted, range->first, range->end, 0, (struct claims_clock){0}, &records);
         rc = records.failed ? -ENOMEM : write(&records, context);
     }
     queue_records_free(&records);

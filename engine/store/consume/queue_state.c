@@ -17,6 +17,14 @@ static struct queue_file *file_of(const struct group_cursor *cursor)
     return &log_groups(cursor->topic->log)->queue;
 }
 
+/* Nobody follows the clock for a cursor without a handle, so it may have jumped ahead since the last look. */
+static struct claims_clock clock_of(const struct group_cursor *cursor)
+{
+    uint64_t offset_ns = group_cursor_clock_offset_ns(cursor->topic->log);
+    int64_t jump_ns = (int64_t)(offset_ns - cursor->schedule.clock_offset_ns);
+    return (struct claims_clock){.offset_ns = offset_ns, .jump_ns = jump_ns > 0 ? (uint64_t)jump_ns : 0};
+}
+
 static void add_totals(struct queue_records *records, struct queue_totals totals)
 {
     queue_records_add(records, &(struct queue_record){.kind = QUEUE_TOTALS, .totals = totals});
@@ -220,7 +228,7 @@ enum walrus_code queue_state_save_deliveries_locked(struct group_cursor *cursor,
     if (first >= cursor->claims.position.sequence)
         queue_records_add_range(&records, QUEUE_DELIVERIES, first, end, deliveries_changed(0, change));
     else
-        claims_list_deliveries(&cursor->claims, first, end, change, 0, &records);
+        claims_list_deliveries(&cursor->claims, first, end, change, (struct claims_clock){0}, &records);
     return queue_state_unless_full(cursor, store(cursor, &records, false, error));
 }
 
@@ -238,7 +246,7 @@ void queue_state_save_delays_locked(struct group_cursor *cursor, uint64_t first,
     cursor->queue.claims_changed = true;
     if (log->read_only_errno != 0 || atomic_load(&cursor->group->deleted))
         return;
-    claims_list_deliveries(&cursor->claims, first, end, 0, group_cursor_clock_offset_ns(log), &records);
+    claims_list_deliveries(&cursor->claims, first, end, 0, clock_of(cursor), &records);
     (void)store(cursor, &records, false, NULL);
 }
 
@@ -323,16 +331,16 @@ static enum walrus_code write_kind(struct piece_writer *writer, enum queue_recor
 {
     const struct claims *claims = &writer->cursor->claims;
     struct queue_records *records = &writer->records;
-    uint64_t offset_ns = group_cursor_clock_offset_ns(writer->cursor->topic->log);
+    const struct claims_clock clock = clock_of(writer->cursor);
     enum walrus_code code = WALRUS_OK;
     for (uint64_t first = part.first, end = 0; code == WALRUS_OK && first < part.end; first = end) {
         end = end_of_piece(&claims->outstanding, first, part.end);
         if (kind == QUEUE_DONE)
             claims_list_done(claims, first, end, records);
         else if (queue_stream_was_loaded(writer->stream))
-            claims_list_new_deliveries(claims, first, end, offset_ns, records);
+            claims_list_new_deliveries(claims, first, end, clock, records);
         else
-            claims_list_deliveries(claims, first, end, 0, offset_ns, records);
+            claims_list_deliveries(claims, first, end, 0, clock, records);
         if (records->count > RANGES_AT_ONCE) {
             const struct queue_record last = records->items[--records->count];
             code = write_piece(writer, false, error);
