@@ -70,7 +70,7 @@ static enum walrus_code reach_locked(struct group_cursor *cursor, struct selecti
     uint64_t end = selection.count > 0 ? min_u64(selection.runs[selection.count - 1].end, view.end_sequence) : 0;
     /* A mistyped sequence must not create the cursor, which would end the hold of a new group on other topics. */
     enum walrus_code code = WALRUS_OK;
-    if (!atomic_load(&cursor->exists) && end > cursor->claims.position.sequence)
+    if (!atomic_load(&cursor->exists) && end > group_cursor_low_locked(cursor).sequence)
         code = checkpoint_locked(cursor, group_cursor_low_locked(cursor), error);
     if (code != WALRUS_OK)
         return code;
