@@ -134,6 +134,7 @@ static void copy_terms(struct outstanding_range *to, const struct outstanding_ra
     to->backoff_ms = from->backoff_ms;
     to->key = from->key;
     to->is_later = from->is_later;
+    to->is_as_loaded = from->is_as_loaded;
     to->is_rescheduled = from->is_rescheduled;
     link_holder(to, from->holder);
 }
