@@ -6,6 +6,8 @@
  * buffer can end in the middle of a number, so an unfinished last line waits for the next write. Only a write without
  * any newline is a command by itself.
  */
+#include "fs/jobs/file_jobs.h"
+
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -206,6 +208,11 @@ static int run_lines(struct request *request, struct jobs_file *jobs, struct job
     return add_to_tail(request, jobs, at, (size_t)(end - at));
 }
 
+void file_jobs_lose_line(struct open_file *file)
+{
+    ((struct jobs_file *)file->state)->tail_length = 0;
+}
+
 static int run_commands(struct request *request, struct open_file *file)
 {
     struct jobs_file *jobs = file->state;
@@ -213,7 +220,7 @@ static int run_commands(struct request *request, struct open_file *file)
     open_file_lock(file, true);
     int status = run_lines(request, jobs, &steering);
     if (status != 0) {
-        jobs->tail_length = 0;
+        file_jobs_lose_line(file);
     }
     open_file_unlock(file);
     (void)service_cursor_close(steering.cursor, NULL); /* each change is durable already */

@@ -18,6 +18,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "fs/jobs/file_jobs.h"
 #include "fs/ops/fs_handover.h"
 #include "fs/ops/operations.h"
 #include "fs/revive/ledger.h"
@@ -273,6 +274,10 @@ static int judge_write(struct pending *request, struct open_file *file, const st
         file_batch_lose(file, true);
         return EIO;
     }
+    if (file->kind == &file_kind_jobs) {
+        file_jobs_lose_line(file);
+        return EIO;
+    }
     if (holds_jobs(file->kind)) {
         /* The file has lost its jobs, so the repeat settles none. It only brings the file's state up to date. */
         request->is_doubtful = request->is_doubtful || may_have_begun;
@@ -367,6 +372,8 @@ static void settle_broken_write(struct fs *fs, const struct pending *request)
         file_append_lose_unknown_write(file);
     } else if (file != NULL && file->kind == &file_kind_batch) {
         file_batch_lose(file, true);
+    } else if (file != NULL && file->kind == &file_kind_jobs) {
+        file_jobs_lose_line(file);
     }
 }
 

@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """-o revive: what open files keep across a kill, what they are told of, and how such a mount ends."""
+import concurrent.futures
 import errno
 import fcntl
 import os
@@ -154,6 +155,22 @@ class Revive(MountTest):
         for job in b"first\n", b"second\n":
             self.assertEqual(os.read(fd, 100), job)
             os.write(fd, b"ack\n")
+
+    def test_a_failed_write_drops_the_unfinished_command(self):
+        self.start()
+        (self.mnt / "t").write_text("job\n" * 20)
+        fd = self.open(".jobs/t", os.O_WRONLY)
+        listing = self.mnt / ".jobs/t"
+        with concurrent.futures.ThreadPoolExecutor(1) as pool:
+            os.write(fd, b"\ncancel 1")
+            write = pool.submit(os.write, fd, b"0\n" + b"run 5\n" * 20000)
+            wait_until(lambda: listing.read_text().count("\n") == 19, "the write begins", longest_pause=0.001)
+            self.crash()
+        if write.exception() is None:
+            self.skipTest("the write ended before the kill")
+        self.fails(errno.EIO, write.result)
+        self.assertRaises(OSError, os.write, fd, b"1\n")
+        self.assertEqual(listing.read_text().count("\n"), 19)
 
     def test_readers_keep_their_place(self):
         self.start()
