@@ -155,11 +155,9 @@ void claims_list_deliveries(const struct claims *claims, uint64_t first, uint64_
 {
     const struct outstanding_range *range;
     while (first < end && (range = outstanding_from(&claims->outstanding, first)) && range->first < end) {
-        struct queue_record record = {
-            .kind = QUEUE_DELIVERIES,
-            .range = {max_u64(range->first, first), min_u64(range->end, end),
-                      deliveries_changed(range->deliveries, change),
-                      due_time(range, clock)}};
+        struct queue_record record = {.kind = QUEUE_DELIVERIES,
+                                      .range = {max_u64(range->first, first), min_u64(range->end, end),
+                                                deliveries_changed(range->deliveries, change), due_time(range, clock)}};
         record.range.is_rescheduled = range->is_rescheduled;
         if (range->deliveries > 0 || change != 0 || record.range.due_ns != 0 || range->is_rescheduled)
             queue_records_add(records, &record);

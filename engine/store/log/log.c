@@ -200,7 +200,8 @@ static void keep_queue_room(struct walrus_log *log)
 {
     struct queue_file *queue = &log_groups(log)->queue;
     uint64_t bytes = 0;
-    segment_set_each(&log->segments, add_used_bytes, &bytes);
+    if (log->options.free_bytes_min < QUEUE_ROOM_BYTES)
+        segment_set_each(&log->segments, add_used_bytes, &bytes);
     atomic_store(&queue->log_bytes, bytes);
     if (bytes >= QUEUE_ROOM_LOG_BYTES || groups_have_jobs(log_groups(log)) ||
         catalog_has(&log->catalog, FORMAT_METADATA))

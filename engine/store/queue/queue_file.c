@@ -15,7 +15,8 @@
 #define REUSE_STEP_MIN_BYTES 1024U
 /* A compaction inside the file needs room for a copy. A crash can leave that copy, so there is room for another. */
 #define SPARE_COPIES 2U
-#define SPARE_MARK "reserved"
+/* Space that is set aside gets this size only after its syncs, so that later opens need not repeat them. */
+#define DURABLE_SPARE_BYTES (QUEUE_ROOM_BYTES - QUEUE_RECORD_BYTES)
 #define PAGE_BYTES 4096U
 
 void queue_file_init(struct queue_file *file)
@@ -145,27 +146,26 @@ static int open_new(struct io *io, struct io_file **opened)
 
 static bool is_durable_spare(struct io_file *spare)
 {
-    char found[sizeof SPARE_MARK];
-    return io_read_padded(spare, found, sizeof found, 0) == 0 && memcmp(found, SPARE_MARK, sizeof found) == 0;
+    uint64_t size = 0;
+    return spare->ops->size(spare, &size) == 0 && size == DURABLE_SPARE_BYTES;
 }
 
-/* The mark follows the syncs, and saves later opens from repeating them. */
 static int make_spare_durable(struct queue_file *file, struct io_file *spare)
 {
     int rc = sync_figures_note_error(file->figures, spare->ops->sync(spare));
     if (rc == 0)
         rc = sync_figures_note_error(file->figures, file->io->ops->sync_directory(file->io));
-    return rc == 0 ? io_full_write_bytes(spare, SPARE_MARK, sizeof SPARE_MARK, 0) : rc;
+    return rc == 0 ? spare->ops->truncate(spare, DURABLE_SPARE_BYTES) : rc;
 }
 
-/* A crash can leave a file's size without its space, so the size says nothing. True: all space is there, and durable. */
+/* A crash can leave a file's size without its space, so the zeros start at 0. True: the space is durable. */
 static bool set_aside_locked(struct queue_file *file, bool sync)
 {
     struct io_file *spare = NULL;
     if (open_new(file->io, &spare) != 0)
         return false;
     bool is_done = is_durable_spare(spare);
-    if (!is_done && queue_io_write_zeros(spare, 0, size_for(FILE_HEADER_BYTES, 0)) == 0 && sync)
+    if (!is_done && queue_io_write_zeros(spare, 0, QUEUE_ROOM_BYTES) == 0 && sync)
         is_done = make_spare_durable(file, spare) == 0;
     spare->ops->close(spare);
     return is_done;
@@ -502,8 +502,8 @@ void queue_file_put_off_replacing(struct queue_file *file, const struct queue_re
     pthread_mutex_unlock(&file->lock);
 }
 
-enum walrus_code queue_file_restate(struct queue_file *file, struct queue_stream *stream,
-                                    struct queue_records *records, struct walrus_error *error)
+enum walrus_code queue_file_restate(struct queue_file *file, struct queue_stream *stream, struct queue_records *records,
+                                    struct walrus_error *error)
 {
     uint64_t place = 0;
     uint64_t bytes = records->count * QUEUE_RECORD_BYTES;

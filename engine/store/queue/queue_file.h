@@ -28,7 +28,8 @@
 #define QUEUE_FILE_NEW_NAME "queue.state.new"
 #define QUEUE_COMPACT_MIN_BYTES 65536U
 #define QUEUE_COMPACT_FACTOR 3U
-/* A log of this size gets the room even if it has had no consumer yet. */
+#define QUEUE_ROOM_BYTES 49152U
+/* A log of this size gets the room before its first consumer, unless free_bytes_min keeps as much free. */
 #define QUEUE_ROOM_LOG_BYTES (UINT64_C(1) << 20)
 
 /* The records of one cursor in one epoch. Compaction drops records that belong to no stream. */
@@ -107,8 +108,8 @@ void queue_file_put_off_replacing(struct queue_file *file, const struct queue_re
  * Appends records that the file may have already, without a sync. On a full disk it joins their delays, and fails
  * rather than take the space of the next compaction. Some of the records may then have been written.
  */
-enum walrus_code queue_file_restate(struct queue_file *file, struct queue_stream *stream,
-                                    struct queue_records *records, struct walrus_error *error);
+enum walrus_code queue_file_restate(struct queue_file *file, struct queue_stream *stream, struct queue_records *records,
+                                    struct walrus_error *error);
 
 /*
  * Makes the QUEUE_MOVING records of neighboring entries durable. After success, exactly one of the next two calls must

@@ -222,7 +222,7 @@ static enum walrus_code find_space(struct walrus_topic *topic, uint64_t least, u
     bool synced = topic_sync_policy(topic).mode == WALRUS_SYNC_EACH;
     unsigned lane = synced ? SEGMENT_LANE_SYNCED : 1 + (unsigned)(topic->id % (SEGMENT_LANES - 1));
     bool may_wait = !topic->writer.must_not_wait;
-    if (topic->log->queue)
+    if (topic->log->queue && spare_bytes < QUEUE_ROOM_BYTES)
         queue_file_note_log_growth(topic->log->queue, made->bytes);
     enum walrus_code code = segment_set_allocate(segments, lane, made->bytes, spare_bytes, may_wait, &made->segment,
                                                  &made->segment_offset, error);
