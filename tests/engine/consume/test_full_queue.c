@@ -424,19 +424,237 @@ static void many_delays_survive_a_move_and_a_close(void **state)
 
 static void a_move_without_space_for_its_jobs_changes_nothing(void **state)
 {
-    enum { JOBS = 4000 };
+    enum { LATER = 300, FIRST = 2 * LATER, END = FIRST + 600 };
     struct temp_log *temp = *state;
-    struct jobs jobs = open_jobs(temp, JOBS + 1);
-    take_expect(jobs.cursor, JOBS, 0, 0, JOBS);
-    for (uint64_t job = 1; job < JOBS; job += 2)
-        acknowledge(jobs.cursor, job, 1);
+    struct jobs jobs = open_jobs(temp, 0);
+    OK(walrus_group_set_ordered(temp->log, NULL, true, &failure));
+    append_later(jobs.topic, LATER, true);
+    append_keyed(jobs.topic, 10, END - FIRST);
     fill_disk(temp);
-    assert_int_equal(walrus_cursor_move(jobs.cursor, JOBS, JOBS + 1, NULL, NULL), WALRUS_E_NO_SPACE);
+    for (uint64_t job = 1; job < FIRST; job += 2) {
+        take_expect(jobs.cursor, 1, 0, job, 1);
+        acknowledge(jobs.cursor, job, 1);
+    }
+    for (unsigned attempt = 0; attempt < 2; attempt++)
+        FAILS(WALRUS_E_NO_SPACE, walrus_cursor_move(jobs.cursor, FIRST, FIRST + 1, NULL, &failure));
+    finish_jobs(jobs, FIRST, END, 1);
+    jobs = reopen(temp, jobs);
+    for (uint64_t job = 0; job < END; job++)
+        assert_int_equal(cursor_state_of(jobs.cursor, job).finished, job >= FIRST || job % 2 == 1);
     close_jobs(temp, jobs);
+}
+
+static void a_move_on_a_full_disk_keeps_many_later_jobs(void **state)
+{
+    enum { LATER = 1100, END = LATER + 300 };
+    struct temp_log *temp = *state;
+    struct jobs jobs = open_jobs(temp, 0);
+    OK(walrus_group_set_ordered(temp->log, NULL, true, &failure));
+    append_later(jobs.topic, LATER, false);
+    append_keyed(jobs.topic, 10, END - LATER);
+    fill_disk(temp);
+    finish_jobs(jobs, LATER, LATER + 1, 1);
+    OK(walrus_cursor_move(jobs.cursor, LATER + 1, LATER + 2, NULL, &failure));
+    struct memory_disk *left = memory_disk_crash_as(temp->disk, 1, MEMORY_CRASH_LOSES_ALL);
+    close_jobs(temp, jobs);
+    memory_disk_destroy(temp->disk);
+    temp->disk = left;
+    temp_limit_disk(temp, memory_disk_used_bytes(left));
     jobs = open_jobs(temp, 0);
-    for (uint64_t job = 0; job <= JOBS; job++)
-        assert_int_equal(cursor_state_of(jobs.cursor, job).finished, job % 2 == 1);
+    finish_jobs(jobs, LATER + 2, END, 1);
     close_jobs(temp, jobs);
+}
+
+static enum walrus_code cancel(struct jobs jobs, uint64_t job)
+{
+    return walrus_cursor_cancel(jobs.cursor, &(struct walrus_run){job, job + 1}, 1, NULL, &failure);
+}
+
+static void the_room_survives_a_power_cut(void **state)
+{
+    struct temp_log *temp = *state;
+    for (unsigned mode = 0; mode < MEMORY_CRASH_MODES; mode++) {
+        struct jobs jobs = open_jobs(temp, 3);
+        OK(walrus_sync(temp->log, &failure));
+        OK(walrus_cursor_set(jobs.cursor, 0, &failure));
+        struct temp_log crashed = {.options = temp->options, .disk = memory_disk_crash_as(temp->disk, 1, mode)};
+        close_jobs(temp, jobs);
+        temp_log_erase(temp);
+        temp_limit_disk(&crashed, memory_disk_used_bytes(crashed.disk));
+        jobs = open_jobs(&crashed, 0);
+        OK(cancel(jobs, 1));
+        close_jobs(&crashed, jobs);
+        memory_disk_destroy(crashed.disk);
+    }
+}
+
+static void a_part_of_the_room_is_enough(void **state)
+{
+    enum { JOBS = 300 };
+    struct temp_log *temp = *state;
+    struct jobs jobs = open_jobs(temp, JOBS);
+    OK(walrus_sync(temp->log, &failure));
+    temp_limit_disk(temp, memory_disk_used_bytes(temp->disk) + 8192);
+    for (uint64_t job = 1; job < JOBS; job++)
+        OK(cancel(jobs, job));
+    close_jobs(temp, jobs);
+}
+
+static void a_producer_leaves_the_room_for_workers_that_come_later(void **state)
+{
+    static const char payload[4000];
+    struct temp_log *temp = *state;
+    close_jobs(temp, open_jobs(temp, 1));
+    assert_false(file_exists(temp, QUEUE_FILE_NEW_NAME));
+    temp_limit_disk(temp, 2 << 20);
+    enum walrus_code code = WALRUS_OK;
+    while (code == WALRUS_OK) {
+        temp_log_open(temp);
+        struct walrus_topic *topic = line_topic(temp, "jobs");
+        for (unsigned i = 0; code == WALRUS_OK && i < 50; i++)
+            code = walrus_append(topic, payload, sizeof payload, 0, NULL, NULL);
+        walrus_topic_close(topic);
+        temp_log_close(temp);
+    }
+    assert_int_equal(code, WALRUS_E_NO_SPACE);
+    temp_limit_disk(temp, memory_disk_used_bytes(temp->disk));
+    struct jobs jobs = open_jobs(temp, 0);
+    OK(cancel(jobs, 1));
+    close_jobs(temp, jobs);
+}
+
+static void count_write(struct memory_disk *disk, enum memory_disk_kind kind, void *writes)
+{
+    (void)disk;
+    *(unsigned *)writes += kind == MEMORY_DISK_WRITE;
+}
+
+static void a_failed_growth_leaves_the_free_space_and_is_seldom_repeated(void **state)
+{
+    enum { JOBS = 100 };
+    struct temp_log *temp = *state;
+    unsigned writes = 0;
+    struct jobs jobs = open_jobs(temp, JOBS);
+    OK(cancel(jobs, 1));
+    close_jobs(temp, jobs);
+    file_truncate(temp, QUEUE_FILE_NAME, 32768);
+    temp_limit_disk(temp, memory_disk_used_bytes(temp->disk) + 8192);
+    jobs = open_jobs(temp, 0);
+    memory_disk_knobs(temp->disk)->on_operation_context = &writes;
+    memory_disk_knobs(temp->disk)->on_operation = count_write;
+    for (uint64_t job = 2; job < JOBS; job++)
+        OK(cancel(jobs, job));
+    memory_disk_knobs(temp->disk)->on_operation = NULL;
+    assert_int_equal(file_size(temp, QUEUE_FILE_NAME), 32768);
+    assert_in_range(writes, JOBS - 2, JOBS * 3 / 2);
+    close_jobs(temp, jobs);
+}
+
+static uint64_t due_of(struct jobs jobs, uint64_t job)
+{
+    const struct outstanding_range *range = outstanding_from(&jobs.cursor->shared->claims.outstanding, job);
+    assert_true(outstanding_is_delayed(range));
+    return range->lease_end_ns + group_cursor_clock_offset_ns(jobs.cursor->shared->topic->log);
+}
+
+/* Job 0 is due in an hour, and job 1 in five. */
+static struct jobs open_two_later_jobs(struct temp_log *temp, size_t ready)
+{
+    struct jobs jobs = open_jobs(temp, 0);
+    append_job(jobs.topic, NULL, clock_realtime_ns() + HOUR_NS);
+    append_job(jobs.topic, NULL, clock_realtime_ns() + 5 * HOUR_NS);
+    append_keyed(jobs.topic, 10, ready + 1);
+    finish_jobs(jobs, 2, 3, 1);
+    return jobs;
+}
+
+static void a_close_restores_the_delays_that_a_compaction_has_joined(void **state)
+{
+    enum { JOBS = 300 };
+    struct temp_log *temp = *state;
+    struct jobs jobs = reopen(temp, open_two_later_jobs(temp, JOBS));
+    fill_disk(temp);
+    for (uint64_t job = 3; job < JOBS; job++)
+        OK(cancel(jobs, job));
+    temp_limit_disk(temp, 0);
+    jobs = reopen(temp, jobs);
+    assert_true(due_of(jobs, 1) > clock_realtime_ns() + 4 * HOUR_NS);
+    close_jobs(temp, jobs);
+}
+
+static void a_close_restores_the_delays_after_a_new_time_has_failed(void **state)
+{
+    enum { LATER = 1500 };
+    struct temp_log *temp = *state;
+    struct walrus_run runs[LATER];
+    struct jobs jobs = open_jobs(temp, 0);
+    append_later(jobs.topic, LATER, false);
+    take_none(jobs.cursor);
+    jobs = reopen(temp, jobs);
+    for (uint64_t job = 0; job < LATER; job++)
+        runs[job] = (struct walrus_run){job, job + 1};
+    /* Only the first piece of the records finds space. */
+    struct queue_file *file = &log_groups(temp->log)->queue;
+    OK(walrus_sync(temp->log, &failure));
+    file->size = file->end + (uint64_t)1100 * QUEUE_RECORD_BYTES;
+    file->compact_at = file->reuse_wait = UINT64_MAX / 2;
+    assert_int_equal(file->file->ops->allocate(file->file, 0, file->size), 0);
+    fill_disk(temp);
+    FAILS(WALRUS_E_NO_SPACE, walrus_cursor_reschedule(jobs.cursor, runs, LATER, 0, NULL, &failure));
+    temp_limit_disk(temp, 0);
+    jobs = reopen(temp, jobs);
+    assert_true(due_of(jobs, 0) > clock_realtime_ns() + HOUR_NS / 2);
+    close_jobs(temp, jobs);
+}
+
+/* The cursor is made to believe that the system's clock was two hours behind when it last looked. */
+static void a_close_follows_a_clock_that_has_jumped_ahead(void **state)
+{
+    struct temp_log *temp = *state;
+    struct jobs jobs = open_two_later_jobs(temp, 0);
+    uint64_t due_ns = clock_realtime_ns() + 5 * HOUR_NS;
+    OK(walrus_cursor_reschedule(jobs.cursor, &(struct walrus_run){0, 1}, 1, due_ns, NULL, &failure));
+    struct group_cursor *cursor = jobs.cursor->shared;
+    close_cursor(jobs.cursor);
+    cursor->schedule.clock_offset_ns -= 2 * HOUR_NS;
+    walrus_topic_close(jobs.topic);
+    temp_log_close(temp);
+    jobs = open_jobs(temp, 0);
+    for (uint64_t job = 0; job < 2; job++)
+        assert_in_range(due_of(jobs, job), due_ns - 5 * HOUR_NS / 2, due_ns - 3 * HOUR_NS / 2);
+    close_jobs(temp, jobs);
+}
+
+static void a_new_time_for_a_passed_job_creates_the_cursor(void **state)
+{
+    struct temp_log *temp = *state;
+    struct walrus_entries entries = {0};
+    struct jobs jobs = open_jobs(temp, 5);
+    OK(walrus_topic_trim(jobs.topic, 5, &failure));
+    append_later(jobs.topic, 1, true);
+    const struct walrus_read_limits limits = {.max_entries = 1, .max_bytes = 1000};
+    FAILS(WALRUS_E_WOULD_BLOCK, walrus_cursor_read(jobs.cursor, &limits, WALRUS_NONBLOCK, &entries, &failure));
+    walrus_entries_free(&entries);
+    assert_false(atomic_load(&jobs.cursor->shared->exists));
+    assert_int_equal(jobs.cursor->shared->claims.position.sequence, 6);
+    OK(walrus_cursor_reschedule(jobs.cursor, &(struct walrus_run){5, 6}, 1, 0, NULL, &failure));
+    assert_int_equal(atomic_load(&jobs.cursor->shared->durable_sequence), 5);
+    jobs = cut_power(temp, jobs, 1);
+    assert_int_equal(queue_of(jobs.topic).missed_entries, 0);
+    close_jobs(temp, jobs);
+}
+
+static void a_cut_range_keeps_its_stored_delay(void **state)
+{
+    struct outstanding set = {0};
+    const struct outstanding_span span = {0, 3, OFFSET_UNKNOWN, OFFSET_UNKNOWN};
+    (void)state;
+    assert_true(outstanding_pass_over(&set, &span, NO_KEY, HOUR_NS, false));
+    outstanding_mark_later(&set);
+    assert_true(outstanding_cut(&set, 1, 2));
+    for (uint64_t job = 0; job < 3; job++)
+        assert_true(outstanding_from(&set, job)->is_as_loaded);
+    outstanding_clear(&set);
 }
 
 int main(void)
@@ -458,6 +676,16 @@ int main(void)
         LOG_TEST(an_export_refuses_jobs_that_were_not_loaded),
         LOG_TEST(many_delays_survive_a_move_and_a_close),
         LOG_TEST(a_move_without_space_for_its_jobs_changes_nothing),
+        LOG_TEST(a_move_on_a_full_disk_keeps_many_later_jobs),
+        LOG_TEST(the_room_survives_a_power_cut),
+        LOG_TEST(a_part_of_the_room_is_enough),
+        LOG_TEST(a_producer_leaves_the_room_for_workers_that_come_later),
+        LOG_TEST(a_failed_growth_leaves_the_free_space_and_is_seldom_repeated),
+        LOG_TEST(a_close_restores_the_delays_that_a_compaction_has_joined),
+        LOG_TEST(a_close_restores_the_delays_after_a_new_time_has_failed),
+        LOG_TEST(a_close_follows_a_clock_that_has_jumped_ahead),
+        LOG_TEST(a_new_time_for_a_passed_job_creates_the_cursor),
+        LOG_TEST(a_cut_range_keeps_its_stored_delay),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
