@@ -189,6 +189,17 @@ static void release_parts(struct walrus_log *log)
         position_file_fini(&log->positions);
 }
 
+static bool appends_may_fill_disk(const struct walrus_log *log)
+{
+    return log->options.free_bytes_min < QUEUE_ROOM_BYTES;
+}
+
+static void note_growth(struct walrus_log *log, uint64_t bytes)
+{
+    if (appends_may_fill_disk(log))
+        queue_file_note_log_growth(&log_groups(log)->queue, bytes);
+}
+
 static bool add_used_bytes(struct segment *segment, void *sum)
 {
     *(uint64_t *)sum += segment->used_end;
@@ -200,7 +211,7 @@ static void keep_queue_room(struct walrus_log *log)
 {
     struct queue_file *queue = &log_groups(log)->queue;
     uint64_t bytes = 0;
-    if (log->options.free_bytes_min < QUEUE_ROOM_BYTES)
+    if (appends_may_fill_disk(log))
         segment_set_each(&log->segments, add_used_bytes, &bytes);
     atomic_store(&queue->log_bytes, bytes);
     if (bytes >= QUEUE_ROOM_LOG_BYTES || groups_have_jobs(log_groups(log)) ||
@@ -291,6 +302,7 @@ static enum walrus_code open_on(struct io *io, const struct walrus_options *opti
         return code;
     }
     made->births = lock_file_births;
+    made->before_growth = note_growth;
     flusher_start(&made->flusher, &made->catalog, &made->segments, options->sync);
     made->awaits_change = until_changed && !io->refuses_writes;
     if (!read_only || made->awaits_change)

@@ -122,6 +122,8 @@ struct walrus_log {
     struct producer_table *producers;
     struct group_table *groups;
     struct queue_file *queue; /* part of `groups`; NULL until it is loaded */
+    /* Called before a topic gets a block of `bytes`; NULL until the log is open. */
+    void (*before_growth)(struct walrus_log *log, uint64_t bytes);
     struct cursor_worker *cursor_worker;
     struct read_ahead *read_ahead;
     struct flusher flusher;

@@ -10,7 +10,6 @@
 #include "base/error.h"
 #include "base/random.h"
 #include "format/record_header.h"
-#include "store/queue/queue_file.h"
 #include "store/state/log_state.h"
 #include "store/topic/linger.h"
 #include "store/topic/retention_notes.h"
@@ -222,8 +221,8 @@ static enum walrus_code find_space(struct walrus_topic *topic, uint64_t least, u
     bool synced = topic_sync_policy(topic).mode == WALRUS_SYNC_EACH;
     unsigned lane = synced ? SEGMENT_LANE_SYNCED : 1 + (unsigned)(topic->id % (SEGMENT_LANES - 1));
     bool may_wait = !topic->writer.must_not_wait;
-    if (topic->log->queue && spare_bytes < QUEUE_ROOM_BYTES)
-        queue_file_note_log_growth(topic->log->queue, made->bytes);
+    if (topic->log->before_growth)
+        topic->log->before_growth(topic->log, made->bytes);
     enum walrus_code code = segment_set_allocate(segments, lane, made->bytes, spare_bytes, may_wait, &made->segment,
                                                  &made->segment_offset, error);
     if (code == WALRUS_E_NO_SPACE && made->bytes > least) {
