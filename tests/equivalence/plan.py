@@ -447,8 +447,8 @@ def job_run(plan):
 @kind(6)
 def job_redrive(plan):
     topic = plan.pick(LETTER_TOPICS)
-    selection = plan.pick([[], [], [], ["--key", "k1"], ["--failed-in", plan.group()], ["0"]])
-    return command(plan.pick(WITH_COMMANDS), ["job", "redrive", "-g", plan.group(), topic, *selection], topic, "rw")
+    selection = plan.pick([[], [], [], ["--key", "k1"], ["-g", plan.group()], ["0"]])
+    return command(plan.pick(WITH_COMMANDS), ["job", "redrive", "--as", plan.group(), topic, *selection], topic, "rw")
 
 
 @kind(4)

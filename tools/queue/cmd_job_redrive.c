@@ -20,7 +20,7 @@ struct arguments {
     int refusal_status; /* the exit code for the last letter that had to stay */
 };
 
-enum { KEY_KEY = CLI_KEY_PRIVATE, KEY_FAILED_IN, KEY_FROM, KEY_ALL };
+enum { KEY_KEY = CLI_KEY_PRIVATE, KEY_AS, KEY_FROM, KEY_ALL };
 
 static void check_selection(const struct arguments *arguments, struct argp_state *state)
 {
@@ -32,7 +32,7 @@ static void check_selection(const struct arguments *arguments, struct argp_state
             argp_error(state, "invalid SEQUENCE '%s': expected a number from `walrus job ls`", cli->arguments[i]);
     }
     if (cli->argument_count > 1 && (arguments->key != NULL || arguments->failed_in != NULL || arguments->all))
-        argp_error(state, "sequences do not go with --key, --failed-in or --all");
+        argp_error(state, "sequences do not go with --key, --group or --all");
 }
 
 static error_t parse(int key, char *argument, struct argp_state *state)
@@ -40,7 +40,7 @@ static error_t parse(int key, char *argument, struct argp_state *state)
     struct arguments *arguments = state->input;
 
     switch (key) {
-    case 'g':
+    case KEY_AS:
         arguments->group = word_group(argument);
         return 0;
     case KEY_KEY:
@@ -48,9 +48,9 @@ static error_t parse(int key, char *argument, struct argp_state *state)
             argp_error(state, "--key can be given only once");
         arguments->key = argument;
         return 0;
-    case KEY_FAILED_IN:
+    case 'g':
         if (arguments->failed_in != NULL)
-            argp_error(state, "--failed-in can be given only once");
+            argp_error(state, "--group can be given only once");
         arguments->failed_in = word_group(argument);
         return 0;
     case KEY_FROM:
@@ -146,7 +146,7 @@ static void explain_consumed(const struct job_redrive *redrive, const struct wal
         return;
     cli_note(arguments->cli,
              "group '%s' has already redriven, cancelled or consumed letters that '%s' still has; to redrive them "
-             "anyway, name another group with -g, or move this one's cursor back with `walrus cursor set`",
+             "anyway, even a second time, name another group with --as, or move this one's cursor back with `walrus cursor set`",
              redrive->group, topic);
 }
 
@@ -212,8 +212,8 @@ static int run_job_redrive(struct cli *cli, int argc, char **argv)
 }
 
 static const struct argp_option options[] = {
-    {"group", 'g', "GROUP", 0, "the group that consumes the dead-letter topic (default: default)", 0},
-    {"failed-in", KEY_FAILED_IN, "GROUP", 0, "only jobs that failed in this group", 0},
+    {"group", 'g', "GROUP", 0, "only jobs that failed in this group", 0},
+    {"as", KEY_AS, "GROUP", 0, "the group that consumes the dead-letter topic (default: default)", 0},
     {"from", KEY_FROM, "ORIGIN", 0, "only jobs from this topic, also if its owner or writers differ from TOPIC's", 0},
     {"key", KEY_KEY, "KEY", 0, "only jobs with this key", 0},
     {"all", KEY_ALL, NULL, 0, "all waiting dead letters (the default)", 0},
@@ -237,7 +237,7 @@ const struct command cmd_job_redrive = {
            "another owner or fewer writers than TOPIC. Standard error gets the count for each topic.\n"
            "A letter that cannot go back stays, and the others go on. The exit code is then 65 if it is no dead "
            "letter, 66 if its topic or group is gone, 75 if a worker holds it, and 77 without permission.\n"
-           "--json: one object: topic, group, redriven.",
+           "--json: one object: topic, group (that of --as), redriven.",
     .options = options,
     .run = run_job_redrive,
 };

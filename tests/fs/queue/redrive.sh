@@ -35,11 +35,11 @@ expect "the reasons" $'rejected: no such address\nmax-deliveries: the command ex
 "$WALRUS" job ls failed | grep -q "from jobs, failed in mail: no such address" || fail "the listing of letters"
 
 # ---- Only the group in which they failed gets the jobs, with their own headers, and only once.
-expect "another group's letters" "failed: redrove 0 jobs" "$("$WALRUS" job redrive --failed-in billing failed)"
+expect "another group's letters" "failed: redrove 0 jobs" "$("$WALRUS" job redrive -g billing failed)"
 expect "by key" "failed: redrove 1 job" "$("$WALRUS" job redrive --key b failed)"
 expect "by sequence" "failed: redrove 1 job" "$("$WALRUS" job redrive failed 0)"
 refused "no waiting dead letter" "$WALRUS" job redrive failed 0
-"$WALRUS" job redrive failed 2>&1 | grep -q "name another group with -g" || fail "no hint at consumed letters"
+"$WALRUS" job redrive failed 2>&1 | grep -q "name another group with --as" || fail "no hint at consumed letters"
 expect "the copies" "2:ready:0 3:ready:0" "$(deliveries)"
 expect "peeking" "two one, one two" "$(xargs <"$MNT/.peek/@mail/jobs"), $(xargs <"$MNT/.peek/@billing/jobs")"
 expect "another group" "one two" "$(xargs <"$MNT/.drain/@billing/jobs")"

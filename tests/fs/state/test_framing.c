@@ -247,9 +247,10 @@ static void test_refused_lines(void **state)
 
 static void test_repeat_on_a_deleted_topic(void **state)
 {
-    struct framing framing = {.mode = WALRUS_FRAMING_LINE};
+    struct framing framing;
     struct output output = {0};
     (void)state;
+    framing_init(&framing, WALRUS_FRAMING_LINE);
     write_piece(&framing, &output, "o", 1, 0);
     write_piece(&framing, &output, "ne\n", 3, 0);
     framing_fail_committed(&framing, "ne\n", 3, ESTALE, true);
