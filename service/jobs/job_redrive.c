@@ -3,6 +3,7 @@
  *
  * The engine skips a letter that is finished, so the listing may be out of date, and two redrives may run at once.
  */
+#include "service/consumer/partitions.h"
 #include "service/jobs/job_redrive.h"
 
 #include <errno.h>
@@ -79,7 +80,8 @@ static bool admits_writers(const struct walrus_attributes *letters, const struct
     return (letters->mode & S_IWGRP) == 0 || admits_all || (admits_group && node->gid == letters->gid);
 }
 
-/* A dead-letter topic that walrus creates has its source's owner, or root if it had to be stricter. */
+/* A dead-letter topic that walrus creates has its source's owner, or root. One that got a namespace's owner needs
+ * --from. */
 static bool has_fitting_owner(const struct walrus_node *letters, const struct walrus_node *target)
 {
     return target->attributes.uid == letters->attributes.uid ||
@@ -115,6 +117,25 @@ static enum walrus_code check_trust(const struct job_redrive *redrive, const cha
     return service_fail(error, WALRUS_E_PERMISSION, EACCES,
                         "'%s' has another owner or fewer writers than '%s'; if the letters are genuine, add --from %s",
                         target, letters_name, origin);
+}
+
+/* Kafka's members would never get the job, and their next commit would finish it. Other failures show in the move. */
+static enum walrus_code check_no_kafka_members(struct service *log, const char *target, const char *group,
+                                               struct walrus_error *error)
+{
+    struct service_topic *topic = NULL;
+    struct service_cursor *cursor = NULL;
+    struct walrus_error own = {0};
+    if (service_topic_open(log, target, 0, NULL, &topic, &own) != WALRUS_OK)
+        return WALRUS_OK;
+    enum walrus_code code = service_cursor_open(topic, group, NULL, &cursor, &own);
+    if (code == WALRUS_OK)
+        (void)service_cursor_close(cursor, NULL);
+    service_topic_close(topic);
+    if (code != WALRUS_E_BUSY)
+        return WALRUS_OK;
+    *error = own;
+    return code;
 }
 
 static enum walrus_code send_run(struct job_redrive *redrive, struct walrus_run letters, const char *target,
@@ -162,6 +183,8 @@ static enum walrus_code send_batch(struct job_redrive *redrive, const struct bat
     enum walrus_code code = find_target(redrive->log, &batch->origin, room, &target, error);
     if (code == WALRUS_OK && redrive->from == NULL)
         code = check_trust(redrive, batch->origin.topic, target, error);
+    if (code == WALRUS_OK)
+        code = check_no_kafka_members(redrive->log, target, batch->origin.group, error);
     if (code != WALRUS_OK)
         return note_outcome(redrive, batch->letters, code, error);
     code = send_run(redrive, batch->letters, target, &moved, error);
@@ -178,6 +201,15 @@ static bool can_join(const struct batch *batch, uint64_t sequence, const struct 
            strcmp(origin->group, batch->origin.group) == 0;
 }
 
+/* A partitioned topic stands for its partitions. */
+static bool comes_from(const char *origin, const char *topic)
+{
+    size_t length = 0;
+    uint32_t index = 0;
+    return strcmp(origin, topic) == 0 || (partitions_parse_name(origin, &length, &index) && length == strlen(topic) &&
+                                          memcmp(origin, topic, length) == 0);
+}
+
 static enum walrus_code add_letter(struct job_redrive *redrive, struct batch *batch, const struct service_job *job,
                                    struct walrus_error *error)
 {
@@ -185,7 +217,7 @@ static enum walrus_code add_letter(struct job_redrive *redrive, struct batch *ba
     enum walrus_code code = WALRUS_OK;
     if (redrive->failed_in != NULL && strcmp(origin.group, redrive->failed_in) != 0)
         return WALRUS_OK;
-    if (redrive->from != NULL && strcmp(origin.topic, redrive->from) != 0)
+    if (redrive->from != NULL && !comes_from(origin.topic, redrive->from))
         return WALRUS_OK;
     if (!can_join(batch, job->sequence, &origin)) {
         code = send_batch(redrive, batch, error);

@@ -4,6 +4,7 @@
 #include <inttypes.h>
 
 #include "service/base/clock.h"
+#include "service/core/broker.h"
 
 #define PIECE_RUNS 2048U
 
@@ -55,8 +56,10 @@ static enum walrus_code change_listed(struct job_steering *steering, struct job_
     struct walrus_run runs[PIECE_RUNS];
     struct service_job job;
     size_t count = 0;
-    enum walrus_code code;
-    while ((code = job_pager_next(pager, &job, error)) == WALRUS_OK && job.state != 0) {
+    struct walrus_topic_info info; /* jobs that are appended meanwhile are left alone */
+    enum walrus_code code = service_topic_info_current(steering->topic, &info, error);
+    while (code == WALRUS_OK && (code = job_pager_next(pager, &job, error)) == WALRUS_OK && job.state != 0 &&
+           job.sequence < info.next_sequence) {
         if (count > 0 && runs[count - 1].end == job.sequence) {
             runs[count - 1].end++;
             continue;

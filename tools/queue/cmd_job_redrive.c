@@ -146,7 +146,8 @@ static void explain_consumed(const struct job_redrive *redrive, const struct wal
         return;
     cli_note(arguments->cli,
              "group '%s' has already redriven, cancelled or consumed letters that '%s' still has; to redrive them "
-             "anyway, even a second time, name another group with --as, or move this one's cursor back with `walrus cursor set`",
+             "anyway, even a second time, name another group with --as, or move this one's cursor back with `walrus "
+             "cursor set`",
              redrive->group, topic);
 }
 
@@ -236,7 +237,8 @@ const struct command cmd_job_redrive = {
            "Anyone who may write to TOPIC can forge a letter. So without --from, a letter stays if its topic has "
            "another owner or fewer writers than TOPIC. Standard error gets the count for each topic.\n"
            "A letter that cannot go back stays, and the others go on. The exit code is then 65 if it is no dead "
-           "letter, 66 if its topic or group is gone, 75 if a worker holds it, and 77 without permission.\n"
+           "letter, 66 if its topic or group is gone, 75 if a worker holds it or its group has Kafka members, and 77 "
+           "without permission.\n"
            "--json: one object: topic, group (that of --as), redriven.",
     .options = options,
     .run = run_job_redrive,

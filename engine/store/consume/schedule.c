@@ -408,6 +408,10 @@ bool schedule_next_is_redriven_locked(struct group_cursor *cursor, uint64_t sequ
     const struct walrus_entry *entry = NULL;
     cursor->schedule.met_redriven = read_entry(&search, sequence, &entry, NULL) == WALRUS_OK && entry &&
                                     metadata_is_redriven(metadata_before(entry->data));
+    if (!cursor->schedule.met_redriven) {
+        shrink(&cursor->schedule.of_new);
+        shrink(&cursor->schedule.of_old);
+    }
     return cursor->schedule.met_redriven;
 }
 

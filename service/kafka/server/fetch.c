@@ -20,9 +20,8 @@
 #define SHRINK_MS 100 /* a fetch that has waited so long frees its buffers */
 #define GATHER_MS 5   /* the pause before a reply that was too small is built again */
 #define PROBE_MS 2000
-/* kafka-python 2.0 fetches with version 4, and fails on a reply without a record. It waits for the next record instead.
- */
-#define EMPTY_BATCH_VERSION_MIN 5
+/* kafka-python 2.0 fetches with version 4, and knows no control batches. It waits for the next record instead. */
+#define GAP_VERSION_MIN 5
 
 struct fetch {
     struct kafka_client *client;
@@ -116,8 +115,8 @@ static enum kafka_error put_records(struct fetch *fetch, struct kafka_slot *slot
         size_t start = client->out.length;
         size_t taken = kafka_batch_encode(client->entries.items, client->entries.count, room, &client->out);
         size_t added = client->out.length - start;
-        if (kafka_batch_is_empty(added) && taken == client->entries.count &&
-            fetch->request->version < EMPTY_BATCH_VERSION_MIN) {
+        if (taken == client->entries.count && kafka_batch_is_gap(client->out.bytes + start) &&
+            fetch->request->version < GAP_VERSION_MIN) {
             client->out.length = start;
             continue;
         }

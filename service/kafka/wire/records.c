@@ -333,9 +333,31 @@ static uint8_t *put_headers(uint8_t *at, const struct walrus_entry *entry)
     return at;
 }
 
-bool kafka_batch_is_empty(size_t batch_bytes)
+#define GAP_ATTRIBUTES 0x20 /* a control batch */
+
+bool kafka_batch_is_gap(const uint8_t *batch)
 {
-    return batch_bytes == HEAD_BYTES;
+    return batch[AT_ATTRIBUTES + 1] == GAP_ATTRIBUTES;
+}
+
+/*
+ * librdkafka takes a batch without records for one that was too large, and gives up after a few. So a gap gets the
+ * marker of a commit, which clients pass without a delivery. False without memory.
+ */
+static bool put_gap_marker(struct buffer *to, uint64_t distance)
+{
+    static const uint8_t key[] = {0, 0, 0, 1};         /* version 0, a commit */
+    static const uint8_t value[] = {0, 0, 0, 0, 0, 0}; /* version 0, the coordinator's epoch */
+    const struct record marker = {.key = {key, sizeof key}, .value = {value, sizeof value}};
+    size_t size = 3 + zigzag_bytes((int64_t)distance) + field_bytes(marker.key) + field_bytes(marker.value);
+    uint8_t *at = buffer_extend(to, zigzag_bytes((int64_t)size) + size);
+    if (at == NULL)
+        return false;
+    at = put_zigzag(at, (int64_t)size);
+    *at++ = 0;
+    at = put_zigzag(put_zigzag(at, 0), (int64_t)distance);
+    (void)put_zigzag(put_field(put_field(at, marker.key), marker.value), 0);
+    return true;
 }
 
 size_t kafka_batch_encode(const struct walrus_entry *entries, size_t count, size_t bytes_max, struct buffer *to)
@@ -370,16 +392,20 @@ size_t kafka_batch_encode(const struct walrus_entry *entries, size_t count, size
             (void)put_headers(at, &entries[taken]);
         last_ms = MAX(last_ms, record.time_ms);
     }
+    uint64_t last_distance = entries[taken - 1].sequence - entries->sequence;
+    bool is_gap = record_count == 0;
+    if (is_gap && !put_gap_marker(to, last_distance))
+        return 0;
     uint8_t *head = to->bytes + start;
     memset(head, 0xff, HEAD_BYTES); /* no leader epoch and no producer */
     kafka_store64(head, entries->sequence);
     kafka_store32(head + AT_LENGTH, (uint32_t)(to->length - start - AT_LEADER_EPOCH));
     head[AT_FORMAT] = FORMAT;
-    kafka_store16(head + AT_ATTRIBUTES, 0);
-    kafka_store32(head + AT_LAST_OFFSET, (uint32_t)(entries[taken - 1].sequence - entries->sequence));
+    kafka_store16(head + AT_ATTRIBUTES, is_gap ? GAP_ATTRIBUTES : 0);
+    kafka_store32(head + AT_LAST_OFFSET, (uint32_t)last_distance);
     kafka_store64(head + AT_FIRST_TIME, (uint64_t)first_ms);
     kafka_store64(head + AT_LAST_TIME, (uint64_t)last_ms);
-    kafka_store32(head + AT_COUNT, record_count);
+    kafka_store32(head + AT_COUNT, is_gap ? 1 : record_count);
     kafka_store32(head + AT_CHECKSUM, kafka_batch_checksum(head, to->length - start));
     return taken;
 }

@@ -34,11 +34,11 @@ void kafka_batch_free(struct kafka_batch *batch);
  * Appends one uncompressed batch with the first of `count` entries, and with those after it that keep the batch within
  * `bytes_max`. Returns how many it has taken, or 0 without memory. An entry without a producer's time gets the time of
  * its append. A redriven job is for one group only, so it gets no record. The batch still covers its offset, as after a
- * compaction, and can be empty.
+ * compaction. One without any record is a *gap*: a control batch, which moves the client past its offsets.
  */
 size_t kafka_batch_encode(const struct walrus_entry *entries, size_t count, size_t bytes_max, struct buffer *to);
 
-bool kafka_batch_is_empty(size_t batch_bytes);
+bool kafka_batch_is_gap(const uint8_t *batch);
 
 /* In milliseconds, as kafka_batch_encode() gives it. */
 int64_t kafka_entry_time(const struct walrus_entry *entry);

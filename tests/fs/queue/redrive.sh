@@ -105,4 +105,9 @@ refused "entry 3 stays: not a dead letter" "$WALRUS" job redrive failed
 expect "what stays" "junk lost stray" "$(xargs <"$MNT/.peek/failed")"
 [ ! -e "$MNT/gone" ] || fail "a redrive has created a topic"
 expect "after the split" "one last" "$(xargs <"$MNT/.drain/@mail/jobs/0")"
+# ---- A partitioned topic stands for its partitions.
+"$WALRUS" topic create --partitions 2 parted 2>/dev/null
+echo job >>"$MNT/parted/1"
+"$WALRUS" consume --exec false --dead-letter lost parted 2>/dev/null
+expect "--from with partitions" "lost: redrove 1 job" "$("$WALRUS" job redrive --from parted lost 2>/dev/null)"
 finish

@@ -89,6 +89,28 @@ class Clients(Case):
         kcat(server, "-P", "-t", "t", given="c\n")
         self.assertEqual((read_to_end("1"), next(consumer).offset), ("1:b 4:c ", 4))
 
+    def test_a_reply_of_redriven_jobs_is_not_too_large(self):
+        """librdkafka doubles its limit after each reply without a record, and fails at 1 GiB."""
+        server = self.broker().start()
+        kcat(server, "-P", "-t", "t", given="a\n")
+        server.attempt("consume", "--exec", "false", "--dead-letter", "dead", "t")
+        self.assertIn("redrove 1 job", server.attempt("job", "redrive", "dead").stdout)
+        done = kcat(server, "-C", "-t", "t", "-e", "-o", "1", "-X", "fetch.wait.max.ms=10", "-d", "fetch")
+        self.assertEqual(done.stdout, "")
+        self.assertNotIn("Increasing max fetch bytes", done.stderr)
+
+    def test_a_letter_stays_while_its_group_has_kafka_members(self):
+        server = self.broker().start()
+        kcat(server, "-P", "-t", "t", given="a\n")
+        server.attempt("group", "create", "mail")
+        server.attempt("consume", "-g", "mail", "--exec", "false", "--dead-letter", "dead", "t")
+        member = kafka.KafkaConsumer("t", group_id="mail", bootstrap_servers=server.kafka_address, api_version=(2, 0))
+        self.addCleanup(member.close)
+        wait_until(lambda: member.poll(20) is not None and member.assignment(), "the member has joined")
+        refused = server.attempt("job", "redrive", "dead")
+        self.assertEqual(refused.returncode, 75, refused.stderr)
+        self.assertIn("has Kafka members", refused.stderr)
+
     def test_compressions(self):
         server = self.broker().start()
         for codec in "gzip", "snappy", "lz4", "zstd":
