@@ -4,7 +4,8 @@ walrus_jobs(3)
 
 walrus\_jobs\_list, walrus\_cursor\_set\_worker, walrus\_cursor\_cancel,
 walrus\_cursor\_reschedule, walrus\_cursor\_snooze, walrus\_cursor\_fail, walrus\_cursor\_reject\_with\_detail,
-walrus\_cursor\_redrive, walrus\_metadata\_is\_redriven, walrus\_group\_set\_paused, walrus\_group\_get\_paused - see and steer
+walrus\_cursor\_redrive, walrus\_metadata\_is\_redriven, walrus\_entries\_hide\_redrive,
+walrus\_group\_set\_paused, walrus\_group\_get\_paused - see and steer
 single jobs
 
 # SYNOPSIS

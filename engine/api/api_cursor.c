@@ -17,6 +17,7 @@
 #include "store/consume/consumer_snapshot.h"
 #include "store/consume/cursor.h"
 #include "store/consume/cursor_report.h"
+#include "store/consume/cursor_move.h"
 #include "store/consume/cursor_table.h"
 #include "store/consume/cursor_worker.h"
 #include "store/consume/dead_letter.h"

@@ -22,9 +22,6 @@ enum walrus_code cursor_skip_damage(struct walrus_cursor *handle, uint64_t *skip
 enum walrus_code cursor_get(struct walrus_cursor *handle, uint64_t *sequence, struct walrus_error *error);
 enum walrus_code cursor_missed(struct walrus_cursor *handle, uint64_t *missed, struct walrus_error *error);
 enum walrus_code cursor_count_missed(struct walrus_cursor *handle, uint64_t *missed, struct walrus_error *error);
-enum walrus_code cursor_set(struct walrus_cursor *handle, uint64_t sequence, struct walrus_error *error);
-enum walrus_code cursor_move(struct walrus_cursor *handle, uint64_t from, uint64_t to, uint64_t *dropped,
-                             struct walrus_error *error);
 enum walrus_code cursor_close(struct walrus_cursor *handle, struct walrus_error *error);
 
 /* ---- for acknowledge.c ---- */
@@ -52,8 +49,5 @@ enum walrus_code cursor_fetch_locked(struct group_cursor *cursor, const struct w
  */
 bool cursor_search_goes_on_locked(struct walrus_cursor *handle, const struct cursor_run *run, unsigned flags,
                                   enum walrus_code *code, struct walrus_error *error);
-
-/* The last step of a set, once the cursor is durable at `to`. Needs the lock. */
-void cursor_take_position_locked(struct group_cursor *cursor, const struct walrus_position *to);
 
 #endif

@@ -5,6 +5,7 @@ store_sources += files(
   'checkpoint.c',
   'consumer_snapshot.c',
   'cursor.c',
+  'cursor_move.c',
   'cursor_report.c',
   'cursor_table.c',
   'cursor_worker.c',

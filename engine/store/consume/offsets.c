@@ -8,6 +8,7 @@
 #include "base/error.h"
 #include "store/consume/checkpoint.h"
 #include "store/consume/cursor.h"
+#include "store/consume/cursor_move.h"
 #include "store/consume/cursor_table.h"
 #include "store/consume/leases.h"
 #include "store/consume/offset_notes.h"

@@ -1,0 +1,101 @@
+#include "store/consume/cursor_move.h"
+
+#include <inttypes.h>
+
+#include "base/bytes.h"
+#include "base/error.h"
+#include "store/consume/checkpoint.h"
+#include "store/consume/cursor.h"
+#include "store/consume/kept.h"
+#include "store/consume/queue_state.h"
+#include "store/read/seek.h"
+#include "store/topic/watch.h"
+
+/* The outstanding entries that remain stay as they are. */
+static void go_to_locked(struct group_cursor *cursor, const struct walrus_position *to)
+{
+    while (cursor->keepers) /* whoever it was handed out to: to give it back would move the cursor once more */
+        kept_end_locked(cursor->keepers);
+    cursor_worker_note_leases(cursor);
+    cursor->claims.position = *to;
+    /* Until it was durable, retention did not know of it: it may be behind the first retained entry by now. */
+    cursor->settled_first = 0;
+    cursor->ahead_next = cursor->ahead.count = 0;
+}
+
+void cursor_take_position_locked(struct group_cursor *cursor, const struct walrus_position *to)
+{
+    outstanding_clear(&cursor->claims.outstanding);
+    go_to_locked(cursor, to);
+}
+
+/* Finds the target of a set or a move. On success the caller has the lock, and nobody is writing the cursor. */
+static enum walrus_code lock_for_target(struct walrus_cursor *handle, uint64_t sequence, struct walrus_position *to,
+                                        struct walrus_error *error)
+{
+    struct group_cursor *cursor = handle->shared;
+    enum walrus_code code = topic_seek_sequence(cursor->topic, sequence, to, error);
+    if (code == WALRUS_OK)
+        code = cursor_lock(handle, 0, error);
+    if (code != WALRUS_OK)
+        return code;
+    checkpoint_await_locked(cursor);
+    group_cursor_settle_locked(cursor);
+    uint64_t first = cursor->settled_first;
+    if (to->sequence >= first)
+        return WALRUS_OK;
+    pthread_mutex_unlock(&cursor->lock);
+    return error_set(error, WALRUS_E_RANGE, 0,
+                     "cannot set the cursor of '%s' to %" PRIu64 ": the first remaining sequence is %" PRIu64,
+                     cursor->topic->name, to->sequence, first);
+}
+
+enum walrus_code cursor_set(struct walrus_cursor *handle, uint64_t sequence, struct walrus_error *error)
+{
+    struct group_cursor *cursor = handle->shared;
+    struct walrus_position to;
+    enum walrus_code code = lock_for_target(handle, sequence, &to, error);
+    if (code != WALRUS_OK)
+        return code;
+    code = queue_state_reset_locked(cursor, (struct cursor_place){to.sequence, to.offset}, error);
+    if (code == WALRUS_OK)
+        cursor_take_position_locked(cursor, &to);
+    pthread_mutex_unlock(&cursor->lock);
+    if (code == WALRUS_OK)
+        topic_wake(cursor->topic);
+    return code;
+}
+
+static enum walrus_code move_locked(struct group_cursor *cursor, uint64_t from, const struct walrus_position *to,
+                                    uint64_t *dropped, struct walrus_error *error)
+{
+    struct outstanding *set = &cursor->claims.outstanding;
+    /* Since the caller saw `from`, a trim or another move may have passed it. */
+    uint64_t kept_end = min_u64(max_u64(from, cursor->settled_first), cursor->claims.position.sequence);
+    kept_end = min_u64(kept_end, to->sequence);
+    if (!outstanding_cut(set, kept_end, UINT64_MAX))
+        return group_cursor_no_memory(cursor->topic, error);
+    enum walrus_code code =
+        queue_state_move_locked(cursor, kept_end, (struct cursor_place){to->sequence, to->offset}, error);
+    if (code != WALRUS_OK)
+        return code;
+    *dropped = claims_count_unfinished(&cursor->claims, &cursor->topic->gaps, kept_end, to->sequence);
+    outstanding_remove(set, kept_end, UINT64_MAX);
+    set->keyed_end = min_u64(set->keyed_end, kept_end);
+    go_to_locked(cursor, to);
+    cursor->wake_due = true;
+    return WALRUS_OK;
+}
+
+enum walrus_code cursor_move(struct walrus_cursor *handle, uint64_t from, uint64_t to, uint64_t *dropped,
+                             struct walrus_error *error)
+{
+    struct walrus_position target;
+    enum walrus_code code = lock_for_target(handle, to, &target, error);
+    if (code != WALRUS_OK)
+        return code;
+    group_cursor_expire_locked(handle->shared);
+    code = move_locked(handle->shared, from, &target, dropped, error);
+    group_cursor_unlock(handle->shared);
+    return code;
+}

@@ -1,0 +1,15 @@
+/* cursor_move.h - puts a cursor at a place that the caller chooses. */
+#ifndef WALRUS_STORE_CURSOR_MOVE_H
+#define WALRUS_STORE_CURSOR_MOVE_H
+
+#include "store/consume/group_cursor.h"
+
+/* walrus_cursor_set() and walrus_cursor_move(), arguments checked. */
+enum walrus_code cursor_set(struct walrus_cursor *handle, uint64_t sequence, struct walrus_error *error);
+enum walrus_code cursor_move(struct walrus_cursor *handle, uint64_t from, uint64_t to, uint64_t *dropped,
+                             struct walrus_error *error);
+
+/* The last step of a set, once the cursor is durable at `to`. Needs the lock. */
+void cursor_take_position_locked(struct group_cursor *cursor, const struct walrus_position *to);
+
+#endif
