@@ -55,6 +55,8 @@ static bool is_due(const struct consume *consume)
            (!consume->follow && now_ns >= consume->source.delayed_until_ns);
 }
 
+#define ASK_FOR_DELAYED_NS 1000000000U /* a report takes time for each job that waits */
+
 /* False if none of the jobs that this worker has delayed can be left, as after a cancel. */
 static bool may_have_delayed(const struct consume *consume)
 {
@@ -83,8 +85,11 @@ static int wait_for_more(struct consume *consume)
 
     if (consume_has_timed_out(consume))
         return CLI_TIMEOUT;
-    if (!consume->follow && !may_have_delayed(consume))
-        consume->source.delayed_until_ns = 0;
+    if (!consume->follow && monotonic_ns() >= consume->asks_for_delayed_ns) {
+        consume->asks_for_delayed_ns = monotonic_ns() + ASK_FOR_DELAYED_NS;
+        if (!may_have_delayed(consume))
+            consume->source.delayed_until_ns = 0;
+    }
     consume->due_ns = 0;
     for (struct consume_lane *lane = consume->lanes; lane < consume->lanes + consume->set.found.count; lane++) {
         if (lane->consumer == NULL || lane->is_quiet)

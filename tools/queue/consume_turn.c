@@ -232,7 +232,7 @@ enum walrus_code consume_settle(struct consume *consume, int *status, struct wal
                   : ask(consume, entry, status);
 
     consume->taken++;
-    /* A job that was lost with its daemon does not count for -n. */
+    /* A job that was taken away, or lost with its daemon, does not count for -n. */
     if (!consume->worker.cut_off && (outcome == CONSUMER_GIVE_BACK || outcome == CONSUMER_RELEASE))
         consume->printing.count = 0;
     else if (!consume->worker.cut_off && consume->printing.count != UINT64_MAX)

@@ -115,8 +115,10 @@ enum consumer_outcome worker_run(struct worker *worker, const struct job_source 
         if (job_daemon_is_lost(&worker->limits, 0))
             return give_up(worker, source->cli, entry, attempt > 1 ? "is not retried" : "was not started");
         /* The next job of its key may be running by now. Settling reports the loss. */
-        if (attempt > 1 && job_source_has_lost(source, entry->sequence))
+        if (attempt > 1 && job_source_has_lost(source, entry->sequence)) {
+            worker->cut_off = true;
             return CONSUMER_GIVE_BACK;
+        }
         set_number("WALRUS_ENTRY_ATTEMPT", attempt);
         int failure = run_once(worker, source->cli, printer, entry, &result);
         if (failure != 0) {

@@ -14,7 +14,7 @@ struct worker {
     struct job_limits limits;
     struct job_guard guard;
     char why[160]; /* how the last job failed */
-    bool cut_off;  /* it did not finish because the daemon was lost */
+    bool cut_off;  /* it did not finish because the daemon was lost, or the job was taken away */
 };
 
 /*

@@ -219,7 +219,7 @@ static bool pass_over(struct search *search, const struct job *job)
     if (is_new)
         cursor_advance_locked(cursor, &(struct walrus_position){.sequence = span.end, .offset = span.end_offset});
     search->has_new_delay |= is_later;
-    cursor->queue.claims_changed = true;
+    cursor->queue.claims_changed |= is_later; /* a wait for a key is not stored */
     return true;
 }
 

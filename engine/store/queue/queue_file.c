@@ -205,11 +205,14 @@ void queue_file_note_log_growth(struct queue_file *file, uint64_t bytes)
     uint64_t before = atomic_fetch_add(&file->log_bytes, bytes);
     if (before >= QUEUE_ROOM_LOG_BYTES || before + bytes < QUEUE_ROOM_LOG_BYTES)
         return;
-    pthread_rwlock_rdlock(&file->replace_lock);
-    pthread_mutex_lock(&file->lock);
-    if (!file->file)
-        atomic_store(&file->has_room, set_aside_locked(file, false));
-    pthread_mutex_unlock(&file->lock);
+    /* An append must not wait for a sync here. A thread that has these locks is making the file or its room. */
+    if (pthread_rwlock_tryrdlock(&file->replace_lock) != 0)
+        return;
+    if (pthread_mutex_trylock(&file->lock) == 0) {
+        if (!file->file)
+            atomic_store(&file->has_room, set_aside_locked(file, false));
+        pthread_mutex_unlock(&file->lock);
+    }
     pthread_rwlock_unlock(&file->replace_lock);
 }
 

@@ -73,9 +73,10 @@ assert os.read(fd, 100) == b"next\n"
 END
 
 # ---- A worker does not retry a cancelled job, and does not wait for one that it has delayed.
-echo x >>"$MNT/retried"
-"$WALRUS" consume retried --retries 2 --backoff 1ms --exec "echo ran; '$WALRUS' job cancel retried 0; false" >"$WORK/runs" 2>&1
-expect "runs of a cancelled job" 1 "$(grep -c '^ran' "$WORK/runs")"
+printf '%s\n' bad good >>"$MNT/retried"
+"$WALRUS" consume retried --retries 2 --backoff 1ms >/dev/null 2>&1 \
+    --exec "tee -a '$WORK/runs' | grep -q good || { '$WALRUS' job cancel retried 0; false; }"
+expect "runs with a cancelled job" "bad good" "$(xargs <"$WORK/runs")"
 echo x >>"$MNT/waited"
 "$WALRUS" consume waited --max-deliveries 3 --dead-letter failed --backoff 1h --exec false 2>/dev/null &
 worker=$!
@@ -84,6 +85,16 @@ is_delayed() { [ "$(states waited)" = 0:delayed ]; }
 eventually is_delayed
 "$WALRUS" job cancel waited 0 >/dev/null
 wait "$worker" || fail "the worker of a cancelled job"
+
+# ---- An idle worker without a daemon writes nothing, because a write makes it look again.
+alone() { "$WALRUS" -D "$WORK/alone" "$@"; }
+alone group create sorted --ordered
+printf '%s\n' a:1 a:2 | alone produce --key-separator : jobs 2>/dev/null
+alone job run -g sorted --delay 1h jobs 0 >/dev/null
+alone consume -g sorted --exec : jobs
+before=$(cksum <"$WORK/alone/queue.state")
+alone consume -g sorted --exec : jobs
+expect "the queue file after an idle look" "$before" "$(cksum <"$WORK/alone/queue.state")"
 
 # ---- A forgotten -g, and a time beyond the retention, get a warning.
 "$WALRUS" group create mail
