@@ -96,7 +96,7 @@ class Levels(unittest.TestCase):
                 shutil.rmtree(node.data / ".shard-0")
                 (node.disk / "earlier").rename(node.data / ".shard-0")
             cluster.start_all()
-            await_status(nodes[0], lambda now: levels_in(now) == [NEWEST_LEVEL] * 3, "the directory has the level again")
+            await_status(nodes[0], lambda now: levels_in(now) == [NEWEST_LEVEL] * 3, "the directory follows")
 
     def test_a_restored_shard_starts_at_the_level_of_the_directory(self):
         with Cluster(*FLAGS, program=self.old) as cluster:

@@ -391,6 +391,7 @@ static void test_only_a_job_in_transit_keeps_its_mark(void **state)
     assert_false(walrus_metadata_is_redriven(add(&built, header("walrus.reason", "rejected"))));
     walrus_entries_free(&entries);
     walrus_topic_close(topic);
+    temp_log_close(temp);
 }
 
 static void test_a_replica_before_level_4_refuses_the_mark(void **state)
@@ -405,6 +406,7 @@ static void test_a_replica_before_level_4_refuses_the_mark(void **state)
     assert_int_equal(walrus_append_once(topic, &batch, WALRUS_REDRIVEN, NULL, NULL, NULL), WALRUS_E_INVALID);
     assert_int_equal(walrus_append_with_metadata(topic, &payload, &metadata, 1, 0, NULL, NULL, NULL), WALRUS_E_INVALID);
     walrus_topic_close(topic);
+    temp_log_close(temp);
 }
 
 int main(void)

@@ -73,8 +73,7 @@ void test_redrive(void **state)
     const struct walrus_queue_settings once = {.max_deliveries = 1, .dead_letter = "dead"};
     const struct walrus_run all = {0, UINT64_MAX};
     uint64_t refused = 0;
-    struct job_redrive redrive = {
-        .log = service, .group = "default", .on_refusal = count_refusal, .context = &refused};
+    struct job_redrive redrive = {.log = service, .group = "default", .on_refusal = count_refusal, .context = &refused};
     struct walrus_entries entries = {0};
     struct service_cursor *worker = NULL;
     struct service_job job;
