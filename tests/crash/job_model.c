@@ -571,11 +571,14 @@ static unsigned back_hour_of(const struct job_model *model, size_t sequence)
     return model->hour + 1 + (unsigned)((end_ns - clock_monotonic_ns()) / HOUR_NS);
 }
 
+/* A set also ends every new due time, so a job that still has one shows that the set did not happen. */
 static bool stands_at(const struct job_model *model, size_t sequence)
 {
-    for (size_t i = model->first; i < model->count; i++)
-        if (cursor_state_of(model->handles[0], i).finished != (i < sequence))
+    for (size_t i = model->first; i < model->count; i++) {
+        const struct entry_state found = cursor_state_of(model->handles[0], i);
+        if (found.finished != (i < sequence) || found.rescheduled)
             return false;
+    }
     return true;
 }
 
