@@ -85,7 +85,8 @@ static int wait_for_more(struct consume *consume)
 
     if (consume_has_timed_out(consume))
         return CLI_TIMEOUT;
-    if (!consume->follow && monotonic_ns() >= consume->asks_for_delayed_ns) {
+    /* Without a daemon, this look may be the last one before the delay ends. */
+    if (!consume->follow && (!is_served || monotonic_ns() >= consume->asks_for_delayed_ns)) {
         consume->asks_for_delayed_ns = monotonic_ns() + ASK_FOR_DELAYED_NS;
         if (!may_have_delayed(consume))
             consume->source.delayed_until_ns = 0;

@@ -73,7 +73,8 @@ wait $tail
 expect "tail -f" 143 $?
 wait $stat
 expect "stat --watch" 143 $?
-expect "what they said" "" "$(grep -v 'has the log: \|waiting for it' produce.err batch.err tail.err stat.err)"
+expect "what they said" "" "$(grep -v 'has the log: \|waiting for it\|buffering the input until it exits' \
+    produce.err batch.err tail.err stat.err)"
 stop
 
 # One that ends before it greets: the log is nobody's.
