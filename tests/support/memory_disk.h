@@ -56,7 +56,8 @@ struct memory_disk_knobs {
     /* Called before each operation that MEMORY_DISK_ANY_CHANGE counts, without the disk's lock: may clone the disk. */
     void (*on_operation)(struct memory_disk *disk, enum memory_disk_kind kind, void *context);
     void *on_operation_context;
-    uint64_t capacity_bytes; /* 0: no limit. Counted in 4 KiB pages, as written or reserved */
+    /* 0: no limit. Counted in 4 KiB pages, as written or reserved. A test may change it while a log works. */
+    _Atomic uint64_t capacity_bytes;
     bool is_quota;           /* the limit is a quota: EDQUOT, not ENOSPC */
     uint64_t seed;           /* decides the order of a submission and what a failed sync left on the disk */
     bool threads;            /* logs that are opened work in the background too, and the order is no longer the same */

@@ -87,10 +87,11 @@ void operation_end(struct memory_disk *disk)
 
 static uint64_t free_pages_locked(struct memory_disk *disk)
 {
-    if (disk->knobs.capacity_bytes == 0)
+    uint64_t capacity_bytes = disk->knobs.capacity_bytes;
+    if (capacity_bytes == 0)
         return UINT64_MAX;
     uint64_t used = disk_used_pages_locked(disk);
-    uint64_t capacity = disk->knobs.capacity_bytes / MEMORY_PAGE_BYTES;
+    uint64_t capacity = capacity_bytes / MEMORY_PAGE_BYTES;
     return used < capacity ? capacity - used : 0;
 }
 
