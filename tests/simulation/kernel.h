@@ -6,7 +6,7 @@
 
 #include "tests/simulation/simulation.h"
 
-/* Defines the function that the linker calls in place of `name`. meson.build lists these names. */
+/* Defines the function that the linker calls in place of `name`. The build looks for it at the start of a line. */
 #define REPLACE(result, name, ...)                                                                                     \
     result __real_##name(__VA_ARGS__);                                                                                 \
     result __wrap_##name(__VA_ARGS__);                                                                                 \
