@@ -30,13 +30,18 @@ extern const struct scenario rollback_scenario;
 extern const struct scenario shards_scenario;
 extern const struct scenario situations_scenario;
 extern const struct scenario slow_copy_scenario;
+extern const struct scenario letters_scenario;
+extern const struct scenario strangers_scenario;
+extern const struct scenario given_up_scenario;
+extern const struct scenario stalled_disks_scenario;
 extern const struct scenario wrong_clocks_scenario;
 
 static const struct scenario *const scenarios[] = {
     &faults_scenario,     &members_scenario,        &damage_scenario,    &difference_scenario,
     &full_disks_scenario, &lost_consumers_scenario, &rollback_scenario,  &wrong_clocks_scenario,
     &shards_scenario,     &recovery_scenario,       &slow_copy_scenario, &replaced_peers_scenario,
-    &situations_scenario,
+    &situations_scenario, &stalled_disks_scenario,  &given_up_scenario,  &strangers_scenario,
+    &letters_scenario,
 };
 
 #define SCENARIO_COUNT (sizeof scenarios / sizeof scenarios[0])

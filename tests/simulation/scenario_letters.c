@@ -1,0 +1,3 @@
+#include "tests/simulation/simulation.h"
+
+const struct scenario letters_scenario = {.name = "letters"};

@@ -1,0 +1,3 @@
+#include "tests/simulation/simulation.h"
+
+const struct scenario stalled_disks_scenario = {.name = "stalled-disks"};

@@ -1,0 +1,3 @@
+#include "tests/simulation/simulation.h"
+
+const struct scenario strangers_scenario = {.name = "strangers"};
