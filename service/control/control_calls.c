@@ -27,8 +27,7 @@
 
 static struct request_caller caller_of(struct control_session *session)
 {
-    return (struct request_caller){session->server->service, session->rights, session->server->read_only,
-                                   &session->handles};
+    return (struct request_caller){session->server->service, RIGHT_ANY, session->server->read_only, &session->handles};
 }
 
 static enum walrus_code require(struct control_session *session, unsigned rights, const char *action,

@@ -140,7 +140,7 @@ struct control_session *control_session_create(struct control_server *server, in
 {
     struct control_session *session = malloc(sizeof *session);
     if (session != NULL)
-        *session = (struct control_session){.server = server, .fd = fd, .rights = RIGHT_ANY};
+        *session = (struct control_session){.server = server, .fd = fd};
     return session;
 }
 

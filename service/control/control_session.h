@@ -10,7 +10,6 @@
 struct control_session {
     struct control_server *server;
     int fd;                       /* -1: the client has no socket, so it cannot wait and gets no reply in parts */
-    unsigned rights;              /* enum right; a server that is read-only grants only RIGHT_READ of them */
     struct control_session *next; /* in a list of sessions that no thread serves */
     bool greeted;
     bool leaves;         /* a restart has cut the current wait short */
@@ -24,7 +23,7 @@ struct control_session {
     struct walrus_slice payload;   /* follows the reply; points into `entries` */
 };
 
-/* A session with all rights. NULL without memory. */
+/* NULL without memory. */
 struct control_session *control_session_create(struct control_server *server, int fd);
 
 /* Serves until the connection ends, and returns false. Returns true if it stopped for control_server_hand_over(). */

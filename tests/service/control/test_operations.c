@@ -1,4 +1,4 @@
-/* The table of operations: requests keep every argument, and a client gets only what its rights allow. */
+/* The table of operations: requests keep every argument, and one with the wrong fields is refused. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -26,7 +26,6 @@
 static struct service_topic topic = {.id = 7, .name = "t", .number = 1};
 static struct service_cursor cursor = {.holder = {1, 1}, .number = 2};
 static uint64_t seen_kinds;
-static void (*inspect)(const struct mutation *mutation, struct buffer *request);
 
 static struct service_topic *find_topic(void *context, uint64_t number)
 {
@@ -38,6 +37,21 @@ static struct service_cursor *find_cursor(void *context, uint64_t number)
 {
     (void)context;
     return number == cursor.number ? &cursor : NULL;
+}
+
+static void expect_same_mutation(const struct mutation *mutation, struct buffer *bytes)
+{
+    struct operation_source source = {{bytes->bytes, bytes->length}, find_topic, find_cursor};
+    struct operation_request request = {0};
+    uint8_t sent[200];
+    uint8_t received[200];
+    OK(request_decode(&source, &request, NULL));
+    if (mutation->kind == MUTATION_CURSOR_OPEN) /* the server names the new handle */
+        request.arguments.holder = mutation->holder;
+    size_t length = mutation_encode(mutation, sent);
+    assert_int_equal(mutation_encode(&request.arguments, received), length);
+    assert_memory_equal(received, sent, length);
+    free(request.storage);
 }
 
 static enum submit_outcome submit(struct service *service, struct mutation *mutation)
@@ -53,7 +67,7 @@ static enum submit_outcome submit(struct service *service, struct mutation *muta
         buffer_append(&bytes, mutation->batch->data, mutation->batch->length);
     if (mutation->kind == MUTATION_JOBS_CANCEL || mutation->kind == MUTATION_JOBS_RESCHEDULE)
         buffer_append(&bytes, mutation->slices->data, mutation->slices->length);
-    inspect(mutation, &bytes);
+    expect_same_mutation(mutation, &bytes);
     buffer_free(&bytes);
     seen_kinds |= MUTATION_BIT(mutation->kind);
     mutation->result.code = WALRUS_E_BUSY;
@@ -114,16 +128,16 @@ static void change_broker_state(struct service *service)
 }
 
 /* Submits every kind that a client may ask for, with no argument left at 0. */
-static void change_everything(void)
+static void test_requests_keep_every_argument(void **state)
 {
     static const struct service_backend backend = {.submit = submit};
     const struct walrus_topic_settings settings = {
         {1, 2, 3}, {WALRUS_SYNC_EVERY, 4}, WALRUS_FRAMING_NUL, {WALRUS_RETAIN_AGE, 5}};
     const struct walrus_consistency consistency = {WALRUS_AT_LEAST_ONCE, 6};
     struct service *service;
+    (void)state;
     OK(service_create(&backend, NULL, NULL, 1, &service, NULL));
     topic.service = cursor.service = service;
-    seen_kinds = 0;
     (void)service_append_batch(&topic, (struct walrus_slice[]){{"x", 1}, {"yz", 2}}, 2, WALRUS_DURABLE, NULL, NULL);
     (void)service_append_batch_topics(service, (struct service_batch_entry[]){{&topic, "x", 1}, {&topic, "yz", 2}}, 2,
                                       WALRUS_DURABLE, NULL, NULL);
@@ -156,28 +170,6 @@ static void change_everything(void)
     change_broker_state(service);
     assert_int_equal(seen_kinds, ALL_KINDS & ~NOT_FOR_CLIENTS);
     OK(service_close(service, NULL));
-}
-
-static void expect_same_mutation(const struct mutation *mutation, struct buffer *bytes)
-{
-    struct operation_source source = {{bytes->bytes, bytes->length}, find_topic, find_cursor};
-    struct operation_request request = {0};
-    uint8_t sent[200];
-    uint8_t received[200];
-    OK(request_decode(&source, &request, NULL));
-    if (mutation->kind == MUTATION_CURSOR_OPEN) /* the server names the new handle */
-        request.arguments.holder = mutation->holder;
-    size_t length = mutation_encode(mutation, sent);
-    assert_int_equal(mutation_encode(&request.arguments, received), length);
-    assert_memory_equal(received, sent, length);
-    free(request.storage);
-}
-
-static void test_requests_keep_every_argument(void **state)
-{
-    (void)state;
-    inspect = expect_same_mutation;
-    change_everything();
 }
 
 static void test_every_row_has_its_rules(void **state)
@@ -217,10 +209,7 @@ static void test_released_rules_stay(void **state)
     }
 }
 
-/* ---- rights ---- */
-
-static unsigned rights;
-static uint64_t allowed_kinds;
+/* ---- requests that do not fit their row ---- */
 
 /* Executes the request in a new session, which has a topic and a cursor under the same numbers. */
 static enum walrus_code execute(const struct buffer *bytes)
@@ -230,7 +219,6 @@ static enum walrus_code execute(const struct buffer *bytes)
     struct walrus_error error;
     assert_non_null(session);
     session->greeted = true;
-    session->rights = rights;
     OK(service_topic_open(rig_log, "t", WALRUS_CREATE, NULL, &config.topic, NULL));
     handles_add_at(&session->handles, topic.number)->topic = config.topic;
     OK(consumer_open(&config, &handles_add_at(&session->handles, cursor.number)->consumer, NULL));
@@ -238,39 +226,6 @@ static enum walrus_code execute(const struct buffer *bytes)
     enum walrus_code code = control_execute(session, CONTROL_OPERATE, &error);
     control_session_end(session);
     return code;
-}
-
-static void note_if_allowed(const struct mutation *mutation, struct buffer *bytes)
-{
-    enum walrus_code code = execute(bytes);
-    if (code != (rig_server.read_only ? WALRUS_E_READ_ONLY : WALRUS_E_PERMISSION))
-        allowed_kinds |= MUTATION_BIT(mutation->kind);
-}
-
-static uint64_t kinds_allowed_by(unsigned given)
-{
-    rights = given;
-    allowed_kinds = 0;
-    inspect = note_if_allowed;
-    change_everything();
-    return allowed_kinds;
-}
-
-static void test_rights(void **state)
-{
-    const uint64_t harmless = BIT(SYNC) | BIT(TOPIC_SYNC) | BIT(CURSOR_OPEN) | BIT(CURSOR_CLOSE) | BIT(GIVE_BACK);
-    const uint64_t writes = BIT(APPEND) | BIT(APPEND_TOPICS) | BIT(NAMESPACE_CREATE) | BIT(TOPIC_CREATE) |
-                            BIT(CURSOR_READ) | BIT(CURSOR_TAKE) | BIT(ACKNOWLEDGE) | BIT(CURSOR_SET) |
-                            BIT(CURSOR_SKIP) | BIT(TAKE_JOBS) | BIT(REJECT) | BIT(RELEASE) | BIT(DEAD_LETTER) |
-                            BIT(CLAIM) | BIT(TAKE_MISSED) | BIT(DELAY) | BIT(EXTEND) | BIT(OFFSETS_COMMIT) |
-                            BIT(FENCE) | BIT(CURSOR_MOVE) | BIT(JOBS_CANCEL) | BIT(JOBS_RESCHEDULE) | BIT(SNOOZE) |
-                            BIT(REDRIVE);
-    (void)state;
-    assert_int_equal(kinds_allowed_by(RIGHT_READ), harmless);
-    assert_int_equal(kinds_allowed_by(RIGHT_WRITE), harmless | writes);
-    assert_int_equal(kinds_allowed_by(RIGHT_ADMIN), ALL_KINDS & ~NOT_FOR_CLIENTS & ~writes);
-    rig_server.read_only = true;
-    assert_int_equal(kinds_allowed_by(RIGHT_ANY), harmless);
 }
 
 static enum walrus_code execute_numbers(const uint64_t *numbers, size_t count)
@@ -288,17 +243,11 @@ static enum walrus_code execute_numbers(const uint64_t *numbers, size_t count)
 static void test_refusals(void **state)
 {
     (void)state;
-    rights = RIGHT_ANY;
     OK(EXECUTE(MUTATION_TOPIC_TRIM, FIELD_TOPIC | FIELD_START, 1, 0));
     assert_int_equal(EXECUTE(MUTATION_TOPIC_TRIM, FIELD_TOPIC, 1), WALRUS_E_INVALID);
     assert_int_equal(EXECUTE(MUTATION_TOPIC_TRIM, FIELD_START, 0), WALRUS_E_INVALID);
     assert_int_equal(EXECUTE(MUTATION_TOPIC_TRIM, FIELD_TOPIC | FIELD_START | FIELD_COUNT, 1, 0, 0), WALRUS_E_VERSION);
     assert_int_equal(EXECUTE(READ_OPERATION(QUERY_KIND_END), 0), WALRUS_E_VERSION);
-    assert_int_equal(EXECUTE(MUTATION_END_SESSION, 0), WALRUS_E_PERMISSION);
-    assert_int_equal(EXECUTE(MUTATION_RELOADED, 0), WALRUS_E_PERMISSION);
-    rights = RIGHT_WRITE;
-    assert_int_equal(EXECUTE(READ_OPERATION(QUERY_STREAM), FIELD_TOPIC | FIELD_START | FIELD_COUNT, 1, 0, 9),
-                     WALRUS_E_PERMISSION);
 }
 
 /* ---- through the client ---- */
@@ -383,7 +332,6 @@ int main(void)
         cmocka_unit_test(test_requests_keep_every_argument),
         cmocka_unit_test(test_every_row_has_its_rules),
         cmocka_unit_test(test_released_rules_stay),
-        cmocka_unit_test_setup_teardown(test_rights, rig_start, rig_stop),
         cmocka_unit_test_setup_teardown(test_refusals, rig_start, rig_stop),
         cmocka_unit_test_setup_teardown(test_reads_change_nothing_whatever_their_flags, connect_client, close_client),
         cmocka_unit_test_setup_teardown(test_client_of_a_daemon_of_0_2_0, connect_client, close_client),

@@ -1,6 +1,7 @@
 gateway_environment = {'WALRUS': walrus_tool.full_path(), 'WALRUS_CLI': walrus_cli.full_path()} + node_variables
 foreach name, arguments : {
   'admission': [files('test_admission.py')],
+  'guards': [files('test_guards.py')],
   'permissions': [files('test_permissions.py')],
   'once on one server': [files('test_once.py'), 'Single'],
   'once on a cluster': [files('test_once.py'), 'Cluster'],

@@ -61,27 +61,9 @@ class Single(Commands):
         self.chmod("t", 0o600)
         self.user.append(topic, b"y")
 
-    def test_a_peek_needs_the_mode_of_now(self):
-        cursor = self.user.cursor(self.root.create("t", settings=owned(0o644, 0)))
-        for mode, code in (0o644, "OK"), (0o600, "PERMISSION"):
-            self.chmod("t", mode)
-            self.assertEqual(self.user.read("CURSOR_PEEK", cursor=cursor, flags=0, limits=row(0, 1)).code, code)
-
-    def test_what_a_writer_may_do(self):
-        topic = self.root.create("t", settings=owned(0o622, 0))
-        self.user.change("TOPIC_CONFIGURE", topic=topic, flags=0, settings=owned(0, 0))
-        commit = self.user.attempt("OFFSETS_COMMIT", name="default", start=0, batch=[(topic, numbers(0))])
-        self.assertEqual(commit.code, "PERMISSION")
-        self.chmod("t", 0o666)
-        self.assertEqual(self.user.attempt("FENCE", topic=topic, start=1 << 40).code, "PERMISSION")
-
-    def test_a_sticky_directory_protects_the_topics_of_others(self):
-        self.root.create("t", settings=owned(0o666, 0))
+    def test_a_sticky_directory_lets_a_user_delete_its_own_topic(self):
         self.chmod("", 0o1777)
-        self.assertEqual(self.user.attempt("TOPIC_DELETE", name="t").code, "PERMISSION")
         self.user.change("TOPIC_DELETE", name=self.user.create("own")[1])
-        self.chmod("", 0o777)
-        self.user.change("TOPIC_DELETE", name="t")
 
     def test_a_directory_passes_its_group_on(self):
         self.root.change("NAMESPACE_CREATE", name="team", settings=owned(0o2777, 0, 77))

@@ -1,0 +1,168 @@
+"""Every operation refuses a caller who lacks just one thing that it needs, and admits one who has nothing more.
+
+guard_table.py says what each operation needs. A refused request must change nothing.
+"""
+import contextlib
+import functools
+import os
+import unittest
+
+from guard_rig import OPERATIONS, USER, MountCaller, RemoteCaller, Scene, SocketCaller
+from guard_table import ANY_RIGHT, EVERY_USER, GUARDED, INVISIBLE_CHANGES, UNGUARDED, Need
+from remote_rig import CHANGES, Case
+from support.nodes import Cluster
+
+GUARDS = GUARDED + UNGUARDED
+RIGHTS = ANY_RIGHT.split(",")
+ALL_BUT_ROOT = ~Need.ROOT
+
+# The gateway checks these like any request, and then refuses them, because its protocol has other calls for them.
+NOT_FOR_GATEWAY = {"TOPIC_CLOSE", "TOPIC_WAIT", "TOPIC_WATCH"}
+# A file in .requests cannot wait or close its topic, and it changes no cursor but its own.
+NOT_FOR_MOUNT = NOT_FOR_GATEWAY | {"CLAIM", "OFFSETS_COMMIT"}
+
+
+class Table(unittest.TestCase):
+    def test_every_operation_has_a_line(self):
+        self.assertEqual({guard.kind for guard in GUARDS}, set(OPERATIONS), "add it to guard_table.py")
+
+    def test_a_line_that_refuses_nobody_is_listed_as_unguarded(self):
+        refuse_nobody = [str(guard) for guard in GUARDS if guard.rights == RIGHTS and guard.needs == EVERY_USER]
+        self.assertEqual(refuse_nobody, [str(guard) for guard in UNGUARDED])
+
+
+class Requests(Case):
+    def start(self, *flags):
+        self.servers.environment["WALRUS_FSYNC"] = "none"
+        self.server = self.single("--claim-timeout=1h", *flags)
+
+    def check_each_guard(self, check):
+        for guard in GUARDS:
+            with self.subTest(str(guard)):
+                scene = Scene(self.server)
+                with contextlib.closing(scene.owner):
+                    check(scene, guard)
+
+    def request(self, scene, guard, caller, needs):
+        """Returns the reply, and the parts of the state that have changed. `needs`: None leaves the modes alone."""
+        fields = scene.arguments(guard, caller)
+        if needs is not None:
+            scene.grant(needs)
+        before = scene.state()
+        reply = caller.call(guard.kind, **fields)
+        after = scene.state()
+        if guard.kind == "CURSOR_OPEN" and reply.code == "OK":
+            scene.open_cursor = reply.number()
+        scene.end_request()
+        return reply, [part for part in before if before[part] != after[part]]
+
+    def expect_refused(self, scene, guard, caller, who, needs=None, code="PERMISSION"):
+        reply, changed = self.request(scene, guard, caller, needs)
+        self.assertEqual(reply.code, code, f"not refused: {who}")
+        self.assertEqual(changed, [], f"the refused request has had an effect: {who}")
+
+    def expect_admitted(self, scene, guard, caller, who, needs=None, code="OK"):
+        reply, changed = self.request(scene, guard, caller, needs)
+        if scene.lacks_job:
+            code = "RANGE"  # the request has reached the cursor, which does not hold that entry
+        self.assertEqual(reply.code, code, f"not admitted: {who}: {reply}")
+        if guard.kind not in CHANGES:
+            self.assertEqual(changed, [], "a read has had an effect")
+        elif guard in GUARDED and guard.kind not in INVISIBLE_CHANGES:
+            self.assertTrue(changed, "Scene.state() does not show this change")
+
+
+class Credentials(Requests):
+    def setUp(self):
+        super().setUp()
+        self.start()
+        self.caller = functools.cache(self.connect)
+
+    def connect(self, rights, uid):
+        name = f"{rights.replace(',', '-')}-{uid}"
+        return RemoteCaller(self.client(self.server, name, rights, f"--uid={uid}"))
+
+    def check(self, scene, guard):
+        other_rights = ",".join(right for right in RIGHTS if right not in guard.rights)
+        if other_rights:
+            self.expect_refused(scene, guard, self.caller(other_rights, 0), f"root with the rights {other_rights}")
+        for need in guard.needs & ~Need.CREDENTIAL:
+            rest = ALL_BUT_ROOT & ~need
+            if need == Need.NOT_STICKY:
+                rest &= ~Need.OWNER  # the sticky bit does not stop an owner
+            self.expect_refused(scene, guard, self.caller(ANY_RIGHT, USER), f"a user who lacks only {need.name}", rest)
+        uid = 0 if Need.ROOT in guard.needs else USER
+        code = "INVALID" if guard.kind in NOT_FOR_GATEWAY else guard.answer
+        for right in guard.rights:
+            self.expect_admitted(scene, guard, self.caller(right, uid), f"uid {uid} with the right {right}",
+                                 guard.needs, code)
+
+    def test_rights_and_modes(self):
+        self.check_each_guard(self.check)
+
+
+class ControlSocket(Requests):
+    def check(self, scene, guard):
+        with contextlib.closing(SocketCaller(self.server)) as caller:
+            if guard.rights:
+                self.expect_admitted(scene, guard, caller, "the log's owner", EVERY_USER, guard.answer)
+            else:
+                self.expect_refused(scene, guard, caller, "the log's owner")
+
+    def test_the_owner_has_all_rights_whatever_the_modes(self):
+        self.start()
+        self.check_each_guard(self.check)
+
+    def test_a_read_only_server_grants_only_the_right_to_read(self):
+        self.start()
+        scene = Scene(self.server)
+        for guard in GUARDS:  # makes all parts of the scene while that is possible
+            scene.arguments(guard, scene.owner)
+            scene.end_request()
+        scene.owner.close()
+        self.server.stop()
+        self.server.start("-o", "ro")
+        scene.owner = self.enterContext(contextlib.closing(SocketCaller(self.server)))
+        for guard in GUARDS:
+            with self.subTest(str(guard)), contextlib.closing(SocketCaller(self.server)) as caller:
+                if "read" in guard.rights:
+                    self.expect_admitted(scene, guard, caller, "a reader", code=guard.answer)
+                else:
+                    code = "READ_ONLY" if guard.rights else "PERMISSION"
+                    self.expect_refused(scene, guard, caller, "a reader", code=code)
+
+
+def is_offered_by_mount(guard):
+    """The kernel has checked only the file's own topic. For a name, a command uses a system call such as unlink()."""
+    if guard.kind in NOT_FOR_MOUNT or guard.needs & (Need.OWNER | Need.CREDENTIAL | Need.ROOT):
+        return False
+    return guard.needs == EVERY_USER or bool(guard.fields.keys() & {"topic", "cursor", "batch"})
+
+
+@unittest.skipUnless(os.access("/dev/fuse", os.W_OK), "cannot mount here")
+class Mount(Requests):
+    ACCESS = {Need.READ: os.O_RDONLY, Need.WRITE: os.O_WRONLY, Need.READ | Need.WRITE: os.O_RDWR}
+
+    def setUp(self):
+        self.servers = self.enterContext(Cluster())
+        self.work, self.key = str(self.servers.root), str(self.servers.key())
+        self.start()
+
+    def check(self, scene, guard):
+        needed = guard.needs & (Need.READ | Need.WRITE)
+        for granted, access in self.ACCESS.items():
+            if "cursor" in guard.fields and Need.READ not in granted:
+                continue  # this file cannot have a cursor, as the line of CURSOR_OPEN shows
+            with contextlib.closing(MountCaller(self.server, scene.topic_name, access)) as caller:
+                who = f"a user with {granted.name}"
+                if not is_offered_by_mount(guard) or needed not in granted:
+                    self.expect_refused(scene, guard, caller, who)
+                elif granted == needed or (not needed and granted != Need.READ | Need.WRITE):
+                    self.expect_admitted(scene, guard, caller, who, code=guard.answer)
+
+    def test_the_access_mode_of_the_file(self):
+        self.check_each_guard(self.check)
+
+
+if __name__ == "__main__":
+    unittest.main()
