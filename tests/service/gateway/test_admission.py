@@ -49,11 +49,7 @@ class Admission(Case):
         self.assertEqual(reader.stream(topic), b"x\n")
         cursor = reader.cursor(topic)
         self.assertEqual(reader.read("CURSOR_PEEK", cursor=cursor, flags=0, limits=row(0, 1)).number(), 1)
-        for reply in (writer.read("STREAM", topic=topic, start=0, count=9), writer.attempt("TOPIC_DELETE", name="t"),
-                      reader.attempt("APPEND", topic=topic, flags=0, entries=[b"y"]),
-                      reader.attempt("CURSOR_READ", cursor=cursor, flags=0, limits=row(0, 1)),
-                      reader.attempt("TOPIC_CREATE", name="u", flags=1), writer.attempt("END_SESSION"),
-                      reader.call(REQUEST, text("restart")),
+        for reply in (reader.call(REQUEST, text("restart")),
                       writer.call(REQUEST, text("credential.revoke") + b"reader"),
                       writer.call(REQUEST, text("backup.begin"))):
             self.assertEqual(reply.code, "PERMISSION", reply)

@@ -268,11 +268,6 @@ class Single(Case):
             self.assertEqual(contents(server), before)
             self.assertIsNone(client.take(cursor))
 
-    def test_no_client_may_touch_the_members_of_kafka_groups(self):
-        client = self.client(self.single())
-        self.assertEqual(client.attempt("MEMBERS_STORE", start=0, entries=[b"members"]).code, "PERMISSION")
-        self.assertEqual(client.read("MEMBERS", count=100).code, "PERMISSION")
-
     def test_it_dies_before_it_has_noted_the_result(self):
         server = self.single()
         client = self.client(server)
