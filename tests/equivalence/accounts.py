@@ -24,6 +24,7 @@ class Account(NamedTuple):
     delayed: int
     due_later: int
     overtaken: int
+    dead_letters: int
 
 
 def passed_by_move(before: Account, after: Account) -> float:
@@ -33,6 +34,14 @@ def passed_by_move(before: Account, after: Account) -> float:
 def missed_by_trim(before: Account, after: Account) -> float:
     """A held job that was removed counts as missed only when its holder gives it back."""
     return after.overtaken - before.overtaken + before.in_flight
+
+
+def moved_by_take(before: Account, after: Account) -> float:
+    return after.dead_letters - before.dead_letters
+
+
+def held_until_answer(before: Account, after: Account) -> float:
+    return before.in_flight - after.in_flight
 
 
 def chosen_by_cancel(step: Step, group: str) -> float:
@@ -50,6 +59,8 @@ def any_number(_before: Account, _after: Account) -> float:
 FINISHES: dict[str, Callable[[Account, Account], float]] = {
     "seek": passed_by_move,
     "trim": missed_by_trim,
+    "get": moved_by_take,
+    "answer": held_until_answer,
     **dict.fromkeys(("drain", "nonblock", "consume", "fail_job", "leave_job", "kafka", "text", "retry"), any_number),
 }
 
@@ -89,9 +100,9 @@ def count_copies(side: Side, letters: str, group: str, step: Step) -> int:
 
 
 @contextlib.contextmanager
-def checked(side: Side, step: Step) -> Iterator[None]:
+def checked(side: Side, step: Step, topic: str | None) -> Iterator[None]:
+    """`topic` is that of the step, or of its open file."""
     kind = step.kind.split()[0]
-    topic = step.topic
     earlier = accounts_of(side, topic) if topic else {}
     yield
     for key, after in (accounts_of(side, topic) if earlier else {}).items():
@@ -101,6 +112,8 @@ def checked(side: Side, step: Step) -> Iterator[None]:
         allowed = FINISHES[kind](before, after) if kind in FINISHES else 0
         if kind == "job_cancel":
             allowed = chosen_by_cancel(step, key[1])
+        if kind == "get":  # a take finishes the jobs that were redriven to other groups
+            allowed += views.read(f"{side.mount}/.records/{topic}").count(b'"walrus.redrive"')
         if kind == "job_redrive":
             allowed = count_copies(side, topic, key[1], step)
         demand(before.lag - after.lag <= allowed, f"{kind} lets jobs disappear", remark)

@@ -1,4 +1,4 @@
-"""Which kind of step causes which operation of service/core/operation.c. coverage.py checks that it does."""
+"""Which kind of step causes which operation of service/core/operation.c. coverage.py checks that on tour.py."""
 
 
 def changes(names):
@@ -15,7 +15,7 @@ STEPS = {
         "append": changes("APPEND TOPIC_CREATE TOPIC_SYNC") + reads("LOOKUP TOPIC_OPEN TOPIC_INFO"),
         "batch": changes("APPEND_TOPICS"),
         "read": reads("STREAM STREAM_AFTER STREAM_GONE ENTRIES"),
-        "peek": reads("CURSOR_GET CURSOR_RUN"),
+        "peek": reads("CURSOR_GET CURSOR_RUN SEEK_SEQUENCE"),
         "nonblock": reads("CURSOR_PEEK"),
         "drain": changes("CURSOR_OPEN CURSOR_READ TAKE_MISSED") + reads("MISSED"),
         "seek": changes("CURSOR_MOVE") + reads("SEEK_TIME"),
@@ -31,7 +31,7 @@ STEPS = {
         "grow": changes("PARTITIONS_GROW"),
         "split": changes("TOPIC_SPLIT"),
         "trim": changes("TOPIC_TRIM") + reads("SEEK_OFFSET"),
-        "cat": reads("SEEK_SEQUENCE TOPIC_CLOSE"),
+        "cat": reads("TOPIC_CLOSE"),
         "consume": changes("END_SESSION"),
         "leave_job": changes("GIVE_BACK RELEASE"),
         "fail_job": changes("DEAD_LETTER") + reads("DELIVERIES GROUP_BACKOFF"),

@@ -1,11 +1,11 @@
 #!/usr/bin/env python3
-"""Fails if an operation or a setting of the source has no step: coverage.py [NOTING_WALRUSFS]
+"""Fails if an operation or a setting of the source has no step: coverage.py [NOTING_WALRUSFS SETUP [OPTION]...]
 
-Without an argument, it compares the source with the tables of claims.py and plan.py. With the daemon that names its
-operations, it also makes random steps until it has seen each claim come true.
+Without arguments, it compares the source with the tables of claims.py, plan.py and tour.py. With the daemon that names
+its operations, it is `run.py SETUP --tour OPTION...`, and also checks that the tour makes each claim come true.
 """
 import collections
-import itertools
+import contextlib
 import os
 import pathlib
 import re
@@ -15,11 +15,11 @@ import tempfile
 
 import claims
 import plan
+import tour
+from support.checks import expect
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 SETTINGS = {"topic": plan.TOPIC_SETTINGS, "group": plan.GROUP_SETTINGS, "log": plan.LOG_SETTINGS}
-SETTING_STEPS = {"configure": "topic", "group_config": "group", "log_setting": "log"}
-EPISODES_MAX = 40
 
 
 def source(folder, name):
@@ -57,11 +57,15 @@ def check_tables():
     known = set(operations().values())
     claimed = {name for steps in claims.STEPS.values() for names in steps.values() for name in names}
     for name in sorted(known - claimed - set(claims.WITHOUT_STEP)):
-        yield f"{name} has no step: add one to plan.py, and name it in claims.py"
+        yield f"{name} has no step: add one to plan.py and tour.py, and name it in claims.py"
     for name in sorted((claimed | set(claims.WITHOUT_STEP)) - known):
         yield f"claims.py names {name}, which is no operation"
     for kind in sorted({kind for steps in claims.STEPS.values() for kind in steps} - {*plan.KINDS, *plan.EVENTS}):
         yield f"claims.py names {kind}, which is no kind of step"
+    for setup in claims.STEPS:
+        wanted = {*plan.KINDS, *claims.STEPS[setup], "kill_node"} - ({"full_disk"} if setup != "server" else set())
+        for kind in sorted(wanted - {step.kind for step in tour.steps(setup)}):
+            yield f"tour.py has no step of the kind {kind} for the set-up {setup}"
     for owner, names in settings().items():
         for name in sorted(names ^ set(SETTINGS[owner])):
             yield f"only one of the source and plan.py has the setting {name} of a {owner}"
@@ -70,13 +74,11 @@ def check_tables():
 class Witness:
     """Reads what the daemons have noted during each step."""
 
-    def __init__(self, runner):
+    def __init__(self, runner, steps):
         self.runner, self.names = runner, operations()
         self.offsets = collections.Counter()
-        self.seen = collections.defaultdict(set)
-        self.unseen = {(kind, name) for kind, names in claims.STEPS[runner.setup].items() for name in names}
-        if runner.setup == "server":
-            self.unseen |= {(kind, name) for kind, table in SETTING_STEPS.items() for name in SETTINGS[table]}
+        self.unseen = {kind: set(names) for kind, names in claims.STEPS.get(runner.setup, {}).items()}
+        self.last_steps = {step.kind: step for step in steps}
 
     def noted(self):
         names = set()
@@ -87,15 +89,22 @@ class Witness:
                 self.offsets[log] = file.tell()
         return names
 
-    def after_step(self, step, has_succeeded):
-        self.seen[step.kind] |= self.noted()
-        if has_succeeded:
-            self.seen[step.kind] |= set(re.findall(r"([\w-]+)=", str(step.arguments)))
-        self.unseen -= {(step.kind, name) for name in self.seen[step.kind]}
+    @contextlib.contextmanager
+    def __call__(self, step):
+        """Some operations follow a step, as after a close. So the last step of a kind waits for what is missing."""
+        def has_seen_all():
+            unseen.difference_update(self.noted())
+            return not unseen
+
+        unseen = self.unseen.get(step.kind, set())
+        self.noted()
+        yield
+        if not has_seen_all() and step is self.last_steps[step.kind]:
+            has_come = self.runner.pair.soon(has_seen_all)
+            expect(has_come, f"no step of the kind {step.kind} in tour.py has caused {', '.join(sorted(unseen))}")
 
 
-def check_claims(daemon, folder):
-    """Differences are the business of run.py. Here they only end an episode."""
+def run_with_witness(daemon, folder, arguments):
     walrus = pathlib.Path(shutil.which(os.environ.get("WALRUS", "walrus")))
     for name in ("tools", "fs"):
         (folder / name).mkdir()
@@ -104,31 +113,16 @@ def check_claims(daemon, folder):
     os.environ["WALRUS"] = shutil.copy(walrus, folder / "tools")
     import run  # after WALRUS is set
 
-    run.require_machine()
-    for setup in claims.STEPS:
-        runner = run.Runner(setup, moment_seconds=10)
-        witness = Witness(runner)
-        runner.before_step, runner.after_step = witness.noted, witness.after_step
-        try:
-            for seed in itertools.takewhile(lambda _: witness.unseen, range(EPISODES_MAX)):
-                episode = plan.Plan(seed, setup, without=[*plan.DISTURBANCES, "guest", plan.ORPHANS])
-                episode.prefer({kind for kind, _ in witness.unseen})
-                runner.play(episode.steps(150))
-                print(f"{setup}, seed {seed}: {len(witness.unseen)} claims are left")
-        finally:
-            runner.close()
-        for kind, name in sorted(witness.unseen):
-            others = [other for other, names in witness.seen.items() if name in names]
-            yield f"no step of the kind {kind} has caused {name}; these have: {others}"
+    run.main([*arguments, "--tour"], Witness)
 
 
-def main(daemon=None):
-    complaints = list(check_tables())
+def main(daemon=None, *arguments):
+    if complaints := list(check_tables()):
+        sys.exit("\n".join(complaints))
+    print("every operation and setting has a step")
     if daemon:
         with tempfile.TemporaryDirectory(dir=os.path.dirname(daemon)) as folder:  # where programs may run
-            complaints += check_claims(daemon, pathlib.Path(folder).resolve())
-    print(*complaints or ["every operation and setting has a step"], sep="\n")
-    sys.exit(1 if complaints else 0)
+            run_with_witness(daemon, pathlib.Path(folder).resolve(), arguments)
 
 
 if __name__ == "__main__":

@@ -1,4 +1,5 @@
 """Events that must change nothing. They happen on the tested side, between two steps or during one."""
+import collections
 import concurrent.futures
 import contextlib
 import itertools
@@ -7,11 +8,11 @@ import os
 import shutil
 import signal
 import socket
+from copy import deepcopy
 
+import reopening
 import sharded
 import views
-from calls import view_path
-from plan import Step
 from rules import demand
 from support.checks import wait_until
 from support.programs import WALRUS, run
@@ -20,6 +21,7 @@ from support.programs import WALRUS, run
 STALL_SECONDS = 0.6
 SHARDS_MAX = 5
 EVENTS = {}
+Backup = collections.namedtuple("Backup", "topic_ids jobs unstored")
 
 
 def event(function):
@@ -50,41 +52,13 @@ def before_stop(pair, node):
         pair.close_files([key for key in pair.files if key[0] != "guest"])
 
 
-def before_kill(pair, node):
-    before_stop(pair, node)
-    if not pair.tested.node_count:
-        # The death of a daemon starts the backoff of each job that has been delivered. Setting a cursor resets that.
-        groups = map(json.loads, pair.reference.front.walrus("group", "ls", "--json").splitlines())
-        store_cursors(pair, [group["group"] for group in groups if group["backoff_ms"]], pair.unstored_counts)
+def after_opening(pair, after):
+    reopening.check(pair, reopening.unfinished(pair.reference), after)
 
 
-def store_cursors(pair, all_of=(), unstored_counts=()):
-    """Stores the cursors of the groups `all_of`, and each whose stored position does not tell all that is consumed.
-
-    That resets the delivery counts of a cursor, so it is also done for those in `unstored_counts`.
-    """
-    for topic in views.topics(pair.reference):
-        both = [views.figures(side, topic) for side in pair.sides]
-        for group in views.groups_in(both[0]):
-            cursor = both[0][f"group.{group}.cursor"]
-            has_gaps = int(cursor) + int(both[0][f"group.{group}.lag"]) != int(both[0]["next_sequence"])
-            positions = {each.get(f"group.{group}.{key}") for each in both for key in ("cursor", "durable")}
-            is_unstored = has_gaps or positions != {cursor} or group in all_of
-            if is_unstored or (group, both[0]["id"]) in unstored_counts:
-                pair.accept("stored cursor" if is_unstored else "unstored count")
-                pair.unstored_counts.discard((group, both[0]["id"]))
-                for position in ("begin", cursor):
-                    pair.call(Step("seek", "root", "write", [view_path("cursor", group, topic), position]))
-
-
-def after_opening(pair):
-    """What each group gets next has not changed, but a cursor may have gone back to the first job that is not done."""
-    has_passed = any(key.endswith((".due_later", ".waiting_for_key")) and value != "0"
-                     for topic in views.topics(pair.reference)
-                     for key, value in views.figures(pair.reference, topic).items())
-    # The jobs that a cursor has passed over count again only after the next take.
-    pair.look(without=("cursor", "taken", *(("delayed", "due_later", "waiting_for_key") if has_passed else ())))
-    store_cursors(pair)
+def note_move(pair):
+    for file in pair.files.values():
+        file.has_moved = True
 
 
 def watched(pair, work):
@@ -148,7 +122,7 @@ def disturbance(pair, step, has_ended):
 
 def before_disturbance(pair, step):
     if step.during == "crash":
-        before_kill(pair, pair.tested.nodes[0])
+        before_stop(pair, pair.tested.nodes[0])
     elif step.during == "start":
         before_stop(pair, node_at(pair.tested, step.arguments[0]))
 
@@ -172,14 +146,14 @@ def restart_mount(pair, _):
     run(WALRUS, "restart", pair.tested.mount, env=os.environ | {"PATH": path})
 
 
-def cycle(pair, number, stop):
+def cycle(pair, number, stop, after="stop"):
     node = node_at(pair.tested, number)
     before_stop(pair, node)
     stop(node)
     node.start()
     await_whole(pair.tested)
     if not pair.tested.node_count:
-        after_opening(pair)
+        after_opening(pair, after)
 
 
 @event
@@ -189,8 +163,7 @@ def restart_node(pair, number):
 
 @event
 def kill_node(pair, number):
-    before_kill(pair, node_at(pair.tested, number))
-    cycle(pair, number, lambda node: node.kill())
+    cycle(pair, number, lambda node: node.kill(), after="kill")
 
 
 @event
@@ -213,6 +186,7 @@ def more_shards(pair, _):
     if side.shards < SHARDS_MAX:
         side.is_spent |= not side.shards
         side.shards = max(side.shards + 1, 2)
+        note_move(pair)
         watched(pair, lambda: sharded.convert(side, side.shards))
 
 
@@ -226,6 +200,7 @@ def move(pair, number):
             side.drain(full)
 
     side = pair.tested
+    note_move(pair)
     watched(pair, there_and_back)
 
 
@@ -243,6 +218,7 @@ def new_node(pair, _):
         await_whole(side)
 
     side = pair.tested
+    note_move(pair)
     watched(pair, join_and_leave)
 
 
@@ -272,8 +248,7 @@ def copy(pair, _):
     """A backup with its restore. A restored cluster is a new one, so its clients mount it again."""
     side = pair.tested
     pair.close_files()
-    store_cursors(pair, unstored_counts=pair.unstored_counts)
-    pair.ids_in_backup = None
+    pair.backup = None
     take_backup(side)
     for remote in side.remotes.values() if side.node_count else ():
         remote.kill()
@@ -281,26 +256,27 @@ def copy(pair, _):
     if side.node_count:
         side.mount_remotes()
         side.inform_users()
+    after_opening(pair, "backup")
 
 
 @event
 def backup(pair, _):
     pair.close_files([key for key in list(pair.files) if pair.holds_job(key)])
-    store_cursors(pair, unstored_counts=pair.unstored_counts)
     for side in pair.sides:
         take_backup(side)
     deleted = pair.reference.front.walrus("topic", "ls", "--deleted", "--json").splitlines()
-    pair.ids_in_backup = {str(json.loads(line)["id"]) for line in deleted}
-    pair.ids_in_backup |= {views.figures(pair.reference, topic)["id"] for topic in views.topics(pair.reference)}
+    topic_ids = {str(json.loads(line)["id"]) for line in deleted}
+    topic_ids |= {views.figures(pair.reference, topic)["id"] for topic in views.topics(pair.reference)}
+    pair.backup = Backup(topic_ids, reopening.unfinished(pair.reference), deepcopy(pair.unstored))
 
 
 @event
 def go_back(pair, _):
     """Both sides return to their last backup. The files whose topics it lacks stay open on the tested side."""
-    if pair.ids_in_backup is None:
+    if pair.backup is None:
         return
     before_stop(pair, pair.tested.front)
-    pair.close_files([key for key, file in pair.files.items() if file.topic_id in pair.ids_in_backup
+    pair.close_files([key for key, file in pair.files.items() if file.topic_id in pair.backup.topic_ids
                       and not file.is_lost])
     for (user, slot), file in pair.files.items():
         if not file.is_lost:
@@ -308,6 +284,8 @@ def go_back(pair, _):
         file.is_lost = True
     for side in pair.sides:
         restore_backup(side)
+    pair.unstored = deepcopy(pair.backup.unstored)
+    reopening.check(pair, pair.backup.jobs, "backup")
 
 
 @event

@@ -6,14 +6,14 @@ noting_walrusfs = executable('noting-walrusfs', 'note_operations.c', dependencie
   link_args: ['-Wl,--wrap=mutation_apply', '-Wl,--wrap=operation_of'])
 
 test('equivalence tables', python, args: files('coverage.py'), env: python_environment, suite: 'structure')
-test('equivalence coverage', python, args: [files('coverage.py'), noting_walrusfs], env: python_environment,
-  depends: node_programs, suite: 'long', timeout: 600)
 test('equivalence past differences', python,
   args: [equivalence_run, 'shards', '--shorten=0', '--replay', files('past.steps')],
   env: python_environment, depends: node_programs, suite: 'long', timeout: 600)
-# The seed and the suite of one episode. These seeds give several kinds of events.
-foreach setup, episode : {'server': ['5', 'long'], 'cluster': ['5', 'long'], 'shards': ['2', 'campaign'],
-    'remote-shards': ['8', 'campaign']}
-  test('equivalence ' + setup, python, args: [equivalence_run, setup, '--seed=' + episode[0], '--steps=400'],
+# The tour, in which each kind of step must succeed, and then one random episode. Each set-up has its seed and its suite.
+# The seeds are fixed, because finding new differences is the job of a campaign.
+foreach setup, episode : {'server': ['464', 'long'], 'cluster': ['313', 'long'], 'shards': ['41', 'campaign'],
+    'remote-shards': ['41', 'campaign']}
+  test('equivalence ' + setup, python,
+    args: [files('coverage.py'), noting_walrusfs, setup, '--seed=' + episode[0], '--steps=300', '--episode=300'],
     env: python_environment, depends: node_programs, suite: episode[1], timeout: 600)
 endforeach

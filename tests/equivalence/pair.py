@@ -6,6 +6,8 @@ import os
 
 import accounts
 import events
+import placement
+import reopening
 import retention
 import rules
 import views
@@ -16,10 +18,9 @@ from support.checks import poll
 from users import USERS
 
 IS_BUSY = ("EBUSY", "exit 75", "Kafka error 25")
-
-
-class Parted(Exception):
-    """The sides now differ in a way that the manual states, so the episode cannot go on."""
+# The views that an open shows at once on every node. The others are figures, which the last close of a file can change
+# after close(2) has returned.
+AT_ONCE = ("content", "records", "settings", "next for", "mode and owner", "partitions")
 
 
 @dataclasses.dataclass
@@ -31,6 +32,7 @@ class OpenFile:
     first_sequence: str  # of its topic when it was opened
     is_orphan: bool = False  # its topic or group has been deleted
     is_lost: bool = False  # a restore has taken its topic away
+    has_moved: bool = False  # an event may have made it open its topic again on another node
 
 
 def refusal_in(result):
@@ -39,14 +41,14 @@ def refusal_in(result):
 
 
 class Pair:
-    def __init__(self, setup, moment_seconds):
+    def __init__(self, setup, patience_seconds):
         self.stack = contextlib.ExitStack()
-        self.setup, self.moment_seconds = setup, moment_seconds
+        self.setup, self.patience_seconds = setup, patience_seconds
         self.files, self.openings = {}, {}
         self.letters = {}
-        self.unstored_counts = set()  # group and topic id, where a delivery was counted only in memory
-        self.kafka_groups = set()  # those that a commit has created
-        self.ids_in_backup = None
+        self.unstored = reopening.Unstored()
+        self.named = set()  # the words of all earlier steps, also in earlier episodes
+        self.backup = None
         self.accepted = collections.Counter()
 
     def start(self):
@@ -60,13 +62,13 @@ class Pair:
         self.accepted[rules.DIFFERENCES[difference]] += 1
 
     def soon(self, condition):
-        """For what takes effect a moment after its call has returned, such as the last close of a file."""
-        return poll(condition, self.moment_seconds, pause=0.001, longest_pause=0.1)
+        """Only for what no call can wait for, such as the last close of a file, or a letter between shards."""
+        return poll(condition, self.patience_seconds, pause=0.001, longest_pause=0.1)
 
     def empty(self):
         """Takes both logs back to the state in which an episode begins."""
         self.close_files()
-        self.openings, self.unstored_counts, self.ids_in_backup = {}, set(), None
+        self.openings, self.unstored, self.backup = {}, reopening.Unstored(), None
         for side in self.sides:
             root = side.user("root")
             if names := [name for name, _ in views.names(side) if views.whole_topic(side, name) == name]:
@@ -79,21 +81,25 @@ class Pair:
             os.chmod(side.mount, 0o777)
         if self.reference.configuration.read_text():
             events.log_setting(self, "retention=default")
-        self.letters, self.kafka_groups = {}, set()
+        self.letters = {}
         self.look()
 
-    def look(self, without=()):
+    def look(self, without=(), at_once=AT_ONCE):
         if self.tested.node_count:
             self.accept("sync")
             without += ("sync",)
 
+        def compare_views(seen, is_wanted):
+            for key in sorted(seen[0] | seen[1]):
+                if is_wanted(figure := key.split(": ")[-1].split(".")[-1]):
+                    self.compare(f"the view '{figure}'", *(each.get(key) for each in seen), key)
+
         def agree():
             nonlocal failure
+            seen = [views.everything(side) | views.lists(side) for side in self.sides]
+            compare_views(seen, lambda figure: figure.startswith(at_once))
             try:
-                seen = [views.everything(side) | views.lists(side) for side in self.sides]
-                for key in sorted(seen[0] | seen[1]):
-                    if (figure := key.split(": ")[-1].split(".")[-1]) not in without:
-                        self.compare(f"the view '{figure}'", *(each.get(key) for each in seen), key)
+                compare_views(seen, lambda figure: figure not in without)
                 rules.check_counts(seen[0])
                 return True
             except rules.Difference as difference:
@@ -110,6 +116,12 @@ class Pair:
 
     def perform(self, step):
         """Returns the result on the reference."""
+        try:
+            return self.dispatch(step)
+        finally:
+            self.named |= placement.words_in(step)
+
+    def dispatch(self, step):
         events.before_disturbance(self, step)
         if step.call in ("put", "get", "close", "expire") and (step.user, step.arguments[0]) not in self.files:
             opening = self.openings.get((step.user, step.arguments[0]))  # an event may have closed the file
@@ -124,16 +136,15 @@ class Pair:
         if step.call in ("chmod", "chown"):
             self.close_guest_files(step.arguments[0])
         if step.call == "kafka" and step.arguments[1] == "commit":
-            if not os.path.exists(f"{self.reference.mount}/.consume/@{step.arguments[4]}"):
-                self.kafka_groups.add(step.arguments[4])
             self.close_files([key for key, file in self.files.items() if file.group == step.arguments[4]])
         if step.kind == "grow" and step.user == "guest" and \
                 not rules.modes_allow(self.reference, USERS["guest"].uid, "parts/0", "w"):
             return self.grow_as_owner(step)
-        with accounts.checked(self.reference, step):
+        topic = self.name_of(self.files[step.user, step.arguments[0]]) if step.call in ("put", "get") else step.topic
+        with accounts.checked(self.reference, step, topic):
             result = self.call(step)
-        if result and not has_failed(result):
-            self.note_delivery(step)
+        if step.during == "crash":
+            events.after_opening(self, "kill")
         if step.kind == "consume" and step.topic == "parts" and refusal_in(result):
             self.consume_singly(step)
         if step.kind.split()[0] in DELETING:
@@ -155,18 +166,6 @@ class Pair:
                 self.compare("the owner of a new partition", (USERS["guest"].uid,) * 2, (got.st_uid, got.st_gid), topic)
                 os.chown(f"{self.tested.mount}/{topic}", expected.st_uid, expected.st_gid)
         return result
-
-    def note_delivery(self, step):
-        """--exec stores each count at once. Other workers do so only under a timeout, a limit or a backoff."""
-        if step.call == "get" and (file := self.files[step.user, step.arguments[0]]).view in ("work", "consume"):
-            group, topic_id = file.group, file.topic_id
-        elif step.call == "command" and "--ack=manual" in (words := step.arguments[0]):
-            group, topic_id = words[words.index("-g") + 1], views.figures(self.reference, step.topic)["id"]
-        else:
-            return
-        if any(each["group"] == group and not (each["job_timeout_ms"] or each["max_deliveries"] or each["backoff_ms"])
-               for each in views.groups(self.reference)):
-            self.unstored_counts.add((group, topic_id))
 
     def consume_singly(self, step):
         """A consumer begins with a random partition, so one that is refused another may have consumed any of them."""
@@ -201,7 +200,9 @@ class Pair:
             self.close_files(keys)
 
     def close_orphans(self, _=None):
-        self.close_files([key for key, file in self.files.items() if file.is_orphan and not file.is_lost])
+        if keys := [key for key, file in self.files.items() if file.is_orphan and not file.is_lost]:
+            self.accept("orphan")
+            self.close_files(keys)
 
     def call(self, step):
         file = self.files.get((step.user, step.arguments[0])) if step.call in ("put", "get") else None
@@ -216,35 +217,32 @@ class Pair:
                      for topic in LETTER_TOPICS if step.kind == "fail_job"}
         if moves_letters:
             self.letters = self.letter_counts(self.reference)
-        may_move = moves_letters and (not may_write or may_write[step.arguments[0][-2]])  # the word after --dead-letter
-        source = self.private_source(step, file) if may_move else None
-        moved = self.moved_from(source)
         users = [side.user(step.user) for side in self.sides]
-        may_cross = self.tested.shards and (step.kind == "batch" or step.kind == "undo" and "--as" in step.arguments[0])
+        may_cross = self.tested.shards and placement.names_in(step)
         with events.disturbance(self, step, users[1].has_answered):
             users[1].send(step.call, step.arguments)
             if not may_cross:
                 users[0].send(step.call, step.arguments)
         got = users[1].receive()
         if may_cross:
-            if got == "EXDEV" or has_failed(got) and "shard" in users[1].remark:
+            if placement.is_refused(self, step, got, users[1].remark):
                 self.accept("one shard")
                 return got
             users[0].send(step.call, step.arguments)
         results = [users[0].receive(), got]
         if results[0] != results[1]:
             self.reconcile(step, file, users, results)
-        if source:
-            gains = [after - before for before, after in zip(moved, self.moved_from(source))]
-            if gains[1] > gains[0] and self.letters:
-                self.accept("waiting letter")
-                self.tested.is_spent = True
-                raise Parted
         remarks = " / ".join(user.remark.strip() for user in users if user.remark)
         self.compare(f"the result of {step.kind} ({self.outcomes(results)})", *results, remarks)
+        if step.kind == "job_redrive" and results[0].endswith("redrove 0 jobs\n"):  # it has only read the topic
+            is_allowed = rules.is_allowed(self.reference, step._replace(needs="r"))
         demand(is_allowed or has_failed(results[0]), f"{step.kind} passes a permission", f"it gives {results[0]!r}")
         if moves_letters:
             self.await_letters(may_write)
+        if step.kind == "job_redrive" and self.tested.shards:
+            self.await_redriven()
+        if not has_failed(results[0]) or step.kind == "consume":  # one partition may refuse after another was read
+            reopening.note(self, step)
         return results[0]
 
     @staticmethod
@@ -263,37 +261,20 @@ class Pair:
                 return
         if step.call == "get" and (first := results[1]) == "EAGAIN":
             self.accept("open file")
-            self.soon(lambda: repeat(1))
+            # A lookup returns only when the mount's node has applied all earlier writes. No further delay is allowed.
+            os.path.exists(f"{self.tested.mount_of(step.user)}/{self.name_of(file) or file.topic}")
+            repeat(1)
         if step.call in ("chmod", "chown") and results == ["EPERM", "ENOENT"]:
             self.accept("removed directory")
             first = results[0]
             self.soon(lambda: repeat(0))
-        if self.tested.shards and step.user == "reader" and results[1] == "exit 66" and \
-                any(f"no group '{group}'" in users[1].remark for group in self.kafka_groups):
-            self.accept("unspread group")
-            results[1] = results[0]
         if step.call == "open" and step.arguments[1] == "work" and (first := results[1]) == "ENOTDIR":
             self.accept("late directory")
             self.soon(lambda: repeat(1))
-        if results[0] == results[1]:
-            return
-        if file and self.name_of(file) is None and step.call == "get" and file.view == "follow":
+        if step.call == "get" and results[1] == "ESTALE" and file.view == "follow" and file.has_moved and \
+                self.name_of(file) is None:
             self.accept("deleted topic")
             results[1] = results[0]
-
-    def private_source(self, step, file):
-        """With shards, the topics that the step consumes and that not everybody may read."""
-        name = self.tested.shards and (self.name_of(file) if file else step.topic)
-        if not name:
-            return []
-        topics = views.topics(self.reference) if name == "parts" else [name]
-        return [topic for topic in topics if topic.startswith(name) and
-                os.path.isfile(f"{self.reference.mount}/{topic}") and not rules.is_public(self.reference, topic)]
-
-    def moved_from(self, topics):
-        """The number of their dead letters on each side."""
-        return [sum(int(value) for topic in topics or () for key, value in views.figures(side, topic).items()
-                    if key.endswith(".dead_letters")) for side in self.sides]
 
     @staticmethod
     def letter_counts(side):
@@ -312,6 +293,15 @@ class Pair:
             self.accept("late letter")
             self.soon(lambda: self.letter_counts(self.tested) == counts)
         self.compare("the size of the dead-letter topics", counts, self.letter_counts(self.tested))
+
+    def await_redriven(self):
+        def sizes(side):
+            return {topic: os.stat(f"{side.mount}/{topic}").st_size for topic in views.topics(side)}
+
+        if sizes(self.tested) != (expected := sizes(self.reference)):
+            self.accept("late letter")
+            self.soon(lambda: sizes(self.tested) == expected)
+        self.compare("the size of the topics after a redrive", expected, sizes(self.tested))
 
     def name_of(self, file):
         """The present name of an open file's topic, or None if it is deleted."""
@@ -383,6 +373,8 @@ class Pair:
                 side.users.pop(step.user).reap()
             for key in keys:
                 del self.files[key]
+        if step.during:  # the process has ended without waiting for its unfinished lines
+            self.look(at_once=())
 
     def expire(self, step):
         key = (step.user, step.arguments[0])

@@ -9,8 +9,11 @@ import time
 from calls import view_path
 
 # `call` is a method of calls.Calls, or else of pair.Pair or a function of events.py. `during` names a disturbance of
-# events.py. `needs` has the permissions on `topic` without which the step must fail.
-Step = collections.namedtuple("Step", "kind user call arguments topic needs during", defaults=(None, "", None))
+# events.py. `needs` has the permissions on `topic` without which the step must fail. `gives` is the result that a step
+# of tour.py must have, or SUCCESS.
+Step = collections.namedtuple("Step", "kind user call arguments topic needs during gives",
+                              defaults=(None, "", None, None))
+SUCCESS = "any success"
 
 PLAIN_TOPICS = ["a", "b", "c", "shop/x", "shop/y", "home/z"]
 NAMESPACES = ["shop", "home"]
@@ -76,11 +79,6 @@ class Plan:
             del weights["full_disk"]
         self.weights = {name: weight * self.pick([0, 1, 1, 1, 3]) * (slow if weight <= 2 else 1)
                         for name, weight in weights.items() if name not in self.without}
-
-    def prefer(self, kinds):
-        """Makes these kinds frequent, and leaves out the other slow ones."""
-        self.weights = {name: weight for name, (weight, _) in KINDS.items() if weight > 2}
-        self.weights |= {name: 40 if name in KINDS else 4 for name in sorted(kinds)}
 
     def chance(self, probability):
         return self.random.random() < probability
@@ -247,7 +245,8 @@ def open_file(plan):
     view = plan.pick(["append", "append", "append", "work", "work", "work", "consume", "follow"])
     slot = (user, plan.random.randrange(3))
     plan.files[slot] = view
-    return user, "open", [slot[1], view, plan.group(), topic], topic, "r" if view == "follow" else "w"
+    group = "default" if view == "follow" else plan.group()
+    return user, "open", [slot[1], view, group, topic], topic, "r" if view == "follow" else "w"
 
 
 @kind(70)

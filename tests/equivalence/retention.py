@@ -32,8 +32,8 @@ def keeps_one_block(pair, topic):
 
 def apply(pair, lagging):
     """Each topic gets some blocks, and each group that is not `lagging` catches up where it has a cursor."""
-    def call(name, *arguments):
-        return pair.call(Step("retention", "root", name, arguments))
+    def call(name, *arguments, consumed=None):
+        return pair.call(Step("retention", "root", name, arguments, consumed))
 
     topics = views.topics(pair.reference)
     users = {}
@@ -43,7 +43,7 @@ def apply(pair, lagging):
         for text in WRITES:
             call("append", topic, text)
         for group in sorted(set(groups) - set(lagging)):
-            call("read", view_path("drain", group, topic))
+            call("read", view_path("drain", group, topic), consumed=topic)
     users = {topic: users[views.whole_topic(pair.reference, topic)] for topic in topics}
     before = {topic: views.figures(pair.reference, topic) for topic in topics if users[topic]}
     settings = {topic: views.read(f"{pair.reference.mount}/.config/{topic}").decode() for topic in before}

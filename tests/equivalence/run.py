@@ -2,9 +2,11 @@
 """Checks that a set-up behaves like one local log. WALRUS names the program, and the test needs root.
 
 A run consists of episodes. Each begins with an empty log, and has a seed of its own: that of the run, plus its number.
+With --tour, the fixed steps of tour.py come first.
 """
 import argparse
 import collections
+import contextlib
 import itertools
 import json
 import os
@@ -22,9 +24,10 @@ from support.programs import can_unshare
 
 sys.path.insert(1, str(pathlib.Path(__file__).resolve().parents[1] / "cluster" / "faults"))
 
-from pair import Pair, Parted  # noqa: E402
-from plan import DISTURBANCES, EVENTS, KINDS, ORPHANS, PLAIN_TOPICS, Plan, Step  # noqa: E402
-from rules import Difference, has_failed  # noqa: E402
+import tour  # noqa: E402
+from pair import Pair  # noqa: E402
+from plan import DISTURBANCES, EVENTS, KINDS, ORPHANS, PLAIN_TOPICS, SUCCESS, Plan, Step  # noqa: E402
+from rules import Difference, demand, has_failed  # noqa: E402
 from setups import SETUPS  # noqa: E402
 from users import USERS  # noqa: E402
 
@@ -48,10 +51,9 @@ def interrupt(*_):
 class Runner:
     """Keeps a pair of sides for as long as it can be emptied."""
 
-    def __init__(self, setup, moment_seconds):
-        self.setup, self.moment_seconds = setup, moment_seconds
+    def __init__(self, setup, patience_seconds):
+        self.setup, self.patience_seconds = setup, patience_seconds
         self.pair = None
-        self.before_step = self.after_step = lambda *_: None
         self.made, self.succeeded, self.seconds, self.accepted = (collections.Counter() for _ in range(4))
 
     def close(self):
@@ -63,12 +65,12 @@ class Runner:
     def prepare(self):
         if self.pair and not self.pair.tested.is_spent:
             try:
-                self.pair.moment_seconds = self.moment_seconds
+                self.pair.patience_seconds = self.patience_seconds
                 return self.timed("(emptying)", self.pair.empty)
             except (Finding, OSError, RuntimeError) as error:
                 print(f"starting anew, because the log cannot be emptied: {error}")
         self.close()
-        self.pair = Pair(self.setup, self.moment_seconds)
+        self.pair = Pair(self.setup, self.patience_seconds)
         self.timed("(starting)", self.pair.start)
         self.pair.empty()
 
@@ -82,29 +84,28 @@ class Runner:
             self.made[name] += 1
             self.seconds[name] += time.monotonic() - start
 
-    def play(self, steps):
-        """Returns a Failure, or None."""
+    def play(self, steps, witness=contextlib.nullcontext):
+        """Returns a Failure, or None. Each step is made inside the context witness(step)."""
         self.prepare()
         done = []
         try:
             for step in steps:
                 done.append(step)
                 name = f"{step.kind} during {step.during}" if step.during else step.kind
-                self.before_step()
-                result = self.timed(name, self.pair.perform, step)
-                self.succeeded[name] += not has_failed(result)
-                self.after_step(step, not has_failed(result))
+                with witness(step):
+                    result = self.timed(name, self.pair.perform, step)
+                    self.succeeded[name] += not has_failed(result)
+                    demand(step.gives in (None, result) or step.gives == SUCCESS and not has_failed(result),
+                           f"{step.kind} has a wrong result on both sides", f"{result!r} instead of {step.gives!r}")
                 if len(done) % LOOK_INTERVAL == 0 or len(done) == len(steps) or step.during or step.kind in EVENTS:
                     self.timed("(looking)", self.pair.look)
-        except Parted:
-            pass
         except Difference as difference:
             self.pair.tested.is_spent |= bool(done[-1].during)
             self.pair.forget_files()
             return Failure(difference.sign, str(difference), done)
         except (Finding, OSError, RuntimeError) as error:
             self.pair.tested.is_spent = True
-            ends = [node.messages().splitlines()[-4:] for node in self.pair.tested.nodes]
+            ends = [re.findall(r"(?m)^(?!noted ).+", node.messages())[-4:] for node in self.pair.tested.nodes]
             sign = f"{done[-1].kind} fails"
             return Failure(sign, "\n    ".join([f"{sign}: {type(error).__name__} {error}", *sum(ends, [])]), done)
         return None
@@ -120,7 +121,7 @@ class Runner:
                     failure = again
 
         end = time.monotonic() + seconds
-        moment_seconds, self.moment_seconds = self.moment_seconds, min(self.moment_seconds, 3)
+        patience_seconds, self.patience_seconds = self.patience_seconds, min(self.patience_seconds, 3)
         for kinds in FAMILIES:
             try_without(lambda _, step: step.kind in kinds)
         try_without(lambda _, step: step.during)
@@ -132,7 +133,7 @@ class Runner:
             for stop in range(len(failure.steps) - 1, 0, -size):
                 try_without(lambda index, _: stop - size <= index < stop)
             size //= 2
-        self.moment_seconds = moment_seconds
+        self.patience_seconds = patience_seconds
         return failure
 
     def step_count(self):
@@ -155,17 +156,23 @@ def report(failure, setup, seed, options):
     for step in failure.steps[-options.show:]:
         during = f"   (during a {step.during})" if step.during else ""
         print(f"    {step.user}: {step.call} {json.dumps(step.arguments)[1:-1][:200]}{during}")
-    print(f"  these steps again: {sys.argv[0]} {setup} --replay {path}")
+    print(f"  these steps again: {__file__} {setup} --replay {path}")
+    if seed == "tour":
+        return
     without = f" --without {','.join(options.without)}" if options.without else ""
-    print(f"  the whole episode: {sys.argv[0]} {setup} --seed {seed} --steps {options.episode}"
+    print(f"  the whole episode: {__file__} {setup} --seed {seed} --steps {options.episode}"
           f" --episode {options.episode} --slow {options.slow}{without}")
 
 
-def run_setup(setup, options):
+def run_setup(setup, options, witness_of):
     """Returns the number of failures."""
-    runner, signs, start = Runner(setup, options.moment), collections.Counter(), time.monotonic()
+    runner, signs, start = Runner(setup, PATIENCE_SECONDS), collections.Counter(), time.monotonic()
     try:
-        for seed in itertools.count(options.seed):
+        if options.tour and (failure := runner.play(steps := tour.steps(setup), witness_of(runner, steps))):
+            report(failure, setup, "tour", options)
+            return 1
+        step_limit = runner.step_count() + options.steps
+        for seed in itertools.count(options.seed) if options.steps else ():
             if options.replay:
                 steps = [Step(*json.loads(line)) for line in options.replay.read_text().splitlines()]
             else:
@@ -179,7 +186,7 @@ def run_setup(setup, options):
                     print(f"seed {seed}, again: {failure.text}")
             elif options.figures:
                 print(f"seed {seed}: equal, after {time.monotonic() - start:.0f} s")
-            if options.replay or (failure and not options.keep_going) or runner.step_count() >= options.steps:
+            if options.replay or (failure and not options.keep_going) or runner.step_count() >= step_limit:
                 break
     finally:
         runner.close()
@@ -200,10 +207,12 @@ def require_machine():
     sys.stdout.reconfigure(line_buffering=True)
 
 
-def main():
+def main(arguments=None, witness_of=lambda runner, steps: contextlib.nullcontext):
+    """witness_of() gives the witness of the tour."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("setups", nargs="*", metavar="SETUP", help=f"{', '.join(SETUPS)} (default: all)")
-    parser.add_argument("--seed", type=int, default=random.randrange(1 << 30))
+    parser.add_argument("--seed", type=int, default=os.environ.get("WALRUS_TEST_SEED", random.randrange(1 << 30)))
+    parser.add_argument("--tour", action="store_true", help="begin with steps in which each kind must succeed")
     parser.add_argument("--steps", type=int, default=2000, help="for each set-up")
     parser.add_argument("--episode", type=int, default=400, help="steps of an episode")
     parser.add_argument("--slow", type=float, default=1.0, help="factor for the share of events and other slow steps")
@@ -212,10 +221,9 @@ def main():
     parser.add_argument("--keep-going", action="store_true", help="after a failure, go on with the next episode")
     parser.add_argument("--shorten", type=float, default=60, metavar="SECONDS", help="time to shorten a failure")
     parser.add_argument("--show", type=int, default=30, metavar="STEPS", help="the most steps to print")
-    parser.add_argument("--moment", type=float, default=30, metavar="SECONDS", help="limit for a delayed effect")
     parser.add_argument("--replay", type=pathlib.Path, metavar="FILE", help="make the steps that a failure has saved")
     parser.add_argument("--figures", action="store_true", help="print the count and time of each kind of step")
-    options = parser.parse_args()
+    options = parser.parse_args(arguments)
     if unknown := set(options.setups) - set(SETUPS):
         parser.error(f"unknown set-up {unknown.pop()}")
     options.without = [name for names in options.without for name in names.split(",")]
@@ -224,7 +232,7 @@ def main():
         parser.error(f"cannot leave out {unknown.pop()}")
     require_machine()
     print(f"seed {options.seed}")
-    sys.exit(1 if sum(run_setup(setup, options) for setup in options.setups or SETUPS) else 0)
+    sys.exit(1 if sum(run_setup(setup, options, witness_of) for setup in options.setups or SETUPS) else 0)
 
 
 if __name__ == "__main__":

@@ -1,0 +1,59 @@
+"""Decides whether shards had a reason to refuse a step, from where its topics are."""
+import json
+import os
+import re
+
+import sharded
+import views
+from rules import demand, has_failed
+
+REFUSED_RESTORE = re.compile(r"cannot restore a topic of shard (\d+) as '.*', which belongs to shard (\d+)")
+
+
+def names_in(step):
+    """The topics that the step needs on one shard. A restore has the deleted one first."""
+    if step.kind == "batch":
+        lines = [line.split("\t")[0] for line in step.arguments[1].splitlines()]
+        return sorted({name for name in lines if name != "COMMIT" and not name.startswith("@")})
+    if step.kind == "undo" and "--as" in step.arguments[0]:
+        return step.arguments[0][2::2]
+    return []
+
+
+def words_in(step):
+    return set(re.findall(r"\w+", json.dumps(step.arguments).replace(r"\t", " ").replace(r"\n", " ")))
+
+
+def unit_of(pair, name):
+    """What is always on one shard: a partition, or else a top-level name with all below it."""
+    top = name.split("/")[0]
+    is_partitioned = os.path.isdir(f"{pair.reference.mount}/{top}") and views.partitions(pair.reference, top)
+    return name if is_partitioned else top
+
+
+def shards_of_units(pair):
+    topics = set(views.topics(pair.reference))
+    status = sharded.await_status(pair.tested.nodes[0], lambda status: set(sharded.places(status)) == topics,
+                                  "the status lists the topics that the reference has")
+    return {unit_of(pair, topic): shard for topic, shard in sharded.places(status).items()}
+
+
+def is_refused(pair, step, result, remark):
+    """Fails if the refusal has no reason.
+
+    A unit without a topic keeps its shard for some time, and no command shows which. So that counts as a reason too,
+    unless no earlier step has named the unit.
+    """
+    stated = REFUSED_RESTORE.search(remark) if has_failed(result) else None
+    if result != "EXDEV" and not stated:
+        return False
+    known = shards_of_units(pair)
+    units = [unit_of(pair, name) for name in names_in(step)]
+    places = {known.get(unit, unit) for unit in units if unit.split("/")[0] in pair.named}
+    details = f"it names {units}, and the shards are {known}. {remark}"
+    demand(len(places) > 1, f"{step.kind} is refused on one shard", details)
+    if stated:
+        shards = [int(number) for number in stated.groups()]
+        demand(shards[0] != shards[1] and shards == [known.get(*each) for each in zip(units, shards)],
+               "a refusal names the wrong shards", details)
+    return True

@@ -1,0 +1,224 @@
+"""A fixed episode in which every kind of step succeeds, and which causes each operation of claims.py.
+
+A random episode can miss a kind, or make it only where it fails. Here each step must succeed, or give the result that
+it names. No step depends on a seed or on the speed of the machine.
+"""
+from calls import view_path
+from plan import GROUP_SETTINGS, LATER, LOG_SETTINGS, SUCCESS, TOPIC_SETTINGS, Step
+
+
+def step(kind, call, *arguments, user="root", topic=None, gives=SUCCESS):
+    """With a topic, accounts.py checks the step."""
+    return Step(kind, user, call, list(arguments), topic, gives=gives)
+
+
+def command(kind, line, *more_words, text="", **details):
+    return step(kind, "command", [*line.split(), *more_words], text, **details)
+
+
+def event(name, node=0):
+    return step(name, name, node)
+
+
+def new_topic(topic, text):
+    yield step("append", "append", topic, text, True)
+    yield step("chmod", "chmod", topic, "666")
+
+
+def worker(slot, topic, view="work", group="g", user="root"):
+    return step("open_file", "open", slot, view, group, topic, user=user)
+
+
+def get(slot, gives, user="root"):
+    return step("get", "get", slot, user=user, gives=gives)
+
+
+def answer(slot, word, user="root"):
+    return step("answer", "put", slot, word + "\n", user=user)
+
+
+def close(slot, user="root"):
+    return step("close", "close", slot, user=user)
+
+
+def peek(topic, gives):
+    return step("peek", "read", view_path("peek", "g", topic), gives=gives)
+
+
+def names():
+    yield step("mkdir", "mkdir", "home", user="ann")
+    yield step("mkdir", "rmdir", "home", user="ann")
+    yield step("mkdir", "mkdir", "shop")
+    yield step("chmod", "chmod", "shop", "777")
+    yield step("group_create", "mkdir", ".consume/@h")
+    yield step("group_create", "rmdir", ".consume/@h")
+    yield step("group_create", "mkdir", ".consume/@g")
+    yield command("topic_create", "topic create -m 666 --partitions 2 parts")
+    yield step("grow", "set_partitions", "parts", 3)
+    yield command("produce", "produce --entry-key k1 parts", text="e1\ne2\n", user="app")
+    yield command("split", "produce sprout", text="e1\n")
+    yield command("split", "topic grow --partitions 2 sprout")
+    yield from new_topic("c", "e1\n")
+    yield step("chown", "chown", "c", 1001, 1001)
+    yield step("unlink", "unlink", "c", user="ann")
+    yield command("undo", "topic restore c")
+    yield step("read", "read", "c", gives="e1\n")
+    yield step("unlink", "unlink", "c")
+    yield command("undo", "topic purge c")
+    yield command("topic_rm", "topic rm sprout")
+    yield step("list_names", "listing", ".", gives=["parts", "shop"])
+    yield step("list_names", "listing", ".consume")
+    yield step("list_names", "free_space", gives=True)
+
+
+def settings():
+    """Each value of each setting, on a topic and a group that nothing else uses."""
+    yield from new_topic("c", "")
+    for name, values in TOPIC_SETTINGS.items():
+        for value in dict.fromkeys(values):
+            yield step("configure", "write", ".config/c", f"{name}={value}")
+    yield command("topic_config", "topic config c sync=each")
+    yield step("group_create", "mkdir", ".consume/@k")
+    for name, values in GROUP_SETTINGS.items():
+        letters = ["dead-letter=failed"] if name == "max-deliveries" else []
+        for value in dict.fromkeys(values):
+            yield command("group_config", f"group config k {name}={value}", *letters)
+    yield step("group_create", "rmdir", ".consume/@k")
+    for name, values in LOG_SETTINGS.items():
+        yield step("log_setting", "log_setting", f"{name}={values[-1]}")
+
+
+def streams():
+    yield from new_topic("a", "e1\ne2\ne3\ne4\ne5\ne6\n")
+    yield step("open_file", "open", 0, "follow", "default", "a")
+    yield step("open_file", "open", 1, "append", "default", "a", user="guest")
+    yield step("put", "put", 1, "e7\nhalf", user="guest")
+    yield get(0, "e7\n")
+    yield step("kill_user", "kill_user", "", user="guest")
+    yield close(0)
+    yield step("drain", "read_once", ".drain/@g/a", topic="a", gives="e1\n")
+    yield step("seek", "write", ".cursor/@g/a", "@1000\n", topic="a")
+    yield command("trim", "trim --json a 2", topic="a")
+    yield step("trim", "punch", "a", 3, topic="a")
+    yield step("drain", "read_once", ".drain/@g/a", topic="a", gives="e4\n")
+    yield step("read", "read", "a", 3, user="bob")
+    yield step("read", "read", ".absolute/a")
+    yield step("read", "records", "a")
+    yield step("peek", "read", ".cursor/@g/a")
+    yield peek("a", "e5\ne6\ne7\nhalf\n")
+    yield step("nonblock", "read_nonblocking", "a", topic="a")
+    yield command("cat", "cat -o -2 a", user="reader", gives="e7\nhalf\n")
+    yield command("cat", "cat -o 6 a", gives="e7\nhalf\n")
+    yield command("consume", "consume -g g -n 2 a", user="app", topic="a", gives="e5\ne6\n")
+    yield command("cursor_command", "cursor rm -g g a")
+    yield command("cursor_command", "cursor rm --damaged")
+    yield step("wait", "wait", "a", gives=True)
+    yield step("text", "text_request", 0, ["put", "a", "text"], user="app")
+    yield step("revoke", "revoke")
+    yield step("retry", "text_request", 0, ["put", "a", "text"], user="former", gives="exit 1")
+
+
+def kafka():
+    yield from new_topic("b", "e1\n")
+    yield step("kafka", "kafka", 0, "produce", "b", 0, "record", 1, gives=1)
+    yield step("kafka", "kafka", 1, "search", "b", 0, 1)
+    yield step("kafka", "kafka", 2, "commit", "b", 0, "g", 1)
+    yield step("kafka", "kafka", 0, "committed", "b", 0, "g", gives=1)
+    yield step("kafka", "kafka", 1, "alter", "b", "max.message.bytes", "1000")
+    yield step("kafka", "kafka", 2, "configs", "b", "max.message.bytes")
+
+
+def failing_jobs():
+    yield from new_topic("shop/y", "e1\ne2\ne3\ne4\n")
+    yield from new_topic("shop/failed", "")
+    yield command("leave_job", "consume -g g --ack=manual shop/y", text="nack\n", topic="shop/y")
+    yield command("leave_job", "consume -g g -n 1 --exec", "kill -TERM $PPID; exec sleep 60", "shop/y",
+                  topic="shop/y", gives="exit -15")
+    yield command("fail_job", "consume -g g -n 1 --exec false --dead-letter shop/failed shop/y", user="guest",
+                  topic="shop/y")
+    yield command("job_redrive", "job redrive --as g shop/failed", topic="shop/failed",
+                  gives="shop/failed: redrove 1 job\n")
+    yield worker(0, "shop/y", view="consume")
+    yield get(0, "e2\n")
+    yield get(0, "e3\n")
+    yield answer(0, "ack")
+    yield close(0)
+    yield worker(0, "shop/y")
+    yield get(0, "e4\n")
+    yield step("expire", "expire", 0)
+    yield close(0)
+    yield peek("shop/y", "e4\ne1\n")
+
+
+def keys_and_due_times(topic):
+    """Leaves e1 held, e2 waiting for it, e3 due later, e5 delayed and e7 ready. e4 and e6 are finished out of order."""
+    yield command("group_config", "group config g --ordered job-timeout=1h")
+    yield from new_topic(topic, "")
+    marks = ["@key\tk1\n", "@key\tk1\n", f"@header\twalrus.not-before={LATER}\n", "@key\tk2\n", "", "", ""]
+    jobs = "".join(f"{mark}{topic}\te{number}\n" for number, mark in enumerate(marks, 1))
+    yield step("batch", "write", ".batch", f"{jobs}shop/y\te5\nCOMMIT\n", user="ann")
+    yield worker(0, topic)
+    yield worker(1, topic, user="guest")
+    yield get(0, "e1\n")
+    yield answer(0, "extend 2h")
+    yield get(1, "e4\n", "guest")
+    yield answer(1, "nack", "guest")
+    yield get(1, "e4\n", "guest")
+    yield answer(1, "ack", "guest")
+    yield get(1, "e5\n", "guest")
+    yield answer(1, "nack 1h", "guest")
+    yield command("pause", "group pause g")
+    yield get(1, "EAGAIN", "guest")
+    yield command("pause", "group resume g")
+    yield get(1, "e6\n", "guest")
+    yield answer(1, "ack", "guest")
+
+
+def descriptions():
+    yield step("job_list", "describe", "job ls -g g shop/x --json".split())
+    for line in ("group describe g", "group ls", "topic ls", "topic info shop/x"):
+        yield step("describe", "describe", [*line.split(), "--json"])
+
+
+def remaining_jobs():
+    """Both workers go on after an event, and the first still has its job."""
+    yield get(1, "e7\n", "guest")
+    yield answer(1, "snooze 1h", "guest")
+    yield get(1, "EAGAIN", "guest")
+    yield answer(0, "ack")
+    yield get(1, "e2\n", "guest")
+    yield answer(1, "ack", "guest")
+    yield command("job_run", "job run -g g shop/x 2", topic="shop/x", gives="shop/x: rescheduled 1 job\n")
+    yield get(0, "e3\n")
+    yield command("job_cancel", "job cancel -g g shop/x 4", topic="shop/x", gives="shop/x: cancelled 1 job\n")
+    yield close(1, "guest")
+    yield close(0)
+    yield peek("shop/x", "e3\n")
+
+
+def reopened_server():
+    """reopening.py checks that each group keeps its jobs. The unordered default group finishes e2 before e1."""
+    yield from keys_and_due_times("shop/z")
+    yield worker(1, "shop/z", group="default")
+    yield worker(2, "shop/z", group="default")
+    yield get(1, "e1\n")
+    yield get(2, "e2\n")
+    yield answer(2, "ack")
+    yield event("backup")
+    yield event("kill_node")
+    yield get(0, "e1\n")
+    yield answer(0, "ack")
+    yield event("go_back")
+    yield get(0, "e1\n")
+    yield event("restart_node")
+    yield step("full_disk", "full_disk", [step("read", "read", "b"), step("drain", "read", ".drain/b")])
+
+
+def steps(setup):
+    tour = [*names(), *settings(), *streams(), *kafka(), *failing_jobs()]
+    tour += [*keys_and_due_times("shop/x"), *descriptions()]
+    if setup == "server":
+        tour += [event("restart_mount"), *remaining_jobs(), *reopened_server()]
+    else:  # the leader dies
+        tour += [event("transfer"), event("kill_node"), *remaining_jobs()]
+    return [*tour, step("retention", "retention", [])]
