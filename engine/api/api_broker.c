@@ -52,6 +52,15 @@ enum walrus_code walrus_offsets_commit(struct walrus_log *log, const char *group
                                        const struct walrus_commit *commits, size_t count, bool *keeps_more,
                                        struct walrus_error *error)
 {
+    return walrus_offsets_commit_with(log, group, epoch, commits, count, 0, keeps_more, error);
+}
+
+enum walrus_code walrus_offsets_commit_with(struct walrus_log *log, const char *group, uint64_t epoch,
+                                            const struct walrus_commit *commits, size_t count, unsigned flags,
+                                            bool *keeps_more, struct walrus_error *error)
+{
+    if ((flags & ~WALRUS_COMMIT_NEGATIVE_STAYS) != 0)
+        return error_set(error, WALRUS_E_INVALID, 0, "unknown flags 0x%x", flags);
     if (!commits && count > 0)
         return error_set(error, WALRUS_E_INVALID, 0, "'commits' must not be NULL");
     enum walrus_code code = api_check_group_name(group, error);
@@ -59,7 +68,7 @@ enum walrus_code walrus_offsets_commit(struct walrus_log *log, const char *group
         code = check_commit(log, &commits[i], error);
     if (code == WALRUS_OK)
         code = walrus_coordinator_fence(log, epoch, error);
-    return code == WALRUS_OK ? offsets_commit(log, group, commits, count, keeps_more, error) : code;
+    return code == WALRUS_OK ? offsets_commit(log, group, commits, count, flags, keeps_more, error) : code;
 }
 
 enum walrus_code walrus_offset_find(struct walrus_topic *topic, const char *group, struct walrus_offset *offset,

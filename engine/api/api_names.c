@@ -131,6 +131,14 @@ static enum walrus_code check_no_dead_letters(struct walrus_log *log, const char
 enum walrus_code walrus_topic_split(struct walrus_log *log, const char *name, uint32_t partitions,
                                     struct walrus_error *error)
 {
+    return walrus_topic_split_with(log, name, partitions, 0, error);
+}
+
+enum walrus_code walrus_topic_split_with(struct walrus_log *log, const char *name, uint32_t partitions, unsigned flags,
+                                         struct walrus_error *error)
+{
+    if ((flags & ~WALRUS_SPLIT_UNDATED) != 0)
+        return error_set(error, WALRUS_E_INVALID, 0, "unknown flags 0x%x", flags);
     enum walrus_code code = api_check_name(name, error);
     if (code == WALRUS_OK)
         code = check_partitions(partitions, error);
@@ -138,7 +146,8 @@ enum walrus_code walrus_topic_split(struct walrus_log *log, const char *name, ui
         code = log_check_writable(log, error);
     if (code == WALRUS_OK)
         code = check_no_dead_letters(log, name, error);
-    return code == WALRUS_OK ? names_split_topic(log, name, partitions, error) : code;
+    bool is_dated = (flags & WALRUS_SPLIT_UNDATED) == 0;
+    return code == WALRUS_OK ? names_split_topic(log, name, partitions, is_dated, error) : code;
 }
 
 enum walrus_code walrus_namespace_remove(struct walrus_log *log, const char *name, struct walrus_error *error)

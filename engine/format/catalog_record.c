@@ -47,6 +47,7 @@ enum {
     FIELD_RETENTION_BYTES = 40,
     FIELD_ANNOTATION = 41,
     FIELD_NAMESPACE_ID = 42,
+    FIELD_SPLIT_NS = 43,
 };
 
 static uint32_t checksum(const uint8_t *bytes, size_t size, uint64_t log_id)
@@ -154,6 +155,8 @@ size_t catalog_record_encode(const struct catalog_record *record, uint64_t log_i
         p = put_u32(p, FIELD_GID, record->gid);
         p = put_u32(p, FIELD_PARTITIONS, record->partitions);
     }
+    if (record->split_ns)
+        p = put_u64(p, FIELD_SPLIT_NS, record->split_ns);
     size_t body = (size_t)(p - bytes) - AT_BODY;
     size_t total = round_up(AT_BODY + body, 8);
     memset(p, 0, total - AT_BODY - body);
@@ -204,6 +207,7 @@ static const struct tagged_member members[] = {
     [FIELD_RETENTION_BYTES] = {NUMBER(retention_bytes)},
     [FIELD_ANNOTATION] = {TEXT(annotation)},
     [FIELD_NAMESPACE_ID] = {NUMBER(namespace_id)},
+    [FIELD_SPLIT_NS] = {NUMBER(split_ns)},
 };
 
 static void take_number(void *member, const uint8_t *value, size_t size)

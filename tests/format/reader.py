@@ -36,7 +36,7 @@ SEGMENT_MADE, SEGMENT_REMOVED, CURSORS_MADE, JOURNAL_MADE, NAMES_WRITTEN = 6, 7,
 FIELD_NAME, FIELD_RETENTION, FIELD_RETENTION_LIMIT, FIELD_CONSISTENCY, FIELD_INTERVAL = 1, 8, 9, 10, 11
 DEFAULT_GROUP, GROUP_HEAD = 0, 2**64 - 1
 CONSISTENCIES = {0: "as the log", 1: "strict", 2: "at-least-once"}
-FIELD_RETENTION_BYTES, FIELD_ANNOTATION, FIELD_NAMESPACE = 40, 41, 42
+FIELD_RETENTION_BYTES, FIELD_ANNOTATION, FIELD_NAMESPACE, FIELD_SPLIT = 40, 41, 42, 43
 RETENTIONS = {0: "default", 1: "consumed", 2: "all", 3: "bytes:{}", 4: "age:{}"}
 AGES_MS = {"d": 86400000, "h": 3600000, "m": 60000, "s": 1000, "ms": 1}  # the largest that fits is said
 DELIMITERS = {0: b"\n", 1: b"", 2: b"\0"}
@@ -271,6 +271,7 @@ class Topic:
         self.blocks, self.entries, self.pending = [], [], []
         self.next_sequence = 0
         self.extras = {}
+        self.split = {}
         self.on_record = False  # that it was trimmed
         self.head, self.head_known, self.head_torn = 0, False, False
         self.horizon = 0  # all entries below it were durable
@@ -888,6 +889,8 @@ class Log:
             self.retention = RETENTIONS[kind_of].format(f"{limit // AGES_MS[unit]}{unit}" if kind_of == 4 else limit)
         if kind in (TOPIC_CREATED, NODE_CHANGED) and node in self.topics:
             self.topics[node].take_extras(fields)
+        if FIELD_SPLIT in fields and node in self.topics:
+            self.topics[node].split = {"split_ns": int.from_bytes(fields[FIELD_SPLIT], "little")}
         if kind in (NAMESPACE_CREATED, NODE_CHANGED) and node in self.namespaces:
             self.namespaces[node]["count"] = int.from_bytes(fields.get(FIELD_PARTITIONS, b""), "little")
         if kind in (GROUP_CREATED, GROUP_CHANGED) and node in self.groups:
@@ -1051,7 +1054,7 @@ class Log:
                 yield {"kind": "unlinked", "name": topic.name, "id": topic.id, "entries": len(topic.entries)}
                 continue
             yield {"kind": "topic", "name": topic.name, "id": topic.id, "entries": len(topic.entries),
-                   "first_sequence": topic.head, "next_sequence": topic.next_sequence, **topic.extras}
+                   "first_sequence": topic.head, "next_sequence": topic.next_sequence, **topic.extras, **topic.split}
             for entry in topic.entries:
                 line = {"kind": "entry", "topic": topic.name, "sequence": entry.sequence, "offset": entry.offset,
                         "time_ns": entry.time, "length": entry.size, **entry.metadata()}

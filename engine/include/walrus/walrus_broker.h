@@ -21,9 +21,18 @@ extern "C" {
  * its handles stay valid. The namespace gets the topic's owner and creation time, and admits those whom the topic's
  * mode admits. WALRUS_E_NOT_TOPIC for a namespace, and WALRUS_E_INVALID for a partition or for a group's dead-letter
  * topic.
+ *
+ * The topic remembers the time of the split, and lookups show it as a `changed_ns` after `created_ns`.
  */
 enum walrus_code walrus_topic_split(struct walrus_log *log, const char *name, uint32_t partitions,
                                     struct walrus_error *error);
+
+/* The topic does not remember the split. This is for a replica that must agree with version 0.2.3. */
+#define WALRUS_SPLIT_UNDATED 1U
+
+/* As walrus_topic_split(). `flags` is WALRUS_SPLIT_UNDATED or 0. */
+enum walrus_code walrus_topic_split_with(struct walrus_log *log, const char *name, uint32_t partitions, unsigned flags,
+                                         struct walrus_error *error);
 
 /* ---- producers --------------------------------------------------------------------------------------------------- */
 
@@ -98,6 +107,9 @@ struct walrus_commit {
  * the topic, costs a second sync. A crash may keep some cursors of an unfinished call. If a topic is named twice, the
  * last commit counts. `*keeps_more` (may be NULL) says whether a cursor was created or moved back.
  *
+ * On a full disk the cursors still move durably. A text, or an offset outside the topic, is then stored by a later
+ * commit or the close, once there is space. Until then, the next open may find an earlier one or none.
+ *
  * A missing group is created as a temporary one, which holds back only the topics on which it has a cursor.
  * WALRUS_E_BUSY while the group has open handles, and opening one fails likewise during the call. WALRUS_E_DELETED if a
  * topic is deleted. `epoch` is checked as by walrus_coordinator_fence().
@@ -105,6 +117,17 @@ struct walrus_commit {
 enum walrus_code walrus_offsets_commit(struct walrus_log *log, const char *group, uint64_t epoch,
                                        const struct walrus_commit *commits, size_t count, bool *keeps_more,
                                        struct walrus_error *error);
+
+/*
+ * A negative offset means "no position", as in Kafka. It is stored, but a cursor that exists keeps its position and its
+ * finished jobs. Without this flag, the cursor goes to the first entry.
+ */
+#define WALRUS_COMMIT_NEGATIVE_STAYS 1U
+
+/* As walrus_offsets_commit(). `flags` is WALRUS_COMMIT_NEGATIVE_STAYS or 0. */
+enum walrus_code walrus_offsets_commit_with(struct walrus_log *log, const char *group, uint64_t epoch,
+                                            const struct walrus_commit *commits, size_t count, unsigned flags,
+                                            bool *keeps_more, struct walrus_error *error);
 
 /* A committed offset, and its text with a final NUL. */
 struct walrus_offset {

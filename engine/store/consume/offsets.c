@@ -83,6 +83,7 @@ struct committing {
     struct group *group;
     struct move *moves;
     size_t count;
+    unsigned flags;
     bool keeps_more;
     bool needs_notes; /* the result would be wrong without the changes of the notes */
 };
@@ -126,6 +127,13 @@ static enum walrus_code aim(struct move *move, struct walrus_error *error)
     return code;
 }
 
+/* Whether setting the cursor from `present` to `sequence` would change nothing. */
+static bool is_already_at_locked(struct group_cursor *cursor, uint64_t present, uint64_t sequence)
+{
+    return !cursor->topic->log->is_replica && sequence == present && !cursor->reservation.is_stored &&
+           present == atomic_load(&cursor->durable_sequence) && queue_state_is_blank_locked(cursor);
+}
+
 static enum walrus_code prepare(struct committing *committing, struct move *move, struct walrus_error *error)
 {
     enum walrus_code code = group_cursor_enter(move->commit->topic, committing->group, &move->handle, error);
@@ -137,10 +145,12 @@ static enum walrus_code prepare(struct committing *committing, struct move *move
     pthread_mutex_lock(&cursor->lock);
     checkpoint_await_locked(cursor);
     uint64_t present = offset_notes_sequence_locked(cursor);
-    committing->keeps_more |= move->to.sequence < present;
-    move->is_needed = committing->log->is_replica || move->to.sequence != present || cursor->reservation.is_stored ||
-                      present != atomic_load(&cursor->durable_sequence) || !queue_state_is_blank_locked(cursor);
-    code = offset_notes_put_locked(cursor, move->commit, move->to.sequence, &committing->needs_notes, error);
+    bool stays =
+        move->commit->offset < 0 && (committing->flags & WALRUS_COMMIT_NEGATIVE_STAYS) != 0 && present != NO_SEQUENCE;
+    uint64_t sequence = stays ? present : move->to.sequence;
+    committing->keeps_more |= sequence < present;
+    move->is_needed = !stays && !is_already_at_locked(cursor, present, sequence);
+    code = offset_notes_put_locked(cursor, move->commit, sequence, &committing->needs_notes, error);
     pthread_mutex_unlock(&cursor->lock);
     return code;
 }
@@ -188,6 +198,26 @@ static void end_move(struct move *move, bool is_durable, bool has_failed)
     group_cursor_leave(move->handle);
 }
 
+/*
+ * The notes that the commit needs are durable before any cursor moves. Otherwise a crash could keep a new position
+ * without its text or offset. But on a full disk the commit must succeed, because it may free entries. Its notes then
+ * stay in memory until a later sync finds space.
+ */
+static enum walrus_code sync_notes(const struct committing *committing, struct walrus_error *error)
+{
+    struct notes *notes = &committing->log->notes;
+    struct walrus_error own;
+    enum walrus_code code = notes_sync(notes, &own);
+    if (!committing->needs_notes)
+        return WALRUS_OK;
+    /* After a failure, a sync writes a file without the obsolete records, which may fit. */
+    if (code == WALRUS_E_NO_SPACE)
+        code = notes_sync(notes, &own);
+    if (code == WALRUS_OK || code == WALRUS_E_NO_SPACE)
+        return WALRUS_OK;
+    return error_pass(error, code, &own);
+}
+
 static enum walrus_code move_all(struct committing *committing, struct walrus_error *error)
 {
     struct walrus_log *log = committing->log;
@@ -196,15 +226,9 @@ static enum walrus_code move_all(struct committing *committing, struct walrus_er
     uint64_t ticket = 0;
     for (size_t i = 0; code == WALRUS_OK && i < committing->count; i++)
         code = prepare(committing, &moves[i], error);
-    /*
-     * The notes that the commit needs are durable before any cursor moves. Otherwise a crash could keep a new position
-     * without its text or offset.
-     */
     if (code == WALRUS_OK) {
         (void)leases_note_use(log, committing->group);
-        /* On a full disk a plain commit must succeed, because it may free entries. */
-        enum walrus_code synced = notes_sync(&log->notes, committing->needs_notes ? error : NULL);
-        code = committing->needs_notes ? synced : WALRUS_OK;
+        code = sync_notes(committing, error);
     }
     for (size_t i = 0; code == WALRUS_OK && i < committing->count; i++) {
         code = moves[i].is_needed ? begin_move(&moves[i], error) : WALRUS_OK;
@@ -252,9 +276,9 @@ static enum walrus_code find_or_create(struct committing *committing, const char
 }
 
 enum walrus_code offsets_commit(struct walrus_log *log, const char *group, const struct walrus_commit *commits,
-                                size_t count, bool *keeps_more, struct walrus_error *error)
+                                size_t count, unsigned flags, bool *keeps_more, struct walrus_error *error)
 {
-    struct committing committing = {.log = log, .moves = calloc(count + 1, sizeof(struct move))};
+    struct committing committing = {.log = log, .flags = flags, .moves = calloc(count + 1, sizeof(struct move))};
     if (!committing.moves)
         return error_system(error, -ENOMEM, "commit offsets");
     list_moves(&committing, commits, count);

@@ -23,6 +23,7 @@ struct split {
     struct topic_name *name;  /* likewise */
     struct catalog_record record;
     uint64_t ticket;
+    bool is_dated; /* the topic remembers the time of the split */
 };
 
 /* The group and the others may enter the namespace if they may use the topic. */
@@ -63,6 +64,9 @@ static enum walrus_code begin_locked(struct walrus_log *log, struct split *split
                                       .gid = topic->attributes.gid,
                                       .partitions = partitions,
                                       .namespace_id = stamp_id(log->names.next_id)};
+    /* Lookups show the split only by a time after the creation, so that must hold with any clock. */
+    if (split->is_dated)
+        record->split_ns = max_u64(stamp_time_ns(), topic->created_ns + 1);
     (void)snprintf(record->name, sizeof(record->name), "%s/0", split->node->name);
     split->name = topic_name_create(record->name);
     split->first = table_node_create(record->name, split->node->topic);
@@ -87,6 +91,7 @@ static enum walrus_code finish_locked(struct walrus_log *log, struct split *spli
     if (!table_add(&log->names, node, split->first))
         return error_set(error, WALRUS_E_NO_MEMORY, 0, "out of memory; reopen the log to finish");
     topic_rename(node->topic, split->name);
+    node->topic->split_ns = max_u64(node->topic->split_ns, record->split_ns);
     node->topic = NULL;
     node->id = record->namespace_id;
     node->attributes = (struct walrus_attributes){record->mode, record->uid, record->gid};
@@ -111,10 +116,10 @@ static enum walrus_code check(struct walrus_log *log, const char *name, uint32_t
     return code;
 }
 
-enum walrus_code names_split_topic(struct walrus_log *log, const char *name, uint32_t partitions,
+enum walrus_code names_split_topic(struct walrus_log *log, const char *name, uint32_t partitions, bool is_dated,
                                    struct walrus_error *error)
 {
-    struct split split = {0};
+    struct split split = {.is_dated = is_dated};
     enum walrus_code code = check(log, name, partitions, error); /* a refusal must not change the format */
     if (code == WALRUS_OK)
         code = catalog_require(&log->catalog, FORMAT_UNLINKED, error);

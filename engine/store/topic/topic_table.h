@@ -47,7 +47,7 @@ enum walrus_code names_open_topic(struct walrus_log *log, const char *name, unsi
                                   const struct walrus_topic_settings *settings,
                                   const struct walrus_topic_extras *extras, struct walrus_topic **topic,
                                   struct walrus_error *error);
-enum walrus_code names_split_topic(struct walrus_log *log, const char *name, uint32_t partitions,
+enum walrus_code names_split_topic(struct walrus_log *log, const char *name, uint32_t partitions, bool is_dated,
                                    struct walrus_error *error);
 enum walrus_code names_delete_topic(struct walrus_log *log, const char *name, struct walrus_error *error);
 /* *kept: whether the call kept the topic for undo, or tried to. */

@@ -416,6 +416,41 @@ static void the_notes_stay_small(void **state)
     temp_log_close(temp);
 }
 
+static void commits_with_a_text_go_on_when_the_disk_is_full(void **state)
+{
+    static char text[1000];
+    struct temp_log *temp = *state;
+    struct memory_disk_knobs *knobs = memory_disk_knobs(temp->disk);
+    temp_log_open(temp);
+    struct walrus_topic *topic = filled_topic(temp, "t", ENTRIES);
+    OK(commit(topic, "g", 0, "first"));
+    memset(text, 'x', sizeof(text) - 1);
+    knobs->capacity_bytes = 1;
+    for (int i = 0; i < 30; i++) {
+        OK(commit(topic, "g", i % ENTRIES, text));
+        expect_offset(topic, i % ENTRIES, text);
+    }
+
+    struct memory_disk *after = memory_disk_crash(temp->disk, 1);
+    struct walrus_log *log = NULL;
+    struct walrus_topic *recovered = NULL;
+    memory_disk_knobs(after)->capacity_bytes = 0;
+    OK(log_open_on(memory_disk_open(after), &temp->options, &log, &failure));
+    OK(walrus_topic_open(log, "t", 0, NULL, &recovered, &failure));
+    expect_offset(recovered, 29 % ENTRIES, "");
+    walrus_topic_close(recovered);
+    OK(walrus_close(log, &failure));
+    memory_disk_destroy(after);
+
+    knobs->capacity_bytes = 0;
+    walrus_topic_close(topic);
+    reopen(temp);
+    topic = line_topic(temp, "t");
+    expect_offset(topic, 29 % ENTRIES, text);
+    walrus_topic_close(topic);
+    temp_log_close(temp);
+}
+
 static void damaged_notes_never_move_a_cursor(void **state)
 {
     struct temp_log *temp = *state;
@@ -452,6 +487,7 @@ int main(void)
         LOG_TEST(a_power_cut_leaves_the_commit_before_or_after),
         LOG_TEST(a_disk_error_leaves_the_commit_before_or_after),
         LOG_TEST(the_notes_stay_small),
+        LOG_TEST(commits_with_a_text_go_on_when_the_disk_is_full),
         LOG_TEST(damaged_notes_never_move_a_cursor),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,5 +1,6 @@
 /* test_split_crash.c - a topic becomes partition 0, with a power cut or a disk error at every operation. */
 #include <walrus/walrus_broker.h>
+#include <walrus/walrus_replica.h>
 
 #include "undoing.h"
 
@@ -15,6 +16,13 @@ struct script {
     uint64_t cuts;
 };
 
+static bool remembers_split(struct walrus_log *log, const char *name)
+{
+    struct walrus_node node;
+    OK(walrus_lookup(log, name, &node, &failure));
+    return node.changed_ns > node.created_ns;
+}
+
 /* The topic is whole, and is either "t" or partition 0 of a namespace that has its count. */
 static void check_log(struct walrus_log *log, const struct script *script)
 {
@@ -29,6 +37,7 @@ static void check_log(struct walrus_log *log, const struct script *script)
     OK(walrus_topic_open(log, is_split ? "t/0" : "t", 0, NULL, &topic, &failure));
     assert_int_equal(info_of(topic).id, script->id);
     assert_int_equal(info_of(topic).created_ns, node.created_ns);
+    assert_int_equal(remembers_split(log, is_split ? "t/0" : "t"), is_split);
     assert_keyed(topic, 0, ENTRIES);
     struct walrus_cursor *cursor = cursor_on(topic, NULL);
     assert_int_equal(cursor_position(cursor), CURSOR);
@@ -93,6 +102,28 @@ static void a_power_cut_leaves_the_file_or_the_directory(void **state)
     knobs->on_operation = NULL;
 }
 
+static void only_a_dated_split_is_remembered(void **state)
+{
+    struct temp_log *temp = prepare(*state).temp;
+    const struct walrus_stamp clock_set_back = {.time_ns = 1};
+    walrus_topic_close(filled_topic(temp, "u", 1));
+    FAILS(WALRUS_E_INVALID, walrus_topic_split_with(temp->log, "u", 2, 2, &failure));
+    OK(walrus_topic_split_with(temp->log, "u", 2, WALRUS_SPLIT_UNDATED, &failure));
+    (void)walrus_stamp_use(&clock_set_back);
+    OK(walrus_topic_split(temp->log, "t", 2, &failure));
+    (void)walrus_stamp_use(NULL);
+    /* So many obsolete records make the log rewrite its catalog. */
+    for (uint32_t i = 0; i < 3000; i++)
+        OK(walrus_set_attributes(temp->log, "t/0", &(struct walrus_attributes){0640, i, 8}, &failure));
+    for (int round = 0; round < 2; round++) {
+        reopen(temp);
+        assert_true(remembers_split(temp->log, "t/0"));
+        assert_false(remembers_split(temp->log, "u/0"));
+    }
+    assert_in_range(file_size(temp, "catalog"), 1, 100000);
+    temp_log_close(temp);
+}
+
 static void a_disk_error_leaves_the_file_or_the_directory(void **state)
 {
     struct temp_log *temp = *state;
@@ -114,6 +145,7 @@ static void a_disk_error_leaves_the_file_or_the_directory(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {LOG_TEST(a_power_cut_leaves_the_file_or_the_directory),
-                                       LOG_TEST(a_disk_error_leaves_the_file_or_the_directory)};
+                                       LOG_TEST(only_a_dated_split_is_remembered),
+        LOG_TEST(a_disk_error_leaves_the_file_or_the_directory)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
