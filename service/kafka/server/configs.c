@@ -32,7 +32,7 @@ static void take_config(const struct kafka_request *request, struct kafka_config
     } else if (config == CONFIG_NONE) {
         /* As in Kafka, deleting an unknown config is no error. Tools write our own one back with all the others. */
         if (strcmp(text, RULE_NAME) == 0)
-            configs->changes.zero_means_consumed |= operation == CONFIG_SET;
+            configs->changes.names_rule |= operation == CONFIG_SET;
         else if (operation != CONFIG_DELETE)
             REFUSE(configs, KAFKA_E_INVALID_CONFIG, "walrus does not support the topic config '%s'", text);
     } else if (operation != CONFIG_DELETE && value.data == NULL) {
@@ -93,7 +93,6 @@ struct description {
     struct kafka_request *request;
     struct kafka_reader keys; /* for DescribeConfigs: at the array of the names that are wanted */
     size_t count;
-    bool frees_consumed; /* retention.ms is then read-only, so that tools do not copy its 0 to another topic */
 };
 
 static bool is_wanted(const struct description *description, const char *name)
@@ -112,8 +111,7 @@ static void put_config(struct description *description, const char *name, const 
     struct kafka_writer *out = &description->request->out;
     int16_t version = description->request->version;
     bool describes = description->request->key == KAFKA_DESCRIBE_CONFIGS;
-    bool is_read_only = description->frees_consumed && (strcmp(name, RULE_NAME) == 0 ||
-                                                        strcmp(name, kafka_config_rows[CONFIG_RETENTION_MS].name) == 0);
+    bool is_read_only = strcmp(name, RULE_NAME) == 0;
     if (!is_wanted(description, name))
         return;
     description->count++;
@@ -134,13 +132,11 @@ static void put_config(struct description *description, const char *name, const 
     kafka_put_tags(out);
 }
 
-/* A topic that frees consumed entries promises no time, and -1 would promise for ever. */
 static void put_topic_configs(struct description *description, const struct kafka_topic_configs *configs)
 {
-    description->frees_consumed = configs->frees_consumed;
     for (enum kafka_config config = CONFIG_NONE + 1; config < CONFIG_END; config++) {
         const struct kafka_config_row *row = &kafka_config_rows[config];
-        const char *value = config == CONFIG_RETENTION_MS && configs->frees_consumed ? "0" : configs->of[config].value;
+        const char *value = kafka_configs_shown(configs, config);
         put_config(description, row->name, value, row->type, configs->of[config].origin == ORIGIN_DEFAULT);
     }
     if (configs->frees_consumed)
@@ -292,7 +288,8 @@ static enum walrus_code make_plan(struct kafka_request *request, struct service_
     else if (plan->extras.annotation[0] == '\0')
         memcpy(plan->extras.annotation, given->first_annotation, sizeof given->first_annotation);
     kafka_configs_load(&plan->configs, &info, &plan->extras);
-    given->changes.zero_means_consumed |= index == 0 && plan->configs.frees_consumed;
+    if (index == 0)
+        kafka_configs_compare(&plan->configs, &given->changes);
     code = find_default_rule(request->site->service, &plan->configs, &given->changes, error);
     if (code == WALRUS_OK)
         code = kafka_configs_change(&plan->configs, &given->changes, error);

@@ -20,6 +20,14 @@
 #define UNLIMITED (-1)
 #define MESSAGE_BYTES_OF_KAFKA 1048588 /* its default for max.message.bytes */
 
+/*
+ * The retention.ms of a topic that frees consumed entries. Such a topic keeps unconsumed entries for ever, so only a
+ * value that means "for ever" is safe to copy. It differs from -1, because setting that must end the rule. The log's
+ * rule has a value of its own, because it may keep consumed entries longer. Both values are exact as doubles.
+ */
+#define MS_OF_LOG_CONSUMED "9000000000000000"
+#define MS_OF_OWN_CONSUMED "8000000000000000"
+
 static const struct kafka_default_rule one_week = {.retention = {WALRUS_RETAIN_AGE, WEEK_MS}};
 
 int64_t kafka_configs_number(const struct kafka_topic_configs *configs, enum kafka_config config)
@@ -42,6 +50,11 @@ static void put_number(struct kafka_topic_configs *configs, enum kafka_config co
 }
 
 /* ---- from configs to settings ---- */
+
+static bool is_limit(enum kafka_config config)
+{
+    return config == CONFIG_RETENTION_MS || config == CONFIG_RETENTION_BYTES;
+}
 
 /* The engine's limit for a value of retention.ms or retention.bytes; 0: none. */
 static uint64_t limit_of(enum kafka_config config, int64_t value)
@@ -128,8 +141,7 @@ enum walrus_code kafka_configs_store(const struct kafka_topic_configs *configs, 
     bool notes_limits = kafka_configs_keep_everything(configs) || extras->annotation[0] != '\0';
     for (enum kafka_config config = CONFIG_NONE + 1; config < CONFIG_END; config++) {
         enum kafka_config_origin origin = configs->of[config].origin;
-        bool is_limit = config == CONFIG_RETENTION_MS || config == CONFIG_RETENTION_BYTES;
-        if (origin == ORIGIN_CLIENT || (origin == ORIGIN_SETTING && is_limit && notes_limits))
+        if (origin == ORIGIN_CLIENT || (origin == ORIGIN_SETTING && is_limit(config) && notes_limits))
             fits = fits && annotate(extras, config, origin, configs->of[config].value);
     }
     if (!fits)
@@ -149,7 +161,7 @@ bool kafka_configs_need_annotation(const struct kafka_topic_configs *configs)
 
 static void reset(struct kafka_topic_configs *configs, enum kafka_config config)
 {
-    if (config == CONFIG_RETENTION_MS || config == CONFIG_RETENTION_BYTES)
+    if (is_limit(config))
         put_number(configs, config, ORIGIN_DEFAULT, value_under(config, configs->default_rule.retention));
     else
         put_text(configs, config, ORIGIN_DEFAULT, kafka_config_rows[config].fallback);
@@ -257,7 +269,61 @@ void kafka_configs_load(struct kafka_topic_configs *configs, const struct walrus
     load_sync(configs, info);
 }
 
+const char *kafka_configs_shown(const struct kafka_topic_configs *configs, enum kafka_config config)
+{
+    if (config != CONFIG_RETENTION_MS || !configs->frees_consumed)
+        return configs->of[config].value;
+    return configs->default_rule.is_inherited ? MS_OF_LOG_CONSUMED : MS_OF_OWN_CONSUMED;
+}
+
 /* ---- changes ---- */
+
+void kafka_configs_compare(const struct kafka_topic_configs *first, struct kafka_config_changes *changes)
+{
+    changes->shows_consumed = first->frees_consumed;
+    for (enum kafka_config config = CONFIG_NONE + 1; config < CONFIG_END; config++) {
+        char value[KAFKA_CONFIG_VALUE_BYTES];
+        bool is_set = changes->of[config].is_named && changes->of[config].operation == CONFIG_SET &&
+                      kafka_config_check(config, changes->of[config].value, value, NULL) == WALRUS_OK;
+        /* Version 0.2.3 shows the rule that frees consumed entries as 0. */
+        bool is_old_form = is_set && config == CONFIG_RETENTION_MS && first->frees_consumed && strcmp(value, "0") == 0;
+        changes->of[config].is_shown =
+            is_old_form || (is_set && strcmp(value, kafka_configs_shown(first, config)) == 0);
+    }
+}
+
+/* Whether the request writes the whole description back. Version 0.2.3 made tools leave out retention.ms. */
+static bool is_description(const struct kafka_config_changes *changes)
+{
+    for (enum kafka_config config = CONFIG_NONE + 1; config < CONFIG_END; config++) {
+        bool is_left_out = config == CONFIG_RETENTION_MS && !changes->of[config].is_named;
+        if (!changes->of[config].is_shown && !is_left_out)
+            return false;
+    }
+    return true;
+}
+
+/*
+ * Setting the shown value of a config usually makes that value the topic's own, as in Kafka. But it must not turn the
+ * description of a rule into another rule, or shorten the retention of a partition that differs from partition 0.
+ */
+static bool is_left_alone(const struct kafka_topic_configs *configs, enum kafka_config config,
+                          const struct kafka_config_changes *changes, const char *value)
+{
+    if (!changes->of[config].is_shown)
+        return false;
+    if (config == CONFIG_RETENTION_MS && changes->shows_consumed)
+        return true;
+    if (configs->of[config].origin == ORIGIN_CLIENT) /* the request may undo a change that was interrupted */
+        return false;
+    if (is_description(changes))
+        return true;
+    if (!is_limit(config))
+        return false;
+    uint64_t wanted = limit_of(config, strtoll(value, NULL, 10));
+    uint64_t present = limit_of(config, kafka_configs_number(configs, config));
+    return wanted != 0 && (present == 0 || wanted < present);
+}
 
 static void note_change(struct kafka_topic_configs *configs, enum kafka_config config)
 {
@@ -275,16 +341,16 @@ static void unset(struct kafka_topic_configs *configs, enum kafka_config config)
     note_change(configs, config);
 }
 
-/* Tools write back what they have read. That must not turn the description of a rule into another rule. */
-static void set(struct kafka_topic_configs *configs, enum kafka_config config, const char *value,
-                bool zero_means_consumed)
+static void set(struct kafka_topic_configs *configs, enum kafka_config config, const char *value)
 {
-    if (configs->of[config].origin != ORIGIN_DEFAULT && strcmp(value, configs->of[config].value) == 0)
+    bool is_same = strcmp(value, configs->of[config].value) == 0;
+    if (is_same && configs->of[config].origin != ORIGIN_DEFAULT)
         return;
-    if (config == CONFIG_RETENTION_MS && (zero_means_consumed || configs->frees_consumed) && strcmp(value, "0") == 0)
-        return;
+    /* The same value only replaces a default. A setting from outside Kafka stays, as it may have no exact config. */
+    bool replaces_default = config == CONFIG_FLUSH_MS || (is_limit(config) && has_default_rule(configs));
     put_text(configs, config, ORIGIN_CLIENT, value);
-    note_change(configs, config);
+    if (!is_same || replaces_default)
+        note_change(configs, config);
 }
 
 /* A request that does not even name a setting from outside Kafka must not cost entries or durability. */
@@ -292,7 +358,7 @@ static bool is_reset_by_omission(const struct kafka_topic_configs *configs, enum
 {
     if (configs->of[config].origin != ORIGIN_SETTING)
         return true;
-    if (config != CONFIG_RETENTION_MS && config != CONFIG_RETENTION_BYTES)
+    if (!is_limit(config))
         return false;
     uint64_t limit = limit_of(config, kafka_configs_number(configs, config));
     uint64_t by_default = limit_of(config, value_under(config, configs->default_rule.retention));
@@ -318,13 +384,18 @@ static enum walrus_code change_one(struct kafka_topic_configs *configs, enum kaf
     enum walrus_code code = kafka_config_check(config, changes->of[config].value, value, error);
     if (code != WALRUS_OK)
         return code;
+    if (is_left_alone(configs, config, changes, value))
+        return WALRUS_OK;
+    /* A description from version 0.2.3 may come from a file, or from another node of the cluster. */
+    if (config == CONFIG_RETENTION_MS && changes->names_rule && strcmp(value, "0") == 0)
+        (void)snprintf(value, sizeof value, "%s", MS_OF_LOG_CONSUMED);
     memcpy(list, configs->of[config].value, sizeof list);
     if (operation == CONFIG_SUBTRACT)
         kafka_list_remove(list, value);
     if (operation == CONFIG_APPEND && !kafka_list_add(list, value))
         return service_fail(error, WALRUS_E_INVALID, EINVAL, "%s may have at most %d bytes", row->name,
                             KAFKA_CONFIG_VALUE_BYTES - 1);
-    set(configs, config, operation == CONFIG_SET ? value : list, changes->zero_means_consumed);
+    set(configs, config, operation == CONFIG_SET ? value : list);
     return WALRUS_OK;
 }
 

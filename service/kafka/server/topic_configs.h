@@ -40,9 +40,11 @@ struct kafka_config_changes {
         bool is_named;
         enum kafka_config_operation operation;
         struct walrus_slice value;
+        bool is_shown; /* the value is what the topic shows; see kafka_configs_compare() */
     } of[CONFIG_END];
-    bool resets_others;       /* as AlterConfigs does */
-    bool zero_means_consumed; /* retention.ms=0 is the description of that rule, which a tool writes back */
+    bool resets_others;  /* as AlterConfigs does */
+    bool names_rule;     /* it sets walrus.retention, so it comes from the description of a topic */
+    bool shows_consumed; /* the topic shows the rule that frees consumed entries */
 };
 
 /* For a topic that a Kafka client creates. Such clients expect to replay a week, and many never commit. */
@@ -50,6 +52,12 @@ void kafka_configs_init(struct kafka_topic_configs *configs);
 
 void kafka_configs_load(struct kafka_topic_configs *configs, const struct walrus_topic_info *info,
                         const struct walrus_topic_extras *extras);
+
+/* The value that DescribeConfigs shows. It is safe to set on any topic, also on another broker. */
+const char *kafka_configs_shown(const struct kafka_topic_configs *configs, enum kafka_config config);
+
+/* Notes which of the changes only repeat what the topic shows. `first` has the configs of partition 0. */
+void kafka_configs_compare(const struct kafka_topic_configs *first, struct kafka_config_changes *changes);
 
 /* WALRUS_E_INVALID for a bad value. `configs` is then of no further use. */
 enum walrus_code kafka_configs_change(struct kafka_topic_configs *configs, const struct kafka_config_changes *changes,

@@ -1,5 +1,7 @@
 """A topic's configs: what a request changes, what is described, and what retention then frees."""
 import concurrent.futures
+import functools
+import itertools
 import json
 import os
 import subprocess
@@ -14,6 +16,8 @@ from support.programs import WALRUS
 SET, DELETE, APPEND, SUBTRACT = range(4)
 UNKNOWN_TOPIC, TOO_LARGE, INVALID_TOPIC, INVALID_CONFIG, INVALID_REQUEST, POLICY_VIOLATION = 3, 10, 17, 40, 42, 44
 OF_TOPIC, WEEK, NEVER = 1, "604800000", str(2**63 - 1)
+LOG_CONSUMED = "9000000000000000"
+RULES = ("log", "all", "consumed", "age:1h", "age:30d", "age:40000d", "bytes:4096", "age:30d,bytes:4096")
 READER = os.path.join(os.path.dirname(__file__), "../../format/reader.py")
 DEFAULTS_OF_KAFKA = dict(pair.split("=") for pair in f"""
     cleanup.policy=delete compression.gzip.level=-1 compression.lz4.level=9 compression.type=producer
@@ -105,7 +109,7 @@ class Single(Case):
                 before = self.admin.limits(own)
                 self.assertEqual(self.admin.replace(own, {**kept(own), "segment.ms": "5"}), 0)
                 self.assertEqual(self.admin.limits(own), before)
-                self.assertEqual(rule(self.server, own), "all" if own == "log" and kept == self.admin.all else own)
+                self.assertEqual(rule(self.server, own), own)
                 self.assertIn("sync=each\n", walrus(self.server, "topic", "config", own))
 
     def test_omission_resets_only_what_a_client_has_set_or_what_keeps_less(self):
@@ -156,13 +160,80 @@ class Single(Case):
                          (0, "all"))
         walrus(self.server, "topic", "config", "p", "retention=all")
         self.assertEqual((self.admin.replace("p", described), rule(self.server, "p")), (0, "all"))
-        self.assertEqual((self.kafka.create("copy", **described).error, rule(self.server, "copy")), (0, "age:7d"))
+        of_old_version = described | {"retention.ms": "0"}
+        self.assertEqual((self.kafka.create("copy", **of_old_version).error, rule(self.server, "copy")), (0, "all"))
         self.assertEqual((self.admin.change("copy", retention_ms="0"), rule(self.server, "copy")), (0, "age:1ms"))
+        walrus(self.server, "topic", "create", "t")
+        self.assertEqual((self.admin.change("t", retention_ms="0"), rule(self.server, "t")), (0, "log"))
 
-    def test_tools_do_not_copy_the_description_of_consumed(self):
-        """MirrorMaker and others leave out what is read-only. On another broker, the 0 would delete at once."""
+    def send_in_every_way(self, shown, prepare, check):
+        """Sends all values, and then only the limits, through each call that alters a topic."""
+        limits = {name: shown[name] for name in ("retention.ms", "retention.bytes")}
+        for configs in shown, limits:
+            for send in self.admin.replace, lambda topic, given: self.admin.change(topic, **given):
+                topic = prepare()
+                self.assertEqual(send(topic, configs), 0)
+                check(topic, configs is shown)
+
+    def test_a_copy_keeps_what_its_source_keeps(self):
         self.start()
-        for own, fixed in ("log", {"retention.ms", "walrus.retention"}), ("age:1h", set()):
+        names = (f"copy-{number}" for number in itertools.count())
+        for index, own in enumerate(RULES):
+            walrus(self.server, "topic", "create", "--retention", own, f"source-{index}")
+            shown = self.admin.all(f"source-{index}")
+            expected = "all" if own in ("log", "consumed", "age:40000d") else own
+
+            def check(topic, _, before=None):
+                with self.subTest(source=own, before=before):
+                    self.assertEqual(rule(self.server, topic), own if before == own else expected)
+
+            def prepare(before):
+                topic = next(names)
+                walrus(self.server, "topic", "create", "--retention", before, topic)
+                return topic
+            for configs in shown, {name: shown[name] for name in ("retention.ms", "retention.bytes")}:
+                topic = next(names)
+                self.assertEqual(self.kafka.create(topic, **configs).error, 0)
+                check(topic, True)
+            for before in "log", "consumed", "age:1s,bytes:9":
+                self.send_in_every_way(shown, functools.partial(prepare, before),
+                                       functools.partial(check, before=before))
+
+    def test_sending_back_what_a_topic_shows_changes_nothing(self):
+        self.start()
+        for index, (own, sync) in enumerate(zip(RULES, itertools.cycle(("log", "none", "each", "every:50ms")))):
+            topic = f"t{index}"
+            walrus(self.server, "topic", "create", "--retention", own, "--sync", sync, topic)
+            settings, shown, rows = (walrus(self.server, "topic", "config", topic), self.admin.all(topic),
+                                     self.admin.rows(topic))
+
+            def check(topic, is_whole):
+                with self.subTest(own):
+                    self.assertEqual((walrus(self.server, "topic", "config", topic), self.admin.all(topic)),
+                                     (settings, shown))
+                    self.assertTrue(not is_whole or self.admin.rows(topic) == rows)
+            self.send_in_every_way(shown, lambda: topic, check)
+            for name, value in shown.items():
+                if name != "flush.ms" or sync != "log":  # naming only that makes the log's policy the topic's own
+                    self.assertEqual(self.admin.change(topic, **{name: value}), 0)
+            check(topic, False)
+
+    def test_sending_back_a_limit_shortens_no_other_partition(self):
+        self.start()
+        walrus(self.server, "topic", "create", "--partitions", "4", "--retention", "age:1h", "p")
+        others = ["log", "all", "age:30d"]
+        for index, own in enumerate(others, 1):
+            walrus(self.server, "topic", "config", f"p/{index}", "retention=" + own)
+
+        def check(*_):
+            self.assertEqual([rule(self.server, f"p/{index}") for index in (1, 2, 3)], others)
+        self.send_in_every_way(self.admin.all("p"), lambda: "p", check)
+        self.assertEqual((self.admin.change("p", retention_ms=60000), rule(self.server, "p/2")), (0, "age:1m"))
+
+    def test_tools_copy_the_description_of_consumed(self):
+        """Tools leave out what is read-only, and a copy without retention.ms would keep only seven days."""
+        self.start()
+        for own, fixed in ("log", {"walrus.retention"}), ("age:1h", set()):
             walrus(self.server, "topic", "create", "--retention", own, own)
             self.assertEqual({row.name for row in self.admin.rows(own) if row.fixed}, fixed)
 
@@ -202,11 +273,11 @@ class Single(Case):
         self.assertEqual((self.admin.delete("age", "retention_ms"), self.admin.limits("age")),
                          (0, (WEEK, str(1 << 30))))
 
-    def test_freeing_consumed_entries_is_not_described_as_for_ever(self):
+    def test_freeing_consumed_entries_differs_from_keeping_everything(self):
         self.start()
         walrus(self.server, "produce", "t", given="a\n")
         described = self.admin.all("t")
-        self.assertEqual((described["retention.ms"], described["walrus.retention"]), ("0", "consumed"))
+        self.assertEqual((described["retention.ms"], described["walrus.retention"]), (LOG_CONSUMED, "consumed"))
         self.assertEqual((self.admin.own("t"), self.admin.replace("t", described), rule(self.server, "t")),
                          ({}, 0, "log"))
         self.assertEqual((self.admin.change("t", retention_bytes=99), rule(self.server, "t")), (0, "bytes:99"))
