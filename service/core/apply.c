@@ -169,6 +169,12 @@ static enum walrus_code append_to_topics(struct service *service, const struct m
     return code;
 }
 
+/* Below a level, a replica must give the same result as the versions that lack that level. */
+static bool is_below_level(const struct mutation *mutation, unsigned level)
+{
+    return mutation->cluster_level != 0 && mutation->cluster_level < level;
+}
+
 static enum walrus_code find_commit(struct service *service, const struct service_batch_entry *entry,
                                     struct walrus_commit *commit, struct walrus_error *error)
 {
@@ -185,6 +191,7 @@ static enum walrus_code commit_offsets(struct service *service, const struct mut
     struct walrus_error *error = mutation->result.error;
     struct walrus_commit *commits = calloc(mutation->count + 1, sizeof *commits);
     struct walrus_group_info group;
+    unsigned flags = is_below_level(mutation, LEVEL_4) ? 0 : WALRUS_COMMIT_NEGATIVE_STAYS;
     bool keeps_more = false;
     if (commits == NULL)
         return service_fail_memory(error, "commit offsets");
@@ -193,8 +200,8 @@ static enum walrus_code commit_offsets(struct service *service, const struct mut
     for (size_t i = 0; code == WALRUS_OK && i < mutation->count; i++)
         code = find_commit(service, &mutation->batch[i], &commits[i], error);
     if (code == WALRUS_OK)
-        code = walrus_offsets_commit(service->log, mutation->name, mutation->sequence, commits, mutation->count,
-                                     &keeps_more, error);
+        code = walrus_offsets_commit_with(service->log, mutation->name, mutation->sequence, commits, mutation->count,
+                                          flags, &keeps_more, error);
     for (size_t i = 0; i < mutation->count && commits[i].topic != NULL; i++)
         release_topic(mutation->batch[i].topic, commits[i].topic);
     free(commits);
@@ -336,7 +343,8 @@ static enum walrus_code execute(struct service *service, struct mutation *mutati
     case MUTATION_PARTITIONS_GROW:
         return walrus_partitions_grow(log, mutation->name, mutation->partitions, error);
     case MUTATION_TOPIC_SPLIT:
-        return walrus_topic_split(log, mutation->name, mutation->partitions, error);
+        return walrus_topic_split_with(log, mutation->name, mutation->partitions,
+                                       is_below_level(mutation, LEVEL_4) ? WALRUS_SPLIT_UNDATED : 0, error);
     case MUTATION_NAMESPACE_REMOVE:
     case MUTATION_SET_ATTRIBUTES:
         return change_node(log, mutation);

@@ -159,6 +159,7 @@ struct mutation {
     struct walrus_pending *pending; /* for an inline back end: append in two steps */
     bool is_expiry;                 /* a trim that retention has caused; set by the replica that applies it */
     bool deferred;                  /* the submitter does not wait for a pending outcome */
+    uint8_t cluster_level;          /* set by the replica that applies it; 0: the log is no replica */
     uint32_t connect_ms;            /* as in struct query */
     struct mutation_result result;
     void (*complete)(struct mutation *mutation); /* see SUBMIT_PENDING */

@@ -1,10 +1,12 @@
 #include "service/kafka/server/dispatch.h"
 
 #include "service/kafka/server/fetch.h"
+#include "service/kafka/server/log_dirs.h"
 #include "service/kafka/server/login.h"
 #include "service/kafka/server/metadata.h"
 #include "service/kafka/server/produce.h"
 #include "service/kafka/server/topic_admin.h"
+#include "service/kafka/server/unoffered.h"
 
 #define REPLY_BYTES_MAX ((size_t)32 << 20) /* without the records of a fetch */
 
@@ -23,6 +25,7 @@ static kafka_handler *const handlers[KAFKA_API_KEY_END] = {
     [KAFKA_INIT_PRODUCER_ID] = kafka_init_producer_id,
     [KAFKA_DESCRIBE_CONFIGS] = kafka_describe_configs,
     [KAFKA_ALTER_CONFIGS] = kafka_alter_configs,
+    [KAFKA_DESCRIBE_LOG_DIRS] = kafka_describe_log_dirs,
     [KAFKA_SASL_AUTHENTICATE] = kafka_sasl_authenticate,
     [KAFKA_CREATE_PARTITIONS] = kafka_create_partitions,
     [KAFKA_INCREMENTAL_ALTER_CONFIGS] = kafka_alter_configs,
@@ -67,15 +70,17 @@ bool kafka_awaits_login(const struct kafka_client *client)
            (client->shared->config.requires_login || client->login_state != LOGIN_NONE);
 }
 
-static bool is_admitted(const struct kafka_client *client, const struct kafka_request *request)
+/* `api` is NULL for a call that has no reply at all. */
+static bool is_admitted(const struct kafka_client *client, const struct kafka_request *request,
+                        const struct kafka_api *api)
 {
-    const struct kafka_api *api = served_api((int)request->key);
     bool is_for_login = request->key == KAFKA_API_VERSIONS || request->key == KAFKA_SASL_HANDSHAKE ||
                         request->key == KAFKA_SASL_AUTHENTICATE;
     if (request->in.wire.failed)
         kafka_log_refusal(request, "its header is malformed");
     else if (api == NULL)
-        kafka_log_refusal(request, "walrus does not support the call %d", (int)request->key);
+        kafka_log_refusal(request, "walrus does not support the call %d, version %d", (int)request->key,
+                          request->version);
     else if (request->version < api->first_version ||
              (request->version > api->last_version && request->key != KAFKA_API_VERSIONS))
         kafka_log_refusal(request, "walrus supports the versions %d to %d, and not %d", api->first_version,
@@ -123,12 +128,17 @@ static bool answer(struct kafka_client *client, struct walrus_slice frame)
     request.client_id = kafka_get_string(&request.in);
     if (request.client_id.data == NULL)
         request.client_id.data = "";
-    if (!is_admitted(client, &request))
+    const struct kafka_unoffered *unoffered = kafka_unoffered_find((int)request.key, request.version);
+    const struct kafka_api *api = unoffered != NULL ? &unoffered->api : served_api((int)request.key);
+    if (!is_admitted(client, &request, api))
         return false;
-    request.in.is_compact = request.out.is_compact = request.version >= kafka_api_of((int)request.key)->compact_version;
+    request.in.is_compact = request.out.is_compact = request.version >= api->compact_version;
     if (request.key != KAFKA_API_VERSIONS)
         kafka_echo_tags(&request);
-    run_handler(client, &request);
+    if (unoffered != NULL)
+        kafka_unoffered_answer(unoffered, &request);
+    else
+        run_handler(client, &request);
     if (request.in.wire.failed)
         kafka_log_refusal(&request, "it is malformed");
     else if (client->out.length + sizeof(int64_t) > request.out.limit)

@@ -3,7 +3,7 @@
 #include "service/kafka/server/fetch.h"
 #include "service/kafka/wire/topics.h"
 
-enum { TIME_LATEST = -1, TIME_LARGEST = -3 };
+enum { TIME_LATEST = -1, TIME_LARGEST = -3, TIME_LATEST_TIERED = -5, TIME_PENDING_UPLOAD = -6 };
 
 /* A first search may take longer than the client waits. The index keeps what was read, so a retry gets further. */
 static bool goes_on(void *context)
@@ -22,6 +22,8 @@ static enum walrus_code find_offset(struct kafka_client *client, struct service_
     enum walrus_code code = service_topic_info_current(topic, &info, error);
     if (code != WALRUS_OK)
         return code;
+    if (time_ms == TIME_LATEST_TIERED || time_ms == TIME_PENDING_UPLOAD) /* nothing is in remote storage */
+        return WALRUS_OK;
     if (time_ms < 0 && time_ms != TIME_LARGEST) {
         found->offset = (int64_t)(time_ms == TIME_LATEST ? info.next_sequence : info.first_sequence);
         return WALRUS_OK;

@@ -8,6 +8,7 @@ service_sources += files(
   'gaps.c',
   'leaders.c',
   'list_offsets.c',
+  'log_dirs.c',
   'login.c',
   'metadata.c',
   'port.c',
@@ -18,4 +19,5 @@ service_sources += files(
   'time_index.c',
   'topic_admin.c',
   'topic_configs.c',
+  'unoffered.c',
 )

@@ -55,6 +55,14 @@ static bool find_brokers(struct metadata *metadata)
     return true;
 }
 
+bool kafka_find_leaders(struct kafka_request *request, struct kafka_leaders *leaders)
+{
+    struct metadata metadata = {.request = request};
+    bool is_found = find_brokers(&metadata);
+    *leaders = metadata.leaders;
+    return is_found;
+}
+
 static void put_brokers(const struct metadata *metadata, bool has_racks)
 {
     struct kafka_writer *out = &metadata->request->out;
@@ -179,6 +187,8 @@ static void put_by_name(struct metadata *metadata, struct walrus_slice name, boo
     if (topic.error != KAFKA_E_INVALID_TOPIC &&
         !kafka_may(request, READ_OPERATION(QUERY_LOOKUP), &(struct mutation){.name = topic.name}))
         topic = (struct kafka_topic){.error = KAFKA_E_TOPIC_AUTHORIZATION_FAILED};
+    if (request->version >= 10)
+        kafka_topic_identify(request->site, &topic);
     put_topic(metadata, name, &topic);
 }
 
@@ -197,7 +207,7 @@ static void put_topics(struct metadata *metadata, struct kafka_reader topics, in
     const uint8_t *uuid = NULL;
     size_t mark = kafka_begin_length(&request->out);
     if ((count < 0 || (count == 0 && request->version == 0)) && may_list(request) &&
-        kafka_topics_list(request->site->service, put_listed, metadata) != KAFKA_E_NONE)
+        kafka_topics_list(request->site, put_listed, metadata) != KAFKA_E_NONE)
         request->out.buffer->failed = true; /* a part of the list would say that the rest does not exist */
     for (; count > 0 && !request->out.buffer->failed; count--) {
         struct walrus_slice name = get_topic(&topics, request->version, &uuid);

@@ -4,6 +4,7 @@
 
 #include "service/base/say.h"
 #include "service/kafka/server/connection.h"
+#include "service/kafka/wire/topic_ids.h"
 #include "service/net/listener.h"
 
 #define STACK_BYTES ((size_t)256 << 10)
@@ -19,6 +20,7 @@ static const struct time_limits time_limits = {
 struct kafka_port {
     struct kafka_shared shared;
     struct listener *listener;
+    struct topic_id_cache id_cache;
 };
 
 void kafka_port_serve(struct kafka_port *port, int fd)
@@ -47,6 +49,8 @@ enum walrus_code kafka_port_start(const struct kafka_port_config *config, struct
     if (made == NULL)
         return service_fail_memory(error, "start the Kafka port");
     made->shared.config = *config;
+    made->shared.config.site.id_cache = &made->id_cache;
+    topic_id_cache_init(&made->id_cache);
     budget_init(&made->shared.budget, &budget_bytes);
     time_indexes_init(&made->shared.times, &time_limits);
     sem_init(&made->shared.decoders, 0, DECODERS);
@@ -78,6 +82,7 @@ void kafka_port_stop(struct kafka_port *port)
     listener_stop(port->listener);
     if (port->shared.groups != NULL)
         kafka_groups_stop(port->shared.groups);
+    topic_id_cache_fini(&port->id_cache);
     time_indexes_fini(&port->shared.times);
     sem_destroy(&port->shared.decoders);
     budget_fini(&port->shared.budget);

@@ -12,19 +12,25 @@
 #define HANDLE_BYTES 256 /* about what a handle and a watch take */
 #define KEY_HEAD_BYTES 5 /* the partition, and whether a uuid follows */
 
-/* A row of the catalog is the uuid, and the name with a NUL. The name is empty if the uuid is not known. */
+/* A row of the catalog is a uuid, and the name with a NUL. The name is empty if the uuid is not known. */
+static void add_row(struct buffer *catalog, const uint8_t *uuid, const char *name)
+{
+    buffer_append(catalog, uuid, KAFKA_UUID_BYTES);
+    buffer_append(catalog, name, strlen(name) + 1);
+}
+
 static void add_to_catalog(const struct kafka_topic *topic, void *context)
 {
-    const char *name = kafka_topic_has_uuid(topic) ? topic->name : "";
-    buffer_append(context, topic->uuid, KAFKA_UUID_BYTES);
-    buffer_append(context, name, strlen(name) + 1);
+    add_row(context, topic->uuid, kafka_topic_has_uuid(topic) ? topic->name : "");
+    if (kafka_topic_is_known_as(topic, topic->other_uuid))
+        add_row(context, topic->other_uuid, topic->name);
 }
 
 static enum kafka_error find_by_uuid(const struct kafka_request *request, struct kafka_wanted *wanted)
 {
     struct buffer *catalog = wanted->catalog;
     bool is_complete = true;
-    if (catalog->length == 0 && kafka_topics_list(request->site->service, add_to_catalog, catalog) != KAFKA_E_NONE)
+    if (catalog->length == 0 && kafka_topics_list(request->site, add_to_catalog, catalog) != KAFKA_E_NONE)
         catalog->failed = true;
     if (catalog->failed)
         return KAFKA_E_REQUEST_TIMED_OUT;
@@ -34,9 +40,10 @@ static enum kafka_error find_by_uuid(const struct kafka_request *request, struct
         if (name[0] != '\0' && memcmp(catalog->bytes + at, wanted->name.data, KAFKA_UUID_BYTES) == 0) {
             enum kafka_error error =
                 kafka_topic_find(request, (struct walrus_slice){name, strlen(name)}, &wanted->topic);
-            if (error != KAFKA_E_NONE || memcmp(wanted->topic.uuid, wanted->name.data, KAFKA_UUID_BYTES) == 0)
+            kafka_topic_identify(request->site, &wanted->topic);
+            if (error != KAFKA_E_NONE || kafka_topic_is_known_as(&wanted->topic, wanted->name.data))
                 return error;
-            is_complete &= !wanted->topic.is_copy;
+            is_complete &= kafka_topic_has_uuid(&wanted->topic);
         }
         at += KAFKA_UUID_BYTES + strlen(name) + 1;
     }

@@ -165,8 +165,10 @@ static void create_one(struct kafka_client *client, struct kafka_request *reques
         error = create_topic(client, request, name, partitions, &wanted, &topic, &configs.failure);
     if (error == KAFKA_E_INVALID_CONFIG && !client->is_trial)
         kafka_log_refusal(request, "%s", configs.failure.message);
-    if (request->version >= 7)
+    if (request->version >= 7) {
+        kafka_topic_identify(request->site, &topic);
         kafka_put_raw(&request->out, topic.uuid, KAFKA_UUID_BYTES);
+    }
     put_outcome(request, error, &configs.failure, request->version >= 1);
     if (request->version >= 5) {
         kafka_put_i32(&request->out, error == KAFKA_E_NONE ? partitions : -1);
@@ -220,10 +222,12 @@ static void delete_one(struct kafka_client *client, struct kafka_request *reques
     request->in.wire.failed |= name.data == NULL && uuid == NULL;
     if (client->is_trial)
         return;
-    if (name.data != NULL || uuid == NULL)
+    if (name.data != NULL || uuid == NULL) {
         (void)kafka_topic_find(request, name, &topic);
-    else if (kafka_topic_find_uuid(request, uuid, &topic) == KAFKA_E_NONE)
+        kafka_topic_identify(request->site, &topic);
+    } else if (kafka_topic_find_uuid(request, uuid, &topic) == KAFKA_E_NONE) {
         name = (struct walrus_slice){topic.name, strlen(topic.name)};
+    }
     enum kafka_error error = delete_topic(request, &topic, &failure);
     kafka_put_string(&request->out, name);
     if (request->version >= 6)

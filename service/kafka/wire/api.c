@@ -30,6 +30,7 @@ static const struct kafka_api apis[KAFKA_API_KEY_END] = {
     [KAFKA_INIT_PRODUCER_ID] = {"InitProducerId", 0, 4, 2},
     [KAFKA_DESCRIBE_CONFIGS] = {"DescribeConfigs", 0, 4, 4},
     [KAFKA_ALTER_CONFIGS] = {"AlterConfigs", 0, 2, 2},
+    [KAFKA_DESCRIBE_LOG_DIRS] = {"DescribeLogDirs", 0, 4, 2},
     [KAFKA_SASL_AUTHENTICATE] = {"SaslAuthenticate", 0, 2, 2},
     [KAFKA_CREATE_PARTITIONS] = {"CreatePartitions", 0, 3, 2},
     [KAFKA_DELETE_GROUPS] = {"DeleteGroups", 0, 2, 2},

@@ -5,5 +5,6 @@ service_sources += files(
   'errors.c',
   'records.c',
   'request.c',
+  'topic_ids.c',
   'topics.c',
 )

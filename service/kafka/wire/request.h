@@ -32,7 +32,8 @@ struct kafka_site {
     struct service *service;
     struct kafka_broker self;
     bool is_cluster;
-    uint32_t partitions; /* --kafka-partitions; 0 means 1 */
+    struct topic_id_cache *id_cache; /* the port sets it; may be NULL */
+    uint32_t partitions;             /* --kafka-partitions; 0 means 1 */
     /* In a cluster: fills up to KAFKA_BROKERS_MAX ids as cluster_node_holders() does, and returns how many. */
     size_t (*find_holders)(void *context, uint64_t shard, uint64_t *nodes);
     void *context;

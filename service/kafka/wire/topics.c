@@ -5,16 +5,16 @@
 #include "service/consumer/partitions.h"
 #include "service/core/backend.h"
 #include "service/core/broker.h"
+#include "service/kafka/wire/topic_ids.h"
 #include "service/tcp/utf8.h"
 
-void kafka_topic_describe(const struct walrus_node *node, struct kafka_topic *topic)
+static void describe(const struct walrus_node *node, struct kafka_topic *topic)
 {
     topic->is_directory = node->kind == WALRUS_NODE_NAMESPACE;
     topic->partition_count = topic->is_directory ? node->partitions : 1;
     topic->error = topic->partition_count > 0 ? KAFKA_E_NONE : KAFKA_E_INVALID_TOPIC;
     topic->id = node->id;
-    kafka_store64(topic->uuid, node->created_ns);
-    kafka_store64(topic->uuid + 8, node->id);
+    topic_id_of_node(node, topic->uuid);
 }
 
 enum kafka_error kafka_partition_of(struct service *service, const char *name, size_t *length, int32_t *partition,
@@ -60,7 +60,7 @@ static void find_copy(struct service *service, struct kafka_topic *topic, enum r
         return;
     if (service_lookup_with(service, topic->name, &node, mode, NULL) != WALRUS_OK || node.partitions == 0)
         return;
-    kafka_topic_describe(&node, topic);
+    describe(&node, topic);
     memset(topic->uuid, 0, sizeof topic->uuid);
     topic->is_copy = true;
 }
@@ -82,7 +82,7 @@ static enum kafka_error find(struct service *service, struct walrus_slice name, 
     if (topic->error == KAFKA_E_NONE && length != name.length)
         topic->error = KAFKA_E_INVALID_TOPIC;
     if (topic->error == KAFKA_E_NONE)
-        kafka_topic_describe(&node, topic);
+        describe(&node, topic);
     else if (code == WALRUS_E_TIMED_OUT || code == WALRUS_E_IO)
         find_copy(service, topic, mode);
     return topic->error;
@@ -98,6 +98,22 @@ enum kafka_error kafka_topic_find_with(const struct kafka_request *request, stru
                                        struct kafka_topic *topic, enum read_mode mode)
 {
     return find(request->site->service, name, topic, mode);
+}
+
+void kafka_topic_identify(const struct kafka_site *site, struct kafka_topic *topic)
+{
+    if (topic->error != KAFKA_E_NONE || !topic->is_directory || topic->is_copy)
+        return;
+    struct topic_ids ids = topic_ids_of_directory(site->service, site->id_cache, topic->name, topic->uuid);
+    memcpy(topic->uuid, ids.shown, KAFKA_UUID_BYTES);
+    memcpy(topic->other_uuid, ids.other, KAFKA_UUID_BYTES);
+}
+
+bool kafka_topic_is_known_as(const struct kafka_topic *topic, const uint8_t *uuid)
+{
+    if (topic->error != KAFKA_E_NONE || topic_id_is_zero(uuid))
+        return false;
+    return memcmp(topic->uuid, uuid, KAFKA_UUID_BYTES) == 0 || memcmp(topic->other_uuid, uuid, KAFKA_UUID_BYTES) == 0;
 }
 
 static enum kafka_error check_partition(const struct kafka_topic *topic, int32_t partition)
@@ -148,8 +164,9 @@ struct listing {
     kafka_topic_visitor *visit;
     void *context;
     char parent[WALRUS_NAME_MAX + 1];
-    struct buffer queue; /* the namespaces to list, each with a NUL */
-    struct buffer bare;  /* likewise, the names that came without their facts, from a shard that is unavailable */
+    struct buffer queue;       /* the namespaces to list, each with a NUL */
+    struct buffer bare;        /* likewise, the names that came without their facts, from a shard that is unavailable */
+    struct buffer directories; /* for each partitioned topic: its struct walrus_node, and its name with a NUL */
 };
 
 static int list_node(const struct walrus_node *node, void *context)
@@ -162,18 +179,38 @@ static int list_node(const struct walrus_node *node, void *context)
     if (length >= (int)sizeof topic.name ||
         utf8_valid_prefix((const uint8_t *)topic.name, (size_t)length) < (size_t)length)
         return 0;
-    kafka_topic_describe(node, &topic);
-    if (node->kind == WALRUS_NODE_TOPIC && node->created_ns == 0)
+    describe(node, &topic);
+    if (node->kind == WALRUS_NODE_TOPIC && node->created_ns == 0) {
         buffer_append(&listing->bare, topic.name, (size_t)length + 1);
-    else if (topic.error == KAFKA_E_NONE)
-        listing->visit(&topic, listing->context);
-    else
+    } else if (topic.error != KAFKA_E_NONE) {
         buffer_append(&listing->queue, topic.name, (size_t)length + 1);
+    } else if (topic.is_directory) {
+        buffer_append(&listing->directories, node, sizeof *node);
+        buffer_append(&listing->directories, topic.name, (size_t)length + 1);
+    } else {
+        listing->visit(&topic, listing->context);
+    }
     return 0;
 }
 
-enum kafka_error kafka_topics_list(struct service *service, kafka_topic_visitor *visit, void *context)
+/* A directory's uuid may need another node, for which the visitor of a listing must not wait. */
+static void visit_directories(const struct kafka_site *site, const struct listing *listing)
 {
+    for (size_t at = 0; at < listing->directories.length;) {
+        struct kafka_topic topic = {0};
+        struct walrus_node node;
+        memcpy(&node, listing->directories.bytes + at, sizeof node);
+        (void)snprintf(topic.name, sizeof topic.name, "%s", listing->directories.chars + at + sizeof node);
+        at += sizeof node + strlen(topic.name) + 1;
+        describe(&node, &topic);
+        kafka_topic_identify(site, &topic);
+        listing->visit(&topic, listing->context);
+    }
+}
+
+enum kafka_error kafka_topics_list(const struct kafka_site *site, kafka_topic_visitor *visit, void *context)
+{
+    struct service *service = site->service;
     struct listing listing = {.visit = visit, .context = context};
     enum walrus_code code = WALRUS_OK;
     buffer_append(&listing.queue, "", 1);
@@ -188,10 +225,14 @@ enum kafka_error kafka_topics_list(struct service *service, kafka_topic_visitor 
         length = strlen(listing.bare.chars + at);
         if (find(service, (struct walrus_slice){listing.bare.chars + at, length}, &topic, READ_FRESH) != KAFKA_E_NONE)
             topic.error = KAFKA_E_REQUEST_TIMED_OUT;
+        kafka_topic_identify(site, &topic);
         visit(&topic, context);
     }
-    if (listing.queue.failed || listing.bare.failed)
+    if (listing.queue.failed || listing.bare.failed || listing.directories.failed)
         code = WALRUS_E_NO_MEMORY;
+    if (code == WALRUS_OK)
+        visit_directories(site, &listing);
+    buffer_free(&listing.directories);
     buffer_free(&listing.bare);
     buffer_free(&listing.queue);
     return kafka_error_of(code);
@@ -199,16 +240,18 @@ enum kafka_error kafka_topics_list(struct service *service, kafka_topic_visitor 
 
 bool kafka_topic_has_uuid(const struct kafka_topic *topic)
 {
-    return topic->error == KAFKA_E_NONE && !topic->is_copy;
+    return topic->error == KAFKA_E_NONE && !topic_id_is_zero(topic->uuid);
 }
 
 static void copy_if_same_uuid(const struct kafka_topic *topic, void *context)
 {
     struct kafka_topic *wanted = context;
-    if (!kafka_topic_has_uuid(topic) && wanted->error != KAFKA_E_NONE)
-        wanted->error = KAFKA_E_REQUEST_TIMED_OUT;
-    else if (kafka_topic_has_uuid(topic) && memcmp(topic->uuid, wanted->uuid, KAFKA_UUID_BYTES) == 0)
+    if (wanted->error == KAFKA_E_NONE)
+        return;
+    if (kafka_topic_is_known_as(topic, wanted->uuid))
         *wanted = *topic;
+    else if (!kafka_topic_has_uuid(topic))
+        wanted->error = KAFKA_E_REQUEST_TIMED_OUT;
 }
 
 enum kafka_error kafka_topic_find_uuid(const struct kafka_request *request, const uint8_t *uuid,
@@ -217,7 +260,7 @@ enum kafka_error kafka_topic_find_uuid(const struct kafka_request *request, cons
     *topic = (struct kafka_topic){.error = KAFKA_E_UNKNOWN_TOPIC_ID};
     memcpy(topic->uuid, uuid, KAFKA_UUID_BYTES);
     if (kafka_may(request, READ_OPERATION(QUERY_LIST), &(struct mutation){0}) &&
-        kafka_topics_list(request->site->service, copy_if_same_uuid, topic) != KAFKA_E_NONE)
+        kafka_topics_list(request->site, copy_if_same_uuid, topic) != KAFKA_E_NONE)
         topic->error = KAFKA_E_REQUEST_TIMED_OUT;
     if (topic->error == KAFKA_E_UNKNOWN_TOPIC_ID && !is_current(request->site->service))
         topic->error = KAFKA_E_REQUEST_TIMED_OUT;

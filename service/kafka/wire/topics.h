@@ -8,23 +8,30 @@
 #include "service/kafka/wire/request.h"
 
 struct kafka_topic {
-    enum kafka_error error; /* of the search; the rest, except a valid name, is set only without one */
-    uint8_t uuid[KAFKA_UUID_BYTES];
-    uint64_t id; /* of its file or directory */
+    enum kafka_error error;               /* of the search; the rest, except a valid name, is set only without one */
+    uint8_t uuid[KAFKA_UUID_BYTES];       /* of a directory: valid only after kafka_topic_identify() */
+    uint8_t other_uuid[KAFKA_UUID_BYTES]; /* likewise; one that clients may still know it by, or zero */
+    uint64_t id;                          /* of its file or directory */
     uint32_t partition_count;
     bool is_directory;
     bool is_copy; /* the shard of its directory is unavailable: the uuid is zero, and the count may be old */
     char name[WALRUS_NAME_MAX + 1];
 };
 
-/* Sets what follows from the file or directory. A topic that is created again gets another uuid. */
-void kafka_topic_describe(const struct walrus_node *node, struct kafka_topic *topic);
-
 /* Looks a topic up. In a cluster, the answer is never stale. Returns topic->error. */
 enum kafka_error kafka_topic_find(const struct kafka_request *request, struct walrus_slice name,
                                   struct kafka_topic *topic);
 enum kafka_error kafka_topic_find_with(const struct kafka_request *request, struct walrus_slice name,
                                        struct kafka_topic *topic, enum read_mode mode);
+
+/*
+ * Completes the uuids of a topic that a search has found; call it once. The uuid becomes zero if the shard of partition
+ * 0 does not answer. A topic that is created again gets another uuid.
+ */
+void kafka_topic_identify(const struct kafka_site *site, struct kafka_topic *topic);
+
+/* Whether `uuid` stands for that topic. */
+bool kafka_topic_is_known_as(const struct kafka_topic *topic, const uint8_t *uuid);
 
 /* The name of a partition's file. Fails with topic->error, or if there is no such partition. */
 enum kafka_error kafka_partition_name(const struct kafka_topic *topic, int32_t partition,
@@ -41,10 +48,10 @@ enum kafka_error kafka_partition_of(struct service *service, const char *name, s
 typedef void kafka_topic_visitor(const struct kafka_topic *topic, void *context);
 
 /*
- * Calls `visit` for each topic whose name is UTF-8, in no order. `visit` must not wait for other nodes. A topic on a
- * shard that is unavailable comes with an error.
+ * Calls `visit` for each topic whose name is UTF-8, with its uuids, in no order. `visit` must not wait for other nodes.
+ * A topic on a shard that is unavailable comes with an error.
  */
-enum kafka_error kafka_topics_list(struct service *service, kafka_topic_visitor *visit, void *context);
+enum kafka_error kafka_topics_list(const struct kafka_site *site, kafka_topic_visitor *visit, void *context);
 
 /* False if a topic of that list could have any uuid. */
 bool kafka_topic_has_uuid(const struct kafka_topic *topic);

@@ -4,6 +4,7 @@
 A log forgets producers after a day, and the jobs are due then, so the nodes' clocks are set to the time of the fixture.
 """
 import itertools
+import sys
 import tarfile
 import time
 import unittest
@@ -15,6 +16,7 @@ from support.programs import faketime_library, run, run_tests
 
 VERSIONS = ("0.2.2", "0.2.3")
 DAY_SECONDS = 86_400
+LEVEL_4_CHECKS = FIXTURES.parents[1] / "service" / "kafka_groups" / "by_level.py"
 
 
 def set_clocks(nodes, version, seconds_later):
@@ -37,6 +39,13 @@ def check_configs_and_later_jobs(nodes, version, *prefixes):
     job_state(nodes[0], "check-early", *prefixes)
     set_clocks(nodes, version, 2 * DAY_SECONDS)
     job_state(nodes[-1], "check-due", *prefixes)
+
+
+def check_upgrade_to_level_4(node):
+    command = (*node.enter, sys.executable, "-B", LEVEL_4_CHECKS, 9000 + node.id, node.mount)
+    run(*command, "before")
+    node.walrus("cluster", "upgrade")
+    run(*command, "after")
 
 
 @unittest.skipUnless(faketime_library(), "needs libfaketime")
@@ -64,6 +73,8 @@ class StoredKafka(unittest.TestCase):
                 kafka_state(nodes[2], "check")
                 if has_job_state(archive):
                     check_configs_and_later_jobs(nodes, version, *PREFIXES)
+                if archive.name == "0.2.3.tar.zst":
+                    check_upgrade_to_level_4(nodes[0])
 
 
 if __name__ == "__main__":

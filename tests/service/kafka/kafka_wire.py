@@ -59,6 +59,11 @@ SCHEMAS = {
         33, 2,
         "resources:[type:i8 name:str configs:[name:str value:str]] validates:i8",
         "throttle:i32 resources:[error:i16 message:str type:i8 name:str]"),
+    "DescribeLogDirs": (
+        35, 2,
+        "topics:[name:str parts:[_:i32]]",
+        "throttle:i32 error@3:i16 dirs:[error:i16 path:str topics:[name:str parts:[index:i32 size:i64 lag:i64 "
+        "future:i8]] total@4:i64 usable@4:i64]"),
     "SaslAuthenticate": (36, 2, "token:bytes", "error:i16 message:str token:bytes lifetime@1:i64"),
     "CreatePartitions": (
         37, 2,

@@ -4,6 +4,7 @@ kafka_environment = {'WALRUS': walrus_tool.full_path(), 'SANITIZED': get_option(
 kafka_tests = {
   'data': [files('test_protocol.py'), 'Data'],
   'administration and options': [files('test_protocol.py'), 'Administration', 'Options'],
+  'calls that are not offered': [files('test_unoffered.py')],
   'bad input': [files('test_protocol.py'), 'BadInput'],
   'configs': [files('test_configs.py'), 'Single'],
   'configs on shards': [files('test_configs.py'), 'Shards'],

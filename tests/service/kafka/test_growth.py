@@ -1,5 +1,6 @@
 """A topic with one partition grows, and --kafka-partitions."""
 import json
+import os
 import subprocess
 import sys
 import unittest
@@ -9,6 +10,10 @@ from kafka_wire import batch, fetch_request, records_of
 from support.checks import PATIENCE_SECONDS, wait_until
 from support.programs import WALRUS
 from test_configs import READER, Admin, walrus
+
+FIXTURE = os.path.join(os.path.dirname(__file__), "../../format/fixtures/0.2.3-kafka.tar.gz")
+# What version 0.2.3 shows for a topic of that log that it has split, and for one that it has not.
+OLD_IDS = {"log-split": "18f5bbf547e266f30000000000000019", "log-tasks": "18f5bbf54715e4d70000000000000015"}
 
 
 def grow(kafka, topic, count, validates=0):
@@ -42,27 +47,67 @@ class Growth(Case):
             self.assertEqual(json.loads(walrus(node, "cursor", "get", "--json", topic + "/0"))["cursor"], 1)
             self.assertIn("retention=all\n", walrus(node, "topic", "config", topic + "/3"))
         self.assertEqual(grow(fresh, topic, 4).error, 37)
+        self.check_id(nodes, topic, uuid)
+        return uuid
+
+    def check_id(self, nodes, topic, uuid):
+        """A new connection has no partition open."""
+        for kafka in map(self.connect, nodes):
+            listed = {row.name: row.id for row in kafka.call("Metadata", 12, topics=None).topics}
+            self.assertEqual((kafka.describe(topic).id, listed[topic]), (uuid, uuid))
+            self.assertEqual(kafka.call("Metadata", 12, topics=[{"id": uuid}]).topics[0].name, topic)
+            self.assertEqual([kafka.fetch(topic, 0, index, 13, uuid=uuid).error for index in (0, 1)], [0, 0])
 
     def test_alone(self):
         server = self.broker().start()
-        self.check_growth([server], "t")
+        uuid = self.check_growth([server], "t")
         server.kill()
         read = subprocess.run([sys.executable, READER, server.data], capture_output=True, check=True).stdout
         self.assertEqual({row["name"]: row.get("count") for row in map(json.loads, read.splitlines()) if "name" in row},
                          {"t": 4, "t/0": None, "t/1": None, "t/2": None, "t/3": None})
         server.start()
         self.assertEqual(self.connect(server).values("t"), [b"old", b"new", b"new"])
+        self.check_id([server], "t", uuid)
+        self.assertEqual([row["name"] for row in map(json.loads, read.splitlines()) if "split_ns" in row], ["t/0"])
+        deleted = self.connect(server).call("DeleteTopics", 6, named=[{"id": uuid}]).topics[0]
+        self.assertEqual((deleted.error, deleted.name), (0, "t"))
+        walrus(server, "topic", "restore", "t")
+        self.check_id([server], "t", uuid)
+        walrus(server, "backup", os.path.join(self.work, "copy"))
+        server.stop()
+        subprocess.run([WALRUS, "-D", os.path.join(self.work, "copy"), "backup", os.path.join(self.work, "restored")],
+                       check=True, capture_output=True)
+        server = self.broker(name="restored").start()
+        self.check_id([server], "t", uuid)
+        walrus(server, "topic", "rm", "t")
+        kafka = self.connect(server)
+        self.assertNotEqual(kafka.create("t", 4).id, uuid)
+        self.assertEqual(kafka.fetch("t", 0, 0, 13, uuid=uuid).error, 100)
+
+    def test_topics_of_version_0_2_3_keep_their_ids(self):
+        server = self.broker()
+        os.makedirs(server.data, mode=0o700, exist_ok=True)
+        subprocess.run(["tar", "--no-same-owner", "--strip-components=1", "-xzf", FIXTURE, "-C", server.data],
+                       check=True)
+        server.start()
+        for topic, uuid in OLD_IDS.items():
+            walrus(server, "topic", "grow", "--partitions", "5", topic)
+            self.assertEqual(self.connect(server).describe(topic).id.hex(), uuid)
+            self.assertEqual(self.connect(server).fetch(topic, 0, 4, 13, uuid=bytes.fromhex(uuid)).error, 0)
 
     def test_on_shards(self):
         """Each shard lacks one of the four nodes."""
         nodes = self.brokers(count=4)
         for command in ["shards", "3"], ["balance", "--wait"]:
             walrus(nodes[0], "cluster", *command)
-        for topic in "t", "shop/u":
-            self.check_growth(nodes, topic)
+        uuids = {topic: self.check_growth(nodes, topic) for topic in ("t", "shop/u")}
         self.assertEqual(self.connect(nodes[1]).call("DeleteTopics", 5, topics=["t"]).topics[0].error, 0)
         walrus(nodes[2], "topic", "restore", "t")
         wait_until(lambda: len(nodes[3].attempt("cat", "t").stdout.split()) == 21, "the topic is back")
+        self.check_id(nodes, "t", uuids["t"])
+        reports = [self.connect(node).call("DescribeLogDirs", 4, topics=None).dirs[0] for node in nodes]
+        self.assertEqual(sorted((topic.name, part.index) for report in reports for topic in report.topics
+                                for part in topic.parts), [(name, index) for name in sorted(uuids) for index in range(4)])
 
     def test_the_default_number_of_partitions(self):
         kafka = self.connect(self.broker("--kafka-partitions=3").start())

@@ -117,11 +117,12 @@ class Data(Served):
             found = [self.kafka.offset("t", when, version=version) for when in (-2, -1, 0, last_ms + 1, 1 << 62)]
             self.assertEqual([part.offset if version else (part.offsets or [-1])[0] for part in found],
                              [0, 4, 0, 2, -1])
+        self.assertEqual([self.kafka.offset("t", when).offset for when in (-4, -5, -6, -1 << 63)], [0, -1, -1, 0])
         self.assertEqual((found[3].time, self.kafka.offset("t", -3).offset), (third[1], 2))
         self.assertEqual([self.kafka.offset(*where).error for where in (("u", -1), ("t", -1, 1), ("t", -1, -1))],
                          [UNKNOWN_TOPIC] * 3)
-        self.assertEqual([self.kafka.fetch("t", offset).error for offset in (-1, 4, 5)],
-                         [OUT_OF_RANGE, 0, OUT_OF_RANGE])
+        self.assertEqual([self.kafka.fetch("t", offset).error for offset in (-1 << 63, -2, -1, 4, 5)],
+                         [OUT_OF_RANGE] * 3 + [0, OUT_OF_RANGE])
 
     def test_a_search_uses_the_time_of_the_record(self):
         def find(*times):
@@ -354,6 +355,20 @@ class Administration(Served):
         self.assertEqual(self.kafka.produce("t", seal(record(b"later", headers=later) + record(b"now"), 2)).error, 0)
         self.assertEqual(self.kafka.values("t"), [b"later", b"now"])
         self.assertEqual(self.server.attempt("consume", "t").stdout.split(), ["now"])
+
+    def test_log_dirs(self):
+        def sizes(version, topics):
+            directory, = self.kafka.call("DescribeLogDirs", version, topics=topics).dirs
+            self.assertTrue(directory.error == 0 and (version < 4 or 0 < directory.usable <= directory.total))
+            return {(topic.name, part.index): part.size for topic in directory.topics for part in topic.parts}
+        self.kafka.create("shop/p", 2)
+        self.kafka.produce("shop/p", batch(b"x" * 50000), 1)
+        for version in self.versions("DescribeLogDirs"):
+            found = sizes(version, None)
+            self.assertEqual({key: size > 50000 for key, size in found.items()},
+                             {("t", 0): False, ("shop/p", 0): False, ("shop/p", 1): True})
+            named = [{"name": "none", "parts": [0]}, {"name": "shop/p", "parts": [1, 1, 2, -1]}, {"name": "t"}]
+            self.assertEqual((sizes(version, named), sizes(version, [])), ({("shop/p", 1): found["shop/p", 1]}, {}))
 
     def test_delete_records(self):
         def delete(offset, version=2):

@@ -112,6 +112,28 @@ class Calls(ServerCase):
         wire.has_ended()
         self.assertEqual(self.cursor("late", "late"), 5)
 
+    def test_a_negative_offset_moves_no_cursor(self):
+        self.topic("special")
+        wire = self.wire()
+        self.assertEqual((wire.commit(("special", 0, -1, ""), group="special"), self.cursor("special", "special")),
+                         ([0], 0))
+        self.assertEqual(wire.commit(("special", 0, 4, ""), group="special"), [0])
+        with open(self.server.mount / ".work/@special/special", "r+b", buffering=0) as worker:
+            for answer in b"nack 1h\n", b"ack\n":
+                worker.readline()
+                worker.write(answer)
+        for offset in -1, -2, -1001, -2**63:
+            row = ("special", 0, offset, "text")
+            wait_until(lambda: wire.commit(row, group="special") == [0], "the mount has let go")
+            self.assertEqual((wire.offsets("special"), self.cursor("special", "special")), ([row], 6))
+        self.server.kill()
+        self.server.start()
+        self.assertEqual(self.wire().offsets("special"), [row])
+        self.assertEqual(self.server.walrus("consume", "--group", "special", "-n", 1, "special"), "special-6\n")
+        self.assertIn("group.special.delayed 1", (self.server.mount / ".stat/special").read_text())
+        self.assertEqual(self.wire().commit(("special", 0, 2**63 - 1, ""), group="special"), [0])
+        self.assertEqual(self.cursor("special", "special"), 10)
+
     def test_offsets_and_cursors(self):
         self.topic("parts", partitions=3)
         self.topic("parts.b")
