@@ -146,6 +146,6 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {LOG_TEST(a_power_cut_leaves_the_file_or_the_directory),
                                        LOG_TEST(only_a_dated_split_is_remembered),
-        LOG_TEST(a_disk_error_leaves_the_file_or_the_directory)};
+                                       LOG_TEST(a_disk_error_leaves_the_file_or_the_directory)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -106,8 +106,8 @@ class Growth(Case):
         wait_until(lambda: len(nodes[3].attempt("cat", "t").stdout.split()) == 21, "the topic is back")
         self.check_id(nodes, "t", uuids["t"])
         reports = [self.connect(node).call("DescribeLogDirs", 4, topics=None).dirs[0] for node in nodes]
-        self.assertEqual(sorted((topic.name, part.index) for report in reports for topic in report.topics
-                                for part in topic.parts), [(name, index) for name in sorted(uuids) for index in range(4)])
+        reported = [(topic.name, part.index) for report in reports for topic in report.topics for part in topic.parts]
+        self.assertEqual(sorted(reported), [(name, index) for name in sorted(uuids) for index in range(4)])
 
     def test_the_default_number_of_partitions(self):
         kafka = self.connect(self.broker("--kafka-partitions=3").start())
