@@ -49,6 +49,13 @@ static void put_number(struct kafka_topic_configs *configs, enum kafka_config co
     (void)snprintf(configs->of[config].value, KAFKA_CONFIG_VALUE_BYTES, "%" PRId64, value);
 }
 
+/* A topic that shows one of the two large values must have that rule, so a copy of them becomes -1. */
+static const char *value_to_keep(enum kafka_config config, const char *value)
+{
+    bool describes_rule = strcmp(value, MS_OF_LOG_CONSUMED) == 0 || strcmp(value, MS_OF_OWN_CONSUMED) == 0;
+    return config == CONFIG_RETENTION_MS && describes_rule ? "-1" : value;
+}
+
 /* ---- from configs to settings ---- */
 
 static bool is_limit(enum kafka_config config)
@@ -198,7 +205,7 @@ static void read_annotation(struct kafka_topic_configs *configs, const char *lin
         if (config == CONFIG_NONE)
             read_default_rule(configs, given.data);
         else if (kafka_config_check(config, given, value, NULL) == WALRUS_OK)
-            put_text(configs, config, *sign == '=' ? ORIGIN_CLIENT : ORIGIN_SETTING, value);
+            put_text(configs, config, *sign == '=' ? ORIGIN_CLIENT : ORIGIN_SETTING, value_to_keep(config, value));
     }
 }
 
@@ -289,6 +296,7 @@ void kafka_configs_compare(const struct kafka_topic_configs *first, struct kafka
         bool is_old_form = is_set && config == CONFIG_RETENTION_MS && first->frees_consumed && strcmp(value, "0") == 0;
         changes->of[config].is_shown =
             is_old_form || (is_set && strcmp(value, kafka_configs_shown(first, config)) == 0);
+        changes->of[config].is_from_client = first->of[config].origin == ORIGIN_CLIENT;
     }
 }
 
@@ -314,7 +322,8 @@ static bool is_left_alone(const struct kafka_topic_configs *configs, enum kafka_
         return false;
     if (config == CONFIG_RETENTION_MS && changes->shows_consumed)
         return true;
-    if (configs->of[config].origin == ORIGIN_CLIENT) /* the request may undo a change that was interrupted */
+    /* Clients change all partitions, so two different values from clients mean an interrupted change. Undo that. */
+    if (changes->of[config].is_from_client && configs->of[config].origin == ORIGIN_CLIENT)
         return false;
     if (is_description(changes))
         return true;
@@ -388,14 +397,14 @@ static enum walrus_code change_one(struct kafka_topic_configs *configs, enum kaf
         return WALRUS_OK;
     /* A description from version 0.2.3 may come from a file, or from another node of the cluster. */
     if (config == CONFIG_RETENTION_MS && changes->names_rule && strcmp(value, "0") == 0)
-        (void)snprintf(value, sizeof value, "%s", MS_OF_LOG_CONSUMED);
+        (void)snprintf(value, sizeof value, "%d", UNLIMITED);
     memcpy(list, configs->of[config].value, sizeof list);
     if (operation == CONFIG_SUBTRACT)
         kafka_list_remove(list, value);
     if (operation == CONFIG_APPEND && !kafka_list_add(list, value))
         return service_fail(error, WALRUS_E_INVALID, EINVAL, "%s may have at most %d bytes", row->name,
                             KAFKA_CONFIG_VALUE_BYTES - 1);
-    set(configs, config, operation == CONFIG_SET ? value : list);
+    set(configs, config, operation == CONFIG_SET ? value_to_keep(config, value) : list);
     return WALRUS_OK;
 }
 

@@ -40,7 +40,8 @@ struct kafka_config_changes {
         bool is_named;
         enum kafka_config_operation operation;
         struct walrus_slice value;
-        bool is_shown; /* the value is what the topic shows; see kafka_configs_compare() */
+        bool is_shown;       /* the value is what the topic shows; see kafka_configs_compare() */
+        bool is_from_client; /* a client has set the value that the topic shows */
     } of[CONFIG_END];
     bool resets_others;  /* as AlterConfigs does */
     bool names_rule;     /* it sets walrus.retention, so it comes from the description of a topic */

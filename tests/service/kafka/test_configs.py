@@ -230,6 +230,24 @@ class Single(Case):
         self.send_in_every_way(self.admin.all("p"), lambda: "p", check)
         self.assertEqual((self.admin.change("p", retention_ms=60000), rule(self.server, "p/2")), (0, "age:1m"))
 
+    def test_sending_back_a_limit_from_outside_shortens_no_limit_of_a_client(self):
+        self.start()
+        self.kafka.create("p", 4, retention_ms=30 * 86400000)
+        walrus(self.server, "topic", "config", "p/0", "retention=age:1h")
+
+        def check(*_):
+            self.assertEqual([rule(self.server, f"p/{index}") for index in range(4)], ["age:1h"] + ["age:30d"] * 3)
+        self.send_in_every_way(self.admin.all("p"), lambda: "p", check)
+
+    def test_a_copy_of_a_copy_keeps_everything(self):
+        self.start()
+        for own in "log", "consumed":
+            walrus(self.server, "topic", "create", "--retention", own, own, f"{own}-second")
+            self.assertEqual(self.kafka.create(f"{own}-first", **self.admin.all(own)).error, 0)
+            self.assertEqual(self.admin.limits(f"{own}-first"), ("-1", "-1"))
+            self.assertEqual(self.admin.replace(f"{own}-second", self.admin.all(f"{own}-first")), 0)
+            self.assertEqual(rule(self.server, f"{own}-second"), "all")
+
     def test_tools_copy_the_description_of_consumed(self):
         """Tools leave out what is read-only, and a copy without retention.ms would keep only seven days."""
         self.start()
