@@ -69,7 +69,7 @@ static void collect_name(const struct kafka_topic *topic, void *context)
 static void put_all_topics(struct report *report)
 {
     struct buffer names = {0};
-    if (kafka_topics_list(report->request->site, collect_name, &names) != KAFKA_E_NONE || names.failed)
+    if (kafka_topics_list(report->request->site, false, collect_name, &names) != KAFKA_E_NONE || names.failed)
         report->request->out.buffer->failed = true; /* a part of the list would say that the rest does not exist */
     for (size_t at = 0, length = 0; at < names.length; at += length + 1) {
         length = strlen(names.chars + at);

@@ -207,7 +207,7 @@ static void put_topics(struct metadata *metadata, struct kafka_reader topics, in
     const uint8_t *uuid = NULL;
     size_t mark = kafka_begin_length(&request->out);
     if ((count < 0 || (count == 0 && request->version == 0)) && may_list(request) &&
-        kafka_topics_list(request->site, put_listed, metadata) != KAFKA_E_NONE)
+        kafka_topics_list(request->site, request->version >= 10, put_listed, metadata) != KAFKA_E_NONE)
         request->out.buffer->failed = true; /* a part of the list would say that the rest does not exist */
     for (; count > 0 && !request->out.buffer->failed; count--) {
         struct walrus_slice name = get_topic(&topics, request->version, &uuid);

@@ -30,7 +30,7 @@ static enum kafka_error find_by_uuid(const struct kafka_request *request, struct
 {
     struct buffer *catalog = wanted->catalog;
     bool is_complete = true;
-    if (catalog->length == 0 && kafka_topics_list(request->site, add_to_catalog, catalog) != KAFKA_E_NONE)
+    if (catalog->length == 0 && kafka_topics_list(request->site, true, add_to_catalog, catalog) != KAFKA_E_NONE)
         catalog->failed = true;
     if (catalog->failed)
         return KAFKA_E_REQUEST_TIMED_OUT;

@@ -3,6 +3,7 @@
 #include "service/base/clock.h"
 #include "service/core/backend.h"
 #include "service/core/broker.h"
+#include "service/remote/router/router.h"
 
 #define FRESH_MS 30000
 #define RETRY_MS 2000  /* after a shard has not answered */
@@ -30,9 +31,26 @@ bool topic_id_is_zero(const uint8_t *uuid)
     return wire_load64(uuid) == 0 && wire_load64(uuid + 8) == 0;
 }
 
+static uint64_t id_in(const uint8_t *uuid)
+{
+    return __builtin_bswap64(wire_load64(uuid + 8));
+}
+
+/* Whether the file is on another shard than its directory. This node knows that without asking either shard. */
+static bool is_on_other_shard(struct service *service, const char *file, const uint8_t *directory)
+{
+    struct service *map = NULL;
+    struct assignment assignment;
+    if (!service_is_sharded(service) || router_enter(service, DIRECTORY_SHARD, &map, NULL) != WALRUS_OK)
+        return false;
+    enum walrus_code code = directory_find(map, file, false, &assignment, NULL);
+    router_leave(service, DIRECTORY_SHARD, map);
+    return code == WALRUS_OK && assignment.shard != (id_in(directory) >> SHARD_ID_BITS) + FIRST_SHARD;
+}
+
 /*
  * A stale read is enough. A split leaves partition 0 on the shard of the directory, whose lookup has passed a barrier.
- * While partition 0 is missing, the result is WALRUS_E_NOT_FOUND and the directory's uuid.
+ * So the directory's uuid stands in if partition 0 is missing, or is on another shard that does not answer.
  */
 static enum walrus_code read_ids(struct service *service, const char *name, const uint8_t *directory,
                                  struct topic_ids *ids)
@@ -44,7 +62,8 @@ static enum walrus_code read_ids(struct service *service, const char *name, cons
     enum walrus_code code = service_query(service, &lookup, READ_STALE, NULL);
     *ids = (struct topic_ids){0};
     if (code != WALRUS_OK) {
-        memcpy(code == WALRUS_E_NOT_FOUND ? ids->shown : ids->other, directory, KAFKA_UUID_BYTES);
+        bool is_unsplit = code == WALRUS_E_NOT_FOUND || is_on_other_shard(service, file, directory);
+        memcpy(is_unsplit ? ids->shown : ids->other, directory, KAFKA_UUID_BYTES);
         return code;
     }
     topic_id_of_node(&first, of_file);
@@ -62,8 +81,7 @@ static enum walrus_code read_ids(struct service *service, const char *name, cons
 /* Ids differ in their low bits within a shard, and in their high bits between shards. */
 static struct cached_topic_ids *place_of(struct topic_id_cache *cache, const uint8_t *directory)
 {
-    uint64_t id = __builtin_bswap64(wire_load64(directory + 8));
-    return &cache->entries[(id * UINT64_C(0x9e3779b97f4a7c15) >> 32) % TOPIC_ID_CACHE_ENTRIES];
+    return &cache->entries[(id_in(directory) * UINT64_C(0x9e3779b97f4a7c15) >> 32) % TOPIC_ID_CACHE_ENTRIES];
 }
 
 struct topic_ids topic_ids_of_directory(struct service *service, struct topic_id_cache *cache, const char *name,

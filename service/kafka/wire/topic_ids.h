@@ -16,7 +16,7 @@
 #define TOPIC_ID_CACHE_ENTRIES 4096
 
 struct topic_ids {
-    uint8_t shown[KAFKA_UUID_BYTES]; /* zero if the shard of partition 0 does not answer */
+    uint8_t shown[KAFKA_UUID_BYTES]; /* zero if the directory's shard does not answer for partition 0 */
     uint8_t other[KAFKA_UUID_BYTES]; /* one that clients may know the topic by, or zero */
 };
 

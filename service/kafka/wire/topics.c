@@ -163,6 +163,7 @@ enum kafka_error kafka_partition_open(const struct kafka_request *request, const
 struct listing {
     kafka_topic_visitor *visit;
     void *context;
+    bool wants_uuids;
     char parent[WALRUS_NAME_MAX + 1];
     struct buffer queue;       /* the namespaces to list, each with a NUL */
     struct buffer bare;        /* likewise, the names that came without their facts, from a shard that is unavailable */
@@ -184,7 +185,7 @@ static int list_node(const struct walrus_node *node, void *context)
         buffer_append(&listing->bare, topic.name, (size_t)length + 1);
     } else if (topic.error != KAFKA_E_NONE) {
         buffer_append(&listing->queue, topic.name, (size_t)length + 1);
-    } else if (topic.is_directory) {
+    } else if (topic.is_directory && listing->wants_uuids) {
         buffer_append(&listing->directories, node, sizeof *node);
         buffer_append(&listing->directories, topic.name, (size_t)length + 1);
     } else {
@@ -208,10 +209,11 @@ static void visit_directories(const struct kafka_site *site, const struct listin
     }
 }
 
-enum kafka_error kafka_topics_list(const struct kafka_site *site, kafka_topic_visitor *visit, void *context)
+enum kafka_error kafka_topics_list(const struct kafka_site *site, bool wants_uuids, kafka_topic_visitor *visit,
+                                   void *context)
 {
     struct service *service = site->service;
-    struct listing listing = {.visit = visit, .context = context};
+    struct listing listing = {.visit = visit, .context = context, .wants_uuids = wants_uuids};
     enum walrus_code code = WALRUS_OK;
     buffer_append(&listing.queue, "", 1);
     for (size_t at = 0; code == WALRUS_OK && at < listing.queue.length; at += strlen(listing.parent) + 1) {
@@ -225,7 +227,8 @@ enum kafka_error kafka_topics_list(const struct kafka_site *site, kafka_topic_vi
         length = strlen(listing.bare.chars + at);
         if (find(service, (struct walrus_slice){listing.bare.chars + at, length}, &topic, READ_FRESH) != KAFKA_E_NONE)
             topic.error = KAFKA_E_REQUEST_TIMED_OUT;
-        kafka_topic_identify(site, &topic);
+        if (wants_uuids)
+            kafka_topic_identify(site, &topic);
         visit(&topic, context);
     }
     if (listing.queue.failed || listing.bare.failed || listing.directories.failed)
@@ -260,7 +263,7 @@ enum kafka_error kafka_topic_find_uuid(const struct kafka_request *request, cons
     *topic = (struct kafka_topic){.error = KAFKA_E_UNKNOWN_TOPIC_ID};
     memcpy(topic->uuid, uuid, KAFKA_UUID_BYTES);
     if (kafka_may(request, READ_OPERATION(QUERY_LIST), &(struct mutation){0}) &&
-        kafka_topics_list(request->site, copy_if_same_uuid, topic) != KAFKA_E_NONE)
+        kafka_topics_list(request->site, true, copy_if_same_uuid, topic) != KAFKA_E_NONE)
         topic->error = KAFKA_E_REQUEST_TIMED_OUT;
     if (topic->error == KAFKA_E_UNKNOWN_TOPIC_ID && !is_current(request->site->service))
         topic->error = KAFKA_E_REQUEST_TIMED_OUT;

@@ -25,8 +25,8 @@ enum kafka_error kafka_topic_find_with(const struct kafka_request *request, stru
                                        struct kafka_topic *topic, enum read_mode mode);
 
 /*
- * Completes the uuids of a topic that a search has found; call it once. The uuid becomes zero if the shard of partition
- * 0 does not answer. A topic that is created again gets another uuid.
+ * Completes the uuids of a topic that a search has found; call it once. The uuid may become zero if the shard of its
+ * directory stops answering. A topic that is created again gets another uuid.
  */
 void kafka_topic_identify(const struct kafka_site *site, struct kafka_topic *topic);
 
@@ -48,10 +48,11 @@ enum kafka_error kafka_partition_of(struct service *service, const char *name, s
 typedef void kafka_topic_visitor(const struct kafka_topic *topic, void *context);
 
 /*
- * Calls `visit` for each topic whose name is UTF-8, with its uuids, in no order. `visit` must not wait for other nodes.
- * A topic on a shard that is unavailable comes with an error.
+ * Calls `visit` for each topic whose name is UTF-8, in no order. `visit` must not wait for other nodes. A topic on a
+ * shard that is unavailable comes with an error. The uuids cost a lookup for each directory, and need `wants_uuids`.
  */
-enum kafka_error kafka_topics_list(const struct kafka_site *site, kafka_topic_visitor *visit, void *context);
+enum kafka_error kafka_topics_list(const struct kafka_site *site, bool wants_uuids, kafka_topic_visitor *visit,
+                                   void *context);
 
 /* False if a topic of that list could have any uuid. */
 bool kafka_topic_has_uuid(const struct kafka_topic *topic);

@@ -548,6 +548,14 @@ class Shards(Case):
                         if ((int.from_bytes(kafka.create(name, count).id[8:], "big") >> 28) + 1 == lost) == is_lost)
         gone, kept, spread = create("gone", 1, True), create("kept", 1, False), create("spread", 3, True)
         uuid = kafka.describe(gone).id
+
+        def has_only_partition_0_on_lost_shard(name):
+            home = (int.from_bytes(kafka.create(name, 3).id[8:], "big") >> 28) + 1
+            first = json.loads(survivor.attempt("topic", "info", "--json", f"{name}/0").stdout)
+            return home != lost and (first["id"] >> 28) + 1 == lost
+        parted = next(filter(has_only_partition_0_on_lost_shard, (f"parted{number}" for number in range(30))))
+        parted_uuid = kafka.describe(parted).id
+        cold = next(node for number, node in enumerate(nodes, 1) if number not in copies[lost] and node is not survivor)
         for number in pair:
             nodes[number - 1].kill()
         wait_until(lambda: listed_brokers(survivor), "the directory has a leader")
@@ -559,6 +567,8 @@ class Shards(Case):
             return [found[name] for name in (gone, kept, spread)]
         self.assertEqual(listed(None), [(5, 0), (0, 1), (0, 3)])
         self.assertEqual(listed([{"name": name} for name in (gone, kept, spread)]), [(5, 0), (0, 1), (0, 3)])
+        wait_until(lambda: listed_brokers(cold), "a node that has never seen the topic has a leader too")
+        self.assertEqual(self.connect(cold).describe(parted).id, parted_uuid)
         self.assertEqual(kafka.fetch(None, 0, version=13, uuid=uuid).error, 6)
         self.assertEqual(kafka.call("Metadata", 12, topics=[{"id": uuid}]).topics[0].error, 5)
         wait_until(lambda: [kafka.produce(spread, batch(b"a"), index).error for index in range(3)].count(0) == 2,

@@ -95,11 +95,24 @@ class Growth(Case):
             self.assertEqual(self.connect(server).describe(topic).id.hex(), uuid)
             self.assertEqual(self.connect(server).fetch(topic, 0, 4, 13, uuid=bytes.fromhex(uuid)).error, 0)
 
+    def check_requests_without_ids(self, node, topic):
+        """They do not look at partition 0. If they did, the node would still have its id after its removal."""
+        kafka = self.connect(node)
+        uuid = kafka.describe(topic).id
+        self.assertEqual(grow(kafka, topic, 2).error, 0)
+        self.assertIn(topic, [row.name for row in kafka.call("Metadata", 9, topics=None).topics])
+        self.assertEqual(kafka.call("DescribeLogDirs", 4, topics=None).dirs[0].error, 0)
+        self.client(node).change("TOPIC_DELETE", name=topic + "/0")  # that client reaches only the first shard
+        self.assertNotIn(kafka.describe(topic).id, (uuid, bytes(16)))
+        walrus(node, "topic", "rm", topic)
+
     def test_on_shards(self):
         """Each shard lacks one of the four nodes."""
-        nodes = self.brokers(count=4)
+        nodes = self.brokers("--cluster-key", self.key, count=4)
+        walrus(nodes[0], "topic", "create", "early")
         for command in ["shards", "3"], ["balance", "--wait"]:
             walrus(nodes[0], "cluster", *command)
+        self.check_requests_without_ids(nodes[0], "early")
         uuids = {topic: self.check_growth(nodes, topic) for topic in ("t", "shop/u")}
         self.assertEqual(self.connect(nodes[1]).call("DeleteTopics", 5, topics=["t"]).topics[0].error, 0)
         walrus(nodes[2], "topic", "restore", "t")
