@@ -108,7 +108,7 @@ struct service_commit {
  * Sets the group's cursors, with one mutation and one sync for each log; durable on return. Sets every `code`, and
  * returns the first failure. A deleted topic fails only its own element. A missing group is created as a temporary one,
  * also if `count` is 0. WALRUS_E_BUSY while the group has open cursor handles. A negative offset is stored but moves no
- * cursor, and needs cluster level 4.
+ * cursor. Below cluster level 4, it moves the cursor to the first entry.
  *
  * `epoch` is the coordinator's. Each log remembers the highest, and refuses a lower one with SERVICE_E_FENCED. The
  * epoch 0 always passes: it is for a single server.

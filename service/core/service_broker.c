@@ -107,10 +107,7 @@ static void note_outcome(struct commit_run *run, enum walrus_code code, const st
         *run->error = *error;
 }
 
-/*
- * A mutation fails whole. So a batch is halved if it has a deleted topic, topics of several shards, or an offset that
- * the cluster's level refuses.
- */
+/* A mutation fails whole, so a batch with a deleted topic, or with topics of several shards, is halved. */
 static void commit_part(struct commit_run *run, struct service *service, size_t first, size_t count)
 {
     struct walrus_error error;
@@ -120,8 +117,7 @@ static void commit_part(struct commit_run *run, struct service *service, size_t 
                               .batch = run->batch + first,
                               .count = count};
     enum walrus_code code = service_submit(service, &commit, &error);
-    if (count > 1 && code != WALRUS_OK &&
-        (code == WALRUS_E_DELETED || code == WALRUS_E_VERSION || error.system_errno == EXDEV)) {
+    if (count > 1 && code != WALRUS_OK && (code == WALRUS_E_DELETED || error.system_errno == EXDEV)) {
         commit_part(run, service, first, count / 2);
         commit_part(run, service, first + count / 2, count - count / 2);
         return;

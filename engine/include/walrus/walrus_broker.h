@@ -108,7 +108,9 @@ struct walrus_commit {
  * last commit counts. `*keeps_more` (may be NULL) says whether a cursor was created or moved back.
  *
  * On a full disk the cursors still move durably. A text, or an offset outside the topic, is then stored by a later
- * commit or the close, once there is space. Until then, the next open may find an earlier one or none.
+ * commit or the close, once there is space. Until then, the next open may find an earlier text or none. A
+ * commit that would replace a stored offset outside the topic, at the same position, is left out. The other cursors
+ * move, and the call fails with WALRUS_E_NO_SPACE.
  *
  * A missing group is created as a temporary one, which holds back only the topics on which it has a cursor.
  * WALRUS_E_BUSY while the group has open handles, and opening one fails likewise during the call. WALRUS_E_DELETED if a

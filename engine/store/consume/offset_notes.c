@@ -87,6 +87,16 @@ static bool is_special(const struct group_cursor *cursor, const struct twins *tw
            (note.text.length > 0 || note.numbers[AT_OFFSET] != sequence);
 }
 
+/* Whether a note would give a cursor at `sequence` an offset that is neither that sequence nor `offset`. */
+static bool has_other_offset(const struct twins *twins, uint64_t sequence, int64_t offset)
+{
+    int valid = valid_twin(twins, sequence);
+    if (valid < 0)
+        return false;
+    uint64_t noted = twins->notes[valid].numbers[AT_OFFSET];
+    return noted != sequence && noted != (uint64_t)offset;
+}
+
 /* A replica needs no twin. It may repeat a commit that has failed, and must then end up like the others. */
 static enum walrus_code put_on_replica(const struct group_cursor *cursor, const struct walrus_commit *commit,
                                        uint64_t sequence, struct walrus_error *error)
@@ -102,7 +112,8 @@ static enum walrus_code put_on_replica(const struct group_cursor *cursor, const 
 }
 
 enum walrus_code offset_notes_put_locked(struct group_cursor *cursor, const struct walrus_commit *commit,
-                                         uint64_t sequence, bool *has_changed, struct walrus_error *error)
+                                         uint64_t sequence, struct offset_note_change *change,
+                                         struct walrus_error *error)
 {
     struct notes *notes = &cursor->topic->log->notes;
     struct twins twins;
@@ -117,10 +128,21 @@ enum walrus_code offset_notes_put_locked(struct group_cursor *cursor, const stru
      * previous commit still has its note.
      */
     uint64_t generation = max_u64(twins.notes[0].numbers[AT_GENERATION], twins.notes[1].numbers[AT_GENERATION]) + 1;
-    const struct note note = {.key = key_of(cursor, valid_twin(&twins, offset_notes_sequence_locked(cursor)) == 0),
+    unsigned twin = valid_twin(&twins, offset_notes_sequence_locked(cursor)) == 0;
+    const struct note note = {.key = key_of(cursor, twin),
                               .count = OFFSET_NUMBERS,
                               .numbers = {generation, sequence, (uint64_t)commit->offset},
                               .text = commit->text};
-    *has_changed = true;
+    change->is_made = true;
+    change->outdates_offset = has_other_offset(&twins, sequence, commit->offset);
+    change->replaced = twins.notes[twin];
+    change->replaced.key = note.key;
     return notes_put(notes, &note, error);
+}
+
+void offset_notes_undo_locked(struct group_cursor *cursor, const struct offset_note_change *change)
+{
+    struct notes *notes = &cursor->topic->log->notes;
+    if (change->replaced.count == 0 || notes_put(notes, &change->replaced, NULL) != WALRUS_OK)
+        (void)notes_remove(notes, change->replaced.key);
 }

@@ -8,6 +8,7 @@
 
 #include <walrus/walrus_broker.h>
 
+#include "format/note_record.h"
 #include "store/consume/group_cursor.h"
 
 #define NO_SEQUENCE UINT64_MAX
@@ -19,9 +20,19 @@ uint64_t offset_notes_sequence_locked(struct group_cursor *cursor);
 void offset_notes_read_locked(struct group_cursor *cursor, uint64_t sequence, uint64_t missed,
                               struct walrus_offset *offset);
 
-/* Prepares the notes for a move to `sequence`. Sets `*has_changed` if they must be synced before it. */
+struct offset_note_change {
+    bool is_made;         /* the notes must be synced before the cursor moves */
+    bool outdates_offset; /* without the change, a note would give the new position another offset */
+    struct note replaced; /* the twin that did not count, without its text; its count is 0 if there was none */
+};
+
+/* Prepares the notes for a move to `sequence`. `*change` must be zero. */
 enum walrus_code offset_notes_put_locked(struct group_cursor *cursor, const struct walrus_commit *commit,
-                                         uint64_t sequence, bool *has_changed, struct walrus_error *error);
+                                         uint64_t sequence, struct offset_note_change *change,
+                                         struct walrus_error *error);
+
+/* Takes a change back while the cursor has not moved, so that a repeated commit finds the same notes. */
+void offset_notes_undo_locked(struct group_cursor *cursor, const struct offset_note_change *change);
 
 /* Removes the notes that do not count, so that they do not count again if the cursor returns. */
 void offset_notes_drop_stale_locked(struct group_cursor *cursor);

@@ -75,6 +75,8 @@ struct move {
     struct walrus_position to;
     bool is_needed;
     bool is_under_way;
+    bool is_cancelled;
+    struct offset_note_change note;
     struct checkpoint_write write;
 };
 
@@ -150,7 +152,8 @@ static enum walrus_code prepare(struct committing *committing, struct move *move
     uint64_t sequence = stays ? present : move->to.sequence;
     committing->keeps_more |= sequence < present;
     move->is_needed = !stays && !is_already_at_locked(cursor, present, sequence);
-    code = offset_notes_put_locked(cursor, move->commit, sequence, &committing->needs_notes, error);
+    code = offset_notes_put_locked(cursor, move->commit, sequence, &move->note, error);
+    committing->needs_notes |= move->note.is_made;
     pthread_mutex_unlock(&cursor->lock);
     return code;
 }
@@ -200,8 +203,7 @@ static void end_move(struct move *move, bool is_durable, bool has_failed)
 
 /*
  * The notes that the commit needs are durable before any cursor moves. Otherwise a crash could keep a new position
- * without its text or offset. But on a full disk the commit must succeed, because it may free entries. Its notes then
- * stay in memory until a later sync finds space.
+ * without its text or offset.
  */
 static enum walrus_code sync_notes(const struct committing *committing, struct walrus_error *error)
 {
@@ -213,9 +215,30 @@ static enum walrus_code sync_notes(const struct committing *committing, struct w
     /* After a failure, a sync writes a file without the obsolete records, which may fit. */
     if (code == WALRUS_E_NO_SPACE)
         code = notes_sync(notes, &own);
-    if (code == WALRUS_OK || code == WALRUS_E_NO_SPACE)
-        return WALRUS_OK;
-    return error_pass(error, code, &own);
+    return code == WALRUS_OK ? WALRUS_OK : error_pass(error, code, &own);
+}
+
+/*
+ * On a full disk the cursors must move, because that may free entries. Their notes stay in memory until a later sync
+ * finds space. The exception is a commit that outdates a note with another offset: the next open would bring that
+ * offset back, and a consumer could skip entries. Returns whether there was such a commit.
+ */
+static bool cancel_unsafe_moves(struct committing *committing)
+{
+    bool has_cancelled = false;
+    for (size_t i = 0; i < committing->count; i++) {
+        struct move *move = &committing->moves[i];
+        if (!move->note.outdates_offset)
+            continue;
+        struct group_cursor *cursor = move->handle->shared;
+        pthread_mutex_lock(&cursor->lock);
+        offset_notes_undo_locked(cursor, &move->note);
+        pthread_mutex_unlock(&cursor->lock);
+        move->is_needed = false;
+        move->is_cancelled = true;
+        has_cancelled = true;
+    }
+    return has_cancelled;
 }
 
 static enum walrus_code move_all(struct committing *committing, struct walrus_error *error)
@@ -224,11 +247,17 @@ static enum walrus_code move_all(struct committing *committing, struct walrus_er
     struct move *moves = committing->moves;
     enum walrus_code code = WALRUS_OK;
     uint64_t ticket = 0;
+    struct walrus_error of_notes;
+    bool has_cancelled = false;
     for (size_t i = 0; code == WALRUS_OK && i < committing->count; i++)
         code = prepare(committing, &moves[i], error);
     if (code == WALRUS_OK) {
         (void)leases_note_use(log, committing->group);
-        code = sync_notes(committing, error);
+        enum walrus_code synced = sync_notes(committing, &of_notes);
+        if (synced == WALRUS_E_NO_SPACE)
+            has_cancelled = cancel_unsafe_moves(committing);
+        else if (synced != WALRUS_OK)
+            code = error_pass(error, synced, &of_notes);
     }
     for (size_t i = 0; code == WALRUS_OK && i < committing->count; i++) {
         code = moves[i].is_needed ? begin_move(&moves[i], error) : WALRUS_OK;
@@ -238,8 +267,10 @@ static enum walrus_code move_all(struct committing *committing, struct walrus_er
     if (ticket != 0)
         waited = cursor_file_wait(&log->cursors, ticket, code == WALRUS_OK ? error : NULL);
     for (size_t i = 0; i < committing->count && moves[i].handle; i++)
-        end_move(&moves[i], waited == WALRUS_OK, code != WALRUS_OK || waited != WALRUS_OK);
-    return code != WALRUS_OK ? code : waited;
+        end_move(&moves[i], waited == WALRUS_OK, code != WALRUS_OK || waited != WALRUS_OK || moves[i].is_cancelled);
+    if (code == WALRUS_OK)
+        code = waited;
+    return code == WALRUS_OK && has_cancelled ? error_pass(error, WALRUS_E_NO_SPACE, &of_notes) : code;
 }
 
 /* An open counts its handle and then looks at is_committing, so one of the two sees the other. */

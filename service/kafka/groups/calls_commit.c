@@ -184,11 +184,8 @@ static enum kafka_error check_room(const struct visit *visit)
     return KAFKA_E_INVALID_COMMIT_OFFSET_SIZE;
 }
 
-static enum kafka_error error_of_commit(struct visit *visit, const struct service_commit *commit)
+static enum kafka_error error_of_commit(struct visit *visit, enum walrus_code code)
 {
-    enum walrus_code code = commit->code;
-    if (code == WALRUS_E_VERSION && commit->offset < 0) /* a retry would not help */
-        return KAFKA_E_INVALID_COMMIT_OFFSET_SIZE;
     if (code == SERVICE_E_FENCED)
         return visit_error(visit, code, NULL);
     /* The mount's consumers count as the members of the group, and the caller is not one of them. */
@@ -218,7 +215,7 @@ static void store_on_shard(struct visit *visit, struct partition_list *list, uin
         kafka_log_refusal(visit->request, "group '%s': %s", visit->entry->name, failure.message);
     for (size_t i = 0, next = 0; i < list->count; i++) {
         if (is_on_shard(&list->items[i], shard))
-            list->items[i].error = error_of_commit(visit, &commits[next++]);
+            list->items[i].error = error_of_commit(visit, commits[next++].code);
     }
 }
 

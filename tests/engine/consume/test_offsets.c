@@ -451,6 +451,40 @@ static void commits_with_a_text_go_on_when_the_disk_is_full(void **state)
     temp_log_close(temp);
 }
 
+static void a_full_disk_never_brings_back_a_replaced_offset(void **state)
+{
+    static char text[1000];
+    struct temp_log *temp = *state;
+    struct memory_disk_knobs *knobs = memory_disk_knobs(temp->disk);
+    temp_log_open(temp);
+    struct walrus_topic *topic = filled_topic(temp, "t", ENTRIES);
+    struct walrus_topic *other = filled_topic(temp, "u", ENTRIES);
+    OK(commit(topic, "g", -1, ""));
+    memset(text, 'x', sizeof(text) - 1);
+    OK(commit(other, "g", 0, ""));
+    knobs->capacity_bytes = 1;
+    for (int i = 0; i < 30; i++) /* uses up the space that the file of notes has */
+        OK(commit(other, "g", 0, text));
+
+    for (int retry = 1; retry <= 4; retry++) {
+        const struct walrus_commit commits[] = {{topic, 0, {text, retry > 2}}, {other, retry}};
+        FAILS(WALRUS_E_NO_SPACE, walrus_offsets_commit(temp->log, "g", 0, commits, 2, NULL, &failure));
+        expect_offset(topic, -1, "");
+        expect_offset(other, retry, "");
+    }
+    OK(commit(topic, "g", -1, "the same offset"));
+
+    knobs->capacity_bytes = 0;
+    OK(commit(topic, "g", 0, ""));
+    walrus_topic_close(other);
+    walrus_topic_close(topic);
+    reopen(temp);
+    topic = line_topic(temp, "t");
+    expect_offset(topic, 0, "");
+    walrus_topic_close(topic);
+    temp_log_close(temp);
+}
+
 static void damaged_notes_never_move_a_cursor(void **state)
 {
     struct temp_log *temp = *state;
@@ -488,6 +522,7 @@ int main(void)
         LOG_TEST(a_disk_error_leaves_the_commit_before_or_after),
         LOG_TEST(the_notes_stay_small),
         LOG_TEST(commits_with_a_text_go_on_when_the_disk_is_full),
+        LOG_TEST(a_full_disk_never_brings_back_a_replaced_offset),
         LOG_TEST(damaged_notes_never_move_a_cursor),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

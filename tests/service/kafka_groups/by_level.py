@@ -6,7 +6,7 @@ import time
 
 from group_wire import Wire
 
-REFUSED, RETRIED = 28, {14, 15, 16}
+RETRIED = {14, 15, 16}
 
 
 def split(port, mount, topic):
@@ -36,10 +36,12 @@ def main(port, mount, phase):
         assert Wire(port).describe("before").id.hex() == (mount / "id-at-level-3").read_text().strip()
     else:
         (mount / "id-at-level-3").write_text(second.hex() + "\n")
-    assert commit(port, (phase, 0, 2, "")) == [0]
-    errors = commit(port, (phase, 0, -1, ""), (phase, 1, 0, "stored"))
-    assert errors == [0 if is_upgraded else REFUSED, 0], errors
-    assert (mount / ".cursor/@levels" / phase / "0").read_text() == "2\n"
+    for offset in -1, -2:  # KafkaJS commits these, and reads them back
+        rows = [(phase, 0, offset, ""), (phase, 1, 0, "stored")]
+        assert commit(port, (phase, 0, 2, "")) == [0]
+        assert commit(port, *rows) == [0, 0]
+        assert [row for row in Wire(Wire(port).find().port).offsets("levels") if row[0] == phase] == rows
+        assert (mount / ".cursor/@levels" / phase / "0").read_text() == ("2\n" if is_upgraded else "0\n")
 
 
 if __name__ == "__main__":
