@@ -6,7 +6,7 @@ import time
 
 from group_wire import Wire
 
-RETRIED = {14, 15, 16}
+RETRIED = {14, 15, 16, 25}
 
 
 def split(port, mount, topic):
@@ -19,7 +19,7 @@ def split(port, mount, topic):
 
 
 def commit(port, *offsets):
-    """Waits until the cluster has a coordinator."""
+    """Waits until the cluster has a coordinator, and the mount has released the cursor's file."""
     while True:
         found = Wire(port).find()
         errors = [found.error] if found.error else Wire(found.port).commit(*offsets, group="levels")

@@ -117,7 +117,7 @@ class Calls(ServerCase):
         wire = self.wire()
         self.assertEqual((wire.commit(("special", 0, -1, ""), group="special"), self.cursor("special", "special")),
                          ([0], 0))
-        self.assertEqual(wire.commit(("special", 0, 4, ""), group="special"), [0])
+        wait_until(lambda: wire.commit(("special", 0, 4, ""), group="special") == [0], "the mount has let go")
         with open(self.server.mount / ".work/@special/special", "r+b", buffering=0) as worker:
             for answer in b"nack 1h\n", b"ack\n":
                 worker.readline()
@@ -131,7 +131,8 @@ class Calls(ServerCase):
         self.assertEqual(self.wire().offsets("special"), [row])
         self.assertEqual(self.server.walrus("consume", "--group", "special", "-n", 1, "special"), "special-6\n")
         self.assertIn("group.special.delayed 1", (self.server.mount / ".stat/special").read_text())
-        self.assertEqual(self.wire().commit(("special", 0, 2**63 - 1, ""), group="special"), [0])
+        wire = self.wire()
+        wait_until(lambda: wire.commit(("special", 0, 2**63 - 1, ""), group="special") == [0], "the mount has let go")
         self.assertEqual(self.cursor("special", "special"), 10)
 
     def test_offsets_and_cursors(self):
