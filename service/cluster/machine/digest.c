@@ -169,3 +169,17 @@ enum walrus_code digest_log(struct walrus_log *log, uint64_t *digest, struct wal
     *digest = walk.sum + of_broker;
     return code != WALRUS_OK ? code : walk.code;
 }
+
+static int add_split(const struct walrus_node *node, void *context)
+{
+    uint64_t *sum = context;
+    if (node->changed_ns > node->created_ns)
+        *sum += DIGEST_OF(node->id, node->changed_ns);
+    return 0;
+}
+
+enum walrus_code digest_splits(struct walrus_log *log, uint64_t *digest, struct walrus_error *error)
+{
+    *digest = 0;
+    return walrus_list_topics(log, add_split, digest, error);
+}

@@ -10,6 +10,12 @@
  */
 enum walrus_code digest_log(struct walrus_log *log, uint64_t *digest, struct walrus_error *error);
 
+/*
+ * Covers the times of splits, which decide the ids of Kafka topics. Use it only from level 4 on. Version 0.2.3 can
+ * found a cluster on a log that has such times, and its nodes then drop them at different moments.
+ */
+enum walrus_code digest_splits(struct walrus_log *log, uint64_t *digest, struct walrus_error *error);
+
 /* Continues a digest with numbers. */
 uint64_t digest_numbers(uint64_t digest, const uint64_t *numbers, size_t count);
 

@@ -279,6 +279,7 @@ static enum walrus_code apply_mutation(struct step *step, const uint8_t *body, s
     step->awaited_kind = 0;
     mutation->stamp.time_ns = machine->time_ns;
     mutation->is_expiry = is_expiry;
+    mutation->cluster_level = (uint8_t)machine->level;
     /* Only a recovered shard asks for more, and version 0.2.2 cannot be its member. */
     if (mutation->stamp.first_id < machine->first_id)
         mutation->stamp.first_id = machine->first_id;
@@ -431,9 +432,13 @@ static enum walrus_code note_digest(struct step *step)
 {
     struct machine *machine = step->machine;
     uint64_t sum = 0;
+    uint64_t of_splits = 0;
     enum walrus_code code = digest_log(machine->service->log, &sum, step->result.error);
+    if (code == WALRUS_OK && machine->level >= LEVEL_4)
+        code = digest_splits(machine->service->log, &of_splits, step->result.error);
     if (code != WALRUS_OK)
         return code;
+    sum += of_splits;
     sum += sessions_digest(&machine->clients) + DIGEST_OF(machine->fence.floor, machine->fence.directory_id);
     pthread_mutex_lock(&machine->mutex);
     for (size_t i = 0; i < machine->session_count; i++) {
