@@ -2,7 +2,9 @@
 #include <inttypes.h>
 
 #include "service/base/clock.h"
+#include "service/cluster/replica/clocks.h"
 #include "tests/simulation/drills.h"
+#include "tests/simulation/kernel.h"
 
 #define SECOND_NS INT64_C(1000000000)
 #define SLACK_NS (2 * SECOND_NS)
@@ -90,6 +92,17 @@ static void check(void)
         SIM_CHECK(own->node == victim || !own->replica->has_wrong_clock,
                   "node %" PRIu64 " takes its right clock for a wrong one", own->node->id);
     }
+}
+
+/* Retention deletes by this time. Two of the three clocks are true, so only a late report may make it differ. */
+REPLACE(uint64_t, clocks_agreed_ns, struct replica *replica, struct clock_pair now)
+{
+    const uint64_t time_ns = REAL(clocks_agreed_ns)(replica, now);
+    if (victim != NULL && time_ns != 0)
+        SIM_CHECK((int64_t)time_ns <= true_ns() + SLACK_NS,
+                  "one wrong clock has put retention's time %" PRId64 " s ahead",
+                  ((int64_t)time_ns - true_ns()) / SECOND_NS);
+    return time_ns;
 }
 
 /* As after a suspend of all machines, the reports of the peers are from before the jump. */

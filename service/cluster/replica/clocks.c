@@ -21,6 +21,7 @@ struct readings {
     int64_t own_ns;
     int64_t times_ns[MEMBERS_MAX + 1]; /* the latest first */
     unsigned count;
+    unsigned voter_count;
     unsigned majority;
     unsigned without_clock; /* voters of level 1 */
     unsigned outdated;      /* among `count` */
@@ -76,9 +77,10 @@ static void read_clocks(struct replica *replica, struct clock_pair now, struct r
             readings->awaited += report->answers;
         }
     }
-    readings->majority = roster_voters(roster) / 2 + 1;
+    readings->voter_count = roster_voters(roster);
+    readings->majority = readings->voter_count / 2 + 1;
     /* No clock counts twice, and none of a node that does not vote. */
-    INVARIANT(readings->count + readings->without_clock <= roster_voters(roster));
+    INVARIANT(readings->count + readings->without_clock <= readings->voter_count);
     INVARIANT(readings->outdated <= readings->count);
     pthread_mutex_unlock(&replica->mutex);
 }
@@ -103,8 +105,12 @@ static int64_t agreed_ns(const struct readings *readings)
     /* The times are sorted, the latest first. So this is the latest time that a majority of the clocks has reached. */
     unsigned needed = MIN(readings->count, readings->majority);
     int64_t time_ns = readings->times_ns[needed - 1];
-    /* Retention deletes by this time, so a minority of fast clocks must not decide it. */
-    INVARIANT(count_reached(readings, time_ns) >= needed);
+    /*
+     * Retention deletes by this time, so a minority of fast clocks must not decide it. Nor may a minority of slow ones
+     * keep it back. Both are counted against all voters, so that they also catch a wrong `needed` or `majority`.
+     */
+    INVARIANT(2 * (count_reached(readings, time_ns) + readings->without_clock) > readings->voter_count);
+    INVARIANT(2 * count_reached(readings, time_ns + 1) <= readings->voter_count);
     if (llabs(readings->own_ns - time_ns) <= NEAR_NS)
         return readings->own_ns;
     return MAX(time_ns, 1);
