@@ -156,7 +156,16 @@ static void check_start(struct sim_replica *own, struct group *group)
     SIM_CHECK(own->is_checked || raft_last_index(&own->raft->raft) >= *acknowledged,
               "node %" PRIu64 " has lost entry %" PRIu64 " of shard %" PRIu64 ", and is not in doubt", own->node->id,
               *acknowledged, replica->id);
+    if (!own->is_checked && replica->has_lost_identity)
+        check_loss("its identity is lost");
     own->is_checked = true;
+}
+
+/* The node heals, so nothing else would show that its own order of writes has caused the loss. */
+void check_loss(const char *finding)
+{
+    SIM_CHECK(!sim.settings.expects_no_loss || sim_own_node()->may_refuse_start,
+              "no fault has taken the node's files, but its start finds that %s", finding);
 }
 
 /* The members were not silent while this node was suspended, or while another one led. */
@@ -245,6 +254,18 @@ void check_snapshot(struct sim_replica *own, const struct raft_snapshot *snapsho
               snapshot->index);
 }
 
+/* Otherwise a crash could let the node vote twice in one term. */
+static void check_granted_vote(const struct sim_replica *own, const struct raft_message *message)
+{
+    const struct raft_request_vote_result *result = &message->request_vote_result;
+    if (!result->vote_granted || result->pre_vote)
+        return;
+    SIM_CHECK(raft_disk_stored_term(own->disk) > result->term ||
+                  (raft_disk_stored_term(own->disk) == result->term &&
+                   raft_disk_stored_vote(own->disk) == message->server_id),
+              "shard %" PRIu64 " grants a vote that it has not stored", own->replica->id);
+}
+
 void check_message(struct sim_replica *own, const struct raft_message *message)
 {
     struct raft *raft = &own->raft->raft;
@@ -254,6 +275,8 @@ void check_message(struct sim_replica *own, const struct raft_message *message)
     if (message->type == RAFT_REQUEST_VOTE_RESULT && !message->request_vote_result.vote_granted)
         SIM_CHECK(message->request_vote_result.term >= raft_current_term(raft),
                   "shard %" PRIu64 " refuses a vote, and does not tell its term", own->replica->id);
+    if (message->type == RAFT_REQUEST_VOTE_RESULT)
+        check_granted_vote(own, message);
     if (message->type != RAFT_APPEND_ENTRIES_RESULT)
         return;
     /* The sender may lead again by now, and would take the answer for one to its present entries. */
@@ -263,6 +286,8 @@ void check_message(struct sim_replica *own, const struct raft_message *message)
         return;
     SIM_CHECK(result->last_log_index <= raft_last_index(raft),
               "shard %" PRIu64 " acknowledges entries that it does not have", own->replica->id);
+    SIM_CHECK(result->last_log_index <= raft_disk_stored_index(own->disk),
+              "shard %" PRIu64 " acknowledges entries that it has not stored", own->replica->id);
     if (result->last_log_index >= raft_commit_index(raft))
         group_of(own->replica)->acknowledged[own->node->id] = raft_commit_index(raft);
 }

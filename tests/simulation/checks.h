@@ -16,6 +16,9 @@ void check_new_entry(struct sim_replica *own, raft_index index, const struct raf
 void check_snapshot(struct sim_replica *own, const struct raft_snapshot *snapshot, const struct raft_buffer *members);
 void check_message(struct sim_replica *own, const struct raft_message *message);
 
+/* A starting replica has found that it lacks something. */
+void check_loss(const char *finding);
+
 /* Before the state is replaced. */
 void check_image_to_load(const struct machine *machine, const struct image *image);
 

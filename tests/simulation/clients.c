@@ -19,6 +19,10 @@
 #define LARGE_BYTES (CHUNK_PAYLOAD_MAX + 3000) /* more than one Raft entry holds */
 #define TAIL_ENTRIES 4
 #define READ_BYTES (1 << 20)
+#define QUICK_SYNCS 4
+#define QUICK_NETWORK_NS (3 * MS_NS)
+#define QUICK_IN_A_ROW 3
+#define SLOW_ROUNDS_MAX 20
 
 struct client {
     struct sim_node *node; /* NULL: it is remote */
@@ -31,7 +35,8 @@ struct client {
 };
 
 static enum { CLIENTS_WAIT, CLIENTS_RUN, CLIENTS_END } phase;
-static unsigned remote_count; /* of the fibers that run on the clients' machine */
+static struct service *remote_service; /* of the last remote client */
+static unsigned remote_count;          /* of the fibers that run on the clients' machine */
 
 /* A node without a majority serves its own copy, and says so. A remote client may be on any node. */
 static bool was_stale(const struct client *client)
@@ -234,18 +239,16 @@ static void consume(struct client *client, unsigned topic)
         !succeeds(client, service_cursor_open(client->topics[topic], "default", NULL, cursor, &client->error),
                   "open a cursor"))
         return;
-    uint64_t asked_ns = sim.now_ns;
+    struct hold asked;
+    history_begin_take(&asked, client->node, topic);
     enum walrus_code code = service_cursor_take(*cursor, &(struct walrus_read_limits){0}, 0, sim.settings.lease_ms,
                                                 &entries, &client->error);
     if (!succeeds(client, code, "take a job")) {
         drop_cursor(client, topic);
     } else if (entries.count > 0) {
         struct hold *hold = sim_allocate(sizeof *hold);
-        *hold = (struct hold){.node = client->node,
-                              .end_count = client->node != NULL ? client->node->end_count : 0,
-                              .topic = topic,
-                              .sequence = entries.items[0].sequence,
-                              .asked_ns = asked_ns};
+        *hold = asked;
+        hold->sequence = entries.items[0].sequence;
         history_see(topic, &entries.items[0]);
         history_take(hold);
         answer(client, hold);
@@ -333,6 +336,7 @@ static void connect_remote(void)
     const struct client_config config = {
         .url = url.chars, .timeout_ms = 2 * sim.settings.config.write_timeout_ms, .renews_session = true};
     SIM_CHECK(service_open_client(&config, &service, &error) == WALRUS_OK, "cannot connect: %s", error.message);
+    remote_service = service;
     start_clients(NULL, service);
 }
 
@@ -404,4 +408,48 @@ void clients_check_topics(void)
     FOR_EACH_NODE(node)
     (void)node_run(node, check_node, NULL);
     history_check_batches();
+}
+
+/* ---- missing wake-ups ---- */
+
+/*
+ * Nearly every wait of the product has a timeout, so a missing wake-up only makes requests slow. An election or an
+ * image does that too, but not for long.
+ */
+static void check_speed(struct client *client)
+{
+    const uint64_t bound_ns = QUICK_SYNCS * sim.settings.sync_ns + QUICK_NETWORK_NS;
+    unsigned slow_count = 0;
+    for (unsigned quick_count = 0; quick_count < QUICK_IN_A_ROW;) {
+        const uint64_t end = history_end(0);
+        client->began_ns = sim.now_ns;
+        if (open_topic(client, 0)) {
+            append_bytes(client, 0, PAYLOAD_BYTES_MIN);
+            read_currently(client, 0);
+        }
+        const uint64_t took_ns = sim.now_ns - client->began_ns;
+        quick_count++;
+        if (history_end(0) > end && took_ns <= bound_ns)
+            continue;
+        quick_count = 0;
+        SIM_CHECK(++slow_count < SLOW_ROUNDS_MAX,
+                  "an append and a read take %" PRIu64 " ns in a healthy cluster; a wake-up may be missing", took_ns);
+        sim_count("slow requests in a healthy cluster");
+        sim_sleep_ms(sim_below(sim_election_ms()));
+    }
+    close_all(client);
+}
+
+static void check_speed_on(struct sim_node *node, void *argument)
+{
+    (void)argument;
+    check_speed(&(struct client){.node = node, .service = node->service});
+}
+
+void clients_check_speed(void)
+{
+    FOR_EACH_NODE(node)
+    (void)node_run(node, check_speed_on, NULL);
+    if (remote_service != NULL)
+        check_speed(&(struct client){.service = remote_service});
 }

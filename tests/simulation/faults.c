@@ -1,13 +1,16 @@
 /* faults.c - the faults that all scenarios share, and the fiber that chooses among them and a scenario's own. */
 #include <inttypes.h>
 #include <stdio.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 
 #include "service/cluster/shards/node_state.h"
 #include "service/remote/router/directory_calls.h"
+#include "tests/simulation/holds.h"
 #include "tests/simulation/nodes.h"
 #include "tests/simulation/old_chunks.h"
 #include "tests/simulation/raft_io.h"
+#include "tests/simulation/stops.h"
 
 #define FAULTS_MAX 64
 #define MEMBERS_MIN 2 /* that removals leave */
@@ -69,21 +72,6 @@ static void cut_all_power(void)
 {
     FOR_EACH_NODE(node)
     node_cut_power(node);
-}
-
-/* Most of what a node stores takes several syncs, and the moments between them are short. */
-static void crash_in_sync(void)
-{
-    struct sim_node *node = pick_victim();
-    bool is_syncing = true;
-    for (uint64_t left = 1 + sim_below(12); is_syncing && left > 0; left--)
-        is_syncing = sim_wait(&node->sync_ns, sim_now_ms() + 8 * sim_election_ms());
-    if (!is_syncing || sim.is_calm)
-        return;
-    if (sim_percent(50))
-        node_cut_power(node);
-    else
-        node_crash(node);
 }
 
 static void stop(void)
@@ -498,7 +486,6 @@ static void lose_files_and_leader(void)
 static const struct fault machine_faults[] = {{"crash", 4, crash},
                                               {"power cut", 3, cut_power},
                                               {"power cut of all", 1, cut_all_power},
-                                              {"crash in a sync", 5, crash_in_sync},
                                               {"stop", 2, stop},
                                               {"suspend", 3, suspend},
                                               {"slow disk", 3, slow_disk},
@@ -577,6 +564,8 @@ void faults_run(void)
     offer(&choice, sim.settings.has_common_faults && sim.settings.remote_client_count > 0 ? client_faults : NULL);
     unsigned total = choice.count > 0 ? choice.limits[choice.count - 1] : 0;
     sim.is_calm = false;
+    sim_spawn(NULL, "stops", stops_run, NULL);
+    sim_spawn(NULL, "holds", holds_run, NULL);
     if (sim.settings.has_common_faults && sim.settings.loses_files && sim.settings.changes_members)
         sim_spawn_fault(restore_only_voter, NULL);
     while (sim_now_ms() < end_ms) {
@@ -587,7 +576,7 @@ void faults_run(void)
             sim_spawn_fault(cause, (void *)choice.faults[i]);
             break;
         }
-        fiber_sleep_ns(sim_below(2 * sim.settings.fault_gap_ms * MS_NS));
+        (void)fiber_wait(NULL, MIN(sim.now_ns + sim_below(2 * sim.settings.fault_gap_ms * MS_NS), end_ms * MS_NS));
     }
 }
 

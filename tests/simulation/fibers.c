@@ -29,6 +29,7 @@ struct fiber {
     void *argument;
     const void *key; /* NULL: it waits for none */
     bool has_begun, has_ended;
+    bool runs_product;
     char *stack;
     jmp_buf place;
     char locals[]; /* its thread-local variables, while another fiber runs */
@@ -242,6 +243,7 @@ struct fiber *fiber_start(struct sim_node *node, const char *name, void *(*run)(
     fiber->node = node;
     fiber->number = ++count;
     fiber->run = run;
+    fiber->runs_product = node != NULL || strcmp(name, "thread") == 0 || strcmp(name, "client") == 0;
     fiber->argument = argument;
     fiber_set_name(fiber, name);
     memcpy(fiber->locals, locals.first_values, locals.first_values_size);
@@ -304,6 +306,16 @@ const char *fiber_name(const struct fiber *fiber)
 bool fiber_has_ended(const struct fiber *fiber)
 {
     return fiber->has_ended;
+}
+
+bool fiber_runs_product(const struct fiber *fiber)
+{
+    return fiber->runs_product;
+}
+
+size_t fiber_stack_bytes(void)
+{
+    return (size_t)(running->stack + STACK_BYTES - (char *)__builtin_frame_address(0));
 }
 
 struct fiber *fiber_self(void)

@@ -10,7 +10,7 @@
 
 #include "service/cluster/replica/replica_files.h"
 #include "service/remote/router/directory_calls.h"
-#include "tests/simulation/kernel.h"
+#include "tests/simulation/stops.h"
 
 #define BLOCK_BYTES 4096
 #define DISK_BYTES ((uint64_t)64 << 30)
@@ -28,12 +28,14 @@ uint64_t files_sync_ns(const struct sim_node *node)
 static int await_sync(int fd)
 {
     struct sim_node *node = sim_own_node();
-    uint64_t began_ns = sim.now_ns;
     if (node == NULL)
         return 0;
+    const struct durable_write write = stops_before("a sync", 0);
+    const uint64_t began_ns = sim.now_ns;
     sim_wake(&node->sync_ns);
     fiber_sleep_ns(files_sync_ns(node));
     power_note_sync(fd, began_ns);
+    stops_after(write);
     return 0;
 }
 
@@ -45,6 +47,15 @@ REPLACE(int, fsync, int fd)
 REPLACE(int, fdatasync, int fd)
 {
     return await_sync(fd);
+}
+
+/* The product deletes the files of a copy in this way. A power cut does not bring them back. */
+REPLACE(int, remove, const char *path)
+{
+    const struct durable_write write = stops_before("the removal of a copy's file", 0);
+    int status = REAL(remove)(path);
+    stops_after(write);
+    return status;
 }
 
 /* Real blocks for a ballast or a segment file would take most of a run's time. */
@@ -164,7 +175,7 @@ void files_copy_tree(const char *from, const char *to)
 static int remove_one(const char *path, const struct stat *status, int type, struct FTW *place)
 {
     (void)status, (void)type, (void)place;
-    return remove(path);
+    return REAL(remove)(path);
 }
 
 void files_remove_tree(const char *path)

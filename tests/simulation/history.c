@@ -6,6 +6,7 @@
 #include <walrus/walrus_metadata.h>
 
 #include "service/base/clock.h"
+#include "service/remote/router/directory_calls.h"
 #include "tests/simulation/kernel.h"
 
 #define APPENDS_MAX 65536
@@ -39,6 +40,8 @@ static struct {
     uint64_t end;
     struct slot slots[APPENDS_MAX];
 } topics[SIM_TOPICS_MAX];
+static uint64_t stamps_ns[SIM_SHARDS_MAX + 1];  /* the newest that a replica of the shard has applied */
+static uint64_t released_ns[SIM_NODES_MAX + 1]; /* by node; at 0, of any client's session */
 
 static uint8_t byte_of(uint64_t append, size_t at)
 {
@@ -168,12 +171,55 @@ void history_check_batches(void)
 
 /* ---- jobs ---- */
 
+void history_begin_take(struct hold *hold, const struct sim_node *node, unsigned topic)
+{
+    *hold = (struct hold){
+        .node = node, .end_count = node != NULL ? node->end_count : 0, .topic = topic, .asked_ns = sim.now_ns};
+    memcpy(hold->stamps_ns, stamps_ns, sizeof stamps_ns);
+}
+
+void history_note_stamp(uint64_t shard, uint64_t time_ns)
+{
+    if (shard <= SIM_SHARDS_MAX && time_ns > stamps_ns[shard])
+        stamps_ns[shard] = time_ns;
+}
+
+void history_note_release(const struct sim_node *node)
+{
+    released_ns[node != NULL ? node->id : 0] = sim.now_ns;
+}
+
+/* The lease has begun with a stamp after those that were known before the take. */
+static bool may_have_expired(const struct hold *hold)
+{
+    for (unsigned shard = FIRST_SHARD; sim.settings.lease_ms != 0 && shard <= SIM_SHARDS_MAX; shard++) {
+        if (stamps_ns[shard] - hold->stamps_ns[shard] >= sim.settings.lease_ms * MS_NS)
+            return true;
+    }
+    return false;
+}
+
+/* Without a claim timeout, nothing but a removal is a reason to release a node or a client. */
+static bool may_be_released(const struct hold *hold)
+{
+    const struct sim_node *node = hold->node;
+    if (sim.settings.config.claim_timeout_ms == SIM_LONG_MS)
+        return false;
+    /* A node is itself the client of each shard of which it has no copy. */
+    const bool is_client = node == NULL || stamps_ns[DIRECTORY_SHARD] != 0;
+    return (is_client && released_ns[0] >= hold->asked_ns) || (node != NULL && released_ns[node->id] >= hold->asked_ns);
+}
+
+static bool has_lived(const struct hold *hold)
+{
+    const struct sim_node *node = hold->node;
+    return node == NULL || (node->end_count == hold->end_count && node->state == NODE_RUNNING &&
+                            !node->may_be_removed && hold->asked_ns >= node->unsafe_jobs_ns);
+}
+
 bool history_is_certain(const struct hold *hold)
 {
-    bool has_timeouts = sim.settings.lease_ms != 0 || sim.settings.config.claim_timeout_ms != SIM_LONG_MS;
-    if (has_timeouts || hold->node == NULL || hold->asked_ns < hold->node->unsafe_jobs_ns)
-        return false;
-    return hold->node->end_count == hold->end_count && hold->node->state == NODE_RUNNING && !hold->node->may_be_removed;
+    return has_lived(hold) && !may_have_expired(hold) && !may_be_released(hold);
 }
 
 /* An earlier job that no client has seen yet fails this check when it is taken. */
@@ -233,5 +279,7 @@ void history_finish(const struct hold *hold)
     SIM_CHECK(slot->finished_ns == 0, "job %" PRIu64 " of topic %s has two holders, and both have acknowledged it",
               hold->sequence, name);
     slot->finished_ns = sim.now_ns;
+    if (history_is_certain(hold))
+        sim_count("jobs that could not have had another holder");
     sim_count("jobs acknowledged");
 }

@@ -40,12 +40,23 @@ struct hold {
     uint64_t end_count;          /* of that node */
     unsigned topic;
     uint64_t sequence;
-    uint64_t asked_ns; /* when the take began */
+    uint64_t asked_ns;                      /* when the take began */
+    uint64_t stamps_ns[SIM_SHARDS_MAX + 1]; /* the newest of each shard at that time */
     uint64_t taken_ns;
     uint64_t answered_ns; /* when the answer began; 0: not yet */
 };
 
-/* Whether only the consumer's own answer can have ended the hold: its process lives, and there is no timeout. */
+/* Before a take. Sets all that is known of the hold by then. */
+void history_begin_take(struct hold *hold, const struct sim_node *node, unsigned topic);
+
+/* These come before a replica applies an entry with this time, or takes back the jobs of a silent node or client. */
+void history_note_stamp(uint64_t shard, uint64_t time_ns);
+void history_note_release(const struct sim_node *node); /* NULL: of a client's session */
+
+/*
+ * Whether only the consumer's own answer can have ended the hold: its process lives, its lease has not run out by the
+ * cluster's time, and the cluster has not released its node or its session.
+ */
 bool history_is_certain(const struct hold *hold);
 
 /* The take has returned the job. The history keeps the pointer. */

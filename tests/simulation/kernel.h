@@ -41,6 +41,12 @@ void fiber_set_name(struct fiber *fiber, const char *name);
 const char *fiber_name(const struct fiber *fiber);
 bool fiber_has_ended(const struct fiber *fiber);
 
+/* True for the fibers of a node, for clients, and for the threads that the product starts on the clients' machine. */
+bool fiber_runs_product(const struct fiber *fiber);
+
+/* How much of its stack the running fiber uses. */
+size_t fiber_stack_bytes(void);
+
 /* NULL between two events, and during an observation. Nothing may block then. */
 struct fiber *fiber_self(void);
 
@@ -84,11 +90,29 @@ void files_remove_tree(const char *path);
 
 /* ---- power.c ---- */
 
+/* Whether a power cut can take back what the running fiber writes. */
+bool power_is_watching(void);
+
 /* Before a write, and after a sync. */
 void power_note_write(int fd, off_t offset, size_t size);
 void power_note_sync(int fd, uint64_t began_ns);
 
 /* Makes all writes of the node durable. */
 void power_sync_all(const struct sim_node *node);
+
+bool power_has_unsynced_writes(ino_t inode);
+
+/* ---- folders.c ---- */
+
+/* After a creation, and after a sync. */
+void folders_note_creation(int folder_fd, const char *path);
+void folders_note_sync(ino_t folder, uint64_t began_ns);
+
+/* Before the running fiber waits for other work. It must have synced the folder of each file that it has replaced. */
+void folders_check_idle(void);
+
+/* The node loses its newest changes of names, back to a random one. */
+void folders_take_back(const struct sim_node *node);
+void folders_sync_all(const struct sim_node *node);
 
 #endif

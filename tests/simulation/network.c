@@ -488,6 +488,7 @@ static int look(struct pollfd *fds, size_t count, struct fiber *poller)
 
 int network_poll(struct pollfd *fds, size_t count, uint64_t deadline_ns)
 {
+    folders_check_idle();
     while (look(fds, count, fiber_self()) == 0 && fiber_wait(fiber_self(), deadline_ns)) {
     }
     return look(fds, count, NULL);

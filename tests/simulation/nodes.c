@@ -16,6 +16,8 @@
 #define REQUEST_TIMEOUT_MS 10000
 #define FREE_BYTES ((uint64_t)32 << 30)
 
+static bool is_founded;
+
 /* ---- the end of a process ---- */
 
 static void end_process(struct sim_node *node)
@@ -58,6 +60,7 @@ void node_wipe(struct sim_node *node)
 {
     node_crash(node);
     sim_note("node %" PRIu64 " is emptied", node->id);
+    power_sync_all(node); /* a power cut must not bring a file back */
     files_remove_tree(node->dir);
 }
 
@@ -120,6 +123,7 @@ static void serve(struct sim_node *node)
                                               .context = node};
     SIM_CHECK(listener_start(&listening, &listener, &error) == WALRUS_OK, "%s", error.message);
     node->state = NODE_RUNNING;
+    is_founded = true;
     sim_wake(sim.nodes);
     clients_start_on(node);
     if (sim.scenario->on_start != NULL)
@@ -160,11 +164,11 @@ static void run_process(void *argument)
         handle_failure(node);
 }
 
-/* Only the very first start may found the cluster. */
+/* Only the first node may found the cluster, until it has run once. */
 static void choose_seeds(struct sim_node *node)
 {
     struct cluster_config *config = &node->config;
-    config->must_join = node->id != 1 || node->end_count > 0;
+    config->must_join = node->id != 1 || is_founded;
     config->seed_count = 0;
     FOR_EACH_NODE(other)
     {

@@ -36,4 +36,7 @@ bool clients_have_ended(void);
 /* Appends and reads through every node, and compares all entries with what the clients have seen. */
 void clients_check_topics(void);
 
+/* For a healthy cluster without shards. Its nodes and remote clients must answer without waiting for a timer. */
+void clients_check_speed(void);
+
 #endif

@@ -28,20 +28,25 @@ struct dirty_file {
 
 static struct dirty_file *dirty_files;
 
-static bool is_watching(void)
+bool power_is_watching(void)
 {
     return sim.settings.loses_unsynced_writes && sim_own_node() != NULL;
+}
+
+static struct dirty_file *find_inode(ino_t inode)
+{
+    struct dirty_file *file = dirty_files;
+    while (file != NULL && file->inode != inode)
+        file = file->next;
+    return file;
 }
 
 static struct dirty_file *find(int fd, ino_t *inode)
 {
     struct stat status;
-    struct dirty_file *file = dirty_files;
     SIM_CHECK(fstat(fd, &status) == 0, "descriptor %d is no open file", fd);
-    while (file != NULL && file->inode != status.st_ino)
-        file = file->next;
     *inode = status.st_ino;
-    return file;
+    return find_inode(status.st_ino);
 }
 
 static struct old_bytes *add_write(int fd, off_t offset, size_t size)
@@ -65,7 +70,7 @@ static struct old_bytes *add_write(int fd, off_t offset, size_t size)
 
 void power_note_write(int fd, off_t offset, size_t size)
 {
-    if (is_watching())
+    if (power_is_watching())
         (void)add_write(fd, offset, size);
 }
 
@@ -89,7 +94,10 @@ static void forget(struct dirty_file *file)
 void power_note_sync(int fd, uint64_t began_ns)
 {
     ino_t inode = 0;
-    struct dirty_file *file = is_watching() ? find(fd, &inode) : NULL;
+    if (!power_is_watching())
+        return;
+    struct dirty_file *file = find(fd, &inode);
+    folders_note_sync(inode, began_ns);
     if (file == NULL)
         return;
     struct old_bytes **synced = &file->writes;
@@ -123,6 +131,12 @@ void power_sync_all(const struct sim_node *node)
         if (file->node == node)
             forget(file);
     }
+    folders_sync_all(node);
+}
+
+bool power_has_unsynced_writes(ino_t inode)
+{
+    return find_inode(inode) != NULL;
 }
 
 void node_cut_power(struct sim_node *node)
@@ -134,6 +148,7 @@ void node_cut_power(struct sim_node *node)
         if (file->node == node)
             take_back(file);
     }
+    folders_take_back(node);
     power_sync_all(node);
 }
 
@@ -156,7 +171,7 @@ REPLACE(ssize_t, pwritev64, int fd, const struct iovec *parts, int count, off_t 
 REPLACE(int, fflush, FILE *file)
 {
     int status = REAL(fflush)(file);
-    if (is_watching() && file != stdout && file != stderr) {
+    if (power_is_watching() && file != stdout && file != stderr) {
         struct old_bytes *write = add_write(fileno(file), 0, (size_t)ftello(file));
         memset(write->bytes, 0, write->size);
     }

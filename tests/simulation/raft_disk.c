@@ -15,6 +15,7 @@
 #include "service/cluster/raft_log/raft_check.h"
 #include "tests/simulation/checks.h"
 #include "tests/simulation/raft_io.h"
+#include "tests/simulation/stops.h"
 
 #define DISK_RETRY_NS (500 * MS_NS)
 #define FILE_NAME "metadata1" /* the product takes this name for a sign that a replica has run */
@@ -165,8 +166,25 @@ static size_t read_file(const char *path, struct contents *contents)
     return size;
 }
 
+/* All requests are completed by one caller. So their first record and the node's role tell them apart. */
+static struct durable_write begin_write(const struct raft_disk *disk, const struct buffer *records)
+{
+    static const char *const names[] = {[RECORD_VOTE] = "a vote",
+                                        [RECORD_ENTRY] = "a Raft append",
+                                        [RECORD_TRUNCATE] = "a truncation",
+                                        [RECORD_SNAPSHOT] = "a snapshot"};
+    struct wire_reader from = {.at = records->bytes, .left = records->length};
+    const uint64_t type = wire_number(&from);
+    (void)wire_number(&from);
+    (void)wire_number(&from);
+    const uint64_t entry_type = type == RECORD_ENTRY ? wire_number(&from) : 0;
+    const uint64_t role = disk->own != NULL && disk->own->runs_raft ? raft_state(&disk->own->raft->raft) : 0;
+    return stops_before(names[type], type << 16 | entry_type << 8 | role);
+}
+
 static void write_records(struct raft_disk *disk, struct buffer *records)
 {
+    const struct durable_write durable = begin_write(disk, records);
     if (disk->fd < 0)
         disk->fd = open(disk->path, O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, 0600);
     /* A fault may delete the folder of a running replica. */
@@ -175,6 +193,7 @@ static void write_records(struct raft_disk *disk, struct buffer *records)
                   disk->path);
     (void)apply_records(&disk->contents, records->bytes, records->length);
     buffer_free(records);
+    stops_after(durable);
 }
 
 static raft_index last_index_of(const struct contents *contents)
@@ -235,7 +254,7 @@ static int recover(struct raft_io *io, const struct raft_configuration *members)
 {
     const struct contents *contents = &disk_of(io)->contents;
     raft_term term = contents->count > 0 ? contents->entries[contents->count - 1].term : contents->snapshot.term;
-    return store_members(disk_of(io), members, term);
+    return store_members(disk_of(io), members, term != 0 ? term : 1);
 }
 
 static struct raft_snapshot *copy_snapshot(const struct contents *contents)
@@ -373,6 +392,16 @@ raft_term raft_disk_stored_term(const struct raft_disk *disk)
     return disk->contents.term;
 }
 
+raft_id raft_disk_stored_vote(const struct raft_disk *disk)
+{
+    return disk->contents.vote;
+}
+
+raft_index raft_disk_stored_index(const struct raft_disk *disk)
+{
+    return last_index_of(&disk->contents);
+}
+
 const struct raft_buffer *raft_disk_snapshot_members(const struct raft_disk *disk)
 {
     return disk->contents.snapshot.index != 0 ? &disk->contents.members : NULL;
@@ -421,7 +450,6 @@ REPLACE(int, raft_check, const char *path, uint64_t node_id, const struct raft_p
 {
     struct raft_disk disk = {.fd = -1};
     const char *file = disk.path;
-    (void)state;
     name_file(path, disk.path);
     size_t size = read_file(file, &disk.contents);
     const struct contents contents = disk.contents;
@@ -433,6 +461,10 @@ REPLACE(int, raft_check, const char *path, uint64_t node_id, const struct raft_p
         contents.term < witness->term || (contents.term == witness->term && contents.vote == 0 && witness->vote != 0);
     if (is_vote_old)
         (void)snprintf(verdict->loss, sizeof verdict->loss, "the stored term or vote is damaged");
+    if (verdict->loss[0] != '\0')
+        check_loss(verdict->loss);
+    if (state != WITNESS_SOUND)
+        check_loss("its witness is lost");
     if (repairs && truncate(file, (off_t)size) != 0 && errno != ENOENT)
         return errno;
     if (repairs && is_vote_old) {

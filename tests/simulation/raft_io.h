@@ -28,6 +28,8 @@ bool raft_disk_work(struct raft_disk *disk, bool cancels);
 
 /* libraft has a new term in memory while it still waits for the sync. */
 raft_term raft_disk_stored_term(const struct raft_disk *disk);
+raft_id raft_disk_stored_vote(const struct raft_disk *disk);
+raft_index raft_disk_stored_index(const struct raft_disk *disk);
 
 /* The members of the stored snapshot, or NULL. */
 const struct raft_buffer *raft_disk_snapshot_members(const struct raft_disk *disk);

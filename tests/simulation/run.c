@@ -14,6 +14,7 @@
 #include "tests/simulation/kernel.h"
 #include "tests/simulation/nodes.h"
 #include "tests/simulation/situations/situations.h"
+#include "tests/simulation/stops.h"
 
 #define START_NS (1000000 * MS_NS)
 #define FRAMES_MAX 32
@@ -171,9 +172,9 @@ static void choose_settings(struct sim_settings *settings)
     settings->node_count = settings->changes_members ? 5 : settings->first_node_count;
     settings->has_common_faults = true;
     settings->loses_files = sim_percent(40);
-    settings->loses_unsynced_writes = sim_percent(40);
-    settings->fault_ms = 20 * election_ms;
-    settings->fault_gap_ms = election_ms * one_of(1, 2, 4) / 2;
+    settings->loses_unsynced_writes = sim_percent(60);
+    settings->fault_ms = 28 * election_ms;
+    settings->fault_gap_ms = election_ms * one_of(1, 3, 5) / 2;
     settings->settle_ms = 60000;
     settings->topic_count = 2;
     settings->topics[0] = "a";
@@ -186,6 +187,9 @@ static void choose_settings(struct sim_settings *settings)
     settings->large_per_mille = sim_percent(5) ? 15 : 0;
     settings->sync_ns = one_of(50000, 500000, 3000000);
     settings->pause_odds = (unsigned)one_of(0, 2000, 200);
+    settings->stop_odds = (unsigned)one_of(15, 40, 150);
+    settings->hold_odds = (unsigned)one_of(25, 100, 600);
+    settings->stops_in_founding = sim.scenario->found == NULL && sim_percent(30);
     settings->spike_percent = (unsigned)one_of(0, 2, 15);
     settings->mishap_percent = (unsigned)one_of(0, 2, 15);
     settings->situation_count = 40;
@@ -235,6 +239,7 @@ static void run_script(void *argument)
     (void)argument;
     situations_run();
     nodes_create();
+    stops_allow_in_calm(sim.settings.stops_in_founding);
     if (scenario->found != NULL)
         scenario->found();
     else if (sim.settings.first_node_count > 1 && sim_percent(10))
@@ -245,8 +250,12 @@ static void run_script(void *argument)
             (void)sim_wait(sim.nodes, SIM_NEVER);
     }
     sim_settle();
+    stops_allow_in_calm(sim.settings.stops_in_set_up);
     if (scenario->set_up != NULL)
         scenario->set_up();
+    stops_allow_in_calm(false);
+    if (sim.settings.stops_in_set_up)
+        sim_settle();
     sim.is_set_up = true;
     clients_begin();
     faults_run();

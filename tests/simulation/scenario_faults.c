@@ -1,9 +1,14 @@
 /* scenario_faults.c - the common faults, and some that disturb a node's stream of commands. */
+#include <inttypes.h>
 #include <stdio.h>
+
+#include <walrus/walrus_replica.h>
 
 #include "service/cluster/shards/node_state.h"
 #include "service/core/mutation_codec.h"
+#include "tests/simulation/drills.h"
 #include "tests/simulation/history.h"
+#include "tests/simulation/kernel.h"
 #include "tests/simulation/nodes.h"
 
 #define SET_BACK_NS (4000 * (int64_t)MS_NS) /* too little to make a clock wrong */
@@ -90,15 +95,89 @@ static void trim_late(void)
         (void)node_run(node, visit_for_trim, NULL);
 }
 
+/* ---- changes of retention that race with the leader's trims ---- */
+
+static bool changes_retention;
+
+struct listing {
+    int (*visit)(const struct walrus_expiry *expiry, void *context);
+    void *context;
+};
+
+static int visit_late(const struct walrus_expiry *expiry, void *context)
+{
+    const struct listing *listing = context;
+    if (changes_retention && !sim.is_calm && sim_percent(50))
+        sim_sleep_ms(sim_below(2 * sim_election_ms()));
+    return listing->visit(expiry, listing->context);
+}
+
+/* Holds the leader between computing a trim and sending it. Its locks are the same when no trim is due. */
+REPLACE(enum walrus_code, walrus_expiry_list, struct walrus_log *log, uint64_t now_ns,
+        int (*visit)(const struct walrus_expiry *expiry, void *context), void *context, struct walrus_error *error)
+{
+    return REAL(walrus_expiry_list)(log, now_ns, visit_late, &(struct listing){visit, context}, error);
+}
+
+static bool retain(struct service_topic *topic, struct walrus_retention retention)
+{
+    const struct walrus_topic_settings settings = {.retention = retention};
+    return service_topic_configure(topic, &settings, WALRUS_SET_RETENTION, NULL) == WALRUS_OK;
+}
+
+/* Only this node changes the topic, so its changes apply in their order, also after a timeout. */
+static void keep_all_again(struct service_topic *topic)
+{
+    static const char payload[DRILL_ENTRY_BYTES];
+    struct walrus_topic_info kept = {0};
+    struct walrus_topic_info later = {0};
+    for (unsigned i = 0; i < 3; i++)
+        (void)service_append(topic, payload, sizeof payload, 0, NULL, NULL);
+    (void)retain(topic, (struct walrus_retention){WALRUS_RETAIN_AGE, 1});
+    sim_sleep_ms(sim_below(3 * sim.settings.config.retention_interval_ms));
+    if (!retain(topic, (struct walrus_retention){WALRUS_RETAIN_ALL}) ||
+        service_topic_info(topic, &kept, NULL) != WALRUS_OK)
+        return;
+    sim_sleep_ms(sim_below(3 * sim_election_ms()));
+    if (service_topic_info(topic, &later, NULL) != WALRUS_OK)
+        return;
+    SIM_CHECK(later.first_sequence == kept.first_sequence, "retention frees entries of a topic that keeps all");
+    sim_count("changes of retention");
+}
+
+static void change_retention(void)
+{
+    const struct walrus_topic_settings settings = {.attributes.mode = 0600, .retention.mode = WALRUS_RETAIN_ALL};
+    struct sim_node *node = sim_own_node();
+    char name[32];
+    (void)snprintf(name, sizeof name, "aging-%" PRIu64, node->id);
+    while (changes_retention && !sim.is_set_up)
+        sim_sleep_ms(sim_election_ms());
+    for (sim_sleep_ms(sim_election_ms()); changes_retention && !sim.is_calm && node_enter(node); sim_sleep_ms(5)) {
+        struct service_topic *topic = NULL;
+        if (service_topic_open(node->service, name, WALRUS_CREATE, &settings, &topic, NULL) == WALRUS_OK) {
+            keep_all_again(topic);
+            service_topic_close(topic);
+        }
+        node_leave(node);
+    }
+}
+
 static void configure(void)
 {
+    changes_retention = sim_percent(30);
+    if (changes_retention)
+        sim.settings.config.retention_interval_ms = sim_election_ms() / 2;
     sim.settings.expects_no_damage = true;
+    sim.settings.expects_no_loss = true;
 }
 
 const struct scenario faults_scenario = {
     .name = "faults",
     .weight = 20,
     .configure = configure,
+    .on_start = change_retention,
+    .finish = clients_check_speed,
     .faults = (const struct fault[]){{"interrupted large append", 1, interrupt_large_append},
                                      {"lost files and time", 2, lose_files_and_time},
                                      {"late trim", 1, trim_late},

@@ -2,9 +2,11 @@
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <sys/param.h>
 
 #include <walrus/walrus_undo.h>
 
+#include "service/base/outage.h"
 #include "service/cluster/shards/directory.h"
 #include "tests/simulation/kernel.h"
 #include "tests/simulation/shard_checks.h"
@@ -25,21 +27,178 @@ static struct holding {
 
 static uint64_t last_shards[NAME_COUNT];
 
+/* What has happened to a name. The results of the clients must agree with it. */
+static struct life {
+    uint64_t seen_ns;        /* when a shard was last known to hold it */
+    uint64_t missed_ns;      /* when none did */
+    uint64_t created_ns;     /* when a replica last began to create or restore it */
+    uint64_t deleted_ns;     /* or to delete it */
+    unsigned deletion_count; /* that clients have begun, less those that were refused or have been seen */
+    bool is_held;
+} lives[NAME_COUNT];
+
+static uint64_t restored_ns; /* of any name */
+
+/* NAME_COUNT if the clients do not use it. */
+static unsigned number_of(const char *name)
+{
+    unsigned i = 0;
+    while (i < NAME_COUNT && (name == NULL || strcmp(name, names[i]) != 0))
+        i++;
+    return i;
+}
+
+static bool is_held(unsigned name)
+{
+    unsigned held = 0;
+    for (unsigned shard = FIRST_SHARD; shard <= SIM_SHARDS_MAX; shard++)
+        held |= holdings[shard].names;
+    return (held >> name & 1) != 0;
+}
+
+/* ---- the results of the clients ---- */
+
+struct request {
+    const char *action;
+    unsigned name;
+    uint64_t began_ns;
+    struct walrus_error error;
+};
+
+static struct request begin(const char *action, unsigned name)
+{
+    return (struct request){action, name, sim.now_ns};
+}
+
+#define REFUSAL(code) (UINT64_C(1) << (code))
+
+/* The clients compete, so a request may be refused, but only with a code of the mask. */
+static enum walrus_code judge(const struct request *request, enum walrus_code code, uint64_t refusals)
+{
+    const struct walrus_error *error = &request->error;
+    const bool awaits_names = sim.settings.loses_history && code == WALRUS_E_IO &&
+                              strstr(error->message, "has not told the recovered directory") != NULL;
+    sim_note("a client tries to %s '%s': %s", request->action, names[request->name],
+             code == WALRUS_OK ? "done" : error->message);
+    SIM_CHECK(code == WALRUS_OK || (refusals & REFUSAL(code)) != 0 || error_is_outage(error) || awaits_names ||
+                  (sim.settings.tolerates != NULL && sim.settings.tolerates(error)),
+              "a client cannot %s '%s': %s", request->action, names[request->name], error->message);
+    return code;
+}
+
+/* A recovery takes changes back, and a stale node says that it serves its own copy. */
+static bool may_be_outdated(const struct request *request)
+{
+    fiber_sleep_ns(0); /* check_event() takes the note */
+    return sim.settings.loses_history || sim_own_node()->stale_at_ns >= request->began_ns;
+}
+
+/* The name must have existed, or not, at some moment of the request. */
+static void expect_existence(const struct request *request, bool exists)
+{
+    const struct life *life = &lives[request->name];
+    if (may_be_outdated(request))
+        return;
+    const uint64_t last_ns = exists ? MAX(life->seen_ns, life->created_ns) : MAX(life->missed_ns, life->deleted_ns);
+    SIM_CHECK(last_ns >= request->began_ns, "a client tries to %s '%s', and is wrongly told that it %s",
+              request->action, names[request->name], exists ? "exists" : "does not exist");
+    sim_count("results for a name that were checked");
+}
+
+static void expect_change(const struct request *request, uint64_t changed_ns)
+{
+    SIM_CHECK(changed_ns >= request->began_ns, "a client could %s '%s', but no shard has done so", request->action,
+              names[request->name]);
+}
+
 /* ---- the clients ---- */
 
 /* Only a topic with an entry can be restored. */
-static void create_topic(struct service *service, const char *name, bool has_entry)
+static void create_topic(struct service *service, unsigned name, bool has_entry)
 {
     struct service_topic *topic = NULL;
-    if (strchr(name, '/') != NULL)
-        (void)service_submit(service,
-                             &(struct mutation){MUTATION_NAMESPACE_CREATE, .name = PARTITIONED, .partitions = 2},
-                             &(struct walrus_error){0});
-    if (service_topic_open(service, name, WALRUS_CREATE, NULL, &topic, NULL) != WALRUS_OK)
+    struct request request = begin("create the namespace of", name);
+    struct mutation parent = {MUTATION_NAMESPACE_CREATE, .name = PARTITIONED, .partitions = 2};
+    if (name >= TOP_NAME_COUNT)
+        (void)judge(&request, service_submit(service, &parent, &request.error), REFUSAL(WALRUS_E_EXISTS));
+    request = begin("create", name);
+    /* Another client may remove the namespace, or delete the topic before this one has its handle. */
+    const uint64_t refusals = REFUSAL(WALRUS_E_NOT_FOUND) | REFUSAL(WALRUS_E_DELETED);
+    enum walrus_code code = judge(
+        &request, service_topic_open(service, names[name], WALRUS_CREATE, NULL, &topic, &request.error), refusals);
+    if (code == WALRUS_E_NOT_FOUND || code == WALRUS_E_DELETED)
+        expect_existence(&request, false);
+    if (code != WALRUS_OK)
         return;
+    expect_existence(&request, true);
+    request.action = "append to";
     if (has_entry)
-        (void)service_append(topic, name, strlen(name), 0, NULL, NULL);
+        code = judge(&request, service_append(topic, "entry", strlen("entry"), 0, NULL, &request.error), refusals);
+    if (code == WALRUS_E_NOT_FOUND || code == WALRUS_E_DELETED)
+        expect_existence(&request, false);
     service_topic_close(topic);
+}
+
+static void delete_topic(struct service *service, unsigned name, bool is_restorable)
+{
+    struct life *life = &lives[name];
+    struct request request = begin("delete", name);
+    life->deletion_count++;
+    /* service_topic_delete() refuses a partition. The removal of a partitioned topic submits this for each one. */
+    struct mutation deletion = {is_restorable ? MUTATION_TOPIC_UNLINK : MUTATION_TOPIC_DELETE, .name = names[name]};
+    enum walrus_code code = service_submit(service, &deletion, &request.error);
+    (void)judge(&request, code, REFUSAL(WALRUS_E_NOT_FOUND));
+    if (code == WALRUS_OK) {
+        expect_change(&request, life->deleted_ns);
+    } else if (code == WALRUS_E_NOT_FOUND) {
+        life->deletion_count -= life->deletion_count > 0;
+        expect_existence(&request, false);
+    }
+}
+
+static void restore_topic(struct service *service, unsigned name)
+{
+    const char *new_name = sim_percent(50) ? names[sim_below(TOP_NAME_COUNT)] : NULL;
+    struct request request = begin("restore", name);
+    /* The new name may belong to another shard, and a node that has just started does not know the shards yet. */
+    const uint64_t refusals = REFUSAL(WALRUS_E_NOT_FOUND) | REFUSAL(WALRUS_E_EXISTS) | REFUSAL(WALRUS_E_INVALID) |
+                              REFUSAL(WALRUS_E_WOULD_BLOCK);
+    enum walrus_code code =
+        judge(&request, service_topic_restore(service, names[name], 0, new_name, &request.error), refusals);
+    if (code == WALRUS_OK)
+        expect_change(&request, restored_ns);
+    if (new_name != NULL)
+        request.name = number_of(new_name);
+    if (code == WALRUS_OK || code == WALRUS_E_EXISTS)
+        expect_existence(&request, true);
+}
+
+static struct walrus_node find_topic(struct service *service, unsigned name)
+{
+    struct walrus_node found = {0};
+    struct request request = begin("find", name);
+    enum walrus_code code =
+        judge(&request, service_lookup(service, names[name], &found, &request.error), REFUSAL(WALRUS_E_NOT_FOUND));
+    if (code == WALRUS_OK || code == WALRUS_E_NOT_FOUND)
+        expect_existence(&request, code == WALRUS_OK);
+    return found;
+}
+
+static void purge_topic(struct service *service, unsigned name)
+{
+    struct request request = begin("purge", name);
+    (void)judge(&request, service_topic_purge(service, names[name], 0, NULL, &request.error),
+                REFUSAL(WALRUS_E_NOT_FOUND));
+}
+
+/* Only an empty namespace can be removed. */
+static void remove_namespace(struct service *service)
+{
+    struct request request = begin("remove the namespace of", TOP_NAME_COUNT);
+    enum walrus_code code = judge(&request, service_namespace_remove(service, PARTITIONED, &request.error),
+                                  REFUSAL(WALRUS_E_NOT_FOUND) | REFUSAL(WALRUS_E_NOT_EMPTY));
+    if (code == WALRUS_OK)
+        expect_existence(&request, false);
 }
 
 /* As a router whose ticket a shard has refused. The name moves to the wished shard unless it is in use. */
@@ -62,37 +221,34 @@ static void choose_undo(struct service *service)
         (void)service_undo_configure(service, &settings, NULL);
 }
 
-/* The clients compete, so any request may fail. */
-static void change_name(struct sim_node *node, const char *name)
+static void change_name(struct sim_node *node, unsigned name)
 {
     struct service *service = node->service;
     uint64_t choice = sim_below(16);
     choose_undo(service);
     if (choice < 6)
         create_topic(service, name, sim_percent(70));
-    else if (choice < 8)
-        (void)service_topic_delete(service, name, NULL);
     else if (choice < 11)
-        (void)service_topic_unlink(service, name, NULL, NULL);
+        delete_topic(service, name, choice >= 8);
     else if (choice == 11)
-        (void)service_topic_restore(service, name, 0, sim_percent(50) ? names[sim_below(TOP_NAME_COUNT)] : NULL, NULL);
+        restore_topic(service, name);
     else if (choice == 12)
-        (void)service_topic_purge(service, name, 0, NULL, NULL);
+        purge_topic(service, name);
     else if (choice == 13)
-        (void)service_namespace_remove(service, PARTITIONED, NULL);
+        remove_namespace(service);
     else
-        renew_ticket(node->node, name, sim_below(3));
+        renew_ticket(node->node, names[name], sim_below(3));
+    (void)find_topic(service, (unsigned)sim_below(NAME_COUNT));
 }
 
 void shard_names_move(struct sim_node *node, void *argument)
 {
     (void)argument;
     for (unsigned i = 0; i < TOP_NAME_COUNT; i++) {
-        struct walrus_node found = {0};
-        (void)service_lookup(node->service, names[i], &found, NULL);
-        (void)service_topic_delete(node->service, names[i], NULL);
+        const struct walrus_node found = find_topic(node->service, i);
+        delete_topic(node->service, i, false);
         renew_ticket(node->node, names[i], (found.id >> SHARD_ID_BITS) == 0 ? FIRST_SHARD + 1 : FIRST_SHARD);
-        create_topic(node->service, names[i], false);
+        create_topic(node->service, i, false);
     }
 }
 
@@ -102,8 +258,8 @@ void shard_names_run_client(void)
     const uint64_t election_ms = sim.settings.config.election_timeout_ms;
     while (!sim.is_set_up)
         sim_sleep_ms(election_ms);
-    for (sim_sleep_ms(election_ms); !sim.is_calm && node_enter(node); sim_sleep_ms(sim_below(4 * election_ms))) {
-        change_name(node, names[sim_below(NAME_COUNT)]);
+    for (sim_sleep_ms(election_ms); !sim.is_calm && node_enter(node); sim_sleep_ms(sim_below(3 * election_ms))) {
+        change_name(node, (unsigned)sim_below(NAME_COUNT));
         node_leave(node);
     }
 }
@@ -147,9 +303,25 @@ REPLACE(enum walrus_code, fence_retire, struct fence *fence, struct walrus_log *
     return code;
 }
 
+/* A replica can apply several changes between two events, and answers before `holdings` shows them. */
+static void note_change(const struct mutation *mutation)
+{
+    const unsigned name = number_of(mutation->name);
+    if (mutation->kind == MUTATION_TOPIC_RESTORE) {
+        restored_ns = sim.now_ns;
+        for (unsigned i = 0; i < NAME_COUNT; i++)
+            lives[i].created_ns = sim.now_ns;
+    }
+    if (name < NAME_COUNT && mutation->kind == MUTATION_TOPIC_CREATE)
+        lives[name].created_ns = sim.now_ns;
+    if (name < NAME_COUNT && (mutation->kind == MUTATION_TOPIC_DELETE || mutation->kind == MUTATION_TOPIC_UNLINK))
+        lives[name].deleted_ns = sim.now_ns;
+}
+
 void shard_names_check_removal(struct service *service, const struct mutation *mutation)
 {
     struct walrus_node entry;
+    note_change(mutation);
     if (mutation->kind != MUTATION_NAMESPACE_REMOVE || strncmp(mutation->name, "names/", strlen("names/")) != 0 ||
         sim.settings.loses_history || walrus_lookup(service->log, mutation->name, &entry, NULL) != WALRUS_OK)
         return;
@@ -214,6 +386,21 @@ static void note_names(const struct replica *replica, struct holding *holding)
     }
 }
 
+static void follow_life(unsigned name)
+{
+    struct life *life = &lives[name];
+    const bool was_held = life->is_held;
+    life->is_held = is_held(name);
+    if (was_held || life->is_held)
+        life->seen_ns = sim.now_ns;
+    if (!was_held || !life->is_held)
+        life->missed_ns = sim.now_ns;
+    if (!was_held || life->is_held || sim.settings.loses_history)
+        return;
+    SIM_CHECK(life->deletion_count > 0, "'%s' has gone, though no client has deleted it", names[name]);
+    life->deletion_count--;
+}
+
 void shard_names_follow(void)
 {
     const struct layout *layout = shard_checks_layout();
@@ -227,6 +414,8 @@ void shard_names_follow(void)
         note_names(replica, &seen);
         holdings[replica->id] = seen;
     }
+    for (unsigned i = 0; i < NAME_COUNT; i++)
+        follow_life(i);
 }
 
 const char *shard_names_find_double(void)
@@ -243,14 +432,6 @@ const char *shard_names_find_double(void)
         held |= holdings[shard].names;
     }
     return NULL;
-}
-
-static bool is_held(unsigned name)
-{
-    unsigned held = 0;
-    for (unsigned shard = FIRST_SHARD; shard <= SIM_SHARDS_MAX; shard++)
-        held |= holdings[shard].names;
-    return (held >> name & 1) != 0;
 }
 
 /* A janitor may still be registering a name, so a wrong answer counts only if it lasts. */

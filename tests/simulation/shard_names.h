@@ -19,7 +19,7 @@ void shard_names_check_lookups(void);
 /* For node_run(). Deletes the names, and creates each on the other one of the first two shards. */
 void shard_names_move(struct sim_node *node, void *argument);
 
-/* Before a mutation is applied. */
+/* Before a mutation is applied. It also notes the changes that the clients' results are checked against. */
 void shard_names_check_removal(struct service *service, const struct mutation *mutation);
 
 #endif

@@ -87,9 +87,12 @@ struct sim_settings {
     bool has_common_faults;       /* those of faults.c */
     bool changes_members;         /* these two choose among the common faults */
     bool loses_files;
+    bool stops_in_founding;     /* nodes stop at durable writes before the faults too, while the first ones join */
+    bool stops_in_set_up;       /* and during `set_up`, which must then cope with that */
     bool loses_history;         /* a recovery may take acknowledged changes back */
     bool loses_unsynced_writes; /* in a power cut; it makes a run slower */
     bool expects_no_damage;     /* on a node without `may_refuse_start` */
+    bool expects_no_loss;       /* likewise: no crash makes a start find lost files or entries */
     unsigned topic_count;       /* of the common clients; 0: there are none */
     const char *topics[SIM_TOPICS_MAX];
     uint64_t client_gap_ms; /* the mean time between two requests of a client */
@@ -102,6 +105,8 @@ struct sim_settings {
     bool (*tolerates)(const struct walrus_error *error);
     uint64_t sync_ns;         /* of each node, without a fault */
     unsigned pause_odds;      /* a thread is held up at one of so many locks; 0: never */
+    unsigned stop_odds;       /* with common faults, a node stops at one of so many new durable writes; 0: never */
+    unsigned hold_odds;       /* likewise, a thread is held for long at one of so many new sites */
     unsigned spike_percent;   /* of packets that take much longer */
     unsigned mishap_percent;  /* of Raft messages that are lost, repeated or overtaken */
     unsigned situation_count; /* of each kind, before the run */

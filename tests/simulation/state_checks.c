@@ -3,8 +3,10 @@
 
 #include "service/cluster/machine/digest.h"
 #include "service/cluster/machine/replicated.h"
+#include "service/core/holders.h"
 #include "tests/simulation/checks.h"
 #include "tests/simulation/groups.h"
+#include "tests/simulation/history.h"
 #include "tests/simulation/kernel.h"
 #include "tests/simulation/old_chunks.h"
 
@@ -96,6 +98,7 @@ REPLACE(enum walrus_code, machine_apply, struct machine *machine, uint64_t index
     const bool is_comparable = !sim_own_node()->may_differ;
     const struct session before = session_of(machine, chunk.origin.node);
     const uint64_t time_ns = machine->time_ns;
+    history_note_stamp(replica_of(machine)->id, chunk.time_ns);
     enum walrus_code code = REAL(machine_apply)(machine, index, bytes, size, now_ms, error);
     if (code != WALRUS_OK && find_own(machine) != NULL)
         find_own(machine)->lost_index = index;
@@ -125,6 +128,29 @@ REPLACE(enum walrus_code, sessions_change, struct client_sessions *table, const 
     sim.applied_for_client = sim_own_node();
     sim_wake(&sim.applied_for_client);
     return REAL(sessions_change)(table, change, effects, error);
+}
+
+/* ---- releases, which excuse a job's second holder ---- */
+
+REPLACE(enum walrus_code, sessions_command, struct client_sessions *table, const struct session_command *command,
+        const struct session_effects *effects, struct walrus_error *error)
+{
+    if (command->verb == SESSION_RELEASE || command->verb == SESSION_END)
+        history_note_release(NULL);
+    return REAL(sessions_command)(table, command, effects, error);
+}
+
+REPLACE(enum walrus_code, holders_end_session, struct holder_table *table, uint64_t session, uint64_t *closed,
+        struct walrus_error *error)
+{
+    for (const struct sim_replica *own = sim.replicas; own != NULL; own = own->next) {
+        const struct machine *machine = &own->replica->machine;
+        for (size_t i = 0; own->replica->service->holders == table && i < machine->session_count; i++) {
+            if (machine->sessions[i].origin.session == session && machine->sessions[i].state == SESSION_RELEASED)
+                history_note_release(&sim.nodes[machine->sessions[i].origin.node - 1]);
+        }
+    }
+    return REAL(holders_end_session)(table, session, closed, error);
 }
 
 /* ---- replacing the log ---- */

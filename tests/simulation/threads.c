@@ -4,21 +4,25 @@
  * A lock keeps its state in the caller's own struct, in which zeros mean that it is free.
  */
 #include <errno.h>
+#include <fcntl.h>
 #include <linux/futex.h>
+#include <linux/openat2.h>
 #include <semaphore.h>
 #include <stdarg.h>
 #include <sys/syscall.h>
 
-#include "tests/simulation/kernel.h"
+#include "tests/simulation/holds.h"
 
 #define WALL_START_NS UINT64_C(1700000000000000000)
 #define CLOCK_READ_NS 40
 #define SPIN_READS UINT64_C(200000)
 #define YIELD_NS 20000
+#define CALLER __builtin_return_address(0)
 
 struct mutex {
     struct fiber *owner;
     bool is_wanted;
+    bool is_watched; /* a held thread waits until another one has had the mutex */
 };
 
 struct shared_lock {
@@ -27,6 +31,10 @@ struct shared_lock {
     unsigned waiting_writer_count;
     bool prefers_writers;
 };
+
+static _Thread_local unsigned lock_count; /* of all kinds, that the fiber has */
+static _Thread_local bool was_held;       /* since its last wait */
+static _Thread_local bool must_wait_again;
 
 /* ---- clocks and chance ---- */
 
@@ -143,10 +151,31 @@ REPLACE(int, pthread_setaffinity_np, pthread_t thread, size_t size, const cpu_se
 
 /* ---- mutexes ---- */
 
-/* A real thread can lose its CPU anywhere. Before a lock is where that matters most. */
-static void pause_by_chance(void)
+/* The mutex may be freed during the hold. NULL stands for another kind of lock. */
+static void hold(struct mutex *mutex)
 {
-    if (!sim.is_calm && sim.settings.pause_odds != 0 && sim_below(sim.settings.pause_odds) == 0)
+    if (mutex == NULL) {
+        holds_wait(NULL, lock_count > 0);
+        return;
+    }
+    was_held = true;
+    mutex->is_watched = true;
+    holds_wait(&mutex->is_watched, lock_count > 0);
+}
+
+/* What a thread has read under a lock may be out of date as soon as it has unlocked. */
+static void after_unlock(struct mutex *mutex, const void *caller)
+{
+    if (holds_choose(caller))
+        hold(mutex);
+}
+
+/* A real thread can lose its CPU anywhere. So it is held at a chosen site, and pauses by chance at any other. */
+static void before_lock(struct mutex *mutex, const void *caller)
+{
+    if (holds_choose(caller))
+        hold(mutex);
+    else if (!sim.is_calm && sim.settings.pause_odds != 0 && sim_below(sim.settings.pause_odds) == 0)
         fiber_sleep_ns(sim_spread(sim.settings.config.election_timeout_ms * MS_NS / 2));
 }
 
@@ -168,6 +197,7 @@ static int lock(struct mutex *mutex, uint64_t deadline_ns)
         (void)fiber_wait(mutex, look_ns < deadline_ns ? look_ns : deadline_ns);
     }
     mutex->owner = fiber_self();
+    lock_count++;
     return 0;
 }
 
@@ -175,16 +205,19 @@ static void unlock(struct mutex *mutex)
 {
     SIM_CHECK(mutex->owner == fiber_self(), "a thread unlocks a mutex that it does not hold");
     mutex->owner = NULL;
+    lock_count--;
     if (mutex->is_wanted)
         sim_wake(mutex);
-    mutex->is_wanted = false;
+    if (mutex->is_watched)
+        sim_wake(&mutex->is_watched);
+    mutex->is_wanted = mutex->is_watched = false;
 }
 
 REPLACE(int, pthread_mutex_lock, pthread_mutex_t *mutex)
 {
     if (fiber_self() == NULL)
         return 0;
-    pause_by_chance();
+    before_lock((struct mutex *)mutex, CALLER);
     return lock((struct mutex *)mutex, SIM_NEVER);
 }
 
@@ -202,17 +235,26 @@ REPLACE(int, pthread_mutex_timedlock, pthread_mutex_t *mutex, const struct times
 
 REPLACE(int, pthread_mutex_unlock, pthread_mutex_t *mutex)
 {
-    if (fiber_self() != NULL)
-        unlock((struct mutex *)mutex);
+    if (fiber_self() == NULL)
+        return 0;
+    SIM_CHECK(!must_wait_again,
+              "a thread waits without a look at its condition under the lock, and can miss a wake-up");
+    unlock((struct mutex *)mutex);
+    after_unlock((struct mutex *)mutex, CALLER);
     return 0;
 }
 
 /* ---- conditions and semaphores ---- */
 
-static int await_signal(pthread_cond_t *condition, pthread_mutex_t *mutex, uint64_t deadline_ns)
+static int await_signal(pthread_cond_t *condition, pthread_mutex_t *mutex, uint64_t deadline_ns, const void *caller)
 {
+    folders_check_idle();
+    const bool is_chosen = holds_choose(caller);
+    const bool is_spurious = is_chosen && sim_percent(50); /* POSIX lets a wait end without a signal */
     unlock((struct mutex *)mutex);
-    bool was_woken = fiber_wait(condition, deadline_ns);
+    bool was_woken = is_spurious || fiber_wait(condition, deadline_ns);
+    if (is_chosen)
+        hold((struct mutex *)mutex);
     (void)lock((struct mutex *)mutex, SIM_NEVER);
     return was_woken ? 0 : ETIMEDOUT;
 }
@@ -224,21 +266,30 @@ static uint64_t deadline_of(const struct timespec *until)
     return ns == SIM_NEVER || ns < WALL_START_NS / 2 ? ns : ns - wall_less_monotonic_ns();
 }
 
+/*
+ * A lost wake-up shows seldom, because the next signal usually makes up for it. So a thread that was held at a lock
+ * first returns at once. Nothing has changed meanwhile, so it must wait again before it unlocks. Otherwise it has
+ * decided to wait by what it had read before the hold. This relies on each such wait being in a loop under its lock.
+ */
 REPLACE(int, pthread_cond_wait, pthread_cond_t *condition, pthread_mutex_t *mutex)
 {
-    return await_signal(condition, mutex, SIM_NEVER);
+    must_wait_again = was_held;
+    was_held = false;
+    if (must_wait_again)
+        return 0;
+    return await_signal(condition, mutex, SIM_NEVER, CALLER);
 }
 
 REPLACE(int, pthread_cond_timedwait, pthread_cond_t *condition, pthread_mutex_t *mutex, const struct timespec *until)
 {
-    return await_signal(condition, mutex, deadline_of(until));
+    return await_signal(condition, mutex, deadline_of(until), CALLER);
 }
 
 REPLACE(int, pthread_cond_clockwait, pthread_cond_t *condition, pthread_mutex_t *mutex, clockid_t clock,
         const struct timespec *until)
 {
     (void)clock;
-    return await_signal(condition, mutex, deadline_of(until));
+    return await_signal(condition, mutex, deadline_of(until), CALLER);
 }
 
 REPLACE(int, pthread_cond_signal, pthread_cond_t *condition)
@@ -267,6 +318,18 @@ REPLACE(int, sem_post, sem_t *semaphore)
     return REAL(sem_post)(semaphore);
 }
 
+/* The engine opens its files in this way, and creates them with O_EXCL. */
+long REAL(syscall)(long number, ...);
+static long open_file(const long values[6])
+{
+    const char *path = (const char *)values[1];                      /* NOLINT(performance-no-int-to-ptr) */
+    const struct open_how *how = (const struct open_how *)values[2]; /* NOLINT(performance-no-int-to-ptr) */
+    long fd = REAL(syscall)(SYS_openat2, values[0], path, how, values[3]);
+    if (fd >= 0 && (how->flags & O_EXCL) != 0)
+        folders_note_creation((int)values[0], path);
+    return fd;
+}
+
 REPLACE(long, syscall, long number, ...)
 {
     long values[6];
@@ -277,6 +340,8 @@ REPLACE(long, syscall, long number, ...)
     va_end(arguments);
     if (number == SYS_pwrite64)
         power_note_write((int)values[0], values[3], (size_t)values[2]);
+    if (number == SYS_openat2)
+        return open_file(values);
     if (number != SYS_futex)
         return REAL(syscall)(number, values[0], values[1], values[2], values[3], values[4], values[5]);
     const uint32_t *word = (const uint32_t *)values[0]; /* NOLINT(performance-no-int-to-ptr) */
@@ -304,21 +369,24 @@ REPLACE(int, pthread_rwlock_rdlock, pthread_rwlock_t *rwlock)
     struct shared_lock *shared = (struct shared_lock *)rwlock;
     if (fiber_self() == NULL)
         return 0;
-    pause_by_chance();
+    before_lock(NULL, CALLER);
     while (shared->writer != NULL || (shared->prefers_writers && shared->waiting_writer_count > 0))
         (void)fiber_wait(shared, SIM_NEVER);
     shared->reader_count++;
+    lock_count++;
     return 0;
 }
 
 REPLACE(int, pthread_rwlock_wrlock, pthread_rwlock_t *rwlock)
 {
     struct shared_lock *shared = (struct shared_lock *)rwlock;
+    before_lock(NULL, CALLER);
     shared->waiting_writer_count++;
     while (shared->writer != NULL || shared->reader_count > 0)
         (void)fiber_wait(shared, SIM_NEVER);
     shared->waiting_writer_count--;
     shared->writer = fiber_self();
+    lock_count++;
     return 0;
 }
 
@@ -333,5 +401,7 @@ REPLACE(int, pthread_rwlock_unlock, pthread_rwlock_t *rwlock)
         shared->reader_count--;
     if (shared->reader_count == 0)
         sim_wake(shared);
+    lock_count--;
+    after_unlock(NULL, CALLER);
     return 0;
 }
