@@ -6,8 +6,10 @@ simulation_sources = files(
   'faults.c',
   'fibers.c',
   'files.c',
+  'folders.c',
   'groups.c',
   'history.c',
+  'holds.c',
   'loop.c',
   'main.c',
   'network.c',
@@ -36,6 +38,7 @@ simulation_sources = files(
   'shard_checks.c',
   'shard_faults.c',
   'shard_names.c',
+  'sites.c',
   'situations/lost_shards.c',
   'situations/members.c',
   'situations/messages.c',
@@ -48,6 +51,7 @@ simulation_sources = files(
   'situations/steward.c',
   'situations/votes.c',
   'state_checks.c',
+  'stops.c',
   'threads.c',
 )
 

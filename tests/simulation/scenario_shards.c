@@ -248,6 +248,8 @@ static void configure(void)
     settings->large_per_mille = 0;
     first_shard_count = 2 + (unsigned)sim_below(2);
     first_copies = settings->loses_files ? 3 : 1 + (unsigned)sim_below(3);
+    settings->expects_no_loss = true;
+    settings->stops_in_set_up = sim_percent(40);
     has_zones = sim_percent(25);
     converts_late = !settings->loses_files && sim_percent(25);
 }

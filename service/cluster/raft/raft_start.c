@@ -137,7 +137,14 @@ static int stand_alone(struct raft_node *node, int (*configure)(struct raft *, c
     if (status == 0)
         status = configure(&node->raft, &members);
     raft_configuration_close(&members);
-    return status == RAFT_CANTBOOTSTRAP ? 0 : status;
+    return status;
+}
+
+/* libraft stores the first term before the first entry. After a crash between the two, it refuses to begin again. */
+static int begin_log(struct raft_node *node)
+{
+    int status = stand_alone(node, raft_bootstrap);
+    return status == RAFT_CANTBOOTSTRAP ? stand_alone(node, raft_recover) : status;
 }
 
 static int settle_members(struct raft_node *node)
@@ -151,7 +158,7 @@ static int settle_members(struct raft_node *node)
      */
     bool is_unused = node->is_new && replica_is_loaded(replica) && replica->stored_index == 0;
     if (replica->identity.is_founder && is_unused && (!replica_in_doubt(replica) || is_alone(replica)))
-        return stand_alone(node, raft_bootstrap);
+        return begin_log(node);
     int status = recovers(replica) || has_moved ? stand_alone(node, raft_recover) : 0;
     return status == 0 && recovers(replica) && enroll_refound(replica, NULL) != WALRUS_OK ? RAFT_IOERR : status;
 }
