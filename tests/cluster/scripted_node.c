@@ -171,6 +171,7 @@ static void init_shard(struct replica *replica)
     (void)replica_note(replica, COPY_LOADED);
     (void)replica_note(replica, VOTE_CAUGHT_UP);
     replica->stored_index = stored_index;
+    replica->space.free_bytes = UINT64_MAX; /* it stays, because the node has no directory to measure */
     pthread_mutex_init(&replica->mutex, NULL);
     assert_non_null(replica->outbox);
     (void)snprintf(replica->files.raft_path, sizeof replica->files.raft_path, "%s", script.path);

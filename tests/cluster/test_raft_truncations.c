@@ -3,6 +3,7 @@
 #include <signal.h>
 #include <stdarg.h>
 #include <stddef.h>
+#include <stdio.h>
 #include <sys/resource.h>
 
 #include <cmocka.h>
@@ -142,7 +143,7 @@ static void assert_stop_and_doubt(void)
     assert_true(verdict.last_index <= 3);
 }
 
-/* The disk has no room for the shorter copy of a segment, but the next segment has its space already. */
+/* The disk fills just before the shorter copy of a segment is written, but the next segment has its space already. */
 static void a_failed_truncation_stops_the_node(void **state)
 {
     (void)state;
@@ -162,6 +163,60 @@ static void a_segment_that_stays_open_stops_the_node(void **state)
     assert_stop_and_doubt();
 }
 
+static void a_full_node_replaces_entries_only_when_it_has_room(void **state)
+{
+    (void)state;
+    begin_with_pool();
+    script.replica.space.free_bytes = 2 * script.replica.space.segment_bytes - 1;
+    APPEND(.term = 2, .after = 2, .after_term = 1, .commit = 3, .entries = "-");
+    run_jobs();
+    assert_int_equal(raft_current_term(raft), 2);
+    assert_int_equal(raft_term_at(raft, 3), 1);
+    assert_int_equal(raft_commit_index(raft), 2);
+    assert_int_equal(script.sent.append_entries_result.last_log_index, 2);
+    script.replica.space.free_bytes++;
+    APPEND(.term = 2, .after = 2, .after_term = 1, .commit = 3, .entries = "-");
+    run_jobs();
+    assert_false(replica_has_failed(&script.replica));
+    assert_int_equal(raft_term_at(raft, 3), 2);
+    assert_int_equal(raft->last_stored, 3);
+    assert_clean_stop();
+}
+
+static int (*set_term)(struct raft_io *io, raft_term term);
+static unsigned refusals;
+
+/* libraft counts a failed write too, so the next one goes to its other file. */
+static int set_term_on_full_disk(struct raft_io *io, raft_term term)
+{
+    struct rlimit usual;
+    if (refusals == 0)
+        return set_term(io, term);
+    refusals--;
+    assert_int_equal(getrlimit(RLIMIT_NOFILE, &usual), 0);
+    assert_int_equal(setrlimit(RLIMIT_NOFILE, &(struct rlimit){0, usual.rlim_max}), 0);
+    int status = set_term(io, term);
+    assert_int_equal(setrlimit(RLIMIT_NOFILE, &usual), 0);
+    (void)snprintf(io->errmsg, sizeof io->errmsg, "persist metadata1: write: %s", uv_strerror(UV_ENOSPC));
+    return status;
+}
+
+static void a_full_node_waits_to_store_its_term(void **state)
+{
+    (void)state;
+    begin_with_pool();
+    APPEND(.term = 2, .after = 3, .after_term = 1);
+    set_term = script.node.unguarded.set_term;
+    script.node.unguarded.set_term = set_term_on_full_disk;
+    refusals = 2;
+    assert_int_equal(script.node.io.set_term(&script.node.io, 3), 0);
+    assert_int_equal(refusals, 0);
+    assert_false(replica_has_failed(&script.replica));
+    assert_false(script.replica.is_full);
+    assert_true(raft_check_vote(script.path, &(struct raft_position){.term = 3}));
+    assert_clean_stop();
+}
+
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
@@ -172,6 +227,8 @@ int main(int argc, char **argv)
         TEST(an_entry_returns_while_it_is_being_written),
         TEST(a_failed_truncation_stops_the_node),
         TEST(a_segment_that_stays_open_stops_the_node),
+        TEST(a_full_node_replaces_entries_only_when_it_has_room),
+        TEST(a_full_node_waits_to_store_its_term),
     };
     if (argc > 1)
         cmocka_set_test_filter(argv[1]);

@@ -7,7 +7,7 @@
 
 #define TOPIC "bulk"
 #define PLENTY_BYTES ((uint64_t)32 << 30)
-#define SHORT_BYTES ((uint64_t)24 << 20) /* less than the reserve, but every write works */
+#define SHORT_BYTES ((uint64_t)32 << 20) /* less than the reserve, but every write works */
 
 /* The image is written with stdio, which the linker cannot replace. files.c refuses the engine's blocks. */
 REPLACE(enum walrus_code, node_files_write_image, const struct node_files *files, const struct buffer *bytes,
@@ -73,6 +73,22 @@ static void expect_append(struct sim_node *node, enum walrus_code expected, cons
               situation);
 }
 
+/* A deposed leader has an entry that no other node has. A truncation would fail on its full disk, so it must wait. */
+static void depose_full_leader(void)
+{
+    struct sim_node *deposed = drill_leader();
+    drill_isolate(deposed);
+    (void)drill_append(deposed, TOPIC, TOPIC);
+    set_free(deposed, 0);
+    DRILL_AWAIT(drill_append(drill_next(deposed), TOPIC, TOPIC) == WALRUS_OK, sim.settings.settle_ms,
+                "a majority takes no append");
+    network_heal();
+    for (uint64_t end_ms = sim_now_ms() + 6 * sim_election_ms(); sim_wait(&sim.truncated, end_ms);)
+        SIM_CHECK(sim.truncated != deposed, "node %" PRIu64 " truncates its Raft log on a full disk", deposed->id);
+    set_free(deposed, PLENTY_BYTES);
+    sim_settle();
+}
+
 static void finish(void)
 {
     struct sim_node *one = node_pick_running();
@@ -93,6 +109,7 @@ static void finish(void)
     change_space(one, PLENTY_BYTES);
     sim_settle();
     expect_append(one, WALRUS_OK, "although all disks have room again");
+    depose_full_leader();
 }
 
 const struct scenario full_disks_scenario = {

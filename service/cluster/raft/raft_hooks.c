@@ -307,7 +307,7 @@ static int set_term(struct raft_io *io, raft_term term)
     RAFT_INVARIANT(node, term > node->replica->term);
     node->replica->term = term;
     node->stored_vote = 0;
-    return raft_writes_stop_on_error(node, node->unguarded.set_term(io, term));
+    return raft_writes_set_term(node, term);
 }
 
 static int set_vote(struct raft_io *io, raft_id vote)
@@ -316,7 +316,7 @@ static int set_vote(struct raft_io *io, raft_id vote)
     /* A second vote in one term could elect a second leader. */
     RAFT_INVARIANT(node, node->stored_vote == 0 || node->stored_vote == vote);
     node->stored_vote = vote;
-    return raft_writes_stop_on_error(node, node->unguarded.set_vote(io, vote));
+    return raft_writes_set_vote(node, vote);
 }
 
 static void note_entries(struct raft_node *node, const struct raft_entry entries[], size_t count)
@@ -344,7 +344,7 @@ static int truncate_log(struct raft_io *io, raft_index index)
     RAFT_INVARIANT(node, index <= node->append_index);
     RAFT_INVARIANT(node, index == node->append_index || raft_state(&node->raft) != RAFT_LEADER);
     RAFT_INVARIANT(node, index == node->append_index || !raft_stores_own_snapshot(node));
-    /* On a full disk the truncation must go on: it can only be left unguarded. */
+    /* can_append() has found room. If the disk has filled since, the truncation can only go on unguarded. */
     if (index < node->append_index) {
         node->truncated_index = index;
         votes_before_truncation(node, index);

@@ -25,6 +25,7 @@ struct raft_loop {
     uv_timer_t timer;
     pthread_t thread;
     bool has_loop, running;
+    bool has_prepared_vote;
     uint64_t turn_ms;
 };
 
@@ -160,6 +161,10 @@ static void turn(struct raft_loop *loop)
     unsigned heartbeat_ms = node->raft.election_timeout / HEARTBEATS_PER_ELECTION;
     raft_set_heartbeat_timeout(&node->raft, heartbeat_ms + (node->replica->is_quiet ? heartbeat_ms / 2 : 0));
     raft_transport_deliver(&node->transport);
+    if (!loop->has_prepared_vote && node->replica->term > 0) {
+        loop->has_prepared_vote = true;
+        raft_writes_prepare_vote(node);
+    }
     takeover_work(node);
     votes_work(node, now_ms);
     raft_hooks_work(node, now_ms);

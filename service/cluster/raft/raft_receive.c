@@ -7,6 +7,7 @@
 #include "service/base/say.h"
 #include "service/cluster/raft/raft_writes.h"
 #include "service/cluster/raft_log/raft_segment.h"
+#include "service/cluster/replica/space.h"
 
 /* ---- snapshots ---- */
 
@@ -157,6 +158,9 @@ static bool can_append(struct raft_node *node, const struct raft_append_entries 
 {
     /* Guard: libraft can forget a truncation while it stores a snapshot. The old entries would stay in its files. */
     if (raft_stores_own_snapshot(node) && replaces_entry(&node->raft, append))
+        return false;
+    /* Guard: a truncation that fails stops the node. So a full node keeps its old entries until it has room. */
+    if (replaces_entry(&node->raft, append) && !space_allows_truncation(node->replica))
         return false;
     /*
      * Guard: raft_close() never ends if two segments wait for a truncation. Nor can libraft take back a replaced entry

@@ -2,8 +2,15 @@
 
 #include <errno.h>
 #include <stdlib.h>
+#include <unistd.h>
 
+#include "service/base/clock.h"
 #include "service/cluster/raft_log/raft_files.h"
+#include "service/cluster/replica/health.h"
+#include "service/cluster/replica/space.h"
+
+#define SPACE_RETRY_MS 100
+#define VOTE_FILES 2
 
 struct append {
     struct raft_io_append own;
@@ -20,6 +27,57 @@ int raft_writes_stop_on_error(struct raft_node *node, int status)
         replica_fail(node->replica, &error);
     }
     return status;
+}
+
+/* libraft returns the same error for every failed write. Only its message has the reason. */
+static bool lacked_space(const struct raft_io *io)
+{
+    return strstr(io->errmsg, uv_strerror(UV_ENOSPC)) != NULL;
+}
+
+/*
+ * libraft overwrites its term and vote in place, so they usually need no space. They do on a file system that copies
+ * on write. libraft cannot take a new term back, so the loop waits here. To its peers the node is
+ * silent meanwhile.
+ */
+static int store_vote(struct raft_node *node, int (*store)(struct raft_io *, unsigned long long),
+                      unsigned long long number)
+{
+    struct replica *replica = node->replica;
+    int status = store(&node->io, number);
+    if (status == 0 || !lacked_space(&node->io))
+        return raft_writes_stop_on_error(node, status);
+    /* libraft writes its files in turn, and counts failed attempts too. The next start needs two adjacent counts. */
+    for (unsigned stored_count = 0; stored_count < VOTE_FILES;) {
+        if (status != 0 && (!lacked_space(&node->io) || replica_is_stopping(replica)))
+            return raft_writes_stop_on_error(node, status);
+        if (status != 0 && !space_release_ballast(replica)) {
+            health_set_full(replica, true);
+            outbox_expire(replica->outbox, monotonic_ms());
+            sleep_ms(SPACE_RETRY_MS);
+        }
+        status = store(&node->io, number);
+        stored_count = status == 0 ? stored_count + 1 : 0;
+    }
+    health_set_full(replica, false);
+    return 0;
+}
+
+int raft_writes_set_term(struct raft_node *node, raft_term term)
+{
+    return store_vote(node, node->unguarded.set_term, term);
+}
+
+int raft_writes_set_vote(struct raft_node *node, raft_id vote)
+{
+    return store_vote(node, node->unguarded.set_vote, vote);
+}
+
+/* After a failure store_vote() creates the file. */
+void raft_writes_prepare_vote(struct raft_node *node)
+{
+    if (faccessat(node->replica->files.shard_fd, "raft/metadata2", F_OK, 0) != 0)
+        (void)node->unguarded.set_vote(&node->io, node->stored_vote);
 }
 
 /* The events of a write come from the loop's thread. Any thread may emit the others, which serve LIBRAFT_TRACE. */

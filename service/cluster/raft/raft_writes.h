@@ -15,6 +15,16 @@ void raft_writes_watch(struct raft_node *node);
 /* Stops the replica unless `status` is 0, and returns it. */
 int raft_writes_stop_on_error(struct raft_node *node, int status);
 
+/* As set_term() and set_vote() of struct raft_io. If the disk has no room for them, they wait until it has. */
+int raft_writes_set_term(struct raft_node *node, raft_term term);
+int raft_writes_set_vote(struct raft_node *node, raft_id vote);
+
+/*
+ * libraft creates the second of its two files for the term and the vote only at their next change, when the disk may be
+ * full. This creates it early. Call it once, when the node has a term.
+ */
+void raft_writes_prepare_vote(struct raft_node *node);
+
 /* As append() of struct raft_io. */
 int raft_writes_append(struct raft_node *node, struct raft_io_append *request, const struct raft_entry entries[],
                        unsigned count, raft_io_append_cb appended);

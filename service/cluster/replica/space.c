@@ -35,6 +35,20 @@ uint64_t space_measure(struct replica *replica)
     return replica->space.free_bytes;
 }
 
+/*
+ * The free space that the Raft log needs. To replace entries, libraft writes a shorter copy of one segment while it
+ * allocates the next one. The ballast is larger than this.
+ */
+static uint64_t raft_need_bytes(const struct space *space)
+{
+    return 2 * space->segment_bytes;
+}
+
+bool space_allows_truncation(struct replica *replica)
+{
+    return space_measure(replica) >= raft_need_bytes(&replica->space);
+}
+
 /* False if there was none. A hard link would keep the space, so the file is emptied too, unless it is a stranger's. */
 static bool remove_ballast(struct replica *replica)
 {
@@ -166,7 +180,7 @@ static void check_starving(struct replica *replica, uint64_t free_bytes, uint64_
     struct space *space = &replica->space;
     pthread_mutex_lock(&replica->mutex);
     const struct report *leader = replica_report_locked(replica, replica->view.leader);
-    bool is_stuck = !space->has_ballast && free_bytes < space->segment_bytes + MIB && leader->answers &&
+    bool is_stuck = !space->has_ballast && free_bytes < raft_need_bytes(space) && leader->answers &&
                     leader->last_index > space->seen_index && replica->view.commit_index == space->seen_index;
     space->seen_index = replica->view.commit_index;
     pthread_mutex_unlock(&replica->mutex);
@@ -187,7 +201,7 @@ enum ballast_action space_step(struct replica *replica, uint64_t free_bytes, uin
     (void)update_room(replica, free_bytes);
     check_starving(replica, free_bytes, now_ms);
     if (space->has_ballast)
-        return free_bytes < space->segment_bytes + MIB ? BALLAST_RELEASE : BALLAST_KEEP;
+        return free_bytes < raft_need_bytes(space) ? BALLAST_RELEASE : BALLAST_KEEP;
     bool can_spare = space->own_room_bytes > 0 && !replica->is_full && replica_is_loaded(replica) &&
                      replica->fetch_total_bytes == 0 && now_ms >= space->released_ms + BALLAST_PAUSE_MS;
     return space->ballast_bytes > 0 && can_spare ? BALLAST_CREATE : BALLAST_KEEP;

@@ -18,6 +18,9 @@ enum ballast_action { BALLAST_KEEP, BALLAST_CREATE, BALLAST_RELEASE };
 /* The free bytes of the disk. */
 uint64_t space_measure(struct replica *replica);
 
+/* Whether libraft has room to replace entries now. If not, the monitor frees the ballast or reports the full disk. */
+bool space_allows_truncation(struct replica *replica);
+
 /* Part of the monitor's step. Updates the room that appends may use, and decides on the ballast. */
 enum ballast_action space_step(struct replica *replica, uint64_t free_bytes, uint64_t now_ms);
 void space_change_ballast(struct replica *replica, enum ballast_action action);

@@ -207,7 +207,6 @@ class Space(unittest.TestCase):
             one, _, small = cluster.prepare_peers(1, 2, 3)
             self.shrink_disk(small, "48m")
             cluster.found()
-            one.lead()  # a deposed leader may have to replace entries, and exits if its disk is full
             wait_until(lambda: one.attempt("produce", "t", input="old\n").returncode == 0, "the cluster takes writes")
             for _ in range(14):
                 one.attempt("produce", "big", input=("x" * 400_000 + "\n") * 10)
