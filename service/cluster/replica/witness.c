@@ -2,7 +2,9 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/fs.h>
 #include <stdio.h>
+#include <sys/ioctl.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <unistd.h>
@@ -127,9 +129,23 @@ static bool write_out(const struct witness *witness)
     return pwrite(witness->fd, bytes, sizeof bytes, 0) == sizeof bytes;
 }
 
+/*
+ * xfs_fsr would move the file's bytes to a single extent and free the seal, so the file asks to be left alone. The
+ * defragmenters of ext4 and btrfs keep the seal, and those file systems refuse the flag.
+ */
+static void forbid_defragmentation(int fd)
+{
+    struct fsxattr attributes = {0};
+    if (ioctl(fd, FS_IOC_FSGETXATTR, &attributes) != 0)
+        return;
+    attributes.fsx_xflags |= FS_XFLAG_NODEFRAG;
+    (void)ioctl(fd, FS_IOC_FSSETXATTR, &attributes);
+}
+
 /* Writes the new file. A seal counts only where the file alone takes less space. */
 static bool fill(struct witness *witness)
 {
+    forbid_defragmentation(witness->fd);
     if (!write_out(witness))
         return false;
     const struct traits traits = traits_of(witness->fd);

@@ -7,7 +7,7 @@
  * It also tells a copy of the directory from the original, without the times that chown and touch change:
  * - It names its own inode and birth time, which a new file does not have.
  * - It has a seal: disk space that is reserved beyond its end. A tool that overwrites a file in place also truncates
- *   it, which frees that space.
+ *   it, which frees that space. A defragmentation leaves the seal in place.
  * - Each start makes a new witness and empties the old one, which a copy made of hard links still has.
  */
 #ifndef WALRUS_REPLICA_WITNESS_H

@@ -5,6 +5,7 @@ import os
 import random
 import re
 import shutil
+import subprocess
 import unittest
 
 import sharded
@@ -261,10 +262,31 @@ class Ballast(unittest.TestCase):
             node, = cluster.found(1)
             size = wait_until(lambda: ballast_bytes(node), "the node has a ballast")
             node.stop()
+            self.assertTrue((node.data / ".shard-1" / "raft" / "metadata2").exists(), "a later vote needs no space")
             os.link(node.data / ".shard-1" / "ballast", node.disk / "link")
             node.start()
             self.assertGreaterEqual(ballast_bytes(node), size)
             self.assertEqual((node.disk / "link").stat().st_blocks, 0)
+
+
+@unittest.skipUnless(os.geteuid() == 0 and shutil.which("xfs_fsr"), "needs root and xfsprogs")
+class Defragmentation(unittest.TestCase):
+    def test_a_defragmented_directory_is_no_copy(self):
+        with Cluster(*FLAGS, has_mounts=False) as cluster:
+            one, two = cluster.prepare_peers(1, 2)
+            image = cluster.root / "xfs"
+            run("truncate", "-s", "300M", image)
+            run("mkfs.xfs", "-q", image)
+            if subprocess.run(["mount", "-o", "loop", image, two.disk], check=False).returncode != 0:
+                self.skipTest("cannot mount XFS")
+            cluster.callback(subprocess.run, ["umount", "-l", two.disk])
+            cluster.found()
+            await_sound(one, two)
+            two.stop()
+            run("xfs_fsr", two.disk)
+            shell(CHORES[1], two.data, one.disk / "unused")
+            two.start()
+            self.assertNotIn(DOUBT, two.messages_of_this_run())
 
 
 class Released(unittest.TestCase):
