@@ -11,6 +11,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "service/base/say.h"
 #include "service/core/service.h"
 
 void address_join(const char *host, unsigned port, char address[ADDRESS_MAX])
@@ -95,6 +96,47 @@ static bool only_loopback(const struct sockaddr *address)
     return ntohl(((const struct sockaddr_in *)address)->sin_addr.s_addr) >> 24 == 127;
 }
 
+/* Whether the host of this address says by itself that it is meant for this machine only. */
+static bool names_loopback(const char *address)
+{
+    struct addrinfo *numeric = NULL;
+    char host[ADDRESS_MAX];
+    if (split(address, host) == NULL)
+        return false;
+    if (getaddrinfo(host, NULL, &(struct addrinfo){.ai_flags = AI_NUMERICHOST}, &numeric) != 0)
+        return strcasestr(host, "localhost") != NULL || strcasestr(host, "loopback") != NULL;
+    bool is_loopback = only_loopback(numeric->ai_addr);
+    freeaddrinfo(numeric);
+    return is_loopback;
+}
+
+/* Debian's /etc/hosts gives the machine's own name the address 127.0.1.1. Listening elsewhere could expose the port. */
+static void warn_of_loopback_name(int fd, const char *address)
+{
+    char bound[ADDRESS_MAX];
+    address_of(fd, false, bound);
+    say(SAY_WARN,
+        "%s resolves to the loopback address %s, which other machines cannot reach; to serve them, listen on this "
+        "machine's IP address, or correct /etc/hosts",
+        address, bound);
+}
+
+void address_warn_if_unreachable(int fd, const char *listened, const char *advertised, const char *flag)
+{
+    struct sockaddr_storage storage = {0};
+    struct sockaddr *name = (struct sockaddr *)&storage;
+    char bound[ADDRESS_MAX];
+    /* address_listen() has warned already if a name has led to the loopback address. */
+    if (getsockname(fd, name, &(socklen_t){sizeof storage}) != 0 || !only_loopback(name) || !names_loopback(listened) ||
+        names_loopback(advertised))
+        return;
+    address_of(fd, false, bound);
+    say(SAY_WARN,
+        "this server advertises %s, but listens only on the loopback address %s; unless a proxy forwards the port, "
+        "give an address that other machines can reach as %s",
+        advertised, bound, flag);
+}
+
 static void set_option(int fd, int level, int name, int value)
 {
     (void)setsockopt(fd, level, name, &value, sizeof value);
@@ -115,6 +157,8 @@ enum walrus_code address_listen(const char *address, int *fd, bool *is_loopback,
         if (*fd >= 0)
             close(*fd);
         *fd = -1;
+    } else if (*is_loopback && !names_loopback(address)) {
+        warn_of_loopback_name(*fd, address);
     }
     freeaddrinfo(found);
     return code;

@@ -17,8 +17,17 @@ enum walrus_code address_check(const char *address, struct walrus_error *error);
 /* Likewise, and the host must be a DNS name or an IP address that a peer can connect to, and the port not 0. */
 enum walrus_code address_check_reachable(const char *address, struct walrus_error *error);
 
-/* Opens a listening socket. `*is_loopback` says whether only this machine can reach it. */
+/*
+ * Opens a listening socket. `*is_loopback` says whether only this machine can reach it. It warns if that comes as a
+ * surprise, because the host is a name other than "localhost".
+ */
 enum walrus_code address_listen(const char *address, int *fd, bool *is_loopback, struct walrus_error *error);
+
+/*
+ * Warns if others are told to use `advertised`, although only this machine can reach the socket. `listened` is the
+ * address that address_listen() got, and `flag` the option that sets it.
+ */
+void address_warn_if_unreachable(int fd, const char *listened, const char *advertised, const char *flag);
 
 /* True if the socket is bound to one of the addresses that `address` resolves to. */
 bool address_is_bound(int fd, const char *address);

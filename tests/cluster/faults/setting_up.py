@@ -8,7 +8,7 @@ from damage import await_sound, damage_text
 from sharded import convert
 from support.checks import PATIENCE_SECONDS, wait_until
 from support.nodes import Client, Cluster
-from support.programs import numbered, run_tests
+from support.programs import can_unshare, numbered, run_tests
 
 FLAGS = ["--election-timeout", "300ms", "--write-timeout", "60s"]
 
@@ -214,6 +214,22 @@ class Mistakes(unittest.TestCase):
                 self.assertEqual(node.process.returncode, 64, host)
             node.start()
             self.assertEqual(node.own_status()["address"], node.address)
+
+    @unittest.skipUnless(can_unshare("--mount"), "needs a mount namespace")
+    def test_a_name_that_only_this_machine_reaches_gets_a_warning(self):
+        with Cluster(*FLAGS, has_mounts=False) as cluster:
+            node = cluster.prepare(1)
+            hosts = node.disk / "hosts"
+            hosts.write_text("127.0.0.1 localhost own-name\n")
+            node.enter = ["unshare", "--mount", "sh", "-c", f"mount --bind '{hosts}' /etc/hosts && exec \"$@\"", "sh"]
+            for flags, warning in ((["--raft-host", "localhost", "--client-host", "127.0.0.1"], None),
+                                   (["--raft-host", "own-name"], f"own-name:{node.raft_port} resolves to the loopback"),
+                                   (["--client-host", "own-name"], "resolves to the loopback"),
+                                   (["--raft-advertise-host", "own-name"], "listens only on the loopback")):
+                node.start(*flags)
+                node.stop()
+                self.assertEqual(node.messages_of_this_run().count("loopback"), 1 if warning else 0, flags)
+                self.assertIn(warning or "", node.messages_of_this_run())
 
     def test_cluster_flags_without_a_node_id_get_a_warning(self):
         with Cluster(has_mounts=False) as cluster:
