@@ -9,6 +9,7 @@
 
 #include "service/remote/router/directory_calls.h"
 #include "tests/simulation/drills.h"
+#include "tests/simulation/kernel.h"
 
 #define TOPIC "kept"
 #define VOTERS_MIN 3
@@ -152,6 +153,58 @@ static void remove_needed_voter(void)
     sim_count("removals refused");
 }
 
+static bool has_stored_promotion(const struct sim_node *node)
+{
+    const struct replica *replica = drill_replica(node);
+    return replica != NULL && roster_voters(&replica->stored_identity.roster) > 1;
+}
+
+/* The founder's disk and its link to the standby hold the entry back. */
+static void promote_unheard(struct sim_node *founder, struct sim_node *standby)
+{
+    const uint64_t end_ms = sim_now_ms() + sim.settings.settle_ms;
+    node_start(standby);
+    while (__builtin_popcountll(voters()) < 2)
+        SIM_CHECK(sim_wait(&sim.changed_members, end_ms), "node %" PRIu64 " is not promoted", standby->id);
+    founder->lacks_raft_segment = true;
+    network_cut(founder, standby);
+    DRILL_AWAIT(has_stored_promotion(founder), sim.settings.settle_ms, "the roster lacks a promotion");
+    sim_count("promotions lost by an only voter");
+}
+
+/*
+ * The only voter promotes a standby, and no Raft log gets the entry. Only the voter's roster has it. The voter returns
+ * in doubt, because its directory was moved to another disk. The standby cannot stand, so the voter must lead again.
+ */
+static void lose_first_promotion(struct sim_node *founder, struct sim_node *standby)
+{
+    char copy[sizeof sim.dir + 16];
+    (void)snprintf(copy, sizeof copy, "%s/copy", sim.dir);
+    promote_unheard(founder, standby);
+    drill_hold_down(founder);
+    founder->lacks_raft_segment = false;
+    network_reset(founder, standby);
+    network_heal();
+    files_copy_tree(founder->dir, copy);
+    files_remove_tree(founder->dir);
+    SIM_CHECK(rename(copy, founder->dir) == 0, "cannot move %s", copy);
+    node_start(founder);
+    DRILL_AWAIT(leader_node() != NULL, sim.settings.settle_ms, "no node leads after the only voter lost a promotion");
+}
+
+static void found(void)
+{
+    struct sim_node *founder = &sim.nodes[0];
+    node_start(founder);
+    DRILL_AWAIT(founder->state == NODE_RUNNING, sim.settings.settle_ms, "the founder does not start");
+    if (sim_percent(30))
+        lose_first_promotion(founder, drill_next(founder));
+    for (struct sim_node *node = founder + 1; node < founder + sim.settings.first_node_count; node++) {
+        if (node->is_retired)
+            node_start(node);
+    }
+}
+
 static void configure(void)
 {
     struct sim_settings *settings = &sim.settings;
@@ -170,5 +223,6 @@ static void configure(void)
 const struct scenario members_scenario = {.name = "members",
                                           .weight = 3,
                                           .configure = configure,
+                                          .found = found,
                                           .faults = (const struct fault[]){{"members", 100, disturb_members}, {0}},
                                           .finish = remove_needed_voter};

@@ -10,6 +10,7 @@
 /* In election timeouts. */
 #define CAUTION_TIMEOUTS 5
 #define UNFIT_TIMEOUTS 4
+#define LEADERLESS_TIMEOUTS 10
 
 void votes_store_position(struct raft_node *node)
 {
@@ -194,6 +195,40 @@ static bool is_only_voter_locked(const struct replica *replica)
     return self != NULL && self->is_voter && roster_voters(&replica->identity.roster) == 1;
 }
 
+/* Whether the Raft log has this node as its only voter, although the roster is later and has another one. */
+static bool has_lost_promotion_locked(const struct raft_node *node)
+{
+    const struct replica *replica = node->replica;
+    const struct member *self = view_member(&replica->view, replica->config.node_id);
+    return self != NULL && self->is_voter && count_voters(&node->raft) == 1 && !is_only_voter_locked(replica) &&
+           replica->identity.roster.index > replica->view.members_index;
+}
+
+/* A member of the roster that has a better log than this node, or may have one because it does not answer; or NULL. */
+static const struct roster_member *find_rival_locked(struct raft_node *node)
+{
+    const struct replica *replica = node->replica;
+    const struct roster *roster = &replica->identity.roster;
+    for (unsigned i = 0; i < roster->count; i++) {
+        const struct report *report = replica_report_locked(replica, roster->members[i].id);
+        if (roster->members[i].id == replica->config.node_id)
+            continue;
+        if (!report->answers || report->level < LEVEL_2 ||
+            !has_no_better_log(report, node->last_term, raft_last_index(&node->raft)))
+            return &roster->members[i];
+    }
+    return NULL;
+}
+
+/*
+ * A roster also has a change that is not committed. If no member has a better log than this node, no log has the
+ * promotion. The standby then never stands, so this node must lead as the only voter that it still is.
+ */
+static bool may_lead_alone_locked(struct raft_node *node)
+{
+    return is_only_voter_locked(node->replica) || (has_lost_promotion_locked(node) && find_rival_locked(node) == NULL);
+}
+
 /*
  * The log of a node in doubt may be from a time when it was the only voter, while the cluster has other voters by now.
  * Leading would then start a second history. A node that knows of no other member has nobody to ask.
@@ -221,7 +256,7 @@ void votes_before_tick(struct raft_node *node)
     if (!replica_in_doubt(replica) || raft_state(raft) != RAFT_FOLLOWER || count_voters(raft) != 1)
         return;
     pthread_mutex_lock(&replica->mutex);
-    if (!node->caution.has_own_term || !is_only_voter_locked(replica))
+    if (!node->caution.has_own_term || !may_lead_alone_locked(node))
         raft->election_timer_start = node->io.time(&node->io);
     pthread_mutex_unlock(&replica->mutex);
 }
@@ -236,7 +271,7 @@ static bool find_own_term(struct raft_node *node, uint64_t *term)
     const struct roster *roster = &replica->identity.roster;
     uint64_t silent_id = 0;
     pthread_mutex_lock(&replica->mutex);
-    bool is_current = is_only_voter_locked(replica) && roster->index >= replica->view.members_index;
+    bool is_current = may_lead_alone_locked(node) && roster->index >= replica->view.members_index;
     for (unsigned i = 0; i < roster->count; i++) {
         const struct report *report = replica_report_locked(replica, roster->members[i].id);
         if (roster->members[i].id == replica->config.node_id)
@@ -293,7 +328,7 @@ static void abstain(struct raft_node *node)
     struct raft *raft = &node->raft;
     uint64_t term = raft->current_term;
     pthread_mutex_lock(&node->replica->mutex);
-    bool wants_own_term = raft_state(raft) != RAFT_LEADER && is_only_voter_locked(node->replica);
+    bool wants_own_term = raft_state(raft) != RAFT_LEADER && may_lead_alone_locked(node);
     pthread_mutex_unlock(&node->replica->mutex);
     if (raft_state(raft) == RAFT_LEADER && count_voters(raft) > 1)
         return;
@@ -310,6 +345,27 @@ static void abstain(struct raft_node *node)
     RAFT_INVARIANT(node, raft->current_term == 0 || node->stored_vote != 0 || raft_state(raft) == RAFT_LEADER);
     node->caution.has_own_term = wants_own_term;
     (void)replica_note(node->replica, VOTE_TERM_KNOWN);
+}
+
+/*
+ * For a node in doubt. Usually the promoted node has the entry, stands, and sends it again. If no log has it, this node
+ * needs a term of its own, even if it has abstained before its last peer answered. Otherwise the operator must decide.
+ */
+static void check_lost_promotion(struct raft_node *node, uint64_t now_ms)
+{
+    struct replica *replica = node->replica;
+    pthread_mutex_lock(&replica->mutex);
+    bool is_lost = raft_state(&node->raft) == RAFT_FOLLOWER && has_lost_promotion_locked(node);
+    const struct roster_member *rival = is_lost ? find_rival_locked(node) : NULL;
+    uint64_t rival_id = rival != NULL ? rival->id : 0;
+    pthread_mutex_unlock(&replica->mutex);
+    if (is_lost && rival_id == 0 && !node->caution.has_own_term)
+        abstain(node);
+    if (rival_id != 0 && now_ms >= node->caution.led_ms + LEADERLESS_TIMEOUTS * replica->config.election_timeout_ms)
+        replica_complain(replica,
+                         "this node has lost the Raft entry that added a voter, and waits for node %" PRIu64
+                         ", which may have a longer log; if no leader is elected, run 'walrus cluster recover'",
+                         rival_id);
 }
 
 /*
@@ -362,6 +418,8 @@ void votes_work(struct raft_node *node, uint64_t now_ms)
         node->caution.led_ms = now_ms;
     if (replica->state.vote == VOTE_IN_DOUBT && !takeover_is_frozen(node))
         abstain(node);
+    if (replica_in_doubt(replica) && !takeover_is_frozen(node))
+        check_lost_promotion(node, now_ms);
     /* It has won only because all voters answered and none had a better log, so there is nothing to catch up with. */
     if (replica->state.vote == VOTE_CATCHING_UP && raft_state(&node->raft) == RAFT_LEADER)
         end_doubt(node, VOTE_WON, "has the best Raft log of all voters");
