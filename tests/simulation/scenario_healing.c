@@ -225,14 +225,19 @@ static void fill_disk(void)
     empty_disk();
 }
 
-/* A copy of a large log takes minutes. Meanwhile the disk may get room, and late reports may outvote the node. */
+/*
+ * A copy of a large log takes minutes. Meanwhile the disk may get room, and late reports may outvote the node. If they
+ * do not, it takes the peer's state before any digest has shown the difference.
+ */
 REPLACE(enum walrus_code, fetch_image, struct replica *replica, const struct fetch_order *order, struct image **image,
         struct walrus_error *error)
 {
     if (sim_own_node() == victim && victim->may_differ && replica_is_blocked(replica)) {
         empty_disk();
-        health_report_divergence(replica, replica->machine.applied_index);
-        sim_count("nodes outvoted during a copy");
+        bool is_outvoted = sim_percent(40);
+        if (is_outvoted)
+            health_report_divergence(replica, replica->machine.applied_index);
+        sim_count(is_outvoted ? "nodes outvoted during a copy" : "copies by a node that may differ");
     }
     enum walrus_code code = REAL(fetch_image)(replica, order, image, error);
     if (code == WALRUS_OK && sim_own_node()->copy_ms > 0)
@@ -283,6 +288,20 @@ static void await_agreement(void)
     victim->may_differ = false;
 }
 
+static bool has_checked_entries(void)
+{
+    const struct replica *replica = drill_replica(victim);
+    return replica != NULL && !node_files_are_unchecked(&replica->files);
+}
+
+/* A node that has taken a peer's state has the peer's sums, but may have kept a wrong entry until it has compared it.
+ */
+static void finish_difference(void)
+{
+    DRILL_AWAIT(has_checked_entries(), DIGEST_WAIT_MS, "node %" PRIu64 " does not compare its entries", victim->id);
+    read_everywhere();
+}
+
 const struct scenario difference_scenario = {.name = "difference",
                                              .weight = 2,
                                              .configure = configure_difference,
@@ -293,4 +312,4 @@ const struct scenario difference_scenario = {.name = "difference",
                                                                               {0}},
                                              .check = check_only_victim_is_harmed,
                                              .calm = await_agreement,
-                                             .finish = read_everywhere};
+                                             .finish = finish_difference};

@@ -236,7 +236,12 @@ static bool replace(struct healer *healer, uint64_t index)
         image_release(image);
         image = NULL;
     }
-    return install(healer, image != NULL ? image : fetch_from_any(healer, order), LOAD_ALL, &order);
+    if (image == NULL)
+        image = fetch_from_any(healer, order);
+    /* The peer's state takes the place of the sums that would have shown a wrong block. A new node has no blocks. */
+    if (image != NULL && !order.keeps_nothing && node_files_have_log(&healer->replica->files))
+        cross_check_owe(&healer->cross_check);
+    return install(healer, image, LOAD_ALL, &order);
 }
 
 /* The node's own image may be the newest that any running node has. */
@@ -328,8 +333,10 @@ void heal_work(struct healer *healer)
         take_care(healer);
     /* The caller applies the next entry now. */
     INVARIANT(healer->replica->service->log != NULL || replica_is_stopping(healer->replica));
-    if (!replica_is_stopping(healer->replica))
-        saver_work(&healer->saver);
+    if (replica_is_stopping(healer->replica))
+        return;
+    saver_work(&healer->saver);
+    cross_check_work(&healer->cross_check);
 }
 
 /* ---- within a chunk ---- */
@@ -395,6 +402,7 @@ enum walrus_code heal_begin(struct healer *healer, struct replica *replica, stru
     struct buffer bytes = {0};
     struct walrus_error own;
     *healer = (struct healer){.replica = replica, .saver.replica = replica};
+    cross_check_init(&healer->cross_check, replica);
     replica->machine.mend = mend;
     replica->machine.context = healer;
     if (order_for(healer).keeps_nothing) {
@@ -424,6 +432,7 @@ enum walrus_code heal_begin(struct healer *healer, struct replica *replica, stru
 void heal_end(struct healer *healer)
 {
     saver_await(&healer->saver);
+    cross_check_end(&healer->cross_check);
     image_release(healer->own);
     image_release(healer->staged);
 }

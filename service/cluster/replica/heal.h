@@ -5,7 +5,8 @@
  * - A repair keeps the node's own state and replaces damaged entries. It works in the middle of a chunk, so that a
  *   mutation that met the damage gives its usual result. If no peer can help, the node goes on and tries again later.
  * - A replacement takes a peer's state. It serves a new node, a node that is too far behind for the Raft log, and a
- *   node whose state is lost or has diverged. The node then skips the Raft entries that this state includes.
+ *   node whose state is lost or has diverged. The node then skips the Raft entries that this state includes, and
+ * compares the entries that it has kept with its peers' (cross_check.h).
  *
  * Writing the new image decides: a start after that finds the staged files. Where no image fits the files for a
  * moment, the node removes its image first, and a start then asks a peer.
@@ -13,11 +14,13 @@
 #ifndef WALRUS_REPLICA_HEAL_H
 #define WALRUS_REPLICA_HEAL_H
 
+#include "service/cluster/replica/cross_check.h"
 #include "service/cluster/replica/saver.h"
 
 struct healer {
     struct replica *replica;
     struct saver saver;
+    struct cross_check cross_check;
     struct image *own;         /* the stored image, if its entries were found damaged at the start */
     struct image *staged;      /* a replacement that was fetched within a chunk */
     bool staged_keeps_nothing; /* it has none of the blocks of this node */

@@ -14,6 +14,7 @@
 #define IDENTITY_VERSION 1
 #define IDENTITY_VERSION_RECOVERED 2 /* an older node would ignore the recovery, so it must not start */
 #define CHECKSUM_BYTES 8
+#define UNCHECKED_MARKER "unchecked"
 
 enum walrus_code node_files_failed(const char *action, const char *name, struct walrus_error *error)
 {
@@ -84,12 +85,31 @@ bool node_files_have_log(const struct node_files *files)
     return faccessat(files->data_fd, "catalog", F_OK, 0) == 0;
 }
 
-enum walrus_code node_files_mark_replica(const struct node_files *files, struct walrus_error *error)
+static enum walrus_code create_marker(int folder_fd, const char *name, struct walrus_error *error)
 {
-    int fd = openat(files->data_fd, REPLICA_MARKER, O_WRONLY | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
+    int fd = openat(folder_fd, name, O_WRONLY | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
     if (fd >= 0)
         close(fd);
-    return fd >= 0 && fsync(files->data_fd) == 0 ? WALRUS_OK : node_files_failed("create", REPLICA_MARKER, error);
+    return fd >= 0 && fsync(folder_fd) == 0 ? WALRUS_OK : node_files_failed("create", name, error);
+}
+
+enum walrus_code node_files_mark_replica(const struct node_files *files, struct walrus_error *error)
+{
+    return create_marker(files->data_fd, REPLICA_MARKER, error);
+}
+
+bool node_files_are_unchecked(const struct node_files *files)
+{
+    return faccessat(files->shard_fd, UNCHECKED_MARKER, F_OK, 0) == 0;
+}
+
+enum walrus_code node_files_set_unchecked(const struct node_files *files, bool is_unchecked, struct walrus_error *error)
+{
+    if (is_unchecked)
+        return create_marker(files->shard_fd, UNCHECKED_MARKER, error);
+    if (unlinkat(files->shard_fd, UNCHECKED_MARKER, 0) != 0 && errno != ENOENT)
+        return node_files_failed("remove", UNCHECKED_MARKER, error);
+    return WALRUS_OK;
 }
 
 static enum walrus_code write_file(const struct node_files *files, const char *name, const struct buffer *bytes,

@@ -68,6 +68,11 @@ uint64_t node_files_read_truncation(const struct node_files *files);
 enum walrus_code node_files_write_truncation(const struct node_files *files, uint64_t index,
                                              struct walrus_error *error);
 
+/* An empty file says that the entries must be compared with a peer's; see cross_check.h. It is created durably. */
+bool node_files_are_unchecked(const struct node_files *files);
+enum walrus_code node_files_set_unchecked(const struct node_files *files, bool is_unchecked,
+                                          struct walrus_error *error);
+
 enum walrus_code node_files_read_image(const struct node_files *files, struct buffer *bytes,
                                        struct walrus_error *error);
 enum walrus_code node_files_write_image(const struct node_files *files, const struct buffer *bytes,

@@ -380,6 +380,8 @@ class CatchUp(unittest.TestCase):
             fill(one, 2 << 10)
             with traffic_below(4 << 10):
                 three.start()
+            wait_until(lambda: not (three.data / ".shard-1" / "unchecked").exists(), "its peers confirm its entries")
+            self.assertNotIn("differ", three.messages())
             self.assertEqual((three.mount / "filler").read_bytes(), (one.mount / "filler").read_bytes())
             damage_text(three, "topic_data", "job-010")
             with traffic_below(2 << 10):
