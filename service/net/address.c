@@ -123,14 +123,11 @@ static void warn_of_loopback_name(int fd, const char *address)
 
 void address_warn_if_unreachable(int fd, const char *listened, const char *advertised, const char *flag)
 {
-    struct sockaddr_storage storage = {0};
-    struct sockaddr *name = (struct sockaddr *)&storage;
     char bound[ADDRESS_MAX];
-    /* address_listen() has warned already if a name has led to the loopback address. */
-    if (getsockname(fd, name, &(socklen_t){sizeof storage}) != 0 || !only_loopback(name) || !names_loopback(listened) ||
-        names_loopback(advertised))
-        return;
     address_of(fd, false, bound);
+    /* address_listen() has warned already if a name has led to the loopback address. */
+    if (!names_loopback(bound) || !names_loopback(listened) || names_loopback(advertised))
+        return;
     say(SAY_WARN,
         "this server advertises %s, but listens only on the loopback address %s; unless a proxy forwards the port, "
         "give an address that other machines can reach as %s",
