@@ -49,8 +49,10 @@ static int choose_advertised(const struct serve_settings *settings)
     }
     address_join(host, (unsigned)self->port, address);
     const char *chosen = address_check_reachable(address, NULL) == WALRUS_OK ? address : host;
-    if (address_check_reachable(chosen, NULL) == WALRUS_OK && kafka_broker_parse(node, chosen, self))
+    if (address_check_reachable(chosen, NULL) == WALRUS_OK && kafka_broker_parse(node, chosen, self)) {
+        address_warn_if_unreachable(kafka.config.fd, own->address, chosen, "--kafka-host");
         return 0;
+    }
     report("Kafka clients cannot connect to '%s'; give this machine's DNS name or IP address as --kafka-advertise-host",
            host);
     return EX_USAGE;

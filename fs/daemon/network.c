@@ -107,7 +107,11 @@ static int prepare(struct server *server, struct sandbox_rules *rules)
     /* All replicas share libuv's pool, and a sync occupies one of its threads. */
     (void)setenv("UV_THREADPOOL_SIZE", "16", 0);
     settings->cluster.key = network.key;
-    return open_port("Raft", "raft", settings->raft_address, &settings->cluster.listen_fd, &is_loopback);
+    status = open_port("Raft", "raft", settings->raft_address, &settings->cluster.listen_fd, &is_loopback);
+    if (status == 0)
+        address_warn_if_unreachable(settings->cluster.listen_fd, settings->raft_address, settings->cluster.address,
+                                    "--raft-host");
+    return status;
 }
 
 static void finish(struct server *server)

@@ -211,6 +211,10 @@ BUGS = {
                              "? 0 : status;"),
     "unstored-term-is-witnessed": ("raft/votes.c", "situations", "stored.term = node->replica->term;",
                                    "stored.term = raft->current_term;"),
+    "lost-promotion-elects-nobody": ("raft/votes.c", "members", "|| (has_lost_promotion_locked(node) &&",
+                                     "|| (false &&"),
+    "kept-entries-go-unchecked": ("replica/heal.c", "difference", "cross_check_owe(&healer->cross_check);", "(void)0;"),
+    "full-node-truncates": ("raft/raft_receive.c", "full-disks", "!space_allows_truncation(node->replica)", "false"),
     "unstored-vote-is-witnessed": ("raft/votes.c", "situations", "stored.vote = node->stored_vote;",
                                    "stored.vote = raft->voted_for;"),
 }

@@ -6,6 +6,7 @@
 #include "service/cluster/raft/admin.h"
 #include "service/cluster/replica/applier.h"
 #include "service/cluster/replica/current.h"
+#include "service/cluster/replica/entry_sums.h"
 #include "service/cluster/replica/health.h"
 #include "service/cluster/raft/scrub.h"
 #include "service/cluster/monitor/status.h"
@@ -23,6 +24,7 @@ struct caller {
     struct buffer reply;
     struct image *image; /* held for a copy */
     struct walrus_point_source source;
+    struct topic_list topics; /* for CALL_SUM */
 };
 
 static bool send_reply(struct caller *caller, enum walrus_code code, const struct walrus_error *error)
@@ -240,6 +242,8 @@ static enum walrus_code execute(struct caller *caller, const struct peer_call *c
     case CALL_SUSPECT:
         suspect(caller, call->arguments[0]);
         return WALRUS_OK;
+    case CALL_SUM:
+        return entry_sums_answer(caller->replica, &caller->topics, call, &caller->reply, error);
     case CALL_IMAGE:
         return send_image(caller, call->arguments[0], error);
     case CALL_READ:
@@ -288,6 +292,7 @@ bool peer_server_serve(struct raft_transport *transport, const struct peer_guest
         guests->serve_client(guests->context, link);
     walrus_point_source_close(&caller.source);
     image_release(caller.image);
+    topic_list_free(&caller.topics);
     buffer_free(&caller.request);
     buffer_free(&caller.reply);
     return false;

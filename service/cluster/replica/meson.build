@@ -2,7 +2,9 @@ if have_cluster
   service_sources += files(
     'applier.c',
     'clocks.c',
+    'cross_check.c',
     'current.c',
+    'entry_sums.c',
     'fetch.c',
     'forwarder.c',
     'generation.c',

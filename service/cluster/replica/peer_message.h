@@ -24,7 +24,8 @@ enum peer_operation {
     CALL_SUSPECT,    /* segment file; says that the caller got damaged entries from it */
     CALL_SCRUB,      /* begins a scrub; replies with the count of scrubs at its end */
     CALL_NODE,       /* four numbers for the node as a whole: see service/cluster/shards/node_calls.h */
-    CALL_RECOVERY    /* four numbers and a generation: see service/cluster/recovery/recovery_calls.h */
+    CALL_RECOVERY,   /* four numbers and a generation: see service/cluster/recovery/recovery_calls.h */
+    CALL_SUM         /* topic id, first and next sequence; replies with a number: see entry_sums.h */
 };
 
 struct greeting {

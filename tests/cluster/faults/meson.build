@@ -18,7 +18,7 @@ foreach each : [
   ['healing.py', 'differences with shards', ['ShardDifferences'], 'campaign'],
   ['members.py', 'overlapping changes', [], 'cluster'],
   ['copies.py', 'copies', ['Moves', 'Shards'], 'cluster'],
-  ['copies.py', 'chores', ['Chores', 'Ballast'], 'cluster'],
+  ['copies.py', 'chores', ['Chores', 'Ballast', 'Defragmentation'], 'cluster'],
   ['setting_up.py', 'set-up', ['OneCluster', 'Mistakes'], 'cluster'],
   ['setting_up.py', 'founding', ['Founding'], 'cluster'],
   ['surroundings.py', 'looking', ['Looking'], 'cluster'],
