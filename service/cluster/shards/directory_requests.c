@@ -7,6 +7,7 @@
 #include "service/core/rows.h"
 #include "service/cluster/shards/directory.h"
 #include "service/cluster/shards/registration.h"
+#include "service/remote/router/router.h"
 
 struct request {
     struct cluster_node *node;
@@ -67,7 +68,10 @@ static enum walrus_code find_unit(const struct request *request, const char *nam
     return code;
 }
 
-/* As find_unit(), with the wait of registration.h. A name that is where the directory says needs no other shard. */
+/*
+ * As find_unit(), with the wait of registration.h. A name that is where the directory says needs no other shard. That
+ * lookup must be current, because a lagging copy can still show a name that has gone to another shard.
+ */
 static enum walrus_code find_current(const struct request *request, const char *name, struct assignment *assignment)
 {
     struct cluster_node *node = request->node;
@@ -77,7 +81,7 @@ static enum walrus_code find_current(const struct request *request, const char *
     if (node->directory->recovery.generation_id == 0 || (code != WALRUS_OK && code != WALRUS_E_NOT_FOUND))
         return code;
     if (code == WALRUS_OK && !registration_is_complete(node) &&
-        directory_look_on(node, assignment->shard, unit, &found, READ_STALE, request->error) == WALRUS_OK &&
+        directory_look_on(node, assignment->shard, unit, &found, READ_FRESH, request->error) == WALRUS_OK &&
         (found.partitions == 0 || strcmp(unit, name) == 0))
         return WALRUS_OK;
     code = registration_await(node, request->error);
@@ -151,6 +155,20 @@ static enum walrus_code answer_shards(struct request *request)
     return code;
 }
 
+static enum walrus_code answer_spread(struct request *request)
+{
+    struct layout_shard place;
+    const char *group = row_get_text(&request->from);
+    const uint64_t shard = row_get_bounded(&request->from, SHARDS_MAX);
+    request->from.failed |= shard == DIRECTORY_SHARD;
+    enum walrus_code code = check_ready(request, READ_FRESH);
+    if (code != WALRUS_OK)
+        return code;
+    if (node_place(request->node, shard, &place) && router_spread_group(request->node->router, group, shard))
+        return WALRUS_OK;
+    return service_fail(request->error, WALRUS_E_NOT_FOUND, ENOENT, "cannot bring group '%s' to that shard", group);
+}
+
 static enum walrus_code answer_with(enum walrus_code (*answer)(struct request *), const struct walrus_slice *argument,
                                     struct service_reply *reply, void *node, struct walrus_error *error)
 {
@@ -171,6 +189,7 @@ HANDLER(find)
 HANDLER(assign)
 HANDLER(list)
 HANDLER(shards)
+HANDLER(spread)
 
 enum walrus_code directory_offer(struct cluster_node *node, struct service *directory, struct walrus_error *error)
 {
@@ -179,6 +198,7 @@ enum walrus_code directory_offer(struct cluster_node *node, struct service *dire
         {.name = DIRECTORY_ASSIGN_REQUEST, .changes = true, .handle = on_assign, .context = node},
         {.name = DIRECTORY_LIST_REQUEST, .handle = on_list, .context = node},
         {.name = DIRECTORY_SHARDS_REQUEST, .handle = on_shards, .context = node},
+        {.name = DIRECTORY_SPREAD_REQUEST, .changes = true, .handle = on_spread, .context = node},
     };
     enum walrus_code code = directory_count_names(node, directory, error);
     for (size_t i = 0; code == WALRUS_OK && i < sizeof offers / sizeof offers[0]; i++)

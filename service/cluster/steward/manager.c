@@ -6,6 +6,7 @@
 #include "service/base/say.h"
 #include "service/cluster/placement/backup_part.h"
 #include "service/cluster/shards/conversion.h"
+#include "service/cluster/steward/own_copies.h"
 #include "service/cluster/steward/steward.h"
 #include "service/cluster/replica/replica_files.h"
 
@@ -52,10 +53,20 @@ static void adopt_if_founder(struct replica *directory)
         (void)layout_update(directory->service, adopt_layout, &adoption, NULL);
 }
 
+/* A steward that joins or founds a shard adds to the list, so the list must not be made while it does. */
+static void list_own_copies(struct cluster_node *node)
+{
+    struct walrus_error error;
+    if (own_copies_begin(node->dir, &error) != WALRUS_OK)
+        replica_complain(node->directory, "%s", error.message);
+}
+
 /* Returns true once the layout is current. */
 static bool read_layout(struct cluster_node *node)
 {
     struct replica *directory = node->directory;
+    if (node->layout.version == 0) /* only this thread changes it */
+        list_own_copies(node);
     struct layout *layout = malloc(sizeof *layout);
     /*
      * Stewards delete and found copies by a current layout. Until a command of this run is applied, the directory may

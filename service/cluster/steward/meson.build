@@ -5,6 +5,7 @@ if have_cluster
     'duties.c',
     'janitor_rounds.c',
     'manager.c',
+    'own_copies.c',
     'steward.c',
     'steward_facts.c',
     'steward_invariants.c',

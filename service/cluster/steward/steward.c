@@ -2,7 +2,9 @@
 
 #include <errno.h>
 #include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
+#include <unistd.h>
 
 #include "service/base/clock.h"
 #include "service/base/invariant.h"
@@ -68,6 +70,11 @@ static bool is_cancelled(void *context)
     return node->stopping || (node_place(node, steward->id, &place) && steward_cancels_open(&steward->state, &place));
 }
 
+static enum walrus_code note_copy(const struct steward *steward, uint64_t group_id, struct walrus_error *error)
+{
+    return own_copies_note(steward->node->dir, steward->id, group_id, error);
+}
+
 static enum walrus_code open_with(struct steward *steward, struct cluster_config *config, struct walrus_error *error)
 {
     struct cluster_node *node = steward->node;
@@ -80,7 +87,10 @@ static enum walrus_code open_with(struct steward *steward, struct cluster_config
     steward->retention = (struct shared_retention){0};
     node->replica_count++;
     enum walrus_code code = replica_open(config, node->port, &steward->replica, error);
-    if (code != WALRUS_OK)
+    /* Founding and recovering give a group a new id. The steward also knows that group by its former entry. */
+    if (code == WALRUS_OK)
+        (void)note_copy(steward, steward->replica->group_id, NULL);
+    else
         node->replica_count--;
     return code;
 }
@@ -106,13 +116,32 @@ static enum walrus_code attach(struct steward *steward, struct walrus_error *err
     return code;
 }
 
-static void detach(struct steward *steward)
+static void stop_serving(struct steward *steward)
 {
     if (steward->is_served)
         gateway_remove_shard(steward->node->gateway, steward->id);
+    steward->is_served = false;
+}
+
+static void detach(struct steward *steward)
+{
+    stop_serving(steward);
     if (steward->is_attached)
         router_detach(steward->node->router, steward->id);
-    steward->is_attached = steward->is_served = false;
+    steward->is_attached = false;
+}
+
+/* The copy stays in use if an outage keeps the node's consumers from taking their jobs along. */
+static enum walrus_code hand_over(struct steward *steward, struct walrus_error *error)
+{
+    /* The gateway goes first, or the router's client could connect to this very copy. */
+    stop_serving(steward);
+    if (!steward->is_attached)
+        return WALRUS_OK;
+    enum walrus_code code = router_hand_over(steward->node->router, steward->id, error);
+    if (code == WALRUS_OK)
+        steward->is_attached = false;
+    return code;
 }
 
 static void close_replica(struct steward *steward)
@@ -184,6 +213,13 @@ static enum walrus_code open_group(struct steward *steward, uint64_t group_id, s
     return open_with(steward, &config, error);
 }
 
+static enum walrus_code join(struct steward *steward, uint64_t group_id, struct walrus_error *error)
+{
+    say(SAY_INFO, "this node gets a copy");
+    enum walrus_code code = note_copy(steward, group_id, error);
+    return code == WALRUS_OK ? open_group(steward, group_id, error) : code;
+}
+
 /* Without an identity, the log of a founder that was killed would look like a part of a backup. */
 static enum walrus_code mark_unfinished(struct steward *steward, struct walrus_error *error)
 {
@@ -207,7 +243,9 @@ static enum walrus_code found(struct steward *steward, bool is_on_part, struct w
     config.order.founds = true;
     node_copy_rules(steward->node->directory, &config);
     bool is_empty = !facts->files.has_log && !facts->files.was_member && !facts->files.is_unreadable;
-    enum walrus_code code = is_empty ? mark_unfinished(steward, error) : WALRUS_OK;
+    enum walrus_code code = note_copy(steward, OWN_COPY_FOUNDING, error);
+    if (code == WALRUS_OK)
+        code = is_empty ? mark_unfinished(steward, error) : WALRUS_OK;
     if (code != WALRUS_OK)
         return code;
     if (is_on_part)
@@ -249,16 +287,33 @@ static enum walrus_code delete_copy(struct steward *steward, struct walrus_error
     const struct replica *running = peer_port_borrow(steward->node->port, steward->id, &visit);
     peer_port_return(steward->node->port, &visit);
     INVARIANT(running == NULL);
-    return replica_files_delete(steward->node->dir, steward->id, error);
+    enum walrus_code code = replica_files_delete(steward->node->dir, steward->id, error);
+    return code == WALRUS_OK ? note_copy(steward, 0, error) : code;
+}
+
+static bool has_folder_aside(const struct steward *steward, uint64_t suffix)
+{
+    char path[PATH_MAX];
+    (void)snprintf(path, sizeof path, "%s/.shard-%" PRIu64 ".%016" PRIx64, steward->node->dir, steward->id, suffix);
+    return access(path, F_OK) == 0;
 }
 
 static enum walrus_code set_aside(struct steward *steward, uint64_t group_id, struct walrus_error *error)
 {
-    say(SAY_WARN,
-        "the shard was recovered on another node; this node's old copy stays in .shard-%" PRIu64 ".%016" PRIx64
-        " until you delete it",
-        steward->id, group_id);
-    return replica_files_set_aside(steward->node->dir, steward->id, group_id, error);
+    const struct steward_facts *facts = &steward->event.facts;
+    const struct identity *identity = &facts->files.identity;
+    const uint64_t former_id = facts->place.former_id;
+    const bool was_recovered =
+        identity->given_up_by != 0 || (former_id != 0 && (former_id == group_id || former_id == identity->former_id));
+    uint64_t suffix = group_id;
+    while (has_folder_aside(steward, suffix))
+        suffix++;
+    say(SAY_WARN, "%s stays in .shard-%" PRIu64 ".%016" PRIx64 " until you delete it",
+        was_recovered ? "the shard was recovered on another node; this node's old copy"
+                      : "the shard's folder holds a copy that this cluster does not use; it",
+        steward->id, suffix);
+    enum walrus_code code = replica_files_set_aside(steward->node->dir, steward->id, suffix, error);
+    return code == WALRUS_OK ? note_copy(steward, 0, error) : code;
 }
 
 static enum walrus_code act_while_closed(struct steward *steward, const struct steward_action *action,
@@ -268,8 +323,7 @@ static enum walrus_code act_while_closed(struct steward *steward, const struct s
         steward->has_skipped_ids = false; /* the restore has ended */
     switch (action->verb) {
     case STEWARD_JOIN:
-        say(SAY_INFO, "this node gets a copy");
-        return open_group(steward, action->group_id, error);
+        return join(steward, action->group_id, error);
     case STEWARD_RESUME:
         return open_group(steward, action->group_id, error);
     case STEWARD_FOUND:
@@ -340,6 +394,8 @@ static enum walrus_code act_while_open(struct steward *steward, const struct ste
     case STEWARD_DETACH:
         detach(steward);
         return WALRUS_OK;
+    case STEWARD_HAND_OVER:
+        return hand_over(steward, error);
     case STEWARD_LEAVE:
     case STEWARD_CHANGE_MEMBER:
         return ask_leader(replica, &action->call, error);
@@ -377,7 +433,7 @@ static enum walrus_code act_while_open(struct steward *steward, const struct ste
 
 static void complain(struct replica *replica, enum steward_verb verb, const struct walrus_error *error)
 {
-    if (verb == STEWARD_ATTACH)
+    if (verb == STEWARD_ATTACH || verb == STEWARD_HAND_OVER)
         replica_complain(replica, "%s", error->message);
     else if (verb == STEWARD_RAISE_FLOOR)
         replica_complain(replica, "cannot restore the shard yet: %s", error->message);
@@ -389,6 +445,14 @@ static void complain(struct replica *replica, enum steward_verb verb, const stru
 
 /* ---- the thread ---- */
 
+/* Without the list, the steward cannot tell whose folder it is, and so judges nothing by its files. */
+static void examine_folder(const struct steward *steward, struct steward_facts *facts)
+{
+    replica_files_examine(steward->node->dir, steward->id, &facts->files);
+    if (own_copies_read(steward->node->dir, steward->id, &facts->own, NULL) != WALRUS_OK)
+        facts->files = (struct replica_files){.has_folder = facts->files.has_folder, .is_unreadable = true};
+}
+
 static void gather_facts(struct steward *steward, struct steward_facts *facts)
 {
     steward_facts_of_node(steward->node, steward->id, facts);
@@ -399,7 +463,7 @@ static void gather_facts(struct steward *steward, struct steward_facts *facts)
     if (facts->is_open)
         steward_facts_of_replica(steward->replica, &facts->replica);
     else
-        replica_files_examine(steward->node->dir, steward->id, &facts->files);
+        examine_folder(steward, facts);
 }
 
 static enum walrus_code carry_out(struct steward *steward, const struct steward_action *action,

@@ -120,6 +120,7 @@ void steward_check_invariants(const struct steward_state *state, const struct st
     case STEWARD_CHECK_EMPTY:
         /* The copy is deleted if it is empty, so it must stay empty, and no other node may depend on it. */
         INVARIANT(!has_placed_group(facts) && !is_in_use(facts) && facts->replica.roster_count == 1);
+        INVARIANT(facts->replica.has_begun);
         break;
     default:
         break;

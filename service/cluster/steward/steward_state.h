@@ -6,9 +6,10 @@
 #include "service/cluster/replica/peer_message.h"
 #include "service/cluster/replica/replica_files.h"
 #include "service/cluster/shards/neighbors.h"
+#include "service/cluster/steward/own_copies.h"
 
 /* Why a replica's run has ended. */
-enum run_end { RUN_GOES_ON, RUN_FAILED, RUN_REMOVED, RUN_REPLACED /* by a recovery */ };
+enum run_end { RUN_GOES_ON, RUN_FAILED, RUN_REMOVED, RUN_REPLACED /* by another Raft group */ };
 
 /* What a replica last heard from another member. */
 struct member_health {
@@ -52,6 +53,7 @@ struct steward_facts {
     enum run_end end;             /* as the replica has reported it since it was last opened */
     struct replica_facts replica; /* while it is open */
     struct replica_files files;   /* while it is closed */
+    struct own_copy own;          /* likewise */
 };
 
 struct steward_event {
@@ -78,12 +80,13 @@ enum steward_verb {
     STEWARD_STOP_NODE,
     STEWARD_ATTACH,
     STEWARD_DETACH,
+    STEWARD_HAND_OVER,  /* detach, unless the node's consumers would lose their jobs */
     STEWARD_LEAVE,      /* send `call` to the leader */
     STEWARD_ASK_MEMBER, /* ask the node `node_id` at `call.address` whether this node is still a member */
     /* For a replica whose Raft group the layout does not name. */
     STEWARD_RAISE_FLOOR,
     STEWARD_CLAIM,       /* update the layout with steward_claim_shard() */
-    STEWARD_CHECK_EMPTY, /* succeed if the log has no topic, not even a deleted one */
+    STEWARD_CHECK_EMPTY, /* succeed if the log has no topic, not even a deleted one; either result ends the run */
     STEWARD_WARN_OF_GROUP,
     /* For the shard's leader. */
     STEWARD_CHANGE_MEMBER, /* send `call` to the leader */

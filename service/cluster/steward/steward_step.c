@@ -51,6 +51,24 @@ static struct steward_action found_if_due(const struct steward_state *state, con
     return (struct steward_action){place->awaits_restore || has_part ? STEWARD_FOUND_ON_PART : STEWARD_FOUND};
 }
 
+/* Whether a replica has run in the folder, and neither the node's list nor a current layout says that it is its own. */
+static bool is_stranger(const struct steward_facts *facts)
+{
+    const struct identity *identity = &facts->files.identity;
+    const uint64_t own_id = facts->own.group_id;
+    if (!facts->own.has_list || !facts->files.was_member)
+        return false;
+    /* A folder that has lost its identity counts as the copy that the node should have. */
+    if (identity->group_id == 0)
+        return !facts->files.is_unreadable && (own_id == 0 || own_id != facts->place.group_id);
+    if (identity->group_id == own_id || identity->group_id == facts->place.group_id)
+        return false;
+    /* The node may have crashed before it could list a group that it had founded or recovered. */
+    if (own_id == OWN_COPY_FOUNDING)
+        return !identity->is_founder;
+    return own_id == 0 || own_id != identity->former_id;
+}
+
 /* A member opens without a layout, so that it votes at once. */
 static struct steward_action open_if_due(const struct steward_state *state, const struct steward_facts *facts,
                                          uint64_t now_ms)
@@ -63,6 +81,9 @@ static struct steward_action open_if_due(const struct steward_state *state, cons
         return set_aside(identity->given_up_by);
     if (identity->joined && facts->has_place && place->former_id == identity->group_id)
         return set_aside(identity->group_id);
+    /* Opening a copy takes its log back to the last image, so a stranger is never opened. */
+    if (is_stranger(facts))
+        return facts->has_place ? set_aside(identity->group_id) : wait_while_closed(state, facts, now_ms);
     /* A member runs even if the layout does not want it, because its Raft group counts on it until its removal. */
     if (identity->joined)
         return (struct steward_action){STEWARD_RESUME, .group_id = identity->group_id};
@@ -194,9 +215,12 @@ static struct steward_action handle_unknown_group(struct steward_state *state, c
         end_run(state, facts, RUN_REPLACED, now_ms);
         return close_once_marked(state, facts, now_ms);
     }
-    /* Another node may have founded the shard first. This group can go if it has never held anything. */
+    /*
+     * Another node may have founded the shard first. This group can go if it holds nothing. Until a command of this run
+     * is applied, its topics may be only in the Raft log.
+     */
     bool is_alone = replica->is_founder && replica->roster_count == 1 && replica->former_id == 0;
-    if (is_alone && state->action.verb != STEWARD_CHECK_EMPTY)
+    if (is_alone && replica->has_begun)
         return (struct steward_action){STEWARD_CHECK_EMPTY};
     return (struct steward_action){STEWARD_WARN_OF_GROUP};
 }
@@ -224,7 +248,7 @@ static struct steward_action tend(struct steward_state *state, const struct stew
     if (!state->duties.has_failed_to_leave && duties_may_leave(state, facts)) {
         /* The clients go first, because a replica that is removed cannot complete their requests. */
         if (facts->is_attached || facts->is_served)
-            return (struct steward_action){STEWARD_DETACH};
+            return (struct steward_action){STEWARD_HAND_OVER};
         return (struct steward_action){STEWARD_LEAVE, .call = duties_removal(facts, state->config->node_id)};
     }
     if (duties_next(state, facts, now_ms, &action))
@@ -296,6 +320,9 @@ static void take_result(struct steward_state *state, const struct steward_event 
     case STEWARD_CLOSE:
         take_closing(state, facts, now_ms);
         break;
+    case STEWARD_HAND_OVER:
+        state->duties.has_failed_to_leave = !has_succeeded;
+        break;
     case STEWARD_LEAVE:
         /* Only a committed removal lets the copy be deleted. After a failure the group may still count on its vote. */
         state->ends_turn = has_succeeded;
@@ -304,8 +331,7 @@ static void take_result(struct steward_state *state, const struct steward_event 
             end_run(state, facts, RUN_REMOVED, now_ms);
         break;
     case STEWARD_CHECK_EMPTY:
-        if (has_succeeded)
-            end_run(state, facts, RUN_REMOVED, now_ms);
+        end_run(state, facts, has_succeeded ? RUN_REMOVED : RUN_REPLACED, now_ms);
         break;
     case STEWARD_RAISE_FLOOR:
         state->has_raised_floor = has_succeeded;
@@ -342,7 +368,7 @@ static struct steward_action choose_action(struct steward_state *state, const st
     case STEWARD_ENDED:
         return close_once_marked(state, facts, now_ms);
     default:
-        /* Only a removal ends the need for a copy. A copy that a recovery has replaced may have newer entries. */
+        /* Only a removal ends the need for a copy. A replaced copy may have entries that no other has. */
         return state->end == RUN_REMOVED ? (struct steward_action){STEWARD_DELETE} : set_aside(state->group_id);
     }
 }

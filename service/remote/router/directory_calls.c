@@ -94,3 +94,15 @@ enum walrus_code directory_shards(struct service *directory, bool is_current, un
     *count = (unsigned)row_get_bounded(&from, SHARDS_MAX);
     return end(code, &reply, &from, error);
 }
+
+enum walrus_code directory_spread(struct service *directory, const char *group, uint64_t shard,
+                                  struct walrus_error *error)
+{
+    struct buffer argument = {0};
+    struct service_reply reply;
+    struct wire_reader from;
+    row_put_text(&argument, group);
+    wire_put_number(&argument, shard);
+    enum walrus_code code = ask(directory, DIRECTORY_SPREAD_REQUEST, &argument, &reply, &from, error);
+    return end(code, &reply, &from, error);
+}

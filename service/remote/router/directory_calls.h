@@ -21,6 +21,7 @@
 #define DIRECTORY_ASSIGN_REQUEST "directory.assign"
 #define DIRECTORY_LIST_REQUEST "directory.list"
 #define DIRECTORY_SHARDS_REQUEST "directory.shards"
+#define DIRECTORY_SPREAD_REQUEST "directory.spread"
 
 /* For a change of a group or of a setting of the whole log. It says only that the sender knows of the shards. */
 #define TICKET_FOR_SETTINGS 1
@@ -61,6 +62,10 @@ enum walrus_code directory_list(struct service *directory, const char *topic, bo
 
 /* The shards 1 to `*count` may hold names. The count only grows. `is_current` is as above. */
 enum walrus_code directory_shards(struct service *directory, bool is_current, unsigned *count,
+                                  struct walrus_error *error);
+
+/* Has a node call router_spread_group(), for a client that may not commit offsets. Nodes before 0.2.4 refuse it. */
+enum walrus_code directory_spread(struct service *directory, const char *group, uint64_t shard,
                                   struct walrus_error *error);
 
 #endif

@@ -4,6 +4,9 @@
  * A handle belongs to the node's session while the shard is local, and otherwise to the session of its client. A switch
  * opens an empty handle on the new route, and one replicated command exchanges the two. So the handle that holds jobs
  * is never closed, and it keeps their timeouts and delivery counts.
+ *
+ * If an exchange times out, nobody knows which handle has the jobs. The local route then becomes or stays the current
+ * one, and the cursor keeps the client's handle as a spare. Its next call settles that.
  */
 #include "service/remote/router/router_state.h"
 
@@ -17,6 +20,9 @@
 struct routed_cursor {
     struct service_topic *topic;          /* a handle of its own */
     struct service_cursor *_Atomic inner; /* on the current route; NULL until the next call if a switch failed */
+    struct service_cursor *_Atomic spare; /* on the other route, during a switch or after an interrupted one */
+    pthread_mutex_t settling;
+    bool is_exchanged; /* in the present switch */
     bool has_consistency;
     struct walrus_consistency consistency;
     struct service_worker worker;
@@ -32,17 +38,73 @@ static struct routed_cursor *cursor_of(const struct service_cursor *cursor)
 }
 
 /* `topic` is any handle of the cursor's topic. */
+static enum walrus_code open_on_route(const struct routed_cursor *cursor, struct service_topic *topic,
+                                      struct route *route, struct service_cursor **opened, struct walrus_error *error)
+{
+    enum walrus_code code = routed_topic_on_route(topic, route, &topic, error);
+    if (code != WALRUS_OK)
+        return code;
+    return service_cursor_open_for(topic, cursor->group, cursor->has_consistency ? &cursor->consistency : NULL,
+                                   &cursor->worker, opened, error);
+}
+
+static void drop_spare(struct routed_cursor *cursor)
+{
+    struct routed_shard *shard = routed(cursor->topic)->shard;
+    struct service_cursor *spare = atomic_exchange(&cursor->spare, NULL);
+    if (spare == NULL)
+        return;
+    (void)service_cursor_close(spare, NULL);
+    pthread_mutex_lock(&shard->mutex);
+    shard->spare_count--;
+    pthread_mutex_unlock(&shard->mutex);
+}
+
+static enum walrus_code exchange(const struct route *local, struct holder_id one, struct holder_id other,
+                                 struct walrus_error *error)
+{
+    const struct router_config *config = &local->shard->router->config;
+    if (config->exchange_holders == NULL)
+        return WALRUS_E_VERSION;
+    return config->exchange_holders(local->service, &one, &other, error);
+}
+
+/* Only one of the two handles holds anything, so this may be repeated after any failure. */
+static enum walrus_code fetch_jobs(const struct route *local, struct service_cursor *own, struct service_cursor *spare,
+                                   struct walrus_error *error)
+{
+    struct walrus_run run = {0};
+    /* This changes nothing, and completes only after any earlier exchange. */
+    enum walrus_code code = exchange(local, own->holder, own->holder, error);
+    if (code == WALRUS_OK)
+        code = service_cursor_find_run(own, WALRUS_RUN_HELD, 0, &run, error);
+    if (code != WALRUS_OK || run.first < run.end)
+        return code;
+    return exchange(local, own->holder, client_cursor_holder(spare), error);
+}
+
+static enum walrus_code settle(struct routed_cursor *cursor, const struct route *local, struct walrus_error *error)
+{
+    struct walrus_error cause = {0};
+    enum walrus_code code = WALRUS_OK;
+    pthread_mutex_lock(&cursor->settling);
+    if (cursor->spare != NULL && cursor->inner != NULL)
+        code = fetch_jobs(local, cursor->inner, cursor->spare, &cause);
+    if (!is_silence(code))
+        drop_spare(cursor);
+    pthread_mutex_unlock(&cursor->settling);
+    return is_silence(code) ? service_fail(error, code, cause.system_errno, "%s", cause.message) : WALRUS_OK;
+}
+
 static enum walrus_code cursor_on_route(struct routed_cursor *cursor, struct service_topic *topic, struct route *route,
                                         struct service_cursor **inner, struct walrus_error *error)
 {
     struct service_cursor *opened = NULL;
+    enum walrus_code code = cursor->spare != NULL ? settle(cursor, route, error) : WALRUS_OK;
     *inner = cursor->inner;
-    if (*inner != NULL)
-        return WALRUS_OK;
-    enum walrus_code code = routed_topic_on_route(topic, route, &topic, error);
-    if (code == WALRUS_OK)
-        code = service_cursor_open_for(topic, cursor->group, cursor->has_consistency ? &cursor->consistency : NULL,
-                                       &cursor->worker, &opened, error);
+    if (code != WALRUS_OK || *inner != NULL)
+        return code;
+    code = open_on_route(cursor, topic, route, &opened, error);
     if (code == WALRUS_OK && atomic_compare_exchange_strong(&cursor->inner, inner, opened))
         *inner = opened;
     else if (code == WALRUS_OK)
@@ -53,6 +115,7 @@ static enum walrus_code cursor_on_route(struct routed_cursor *cursor, struct ser
 static void free_cursor(struct routed_cursor *cursor)
 {
     routed_topic_close(cursor->topic);
+    pthread_mutex_destroy(&cursor->settling);
     free(cursor);
 }
 
@@ -65,6 +128,7 @@ static enum walrus_code open_cursor(struct route *route, const struct mutation *
         free(cursor);
         return service_fail_memory(error, "open a cursor");
     }
+    pthread_mutex_init(&cursor->settling, NULL);
     memcpy(cursor->group, open->name, group_bytes);
     cursor->has_consistency = open->has_consistency;
     cursor->consistency = open->consistency;
@@ -96,6 +160,7 @@ static enum walrus_code close_cursor(struct routed_cursor *cursor, struct walrus
     DL_DELETE(shard->cursors, cursor);
     pthread_mutex_unlock(&shard->mutex);
     enum walrus_code code = service_cursor_close(cursor->inner, error);
+    drop_spare(cursor);
     route_leave(route, USE_CHANGE);
     free_cursor(cursor);
     return code;
@@ -149,7 +214,8 @@ enum submit_outcome routed_cursor_defer(struct mutation *mutation)
     struct mutation own = *mutation;
     pthread_mutex_lock(&shard->mutex);
     struct route *route = &shard->routes[shard->side];
-    bool is_ready = !shard->holds_changes && route->is_local && route->service != NULL && cursor->inner != NULL;
+    bool is_ready = !shard->holds_changes && route->is_local && route->service != NULL && cursor->inner != NULL &&
+                    cursor->spare == NULL;
     if (is_ready) {
         route->user_count++;
         route->change_count++;
@@ -183,19 +249,6 @@ enum walrus_code routed_cursor_ask(const struct query *query, enum barrier_reaso
 
 /* ---- switching ---- */
 
-/* One of the two routes is local. */
-static enum walrus_code exchange(struct route *old, struct service_cursor *from, struct route *fresh,
-                                 struct service_cursor *to)
-{
-    const struct router_config *config = &old->shard->router->config;
-    struct walrus_error error;
-    if (config->exchange_holders == NULL)
-        return WALRUS_E_VERSION;
-    const struct holder_id one = old->is_local ? from->holder : client_cursor_holder(from);
-    const struct holder_id other = fresh->is_local ? to->holder : client_cursor_holder(to);
-    return config->exchange_holders(old->is_local ? old->service : fresh->service, &one, &other, &error);
-}
-
 /*
  * Closes `from` and claims its entries for `to`. This is for a cluster before level 3, and for a replica that has
  * failed. Another consumer may get an entry in between, and this one then cannot acknowledge it.
@@ -220,23 +273,77 @@ static void claim_again(struct routed_cursor *cursor, struct service_cursor *fro
     buffer_free(&held);
 }
 
-void routed_cursors_move(struct route *old, struct route *fresh)
+enum walrus_code routed_cursors_settle(struct route *current, struct walrus_error *error)
 {
     enum walrus_code code = WALRUS_OK;
+    for (struct routed_cursor *cursor = current->shard->cursors; cursor != NULL && code == WALRUS_OK;
+         cursor = cursor->next)
+        code = settle(cursor, current, error);
+    return code;
+}
+
+/* A cursor whose topic or group is gone gets no spare. Its next call reports that. */
+enum walrus_code routed_cursors_prepare(struct route *fresh, struct walrus_error *error)
+{
+    struct routed_shard *shard = fresh->shard;
+    for (struct routed_cursor *cursor = shard->cursors; cursor != NULL; cursor = cursor->next) {
+        struct service_cursor *opened = NULL;
+        enum walrus_code code = open_on_route(cursor, cursor->topic, fresh, &opened, error);
+        if (is_silence(code))
+            return code;
+        if (code != WALRUS_OK)
+            continue;
+        cursor->spare = opened;
+        cursor->is_exchanged = false;
+        pthread_mutex_lock(&shard->mutex);
+        shard->spare_count++;
+        pthread_mutex_unlock(&shard->mutex);
+    }
+    return WALRUS_OK;
+}
+
+/* One of the two routes is local. */
+enum walrus_code routed_cursors_exchange(struct route *old, struct route *fresh, struct walrus_error *error)
+{
     for (struct routed_cursor *cursor = old->shard->cursors; cursor != NULL; cursor = cursor->next) {
-        struct service_cursor *from = atomic_exchange(&cursor->inner, NULL);
-        struct service_cursor *to = NULL;
-        if (fresh == NULL || cursor_on_route(cursor, cursor->topic, fresh, &to, NULL) != WALRUS_OK || from == NULL) {
-            (void)service_cursor_close(from, NULL);
+        if (cursor->inner == NULL || cursor->spare == NULL)
+            continue;
+        const struct service_cursor *own = old->is_local ? cursor->inner : cursor->spare;
+        const struct service_cursor *remote = old->is_local ? cursor->spare : cursor->inner;
+        enum walrus_code code = exchange(old->is_local ? old : fresh, own->holder, client_cursor_holder(remote), error);
+        if (code == WALRUS_E_TIMED_OUT) /* each further attempt could take as long */
+            return code;
+        cursor->is_exchanged = code == WALRUS_OK;
+    }
+    return WALRUS_OK;
+}
+
+void routed_cursors_commit(struct routed_shard *shard, bool keeps_old)
+{
+    for (struct routed_cursor *cursor = shard->cursors; cursor != NULL; cursor = cursor->next) {
+        struct service_cursor *to = cursor->spare;
+        struct service_cursor *from = atomic_exchange(&cursor->inner, to);
+        const bool has_both = from != NULL && to != NULL;
+        if (has_both && keeps_old) {
+            cursor->spare = from;
             continue;
         }
-        if (code != WALRUS_E_TIMED_OUT) /* each further attempt could take as long */
-            code = exchange(old, from, fresh, to);
-        if (code == WALRUS_OK)
-            (void)service_cursor_close(from, NULL);
-        else
+        cursor->spare = NULL;
+        if (has_both && !cursor->is_exchanged)
             claim_again(cursor, from, to);
+        else
+            (void)service_cursor_close(from, NULL);
+        pthread_mutex_lock(&shard->mutex);
+        if (to != NULL)
+            shard->spare_count--;
+        pthread_mutex_unlock(&shard->mutex);
     }
+}
+
+void routed_cursors_drop_spares(struct routed_shard *shard)
+{
+    for (struct routed_cursor *cursor = shard->cursors; cursor != NULL; cursor = cursor->next)
+        drop_spare(cursor);
 }
 
 void routed_cursors_free(struct routed_shard *shard)
@@ -245,6 +352,7 @@ void routed_cursors_free(struct routed_shard *shard)
         struct routed_cursor *cursor = shard->cursors;
         DL_DELETE(shard->cursors, cursor);
         free(cursor->inner);
+        free(cursor->spare);
         free_cursor(cursor);
     }
 }

@@ -18,8 +18,9 @@ struct router_config {
     /* Must be true by the time that the first shard refuses a creation without a ticket. Called often. */
     bool (*is_sharded)(void *context);
     /*
-     * Has two cursor handles of a local service change places, with all that they hold. May be NULL. Without it, or if
-     * it fails, a switch gives held entries back and claims them again.
+     * Has two cursor handles of a local service change places, with all that they hold. After WALRUS_E_TIMED_OUT that
+     * may still happen, but before the service's next exchange. May be NULL. Without it, or after another failure, a
+     * switch gives held entries back and claims them again.
      */
     enum walrus_code (*exchange_holders)(struct service *local, const struct holder_id *one,
                                          const struct holder_id *other, struct walrus_error *error);
@@ -41,13 +42,17 @@ enum walrus_code router_open(const struct router_config *config, struct service 
 
 /*
  * From now on the shard is reached through `local`, which stays the caller's to close. Changes wait while the open
- * cursors move. WALRUS_E_EXISTS if the shard has a local service already.
+ * cursors move. WALRUS_E_EXISTS if the shard has a local service already. The call fails if an outage keeps the cursors
+ * from moving, and the shard is then reached as before.
  */
 enum walrus_code router_attach(struct service *router, uint64_t shard, struct service *local,
                                struct walrus_error *error);
 
 /* Returns when the router no longer uses the shard's local service, if it has one. Later calls go through a client. */
 void router_detach(struct service *router, uint64_t shard);
+
+/* As router_detach(), for a service that still works. It fails as router_attach() does, so no consumer loses a job. */
+enum walrus_code router_hand_over(struct service *router, uint64_t shard, struct walrus_error *error);
 
 /*
  * Lends the service of a shard, local or remote, until router_leave(). Close its handles before that. Attaching and
@@ -56,6 +61,9 @@ void router_detach(struct service *router, uint64_t shard);
 enum walrus_code router_enter(struct service *router, uint64_t shard, struct service **service,
                               struct walrus_error *error);
 void router_leave(struct service *router, uint64_t shard, struct service *service);
+
+/* Gives a shard a temporary group that only other shards have. False if there is no such group, or after a failure. */
+bool router_spread_group(struct service *router, const char *group, uint64_t shard);
 
 /* Makes service_is_cut_off() true for a router with `is_remote`. */
 void router_cut_off(struct service *router);

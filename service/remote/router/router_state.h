@@ -40,6 +40,8 @@ struct routed_shard {
     struct service_topic *topics;
     struct routed_watch *watches;
     struct routed_cursor *cursors;
+    struct service *spare_client; /* of an interrupted switch, while cursors may have their jobs there */
+    unsigned spare_count;         /* of the cursors' handles that are not on the current route */
 };
 
 struct routed_topic {
@@ -151,8 +153,20 @@ enum walrus_code routed_cursor_submit(const struct mutation *mutation, struct wa
 /* For a deferred acknowledgement. It would wait unless the shard is on this node. */
 enum submit_outcome routed_cursor_defer(struct mutation *mutation);
 
-/* For the thread that switches, while it holds the changes. `fresh` is NULL if that route could not be entered. */
-void routed_cursors_move(struct route *old, struct route *fresh);
+/*
+ * The steps of a switch, for its thread while it holds the changes. A step fails only in an outage.
+ *
+ * - settle: completes an earlier switch that an outage has interrupted. `current` is the local route then.
+ * - prepare: opens a spare handle for each cursor on the other route.
+ * - exchange: moves the jobs there. After a failure, each cursor's jobs are in either of its two handles.
+ * - commit: makes the spare handles the current ones. With `keeps_old`, the old ones become the spares.
+ * - drop_spares: closes the spare handles, with all that they hold.
+ */
+enum walrus_code routed_cursors_settle(struct route *current, struct walrus_error *error);
+enum walrus_code routed_cursors_prepare(struct route *fresh, struct walrus_error *error);
+enum walrus_code routed_cursors_exchange(struct route *old, struct route *fresh, struct walrus_error *error);
+void routed_cursors_commit(struct routed_shard *shard, bool keeps_old);
+void routed_cursors_drop_spares(struct routed_shard *shard);
 
 /* Frees the handles that were left open. The service of the shard closes its own. */
 void routed_cursors_free(struct routed_shard *shard);

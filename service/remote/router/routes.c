@@ -2,8 +2,11 @@
  * routes.c - the way to each shard, and its replacement while calls go on.
  *
  * A switch first lets the changes in flight complete and holds new ones back, so none is doubled, lost or overtaken. It
- * then moves the cursors. Reads never wait for it: those that have begun end on the old route. The sweeper, a thread
- * that starts with the first client, ends clients that nobody uses and renews the watches that a switch could not.
+ * then moves the cursors. Reads never wait for it: those that have begun end on the old route. If an outage keeps the
+ * cursors from moving, the switch fails, unless the old route is about to end anyway.
+ *
+ * The sweeper, a thread that starts with the first client, ends clients that nobody uses and renews the watches that a
+ * switch could not.
  */
 #include "service/remote/router/router_state.h"
 
@@ -230,46 +233,113 @@ static void let_go(struct routed_shard *shard, struct service *service, bool is_
         (void)service_close(service, NULL);
 }
 
+/* For a route that new calls do not take. Its client stays open while it has handles of cursors. */
+static void end_route(struct route *route)
+{
+    struct routed_shard *shard = route->shard;
+    struct service *service = route->service;
+    routed_topics_leave_route(route);
+    await_zero(shard, &route->user_count); /* closing a handle is a use */
+    pthread_mutex_lock(&shard->mutex);
+    const bool is_spare = !route->is_local && shard->spare_count > 0 && service != NULL;
+    if (is_spare)
+        shard->spare_client = service;
+    route->service = NULL;
+    pthread_mutex_unlock(&shard->mutex);
+    if (is_spare)
+        service_unlisten(service, pass_on, shard);
+    else
+        let_go(shard, service, route->is_local);
+}
+
+static void close_spare_client(struct routed_shard *shard)
+{
+    struct service *client = NULL;
+    pthread_mutex_lock(&shard->mutex);
+    if (shard->spare_count == 0) {
+        client = shard->spare_client;
+        shard->spare_client = NULL;
+    }
+    pthread_mutex_unlock(&shard->mutex);
+    if (client != NULL)
+        (void)service_close(client, NULL);
+}
+
+/* With `is_forced` it always succeeds, and a cursor that cannot move gives its jobs back. */
+static enum walrus_code move_cursors(struct route *old, struct route *fresh, bool is_forced, struct walrus_error *error)
+{
+    struct routed_shard *shard = old->shard;
+    enum walrus_code code = routed_cursors_settle(old, error);
+    if (code != WALRUS_OK && !is_forced)
+        return code;
+    routed_cursors_drop_spares(shard);
+    close_spare_client(shard);
+
+    pthread_mutex_lock(&shard->mutex);
+    code = fresh->service == NULL && shard->cursors != NULL ? connect_locked(fresh, error) : WALRUS_OK;
+    pthread_mutex_unlock(&shard->mutex);
+    if (code == WALRUS_OK)
+        code = routed_cursors_prepare(fresh, error);
+    if (code != WALRUS_OK && !is_forced) {
+        routed_cursors_drop_spares(shard);
+        return code;
+    }
+
+    /* Only the local route can find out later whether an exchange has happened, so that one must be the current. */
+    code = routed_cursors_exchange(old, fresh, error);
+    if (code != WALRUS_OK && old->is_local && !is_forced)
+        return code;
+    routed_cursors_commit(shard, code != WALRUS_OK && fresh->is_local);
+    return WALRUS_OK;
+}
+
+/* Changes wait during a switch, so none begins that is sure to fail. */
+static enum walrus_code check_majority(struct routed_shard *shard, struct service *local, struct walrus_error *error)
+{
+    pthread_mutex_lock(&shard->mutex);
+    const bool has_cursors = shard->cursors != NULL;
+    pthread_mutex_unlock(&shard->mutex);
+    return has_cursors ? service_barrier(local, BARRIER_STRICT, error) : WALRUS_OK;
+}
+
 /* `local` NULL: a client. */
-static void switch_route(struct routed_shard *shard, struct service *local)
+static enum walrus_code switch_route(struct routed_shard *shard, struct service *local, bool is_forced,
+                                     struct walrus_error *error)
 {
     struct route *old = &shard->routes[shard->side];
     struct route *fresh = &shard->routes[!shard->side];
-    struct route *entered;
     hold_changes(shard, true);
     await_zero(shard, &old->change_count);
 
     pthread_mutex_lock(&shard->mutex);
-    bool was_used = old->service != NULL;
     fresh->service = local;
     fresh->is_local = local != NULL;
-    fresh->may_lag = local != NULL && was_used; /* a client's greeting is a barrier */
     fresh->generation = old->generation + 1;
-    shard->side = fresh->side;
-    bool has_cursors = shard->cursors != NULL;
     pthread_mutex_unlock(&shard->mutex);
-
-    if (has_cursors && route_enter(shard, USE_READ, &entered, NULL) == WALRUS_OK) {
-        routed_cursors_move(old, entered);
-        route_leave(entered, USE_READ);
-    } else if (has_cursors) {
-        routed_cursors_move(old, NULL);
+    enum walrus_code code = move_cursors(old, fresh, is_forced, error);
+    if (code != WALRUS_OK) {
+        hold_changes(shard, false);
+        end_route(fresh);
+        return code;
     }
+
+    pthread_mutex_lock(&shard->mutex);
+    bool was_used = old->service != NULL;
+    struct service *lagging = was_used ? fresh->service : NULL; /* a later client's greeting is a barrier */
+    fresh->may_lag = lagging != NULL;
+    shard->side = fresh->side;
+    pthread_mutex_unlock(&shard->mutex);
     hold_changes(shard, false);
 
     await_zero(shard, &old->user_count);
-    if (fresh->may_lag)
-        (void)service_barrier(local, BARRIER_NAMES, NULL);
+    if (lagging != NULL)
+        (void)service_barrier(lagging, BARRIER_NAMES, NULL);
     fresh->may_lag = false;
     routed_watches_renew(shard);
-    routed_topics_leave_route(old);
-    await_zero(shard, &old->user_count); /* closing a handle is a use */
-    let_go(shard, old->service, old->is_local);
-    pthread_mutex_lock(&shard->mutex);
-    old->service = NULL;
-    pthread_mutex_unlock(&shard->mutex);
+    end_route(old);
     if (was_used)
         pass_on(&(struct mutation){.kind = MUTATION_RELOADED}, shard);
+    return WALRUS_OK;
 }
 
 static enum walrus_code find_shard(struct service *service, uint64_t id, struct routed_shard **shard,
@@ -299,23 +369,44 @@ enum walrus_code router_attach(struct service *router, uint64_t shard, struct se
     enum walrus_code code = find_shard(router, shard, &found, error);
     if (code != WALRUS_OK)
         return code;
-    code = begin_switch(found)
-               ? service_fail(error, WALRUS_E_EXISTS, EEXIST, "shard %u is attached already", (unsigned)shard)
-               : listen_to(found, local, UINT64_MAX, error);
+    struct walrus_error own;
+    if (begin_switch(found))
+        code = service_fail(&own, WALRUS_E_EXISTS, EEXIST, "shard %u is attached already", (unsigned)shard);
     if (code == WALRUS_OK)
-        switch_route(found, local);
+        code = check_majority(found, local, &own);
+    if (code == WALRUS_OK)
+        code = listen_to(found, local, UINT64_MAX, &own);
+    if (code == WALRUS_OK)
+        code = switch_route(found, local, false, &own);
     end_switch(found);
-    return code;
+    return code == WALRUS_OK ? code : service_fail(error, code, own.system_errno, "%s", own.message);
 }
 
 void router_detach(struct service *router, uint64_t shard)
 {
     struct routed_shard *found;
+    struct walrus_error ignored;
     if (find_shard(router, shard, &found, NULL) != WALRUS_OK)
         return;
     if (begin_switch(found))
-        switch_route(found, NULL);
+        (void)switch_route(found, NULL, true, &ignored);
     end_switch(found);
+}
+
+enum walrus_code router_hand_over(struct service *router, uint64_t shard, struct walrus_error *error)
+{
+    struct routed_shard *found;
+    struct walrus_error own;
+    enum walrus_code code = find_shard(router, shard, &found, error);
+    if (code != WALRUS_OK)
+        return code;
+    if (begin_switch(found)) {
+        code = check_majority(found, found->routes[found->side].service, &own);
+        if (code == WALRUS_OK)
+            code = switch_route(found, NULL, false, &own);
+    }
+    end_switch(found);
+    return code == WALRUS_OK ? code : service_fail(error, code, own.system_errno, "%s", own.message);
 }
 
 enum walrus_code router_enter(struct service *router, uint64_t shard, struct service **service,
@@ -364,6 +455,7 @@ static void tend(struct routed_shard *shard)
     }
     pthread_mutex_unlock(&shard->mutex);
     let_go(shard, unused, false);
+    close_spare_client(shard);
     if (renews) {
         routed_watches_renew(shard);
         end_switch(shard);
@@ -415,6 +507,8 @@ void routes_fini(struct router *router)
         struct route *route = &shard->routes[shard->side];
         routed_cursors_free(shard);
         let_go(shard, route->service, route->is_local);
+        shard->spare_count = 0;
+        close_spare_client(shard);
     }
     for (size_t i = 0; i <= SHARDS_MAX; i++) {
         pthread_cond_destroy(&router->shards[i].changed);

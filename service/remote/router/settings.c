@@ -105,9 +105,24 @@ bool settings_spread_group(struct router *router, const char *group, uint64_t sh
 {
     struct walrus_group_info info;
     struct walrus_error ignored;
-    return find_temporary(router, group, &info, &ignored) == WALRUS_OK &&
-           shard_submit(router, shard, &(struct mutation){.kind = MUTATION_OFFSETS_COMMIT, .name = group}, 0,
-                        &ignored) == WALRUS_OK;
+    struct route *directory;
+    if (find_temporary(router, group, &info, &ignored) != WALRUS_OK)
+        return false;
+    enum walrus_code code =
+        shard_submit(router, shard, &(struct mutation){.kind = MUTATION_OFFSETS_COMMIT, .name = group}, 0, &ignored);
+    if (code != WALRUS_E_PERMISSION || !router->config.is_remote)
+        return code == WALRUS_OK;
+    /* A read-only credential may look at a group's cursors, but may not commit. */
+    if (route_enter(&router->shards[DIRECTORY_SHARD], USE_READ, &directory, &ignored) != WALRUS_OK)
+        return false;
+    code = directory_spread(directory->service, group, shard, &ignored);
+    route_leave(directory, USE_READ);
+    return code == WALRUS_OK;
+}
+
+bool router_spread_group(struct service *router, const char *group, uint64_t shard)
+{
+    return settings_spread_group(router->own, group, shard);
 }
 
 /* A shard that returns serves its workers before it has caught up with the directory, so the order is not sure yet. */

@@ -8,6 +8,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "service/core/holders.h"
 #include "service/base/clock.h"
 #include "service/remote/client/client.h"
 #include "service/core/local.h"
@@ -293,12 +294,25 @@ static void open_shard(struct walrus_options options, uint64_t id)
     require(gateway_add_shard(hosts[id].gateway, id, shard->service, (struct gateway_cluster){0}, NULL) == WALRUS_OK);
 }
 
+static enum walrus_code exchange_holders(struct service *local, const struct holder_id *one,
+                                         const struct holder_id *other, struct walrus_error *error)
+{
+    if (fake.exchange == EXCHANGE_IS_UNKNOWN)
+        return service_fail(error, WALRUS_E_VERSION, EOPNOTSUPP, "the level is too low");
+    enum walrus_code code =
+        fake.exchange != EXCHANGE_IS_LOST ? holders_exchange(local->holders, *one, *other, error) : WALRUS_OK;
+    return fake.exchange == EXCHANGE_WORKS ? code : service_fail(error, WALRUS_E_TIMED_OUT, ETIMEDOUT, "no majority");
+}
+
 struct service *fake_open(const struct walrus_options *options, bool keeps_units)
 {
     static const char *const requests[] = {DIRECTORY_FIND_REQUEST, DIRECTORY_ASSIGN_REQUEST, DIRECTORY_LIST_REQUEST,
                                            DIRECTORY_SHARDS_REQUEST};
-    const struct router_config config = {
-        .connect = connect_shard, .is_sharded = is_sharded, .timeout_ms = PATIENCE_MS, .idle_ms = IDLE_MS};
+    const struct router_config config = {.connect = connect_shard,
+                                         .is_sharded = is_sharded,
+                                         .exchange_holders = exchange_holders,
+                                         .timeout_ms = PATIENCE_MS,
+                                         .idle_ms = IDLE_MS};
     struct service *router = NULL;
     (void)signal(SIGPIPE, SIG_IGN);
     memset(&fake, 0, sizeof fake);

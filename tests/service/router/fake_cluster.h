@@ -24,7 +24,11 @@ struct fake_shard {
     atomic_uint connections; /* open ones */
 };
 
+/* What becomes of an exchange of cursor handles. The last two time out. */
+enum fake_exchange { EXCHANGE_IS_UNKNOWN, EXCHANGE_WORKS, EXCHANGE_IS_LOST, EXCHANGE_IS_UNANSWERED };
+
 extern struct fake_cluster {
+    enum fake_exchange exchange;
     struct fake_shard shards[FAKE_SHARDS + 1];
     atomic_bool is_sharded;
     atomic_bool is_converting;

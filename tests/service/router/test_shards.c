@@ -545,6 +545,45 @@ static void test_holds_need_no_other_node(void **state)
 
 /* ---- moves ---- */
 
+/* Takes a job, lets the exchange of a switch time out, and expects the job to be held as before. */
+static void interrupt_switch(struct service_cursor *cursor, bool attaches, enum fake_exchange exchange)
+{
+    struct walrus_entries taken = {0};
+    uint32_t deliveries = 0;
+    OK(service_cursor_take(cursor, &(struct walrus_read_limits){0}, 0, 0, &taken, &error));
+    assert_int_equal(taken.count, 1);
+    const uint64_t sequence = taken.items[0].sequence;
+    walrus_entries_free(&taken);
+    fake.exchange = exchange;
+    if (attaches)
+        OK(router_attach(service, 2, fake.shards[2].service, &error));
+    else
+        FAILS(WALRUS_E_TIMED_OUT, router_hand_over(service, 2, &error));
+    FAILS(WALRUS_E_TIMED_OUT, service_cursor_acknowledge(cursor, sequence, 1, &error));
+    fake.exchange = EXCHANGE_WORKS;
+    if (!attaches)
+        OK(router_hand_over(service, 2, &error));
+    OK(service_cursor_deliveries(cursor, sequence, &deliveries, &error));
+    assert_int_equal(deliveries, 1);
+    OK(service_cursor_acknowledge(cursor, sequence, 1, &error));
+}
+
+static void test_jobs_outlast_an_outage_in_a_switch(void **state)
+{
+    struct service_cursor *cursor = NULL;
+    (void)state;
+    create_on(2, "jobs", "abcd");
+    struct service_topic *jobs = open_topic("jobs", 0);
+    OK(service_cursor_open(jobs, "default", NULL, &cursor, &error));
+    interrupt_switch(cursor, false, EXCHANGE_IS_LOST);
+    interrupt_switch(cursor, true, EXCHANGE_IS_LOST);
+    interrupt_switch(cursor, false, EXCHANGE_IS_UNANSWERED);
+    interrupt_switch(cursor, true, EXCHANGE_IS_UNANSWERED);
+    EVENTUALLY(fake.shards[2].connections == 0);
+    OK(service_cursor_close(cursor, &error));
+    service_topic_close(jobs);
+}
+
 static void count_wake(void *count)
 {
     ++*(atomic_uint *)count;
@@ -748,6 +787,7 @@ int main(void)
         SHARDED(test_names_spread),
         SHARDED(test_reports_keep_the_order_of_names),
         SHARDED(test_an_outdated_ticket_is_replaced),
+        SHARDED(test_jobs_outlast_an_outage_in_a_switch),
         cmocka_unit_test_setup_teardown(test_conversion, set_up_unsharded, tear_down),
         cmocka_unit_test_setup_teardown(test_a_group_outlasts_the_conversion, set_up_unsharded, tear_down),
         SHARDED(test_batches),

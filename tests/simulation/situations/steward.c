@@ -49,6 +49,11 @@ static void choose_files(void)
     files->has_log = files->has_folder && sim_percent(50);
     files->was_member = files->identity.group_id != 0 || (files->has_folder && sim_percent(30));
     files->is_unreadable = files->has_folder && files->identity.group_id == 0 && sim_percent(25);
+    files->identity.is_founder = files->identity.group_id != 0 && sim_percent(50);
+    files->identity.former_id = files->identity.joined && seldom() ? OTHER_GROUP : 0;
+    facts->own = (struct own_copy){0};
+    if (sim_percent(70))
+        facts->own = (struct own_copy){true, sim_percent(15) ? OWN_COPY_FOUNDING : group_or_none(20)};
 }
 
 static void choose_replica(const struct replica *model)
@@ -87,6 +92,24 @@ static void choose_facts(void)
 
 /* ---- the rules, beside those that the step asserts itself ---- */
 
+/* Whether anything speaks for the folder being this node's copy. */
+static bool may_be_own(void)
+{
+    const struct identity *identity = &facts->files.identity;
+    const uint64_t listed_id = facts->own.group_id;
+    if (!facts->own.has_list || !facts->files.was_member || facts->files.is_unreadable)
+        return true;
+    if (identity->group_id != 0 && identity->group_id == facts->place.group_id)
+        return true;
+    if (listed_id == OWN_COPY_FOUNDING)
+        return identity->is_founder;
+    if (listed_id == 0)
+        return false;
+    if (identity->group_id == 0)
+        return listed_id == facts->place.group_id;
+    return listed_id == identity->group_id || listed_id == identity->former_id;
+}
+
 static void judge_while_closed(enum steward_verb verb)
 {
     const struct identity *identity = &facts->files.identity;
@@ -95,14 +118,17 @@ static void judge_while_closed(enum steward_verb verb)
     const bool has_part = facts->files.has_log && !facts->files.was_member;
     const bool is_first = place->wanted_count > 0 && place->wanted[0] == config.node_id;
     RULE(verb != STEWARD_DELETE || past.is_removed || !identity->joined, "only a removal deletes a member's copy");
-    RULE(verb != STEWARD_SET_ASIDE || is_replaced || past.is_replaced, "only a replaced copy is set aside");
+    RULE(verb != STEWARD_SET_ASIDE || is_replaced || past.is_replaced || (!may_be_own() && facts->has_place),
+         "only a replaced copy is set aside, or one that neither the node nor a current layout knows");
+    RULE(verb == STEWARD_WAIT || verb == STEWARD_SET_ASIDE || past.is_removed || may_be_own(),
+         "a stranger's folder is neither opened nor deleted");
     RULE(verb != STEWARD_RESUME || (identity->joined && !is_replaced), "a replaced copy never runs again");
     RULE(verb != STEWARD_JOIN || layout_wants(place, config.node_id), "only a wanted node joins");
     RULE(verb != STEWARD_FOUND || (is_first && !has_part), "the first wanted node founds a shard, on no backup");
     RULE(verb != STEWARD_FOUND_ON_PART || is_first || (place->awaits_restore && has_part),
          "only a missing shard is founded on another node's backup");
     RULE(verb != STEWARD_WAIT || state.phase != STEWARD_CLOSED || state.ends_turn || !identity->joined ||
-             state.pause_ms > 0,
+             state.pause_ms > 0 || !may_be_own(),
          "a member opens without a layout");
 }
 
@@ -131,6 +157,8 @@ static void judge_while_open(const struct steward_action *action)
     RULE(verb != STEWARD_CLAIM || may_claim(&facts->place), "only a founder or a recovered group claims a shard");
     RULE(verb != STEWARD_CHECK_EMPTY || (replica->is_founder && replica->former_id == 0 && !may_claim(&facts->place)),
          "only a founder that has come second may drop its group");
+    RULE(verb != STEWARD_CHECK_EMPTY || replica->has_begun,
+         "a copy counts as empty only after its Raft log is replayed");
     RULE(verb < STEWARD_CHANGE_MEMBER || !replica->view.stale,
          "a leader without a majority does nothing for its shard");
     RULE(verb < STEWARD_END_CONVERSION || !facts->directory.is_stalled, "no shard follows a stale directory");
@@ -193,10 +221,12 @@ static void carry_out(const struct steward_action *action)
     }
     if (verb == STEWARD_COPY_SETTINGS)
         past.has_settings = succeeds;
-    if (verb == STEWARD_ATTACH || verb == STEWARD_DETACH || verb == STEWARD_CLOSE)
+    if (verb == STEWARD_ATTACH || verb == STEWARD_DETACH || verb == STEWARD_CLOSE ||
+        (verb == STEWARD_HAND_OVER && succeeds))
         facts->is_attached = facts->is_served = verb == STEWARD_ATTACH;
     facts->is_open &= verb != STEWARD_CLOSE;
     past.is_removed |= succeeds && (verb == STEWARD_LEAVE || verb == STEWARD_CHECK_EMPTY);
+    past.is_replaced |= !succeeds && verb == STEWARD_CHECK_EMPTY;
     if (facts->is_open && facts->end == RUN_GOES_ON && sim_percent(5)) {
         facts->end = sim_percent(50) ? RUN_FAILED : RUN_REMOVED;
         past.is_removed |= facts->end == RUN_REMOVED;
