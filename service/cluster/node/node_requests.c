@@ -24,6 +24,7 @@ struct request {
     struct buffer reply;
     struct walrus_error *error;
     uint64_t numbers[2];
+    bool forces;
 };
 
 static enum walrus_code parse_numbers(struct request *request, const char *text, unsigned count)
@@ -39,13 +40,12 @@ static enum walrus_code parse_numbers(struct request *request, const char *text,
     return code;
 }
 
-/* Has the Raft group of all nodes answer. */
-static enum walrus_code pass_on(struct request *request)
+static enum walrus_code pass_to(struct request *request, uint64_t shard)
 {
     struct cluster_node *node = request->node;
     struct service_reply answer = {0};
     struct peer_visit visit;
-    struct replica *replica = peer_port_borrow(node->port, node->is_marked ? DIRECTORY_SHARD : FIRST_SHARD, &visit);
+    struct replica *replica = peer_port_borrow(node->port, shard, &visit);
     enum walrus_code code =
         replica != NULL
             ? service_request(replica->service, request->name,
@@ -56,6 +56,12 @@ static enum walrus_code pass_on(struct request *request)
         buffer_append(&request->reply, answer.data, answer.length);
     free(answer.data);
     return code;
+}
+
+/* Has the Raft group of all nodes answer. */
+static enum walrus_code pass_on(struct request *request)
+{
+    return pass_to(request, request->node->is_marked ? DIRECTORY_SHARD : FIRST_SHARD);
 }
 
 /* ---- reports ---- */
@@ -307,18 +313,13 @@ static bool answers_now(struct cluster_node *node, const struct roster_member *m
 }
 
 /* A node that answers is emptied first, if the others can take its copies. The reply then says so. */
-static enum walrus_code answer_remove(struct request *request)
+static enum walrus_code remove_with_shards(struct request *request)
 {
     struct neighbors neighbors;
-    char *force = strstr(request->text, CLUSTER_BY_FORCE);
-    if (force != NULL)
-        *force = '\0';
-    if (!request->node->is_marked)
-        return pass_on(request);
     enum walrus_code code = parse_numbers(request, request->text, 1);
     node_neighbors(request->node, &neighbors);
     int index = neighbors_find(&neighbors, request->numbers[0]);
-    if (code != WALRUS_OK || (index < 0 && force == NULL))
+    if (code != WALRUS_OK || (index < 0 && !request->forces))
         return pass_on(request);
     bool answers =
         index >= 0 && neighbors.answers[index] && answers_now(request->node, &neighbors.roster.members[index]);
@@ -326,9 +327,89 @@ static enum walrus_code answer_remove(struct request *request)
     if (code == WALRUS_OK)
         json_add(&request->reply, json_pack("{s:b}", "draining", true));
     if (code == WALRUS_E_TOO_MANY || code == WALRUS_E_NOT_FOUND)
-        return remove_at_once(request, index >= 0, answers, force != NULL);
+        return remove_at_once(request, index >= 0, answers, request->forces);
     return code;
 }
+
+/* ---- nodes, before the conversion has ended ---- */
+
+typedef enum walrus_code request_handler(struct request *request);
+
+/* This node's copy of the directory may not know a member that has just joined. */
+static enum walrus_code change_in_directory(struct request *request, request_handler *with_shards)
+{
+    struct cluster_node *node = request->node;
+    struct peer_visit visit;
+    if (!conversion_await_directory(node))
+        return service_fail(request->error, WALRUS_E_TIMED_OUT, ETIMEDOUT,
+                            "the change is incomplete, because the cluster is being converted to shards; run the "
+                            "command again when 'walrus cluster shards' has succeeded");
+    struct replica *directory = peer_port_borrow(node->port, DIRECTORY_SHARD, &visit);
+    enum walrus_code code = directory != NULL
+                                ? replicated_command(directory->service, COMMAND_BARRIER, NULL, 0, request->error)
+                                : WALRUS_OK;
+    peer_port_return(node->port, &visit);
+    if (code != WALRUS_OK)
+        return code;
+    return node->is_marked ? with_shards(request) : pass_to(request, DIRECTORY_SHARD);
+}
+
+/*
+ * Removes or moves a node. During the conversion it is a member of both the first shard and the directory. A conversion
+ * can begin at any time, so the request looks for one after its change.
+ */
+static enum walrus_code change_member(struct request *request, request_handler *with_shards)
+{
+    struct cluster_node *node = request->node;
+    if (node->is_marked)
+        return with_shards(request);
+    const enum walrus_code first = node_is_sharded(node) ? WALRUS_E_NOT_FOUND : pass_to(request, FIRST_SHARD);
+    if (first != WALRUS_OK && first != WALRUS_E_NOT_FOUND)
+        return first;
+    /* A node that has left hears nothing more, so it joins only a directory that it knows already. */
+    const bool is_self = strtoull(request->text, NULL, 10) == node->config.node_id;
+    enum walrus_code code = first == WALRUS_OK && !is_self ? conversion_catch_up(node, request->error) : WALRUS_OK;
+    if (code != WALRUS_OK)
+        return code;
+    if (!conversion_has_begun(node))
+        return first;
+    code = change_in_directory(request, with_shards);
+    return code == WALRUS_E_NOT_FOUND ? first : code;
+}
+
+/* A running node may be joining the directory at this moment, and would arrive there after its removal. */
+static enum walrus_code check_not_converting(struct request *request)
+{
+    struct cluster_node *node = request->node;
+    struct neighbors neighbors;
+    if (node_is_sharded(node) || !conversion_has_begun(node) || parse_numbers(request, request->text, 1) != WALRUS_OK)
+        return WALRUS_OK;
+    node_neighbors(node, &neighbors);
+    int index = neighbors_find(&neighbors, request->numbers[0]);
+    if (index < 0 || !neighbors.answers[index])
+        return WALRUS_OK;
+    return service_fail(request->error, WALRUS_E_WOULD_BLOCK, EAGAIN,
+                        "cannot remove node %" PRIu64 " while it runs and the cluster is being converted to shards; "
+                        "stop the node, or wait until 'walrus cluster shards' has succeeded",
+                        request->numbers[0]);
+}
+
+static enum walrus_code answer_remove(struct request *request)
+{
+    char *force = strstr(request->text, CLUSTER_BY_FORCE);
+    request->forces = force != NULL;
+    if (force != NULL)
+        *force = '\0';
+    enum walrus_code code = check_not_converting(request);
+    return code == WALRUS_OK ? change_member(request, remove_with_shards) : code;
+}
+
+static enum walrus_code answer_move(struct request *request)
+{
+    return change_member(request, pass_on);
+}
+
+/* ---- leaders and levels ---- */
 
 /* The node leads the directory, and every shard in which it can. */
 static enum walrus_code answer_transfer(struct request *request)
@@ -357,16 +438,11 @@ static const struct request_type {
     const char *name;
     enum walrus_code (*answer)(struct request *request);
 } types[NODE_REQUEST_COUNT] = {
-    {CLUSTER_STATUS_REQUEST, answer_status},
-    {CLUSTER_SCRUB_REQUEST, answer_scrub},
-    {CLUSTER_DIGEST_REQUEST, answer_digest},
-    {CLUSTER_UPGRADE_REQUEST, answer_upgrade},
-    {CLUSTER_MOVE_REQUEST, pass_on},
-    {CLUSTER_REMOVE_REQUEST, answer_remove},
-    {CLUSTER_TRANSFER_REQUEST, answer_transfer},
-    {CLUSTER_SHARDS_REQUEST, answer_shards},
-    {CLUSTER_ABANDON_REQUEST, answer_abandon},
-    {CLUSTER_DRAIN_REQUEST, answer_drain},
+    {CLUSTER_STATUS_REQUEST, answer_status},     {CLUSTER_SCRUB_REQUEST, answer_scrub},
+    {CLUSTER_DIGEST_REQUEST, answer_digest},     {CLUSTER_UPGRADE_REQUEST, answer_upgrade},
+    {CLUSTER_MOVE_REQUEST, answer_move},         {CLUSTER_REMOVE_REQUEST, answer_remove},
+    {CLUSTER_TRANSFER_REQUEST, answer_transfer}, {CLUSTER_SHARDS_REQUEST, answer_shards},
+    {CLUSTER_ABANDON_REQUEST, answer_abandon},   {CLUSTER_DRAIN_REQUEST, answer_drain},
     {CLUSTER_REFILL_REQUEST, answer_refill},
 };
 

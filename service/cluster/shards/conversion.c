@@ -4,13 +4,17 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+#include "service/base/clock.h"
 #include "service/base/invariant.h"
 #include "service/base/say.h"
 #include "service/cluster/placement/backup_part.h"
 #include "service/remote/router/router.h"
 #include "service/cluster/shards/backup_points.h"
 #include "service/cluster/shards/directory_requests.h"
+#include "service/cluster/replica/peer.h"
 #include "service/cluster/replica/replica_files.h"
+
+#define AWAIT_STEP_MS 10
 
 /* ---- the directory's replica ---- */
 
@@ -149,11 +153,30 @@ static enum walrus_code send_fence(struct replica *first, enum fence_verb verb, 
 
 /* ---- steps 2 and 3 ---- */
 
+static bool has_member(struct replica *replica, uint64_t id)
+{
+    struct replica_view view;
+    replica_view(replica, &view);
+    return view_member(&view, id) != NULL;
+}
+
+/* A node that was removed without hearing of it would return to the cluster through the directory. */
+static enum walrus_code check_membership(struct replica *first, struct walrus_error *error)
+{
+    enum walrus_code code = replicated_command(first->service, COMMAND_BARRIER, NULL, 0, error);
+    if (code == WALRUS_OK && !has_member(first, first->config.node_id))
+        return service_fail(error, WALRUS_E_NOT_FOUND, ENOENT, "this node is no member of the cluster");
+    return code;
+}
+
 /* Behind the fence, the directory may have been recovered under another id. */
 static enum walrus_code join_directory(struct cluster_node *node, struct replica *first, bool is_member,
                                        struct walrus_error *error)
 {
     struct cluster_config config;
+    enum walrus_code code = !is_member && first->machine.fence.floor == 0 ? check_membership(first, error) : WALRUS_OK;
+    if (code != WALRUS_OK)
+        return code;
     node_configure_replica(node, DIRECTORY_SHARD, node->directory_log, &config);
     node_neighbors(node, &node->directory_seeds);
     if (!is_member && first->machine.fence.floor == 0)
@@ -178,6 +201,34 @@ static bool has_all_members(struct replica *directory, struct replica *first)
         has_all &= voter != NULL && voter->is_voter;
     }
     return has_all;
+}
+
+/* A member of the directory that the first shard lacks, or 0. */
+static uint64_t find_removed(const struct replica_view *directory, struct replica *first)
+{
+    for (unsigned i = 0; i < directory->member_count; i++) {
+        if (!has_member(first, directory->members[i].id))
+            return directory->members[i].id;
+    }
+    return 0;
+}
+
+/*
+ * Until the fence closes, the first shard says who is in the cluster, so a node that has left it must leave the
+ * directory first. Each node joins the first shard before the directory. So after a barrier, this node's copy of that
+ * shard lacks only those of `members` that were removed.
+ */
+static enum walrus_code close_fence(struct replica *directory, struct replica *first, struct walrus_error *error)
+{
+    struct replica_view members;
+    replica_view(directory, &members);
+    enum walrus_code code = replicated_command(first->service, COMMAND_BARRIER, NULL, 0, error);
+    if (code != WALRUS_OK || first->machine.fence.floor != 0)
+        return code;
+    const struct peer_call removal = {CALL_REMOVE, {find_removed(&members, first)}};
+    if (removal.arguments[0] != 0)
+        return peer_call_leader(directory, directory->config.address, &removal, error);
+    return send_fence(first, FENCE_CLOSE, directory->group_id, error);
 }
 
 static bool has_ready_layout(struct replica *directory)
@@ -218,7 +269,7 @@ static enum walrus_code advance(struct cluster_node *node, struct replica *first
     if (code != WALRUS_OK || node->directory == NULL)
         return code;
     if (!is_fenced && own == chosen && replica_leads(node->directory) && has_all_members(node->directory, first))
-        return send_fence(first, FENCE_CLOSE, chosen, error);
+        return close_fence(node->directory, first, error);
     if (!is_fenced && !has_ready_layout(node->directory))
         return WALRUS_OK;
     code = replica_files_mark(node->dir, error);
@@ -236,6 +287,46 @@ void conversion_step(struct cluster_node *node)
         replica_complain(first, "the conversion to shards is waiting: %s", error.message);
     peer_port_return(node->port, &visit);
     pthread_mutex_unlock(&node->conversion_mutex);
+}
+
+/* ---- changes of members meanwhile ---- */
+
+bool conversion_has_begun(struct cluster_node *node)
+{
+    return node->is_marked || chosen_directory(node) != 0;
+}
+
+enum walrus_code conversion_catch_up(struct cluster_node *node, struct walrus_error *error)
+{
+    struct peer_visit visit;
+    struct replica *first = peer_port_borrow(node->port, FIRST_SHARD, &visit);
+    enum walrus_code code = first != NULL && !node->is_marked
+                                ? replicated_command(first->service, COMMAND_BARRIER, NULL, 0, error)
+                                : WALRUS_OK;
+    peer_port_return(node->port, &visit);
+    return code;
+}
+
+static bool runs_chosen_directory(struct cluster_node *node)
+{
+    struct peer_visit visit;
+    const uint64_t chosen = chosen_directory(node);
+    struct replica *directory = peer_port_borrow(node->port, DIRECTORY_SHARD, &visit);
+    const bool runs = directory != NULL && directory->group_id == chosen && outbox_has_begun(directory->outbox);
+    peer_port_return(node->port, &visit);
+    return runs;
+}
+
+bool conversion_await_directory(struct cluster_node *node)
+{
+    const uint64_t end_ms = monotonic_ms() + node->config.write_timeout_ms;
+    /* Behind the fence, shards may have copies on any node, and only a marked node knows them. */
+    while (!node->is_marked && (node_is_sharded(node) || !runs_chosen_directory(node))) {
+        if (node->stopping || monotonic_ms() >= end_ms)
+            return false;
+        sleep_ms(AWAIT_STEP_MS);
+    }
+    return true;
 }
 
 /* ---- step 1 ---- */

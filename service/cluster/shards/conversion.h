@@ -24,6 +24,15 @@ void conversion_step(struct cluster_node *node);
 enum walrus_code conversion_begin(struct cluster_node *node, unsigned shard_count, unsigned copies,
                                   struct walrus_error *error);
 
+/* Whether this node knows of step 1. Each node is then a member of two Raft groups, or is about to become one. */
+bool conversion_has_begun(struct cluster_node *node);
+
+/* After this, the node knows of a conversion that has begun before the call. */
+enum walrus_code conversion_catch_up(struct cluster_node *node, struct walrus_error *error);
+
+/* Waits until the node is marked, or runs the directory before step 3. False after the write timeout. */
+bool conversion_await_directory(struct cluster_node *node);
+
 void conversion_close_directory(struct cluster_node *node);
 
 #endif
