@@ -10,83 +10,55 @@
 #include "tests/simulation/shard_faults.h"
 #include "tests/simulation/shard_names.h"
 
-#define SHARD_COUNT_MAX 4
 #define HIDDEN_MS 800 /* longer than a steward's first pause */
 
 static unsigned first_shard_count;
 static unsigned first_copies;
 static bool has_zones;
-static bool converts_late; /* during the faults */
+static bool converts_late;             /* during the faults */
+static const struct sim_node *removed; /* during the conversion, as the operator was told */
 
 /* ---- the operator ---- */
 
-static enum walrus_code request(const char *name, const char *argument)
+static bool try_removal(struct sim_node *leaver)
 {
     struct sim_node *asked = node_pick_running();
-    return asked != NULL ? node_request(asked, name, argument, NULL, NULL) : WALRUS_E_TIMED_OUT;
+    struct service_reply reply = {0};
+    char id[24];
+    (void)snprintf(id, sizeof id, "%" PRIu64, leaver->id);
+    leaver->may_be_removed = true;
+    if (asked == NULL || node_request(asked, CLUSTER_REMOVE_REQUEST, id, &reply, NULL) != WALRUS_OK)
+        return false;
+    if (reply.length == 0 || strstr(reply.data, "draining") == NULL)
+        removed = leaver;
+    free(reply.data);
+    return true;
 }
 
-static enum walrus_code request_for(const char *name, uint64_t id)
+/* A suspended node holds the conversion up, so the operator's request comes in the middle of it. */
+static void remove_in_conversion(void *argument)
 {
-    char text[24];
-    (void)snprintf(text, sizeof text, "%" PRIu64, id);
-    return request(name, text);
-}
-
-static enum walrus_code request_shards(unsigned count, unsigned copies)
-{
-    char text[24];
-    (void)snprintf(text, sizeof text, "%u %u", count, copies);
-    return request(CLUSTER_SHARDS_REQUEST, text);
-}
-
-static struct sim_node *pick_member(void)
-{
-    struct sim_node *chosen = &sim.nodes[0];
-    unsigned count = 0;
-    FOR_EACH_NODE(node)
-    {
-        if (!node->is_retired && sim_below(++count) == 0)
-            chosen = node;
+    struct sim_node *suspended = operator_pick_member();
+    struct sim_node *leaver = sim_percent(40) ? suspended : operator_pick_member();
+    (void)argument;
+    if (sim_percent(70)) {
+        (void)sim_wait(&sim.changed_members, sim_now_ms() + 3 * sim_election_ms());
+        suspended->paused_until_ms = sim_now_ms() + sim_below(30 * sim_election_ms());
     }
-    return chosen;
+    do
+        sim_sleep_ms(sim_spread(4 * sim_election_ms()) + 1);
+    while (!sim.is_calm && !try_removal(leaver) && sim_percent(90));
+    if (removed != NULL)
+        sim_count("removals around the conversion");
 }
 
 static void convert(void *argument)
 {
     (void)argument;
     sim_sleep_ms(converts_late ? sim_below(sim.settings.fault_ms / 2) : 0);
-    while (!shard_checks_layout()->is_ready) {
-        /* 0 asks for three copies, however many nodes are left. */
-        (void)request_shards(first_shard_count, first_copies == COPIES_DEFAULT ? 0 : first_copies);
-        sim_sleep_ms(5 * sim_election_ms());
-    }
-}
-
-static void drain(void)
-{
-    (void)request_for(CLUSTER_DRAIN_REQUEST, pick_member()->id);
-}
-
-static void refill(void)
-{
-    (void)request_for(CLUSTER_REFILL_REQUEST, pick_member()->id);
-}
-
-/* The moves back begin before the moves away have ended. */
-static void drain_and_refill(void)
-{
-    uint64_t id = pick_member()->id;
-    (void)request_for(CLUSTER_DRAIN_REQUEST, id);
-    sim_sleep_ms(sim_below(6 * sim_election_ms()));
-    (void)request_for(CLUSTER_REFILL_REQUEST, id);
-}
-
-static void add_shard(void)
-{
-    const struct layout *layout = shard_checks_layout();
-    if (layout->is_ready && layout->shard_count < SHARD_COUNT_MAX)
-        (void)request_shards(layout->shard_count + 1, 0);
+    if (converts_late && !sim.settings.changes_members)
+        sim_spawn_fault(remove_in_conversion, NULL);
+    operator_convert(first_shard_count, first_copies);
 }
 
 /* A node may lose its files only while every shard has three copies. */
@@ -95,7 +67,7 @@ static void change_copies(void)
     const struct layout *layout = shard_checks_layout();
     unsigned least = sim.settings.loses_files ? 3 : 1;
     if (layout->is_ready)
-        (void)request_shards(layout->shard_count, least + (unsigned)sim_below(5 - least));
+        (void)operator_set_shards(layout->shard_count, least + (unsigned)sim_below(5 - least));
 }
 
 /* ---- lost nodes ---- */
@@ -103,7 +75,7 @@ static void change_copies(void)
 /* If the faults end before the operator has removed the node, it starts empty. */
 static void lose_node(void)
 {
-    struct sim_node *node = pick_member();
+    struct sim_node *node = operator_pick_member();
     char text[32];
     if (!sim.settings.loses_files || !shard_checks_layout()->is_ready || !node_may_lose_files(node))
         return;
@@ -113,7 +85,7 @@ static void lose_node(void)
     node->may_be_removed = true;
     sim_count("nodes lost");
     (void)snprintf(text, sizeof text, "%" PRIu64 "%s", node->id, sim_percent(50) ? CLUSTER_BY_FORCE : "");
-    while (!sim.is_calm && request(CLUSTER_REMOVE_REQUEST, text) != WALRUS_OK)
+    while (!sim.is_calm && operator_request(CLUSTER_REMOVE_REQUEST, text) != WALRUS_OK)
         sim_sleep_ms(sim_election_ms());
     node->is_retired |= !sim.is_calm;
 }
@@ -122,7 +94,7 @@ static void lose_node(void)
 
 static void fail_copy(void)
 {
-    struct sim_node *node = pick_member();
+    struct sim_node *node = operator_pick_member();
     shard_faults_fail(node, FIRST_SHARD + sim_below(SHARD_COUNT_MAX));
 }
 
@@ -142,7 +114,7 @@ static uint64_t find_moving_shard(void)
 static struct sim_node *await_move(uint64_t *shard)
 {
     if (find_moving_shard() == 0)
-        drain();
+        operator_drain();
     for (uint64_t end_ms = sim_now_ms() + 10 * sim_election_ms(); (*shard = find_moving_shard()) == 0;
          sim_sleep_ms(5)) {
         if (sim.is_calm || sim_now_ms() >= end_ms)
@@ -226,9 +198,9 @@ static void interrupt_move(void)
     if (sim_percent(50))
         node_crash(node);
     else
-        network_reset(node, pick_member());
+        network_reset(node, operator_pick_member());
     if (sim_percent(50))
-        (void)request_for(CLUSTER_DRAIN_REQUEST, node->id);
+        (void)operator_request_for(CLUSTER_DRAIN_REQUEST, node->id);
 }
 
 /* ---- the scenario ---- */
@@ -251,7 +223,13 @@ static void configure(void)
     settings->expects_no_loss = true;
     settings->stops_in_set_up = sim_percent(40);
     has_zones = sim_percent(25);
-    converts_late = !settings->loses_files && sim_percent(25);
+    /* Only a job without a timeout must keep its holder. */
+    if (sim_percent(40)) {
+        settings->has_jobs = true;
+        settings->lease_ms = 0;
+        settings->config.claim_timeout_ms = SIM_LONG_MS;
+    }
+    converts_late = !settings->loses_files && sim_percent(40);
 }
 
 static void found(void)
@@ -286,18 +264,7 @@ static void refill_if_short(void)
     const struct layout *layout = shard_checks_layout();
     for (unsigned i = 0; i < layout->node_count && placement_count_serving(layout) < layout->copies; i++) {
         if (layout->nodes[i].duty != DUTY_SERVING)
-            (void)request_for(CLUSTER_REFILL_REQUEST, layout->nodes[i].id);
-    }
-}
-
-/* A removal during the conversion takes the node out of the first shard only. */
-static void repeat_removals(void)
-{
-    FOR_EACH_NODE(node)
-    {
-        const struct sim_replica *leader = sim_leader(DIRECTORY_SHARD);
-        if (node->is_retired && leader != NULL && view_member(&leader->replica->view, node->id) != NULL)
-            (void)request_for(CLUSTER_REMOVE_REQUEST, node->id);
+            (void)operator_request_for(CLUSTER_REFILL_REQUEST, layout->nodes[i].id);
     }
 }
 
@@ -305,10 +272,8 @@ static void repeat_removals(void)
 static void tidy_up(void *argument)
 {
     (void)argument;
-    for (;; sim_sleep_ms(5 * sim_election_ms())) {
+    for (;; sim_sleep_ms(5 * sim_election_ms()))
         refill_if_short();
-        repeat_removals();
-    }
 }
 
 static void calm(void)
@@ -323,13 +288,15 @@ static void finish(void)
     const struct layout *layout = shard_checks_layout();
     const uint64_t shard = FIRST_SHARD + sim_below(layout->shard_count);
     struct sim_node *node = &sim.nodes[layout->shards[shard].wanted[0] - 1];
+    SIM_CHECK(removed == NULL || layout_find_node(layout, removed->id) == NULL,
+              "node %" PRIu64 " was reported as removed, and is still a member", removed->id);
     const bool is_needed = layout->shards[shard].wanted_count <= 2;
     if (fiber_observe(shard_checks_find_unbalanced) != NULL || layout->node_count < 3)
         return;
     drill_hold_down(node);
-    SIM_CHECK(request_for(CLUSTER_ABANDON_REQUEST, shard) != WALRUS_OK,
+    SIM_CHECK(operator_request_for(CLUSTER_ABANDON_REQUEST, shard) != WALRUS_OK,
               "shard %" PRIu64 " is abandoned, though it has a copy", shard);
-    SIM_CHECK(!is_needed || request_for(CLUSTER_REMOVE_REQUEST, node->id) != WALRUS_OK,
+    SIM_CHECK(!is_needed || operator_request_for(CLUSTER_REMOVE_REQUEST, node->id) != WALRUS_OK,
               "node %" PRIu64 " is removed, though shard %" PRIu64 " needs it", node->id, shard);
 }
 
@@ -340,10 +307,10 @@ const struct scenario shards_scenario = {.name = "shards",
                                          .set_up = set_up,
                                          .on_start = shard_names_run_client,
                                          .faults =
-                                             (const struct fault[]){{"drain", 6, drain},
-                                                                    {"refill", 4, refill},
-                                                                    {"short drain", 6, drain_and_refill},
-                                                                    {"new shard", 2, add_shard},
+                                             (const struct fault[]){{"drain", 6, operator_drain},
+                                                                    {"refill", 4, operator_refill},
+                                                                    {"short drain", 6, operator_drain_and_refill},
+                                                                    {"new shard", 2, operator_add_shard},
                                                                     {"other number of copies", 4, change_copies},
                                                                     {"lost node", 4, lose_node},
                                                                     {"failed copy", 3, fail_copy},

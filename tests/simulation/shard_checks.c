@@ -6,7 +6,6 @@
 #include "service/cluster/steward/balancer_step.h"
 #include "service/cluster/steward/steward_facts.h"
 #include "service/cluster/steward/steward_step.h"
-#include "service/remote/router/router_state.h"
 #include "tests/simulation/groups.h"
 #include "tests/simulation/kernel.h"
 #include "tests/simulation/shard_faults.h"
@@ -55,6 +54,16 @@ struct sim_replica *shard_checks_replica(const struct sim_node *node, uint64_t s
 
 /* ---- following the cluster ---- */
 
+static bool is_recovered(uint64_t group_id)
+{
+    FOR_EACH_NODE(node)
+    {
+        if (group_id != 0 && node->config.recover_from == group_id)
+            return true;
+    }
+    return false;
+}
+
 static void follow_layout(const struct sim_replica *directory)
 {
     const struct cluster_node *node = directory->node->node;
@@ -68,7 +77,8 @@ static void follow_layout(const struct sim_replica *directory)
     /* Once a shard takes names, only a recovery may give its Raft group up. */
     for (uint64_t shard = FIRST_SHARD; generation == 0 && shard <= layout.shard_count; shard++)
         SIM_CHECK(!layout.shards[shard].takes_names ||
-                      layout.shards[shard].group_id == node->layout.shards[shard].group_id,
+                      layout.shards[shard].group_id == node->layout.shards[shard].group_id ||
+                      is_recovered(layout.shards[shard].group_id),
                   "a second Raft group replaces the first one of shard %" PRIu64, shard);
     layout = node->layout;
     layout_generation = generation;
@@ -151,7 +161,7 @@ REPLACE(enum walrus_code, layout_update, struct service *directory, layout_edito
     return code;
 }
 
-/* ---- jobs keep their holder in a move, unless a fault disturbs the switch of routes ---- */
+/* ---- jobs keep their holder in a move, unless their copy fails or is removed as silent ---- */
 
 void shard_checks_excuse_jobs(struct sim_node *node)
 {
@@ -159,29 +169,19 @@ void shard_checks_excuse_jobs(struct sim_node *node)
     node->unsafe_jobs_ns = sim.now_ns + 2 * sim.settings.config.write_timeout_ms * MS_NS;
 }
 
-static enum walrus_code watch_switch(enum walrus_code code)
+REPLACE(enum walrus_code, service_cursor_open_for, struct service_topic *topic, const char *group,
+        const struct walrus_consistency *consistency, const struct service_worker *worker,
+        struct service_cursor **cursor, struct walrus_error *error)
 {
-    if (code != WALRUS_OK && layout.version != 0 && sim_own_node() != NULL)
-        shard_checks_excuse_jobs(sim_own_node());
-    return code;
-}
-
-REPLACE(enum walrus_code, routed_topic_on_route, struct service_topic *topic, struct route *route,
-        struct service_topic **inner, struct walrus_error *error)
-{
-    return watch_switch(REAL(routed_topic_on_route)(topic, route, inner, error));
-}
-
-REPLACE(enum walrus_code, service_cursor_open, struct service_topic *topic, const char *group,
-        const struct walrus_consistency *consistency, struct service_cursor **cursor, struct walrus_error *error)
-{
-    return watch_switch(REAL(service_cursor_open)(topic, group, consistency, cursor, error));
+    shard_faults_interrupt_switch();
+    return REAL(service_cursor_open_for)(topic, group, consistency, worker, cursor, error);
 }
 
 REPLACE(enum walrus_code, replicated_exchange_holders, struct service *service, const struct holder_id *one,
         const struct holder_id *other, struct walrus_error *error)
 {
-    return watch_switch(REAL(replicated_exchange_holders)(service, one, other, error));
+    shard_faults_interrupt_switch();
+    return REAL(replicated_exchange_holders)(service, one, other, error);
 }
 
 /* ---- no copy goes while it is needed ---- */

@@ -1,4 +1,4 @@
-/* shard_checks.h - what must hold in a cluster with shards. The scenarios "shards" and "recovery" share it. */
+/* shard_checks.h - what must hold in a cluster with shards. All scenarios with shards share it. */
 #ifndef WALRUS_SIMULATION_SHARD_CHECKS_H
 #define WALRUS_SIMULATION_SHARD_CHECKS_H
 
