@@ -14,7 +14,7 @@
 
 #include "service/base/crc.h"
 #include "service/cluster/replica/replica_files.h"
-#include "service/cluster/shards/node_state.h"
+#include "service/cluster/shards/janitor.h"
 #include "tests/simulation/drills.h"
 #include "tests/simulation/kernel.h"
 #include "tests/simulation/shard_checks.h"
@@ -225,6 +225,56 @@ static void place_stranger(void)
     SIM_CHECK(!lacks_list || truncate(path, 0) == 0, "cannot empty %s", path);
 }
 
+/* ---- a name that another shard has too ---- */
+
+static bool is_renaming;
+
+static void turn_undo_off(struct sim_node *node, void *argument)
+{
+    (void)argument;
+    while (is_renaming)
+        (void)service_undo_configure(node->service, &(struct walrus_undo_settings){0}, NULL);
+}
+
+static void run_user(void *node)
+{
+    (void)node_run(node, turn_undo_off, NULL);
+}
+
+static void set_name_aside(struct sim_node *node, void *name)
+{
+    struct peer_visit visit;
+    struct service_topic *topic = NULL;
+    struct walrus_error error;
+    DRILL_AWAIT(operator_create_on(node, FIRST_SHARD, name, &topic, &error) == WALRUS_OK, sim.settings.settle_ms, "%s",
+                error.message);
+    service_topic_close(topic);
+    is_renaming = true;
+    sim_spawn_fault(run_user, node);
+    struct replica *replica = peer_port_borrow(node->node->port, FIRST_SHARD, &visit);
+    if (janitor_set_aside(node->node, replica, name, &error) == WALRUS_OK)
+        sim_count("stray names set aside");
+    peer_port_return(node->node->port, &visit);
+    is_renaming = false;
+}
+
+static void find_either_name(struct sim_node *node, void *argument)
+{
+    struct walrus_node found;
+    (void)argument;
+    DRILL_AWAIT(service_lookup(node->service, "stray", &found, NULL) == WALRUS_OK ||
+                    service_lookup(node->service, "stray.recovered", &found, NULL) == WALRUS_OK,
+                10 * sim_election_ms(), "the janitor has deleted a topic that it should set aside");
+}
+
+/* A user turns undo off while the janitor renames a topic. */
+static void check_stray_name(void)
+{
+    drill_begin();
+    struct sim_node *node = drill_leader();
+    SIM_CHECK(node_run(node, set_name_aside, "stray") && node_run(node, find_either_name, NULL), "a node has ended");
+}
+
 /* ---- the scenario ---- */
 
 static void configure(void)
@@ -292,6 +342,7 @@ static void finish(void)
         SIM_CHECK(stranger->place == NULL || is_kept(stranger),
                   "node %" PRIu64 " has changed or deleted a stranger's folder of shard %" PRIu64, stranger->place->id,
                   stranger->shard);
+    check_stray_name();
 }
 
 const struct scenario strangers_scenario = {.name = "strangers",

@@ -26,17 +26,18 @@
 
 /* The numbers are stored: never change or reuse one. */
 enum command_type {
-    COMMAND_BARRIER = 1,  /* no body; changes nothing */
-    COMMAND_MUTATION = 2, /* an encoded mutation */
-    COMMAND_EXPIRY = 3,   /* u64 policy version and an encoded mutation; skipped if that version has changed */
-    COMMAND_RELEASE = 4,  /* u64 session; gives back the entries that its consumers hold */
-    COMMAND_FORGET = 5,   /* u64 session; closes its consumers */
-    COMMAND_LEVEL = 6,    /* u64 level; raises the cluster's level. This and the rest need level 2 on every node */
-    COMMAND_DIGEST = 7,   /* no body; every node notes a digest of its state */
-    COMMAND_CLIENTS = 8,  /* an encoded command for the sessions of remote clients */
-    COMMAND_FENCE = 9,    /* a step of the conversion to shards; see fence.h */
-    COMMAND_HOLD = 10,    /* u64 ms; each node submits no mutation for so long, or until the next such command */
-    COMMAND_EXCHANGE = 11 /* two holder ids, whose cursor handles change places. It needs level 3 */
+    COMMAND_BARRIER = 1,   /* no body; changes nothing */
+    COMMAND_MUTATION = 2,  /* an encoded mutation */
+    COMMAND_EXPIRY = 3,    /* u64 policy version and an encoded mutation; skipped if that version has changed */
+    COMMAND_RELEASE = 4,   /* u64 session; gives back the entries that its consumers hold */
+    COMMAND_FORGET = 5,    /* u64 session; closes its consumers */
+    COMMAND_LEVEL = 6,     /* u64 level; raises the cluster's level. This and the rest need level 2 on every node */
+    COMMAND_DIGEST = 7,    /* no body; every node notes a digest of its state */
+    COMMAND_CLIENTS = 8,   /* an encoded command for the sessions of remote clients */
+    COMMAND_FENCE = 9,     /* a step of the conversion to shards; see fence.h */
+    COMMAND_HOLD = 10,     /* u64 ms; each node submits no mutation for so long, or until the next such command */
+    COMMAND_EXCHANGE = 11, /* two holder ids, whose cursor handles change places. It needs level 3 */
+    COMMAND_RENAME = 12    /* see rename.h. It needs level 4 */
 };
 
 /* From level 2 on, a chunk whose time is this much before the cluster's sets that time back. */

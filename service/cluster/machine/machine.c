@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+#include "service/cluster/machine/rename.h"
 #include "service/base/crc.h"
 #include "service/base/invariant.h"
 #include "service/core/holders.h"
@@ -416,6 +417,16 @@ static enum walrus_code command_fence(struct step *step, const uint8_t *body, si
     return code;
 }
 
+static enum walrus_code command_rename(struct step *step, const uint8_t *body, size_t size)
+{
+    struct machine *machine = step->machine;
+    const struct rename_site site = {
+        machine->service, &machine->fence, {.time_ns = machine->time_ns, .first_id = machine->first_id}};
+    machine->policy_version++;
+    machine->mutation_count++;
+    return rename_apply(&site, body, size, step->result.error);
+}
+
 static enum walrus_code raise_level(struct step *step, uint64_t level)
 {
     struct machine *machine = step->machine;
@@ -504,6 +515,8 @@ static enum walrus_code execute(struct step *step, uint32_t type, const uint8_t 
         return command_clients(step, body, size);
     case COMMAND_EXCHANGE:
         return command_exchange(step, body, size);
+    case COMMAND_RENAME:
+        return command_rename(step, body, size);
     default:
         return service_fail(step->result.error, WALRUS_E_VERSION, EPROTONOSUPPORT,
                             "command type %" PRIu32 " needs a newer version of walrus", type);

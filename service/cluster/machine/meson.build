@@ -5,6 +5,7 @@ service_sources += files(
   'image.c',
   'machine.c',
   'outbox.c',
+  'rename.c',
   'replicated.c',
   'replica_handles.c',
   'segments.c',

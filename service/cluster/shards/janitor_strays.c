@@ -11,6 +11,7 @@
 
 #include "service/base/invariant.h"
 #include "service/base/say.h"
+#include "service/cluster/machine/rename.h"
 #include "service/core/rows.h"
 #include "service/cluster/shards/directory.h"
 
@@ -23,7 +24,7 @@ struct stray {
     struct replica *replica;
     char top[NAME_BYTES]; /* its new top-level name */
     uint64_t ticket;      /* of that name */
-    bool keeps_unlinked;  /* this janitor has widened the shard's undo settings; a user can still change them */
+    bool keeps_unlinked; /* before level 4: this janitor has widened the undo settings, which a user can still change */
     struct walrus_error *error;
 };
 
@@ -58,17 +59,31 @@ static enum walrus_code change(const struct stray *stray, struct mutation mutati
     return service_submit(stray->replica->service, &mutation, stray->error);
 }
 
-/* The report comes first, because a crash in between leaves the topic among the deleted ones. */
+static enum walrus_code rename_at_once(const struct stray *stray, const struct renaming *renaming)
+{
+    struct buffer body = {0};
+    rename_encode(renaming, &body);
+    enum walrus_code code = body.failed ? service_fail_memory(stray->error, "rename a topic")
+                                        : replicated_command(stray->replica->service, COMMAND_RENAME, body.bytes,
+                                                             body.length, stray->error);
+    buffer_free(&body);
+    return code;
+}
+
+/* The report comes first, because before level 4 a crash in between leaves the topic among the deleted ones. */
 static enum walrus_code move_topic(const struct stray *stray, const char *name, uint64_t id)
 {
     char new_name[NAME_BYTES];
-    /* Otherwise the unlink could delete the topic for good, or the shard would refuse to restore it. */
-    INVARIANT(stray->keeps_unlinked);
+    /* Otherwise the shard would refuse to restore the topic. */
     INVARIANT(stray->ticket != 0);
     if ((size_t)snprintf(new_name, sizeof new_name, "%s%s", stray->top, name + strcspn(name, "/")) >= NAME_BYTES)
         (void)snprintf(new_name, sizeof new_name, "%.*s/%" PRIu64, (int)WALRUS_NAME_COMPONENT_MAX, stray->top, id);
     say(SAY_WARN, "'%s' is on two shards after a recovery; this shard's topic %" PRIu64 " is set aside as '%s'", name,
         id, new_name);
+    if (stray->replica->machine.level >= LEVEL_4)
+        return rename_at_once(stray, &(struct renaming){id, stray->ticket, name, new_name});
+    /* Otherwise the unlink could delete the topic for good. */
+    INVARIANT(stray->keeps_unlinked);
     enum walrus_code code = service_topic_unlink(stray->replica->service, name, NULL, stray->error);
     return code == WALRUS_OK
                ? change(stray, (struct mutation){MUTATION_TOPIC_RESTORE, .id = id, .other_name = new_name})
@@ -101,7 +116,7 @@ static enum walrus_code move(const struct stray *stray, const char *name)
     return code == WALRUS_OK ? service_namespace_remove(service, name, stray->error) : code;
 }
 
-/* A topic is renamed by an unlink and a restore, so undo must keep it whatever its size. */
+/* Before level 4, a topic is renamed by an unlink and a restore, so undo must keep it whatever its size. */
 enum walrus_code janitor_set_aside(struct cluster_node *node, struct replica *replica, const char *unit,
                                    struct walrus_error *error)
 {
@@ -110,6 +125,8 @@ enum walrus_code janitor_set_aside(struct cluster_node *node, struct replica *re
     enum walrus_code code = service_undo_info(replica->service, &before, error);
     if (code != WALRUS_OK || (code = choose_top(&stray, unit)) != WALRUS_OK)
         return code;
+    if (replica->machine.level >= LEVEL_4)
+        return move(&stray, unit);
     struct walrus_undo_settings wide = {before.settings.time_ms, INT64_MAX};
     if (wide.time_ms < WALRUS_UNDO_TIME_MS_DEFAULT)
         wide.time_ms = WALRUS_UNDO_TIME_MS_DEFAULT;

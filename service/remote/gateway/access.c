@@ -182,6 +182,7 @@ static const struct request_rule {
                      {"directory.find", RIGHT_ANY, true},
                      {"directory.list", RIGHT_ANY, true},
                      {"directory.shards", RIGHT_ANY, true},
+                     {"directory.spread", RIGHT_ANY, true},
                      {"directory.assign", RIGHT_WRITE | RIGHT_ADMIN, true},
                      {"directory.", 0, false},
                      {"", RIGHT_ADMIN, false}};

@@ -8,7 +8,8 @@ from group_wire import Wire
 from sharded import FLAGS, await_status, convert, fill, holders, insist, name_on_each_shard, node_of, places, status_of
 from support.checks import wait_until
 from support.nodes import Cluster
-from support.programs import run_tests
+from support.programs import WALRUS, run, run_tests
+from support.remote_mount import credential, url_of
 
 FILL_BYTES = 3_000_000
 
@@ -17,6 +18,7 @@ class Groups(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
         cluster = cls.enterClassContext(Cluster(*FLAGS, "-o", "undo=0", WALRUS_MONITOR_CHECK_MS="100"))
+        cluster.flags += ["--cluster-key", cluster.key()]
         for node in cluster.prepare_peers(1, 2, 3):
             node.serve_kafka()
         cls.cluster = cluster
@@ -79,6 +81,14 @@ class Groups(unittest.TestCase):
         self.assertEqual(self.first_of("events/1"), 0)
         on_coordinator(lambda wire: wire.delete("kafka"), 0)
         self.await_freed("events/1")
+
+    def test_a_reader_finds_a_kafka_group_on_every_shard(self):
+        used, other = name_on_each_shard(self.node, "seen").values()
+        wires = [self.enterContext(contextlib.closing(Wire(node.kafka_port))) for node in self.cluster.nodes]
+        wait_until(lambda: any(wire.commit((used, 0, 0, ""), group="far") == [0] for wire in wires), "it commits")
+        reader = WALRUS, "-D", url_of(self.node.port), "--credential", credential(self.cluster, "reader", "read")
+        self.assertEqual(run(*reader, "cursor", "get", "-g", "far", other), "0\n")
+        wait_until(lambda: any(wire.delete("far") == 0 for wire in wires), "the group is deleted")
 
 
 class Outage(unittest.TestCase):
