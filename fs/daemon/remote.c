@@ -156,11 +156,33 @@ static bool must_end(int device_fd, int predecessor_fd)
            (sigpending(&pending) == 0 && (sigismember(&pending, SIGTERM) == 1 || sigismember(&pending, SIGINT) == 1));
 }
 
+/* In the order of struct client_home. */
+static const char *const generation_records[] = {"remote_directory_generation", "remote_first_generation"};
+#define GENERATION_COUNT (sizeof generation_records / sizeof generation_records[0])
+
 void remote_save(struct handover *state)
 {
     handover_begin(state, "remote_home");
     handover_put_number(state, "log", identity()->home.log);
     handover_put_number(state, "cluster", identity()->home.cluster);
+    for (size_t i = 0; i < GENERATION_COUNT; i++) {
+        const struct client_generation *met = &identity()->home.generations[i];
+        handover_begin(state, generation_records[i]);
+        handover_put_number(state, "group", met->group);
+        handover_put_number(state, "number", met->number);
+        handover_put_number(state, "id", met->id);
+        handover_put_number(state, "former_group", met->former_group);
+    }
+}
+
+static void restore_generation(struct client_generation *met, const struct handover_record *record)
+{
+    if (record != NULL) {
+        met->group = handover_number(record, "group");
+        met->number = handover_number(record, "number");
+        met->id = handover_number(record, "id");
+        met->former_group = handover_number(record, "former_group");
+    }
 }
 
 /* After a crash the ledger has it. */
@@ -170,6 +192,9 @@ static void restore_home(const struct handover *state)
     if (record != NULL) {
         identity()->home.log = handover_number(record, "log");
         identity()->home.cluster = handover_number(record, "cluster");
+    }
+    for (size_t i = 0; i < GENERATION_COUNT; i++) {
+        restore_generation(&identity()->home.generations[i], handover_first(state, generation_records[i]));
     }
 }
 

@@ -11,6 +11,7 @@
 #include "service/cluster/monitor/monitor.h"
 #include "service/cluster/monitor/status.h"
 #include "service/cluster/replica/clocks.h"
+#include "service/cluster/replica/health.h"
 #include "service/cluster/replica/peer.h"
 
 #define ELECTION_MS 1000
@@ -224,6 +225,45 @@ static void test_a_survivor_stores_a_generation_before_it_counts_the_peer(void *
     assert_int_equal(rig.actions.given_up_by, 77);
 }
 
+static bool stalls_within(uint64_t ms, enum progress_kind moving)
+{
+    for (uint64_t passed_ms = 0; passed_ms < ms; passed_ms += HEARTBEAT_MS) {
+        if (moving != PROGRESS_KINDS)
+            rig.replica.state.progress.marks[moving]++;
+        wake_after(HEARTBEAT_MS);
+    }
+    return health_is_stalled(&rig.replica);
+}
+
+static void test_work_that_stands_still_is_a_stall_until_it_moves(void **state)
+{
+    const uint64_t limit_ms = stalls_limit_ms(&rig.replica.config);
+    (void)state;
+    rig.replica.state.copy = COPY_SERVING;
+    for (enum progress_kind kind = 0; kind < PROGRESS_KINDS; kind++) {
+        assert_false(stalls_within(2 * limit_ms, kind));
+        assert_false(stalls_within(limit_ms - HEARTBEAT_MS, PROGRESS_KINDS));
+        assert_true(stalls_within(HEARTBEAT_MS, PROGRESS_KINDS));
+        assert_true(health_is_unfit(&rig.replica));
+        assert_false(stalls_within(HEARTBEAT_MS, kind));
+        rig.replica.state.progress.marks[kind] = 0;
+    }
+    assert_false(stalls_within(2 * limit_ms, PROGRESS_KINDS));
+}
+
+static void test_a_suspend_a_repair_and_a_full_disk_are_no_stall(void **state)
+{
+    struct replica *replica = &rig.replica;
+    (void)state;
+    assert_false(stalls_within(HEARTBEAT_MS, PROGRESS_LOOP));
+    wake_after(HOUR_NS / MS_NS);
+    assert_false(health_is_stalled(replica));
+    replica->state.copy = COPY_BLOCKED;
+    replica->space.segment_bytes = 1;
+    replica->state.progress.marks[PROGRESS_APPLIER] = replica->state.progress.marks[PROGRESS_RAFT_LOG] = 1;
+    assert_false(stalls_within(2 * stalls_limit_ms(&replica->config), PROGRESS_LOOP));
+}
+
 /* A chunk may have several digest commands, and only the last one counts. */
 static void test_a_digest_counts_only_after_its_chunk(void **state)
 {
@@ -288,6 +328,8 @@ int main(void)
         TEST(test_a_replaced_directory_gives_way_after_a_timeout_but_not_in_a_stop),
         TEST(test_there_is_no_stamp_until_a_majority_has_reported_its_clocks),
         TEST(test_a_peer_of_level_1_needs_no_clock),
+        TEST(test_work_that_stands_still_is_a_stall_until_it_moves),
+        TEST(test_a_suspend_a_repair_and_a_full_disk_are_no_stall),
         TEST(test_only_a_current_leaders_committed_roster_removes_the_node),
         TEST(test_a_removed_candidate_leaves_whatever_its_term),
         TEST(test_a_survivor_stores_a_generation_before_it_counts_the_peer),

@@ -3,7 +3,7 @@
 
 #include <errno.h>
 
-#include "service/cluster/replica/replica.h"
+#include "service/cluster/replica/health.h"
 
 static uint64_t get_history(void *context)
 {
@@ -38,7 +38,7 @@ static enum node_standing get_standing(void *context)
     replica_view(replica, &view);
     if (replica->machine.level < LEVEL_2)
         return NODE_OLD_LEVEL;
-    if (view.stale)
+    if (view.stale || health_is_stalled(replica))
         return NODE_CUT_OFF;
     if (view.leader == 0)
         return NODE_WAITING;
@@ -59,6 +59,21 @@ static struct gateway_names get_names(void *context)
         .log = replica_log_id(replica), .cluster = replica->group_id, .history = get_history(replica)};
 }
 
+static struct gateway_generation get_generation(void *context)
+{
+    struct identity stored;
+    replica_stored_identity(context, &stored);
+    return (struct gateway_generation){.group = stored.group_id,
+                                       .number = stored.generation.number,
+                                       .id = stored.generation.id,
+                                       .former_group = stored.former_id != 0 ? stored.former_id : stored.replaced_id};
+}
+
+static bool is_stalled(void *context)
+{
+    return health_is_stalled(context);
+}
+
 struct gateway_cluster replica_for_gateway(struct replica *replica)
 {
     return (struct gateway_cluster){.sessions = &replica->machine.clients,
@@ -69,5 +84,7 @@ struct gateway_cluster replica_for_gateway(struct replica *replica)
                                     .is_member = is_member,
                                     .names = get_names,
                                     .history = get_history,
+                                    .generation = get_generation,
+                                    .is_stalled = is_stalled,
                                     .context = replica};
 }

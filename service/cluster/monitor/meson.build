@@ -2,9 +2,11 @@ if have_cluster
   service_sources += files(
     'agreement.c',
     'discover.c',
+    'file_keeper.c',
     'monitor.c',
     'monitor_thread.c',
     'refound_check.c',
+    'stalls.c',
     'status.c',
     'status_json.c',
     'upkeep.c',

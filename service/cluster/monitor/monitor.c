@@ -9,12 +9,12 @@
 #include "service/cluster/monitor/agreement.h"
 #include "service/cluster/replica/clocks.h"
 #include "service/cluster/replica/generation.h"
+#include "service/cluster/replica/health.h"
 #include "service/cluster/replica/known_hosts.h"
 
 #define TICK_MS 50
 #define JOINING_INTERVAL_MS 20
 #define JOINING_SHARD_INTERVAL_MS 80
-#define STORE_RETRY_MS 1000
 #define QUIET_AFTER_MS 500
 #define QUIET_PROBE_FACTOR 40
 #define QUIET_DIRECTORY_PROBE_FACTOR 3
@@ -315,26 +315,22 @@ static void check_quiet(struct replica *replica, uint64_t now_ms)
     replica_set_quiet(replica, is_quiet);
 }
 
-static void look(struct monitor *monitor, const struct monitor_event *event, struct clock_pair now,
-                 struct monitor_actions *actions)
+static void look(struct monitor *monitor, struct clock_pair now, struct monitor_actions *actions)
 {
     struct replica *replica = monitor->replica;
-    struct walrus_error error;
     monitor->looked_ms = clocks_ms(now);
-    if (event->files_are_gone) {
-        (void)service_fail(&error, WALRUS_E_IO, ENOENT,
-                           "the files in '%s' were deleted; start the node again, and it copies them from its peers",
-                           replica->config.log.data_dir);
-        replica_fail(replica, &error);
-        return;
-    }
     update_roster(monitor);
-    actions->ballast = space_step(replica, event->free_bytes, clocks_ms(now));
     clocks_check(replica, now);
     agreement_check(replica);
     update_epoch(replica);
-    actions->stores_identity = clocks_ms(now) >= monitor->store_at_ms;
-    check_quiet(replica, clocks_ms(now));
+    actions->checks_files = true;
+    if (stalls_check(&monitor->stalls, replica, clocks_ms(now)))
+        replica_set_quiet(replica, false);
+    else
+        check_quiet(replica, clocks_ms(now));
+    /* The Raft loop does this too, unless it waits for the disk. */
+    if (health_is_stalled(replica))
+        outbox_expire(replica->outbox, clocks_ms(now));
 }
 
 void monitor_init(struct monitor *monitor, struct replica *replica)
@@ -350,25 +346,9 @@ void monitor_step(struct monitor *monitor, const struct monitor_event *event, st
         end_probe(monitor, event, now, actions);
         return;
     }
-    look(monitor, event, now, actions);
+    look(monitor, now, actions);
     if (replica_is_stopping(monitor->replica))
         return;
     begin_probes(monitor, now, actions);
     begin_inquiry(monitor, clocks_ms(now), actions);
-}
-
-void monitor_work_on_files(struct monitor *monitor, const struct monitor_actions *actions, uint64_t now_ms)
-{
-    struct replica *replica = monitor->replica;
-    struct walrus_error error;
-    space_change_ballast(replica, actions->ballast);
-    if (actions->follows)
-        (void)generation_follow(replica, &actions->generation, NULL);
-    if (actions->gives_up)
-        generation_give_up(replica, actions->given_up_by);
-    if (!actions->stores_identity || replica_identity_is_stored(replica) ||
-        replica_store_identity(replica, &error) == WALRUS_OK)
-        return;
-    monitor->store_at_ms = now_ms + STORE_RETRY_MS;
-    replica_complain(replica, "%s", error.message);
 }

@@ -1,16 +1,16 @@
 /*
- * monitor.h - watches the other nodes and this one. It never waits for a majority.
+ * monitor.h - watches the other nodes and this one. It never waits for a majority or for the disk.
  *
  * The monitor asks each peer for its status at every heartbeat, and leaves the report in the replica. It keeps the
- * roster and the identity file up to date, and judges this node's digests, clock and disk by those reports.
+ * roster up to date, judges this node's digests and clock by those reports, and notices a stalled disk.
  *
  * It is a step function, which reads no clock and waits for nothing. monitor_thread.h drives it: after each step, it
- * calls monitor_work_on_files() and sends the probes.
+ * passes the work on files to file_keeper.h and sends the probes.
  */
 #ifndef WALRUS_MONITOR_MONITOR_H
 #define WALRUS_MONITOR_MONITOR_H
 
-#include "service/cluster/replica/space.h"
+#include "service/cluster/monitor/stalls.h"
 
 /* One request for a peer's status. */
 struct probe {
@@ -36,9 +36,9 @@ struct monitor {
     struct watched_peer peers[MEMBERS_MAX];
     uint64_t looked_ms;     /* of the last MONITOR_WAKE */
     uint64_t members_index; /* of the view at that time */
-    uint64_t store_at_ms;   /* of the identity, after a failure */
     uint64_t inquire_at_ms; /* the earliest time for the next inquiry */
     bool has_unseated;
+    struct stalls stalls;
 };
 
 enum monitor_event_kind {
@@ -50,9 +50,8 @@ enum monitor_event_kind {
 
 struct monitor_event {
     enum monitor_event_kind kind;
-    uint64_t free_bytes;         /* for MONITOR_WAKE: see space_measure() */
-    bool files_are_gone;         /* likewise: see node_files_are_gone() */
-    unsigned slot;               /* for the other kinds */
+    uint64_t free_bytes;         /* not used */
+    unsigned slot;               /* for the end of a probe */
     const struct report *report; /* for MONITOR_ANSWER */
     const struct roster *roster; /* likewise */
 };
@@ -61,10 +60,9 @@ struct monitor_actions {
     uint32_t probed_slots; /* a bit for each slot whose `probe` must be sent */
     uint32_t unused_slots; /* a bit for each slot that needs no connection */
     struct probe inquiry;  /* if its id is not 0, fetch that node's status for monitor_check_membership() */
-    /* The rest is for monitor_work_on_files(). */
-    enum ballast_action ballast;
-    bool stores_identity; /* if it has changed */
-    bool follows;         /* this replica is a survivor of `generation` */
+    /* The rest is for file_keeper_take(). */
+    bool checks_files; /* a round of the keeper is due */
+    bool follows;      /* this replica is a survivor of `generation` */
     struct generation generation;
     bool gives_up;
     uint64_t given_up_by;
@@ -78,9 +76,6 @@ void monitor_step(struct monitor *monitor, const struct monitor_event *event, st
 
 /* When the next MONITOR_WAKE is due. A change of the replica can bring that forward, so ask just before each wait. */
 uint64_t monitor_deadline_ms_locked(const struct monitor *monitor, struct clock_pair now);
-
-/* Carries out the actions that write to the disk. */
-void monitor_work_on_files(struct monitor *monitor, const struct monitor_actions *actions, uint64_t now_ms);
 
 /* Takes the status of a node that the monitor does not watch. It may store the identity. For any thread. */
 void monitor_check_membership(struct replica *replica, const struct report *report, const struct roster *roster);

@@ -11,6 +11,7 @@
 #include "service/base/invariant.h"
 #include "service/base/say.h"
 #include "service/cluster/replica/clocks.h"
+#include "service/cluster/monitor/file_keeper.h"
 #include "service/cluster/monitor/monitor.h"
 #include "service/cluster/monitor/status.h"
 #include "service/remote/router/directory_calls.h"
@@ -53,6 +54,7 @@ struct monitor_thread {
     int ended_fd; /* an eventfd that the threads of the lines signal */
     struct line lines[MEMBERS_MAX];
     struct inquiry inquiry;
+    struct file_keeper *keeper;
 };
 
 /* ---- one line ---- */
@@ -182,10 +184,8 @@ static void inquire(struct monitor_thread *thread, const struct probe *probe)
 static void step(struct monitor_thread *thread, const struct monitor_event *event)
 {
     struct monitor_actions actions;
-    const struct clock_pair now = clocks_own();
-    monitor_step(&thread->monitor, event, now, &actions);
-    /* The disk comes first. An answer that waits for it would make the peer's clock look slow. */
-    monitor_work_on_files(&thread->monitor, &actions, clocks_ms(now));
+    monitor_step(&thread->monitor, event, clocks_own(), &actions);
+    file_keeper_take(thread->keeper, &actions);
     for (unsigned slot = 0; slot < MEMBERS_MAX; slot++) {
         if ((actions.unused_slots & (1U << slot)) != 0)
             disconnect(&thread->lines[slot]);
@@ -204,16 +204,16 @@ static void end_probe(struct monitor_thread *thread, unsigned slot)
         line->outcome = MONITOR_SILENCE;
     if (line->outcome != MONITOR_ANSWER)
         disconnect(line);
+    /* A report of a new generation counts only after this replica has stored that generation. */
+    if (line->outcome == MONITOR_ANSWER && file_keeper_owes_generation(thread->keeper))
+        line->outcome = MONITOR_SILENCE;
     line->state = LINE_IDLE;
     step(thread, &(struct monitor_event){.kind = line->outcome, .slot = slot, .report = &report, .roster = &roster});
 }
 
 static void wake(struct monitor_thread *thread)
 {
-    struct replica *replica = thread->monitor.replica;
-    step(thread, &(struct monitor_event){.kind = MONITOR_WAKE,
-                                         .free_bytes = space_measure(replica),
-                                         .files_are_gone = node_files_are_gone(&replica->files)});
+    step(thread, &(struct monitor_event){.kind = MONITOR_WAKE});
 }
 
 /* Returns true if MONITOR_WAKE is due, and false if only a probe may have ended. */
@@ -290,6 +290,7 @@ static void free_thread(struct monitor_thread *thread)
         disconnect(line);
     }
     join_inquiry(&thread->inquiry);
+    file_keeper_stop(thread->keeper);
     if (thread->ended_fd >= 0)
         close(thread->ended_fd);
     free(thread);
@@ -305,8 +306,10 @@ enum walrus_code monitor_start(struct replica *replica, struct monitor_thread **
         made->lines[slot].owner = made;
     made->ended_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
     enum walrus_code code = made->ended_fd >= 0
-                                ? replica_start_thread(&made->thread, "walrus-monitor", run, made, error)
+                                ? file_keeper_start(replica, &made->keeper, error)
                                 : service_fail(error, WALRUS_E_IO, errno, "cannot start the node: %s", strerror(errno));
+    if (code == WALRUS_OK)
+        code = replica_start_thread(&made->thread, "walrus-monitor", run, made, error);
     if (code == WALRUS_OK)
         *thread = made;
     else
@@ -318,9 +321,6 @@ void monitor_stop(struct monitor_thread *thread)
 {
     if (thread == NULL)
         return;
-    struct replica *replica = thread->monitor.replica;
     pthread_join(thread->thread, NULL);
     free_thread(thread);
-    if (!replica_identity_is_stored(replica))
-        (void)replica_store_identity(replica, NULL);
 }

@@ -5,6 +5,7 @@
 #include "service/base/invariant.h"
 #include "service/base/say.h"
 #include "service/cluster/replica/clocks.h"
+#include "service/cluster/replica/health.h"
 
 #define LOOK_INTERVAL_MS 50
 #define DIGEST_INTERVAL_MS 10000
@@ -134,7 +135,7 @@ static struct upkeep_action begin_round(struct upkeep *upkeep)
 /* A barrier is repeated until one gets through. The first one also ends the session of this node's previous run. */
 static struct upkeep_action seek_majority(struct upkeep *upkeep)
 {
-    if (!upkeep->has_warned && outbox_is_stalled(upkeep->replica->outbox)) {
+    if (!upkeep->has_warned && outbox_is_stalled(upkeep->replica->outbox) && !health_is_stalled(upkeep->replica)) {
         say(SAY_WARN, "a majority of the cluster does not answer: writes fail, and reads may be out of date");
         upkeep->has_warned = true;
     }

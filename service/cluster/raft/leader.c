@@ -473,6 +473,15 @@ static uint64_t lead(struct raft_node *node, uint64_t now_ms)
     return leadership->announce_at_ms != 0 ? leadership->announce_at_ms - now_ms : UINT64_MAX;
 }
 
+/* A node may lead only while these marks change. */
+static void mark_progress(struct raft_node *node, uint64_t now_ms)
+{
+    struct replica_progress *progress = &node->replica->state.progress;
+    uint64_t stored_index = node->raft.last_stored;
+    progress->marks[PROGRESS_LOOP] = now_ms;
+    progress->marks[PROGRESS_RAFT_LOG] = stored_index < raft_last_index(&node->raft) ? stored_index + 1 : 0;
+}
+
 uint64_t leader_work(struct raft_node *node, uint64_t now_ms)
 {
     struct leadership *leadership = &node->leadership;
@@ -486,5 +495,6 @@ uint64_t leader_work(struct raft_node *node, uint64_t now_ms)
     while (leadership->state == LEADER_NONE && replica_next_chunk(node->replica, &leadership->chunk)) {
     }
     check_leadership(node);
+    mark_progress(node, now_ms);
     return next_ms;
 }

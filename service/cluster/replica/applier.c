@@ -36,7 +36,9 @@ static void apply(struct applier *applier, const struct task *task)
     uint64_t now_ms = monotonic_ms();
     uint64_t level = machine->level;
     applier->healer.applying_index = task->index;
+    replica->state.progress.marks[PROGRESS_APPLIER] = task->index;
     enum walrus_code code = machine_apply(machine, task->index, task->bytes, task->size, now_ms, &error);
+    replica->state.progress.marks[PROGRESS_APPLIER] = 0;
     heal_after_apply(&applier->healer, code, &error);
     if (machine->level > level) /* only an image keeps an older version from starting */
         saver_owe(&applier->healer.saver, task->index);

@@ -6,6 +6,7 @@
 
 #include "service/base/clock.h"
 #include "service/base/wait_scope.h"
+#include "service/cluster/replica/health.h"
 
 #define RETRY_MS 5
 
@@ -282,6 +283,17 @@ bool current_await(void *context)
     return true;
 }
 
+/* The view does not show it if the Raft loop waits for the disk. */
+static bool has_leading_peer(struct replica *replica)
+{
+    bool found = false;
+    pthread_mutex_lock(&replica->mutex);
+    for (unsigned i = 0; i < MEMBERS_MAX; i++)
+        found |= replica->reports[i].answers && replica->reports[i].is_leader;
+    pthread_mutex_unlock(&replica->mutex);
+    return found;
+}
+
 enum walrus_code current_check_stale(void *context, struct walrus_error *error)
 {
     struct replica *replica = context;
@@ -289,6 +301,9 @@ enum walrus_code current_check_stale(void *context, struct walrus_error *error)
     const struct report *leader = replica_report_locked(replica, replica->view.leader);
     bool others_go_on = leader->answers && leader->is_leader && leader->room_bytes > 0;
     pthread_mutex_unlock(&replica->mutex);
+    if (health_is_stalled(replica) && has_leading_peer(replica))
+        return service_fail(error, WALRUS_E_TIMED_OUT, ETIMEDOUT,
+                            "this node has fallen behind, because its disk has stalled; use another node");
     if (others_go_on && (replica->is_full || replica->space.is_starved || replica_is_blocked(replica)))
         return service_fail(error, WALRUS_E_TIMED_OUT, ETIMEDOUT,
                             "this node has fallen behind, because its disk is full or it is healing; use another node");

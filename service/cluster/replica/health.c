@@ -91,8 +91,24 @@ void health_set_full(struct replica *replica, bool is_full)
         say(SAY_INFO, "the disk has room again");
 }
 
+void health_set_stalled(struct replica *replica, bool is_stalled)
+{
+    if (health_is_stalled(replica) == is_stalled)
+        return;
+    replica->state.progress.is_stalled = is_stalled;
+    if (is_stalled)
+        say(SAY_WARN, "the disk has stalled: it completes no writes, so other nodes must lead and serve the clients");
+    else
+        say(SAY_INFO, "the disk completes writes again");
+}
+
+bool health_is_stalled(const struct replica *replica)
+{
+    return replica->state.progress.is_stalled;
+}
+
 bool health_is_unfit(struct replica *replica)
 {
     return !replica_is_loaded(replica) || replica_is_blocked(replica) || replica->is_full ||
-           replica->space.is_starved || replica->has_wrong_clock;
+           replica->space.is_starved || replica->has_wrong_clock || health_is_stalled(replica);
 }

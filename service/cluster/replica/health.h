@@ -21,7 +21,12 @@ void health_count_repair(struct replica *replica, const char *what);
 
 void health_set_full(struct replica *replica, bool is_full);
 
-/* Whether another node should lead: this one is not applying, or its clock is wrong. */
+void health_set_stalled(struct replica *replica, bool is_stalled);
+
+/* Whether the disk has completed no write for long. It takes no lock. */
+bool health_is_stalled(const struct replica *replica);
+
+/* Whether another node should lead: this one is not applying or storing, or its clock is wrong. */
 bool health_is_unfit(struct replica *replica);
 
 #endif

@@ -10,6 +10,7 @@
 
 #include <stdatomic.h>
 #include <stdbool.h>
+#include <stdint.h>
 
 enum replica_phase {
     PHASE_OPENING, /* Raft has not started */
@@ -53,10 +54,25 @@ enum replica_event {
     REPLICA_EVENT_COUNT
 };
 
+/* The work that a stalled disk holds up. */
+enum progress_kind {
+    PROGRESS_LOOP,     /* the time of the Raft loop's last turn; it writes the term, the vote and the witness itself */
+    PROGRESS_RAFT_LOG, /* the first entry that is not stored yet */
+    PROGRESS_APPLIER,  /* the entry that is being applied */
+    PROGRESS_KINDS
+};
+
+/* See service/cluster/monitor/stalls.h. */
+struct replica_progress {
+    _Atomic uint64_t marks[PROGRESS_KINDS]; /* each changes when its work advances, and is 0 while there is none */
+    atomic_bool is_stalled;
+};
+
 struct replica_state {
     _Atomic unsigned char phase; /* enum replica_phase */
     _Atomic unsigned char copy;  /* enum copy_state */
     _Atomic unsigned char vote;  /* enum vote_state */
+    struct replica_progress progress;
 };
 
 /* Makes the transition, and returns true if the state has changed. An illegal one fails an invariant. */

@@ -17,10 +17,19 @@ struct link;
 struct link_key;
 struct query;
 
+/* The newest generation of a Raft group that a process has met; see service/remote/protocol/generations.h. */
+struct client_generation {
+    _Atomic uint64_t group;
+    _Atomic uint64_t number;
+    _Atomic uint64_t id;
+    _Atomic uint64_t former_group;
+};
+
 /* The log and the cluster that a process stays with. Zero: it has met none. */
 struct client_home {
     _Atomic uint64_t log;
     _Atomic uint64_t cluster;
+    struct client_generation generations[2]; /* of the directory, and of the first shard */
 };
 
 /* What the clients for the shards of one cluster share. Only `mutex` needs a first value other than zero. */

@@ -173,34 +173,12 @@ static void set_doubt(struct client *client, bool is_doubted)
     pthread_mutex_unlock(&client->mutex);
 }
 
-/* NULL for a node's own client, whose peers have been checked. */
-static struct client_home *home_of(const struct client *client)
-{
-    const struct client_config *config = &client->config;
-    if (config->dial != NULL)
-        return NULL;
-    if (config->identity != NULL)
-        return &config->identity->home;
-    return config->family != NULL ? &config->family->home : NULL;
-}
-
-/* The node has matched one name. The other may be new, as when a cluster was founded on the log. */
-static void learn_names(struct client *client, struct gateway_names names)
-{
-    struct client_home *home = home_of(client);
-    if (home != NULL && names.log != 0)
-        home->log = names.log;
-    if (home != NULL && names.cluster != 0)
-        home->cluster = names.cluster;
-    client->has_new_history = client->has_new_history || names.history != client->history;
-    client->history = names.history;
-}
-
 static uint64_t wishes_of(const struct client *client)
 {
     uint64_t heard = client->is_lazy ? client->service->heard_kinds : UINT64_MAX;
     heard = client->config.hears_changes && !client->has_predecessor ? heard : 0;
-    return GATEWAY_NAMES_LOG | GATEWAY_ADDS_CURSOR | (heard != 0 ? GATEWAY_HEAR_CHANGES : 0) |
+    return GATEWAY_NAMES_LOG | GATEWAY_NAMES_GENERATIONS | GATEWAY_ADDS_CURSOR |
+           (heard != 0 ? GATEWAY_HEAR_CHANGES : 0) |
            ((heard & MUTATION_BIT(MUTATION_APPEND)) != 0 ? GATEWAY_HEAR_APPENDS : 0) |
            (client->is_sharded || client->status.connections > 0 ? 0 : GATEWAY_UNLESS_SHARDED);
 }
@@ -209,20 +187,22 @@ static uint64_t wishes_of(const struct client *client)
 static int say_hello(struct client *client, struct gateway_header *header, struct buffer *body)
 {
     const uint64_t deadline_ms = monotonic_ms() + client->patience_ms;
-    const struct client_home *home = home_of(client);
     uint8_t head[GATEWAY_HEADER_BYTES] = {0};
     if (client->config.dial == NULL)
         buffer_append(body, GATEWAY_MAGIC, GATEWAY_MAGIC_BYTES);
-    gateway_header_store(head, (struct gateway_header){7 * sizeof(uint64_t), GATEWAY_HELLO, 0, 1});
+    const size_t head_at = body->length;
     buffer_append(body, head, sizeof head);
     wire_put_number(body, GATEWAY_VERSION);
     wire_put_number(body, client->session);
     wire_put_number(body, client->has_session);
     wire_put_number(body, wishes_of(client));
     wire_put_number(body, client->config.shard);
-    wire_put_number(body, home != NULL ? home->log : 0);
-    wire_put_number(body, home != NULL ? home->cluster : 0);
-    int status = body->failed ? ENOMEM : link_write(&client->link, body->bytes, body->length, deadline_ms);
+    home_put_wanted(client, body);
+    if (body->failed)
+        return ENOMEM;
+    const uint32_t body_bytes = (uint32_t)(body->length - head_at - sizeof head);
+    gateway_header_store(body->bytes + head_at, (struct gateway_header){body_bytes, GATEWAY_HELLO, 0, 1});
+    int status = link_write(&client->link, body->bytes, body->length, deadline_ms);
     if (status == 0)
         status = link_read(&client->link, head, sizeof head, deadline_ms);
     *header = gateway_header_load(head);
@@ -231,6 +211,20 @@ static int say_hello(struct client *client, struct gateway_header *header, struc
     buffer_clear(body);
     uint8_t *room = buffer_extend(body, header->body_bytes);
     return room != NULL ? link_read(&client->link, room, header->body_bytes, deadline_ms) : ENOMEM;
+}
+
+static struct client_greeting read_greeting(const struct client *client, uint32_t flags, struct wire_reader *reply)
+{
+    struct client_greeting greeting = {.flags = flags, .names.history = client->history};
+    greeting.is_cluster = wire_number(reply) != 0;
+    if ((flags & GATEWAY_NAMED) != 0) {
+        greeting.names.log = wire_number(reply);
+        greeting.names.cluster = wire_number(reply);
+        greeting.names.history = wire_number(reply);
+    }
+    if ((flags & GATEWAY_HAS_GENERATIONS) != 0)
+        greeting.generations = gateway_generations_get(reply);
+    return greeting;
 }
 
 static enum contact judge_hello(struct client *client, const char *address, struct gateway_header header,
@@ -256,16 +250,14 @@ static enum contact judge_hello(struct client *client, const char *address, stru
     uint64_t uid = wire_number(&reply);
     (void)wire_number(&reply); /* the gid */
     uint64_t ping_ms = wire_number(&reply);
-    (void)wire_number(&reply); /* whether it is a cluster */
-    struct gateway_names names = {.history = client->history};
-    if ((header.flags & GATEWAY_NAMED) != 0) {
-        names.log = wire_number(&reply);
-        names.cluster = wire_number(&reply);
-        names.history = wire_number(&reply);
-    }
+    const struct client_greeting greeting = read_greeting(client, header.flags, &reply);
     if (reply.failed || version != GATEWAY_VERSION) {
         (void)service_fail(error, WALRUS_E_VERSION, EPROTO, "%s uses another version of the protocol", address);
         return CONTACT_REFUSED;
+    }
+    if (!home_accept(client, &greeting)) {
+        (void)service_fail(error, WALRUS_E_NOT_FOUND, EREMOTE, "%s " GENERATION_IS_OLDER, address);
+        return CONTACT_NOT_READY;
     }
     client->ping_ms = MAX(MIN(ping_ms, CLIENT_PING_MS_MAX), PING_MS_MIN);
     client->has_session = true;
@@ -273,7 +265,6 @@ static enum contact judge_hello(struct client *client, const char *address, stru
         client->config.family->lacked_rights = RIGHT_ANY & ~(unsigned)rights;
         client->config.family->is_limited = uid != 0 && uid != CREDENTIAL_NO_ID;
     }
-    learn_names(client, names);
     client_learn_nodes(client, reply.at, reply.left);
     return CONTACT_MADE;
 }

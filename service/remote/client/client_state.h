@@ -13,6 +13,7 @@
 #include "service/remote/client/client_nodes.h"
 #include "service/request/connection.h"
 #include "service/core/request.h"
+#include "service/remote/protocol/generations.h"
 #include "service/remote/protocol/protocol.h"
 #include "service/net/link.h"
 
@@ -118,6 +119,8 @@ struct client {
     /* The link thread's own. */
     struct client_nodes nodes;
     struct link link;
+    struct client_generation shard_generation; /* of a shard that the home has no place for */
+    struct gateway_generation node_directory;  /* as the connected node has named it */
     uint64_t history;
     bool has_new_history; /* since the last connection */
     bool has_session;
@@ -174,6 +177,25 @@ void calls_fail_locked(struct client *client, bool all, const struct walrus_erro
 
 /* Fails the queued operations that use a topic. */
 void calls_fail_topic_locked(struct client *client, uint64_t id, const char *name);
+
+/* ---- client_home.c ---- */
+
+/* What a node has said of itself in its reply to HELLO. */
+struct client_greeting {
+    uint32_t flags;
+    bool is_cluster;
+    struct gateway_names names;
+    struct gateway_generations generations;
+};
+
+/* Appends the log, the cluster and the generations to a HELLO. */
+void home_put_wanted(struct client *client, struct buffer *hello);
+
+/* Remembers what the node serves. False if that is an older generation; nothing changes then. */
+bool home_accept(struct client *client, const struct client_greeting *greeting);
+
+/* Whether the client of another shard has met a newer generation than the connected node has named. */
+bool home_has_left_node(const struct client *client);
 
 /* ---- client_link.c ---- */
 

@@ -3,7 +3,8 @@
  *
  * Stored bytes never change, so an early answer stays right. The client asks ahead only for bytes that exist already.
  * Whatever the parts lack is read from the node, so a read is short only at the topic's present end. The parts are
- * dropped when a new request could be refused: after a trim, a change of a mode, and the end of the connection.
+ * dropped when a new request could be refused: after a trim, a restore, a change of a mode, and the end of the
+ * connection.
  *
  * A read must name the entry in which it has ended. So a part either ends where the reader's read will, or it comes
  * with the bounds of its entries. Those cost the node a second pass, and version 0.2.2 does not send them.

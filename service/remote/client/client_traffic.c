@@ -198,6 +198,10 @@ static void carry(struct client *client, struct traffic *traffic)
             (void)fail(traffic, ETIMEDOUT);
             return;
         }
+        if (home_has_left_node(client)) {
+            (void)service_fail(&traffic->error, WALRUS_E_IO, ECONNRESET, "the cluster was recovered");
+            return;
+        }
         if (!do_chores(client, traffic, now) || !send_some(client, traffic))
             return;
         eventfd_t wakes;

@@ -4,6 +4,7 @@ service_sources += files(
   'client_cursors.c',
   'client_early.c',
   'client_events.c',
+  'client_home.c',
   'client_link.c',
   'client_nodes.c',
   'client_operate.c',

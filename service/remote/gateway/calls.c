@@ -9,8 +9,6 @@
 
 #include <errno.h>
 #include <stdlib.h>
-#include <sys/random.h>
-#include <sys/param.h>
 
 #include "service/core/holders.h"
 #include "service/remote/gateway/access.h"
@@ -18,19 +16,13 @@
 #include "service/remote/gateway/journal.h"
 #include "service/request/reply.h"
 
-#define ENTRIES_MAX ((size_t)1 << 20) /* of an append, as for a write to a mount */
-#define PING_MS_MAX 2000U
+#define ENTRIES_MAX ((size_t)1 << 20)        /* of an append, as for a write to a mount */
 #define CURSORS_MAX 16384U                   /* of one session */
 #define KEPT_BYTES_MAX ((uint64_t)256 << 20) /* of one credential's results */
 
 static struct service *service_of(const struct served_call *call)
 {
     return call->client->shard->service;
-}
-
-static enum walrus_code malformed(struct served_call *call)
-{
-    return service_fail(&call->error, WALRUS_E_INVALID, EPROTO, "the server received a malformed request");
 }
 
 static enum walrus_code ask_to_retry(struct served_call *call)
@@ -47,117 +39,6 @@ static enum walrus_code require_writable(struct served_call *call)
 }
 
 /* ---- sessions ---- */
-
-static enum walrus_code send_elsewhere(struct served_call *call, uint64_t shard)
-{
-    const struct gateway_config *config = &call->client->gateway->config;
-    call->flags = GATEWAY_RETRY | GATEWAY_ELSEWHERE;
-    (void)service_fail(&call->error, WALRUS_E_NOT_FOUND, EREMOTE, "no node that has shard %u answers", (unsigned)shard);
-    row_put(&call->reply, &row_error, &call->error);
-    if (config->locate != NULL)
-        config->locate(config->context, shard, &call->reply);
-    return WALRUS_E_NOT_FOUND;
-}
-
-static struct gateway_names names_of(const struct remote_client *client)
-{
-    const struct gateway_config *config = &client->gateway->config;
-    struct gateway_names names = client->shard != NULL ? served_shard_names(client->shard) : (struct gateway_names){0};
-    uint64_t cluster = config->cluster_id != NULL ? config->cluster_id(config->context) : 0;
-    if (cluster != 0)
-        names.cluster = cluster;
-    return names;
-}
-
-/* A client stays with the log that it first met, also if another one appears at one of its addresses. */
-static enum walrus_code check_names(struct served_call *call, struct gateway_names wanted)
-{
-    if (wanted.log == 0 && wanted.cluster == 0)
-        return WALRUS_OK;
-    const struct gateway_names own = names_of(call->client);
-    if ((own.log != 0 && own.log == wanted.log) || (own.cluster != 0 && own.cluster == wanted.cluster))
-        return WALRUS_OK;
-    call->flags = GATEWAY_RETRY | GATEWAY_FOREIGN;
-    if (own.log == 0 && own.cluster == 0)
-        return service_fail(&call->error, WALRUS_E_NOT_FOUND, EREMOTE, "this node does not serve the shard yet");
-    return service_fail(&call->error, WALRUS_E_NOT_FOUND, EREMOTE,
-                        "this address now serves another log; mount again to use that one");
-}
-
-static void put_names(struct served_call *call)
-{
-    const struct gateway_names names = names_of(call->client);
-    call->has_names = true;
-    wire_put_number(&call->reply, names.log);
-    wire_put_number(&call->reply, names.cluster);
-    wire_put_number(&call->reply, names.history);
-}
-
-static void put_greeting(struct served_call *call, uint64_t wishes)
-{
-    struct remote_client *client = call->client;
-    const struct credential *credential = &client->credential;
-    wire_put_number(&call->reply, GATEWAY_VERSION);
-    row_put_text(&call->reply, walrus_version());
-    wire_put_number(&call->reply, credential->rights);
-    wire_put_number(&call->reply, credential->uid);
-    wire_put_number(&call->reply, credential->gid);
-    wire_put_number(&call->reply, MIN(client->gateway->config.claim_timeout_ms / 4, PING_MS_MAX));
-    wire_put_number(&call->reply, client->shard->journal == NULL);
-    if ((wishes & GATEWAY_NAMES_LOG) != 0)
-        put_names(call);
-    served_shard_put_addresses(client->shard, &call->reply);
-}
-
-static enum walrus_code greet(struct served_call *call, struct wire_reader *body)
-{
-    struct remote_client *client = call->client;
-    struct gateway *gateway = client->gateway;
-    const struct credential *credential = &client->credential;
-    struct session_command attach = {.text = credential->name};
-    uint64_t version = wire_number(body);
-    if (!body->failed && version != GATEWAY_VERSION)
-        return service_fail(&call->error, WALRUS_E_VERSION, EPROTONOSUPPORT,
-                            "the server uses another version of the protocol; use the walrus that came with it");
-    attach.id = wire_number(body) | CLIENT_SESSION_BIT;
-    attach.verb = row_get_bounded(body, 1) != 0 ? SESSION_RESUME : SESSION_CREATE;
-    uint64_t wishes = wire_number(body);
-    uint64_t kinds = notices_kinds(wishes);
-    uint64_t shard = body->left > 0 ? row_get_bounded(body, GATEWAY_SHARD_MAX) : GATEWAY_FIRST_SHARD;
-    struct gateway_names wanted = {0};
-    if ((wishes & GATEWAY_NAMES_LOG) != 0) {
-        wanted.log = wire_number(body);
-        wanted.cluster = wire_number(body);
-    }
-    if (body->failed || client->shard != NULL)
-        return malformed(call);
-    bool is_here = gateway_join(client, shard);
-    if (check_names(call, wanted) != WALRUS_OK)
-        return WALRUS_E_NOT_FOUND;
-    if (!is_here || ((wishes & GATEWAY_UNLESS_SHARDED) != 0 && gateway_is_sharded(gateway)))
-        return send_elsewhere(call, shard);
-    if (getrandom(&attach.number, sizeof attach.number, 0) != sizeof attach.number)
-        return service_fail(&call->error, WALRUS_E_IO, errno, "the server has no random numbers");
-    attach.number = (attach.number | CLIENT_SESSION_BIT) & ~SESSION_COUNT_MASK;
-    if (client->shard->standing == NODE_CUT_OFF)
-        return service_fail(&call->error, WALRUS_E_TIMED_OUT, ETIMEDOUT, "this node cannot reach a majority");
-    client->history = served_shard_history(client->shard); /* before the command, which a recovery may overtake */
-    enum walrus_code code = served_shard_command(client->shard, &attach, &call->error);
-    if (gateway_check(gateway, credential, &call->error) != WALRUS_OK) /* this node may just have caught up */
-        return WALRUS_E_PERMISSION;
-    /* The command has shown this shard's revocations, but not those in the directory. */
-    if (code == WALRUS_OK && shard != GATEWAY_DIRECTORY_SHARD && gateway_is_sharded(gateway))
-        code = gateway_admit(gateway, credential, true, &call->error);
-    if (code != WALRUS_OK)
-        return code;
-    client->token = attach.number;
-    client->session = attach.id;
-    client->heard_kinds = kinds;
-    client->wants_cursor_state = (wishes & GATEWAY_ADDS_CURSOR) != 0;
-    client->shard->hearing += kinds != 0;
-    put_greeting(call, wishes);
-    return WALRUS_OK;
-}
 
 static enum walrus_code leave(struct served_call *call)
 {
@@ -290,7 +171,7 @@ static enum walrus_code answer_read(struct served_call *call)
     const struct operation_request *request = &call->request;
     struct read_positions positions = {0};
     if (request->number == READ_OPERATION(QUERY_TOPIC_OPEN) && (request->arguments.flags & WALRUS_CREATE) != 0)
-        return malformed(call);
+        return call_fail_malformed(call);
     if (request->number == READ_OPERATION(QUERY_STREAM))
         return read_stream(call);
     return execute_read(call, request->arguments.topic != NULL ? &positions : NULL);
@@ -400,11 +281,11 @@ static enum walrus_code operate(struct served_call *call, struct wire_reader *bo
         call->error = error;
     if (code == WALRUS_OK ? request_is_read(request) != (call->serial == 0)
                           : code == WALRUS_E_INVALID && error.system_errno == EPROTO)
-        return malformed(call);
+        return call_fail_malformed(call);
     if (code != WALRUS_OK)
         return code;
     if (call->header.kind == GATEWAY_READ_BOUNDED && request->number != READ_OPERATION(QUERY_STREAM))
-        return malformed(call);
+        return call_fail_malformed(call);
     call->awaits_result = call->serial != 0 && sessions_recall(client->shard->sessions, client->token, call->serial,
                                                                NULL, NULL) != RECALL_NEW;
     if (call->awaits_result || opened != WALRUS_OK)
@@ -487,7 +368,7 @@ static enum walrus_code answer_named(struct served_call *call, struct wire_reade
     const struct service_offer *offer = service_find_offer(service, name);
     bool keeps_state = offer != NULL && offer->release != NULL;
     enum walrus_code code =
-        body->failed ? malformed(call) : access_check_request(&client->credential, name, &call->error);
+        body->failed ? call_fail_malformed(call) : access_check_request(&client->credential, name, &call->error);
     if (code == WALRUS_OK && offer != NULL && offer->changes)
         code = require_writable(call);
     if (code != WALRUS_OK)
@@ -509,7 +390,7 @@ static enum walrus_code watch(struct served_call *call, struct wire_reader *body
     uint64_t id = wire_number(body);
     const char *name = call->header.kind == GATEWAY_WATCH ? row_get_text(body) : NULL;
     if (body->failed || body->left != 0)
-        return malformed(call);
+        return call_fail_malformed(call);
     if (name == NULL) {
         watch_end(call->client, id);
         return WALRUS_OK;
@@ -535,7 +416,7 @@ static enum walrus_code run(struct served_call *call, bool *is_pending)
 {
     struct wire_reader body = {.at = call->body.bytes, .left = call->body.length};
     if (call->header.kind == GATEWAY_HELLO)
-        return greet(call, &body);
+        return call_greet(call, &body);
     if (call->client->token == 0)
         return service_fail(&call->error, WALRUS_E_INVALID, EPROTO, "the first request must be HELLO");
     switch (call->header.kind) {
@@ -593,8 +474,7 @@ void call_finish(struct served_call *call)
     }
     call->header.body_bytes = (uint32_t)(call->reply.length - GATEWAY_HEADER_BYTES);
     call->header.flags = call->flags | (gateway_is_sharded(call->client->gateway) ? GATEWAY_SHARDED : 0);
-    if (call->has_names)
-        call->header.flags |= GATEWAY_NAMED;
+    call->header.flags |= call->greeting_flags;
     if (!call->reply.failed)
         gateway_header_store(call->reply.bytes, call->header);
     call_release(call);

@@ -393,6 +393,7 @@ static void check(struct exchange *exchange)
     }
     if (!goes_on(exchange) || gateway_check(gateway, &client->credential, &exchange->ending) != WALRUS_OK)
         return;
+    const char *obstacle = client->token != 0 ? served_shard_obstacle(client->shard) : NULL;
     if ((exchange->header_bytes > 0 || client->token == 0) && now_ms - exchange->begun_ms > timeout_ms)
         end_for_now(exchange, WALRUS_E_TIMED_OUT, ETIMEDOUT, "timed out waiting for the rest of a request");
     else if (exchange->wants_write && now_ms - exchange->sent_ms > timeout_ms)
@@ -403,8 +404,8 @@ static void check(struct exchange *exchange)
         end_for_now(exchange, WALRUS_E_TIMED_OUT, ETIMEDOUT, "closing a silent connection (see --claim-timeout)");
     else if (client->shard->stopping)
         end_for_now(exchange, WALRUS_E_TIMED_OUT, ECONNRESET, "the shard is leaving this node");
-    else if (client->shard->standing == NODE_CUT_OFF)
-        end_for_now(exchange, WALRUS_E_TIMED_OUT, ETIMEDOUT, "this node cannot reach a majority");
+    else if (obstacle != NULL)
+        end_for_now(exchange, WALRUS_E_TIMED_OUT, ETIMEDOUT, obstacle);
     else if (client->history != served_shard_history(client->shard)) /* the leader will end this token's claims */
         end_for_now(exchange, WALRUS_E_TIMED_OUT, ECONNRESET, "the shard was recovered");
     else if ((!client->has_left || exchange->call_count == 0) &&

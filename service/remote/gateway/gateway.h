@@ -2,6 +2,7 @@
 #ifndef WALRUS_GATEWAY_GATEWAY_H
 #define WALRUS_GATEWAY_GATEWAY_H
 
+#include "service/remote/protocol/generations.h"
 #include "service/remote/protocol/protocol.h"
 #include "service/remote/protocol/sessions.h"
 #include "service/net/credential.h"
@@ -30,7 +31,9 @@ struct gateway_cluster {
     bool (*is_member)(void *context, uint64_t node);
     /* As a cluster without shards would name itself. May be NULL. */
     struct gateway_names (*names)(void *context);
-    uint64_t (*history)(void *context); /* that of the names, without a lock. May be NULL */
+    uint64_t (*history)(void *context);                     /* that of the names, without a lock. May be NULL */
+    struct gateway_generation (*generation)(void *context); /* may be NULL */
+    bool (*is_stalled)(void *context); /* the disk completes no writes; it takes no lock. May be NULL */
     void *context;
 };
 

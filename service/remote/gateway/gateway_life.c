@@ -40,6 +40,19 @@ static void leave_shard(struct served_shard *shard)
     pthread_mutex_unlock(&gateway->mutex);
 }
 
+struct gateway_generations gateway_generations_of(const struct remote_client *client)
+{
+    struct gateway_generations generations = {0};
+    struct served_shard *directory = use_shard(client->gateway, GATEWAY_DIRECTORY_SHARD);
+    if (client->shard != NULL)
+        generations.shard = served_shard_generation(client->shard);
+    if (directory != NULL) {
+        generations.directory = served_shard_generation(directory);
+        leave_shard(directory);
+    }
+    return generations;
+}
+
 bool gateway_join(struct remote_client *client, uint64_t shard)
 {
     client->shard = use_shard(client->gateway, shard);

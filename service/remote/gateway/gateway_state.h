@@ -2,6 +2,8 @@
 #ifndef WALRUS_GATEWAY_GATEWAY_STATE_H
 #define WALRUS_GATEWAY_GATEWAY_STATE_H
 
+#include <errno.h>
+
 #include "service/core/request.h"
 #include "service/remote/gateway/gateway.h"
 #include "service/remote/gateway/positions.h"
@@ -66,13 +68,19 @@ struct served_call {
     bool awaits_result; /* the reply comes from the session's slot */
     bool is_recalled;   /* `reply` and `kept_code` have that slot's result */
     enum walrus_code kept_code;
-    bool has_names; /* see GATEWAY_NAMED */
+    uint32_t greeting_flags; /* GATEWAY_NAMED and GATEWAY_HAS_GENERATIONS */
     enum walrus_code code;
     uint32_t flags;
     struct walrus_error error;
     struct buffer reply; /* starts with room for the header */
     struct served_call *prev, *next;
 };
+
+/* The connection ends after this reply. */
+static inline enum walrus_code call_fail_malformed(struct served_call *call)
+{
+    return service_fail(&call->error, WALRUS_E_INVALID, EPROTO, "the server received a malformed request");
+}
 
 /* Requests that wait for a thread. */
 struct lane {
@@ -125,6 +133,9 @@ struct remote_client {
 
 bool gateway_is_sharded(const struct gateway *gateway);
 
+/* Of the client's shard and of the directory, as far as this node serves them. */
+struct gateway_generations gateway_generations_of(const struct remote_client *client);
+
 /* Makes the shard the client's. False if it is not here. */
 bool gateway_join(struct remote_client *client, uint64_t shard);
 
@@ -145,6 +156,10 @@ void served_shard_free(struct served_shard *shard);
 enum walrus_code served_shard_command(struct served_shard *shard, const struct session_command *command,
                                       struct walrus_error *error);
 struct gateway_names served_shard_names(const struct served_shard *shard);
+struct gateway_generation served_shard_generation(const struct served_shard *shard);
+
+/* Why the shard's clients must use another node, or NULL. It does not wait. */
+const char *served_shard_obstacle(const struct served_shard *shard);
 
 /* Changes with each recovery. 0 on a single server. */
 uint64_t served_shard_history(const struct served_shard *shard);
@@ -156,6 +171,11 @@ void client_wake(struct remote_client *client);
 
 /* The back end calls it for a pending change. */
 void client_complete(struct mutation *change);
+
+/* ---- greeting.c ---- */
+
+/* Answers HELLO. */
+enum walrus_code call_greet(struct served_call *call, struct wire_reader *body);
 
 /* ---- calls.c ---- */
 

@@ -4,6 +4,7 @@ service_sources += files(
   'calls.c',
   'connection.c',
   'gateway_life.c',
+  'greeting.c',
   'intents.c',
   'journal.c',
   'notices.c',

@@ -43,6 +43,21 @@ struct gateway_names served_shard_names(const struct served_shard *shard)
     return names;
 }
 
+struct gateway_generation served_shard_generation(const struct served_shard *shard)
+{
+    const struct gateway_cluster *cluster = &shard->cluster;
+    return cluster->generation != NULL ? cluster->generation(cluster->context) : (struct gateway_generation){0};
+}
+
+/* A stalled disk can hold up the thread that updates the standing, so this asks the replica itself. */
+const char *served_shard_obstacle(const struct served_shard *shard)
+{
+    const struct gateway_cluster *cluster = &shard->cluster;
+    if (cluster->is_stalled != NULL && cluster->is_stalled(cluster->context))
+        return "this node's disk has stalled";
+    return shard->standing == NODE_CUT_OFF ? "this node cannot reach a majority" : NULL;
+}
+
 uint64_t served_shard_history(const struct served_shard *shard)
 {
     return shard->cluster.history != NULL ? shard->cluster.history(shard->cluster.context) : 0;

@@ -267,12 +267,42 @@ static void judge_standing(void)
     replica->view.role = replica->view.leader == replica->view.id ? ROLE_LEADER : ROLE_FOLLOWER;
     if (seldom())
         outbox_stall(replica->outbox);
-    const bool hears = replica->view.leader != 0 && !outbox_is_stalled(replica->outbox);
+    const bool is_stalled = seldom();
+    replica->state.progress.is_stalled = is_stalled;
+    const bool hears = replica->view.leader != 0 && !outbox_is_stalled(replica->outbox) && !is_stalled;
+    RULE(cluster.is_stalled(replica) == is_stalled, "the gateway learns of a stalled disk");
     RULE((cluster.standing(replica) >= NODE_FOLLOWING) == hears, "a node without a majority hears no client");
     RULE((cluster.standing(replica) == NODE_LEADING) == (hears && replica->view.role == ROLE_LEADER),
          "only the leader ends sessions");
     replica->recovery.generation_id++;
     RULE(cluster.history(replica) != history, "a recovery begins another history");
+}
+
+/* A client has met the replica. It is then offered the same replica, a recovery of it, or the two in reverse. */
+static void judge_generations(void)
+{
+    struct replica *replica = situation_replica();
+    struct identity *stored = &replica->stored_identity;
+    const struct gateway_cluster cluster = replica_for_gateway(replica);
+    stored->group_id = 1 + sim_below(100);
+    stored->generation.id = stored->generation.number = sim_below(3);
+    const struct gateway_generation before = cluster.generation(replica);
+    if (sim_percent(50)) {
+        stored->generation.number += 1 + sim_below(2);
+        stored->generation.id = UINT32_MAX;
+    } else {
+        stored->former_id = stored->group_id++;
+    }
+    const struct gateway_generation after = cluster.generation(replica);
+    struct gateway_generation apart = after;
+    apart.id++;
+    RULE(!gateway_generation_is_behind(before, before) && !gateway_generation_is_behind(after, before),
+         "a client stays with its cluster, and follows a recovery");
+    RULE(gateway_generation_is_behind(before, after), "a client does not return to the time before a recovery");
+    RULE(gateway_generation_is_behind(apart, after), "a client stays with the first of two separate recoveries");
+    RULE(gateway_generations_are_behind(&(struct gateway_generations){before, before},
+                                        &(struct gateway_generations){before, after}),
+         "a recovery of the directory counts for every shard");
 }
 
 void situations_of_sessions(void)
@@ -283,4 +313,5 @@ void situations_of_sessions(void)
     sessions_fini(&table);
     judge_silence_of_nodes();
     judge_standing();
+    judge_generations();
 }

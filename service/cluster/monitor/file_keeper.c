@@ -1,0 +1,138 @@
+#include "service/cluster/monitor/file_keeper.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+#include "service/base/clock.h"
+#include "service/cluster/replica/generation.h"
+#include "service/cluster/replica/space.h"
+
+#define STORE_RETRY_MS 1000
+
+struct file_keeper {
+    struct replica *replica;
+    pthread_t thread;
+    uint64_t store_at_ms; /* of the identity, after a failure; the thread's own */
+
+    pthread_mutex_t mutex; /* guards the rest */
+    pthread_cond_t asked;
+    struct monitor_actions waiting; /* only those for the disk */
+    bool stores_generation;         /* the thread does so now */
+    bool is_stopping;
+};
+
+static bool changes_generation(const struct monitor_actions *work)
+{
+    return work->follows || work->gives_up;
+}
+
+static void store_identity(struct file_keeper *keeper)
+{
+    struct replica *replica = keeper->replica;
+    struct walrus_error error;
+    if (monotonic_ms() < keeper->store_at_ms || replica_identity_is_stored(replica) ||
+        replica_store_identity(replica, &error) == WALRUS_OK)
+        return;
+    keeper->store_at_ms = monotonic_ms() + STORE_RETRY_MS;
+    replica_complain(replica, "%s", error.message);
+}
+
+static void check_files(struct file_keeper *keeper)
+{
+    struct replica *replica = keeper->replica;
+    struct walrus_error error;
+    if (node_files_are_gone(&replica->files)) {
+        (void)service_fail(&error, WALRUS_E_IO, ENOENT,
+                           "the files in '%s' were deleted; start the node again, and it copies them from its peers",
+                           replica->config.log.data_dir);
+        replica_fail(replica, &error);
+        return;
+    }
+    space_check(replica);
+    store_identity(keeper);
+}
+
+/* False if the thread must end. */
+static bool await_work(struct file_keeper *keeper, struct monitor_actions *work)
+{
+    pthread_mutex_lock(&keeper->mutex);
+    keeper->stores_generation = false;
+    while (!keeper->waiting.checks_files && !changes_generation(&keeper->waiting) && !keeper->is_stopping)
+        pthread_cond_wait(&keeper->asked, &keeper->mutex);
+    *work = keeper->waiting;
+    keeper->waiting = (struct monitor_actions){0};
+    keeper->stores_generation = changes_generation(work);
+    pthread_mutex_unlock(&keeper->mutex);
+    return work->checks_files || changes_generation(work);
+}
+
+static void *run(void *argument)
+{
+    struct file_keeper *keeper = argument;
+    struct monitor_actions work;
+    while (await_work(keeper, &work)) {
+        if (work.follows)
+            (void)generation_follow(keeper->replica, &work.generation, NULL);
+        if (work.gives_up)
+            generation_give_up(keeper->replica, work.given_up_by);
+        if (work.checks_files && !replica_is_stopping(keeper->replica))
+            check_files(keeper);
+    }
+    return NULL;
+}
+
+enum walrus_code file_keeper_start(struct replica *replica, struct file_keeper **keeper, struct walrus_error *error)
+{
+    struct file_keeper *made = malloc(sizeof *made);
+    if (made == NULL)
+        return service_fail_memory(error, "start the node");
+    *made =
+        (struct file_keeper){.replica = replica, .mutex = PTHREAD_MUTEX_INITIALIZER, .asked = PTHREAD_COND_INITIALIZER};
+    enum walrus_code code = replica_start_thread(&made->thread, "walrus-files", run, made, error);
+    if (code == WALRUS_OK)
+        *keeper = made;
+    else
+        free(made);
+    return code;
+}
+
+void file_keeper_take(struct file_keeper *keeper, const struct monitor_actions *actions)
+{
+    struct monitor_actions *waiting = &keeper->waiting;
+    if (!actions->checks_files && !actions->follows && !actions->gives_up)
+        return;
+    pthread_mutex_lock(&keeper->mutex);
+    waiting->checks_files |= actions->checks_files;
+    if (actions->follows) {
+        waiting->follows = true;
+        waiting->generation = actions->generation;
+    }
+    if (actions->gives_up) {
+        waiting->gives_up = true;
+        waiting->given_up_by = actions->given_up_by;
+    }
+    pthread_mutex_unlock(&keeper->mutex);
+    pthread_cond_signal(&keeper->asked);
+}
+
+bool file_keeper_owes_generation(struct file_keeper *keeper)
+{
+    pthread_mutex_lock(&keeper->mutex);
+    bool owes = keeper->stores_generation || changes_generation(&keeper->waiting);
+    pthread_mutex_unlock(&keeper->mutex);
+    return owes;
+}
+
+void file_keeper_stop(struct file_keeper *keeper)
+{
+    if (keeper == NULL)
+        return;
+    pthread_mutex_lock(&keeper->mutex);
+    keeper->is_stopping = true;
+    pthread_cond_signal(&keeper->asked);
+    pthread_mutex_unlock(&keeper->mutex);
+    pthread_join(keeper->thread, NULL);
+    if (!replica_identity_is_stored(keeper->replica))
+        (void)replica_store_identity(keeper->replica, NULL);
+    free(keeper);
+}
