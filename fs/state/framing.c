@@ -20,6 +20,7 @@ void framing_init(struct framing *framing, enum walrus_framing mode)
 void framing_fini(struct framing *framing)
 {
     budget_shrink(framing->share, &framing->held, &framing->held_capacity, 0);
+    budget_shrink(framing->share, &framing->start, &framing->start_capacity, 0);
     free(framing->slices);
     *framing = (struct framing){.mode = framing->mode};
 }
@@ -121,6 +122,8 @@ int framing_prepare(struct framing *framing, const void *data, size_t length)
     /* The last write was committed or abandoned; otherwise its bytes would vanish here. */
     assert(framing->slice_count == 0 && framing->tail_length == 0);
     int status;
+    framing->start_length = 0;
+    framing->lacks_start = false;
     if (framing->is_lost) {
         return EIO;
     }
@@ -130,6 +133,9 @@ int framing_prepare(struct framing *framing, const void *data, size_t length)
     /* Skipping the rest of the line would report success, although the topic is deleted. */
     if (framing->skips && framing->refusal.status == ESTALE) {
         return ESTALE;
+    }
+    if (framing->refusal.lacks_start) {
+        return EIO;
     }
     if (framing->mode == WALRUS_FRAMING_WRITE) {
         /* A line that was begun before the framing was changed is an entry of its own. */
@@ -166,6 +172,21 @@ static void trim(struct framing *framing)
     }
 }
 
+void framing_keep_start(struct framing *framing)
+{
+    size_t length = framing->slice_count > 0 ? framing->held_length : 0;
+    if (length == 0) {
+        return;
+    }
+    if (length > HELD_KEEP_BYTES ||
+        !budget_grow(framing->share, &framing->start, &framing->start_capacity, length, false)) {
+        framing->lacks_start = true;
+        return;
+    }
+    memcpy(framing->start, framing->held, length);
+    framing->start_length = length;
+}
+
 void framing_commit(struct framing *framing)
 {
     if (framing->slice_count > 0) {
@@ -177,6 +198,7 @@ void framing_commit(struct framing *framing)
         framing->held_length += framing->tail_length;
     }
     framing->refusal.status = 0;
+    framing->refusal.lacks_start = false;
     framing->skips = framing->still_skips;
     framing->dropped_bytes += framing->skipped_length;
     framing_abandon(framing);
@@ -212,6 +234,7 @@ void framing_refuse(struct framing *framing, const void *data, size_t length, in
     size_t first_length = stop != NULL ? (size_t)(stop - bytes) + 1 : length;
     framing->refusal = (struct framing_refusal){.status = status,
                                                 .ends_line = bytes[length - 1] == delimiter_of(framing),
+                                                .lacks_start = framing->refusal.lacks_start,
                                                 .length = first_length,
                                                 .hash = hash_of(bytes, first_length)};
 }
@@ -228,6 +251,7 @@ int framing_end_refused(struct framing *framing)
         /* A repeat is unlikely by now, and the last close reaches the daemon too late to free this for the writer. */
         framing->dropped_bytes += framing->held_length;
         framing->skips = true;
+        refusal->lacks_start = true;
         framing_drop_held(framing);
     }
     return tells ? refusal->status : 0;
@@ -245,12 +269,29 @@ bool framing_holds_entry(const struct framing *framing)
     return framing->held_length > 0 && framing->refusal.status == 0;
 }
 
+/* The two buffers change places, so it cannot fail. */
+static void hold_start_again(struct framing *framing)
+{
+    const struct framing before = *framing;
+    framing->held = before.start;
+    framing->held_length = before.start_length;
+    framing->held_capacity = before.start_capacity;
+    framing->start = before.held;
+    framing->start_length = 0;
+    framing->start_capacity = before.held_capacity;
+}
+
 void framing_fail_committed(struct framing *framing, const void *data, size_t length, int status, bool continued_a_line)
 {
     framing_drop_held(framing);
     framing_refuse(framing, data, length, status);
-    /* The start of that line was overwritten, so a repeat cannot continue it. */
-    framing->skips = continued_a_line;
+    if (framing->start_length > 0) {
+        hold_start_again(framing);
+    } else {
+        /* The start of that line was overwritten, so a repeat cannot continue it. */
+        framing->skips = continued_a_line;
+        framing->refusal.lacks_start = framing->lacks_start && framing->refusal.status != 0;
+    }
 }
 
 void framing_drop_held(struct framing *framing)
@@ -268,6 +309,7 @@ void framing_save(const struct framing *framing, struct handover *state)
     handover_put_number(state, "refusal_errno", (uint64_t)framing->refusal.status);
     handover_put_number(state, "refusal_reported", framing->refusal.reported);
     handover_put_number(state, "refusal_ends_line", framing->refusal.ends_line);
+    handover_put_number(state, "refusal_lacks_start", framing->refusal.lacks_start);
     handover_put_number(state, "refusal_length", framing->refusal.length);
     handover_put_number(state, "refusal_fnv1a", framing->refusal.hash);
 }
@@ -288,6 +330,7 @@ int framing_restore(struct framing *framing, const struct handover_record *recor
     framing->refusal = (struct framing_refusal){.status = (int)handover_number(record, "refusal_errno"),
                                                 .reported = handover_number(record, "refusal_reported") != 0,
                                                 .ends_line = handover_number(record, "refusal_ends_line") != 0,
+                                                .lacks_start = handover_number(record, "refusal_lacks_start") != 0,
                                                 .length = handover_number(record, "refusal_length"),
                                                 .hash = handover_number(record, "refusal_fnv1a")};
     return 0;

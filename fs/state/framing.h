@@ -26,6 +26,7 @@ struct framing_refusal {
     int status;    /* its errno; 0: the last write was not refused */
     bool reported; /* by framing_end_refused() */
     bool ends_line;
+    bool lacks_start; /* of the line that it continued, so a repeat must fail too */
     size_t length; /* of its bytes up to the first delimiter, by which a repeat is recognized */
     uint64_t hash;
 };
@@ -48,6 +49,12 @@ struct framing {
     bool still_skips; /* `skips` after the prepared write */
     size_t skipped_length;
 
+    /* private: see framing_keep_start() */
+    uint8_t *start;
+    size_t start_length;
+    size_t start_capacity;
+    bool lacks_start;
+
     struct framing_refusal refusal;
     bool skips;           /* the bytes up to the next delimiter are the rest of a dropped line */
     bool is_lost;         /* a crash has dropped the start of that line, and the writer was not told yet */
@@ -65,6 +72,12 @@ int framing_prepare(struct framing *framing, const void *data, size_t length);
 
 /* Makes the held partial entry an entry of its own: slice_count is 1, or 0 if nothing is held. 0 or ENOMEM. */
 int framing_prepare_held(struct framing *framing);
+
+/*
+ * Call it before the commit of a write that can still fail. The commit overwrites the start of the line that the write
+ * ends, so this keeps a copy for framing_fail_committed(). Without room for the copy, a repeat of that write gets EIO.
+ */
+void framing_keep_start(struct framing *framing);
 
 /* The prepared entries are appended: holds the rest. Cannot fail. */
 void framing_commit(struct framing *framing);

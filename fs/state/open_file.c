@@ -2,6 +2,7 @@
 
 #include "fs/state/replay.h"
 #include "fs/transport/request.h"
+#include "service/core/broker.h"
 #include "service/core/service.h"
 
 void open_file_keep_settings(struct open_file *file, const struct walrus_topic_info *info)
@@ -30,6 +31,16 @@ static enum walrus_code read_settings(struct open_file *file, enum read_mode mod
 enum walrus_code open_file_update_framing(struct open_file *file, enum read_mode mode, struct walrus_error *error)
 {
     return file->framing_is_final ? WALRUS_OK : read_settings(file, mode, error);
+}
+
+enum walrus_code open_file_confirm_settings(struct open_file *file, struct walrus_error *error)
+{
+    struct walrus_topic_info info;
+    enum walrus_code code = service_topic_info_current(file->topic, &info, error);
+    if (code == WALRUS_OK && info.created_ns != 0) {
+        open_file_keep_settings(file, &info);
+    }
+    return code == WALRUS_E_DELETED ? WALRUS_OK : code; /* nothing can be stored there any more */
 }
 
 void open_file_refresh_settings(struct open_file *file, enum read_mode mode)

@@ -118,7 +118,13 @@ void open_file_keep_settings(struct open_file *file, const struct walrus_topic_i
 enum walrus_code open_file_update_framing(struct open_file *file, enum read_mode mode, struct walrus_error *error);
 
 /*
- * For a caller that can no longer fail, such as a close. Brings the settings up to date if the log answers. Otherwise
+ * For a decision that cannot be taken back. Gets the settings as they are on the whole cluster now, and may wait for
+ * that. It fails on a node without a majority. The caller has the file's mutex.
+ */
+enum walrus_code open_file_confirm_settings(struct open_file *file, struct walrus_error *error);
+
+/*
+ * For a caller that can no longer fail, and stores nothing. Brings the settings up to date if the log answers. Otherwise
  * the file goes by the last ones that this process has seen.
  */
 void open_file_refresh_settings(struct open_file *file, enum read_mode mode);

@@ -12,7 +12,9 @@
 #include "service/base/clock.h"
 
 #define INTERRUPTS_KEPT 1024U
+#define FLAGS_FIELD 9U /* these two are in /proc/PID/stat */
 #define START_TIME_FIELD 22U
+#define FLAG_EXITING 4U /* the kernel's PF_EXITING */
 #define BIT(signal) ((uint64_t)1 << ((signal)-1))
 #define ENDING_SIGNALS                                                                                                 \
     (BIT(SIGHUP) | BIT(SIGINT) | BIT(SIGQUIT) | BIT(SIGABRT) | BIT(SIGKILL) | BIT(SIGALRM) | BIT(SIGTERM))
@@ -67,7 +69,8 @@ bool requester_read_state(pid_t thread_id, struct requester_state *state)
     return true;
 }
 
-bool requester_started_after(pid_t thread_id, uint64_t boot_ns)
+/* False if /proc does not show the thread. */
+static bool read_stat_field(pid_t thread_id, unsigned wanted, uint64_t *value)
 {
     char line[1024];
     (void)snprintf(line, sizeof line, "/proc/%d/stat", (int)thread_id);
@@ -78,10 +81,24 @@ bool requester_started_after(pid_t thread_id, uint64_t boot_ns)
     line[fread(line, 1, sizeof line - 1, file)] = '\0';
     (void)fclose(file);
     const char *at = strrchr(line, ')'); /* ends the second field */
-    for (unsigned field = 2; at != NULL && field < START_TIME_FIELD; field++) {
+    for (unsigned field = 2; at != NULL && field < wanted; field++) {
         at = strchr(at + 1, ' ');
     }
-    return at != NULL && (strtoull(at, NULL, 10) + 1) * (1000000000 / (uint64_t)sysconf(_SC_CLK_TCK)) > boot_ns;
+    *value = at != NULL ? strtoull(at, NULL, 10) : 0;
+    return at != NULL;
+}
+
+bool requester_started_after(pid_t thread_id, uint64_t boot_ns)
+{
+    uint64_t ticks = 0;
+    return read_stat_field(thread_id, START_TIME_FIELD, &ticks) &&
+           (ticks + 1) * (1000000000 / (uint64_t)sysconf(_SC_CLK_TCK)) > boot_ns;
+}
+
+bool requester_is_exiting(pid_t thread_id)
+{
+    uint64_t flags = 0;
+    return read_stat_field(thread_id, FLAGS_FIELD, &flags) && (flags & FLAG_EXITING) != 0;
 }
 
 static bool wants_to_end(const struct requester *requester)

@@ -53,6 +53,9 @@ bool requester_read_state(pid_t thread_id, struct requester_state *state);
 /* True if the thread may have been started after this time of CLOCK_BOOTTIME. */
 bool requester_started_after(pid_t thread_id, uint64_t boot_ns);
 
+/* True if the thread is in exit(2), or was killed. Nobody then learns the result of its request. */
+bool requester_is_exiting(pid_t thread_id);
+
 /* Call it for each FUSE_INTERRUPT. */
 void requester_note_interrupt(uint64_t unique);
 

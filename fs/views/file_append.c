@@ -32,7 +32,7 @@ struct appending {
     pid_t last_thread;          /* of the last write; the kernel soon gives a dead process's lock owner to another */
     pid_t line_process;         /* with fs->closes_late: the process of `last_thread`; 0 if it is not known */
     bool continued_a_line;      /* the last write ended a line that earlier ones had begun */
-    bool was_left;              /* unfinished=drop: the last writer has closed the file within a line */
+    bool was_left;              /* the last writer has closed the file within a line, which is still open */
     bool positioned;            /* constant: it was opened without O_APPEND, so the kernel sends a position */
     _Atomic uint64_t write_end; /* that position, unless somebody has moved it */
 };
@@ -82,6 +82,9 @@ static enum walrus_code append_prepared(struct open_file *file, unsigned flags, 
     enum walrus_code code = WALRUS_OK;
     if (pending != NULL && framing->slice_count > 0) {
         code = service_append_start(file->topic, framing->slices, framing->slice_count, flags, pending, NULL, error);
+        if (code == WALRUS_OK && pending->waits) {
+            framing_keep_start(framing);
+        }
     } else if (framing->slice_count > 0) {
         assert(framing->slice_count == 1);
         code = service_append(file->topic, framing->slices[0].data, framing->slices[0].length, flags, NULL, error);
@@ -94,18 +97,21 @@ static enum walrus_code append_prepared(struct open_file *file, unsigned flags, 
     return code;
 }
 
-/* A close or fsync reads the setting once, so that all its steps agree. */
-static void prepare_ending(struct open_file *file, enum read_mode mode)
+/* A close or fsync reads the setting once, so that all its steps agree. After a failure, the line must not be stored.
+ */
+static enum walrus_code prepare_ending(struct open_file *file, enum read_mode mode, struct walrus_error *error)
 {
     const struct framing *framing = &((struct appending *)file->state)->framing;
     if (framing_holds_entry(framing)) {
-        open_file_refresh_settings(file, mode);
-    } else if (framing->skips || framing->refusal.status != 0) {
+        return open_file_confirm_settings(file, error);
+    }
+    if (framing->skips || framing->refusal.status != 0) {
         struct wait_optional optional; /* the write has failed, and its close has nothing to send */
         wait_optional_begin(&optional);
         open_file_refresh_settings(file, mode);
         wait_optional_end(&optional);
     }
+    return WALRUS_OK;
 }
 
 static bool withholds_line(const struct open_file *file)
@@ -136,6 +142,28 @@ static enum walrus_code append_held(struct open_file *file, unsigned flags, stru
         return service_fail_memory(error, "append an unfinished line");
     }
     return append_prepared(file, flags, NULL, error);
+}
+
+/*
+ * Stores or drops a line that its writer has left, as the topic's setting says. `code` and `error` are the outcome of
+ * open_file_confirm_settings(). No caller is left to hear of a failure.
+ */
+static void settle_left_line(struct fs *fs, struct open_file *file, enum walrus_code code, struct walrus_error *error)
+{
+    struct framing *framing = &((struct appending *)file->state)->framing;
+    char text[ERROR_TEXT_BYTES];
+    if (withholds_line(file)) {
+        drop_unfinished(fs, file);
+        return;
+    }
+    if (code == WALRUS_OK && append_held(file, 0, error) == WALRUS_OK) {
+        return;
+    }
+    (void)snprintf(text, sizeof text, "lost %zu bytes of an unfinished line: %.330s", framing->held_length,
+                   error->message);
+    error_list_add(fs->errors, realtime_ns(), file->topic_id, file->uid, error->system_errno, text);
+    report("%s: %s", service_topic_name(file->topic), text);
+    framing_drop_held(framing);
 }
 
 /*
@@ -194,6 +222,8 @@ static int prepare(const struct request *request, struct open_file *file)
     status = framing_prepare(&appending->framing, request->data, request->size);
     if (status == ENOMEM) {
         fs_note_refusal(request, status, "cannot buffer an unfinished line: " BUDGET_REFUSAL);
+    } else if (status == EIO && appending->framing.refusal.lacks_start) {
+        fs_note_refusal(request, status, "the start of this line was lost with a failed write; write the line again");
     } else if (status == EIO) {
         fs_note_refusal(request, status, "a crash of the daemon lost the start of this line; write the line again");
     } else if (status == EMSGSIZE) {
@@ -301,11 +331,18 @@ static int end_line(const struct request *request, struct open_file *file, bool 
 {
     struct appending *appending = file->state;
     struct walrus_error error;
+    if (!may_wait && framing_holds_entry(&appending->framing) && service_lookups_wait(request->fs->log)) {
+        return EINPROGRESS;
+    }
     note_ending(request, appending);
-    prepare_ending(file, request->read_mode);
+    enum walrus_code code = prepare_ending(file, request->read_mode, &error);
     int status = framing_end_lost(&appending->framing);
     (void)end_refused(file); /* the write has told of the failure */
-    enum walrus_code code = append_held(file, may_wait ? 0 : WALRUS_NONBLOCK, &error);
+    if (code == WALRUS_OK) {
+        code = append_held(file, may_wait ? 0 : WALRUS_NONBLOCK, &error);
+    } else if (withholds_line(file) || requester_is_exiting(request->requester.thread_id)) {
+        code = WALRUS_OK; /* the line stays, until the last close or another writer can learn the setting */
+    }
     if (code == WALRUS_E_WOULD_BLOCK && !may_wait) {
         return EINPROGRESS;
     }
@@ -352,8 +389,12 @@ static bool handle_write(struct request *request, bool may_wait)
     }
     if (appending->was_left &&
         (appending->last_writer != request->file_info.lock_owner || appending->last_thread != thread)) {
+        if (framing_holds_entry(&appending->framing) && !may_wait) {
+            open_file_unlock(file);
+            return false;
+        }
         if (framing_holds_entry(&appending->framing)) {
-            drop_unfinished(request->fs, file);
+            settle_left_line(request->fs, file, open_file_confirm_settings(file, &error), &error);
         }
         (void)framing_end_refused(&appending->framing);
     }
@@ -430,10 +471,12 @@ static bool handle_sync(struct request *request, bool may_wait)
     }
     open_file_lock(file, true);
     note_ending(request, appending);
-    prepare_ending(file, request->read_mode);
+    enum walrus_code code = prepare_ending(file, request->read_mode, &error);
     int status = end_refused(file);
     status = framing_end_lost(&appending->framing) != 0 ? EIO : status;
-    enum walrus_code code = append_held(file, 0, &error);
+    if (code == WALRUS_OK) {
+        code = append_held(file, 0, &error);
+    }
     open_file_unlock(file);
     if (code == WALRUS_OK) {
         code = service_topic_sync(file->topic, &error);
@@ -449,38 +492,24 @@ static bool close_waits(struct open_file *file)
 }
 
 /* The program's close(2) has succeeded already, so remote_timeout must not lose its line. */
-static void await_node(const struct open_file *file)
+static enum walrus_code await_settings(const struct fs *fs, struct open_file *file, struct walrus_error *error)
 {
     struct wait_scope *scope = wait_scope_current();
-    struct walrus_topic_info info;
-    struct walrus_error error;
-    while (scope != NULL && service_topic_info(file->topic, &info, &error) == WALRUS_E_TIMED_OUT &&
-           error.system_errno == ETIMEDOUT) {
+    enum walrus_code code = open_file_confirm_settings(file, error);
+    while (fs->options->is_remote && scope != NULL && code == WALRUS_E_TIMED_OUT && error->system_errno == ETIMEDOUT) {
         scope->began_ms = monotonic_ms();
+        code = open_file_confirm_settings(file, error);
     }
+    return code;
 }
 
-/* No caller is left to hear of a failure. */
 static void end_last_line(struct fs *fs, struct open_file *file)
 {
     const struct framing *framing = &((struct appending *)file->state)->framing;
-    size_t held_length = framing->held_length;
     struct walrus_error error;
-    note_dropped(fs, file, framing->dropped_bytes + (framing_holds_entry(framing) ? 0 : held_length));
-    if (framing_holds_entry(framing) && fs->closes_late) {
-        await_node(file);
-    }
+    note_dropped(fs, file, framing->dropped_bytes + (framing_holds_entry(framing) ? 0 : framing->held_length));
     if (framing_holds_entry(framing)) {
-        /* A close without a request means that the daemon is stopping, which should not wait for a node. */
-        open_file_refresh_settings(file, request_current() != NULL ? READ_FRESH : READ_NO_WAIT);
-    }
-    if (withholds_line(file)) {
-        drop_unfinished(fs, file);
-    } else if (append_held(file, 0, &error) != WALRUS_OK) {
-        char text[ERROR_TEXT_BYTES];
-        (void)snprintf(text, sizeof text, "lost %zu bytes of an unfinished line: %.330s", held_length, error.message);
-        error_list_add(fs->errors, realtime_ns(), file->topic_id, file->uid, error.system_errno, text);
-        report("%s: %s", service_topic_name(file->topic), text);
+        settle_left_line(fs, file, await_settings(fs, file, &error), &error);
     }
 }
 

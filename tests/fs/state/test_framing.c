@@ -258,12 +258,56 @@ static void test_repeat_on_a_deleted_topic(void **state)
     framing_fini(&framing);
 }
 
+/* As on a cluster, where a write is committed before its outcome is known. */
+static void fail_after_commit(struct framing *framing, const char *text)
+{
+    assert_int_equal(framing_prepare(framing, text, strlen(text)), 0);
+    framing_keep_start(framing);
+    framing_commit(framing);
+    framing_fail_committed(framing, text, strlen(text), ETIMEDOUT, true);
+}
+
+static void test_repeat_after_a_late_failure(void **state)
+{
+    struct framing framing;
+    struct output output = {0};
+    (void)state;
+    framing_init(&framing, WALRUS_FRAMING_LINE);
+    write_piece(&framing, &output, "o", 1, 0);
+    fail_after_commit(&framing, "ne\ntw");
+    fail_after_commit(&framing, "ne\ntw");
+    write_piece(&framing, &output, "ne\ntw", 5, 0);
+    fail_after_commit(&framing, "o\n");
+    write_piece(&framing, &output, "next\n", 5, 0);
+    assert_string_equal(output.text, "one|next|");
+    framing_fini(&framing);
+}
+
+static void test_repeat_without_the_start_of_its_line(void **state)
+{
+    static const char start[100000];
+    struct framing framing;
+    struct output output = {0};
+    (void)state;
+    framing_init(&framing, WALRUS_FRAMING_LINE);
+    write_piece(&framing, &output, start, sizeof start, 0);
+    fail_after_commit(&framing, "end\n");
+    for (int repeat = 0; repeat < 2; repeat++) {
+        assert_int_equal(framing_prepare(&framing, "end\n", 4), EIO);
+        framing_refuse(&framing, "end\n", 4, EIO);
+    }
+    write_piece(&framing, &output, "next\n", 5, 0);
+    assert_string_equal(output.text, "next|");
+    framing_fini(&framing);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_lines),         cmocka_unit_test(test_other_modes), cmocka_unit_test(test_abandon),
         cmocka_unit_test(test_any_pieces),    cmocka_unit_test(test_entry_limit), cmocka_unit_test(test_changed_mode),
         cmocka_unit_test(test_refused_lines), cmocka_unit_test(test_repeat_on_a_deleted_topic),
+        cmocka_unit_test(test_repeat_after_a_late_failure), cmocka_unit_test(test_repeat_without_the_start_of_its_line),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -3,6 +3,7 @@
 import concurrent.futures
 import contextlib
 import errno
+import functools
 import json
 import os
 import pathlib
@@ -399,6 +400,78 @@ class Failover(Case):
         self.assertEqual(job, b"job-1\n")
         os.write(worker, b"ack\n")
         self.assertEqual((there / ".drain" / "jobs").read_text(), "job-2\njob-3\njob-4\n")
+
+    def test_a_silent_node_decides_no_unfinished_line_by_an_old_setting(self):
+        first, second, _ = self.nodes
+        second.lead()
+        remote = RemoteMount(self.cluster, url_of(first.port))
+        script = "import sys; f = open(sys.argv[1], 'ab', 0); f.write(b'half'); print(flush=True); input()"
+        second.walrus("topic", "create", "kept")
+        second.walrus("topic", "config", "kept", "unfinished=drop")
+        writers = [self.start(sys.executable, "-c", script, path, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+                   for path in (remote.mount / "remote", remote.mount / "kept", first.mount / "own")]
+        for writer in writers:
+            writer.stdout.readline()
+        first.process.send_signal(signal.SIGSTOP)
+        for topic, setting in ("remote", "drop"), ("own", "drop"), ("kept", "append"):
+            second.walrus("topic", "config", topic, f"unfinished={setting}")
+        for writer in writers:
+            writer.kill()
+        for writer in writers[:2]:
+            writer.wait(PATIENCE_SECONDS)
+        first.process.send_signal(signal.SIGCONT)
+
+        def is_decided(topic, daemon):
+            return (second.mount / topic).read_text() or f"{topic}: dropped" in daemon.messages()
+        for topic, daemon in ("remote", remote), ("kept", remote), ("own", first):
+            wait_until(functools.partial(is_decided, topic, daemon), f"the line of {topic} is stored or dropped")
+        self.assertEqual([(second.mount / topic).read_text() for topic in ("remote", "own", "kept")],
+                         ["", "", "half\n"])
+
+        # The end of a line fails on a node's own mount, and its repeat must have the start of the line.
+        writer = self.open(first.mount / "own", APPEND)
+        os.write(writer, b"o")
+        (first.mount / "own").write_text("0\n")
+        for node in self.nodes[1:]:
+            node.process.send_signal(signal.SIGSTOP)
+        self.assert_fails(errno.ETIMEDOUT, os.write, writer, b"ne\n")
+        for node in self.nodes[1:]:
+            node.process.send_signal(signal.SIGCONT)
+        insist(first, "topic", "create", "later", done="exists")
+        before = (first.mount / "own").read_text()
+        os.write(writer, b"ne\n")
+        self.assertEqual((first.mount / "own").read_text(), before + "one\n")
+
+    def check_given_up_nodes(self, remote, used, unused):
+        """The mount writes to `used` after the recovery, and to `unused` while only the given-up nodes run."""
+        survivor, *lost = self.nodes
+        writers = [self.open(remote.mount / name, APPEND | os.O_CREAT) for name in (used, unused)]
+        os.write(writers[1], b"1\n")
+        wait_until(lambda: survivor.attempt("cat", unused).stdout == "1\n", "the survivor has the entry")
+        for node in lost:
+            node.kill()
+        insist(survivor, "cluster", "recover", "--yes")
+        os.write(writers[0], b"\n")
+        survivor.stop()
+        self.cluster.start_all(lost)
+        wait_until(lambda: lost[0].attempt("topic", "create", "doomed").returncode == 0, "they have a majority")
+        writing = self.pool.submit(os.write, writers[1], b"2\n")
+        wait_until(lambda: writing.done() or "before a recovery" in remote.messages(), "the mount meets them")
+        for node in lost:
+            node.kill()
+            self.cluster.nodes.remove(node)
+        survivor.start()
+        writing.result(PATIENCE_SECONDS)
+        self.assertEqual(survivor.walrus("cat", unused).split(), ["1", "2"])
+
+    def test_a_mount_does_not_return_to_nodes_that_were_given_up(self):
+        self.check_given_up_nodes(RemoteMount(self.cluster, url_of(*(node.port for node in self.nodes))), "a", "b")
+
+    def test_nor_does_it_for_a_shard_that_it_has_not_used_since_the_recovery(self):
+        convert(self.cluster, 2)
+        names = name_on_each_shard(self.nodes[0], "s")
+        remote = RemoteMount(self.cluster, url_of(*(node.port for node in self.nodes)))
+        self.check_given_up_nodes(remote, names[1], names[2])
 
     def test_a_mount_stays_through_a_recovery_and_a_conversion(self):
         first, second, third = self.nodes

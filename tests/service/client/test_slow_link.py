@@ -423,6 +423,37 @@ class Reads(Slow):
             os.close(reader)
         wait_until(lambda: figure(self.remote, "read_ahead_bytes") == 0, "the memory is free")
 
+    def test_a_restore_into_a_private_directory_ends_the_reading(self):
+        (self.own / "private").mkdir(0o700)
+        (self.own / "t").write_bytes(LINES)
+        limited = credential(self.cluster, "limited", "read", "--uid", NOBODY)
+        remote = RemoteMount(self.cluster, self.url, name="limited", credential_file=limited)
+        reader, start = self.start_reading(remote.mount / "t")
+        (self.own / "t").unlink()
+        hear_pushes(remote)
+        self.assertTrue(os.read(reader, 4096) == LINES[len(start):][:4096])
+        self.server.walrus("topic", "restore", "t", "--as", "private/t")
+        hear_pushes(remote)
+        self.assert_fails(errno.EACCES, os.read, reader, 4096)
+
+    def test_each_event_that_could_refuse_a_read_withdraws_what_was_read_ahead(self):
+        for name in "t", "other":
+            (self.own / name).write_bytes(LINES)
+        (self.own / "other").unlink()
+        events = {"a restore of any topic": lambda: self.server.walrus("topic", "restore", "other"),
+                  "a new mode of any name": lambda: (self.own / "other").chmod(0o600),
+                  "a new owner": lambda: os.chown(self.own / "t", os.geteuid(), os.getegid()),
+                  "a trim": lambda: self.server.walrus("trim", "t", 1),
+                  "a new connection": self.way.cut}
+        for event, cause in events.items():
+            reader, start = self.start_reading(self.remote.mount / "t")
+            self.assertGreater(figure(self.remote, "read_ahead_bytes"), 0, event)
+            cause()
+            hear_pushes(self.remote)
+            self.assertEqual(figure(self.remote, "read_ahead_bytes"), 0, event)
+            self.assertTrue(LINES.endswith(start + read_rest(reader, 1 << 20)), event)
+            os.pread(reader, 1, 0)  # a read out of sequence drops the remaining parts
+
     def test_a_changed_mode_and_a_revocation_end_the_reading(self):
         (self.own / "d").mkdir()
         (self.own / "d" / "t").write_bytes(LINES)
