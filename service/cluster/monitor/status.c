@@ -49,19 +49,6 @@ static void report_members(struct replica *replica, const struct replica_view *v
         roster->members[i].resolved[0] = '\0'; /* each node resolves the names for itself */
 }
 
-/* A Raft loop that waits for the disk does not notice that another node has replaced it as the leader. */
-static void correct_role(struct replica *replica, struct replica_view *view)
-{
-    if (view->role != ROLE_LEADER || !health_is_stalled(replica))
-        return;
-    pthread_mutex_lock(&replica->mutex);
-    for (unsigned i = 0; i < MEMBERS_MAX; i++) {
-        if (replica->reports[i].term > view->term)
-            view->role = ROLE_FOLLOWER;
-    }
-    pthread_mutex_unlock(&replica->mutex);
-}
-
 void status_gather(struct replica *replica, uint64_t asker, uint64_t wall_ns, struct status *status)
 {
     struct replica_view *view = &status->view;
@@ -69,7 +56,7 @@ void status_gather(struct replica *replica, uint64_t asker, uint64_t wall_ns, st
     status->client_address = replica->config.client_address;
     bool was_running = replica_is_running(replica); /* otherwise the view may be from before the Raft log was loaded */
     replica_view(replica, view);
-    correct_role(replica, view);
+    health_correct_leader(replica, view);
     *report = (struct report){.id = replica->config.node_id,
                               .is_asked = true,
                               .answers = was_running && replica_is_running(replica),

@@ -107,6 +107,23 @@ bool health_is_stalled(const struct replica *replica)
     return replica->state.progress.is_stalled;
 }
 
+void health_correct_leader(struct replica *replica, struct replica_view *view)
+{
+    uint64_t term = view->term;
+    if (!health_is_stalled(replica))
+        return;
+    pthread_mutex_lock(&replica->mutex);
+    for (const struct report *report = replica->reports; report < replica->reports + MEMBERS_MAX; report++) {
+        if (report->answers && report->is_leader && report->term > term) {
+            term = report->term;
+            view->leader = report->id;
+        }
+    }
+    pthread_mutex_unlock(&replica->mutex);
+    if (view->role == ROLE_LEADER && term > view->term)
+        view->role = ROLE_FOLLOWER;
+}
+
 bool health_is_unfit(struct replica *replica)
 {
     return !replica_is_loaded(replica) || replica_is_blocked(replica) || replica->is_full ||

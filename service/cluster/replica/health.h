@@ -26,6 +26,9 @@ void health_set_stalled(struct replica *replica, bool is_stalled);
 /* Whether the disk has completed no write for long. It takes no lock. */
 bool health_is_stalled(const struct replica *replica);
 
+/* A Raft loop that waits for the disk misses elections. This takes the leader from the peers' reports then. */
+void health_correct_leader(struct replica *replica, struct replica_view *view);
+
 /* Whether another node should lead: this one is not applying or storing, or its clock is wrong. */
 bool health_is_unfit(struct replica *replica);
 
