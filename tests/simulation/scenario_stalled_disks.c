@@ -14,6 +14,7 @@
 #include "service/remote/router/remote_router.h"
 #include "tests/simulation/drills.h"
 #include "tests/simulation/kernel.h"
+#include "tests/simulation/raft_io.h"
 
 #define TOPIC "steady"
 #define WRITES_PER_DRILL 3
@@ -31,17 +32,46 @@ static struct stall {
 
 /* ---- the stall ---- */
 
-static void await_disk(enum stall_kind kind)
+static bool hangs(const struct sim_node *node, enum stall_kind work)
 {
-    const struct sim_node *node = sim_own_node();
     const struct stall *stall = node != NULL ? &stalls[node->id - 1] : NULL;
-    while (stall != NULL && stall->kind == kind && sim_now_ms() < stall->until_ms)
-        (void)sim_wait(stall, stall->until_ms);
+    if (stall == NULL || sim_now_ms() >= stall->until_ms)
+        return false;
+    return stall->kind == work || (stall->kind == STALL_WRITES && work == STALL_SYNCS);
 }
 
-/* The Raft loop writes this file itself. */
+static void await_disk(enum stall_kind work)
+{
+    const struct sim_node *node = sim_own_node();
+    while (hangs(node, work))
+        (void)sim_wait(&stalls[node->id - 1], stalls[node->id - 1].until_ms);
+}
+
+/* The end of each fsync(). A long `sync_ns` would not do, because the queued writes would outlast the stall. */
+REPLACE(void, power_note_sync, int fd, uint64_t began_ns)
+{
+    await_disk(STALL_SYNCS);
+    REAL(power_note_sync)(fd, began_ns);
+}
+
+/* libraft writes its entries in the background, so its loop goes on. */
+REPLACE(uint64_t, raft_disk_due_ns, const struct raft_disk *disk)
+{
+    const struct sim_node *node = sim_own_node();
+    const uint64_t due_ns = REAL(raft_disk_due_ns)(disk);
+    return hangs(node, STALL_SYNCS) ? MAX(due_ns, stalls[node->id - 1].until_ms * MS_NS) : due_ns;
+}
+
+REPLACE(bool, raft_disk_work, struct raft_disk *disk, bool cancels)
+{
+    return (cancels || !hangs(sim_own_node(), STALL_SYNCS)) && REAL(raft_disk_work)(disk, cancels);
+}
+
+/* The Raft loop writes this file itself. It has just synced a new term or vote, too. */
 REPLACE(void, witness_note, struct witness *witness, struct raft_position stored)
 {
+    if (stored.term != witness->stored.term || stored.vote != witness->stored.vote)
+        await_disk(STALL_SYNCS);
     if (memcmp(&stored, &witness->stored, sizeof stored) != 0)
         await_disk(STALL_WRITES);
     REAL(witness_note)(witness, stored);
@@ -61,34 +91,22 @@ REPLACE(struct mutation *, outbox_claim, struct outbox *outbox)
     return waiter;
 }
 
-/* A sync draws its time when it begins, from half of `sync_ns` on. So each gets twice the rest of the stall. */
-static void hold_disk(void *argument)
-{
-    struct sim_node *node = argument;
-    struct stall *stall = &stalls[node->id - 1];
-    while (sim_now_ms() < stall->until_ms) {
-        if (stall->kind != STALL_APPLYING)
-            node->sync_ns = 2 * (stall->until_ms - sim_now_ms()) * MS_NS;
-        sim_sleep_ms(MIN(stall->until_ms - sim_now_ms(), sim_election_ms()));
-    }
-    node->sync_ns = sim.settings.sync_ns;
-    sim_note("the disk of node %" PRIu64 " begins no further stall", node->id);
-}
-
 static void begin_stall(struct sim_node *node, enum stall_kind kind, uint64_t ms)
 {
     sim_note("the %s of node %" PRIu64 " hang for %" PRIu64 " ms", stall_names[kind], node->id, ms);
     sim_count("stalled disks");
     stalls[node->id - 1] = (struct stall){.until_ms = sim_now_ms() + ms, .kind = kind};
-    sim_spawn_fault(hold_disk, node);
 }
 
 static void stall_disk(void)
 {
     const struct sim_replica *leader = sim_percent(50) ? sim_leader(FIRST_SHARD) : NULL;
     struct sim_node *node = leader != NULL ? leader->node : node_pick_running();
-    if (node != NULL && sim_now_ms() >= stalls[node->id - 1].until_ms)
-        begin_stall(node, (enum stall_kind)sim_below(STALL_KINDS), (2 + sim_below(12)) * sim_election_ms());
+    const uint64_t ms = (2 + sim_below(12)) * sim_election_ms();
+    if (node == NULL || sim_now_ms() < stalls[node->id - 1].until_ms)
+        return;
+    begin_stall(node, (enum stall_kind)sim_below(STALL_KINDS), ms);
+    sim_sleep_ms(ms);
 }
 
 static void configure(void)
@@ -160,7 +178,6 @@ static void drill_stall(struct sim_node *node, enum stall_kind kind)
     struct walrus_error error;
     SIM_CHECK(service_topic_open(service, TOPIC, 0, NULL, &topic, &error) == WALRUS_OK, "%s", error.message);
     begin_stall(node, kind, bound_ms + 30 * sim_election_ms());
-    sim_sleep_ms(1);
     const uint64_t began_ms = sim_now_ms();
     for (int i = 0; i < WRITES_PER_DRILL; i++)
         append(topic);

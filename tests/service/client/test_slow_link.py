@@ -452,7 +452,6 @@ class Reads(Slow):
             hear_pushes(self.remote)
             self.assertEqual(figure(self.remote, "read_ahead_bytes"), 0, event)
             self.assertTrue(LINES.endswith(start + read_rest(reader, 1 << 20)), event)
-            os.pread(reader, 1, 0)  # a read out of sequence drops the remaining parts
 
     def test_a_changed_mode_and_a_revocation_end_the_reading(self):
         (self.own / "d").mkdir()
