@@ -1,9 +1,16 @@
 #include "fs/state/open_file.h"
 
+#include <errno.h>
+
+#include "fs/state/fs_state.h"
 #include "fs/state/replay.h"
 #include "fs/transport/request.h"
+#include "service/base/clock.h"
+#include "service/base/wait_scope.h"
 #include "service/core/broker.h"
 #include "service/core/service.h"
+
+#define SHARD_PATIENCE_MS 15000U /* of a last close, once the calls to its shard fail at once */
 
 void open_file_keep_settings(struct open_file *file, const struct walrus_topic_info *info)
 {
@@ -17,7 +24,7 @@ void open_file_keep_settings(struct open_file *file, const struct walrus_topic_i
     file->framing_is_final = info->next_sequence > 0;
 }
 
-static enum walrus_code read_settings(struct open_file *file, enum read_mode mode, struct walrus_error *error)
+enum walrus_code open_file_read_settings(struct open_file *file, enum read_mode mode, struct walrus_error *error)
 {
     struct walrus_topic_info info;
     enum walrus_code code = service_topic_info_with(file->topic, &info, mode, error);
@@ -30,10 +37,10 @@ static enum walrus_code read_settings(struct open_file *file, enum read_mode mod
 
 enum walrus_code open_file_update_framing(struct open_file *file, enum read_mode mode, struct walrus_error *error)
 {
-    return file->framing_is_final ? WALRUS_OK : read_settings(file, mode, error);
+    return file->framing_is_final ? WALRUS_OK : open_file_read_settings(file, mode, error);
 }
 
-enum walrus_code open_file_confirm_settings(struct open_file *file, struct walrus_error *error)
+static enum walrus_code read_current_settings(struct open_file *file, struct walrus_error *error)
 {
     struct walrus_topic_info info;
     enum walrus_code code = service_topic_info_current(file->topic, &info, error);
@@ -43,10 +50,45 @@ enum walrus_code open_file_confirm_settings(struct open_file *file, struct walru
     return code == WALRUS_E_DELETED ? WALRUS_OK : code; /* nothing can be stored there any more */
 }
 
+static bool has_timed_out(enum walrus_code code, const struct walrus_error *error)
+{
+    return code == WALRUS_E_TIMED_OUT && error->system_errno == ETIMEDOUT;
+}
+
+enum walrus_code open_file_confirm_settings(const struct fs *fs, struct open_file *file, struct walrus_error *error)
+{
+    const uint64_t began_ms = monotonic_ms();
+    enum walrus_code code = read_current_settings(file, error);
+    if (fs->options->is_remote || !has_timed_out(code, error) || monotonic_ms() - began_ms >= WAIT_SPARE_MS) {
+        return code;
+    }
+    /* A node that has lost its majority refuses that read at once. A sync waits for the majority, as a write does. */
+    return service_topic_sync(file->topic, NULL) == WALRUS_OK ? read_current_settings(file, error) : code;
+}
+
+enum walrus_code open_file_await_settings(const struct fs *fs, struct open_file *file, struct walrus_error *error)
+{
+    struct wait_scope *scope = wait_scope_current();
+    enum walrus_code code = open_file_confirm_settings(fs, file, error);
+    const uint64_t deadline_ms = monotonic_ms() + SHARD_PATIENCE_MS;
+    /* There is no scope when the daemon stops. A node's first attempt may have ended before the write timeout. */
+    for (unsigned attempt = 1; scope != NULL && code != WALRUS_OK; attempt++) {
+        bool awaits_node = has_timed_out(code, error) && (fs->options->is_remote || attempt == 1);
+        bool awaits_shard = error->system_errno == EIO && service_is_sharded(fs->log) && monotonic_ms() < deadline_ms;
+        if (!awaits_node && !awaits_shard) {
+            break;
+        }
+        sleep_ms(WAIT_LOOK_MS);
+        scope->began_ms = monotonic_ms(); /* remote_timeout must not end this wait */
+        code = open_file_confirm_settings(fs, file, error);
+    }
+    return code;
+}
+
 void open_file_refresh_settings(struct open_file *file, enum read_mode mode)
 {
-    if (read_settings(file, mode, NULL) != WALRUS_OK) {
-        (void)read_settings(file, READ_NO_WAIT, NULL);
+    if (open_file_read_settings(file, mode, NULL) != WALRUS_OK) {
+        (void)open_file_read_settings(file, READ_NO_WAIT, NULL);
     }
 }
 

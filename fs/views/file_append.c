@@ -25,6 +25,9 @@
 #include "service/base/wait_scope.h"
 #include "service/core/handover.h"
 
+/* An open makes the node current. A second barrier within this time would only slow down `printf x >>topic`. */
+#define OPEN_IS_CURRENT_MS 20U
+
 /* The file's mutex guards it. */
 struct appending {
     struct framing framing;
@@ -35,6 +38,10 @@ struct appending {
     bool was_left;              /* the last writer has closed the file within a line, which is still open */
     bool positioned;            /* constant: it was opened without O_APPEND, so the kernel sends a position */
     _Atomic uint64_t write_end; /* that position, unless somebody has moved it */
+    uint64_t opened_ms;         /* constant: when the open arrived; 0 if the log is local, and after a restart */
+    /* A writer whose write has failed because the left line could not be ended. Its framing holds only the refusal. */
+    uint64_t next_writer;
+    struct framing next_framing;
 };
 
 static struct appending *attach(struct open_file *file)
@@ -56,6 +63,7 @@ static int open_append(struct request *request, struct open_file *file, const st
         return ENOMEM;
     }
     appending->positioned = (request->file_info.flags & O_APPEND) == 0;
+    appending->opened_ms = request->requester.arrived_ms;
     return 0;
 }
 
@@ -97,18 +105,27 @@ static enum walrus_code append_prepared(struct open_file *file, unsigned flags, 
     return code;
 }
 
-/* A close or fsync reads the setting once, so that all its steps agree. After a failure, the line must not be stored.
- */
-static enum walrus_code prepare_ending(struct open_file *file, enum read_mode mode, struct walrus_error *error)
+static bool open_is_current(const struct open_file *file)
+{
+    const struct appending *appending = file->state;
+    return appending->opened_ms != 0 && monotonic_ms() - appending->opened_ms < OPEN_IS_CURRENT_MS;
+}
+
+/* A close or fsync reads the setting once, so that all its steps agree. After a failure it must not store the line. */
+static enum walrus_code prepare_ending(const struct request *request, struct open_file *file,
+                                       struct walrus_error *error)
 {
     const struct framing *framing = &((struct appending *)file->state)->framing;
     if (framing_holds_entry(framing)) {
-        return open_file_confirm_settings(file, error);
+        /* The time is checked again, because the read may have waited for a silent node. */
+        bool is_known = open_is_current(file) && open_file_read_settings(file, request->read_mode, NULL) == WALRUS_OK &&
+                        open_is_current(file);
+        return is_known ? WALRUS_OK : open_file_confirm_settings(request->fs, file, error);
     }
     if (framing->skips || framing->refusal.status != 0) {
         struct wait_optional optional; /* the write has failed, and its close has nothing to send */
         wait_optional_begin(&optional);
-        open_file_refresh_settings(file, mode);
+        open_file_refresh_settings(file, request->read_mode);
         wait_optional_end(&optional);
     }
     return WALRUS_OK;
@@ -144,24 +161,22 @@ static enum walrus_code append_held(struct open_file *file, unsigned flags, stru
     return append_prepared(file, flags, NULL, error);
 }
 
-/*
- * Stores or drops a line that its writer has left, as the topic's setting says. `code` and `error` are the outcome of
- * open_file_confirm_settings(). No caller is left to hear of a failure.
- */
-static void settle_left_line(struct fs *fs, struct open_file *file, enum walrus_code code, struct walrus_error *error)
+/* Stores or drops a line that its writer has left, as the setting says. No caller is left to hear of a failure. */
+static void settle_left_line(struct fs *fs, struct open_file *file)
 {
+    struct walrus_error error;
     struct framing *framing = &((struct appending *)file->state)->framing;
     char text[ERROR_TEXT_BYTES];
     if (withholds_line(file)) {
         drop_unfinished(fs, file);
         return;
     }
-    if (code == WALRUS_OK && append_held(file, 0, error) == WALRUS_OK) {
+    if (append_held(file, 0, &error) == WALRUS_OK) {
         return;
     }
     (void)snprintf(text, sizeof text, "lost %zu bytes of an unfinished line: %.330s", framing->held_length,
-                   error->message);
-    error_list_add(fs->errors, realtime_ns(), file->topic_id, file->uid, error->system_errno, text);
+                   error.message);
+    error_list_add(fs->errors, realtime_ns(), file->topic_id, file->uid, error.system_errno, text);
     report("%s: %s", service_topic_name(file->topic), text);
     framing_drop_held(framing);
 }
@@ -327,7 +342,7 @@ static void complete_write(struct request *request)
 }
 
 /* What a close by the last writer does. 0, an errno, or EINPROGRESS if it would have to wait. */
-static int end_line(const struct request *request, struct open_file *file, bool may_wait)
+static int end_line(const struct request *request, struct open_file *file, bool writer_is_gone, bool may_wait)
 {
     struct appending *appending = file->state;
     struct walrus_error error;
@@ -335,12 +350,12 @@ static int end_line(const struct request *request, struct open_file *file, bool 
         return EINPROGRESS;
     }
     note_ending(request, appending);
-    enum walrus_code code = prepare_ending(file, request->read_mode, &error);
+    enum walrus_code code = prepare_ending(request, file, &error);
     int status = framing_end_lost(&appending->framing);
     (void)end_refused(file); /* the write has told of the failure */
     if (code == WALRUS_OK) {
         code = append_held(file, may_wait ? 0 : WALRUS_NONBLOCK, &error);
-    } else if (withholds_line(file) || requester_is_exiting(request->requester.thread_id)) {
+    } else if (withholds_line(file) || writer_is_gone || requester_is_exiting(request->requester.thread_id)) {
         code = WALRUS_OK; /* the line stays, until the last close or another writer can learn the setting */
     }
     if (code == WALRUS_E_WOULD_BLOCK && !may_wait) {
@@ -368,8 +383,35 @@ static void end_line_of_exited_writer(const struct request *request, struct open
     appending->line_process = requester_read_state(thread, &state) ? state.process : 0;
     if (last != 0 && last != appending->line_process && !is_plain(appending, appending->last_writer) &&
         (requester_read_state(last, &state) ? state.has_exited : errno == ENOENT)) {
-        (void)end_line(request, file, true); /* .walrus/errors has a failure */
+        (void)end_line(request, file, true, true); /* .walrus/errors has a failure */
     }
+}
+
+/* Ends the left line before another writer's write. With an errno, the line stays and that write must fail. */
+static int end_left_line(const struct request *request, struct open_file *file)
+{
+    struct appending *appending = file->state;
+    struct framing *next = &appending->next_framing;
+    struct walrus_error error;
+    if (appending->next_writer == 0 || appending->next_writer != request->file_info.lock_owner) {
+        framing_init(next, file->framing);
+    }
+    if (framing_holds_entry(&appending->framing)) {
+        if (open_file_confirm_settings(request->fs, file, &error) != WALRUS_OK) {
+            int status = fs_errno(request->fs, &error);
+            framing_refuse(next, request->data, request->size, status);
+            appending->next_writer = request->file_info.lock_owner;
+            return status;
+        }
+        settle_left_line(request->fs, file);
+    }
+    (void)framing_end_refused(&appending->framing);
+    if (next->refusal.status != 0) { /* as after any refusal, the writer repeats it or loses that whole line */
+        appending->framing.refusal = next->refusal;
+        appending->framing.skips = next->skips;
+    }
+    appending->next_writer = 0;
+    return 0;
 }
 
 static bool handle_write(struct request *request, bool may_wait)
@@ -393,10 +435,14 @@ static bool handle_write(struct request *request, bool may_wait)
             open_file_unlock(file);
             return false;
         }
-        if (framing_holds_entry(&appending->framing)) {
-            settle_left_line(request->fs, file, open_file_confirm_settings(file, &error), &error);
+        int left_status = end_left_line(request, file);
+        if (left_status != 0) {
+            file->kept.is_unchanged = false;
+            kept_file_note_write(&file->kept, request->requester.unique, left_status);
+            open_file_unlock(file);
+            reply_write(request, left_status);
+            return true;
         }
-        (void)framing_end_refused(&appending->framing);
     }
     appending->was_left = false;
     appending->last_thread = thread;
@@ -449,10 +495,13 @@ static bool handle_flush(struct request *request, bool may_wait)
     if (!open_file_lock(file, may_wait)) {
         return false;
     }
+    if (appending->next_writer == request->file_info.lock_owner) {
+        appending->next_writer = 0; /* the close ends its refused line */
+    }
     bool has_work = appending->last_writer == request->file_info.lock_owner &&
                     (!is_plain(appending, appending->last_writer) || appending->framing.is_lost);
     file->kept.is_unchanged = !has_work;
-    int status = has_work ? end_line(request, file, may_wait) : 0;
+    int status = has_work ? end_line(request, file, false, may_wait) : 0;
     open_file_unlock(file);
     if (status == EINPROGRESS) {
         return false;
@@ -471,7 +520,7 @@ static bool handle_sync(struct request *request, bool may_wait)
     }
     open_file_lock(file, true);
     note_ending(request, appending);
-    enum walrus_code code = prepare_ending(file, request->read_mode, &error);
+    enum walrus_code code = prepare_ending(request, file, &error);
     int status = end_refused(file);
     status = framing_end_lost(&appending->framing) != 0 ? EIO : status;
     if (code == WALRUS_OK) {
@@ -491,25 +540,15 @@ static bool close_waits(struct open_file *file)
     return framing_holds_entry(&appending->framing) || file_topic_close_waits(file);
 }
 
-/* The program's close(2) has succeeded already, so remote_timeout must not lose its line. */
-static enum walrus_code await_settings(const struct fs *fs, struct open_file *file, struct walrus_error *error)
-{
-    struct wait_scope *scope = wait_scope_current();
-    enum walrus_code code = open_file_confirm_settings(file, error);
-    while (fs->options->is_remote && scope != NULL && code == WALRUS_E_TIMED_OUT && error->system_errno == ETIMEDOUT) {
-        scope->began_ms = monotonic_ms();
-        code = open_file_confirm_settings(file, error);
-    }
-    return code;
-}
-
 static void end_last_line(struct fs *fs, struct open_file *file)
 {
     const struct framing *framing = &((struct appending *)file->state)->framing;
     struct walrus_error error;
     note_dropped(fs, file, framing->dropped_bytes + (framing_holds_entry(framing) ? 0 : framing->held_length));
     if (framing_holds_entry(framing)) {
-        settle_left_line(fs, file, await_settings(fs, file, &error), &error);
+        /* The program's close(2) has succeeded. If the wait fails, the last known setting is better than a loss. */
+        (void)open_file_await_settings(fs, file, &error);
+        settle_left_line(fs, file);
     }
 }
 
