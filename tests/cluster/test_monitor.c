@@ -244,11 +244,37 @@ static void test_work_that_stands_still_is_a_stall_until_it_moves(void **state)
         assert_false(stalls_within(2 * limit_ms, kind));
         assert_false(stalls_within(limit_ms - HEARTBEAT_MS, PROGRESS_KINDS));
         assert_true(stalls_within(HEARTBEAT_MS, PROGRESS_KINDS));
-        assert_true(health_is_unfit(&rig.replica));
         assert_false(stalls_within(HEARTBEAT_MS, kind));
         rig.replica.state.progress.marks[kind] = 0;
     }
     assert_false(stalls_within(2 * limit_ms, PROGRESS_KINDS));
+}
+
+static void test_a_stalled_node_gives_way_only_to_a_fit_majority(void **state)
+{
+    struct replica *replica = &rig.replica;
+    struct report report = usual_report();
+    (void)state;
+    replica->state.copy = COPY_SERVING;
+    replica->state.progress.marks[PROGRESS_LOOP] = 1;
+    assert_false(stalls_within(4 * ELECTION_MS, PROGRESS_KINDS)); /* short timeouts do not shorten the limit */
+    assert_true(stalls_within(2 * ELECTION_MS, PROGRESS_KINDS));
+    for (unsigned fit_count = 0; fit_count <= 2; fit_count++) {
+        for (unsigned slot = 0; slot < 2; slot++) {
+            report.id = slot + 2;
+            report.is_unfit = slot >= fit_count;
+            replica->reports[slot] = report;
+        }
+        health_set_stalled(replica, true);
+        assert_int_equal(health_gives_way(replica), fit_count == 2);
+        assert_int_equal(health_is_unfit(replica), fit_count == 2);
+    }
+    replica->reports[1].answers = false;
+    health_set_stalled(replica, true);
+    assert_false(health_gives_way(replica));
+    replica->view.member_count = 1;
+    health_set_stalled(replica, true);
+    assert_false(health_gives_way(replica));
 }
 
 static void test_a_suspend_a_repair_and_a_full_disk_are_no_stall(void **state)
@@ -329,6 +355,7 @@ int main(void)
         TEST(test_there_is_no_stamp_until_a_majority_has_reported_its_clocks),
         TEST(test_a_peer_of_level_1_needs_no_clock),
         TEST(test_work_that_stands_still_is_a_stall_until_it_moves),
+        TEST(test_a_stalled_node_gives_way_only_to_a_fit_majority),
         TEST(test_a_suspend_a_repair_and_a_full_disk_are_no_stall),
         TEST(test_only_a_current_leaders_committed_roster_removes_the_node),
         TEST(test_a_removed_candidate_leaves_whatever_its_term),

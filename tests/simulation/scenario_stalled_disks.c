@@ -102,9 +102,11 @@ static void stall_disk(void)
 {
     const struct sim_replica *leader = sim_percent(50) ? sim_leader(FIRST_SHARD) : NULL;
     struct sim_node *node = leader != NULL ? leader->node : node_pick_running();
-    const uint64_t ms = (2 + sim_below(12)) * sim_election_ms();
+    uint64_t ms = (2 + sim_below(12)) * sim_election_ms();
     if (node == NULL || sim_now_ms() < stalls[node->id - 1].until_ms)
         return;
+    if (sim_percent(30))
+        ms += stalls_limit_ms(&node->config);
     begin_stall(node, (enum stall_kind)sim_below(STALL_KINDS), ms);
     sim_sleep_ms(ms);
 }

@@ -38,7 +38,7 @@ static enum node_standing get_standing(void *context)
     replica_view(replica, &view);
     if (replica->machine.level < LEVEL_2)
         return NODE_OLD_LEVEL;
-    if (view.stale || health_is_stalled(replica))
+    if (view.stale || health_gives_way(replica))
         return NODE_CUT_OFF;
     if (view.leader == 0)
         return NODE_WAITING;
@@ -69,9 +69,9 @@ static struct gateway_generation get_generation(void *context)
                                        .former_group = stored.former_id != 0 ? stored.former_id : stored.replaced_id};
 }
 
-static bool is_stalled(void *context)
+static bool gives_way(void *context)
 {
-    return health_is_stalled(context);
+    return health_gives_way(context);
 }
 
 struct gateway_cluster replica_for_gateway(struct replica *replica)
@@ -85,6 +85,6 @@ struct gateway_cluster replica_for_gateway(struct replica *replica)
                                     .names = get_names,
                                     .history = get_history,
                                     .generation = get_generation,
-                                    .is_stalled = is_stalled,
+                                    .gives_way = gives_way,
                                     .context = replica};
 }

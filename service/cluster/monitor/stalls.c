@@ -4,10 +4,12 @@
 
 #include "service/cluster/replica/health.h"
 
+#define LIMIT_MIN_MS 5000U /* a busy disk can take seconds for one sync */
+
 /* Half of the write timeout leaves a write the time to succeed with another leader. */
 uint64_t stalls_limit_ms(const struct cluster_config *config)
 {
-    return MAX(config->write_timeout_ms / 2, 2 * config->election_timeout_ms);
+    return MAX(LIMIT_MIN_MS, MAX(config->write_timeout_ms / 2, 2 * config->election_timeout_ms));
 }
 
 /* Waits for space and for a repair have their own states. */

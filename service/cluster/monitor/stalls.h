@@ -2,8 +2,8 @@
  * stalls.h - finds out that a replica's disk completes no writes.
  *
  * A thread that waits for a stalled disk cannot say so. Each therefore leaves a mark of its progress
- * (replica_state.h), and the monitor measures how long a mark stays the same. A stalled replica reports that, hands its
- * leadership over, and sends its remote clients to other nodes.
+ * (replica_state.h), and the monitor measures how long a mark stays the same. A stalled replica reports that. If the
+ * other voters can go on without it, it also hands its leadership over and sends its remote clients to them.
  */
 #ifndef WALRUS_MONITOR_STALLS_H
 #define WALRUS_MONITOR_STALLS_H

@@ -64,7 +64,7 @@ void status_gather(struct replica *replica, uint64_t asker, uint64_t wall_ns, st
                               .is_leader = view->role == ROLE_LEADER,
                               .is_settled = view->membership_settled,
                               .in_doubt = view->in_doubt,
-                              .is_unfit = health_is_unfit(replica),
+                              .is_unfit = health_is_unfit(replica) || health_is_stalled(replica),
                               .is_sound = view->health == HEALTH_OK,
                               .is_empty = replica->group_id == 0 && replica->awaits_founder,
                               .has_log = replica->has_single_log,

@@ -91,13 +91,30 @@ void health_set_full(struct replica *replica, bool is_full)
         say(SAY_INFO, "the disk has room again");
 }
 
+static bool others_form_majority(struct replica *replica)
+{
+    const struct replica_view *view = &replica->view;
+    unsigned voter_count = 0;
+    unsigned fit_count = 0;
+    pthread_mutex_lock(&replica->mutex);
+    for (const struct member *member = view->members; member < view->members + view->member_count; member++) {
+        const struct report *report = replica_report_locked(replica, member->id);
+        bool is_fit = member->id != replica->config.node_id && report->answers && !report->is_unfit;
+        voter_count += member->is_voter;
+        fit_count += member->is_voter && is_fit;
+    }
+    pthread_mutex_unlock(&replica->mutex);
+    return 2 * fit_count > voter_count;
+}
+
 void health_set_stalled(struct replica *replica, bool is_stalled)
 {
+    replica->state.progress.gives_way = is_stalled && others_form_majority(replica);
     if (health_is_stalled(replica) == is_stalled)
         return;
     replica->state.progress.is_stalled = is_stalled;
     if (is_stalled)
-        say(SAY_WARN, "the disk has stalled: it completes no writes, so other nodes must lead and serve the clients");
+        say(SAY_WARN, "the disk has stalled: it completes no writes, so other nodes take over if they can");
     else
         say(SAY_INFO, "the disk completes writes again");
 }
@@ -105,6 +122,11 @@ void health_set_stalled(struct replica *replica, bool is_stalled)
 bool health_is_stalled(const struct replica *replica)
 {
     return replica->state.progress.is_stalled;
+}
+
+bool health_gives_way(const struct replica *replica)
+{
+    return replica->state.progress.gives_way;
 }
 
 void health_correct_leader(struct replica *replica, struct replica_view *view)
@@ -127,5 +149,5 @@ void health_correct_leader(struct replica *replica, struct replica_view *view)
 bool health_is_unfit(struct replica *replica)
 {
     return !replica_is_loaded(replica) || replica_is_blocked(replica) || replica->is_full ||
-           replica->space.is_starved || replica->has_wrong_clock || health_is_stalled(replica);
+           replica->space.is_starved || replica->has_wrong_clock || health_gives_way(replica);
 }

@@ -21,15 +21,19 @@ void health_count_repair(struct replica *replica, const char *what);
 
 void health_set_full(struct replica *replica, bool is_full);
 
+/* The monitor calls it in each round, because the peers' reports decide whether a stalled node gives way. */
 void health_set_stalled(struct replica *replica, bool is_stalled);
 
 /* Whether the disk has completed no write for long. It takes no lock. */
 bool health_is_stalled(const struct replica *replica);
 
+/* Whether it is stalled and the other voters can go on without it, so that its clients should leave. No lock. */
+bool health_gives_way(const struct replica *replica);
+
 /* A Raft loop that waits for the disk misses elections. This takes the leader from the peers' reports then. */
 void health_correct_leader(struct replica *replica, struct replica_view *view);
 
-/* Whether another node should lead: this one is not applying or storing, or its clock is wrong. */
+/* Whether another node should lead: this one is not applying, gives way, or has a wrong clock. */
 bool health_is_unfit(struct replica *replica);
 
 #endif

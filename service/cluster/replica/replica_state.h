@@ -58,7 +58,7 @@ enum replica_event {
 enum progress_kind {
     PROGRESS_LOOP,     /* the time of the Raft loop's last turn; it writes the term, the vote and the witness itself */
     PROGRESS_RAFT_LOG, /* the first entry that is not stored yet */
-    PROGRESS_APPLIER,  /* the entry that is being applied */
+    PROGRESS_APPLIER,  /* the entry that is being applied; the machine adds 1 for each step within it */
     PROGRESS_KINDS
 };
 
@@ -66,6 +66,7 @@ enum progress_kind {
 struct replica_progress {
     _Atomic uint64_t marks[PROGRESS_KINDS]; /* each changes when its work advances, and is 0 while there is none */
     atomic_bool is_stalled;
+    atomic_bool gives_way; /* it is stalled, and the other voters can go on without it */
 };
 
 struct replica_state {

@@ -326,6 +326,11 @@ static enum contact end_predecessor(struct client *client, const char *address, 
     return CONTACT_MADE;
 }
 
+static bool is_of_older_generation(const struct walrus_error *error)
+{
+    return error->system_errno == EREMOTE && strstr(error->message, GENERATION_IS_OLDER) != NULL;
+}
+
 static enum contact contact_next(struct client *client, struct walrus_error *error)
 {
     char address[ADDRESS_MAX];
@@ -334,8 +339,14 @@ static enum contact contact_next(struct client *client, struct walrus_error *err
     enum contact contact = client->has_predecessor ? end_predecessor(client, address, error) : CONTACT_MADE;
     if (contact == CONTACT_MADE)
         contact = greet(client, address, error);
+    /* An operator must act on this reason, so no other one of the same outage may hide it. */
+    if (contact == CONTACT_NOT_READY && !client->has_told_older && is_of_older_generation(error)) {
+        tell(client, "the node at ", address, " " GENERATION_IS_OLDER);
+        client->has_told_older = true;
+    }
     if (contact != CONTACT_MADE)
         return contact;
+    client->has_told_older = false;
     pthread_mutex_lock(&client->mutex);
     client->doubted_ms = 0;
     client->silent_since_ms = 0;
@@ -461,7 +472,7 @@ static void note_failed_round(struct client *client, struct outage *outage, enum
         outage->since_ns = realtime_ns() - client_silent_ms(client) * 1000000;
     if (has_news)
         tell_outage(client, outage->shard, outage->since_ns, error->message);
-    if (!outage->has_told_reason && contact != CONTACT_NONE) {
+    if (!outage->has_told_reason && contact != CONTACT_NONE && !is_of_older_generation(error)) {
         tell(client, "still waiting for a node: ", error->message, "");
         outage->has_told_reason = true;
     }

@@ -123,6 +123,7 @@ struct client {
     struct gateway_generation node_directory;  /* as the connected node has named it */
     uint64_t history;
     bool has_new_history; /* since the last connection */
+    bool has_told_older;  /* likewise: that a node has an older generation */
     bool has_session;
     bool has_predecessor; /* `session` is a dead client's, and must end first */
     bool is_sharded;

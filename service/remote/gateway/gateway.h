@@ -33,7 +33,8 @@ struct gateway_cluster {
     struct gateway_names (*names)(void *context);
     uint64_t (*history)(void *context);                     /* that of the names, without a lock. May be NULL */
     struct gateway_generation (*generation)(void *context); /* may be NULL */
-    bool (*is_stalled)(void *context); /* the disk completes no writes; it takes no lock. May be NULL */
+    /* The disk has stalled, and other nodes can serve the clients. It takes no lock. May be NULL. */
+    bool (*gives_way)(void *context);
     void *context;
 };
 

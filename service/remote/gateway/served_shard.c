@@ -53,7 +53,7 @@ struct gateway_generation served_shard_generation(const struct served_shard *sha
 const char *served_shard_obstacle(const struct served_shard *shard)
 {
     const struct gateway_cluster *cluster = &shard->cluster;
-    if (cluster->is_stalled != NULL && cluster->is_stalled(cluster->context))
+    if (cluster->gives_way != NULL && cluster->gives_way(cluster->context))
         return "this node's disk has stalled";
     return shard->standing == NODE_CUT_OFF ? "this node cannot reach a majority" : NULL;
 }

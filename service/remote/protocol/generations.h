@@ -20,7 +20,7 @@ struct gateway_generation {
     uint64_t former_group; /* that --recover has replaced by this one, or 0 */
 };
 
-/* Every recovery of a sharded cluster includes the directory, so its generation also speaks for the other shards. */
+/* The directory's generation speaks for every shard. A recovery that leaves it alone shows only in its own shards. */
 struct gateway_generations {
     struct gateway_generation shard;
     struct gateway_generation directory;

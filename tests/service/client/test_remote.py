@@ -354,11 +354,42 @@ class Released(Replacing):
         self.assertEqual((self.server.mount / "t").read_text(), "x\n" * 6)
 
 
-class Failover(Case):
+class ThreeNodes(Case):
     def setUp(self):
         self.begin("--election-timeout", "300ms", "--write-timeout", "2s")
         self.nodes = self.cluster.found()
 
+    def check_given_up_nodes(self, remote, used, unused):
+        """The mount writes to `used` after the recovery, and first opens `unused` while only the given-up nodes run."""
+        survivor, *lost = self.nodes
+        writer = self.open(remote.mount / used, APPEND | os.O_CREAT)
+        (survivor.mount / unused).write_text("1\n")
+        for node in lost:
+            node.kill()
+        insist(survivor, "cluster", "recover", "--yes")
+        os.write(writer, b"\n")
+        survivor.stop()
+        self.cluster.start_all(lost)
+        wait_until(lambda: lost[0].attempt("topic", "create", "doomed").returncode == 0, "they have a majority")
+        writing = self.pool.submit(lambda: os.write(self.open(remote.mount / unused, APPEND), b"2\n"))
+        wait_until(lambda: writing.done() or "before a recovery" in remote.messages(), "the mount meets them")
+        for node in lost:
+            node.kill()
+            self.cluster.nodes.remove(node)
+        survivor.start()
+        writing.result(PATIENCE_SECONDS)
+        self.assertEqual(survivor.walrus("cat", unused).split(), ["1", "2"])
+
+
+class RecoveredShards(ThreeNodes):
+    def test_a_mount_refuses_given_up_nodes_for_a_shard_that_it_has_not_used(self):
+        convert(self.cluster, 2)
+        names = name_on_each_shard(self.nodes[0], "s")
+        remote = RemoteMount(self.cluster, url_of(*(node.port for node in self.nodes)))
+        self.check_given_up_nodes(remote, names[1], names[2])
+
+
+class Failover(ThreeNodes):
     def test_the_other_nodes_are_learned(self):
         first, second, third = self.nodes
         remote = RemoteMount(self.cluster, url_of(self.proxy(first).port))
@@ -432,46 +463,29 @@ class Failover(Case):
         writer = self.open(first.mount / "own", APPEND)
         os.write(writer, b"o")
         (first.mount / "own").write_text("0\n")
+        # A line that its writer has left outlasts the outage, also if the next writer of its file fails.
+        shared = self.open(first.mount / "shared", APPEND | os.O_CREAT)
+        script = "import os; os.write(2, b'left'); print(flush=True); input()"
+        leaver = self.start(sys.executable, "-c", script, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=shared)
+        leaver.stdout.readline()
         for node in self.nodes[1:]:
             node.process.send_signal(signal.SIGSTOP)
+            os.waitid(os.P_PID, node.process.pid, os.WSTOPPED)
+        leaver.kill()
         self.assert_fails(errno.ETIMEDOUT, os.write, writer, b"ne\n")
+        leaver.wait(PATIENCE_SECONDS)
+        self.assert_fails(errno.ETIMEDOUT, os.write, shared, b"refused ")
         for node in self.nodes[1:]:
             node.process.send_signal(signal.SIGCONT)
         insist(first, "topic", "create", "later", done="exists")
+        os.write(shared, b"line\nnext\n")
+        self.assertEqual((first.mount / "shared").read_text(), "left\nnext\n")
         before = (first.mount / "own").read_text()
         os.write(writer, b"ne\n")
         self.assertEqual((first.mount / "own").read_text(), before + "one\n")
 
-    def check_given_up_nodes(self, remote, used, unused):
-        """The mount writes to `used` after the recovery, and to `unused` while only the given-up nodes run."""
-        survivor, *lost = self.nodes
-        writers = [self.open(remote.mount / name, APPEND | os.O_CREAT) for name in (used, unused)]
-        os.write(writers[1], b"1\n")
-        wait_until(lambda: survivor.attempt("cat", unused).stdout == "1\n", "the survivor has the entry")
-        for node in lost:
-            node.kill()
-        insist(survivor, "cluster", "recover", "--yes")
-        os.write(writers[0], b"\n")
-        survivor.stop()
-        self.cluster.start_all(lost)
-        wait_until(lambda: lost[0].attempt("topic", "create", "doomed").returncode == 0, "they have a majority")
-        writing = self.pool.submit(os.write, writers[1], b"2\n")
-        wait_until(lambda: writing.done() or "before a recovery" in remote.messages(), "the mount meets them")
-        for node in lost:
-            node.kill()
-            self.cluster.nodes.remove(node)
-        survivor.start()
-        writing.result(PATIENCE_SECONDS)
-        self.assertEqual(survivor.walrus("cat", unused).split(), ["1", "2"])
-
     def test_a_mount_does_not_return_to_nodes_that_were_given_up(self):
         self.check_given_up_nodes(RemoteMount(self.cluster, url_of(*(node.port for node in self.nodes))), "a", "b")
-
-    def test_nor_does_it_for_a_shard_that_it_has_not_used_since_the_recovery(self):
-        convert(self.cluster, 2)
-        names = name_on_each_shard(self.nodes[0], "s")
-        remote = RemoteMount(self.cluster, url_of(*(node.port for node in self.nodes)))
-        self.check_given_up_nodes(remote, names[1], names[2])
 
     def test_a_mount_stays_through_a_recovery_and_a_conversion(self):
         first, second, third = self.nodes

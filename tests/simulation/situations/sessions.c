@@ -267,10 +267,11 @@ static void judge_standing(void)
     replica->view.role = replica->view.leader == replica->view.id ? ROLE_LEADER : ROLE_FOLLOWER;
     if (seldom())
         outbox_stall(replica->outbox);
-    const bool is_stalled = seldom();
-    replica->state.progress.is_stalled = is_stalled;
-    const bool hears = replica->view.leader != 0 && !outbox_is_stalled(replica->outbox) && !is_stalled;
-    RULE(cluster.is_stalled(replica) == is_stalled, "the gateway learns of a stalled disk");
+    const bool gives_way = seldom();
+    replica->state.progress.is_stalled = gives_way || seldom();
+    replica->state.progress.gives_way = gives_way;
+    const bool hears = replica->view.leader != 0 && !outbox_is_stalled(replica->outbox) && !gives_way;
+    RULE(cluster.gives_way(replica) == gives_way, "a stalled node sends its clients away only if it gives way");
     RULE((cluster.standing(replica) >= NODE_FOLLOWING) == hears, "a node without a majority hears no client");
     RULE((cluster.standing(replica) == NODE_LEADING) == (hears && replica->view.role == ROLE_LEADER),
          "only the leader ends sessions");
