@@ -2,7 +2,6 @@
 
 #include <errno.h>
 
-#include "fs/state/fs_state.h"
 #include "fs/state/replay.h"
 #include "fs/transport/request.h"
 #include "service/base/clock.h"
@@ -55,32 +54,33 @@ static bool has_timed_out(enum walrus_code code, const struct walrus_error *erro
     return code == WALRUS_E_TIMED_OUT && error->system_errno == ETIMEDOUT;
 }
 
-enum walrus_code open_file_confirm_settings(const struct fs *fs, struct open_file *file, struct walrus_error *error)
+enum walrus_code open_file_confirm_settings(struct open_file *file, bool is_remote, struct walrus_error *error)
 {
     const uint64_t began_ms = monotonic_ms();
     enum walrus_code code = read_current_settings(file, error);
-    if (fs->options->is_remote || !has_timed_out(code, error) || monotonic_ms() - began_ms >= WAIT_SPARE_MS) {
+    if (is_remote || !has_timed_out(code, error) || monotonic_ms() - began_ms >= WAIT_SPARE_MS) {
         return code;
     }
     /* A node that has lost its majority refuses that read at once. A sync waits for the majority, as a write does. */
     return service_topic_sync(file->topic, NULL) == WALRUS_OK ? read_current_settings(file, error) : code;
 }
 
-enum walrus_code open_file_await_settings(const struct fs *fs, struct open_file *file, struct walrus_error *error)
+enum walrus_code open_file_await_settings(struct open_file *file, bool is_remote, bool is_sharded,
+                                          struct walrus_error *error)
 {
     struct wait_scope *scope = wait_scope_current();
-    enum walrus_code code = open_file_confirm_settings(fs, file, error);
+    enum walrus_code code = open_file_confirm_settings(file, is_remote, error);
     const uint64_t deadline_ms = monotonic_ms() + SHARD_PATIENCE_MS;
     /* There is no scope when the daemon stops. A node's first attempt may have ended before the write timeout. */
     for (unsigned attempt = 1; scope != NULL && code != WALRUS_OK; attempt++) {
-        bool awaits_node = has_timed_out(code, error) && (fs->options->is_remote || attempt == 1);
-        bool awaits_shard = error->system_errno == EIO && service_is_sharded(fs->log) && monotonic_ms() < deadline_ms;
+        bool awaits_node = has_timed_out(code, error) && (is_remote || attempt == 1);
+        bool awaits_shard = error->system_errno == EIO && is_sharded && monotonic_ms() < deadline_ms;
         if (!awaits_node && !awaits_shard) {
             break;
         }
         sleep_ms(WAIT_LOOK_MS);
         scope->began_ms = monotonic_ms(); /* remote_timeout must not end this wait */
-        code = open_file_confirm_settings(fs, file, error);
+        code = open_file_confirm_settings(file, is_remote, error);
     }
     return code;
 }

@@ -121,10 +121,11 @@ enum walrus_code open_file_update_framing(struct open_file *file, enum read_mode
  * For a decision that cannot be taken back. Gets the settings as they are on the whole cluster now, and may wait for
  * that. Without a majority it fails, no sooner than a write would. The caller has the file's mutex.
  */
-enum walrus_code open_file_confirm_settings(const struct fs *fs, struct open_file *file, struct walrus_error *error);
+enum walrus_code open_file_confirm_settings(struct open_file *file, bool is_remote, struct walrus_error *error);
 
 /* As open_file_confirm_settings(), for the last close. Nobody can repeat that, so it waits longer. */
-enum walrus_code open_file_await_settings(const struct fs *fs, struct open_file *file, struct walrus_error *error);
+enum walrus_code open_file_await_settings(struct open_file *file, bool is_remote, bool is_sharded,
+                                          struct walrus_error *error);
 
 /* Gets the settings as the node has them. */
 enum walrus_code open_file_read_settings(struct open_file *file, enum read_mode mode, struct walrus_error *error);

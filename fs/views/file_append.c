@@ -120,7 +120,7 @@ static enum walrus_code prepare_ending(const struct request *request, struct ope
         /* The time is checked again, because the read may have waited for a silent node. */
         bool is_known = open_is_current(file) && open_file_read_settings(file, request->read_mode, NULL) == WALRUS_OK &&
                         open_is_current(file);
-        return is_known ? WALRUS_OK : open_file_confirm_settings(request->fs, file, error);
+        return is_known ? WALRUS_OK : open_file_confirm_settings(file, request->fs->options->is_remote, error);
     }
     if (framing->skips || framing->refusal.status != 0) {
         struct wait_optional optional; /* the write has failed, and its close has nothing to send */
@@ -397,7 +397,7 @@ static int end_left_line(const struct request *request, struct open_file *file)
         framing_init(next, file->framing);
     }
     if (framing_holds_entry(&appending->framing)) {
-        if (open_file_confirm_settings(request->fs, file, &error) != WALRUS_OK) {
+        if (open_file_confirm_settings(file, request->fs->options->is_remote, &error) != WALRUS_OK) {
             int status = fs_errno(request->fs, &error);
             framing_refuse(next, request->data, request->size, status);
             appending->next_writer = request->file_info.lock_owner;
@@ -547,7 +547,7 @@ static void end_last_line(struct fs *fs, struct open_file *file)
     note_dropped(fs, file, framing->dropped_bytes + (framing_holds_entry(framing) ? 0 : framing->held_length));
     if (framing_holds_entry(framing)) {
         /* The program's close(2) has succeeded. If the wait fails, the last known setting is better than a loss. */
-        (void)open_file_await_settings(fs, file, &error);
+        (void)open_file_await_settings(file, fs->options->is_remote, service_is_sharded(fs->log), &error);
         settle_left_line(fs, file);
     }
 }
