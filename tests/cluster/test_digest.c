@@ -80,9 +80,24 @@ static void only_a_remembered_split_counts(void **state)
     remove_log(log, path);
 }
 
+static void each_topic_is_progress(void **state)
+{
+    char path[] = "/tmp/walrus-digest-XXXXXX";
+    struct walrus_log *log = open_log(path);
+    _Atomic uint64_t progress = 0;
+    uint64_t digest = 0;
+    (void)state;
+    (void)digest_after_split(log, "one", 0);
+    (void)digest_after_split(log, "two", 0);
+    assert_int_equal(digest_log_with_progress(log, &progress, &digest, NULL), WALRUS_OK);
+    assert_int_equal(progress, 2);
+    remove_log(log, path);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {cmocka_unit_test(the_order_of_a_group_counts),
-                                       cmocka_unit_test(only_a_remembered_split_counts)};
+                                       cmocka_unit_test(only_a_remembered_split_counts),
+                                       cmocka_unit_test(each_topic_is_progress)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -14,6 +14,7 @@
 #include <unistd.h>
 
 #include "service/base/clock.h"
+#include "service/core/broker.h"
 #include "service/parse/words.h"
 #include "tools/cli/log_notes.h"
 #include "tools/cmd/commands.h"
@@ -418,6 +419,17 @@ static int wait_for_input(struct produce *produce)
     return status == CLI_OK && pipe_input_wait(&produce->standard_input) ? open_topic(produce) : status;
 }
 
+/* A node that lags must not answer. A daemon that is too old for this question also lacks the setting. */
+static enum walrus_code read_current_info(struct produce *produce, struct walrus_topic_info *info,
+                                          struct walrus_error *error)
+{
+    enum walrus_code code = topic_set_write(&produce->set, 0, error);
+
+    if (code == WALRUS_OK)
+        code = service_topic_info_current(produce->set.topics[0], info, error);
+    return code == WALRUS_E_VERSION ? read_info(produce, info, error) : code;
+}
+
 /* Asks at the last moment, because the input may have lasted for days. */
 static int check_unfinished(struct produce *produce, const char *file, bool *drops)
 {
@@ -425,7 +437,7 @@ static int check_unfinished(struct produce *produce, const char *file, bool *dro
     struct walrus_topic_info info = {0};
     int status = produce->log == NULL ? open_topic(produce) : CLI_OK;
 
-    while (status == CLI_OK && read_info(produce, &info, &error) != WALRUS_OK)
+    while (status == CLI_OK && read_current_info(produce, &info, &error) != WALRUS_OK)
         status = outlive_daemon(produce, &error);
     *drops = status == CLI_OK && info.drops_unfinished;
     if (*drops) {

@@ -7,6 +7,7 @@
 
 #include "service/base/escape.h"
 #include "service/cluster/monitor/status.h"
+#include "service/cluster/replica/health.h"
 #include "service/report/json_value.h"
 
 static enum walrus_code reply_with(json_t *value, struct service_reply *reply, struct walrus_error *error)
@@ -155,6 +156,7 @@ json_t *overview_of(struct replica *replica, json_t *nodes, json_t *topics)
     struct replica_view view;
     char cluster_id[17];
     replica_view(replica, &view);
+    health_correct_leader(replica, &view);
     (void)snprintf(cluster_id, sizeof cluster_id, "%016" PRIx64, replica->group_id);
     json_t *status =
         json_pack("{s:s, s:I, s:o, s:I, s:I, s:I, s:o, s:o}", "cluster", cluster_id, "node", (json_int_t)view.id,

@@ -219,6 +219,7 @@ enum walrus_code replica_open(const struct cluster_config *config, struct peer_p
         return code;
     }
     machine_init(&own->machine, own->service, own->outbox);
+    own->machine.progress = &own->state.progress.marks[PROGRESS_APPLIER];
     own->machine.first_id = own->id > FIRST_SHARD ? (own->id - 1) << SHARD_ID_BITS : 0;
     code = start(parts, error);
     if (code != WALRUS_OK) {

@@ -15,6 +15,7 @@
 /* The lists have no order, so their items are summed. */
 struct walk {
     struct walrus_log *log;
+    _Atomic uint64_t *progress;
     uint64_t sum;
     struct walrus_topic *topic;
     uint64_t topic_id;
@@ -71,6 +72,8 @@ static int add_topic(const struct walrus_node *node, void *context)
     struct walk *walk = context;
     struct walrus_topic *topic = NULL;
     struct walrus_topic_info info;
+    if (walk->progress != NULL)
+        (*walk->progress)++;
     walk->code = walrus_topic_open(walk->log, node->name, 0, NULL, &topic, walk->error);
     if (walk->code == WALRUS_OK)
         walk->code = walrus_topic_info(topic, &info, walk->error);
@@ -155,7 +158,13 @@ static int add_group(const struct walrus_group_info *group, void *context)
 
 enum walrus_code digest_log(struct walrus_log *log, uint64_t *digest, struct walrus_error *error)
 {
-    struct walk walk = {.log = log, .error = error};
+    return digest_log_with_progress(log, NULL, digest, error);
+}
+
+enum walrus_code digest_log_with_progress(struct walrus_log *log, _Atomic uint64_t *progress, uint64_t *digest,
+                                          struct walrus_error *error)
+{
+    struct walk walk = {.log = log, .progress = progress, .error = error};
     enum walrus_code code = walrus_list_topics(log, add_topic, &walk, error);
     if (code == WALRUS_OK && walk.code == WALRUS_OK)
         code = walrus_deleted_list(log, add_deleted, &walk, error);

@@ -10,6 +10,10 @@
  */
 enum walrus_code digest_log(struct walrus_log *log, uint64_t *digest, struct walrus_error *error);
 
+/* The same. It adds 1 to `progress` for each topic, unless that is NULL. */
+enum walrus_code digest_log_with_progress(struct walrus_log *log, _Atomic uint64_t *progress, uint64_t *digest,
+                                          struct walrus_error *error);
+
 /*
  * Covers the times of splits, which decide the ids of Kafka topics. Use it only from level 4 on. Version 0.2.3 can
  * found a cluster on a log that has such times, and its nodes then drop them at different moments.

@@ -444,7 +444,8 @@ static enum walrus_code note_digest(struct step *step)
     struct machine *machine = step->machine;
     uint64_t sum = 0;
     uint64_t of_splits = 0;
-    enum walrus_code code = digest_log(machine->service->log, &sum, step->result.error);
+    enum walrus_code code =
+        digest_log_with_progress(machine->service->log, machine->progress, &sum, step->result.error);
     if (code == WALRUS_OK && machine->level >= LEVEL_4)
         code = digest_splits(machine->service->log, &of_splits, step->result.error);
     if (code != WALRUS_OK)
@@ -532,6 +533,8 @@ static enum walrus_code run_command(struct step step, const uint8_t *command)
 {
     struct machine *machine = step.machine;
     struct walrus_error *error = step.result.error;
+    if (machine->progress != NULL)
+        (*machine->progress)++;
     step.waiter = is_own(machine, &step.chunk->origin) ? outbox_claim(machine->outbox) : NULL;
     if (step.waiter != NULL) {
         step.result = step.waiter->result;

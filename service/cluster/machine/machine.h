@@ -42,6 +42,8 @@ struct machine {
     /* May be NULL. `attempt` counts from 0 for each mutation. It may call machine_load_log(). */
     enum mend_outcome (*mend)(void *context, const struct walrus_error *error, unsigned attempt);
     void *context;
+    /* May be NULL. It grows with each command and each topic of a digest, so that long work shows progress. */
+    _Atomic uint64_t *progress;
     uint64_t time_ns;    /* goes back only by a step of TIME_STEP_NS or more */
     uint64_t input_sum;  /* of all chunks since level 2 */
     uint64_t sealed_by;  /* the leader of the last chunk if that sealed a topic segment, else 0 */

@@ -17,6 +17,7 @@ enum node_health {
     HEALTH_HEALING,  /* it applies nothing until it has what it needs from a peer */
     HEALTH_DIVERGED, /* its state differed from the majority's, and it is copying that */
     HEALTH_FULL,     /* it cannot apply or store for lack of space */
+    HEALTH_STALLED,  /* its disk completes no writes */
     HEALTH_COUNT
 };
 
@@ -74,7 +75,7 @@ struct replica_view {
 /* "leader", "follower", "candidate" or "learner". */
 const char *role_name(enum node_role role);
 
-/* "ok", "differs", "damaged", "healing", "diverged" or "full". */
+/* "ok", "differs", "damaged", "healing", "diverged", "full" or "stalled". */
 const char *health_name(enum node_health health);
 
 /* NULL if there is no such member. */

@@ -50,7 +50,6 @@ enum monitor_event_kind {
 
 struct monitor_event {
     enum monitor_event_kind kind;
-    uint64_t free_bytes;         /* not used */
     unsigned slot;               /* for the end of a probe */
     const struct report *report; /* for MONITOR_ANSWER */
     const struct roster *roster; /* likewise */

@@ -240,6 +240,8 @@ static bool is_group_healthy(const struct replica_view *view, struct buffer *pro
 {
     if (view->health == HEALTH_FULL)
         buffer_printf(problem, "this node's disk is full");
+    else if (view->health == HEALTH_STALLED)
+        buffer_printf(problem, "this node's disk has stalled");
     else if (view->health == HEALTH_DIFFERS)
         buffer_printf(problem, "this node's copy differs from a peer's; see 'walrus cluster status'");
     else if (view->health != HEALTH_OK)
@@ -259,6 +261,8 @@ static bool is_replica_healthy(unsigned id, const struct shard_state *shard, str
         buffer_printf(problem, "this node's copy of shard %u is not running; see the node's messages", id);
     else if (shard->is_voter && shard->health == HEALTH_FULL)
         buffer_printf(problem, "this node's disk is full");
+    else if (shard->is_voter && shard->health == HEALTH_STALLED)
+        buffer_printf(problem, "this node's disk has stalled");
     else if (shard->is_voter && shard->health == HEALTH_DIFFERS)
         buffer_printf(problem, "this node's copy of shard %u differs from a peer's; see 'walrus cluster status'", id);
     else if (shard->is_voter && shard->health != HEALTH_OK)

@@ -71,6 +71,8 @@ static enum node_health health_locked(const struct replica *replica)
         return HEALTH_DIVERGED;
     if (replica->is_full || replica->space.is_starved)
         return HEALTH_FULL;
+    if (replica->state.progress.is_stalled)
+        return HEALTH_STALLED;
     if (replica->state.copy != COPY_SERVING)
         return HEALTH_HEALING;
     if (suspects_exist(&replica->repair.suspects))

@@ -21,11 +21,11 @@ uint64_t space_measure(struct replica *replica);
 /* Whether libraft has room to replace entries now. If not, the monitor frees the ballast or reports the full disk. */
 bool space_allows_truncation(struct replica *replica);
 
-/* Part of the monitor's step. Updates the room that appends may use, and decides on the ballast. */
+/* Updates the room that appends may use, and decides on the ballast. */
 enum ballast_action space_step(struct replica *replica, uint64_t free_bytes, uint64_t now_ms);
 void space_change_ballast(struct replica *replica, enum ballast_action action);
 
-/* These three in turn, before the monitor runs. */
+/* These three in turn, for the start and then for the monitor's file keeper. */
 void space_check(struct replica *replica);
 
 /* Returns false if there was none. Thread-safe. */

@@ -3,7 +3,7 @@ client_environment = {
   'PYTHONDONTWRITEBYTECODE': '1',
   'PYTHONPATH': meson.project_source_root() / 'tests/cluster/faults',
 } + node_variables
-foreach name, suite : {'Single': 'fs', 'Replaced': 'fs', 'Failover': 'cluster'}
+foreach name, suite : {'Single': 'fs', 'Replaced': 'fs', 'Failover': 'cluster', 'RecoveredShards': 'campaign'}
   test('remote ' + name.to_lower(), python, args: [files('test_remote.py'), name], env: client_environment,
     depends: [walrusfs, walrus_tool] + node_libraries, suite: suite, timeout: 200)
 endforeach

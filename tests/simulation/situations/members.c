@@ -157,7 +157,7 @@ static void judge_roster(void)
     replica->view.members_index = around(SITUATION_INDEX);
     replica->identity.joined = sim_percent(50);
     monitor_init(&monitor, replica);
-    monitor_step(&monitor, &(struct monitor_event){MONITOR_WAKE, .free_bytes = UINT32_MAX}, clocks_own(), &actions);
+    monitor_step(&monitor, &(struct monitor_event){MONITOR_WAKE}, clocks_own(), &actions);
     const bool is_old = replica_in_doubt(replica) && replica->view.members_index < SITUATION_INDEX;
     RULE(replica->identity.roster.index == (is_old ? SITUATION_INDEX : replica->view.members_index),
          "the roster follows the Raft log, but a node in doubt does not go back to old members");
