@@ -47,7 +47,9 @@ json_t *overview_member(const struct roster_member *member, json_t *status)
 {
     json_t *described = json_pack("{s:I, s:s, s:b, s:s}", "id", (json_int_t)member->id, "address", member->address,
                                   "voter", member->is_voter, "role", "unreachable");
-    if (!json_is_true(json_object_get(json_object_get(status, "peer"), "starting")))
+    if (json_is_true(json_object_get(json_object_get(status, "peer"), "starting")))
+        (void)json_object_set_new(described, "starting", json_true());
+    else
         (void)json_object_update(described, status);
     (void)json_object_del(described, "peer");
     return described;
@@ -103,16 +105,23 @@ static json_t *describe_members(struct replica *replica)
     return nodes;
 }
 
-/* The best Raft log has every acknowledged entry that any survivor has. A node of level 1 does not report its log. */
+/*
+ * The best Raft log has every acknowledged entry that any survivor has. A node of level 1 does not report its log, nor
+ * does one that is starting, and either may have the best. An emptied node has no log to recover from.
+ */
 json_t *overview_best_survivor(const json_t *nodes)
 {
     const json_t *best = NULL;
     for (size_t i = 0; i < json_array_size(nodes); i++) {
         const json_t *node = json_array_get(nodes, i);
+        if (json_is_true(json_object_get(node, "starting")))
+            return json_null();
         if (json_object_get(node, "lag") == NULL)
             continue;
         if (json_object_get(node, "last_index") == NULL)
             return json_null();
+        if (number_of(node, "last_index") == 0)
+            continue;
         json_int_t ahead = number_of(node, "last_term") - number_of(best, "last_term");
         if (best == NULL || ahead > 0 || (ahead == 0 && number_of(node, "last_index") > number_of(best, "last_index")))
             best = node;

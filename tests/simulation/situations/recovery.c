@@ -1,4 +1,6 @@
 /* recovery.c - the plan and the course of a recovery for made-up survivors, and one replica's part in it. */
+#include "service/cluster/calls/overview.h"
+#include "service/cluster/monitor/status.h"
 #include "service/cluster/recovery/recovery_step.h"
 #include "service/cluster/replica/generation.h"
 #include "tests/simulation/situations/situations.h"
@@ -287,8 +289,42 @@ static void judge_replica(void)
     }
 }
 
+/* ---- the node for --recover ---- */
+
+static void judge_named_node(void)
+{
+    json_t *nodes = json_array();
+    uint64_t last_indexes[SITUATION_NODES_MAX + 1] = {0};
+    uint64_t best_index = 0;
+    bool has_starting = false;
+    for (uint64_t id = 1; id <= 3; id++) {
+        struct status status = {.client_address = "", .report = {.id = id, .answers = !seldom()}};
+        const bool is_silent = sim_percent(30);
+        if (status.report.answers && sim_percent(60)) {
+            status.report.last_term = SITUATION_TERM;
+            status.report.last_index = around(SITUATION_INDEX);
+        }
+        json_t *printed = is_silent ? NULL : status_print(&status);
+        (void)json_array_append_new(nodes, overview_member(&(struct roster_member){.id = id}, printed));
+        json_decref(printed);
+        has_starting |= !is_silent && !status.report.answers;
+        last_indexes[id] = is_silent ? 0 : status.report.last_index;
+        if (last_indexes[id] > best_index)
+            best_index = last_indexes[id];
+    }
+    overview_add_lags(nodes);
+    json_t *named = overview_best_survivor(nodes);
+    const json_int_t id = json_integer_value(named);
+    RULE((id != 0) == (!has_starting && best_index != 0), "no node is named while a copy opens, or if all are empty");
+    RULE(id == 0 || last_indexes[id] == best_index, "the node with the best Raft log is named");
+    json_decref(named);
+    json_decref(nodes);
+}
+
 void situations_of_recovery(void)
 {
+    if (sim_percent(10))
+        judge_named_node();
     state = (struct recovery){&config, &error, .allowed_count = SITUATION_NODES_MAX};
     state.layout.shard_count = 1;
     state.layout.shards[FIRST_SHARD].group_id = SITUATION_GROUP + FIRST_SHARD;
