@@ -12,6 +12,7 @@
 #include "service/cluster/replica/current.h"
 #include "service/cluster/raft/enroll.h"
 #include "service/cluster/replica/health.h"
+#include "service/cluster/monitor/discover.h"
 #include "service/cluster/monitor/monitor_thread.h"
 #include "service/cluster/calls/overview.h"
 #include "service/cluster/raft/scrub.h"
@@ -125,6 +126,41 @@ static enum walrus_code create_service(struct replica_parts *parts, struct walru
     return replicated_create(&replicated, &replica->service, error);
 }
 
+/* Once a command of this run is committed in the directory, no recovery that it can know of has given the node up. */
+static bool is_directory_current(struct replica *replica)
+{
+    struct peer_port *port = ((struct replica_parts *)replica)->port;
+    struct peer_visit visit;
+    struct replica *directory = peer_port_borrow(port, DIRECTORY_SHARD, &visit);
+    bool is_current = directory == NULL || outbox_has_begun(directory->outbox);
+    peer_port_return(port, &visit);
+    return is_current;
+}
+
+/*
+ * The rollback to the image takes the newest entries out of the log, and only a leader brings them back. A copy that
+ * was given up gets none, and may be the last one. So the files stay as they are unless a leader is certain.
+ */
+static enum walrus_code check_standing(struct replica *replica, struct walrus_error *error)
+{
+    bool has_leader = false;
+    if (replica->config.recover_from == replica->group_id)
+        return WALRUS_OK;
+    enum walrus_code code = discover_standing(replica, &has_leader, error);
+    pthread_mutex_lock(&replica->mutex);
+    const struct roster_member *self = roster_find(&replica->identity.roster, replica->config.node_id);
+    const bool is_only_voter = self != NULL && self->is_voter && roster_voters(&replica->identity.roster) == 1;
+    pthread_mutex_unlock(&replica->mutex);
+    if (!is_only_voter) {
+        replica->keeps_files = !has_leader;
+    } else if (replica->config.order.is_placed && replica->id != DIRECTORY_SHARD) {
+        /* This copy elects itself, so only the directory can tell whether it still counts. */
+        replica->may_roll_back = is_directory_current;
+        replica->keeps_files = !is_directory_current(replica);
+    }
+    return code;
+}
+
 /* Up to here the node takes part in Raft and answers its peers, but may have no state yet. */
 static enum walrus_code start_member(struct replica_parts *parts, struct walrus_error *error)
 {
@@ -134,6 +170,8 @@ static enum walrus_code start_member(struct replica_parts *parts, struct walrus_
         peer_port_add(parts->port, raft_loop_transport(parts->loop));
     if (code == WALRUS_OK)
         code = enroll_settle(replica, error);
+    if (code == WALRUS_OK)
+        code = check_standing(replica, error);
     if (code == WALRUS_OK)
         code = applier_create(replica, error);
     if (code == WALRUS_OK)
@@ -195,8 +233,8 @@ static enum walrus_code start(struct replica_parts *parts, struct walrus_error *
     return code;
 }
 
-enum walrus_code replica_open(const struct cluster_config *config, struct peer_port *port, struct replica **shard,
-                              struct walrus_error *error)
+static enum walrus_code open_once(const struct cluster_config *config, struct peer_port *port, struct replica **shard,
+                                  bool *was_false_start, struct walrus_error *error)
 {
     struct replica_parts *parts = calloc(1, sizeof *parts);
     if (parts == NULL)
@@ -223,6 +261,7 @@ enum walrus_code replica_open(const struct cluster_config *config, struct peer_p
     own->machine.first_id = own->id > FIRST_SHARD ? (own->id - 1) << SHARD_ID_BITS : 0;
     code = start(parts, error);
     if (code != WALRUS_OK) {
+        *was_false_start = replica_has_false_start(own);
         (void)service_close(own->service, NULL);
         return code;
     }
@@ -231,6 +270,20 @@ enum walrus_code replica_open(const struct cluster_config *config, struct peer_p
             own->group_id, config->address);
     *shard = own;
     return WALRUS_OK;
+}
+
+enum walrus_code replica_open(const struct cluster_config *config, struct peer_port *port, struct replica **shard,
+                              struct walrus_error *error)
+{
+    for (;;) {
+        bool was_false_start = false;
+        enum walrus_code code = open_once(config, port, shard, &was_false_start, error);
+        if (!was_false_start)
+            return code;
+        if (config->is_cancelled != NULL && config->is_cancelled(config->context))
+            return service_fail(error, WALRUS_E_TIMED_OUT, EINTR, "the join was interrupted");
+        sleep_ms(JOIN_RETRY_MS);
+    }
 }
 
 void replica_describe_topic(struct replica *replica, uint64_t topic_id, uint64_t next_sequence, struct buffer *json)

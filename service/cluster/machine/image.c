@@ -125,6 +125,7 @@ enum walrus_code machine_save(struct machine *machine, uint64_t index, struct im
     struct service *service = machine->service;
     struct held_point *held = NULL;
     struct buffer to = {0};
+    INVARIANT(!replica_keeps_files(service)); /* the image would lack the consumers */
     enum walrus_code code = points_hold(service->points, service->log, &held, error);
     if (code != WALRUS_OK)
         return code;
@@ -223,9 +224,11 @@ static enum walrus_code load_consumers(void *context, struct walrus_error *error
     enum walrus_code code = walrus_point_check(service->log, loading->image->manifest, error);
     if (code == WALRUS_OK)
         code = points_hold(service->points, service->log, &loading->image->held, error);
-    while (code == WALRUS_OK && opens.left > 0)
+    /* A log that can only be read has no consumers. */
+    const bool has_consumers = !replica_keeps_files(service);
+    while (code == WALRUS_OK && has_consumers && opens.left > 0)
         code = load_holder(service, wire_block(&opens), error);
-    if (code == WALRUS_OK)
+    if (code == WALRUS_OK && has_consumers)
         code = walrus_consumers_import(service->log, loading->consumers.data, loading->consumers.length, error);
     (void)walrus_stamp_use(before);
     return code;

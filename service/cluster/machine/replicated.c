@@ -25,6 +25,7 @@
 struct replicated {
     struct replica_handles handles;
     struct replicated_config config;
+    bool keeps_files;
 };
 
 static const struct replicated_config *config_of(const struct service *service)
@@ -268,6 +269,16 @@ enum walrus_code replicated_create(const struct replicated_config *config, struc
     }
     local_set_directory(*service, config->options.data_dir);
     return WALRUS_OK;
+}
+
+void replica_keep_files(struct service *service, bool keeps_files)
+{
+    ((struct replicated *)service->own)->keeps_files = keeps_files;
+}
+
+bool replica_keeps_files(const struct service *service)
+{
+    return ((const struct replicated *)service->own)->keeps_files;
 }
 
 static enum walrus_code reopen(struct service *service, struct walrus_slice manifest, const struct replica_rules *rules,

@@ -49,6 +49,13 @@ enum walrus_code replica_load(struct service *service, struct walrus_slice manif
                               enum walrus_code (*loaded)(void *context, struct walrus_error *error), void *context,
                               struct walrus_error *error);
 
+/*
+ * While this is set, replica_load() restores the point only in memory. It changes no file, and the log can only be
+ * read. For the thread that loads.
+ */
+void replica_keep_files(struct service *service, bool keeps_files);
+bool replica_keeps_files(const struct service *service);
+
 /* Closes the log. Reads fail until the next replica_load(). */
 void replica_unload(struct service *service);
 

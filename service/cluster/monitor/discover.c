@@ -3,8 +3,11 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
+#include <sys/param.h>
 
 #include "service/base/clock.h"
+#include "service/base/parallel.h"
 #include "service/cluster/monitor/status.h"
 #include "service/cluster/replica/generation.h"
 
@@ -35,6 +38,13 @@ static bool is_new_answer(struct poll *poll, uint64_t id)
     return true;
 }
 
+static bool is_given_up(const struct replica *replica, const struct discovery *found)
+{
+    const struct false_start *known = &replica->false_start;
+    return known->group_id != 0 && found->group_id == known->group_id &&
+           found->generation.number <= known->generation_number;
+}
+
 /*
  * Returns true if the node at `address` belongs to a cluster. Sets *may_exist unless the connection is refused: a node
  * that is slow, starting or cut off may belong to one too.
@@ -49,6 +59,8 @@ static bool ask(struct replica *replica, const char *address, bool *may_exist, s
     (void)snprintf(found->address, sizeof found->address, "%s", address);
     found->generation = report.generation;
     found->replaced_id = report.replaced_id;
+    if (code == WALRUS_OK && is_given_up(replica, found))
+        code = service_fail(&own, WALRUS_E_WOULD_BLOCK, EAGAIN, "a recovery has given that node up");
     if (code == WALRUS_OK && found->group_id != 0)
         return true;
     if (code != WALRUS_OK && own.system_errno == EXDEV && !replica->config.order.is_placed)
@@ -76,6 +88,19 @@ static bool ask(struct replica *replica, const char *address, bool *may_exist, s
                 service_fail(&poll->error, code, own.system_errno, "cannot join through %s: %s", address, own.message);
     }
     poll->others++;
+    return false;
+}
+
+/* After a false start, the survivors are among the members that the given-up node has named. */
+static bool ask_former_members(struct replica *replica, struct poll *poll, struct discovery *found)
+{
+    const struct roster *roster = &replica->false_start.roster;
+    for (unsigned i = 0; i < roster->count; i++) {
+        bool may_exist = false;
+        if (roster->members[i].id != replica->config.node_id &&
+            ask(replica, roster->members[i].address, &may_exist, poll, found))
+            return true;
+    }
     return false;
 }
 
@@ -120,6 +145,8 @@ enum walrus_code discover_cluster(struct replica *replica, bool may_found, struc
             if (ask(replica, config->seeds[i], &may_exist[i], &poll, found))
                 return WALRUS_OK;
         }
+        if (ask_former_members(replica, &poll, found))
+            return WALRUS_OK;
         uint64_t waited_ms = monotonic_ms() - began_ms;
         pthread_mutex_lock(&replica->mutex);
         memcpy(caller, replica->caller_address, sizeof caller);
@@ -130,7 +157,8 @@ enum walrus_code discover_cluster(struct replica *replica, bool may_found, struc
         found->group_id = 0;
         bool would_found = may_found && !is_called && is_founder(replica, &poll);
         /* A node that knows of a cluster must not let another node found one. */
-        replica->awaits_founder = !would_found && !is_called && !replica->has_lost_identity;
+        bool knows_cluster = is_called || replica->has_lost_identity || replica->false_start.group_id != 0;
+        replica->awaits_founder = !would_found && !knows_cluster;
         if (would_found && knows_of_no_cluster(replica, &poll, waited_ms))
             return WALRUS_OK;
         bool waits_for_all = may_found && (poll.lists_self || config->node_id == 1);
@@ -151,6 +179,17 @@ enum walrus_code discover_cluster(struct replica *replica, bool may_found, struc
     }
 }
 
+enum walrus_code discover_ask(struct replica *replica, const char *address, struct report *report,
+                              struct roster *roster, uint64_t *group_id, struct walrus_error *error)
+{
+    enum walrus_code code;
+    unsigned attempt = 0;
+    do
+        code = status_fetch(replica, address, 0, report, roster, group_id, error);
+    while (code != WALRUS_OK && peer_deserves_retry(error, attempt++));
+    return code;
+}
+
 enum walrus_code discover_none(struct replica *replica, struct walrus_error *error)
 {
     const struct cluster_config *config = &replica->config;
@@ -158,13 +197,18 @@ enum walrus_code discover_none(struct replica *replica, struct walrus_error *err
         struct report report;
         struct walrus_error own;
         uint64_t group_id = 0;
-        enum walrus_code code = status_fetch(replica, config->seeds[i], 0, &report, NULL, &group_id, &own);
+        enum walrus_code code = discover_ask(replica, config->seeds[i], &report, NULL, &group_id, &own);
         /* A member refuses the greeting of a new node that has another member's id. */
         if (group_id != 0 || code == WALRUS_E_EXISTS)
             return service_fail(error, WALRUS_E_NOT_EMPTY, ENOTEMPTY,
                                 "cannot found a cluster on the backup in '%s': the peer %s belongs to a running "
                                 "cluster; stop that cluster, or leave out --initial-peer",
                                 config->order.node_dir, config->seeds[i]);
+        if (code != WALRUS_OK && peer_may_hide_group(&own))
+            return service_fail(error, code, own.system_errno,
+                                "cannot found a cluster on the backup in '%s': the peer %s may belong to a running "
+                                "cluster (%s); correct that, stop it, or leave out --initial-peer",
+                                config->order.node_dir, config->seeds[i], own.message);
         if (code == WALRUS_OK || own.system_errno != ETIMEDOUT) {
             i++;
             continue;
@@ -182,8 +226,15 @@ enum walrus_code discover_later_roster(struct replica *replica, struct walrus_er
         struct report report;
         struct roster roster;
         uint64_t group_id = 0;
-        if (status_fetch(replica, replica->config.seeds[i], 0, &report, &roster, &group_id, NULL) != WALRUS_OK ||
-            group_id != replica->group_id || report.id == replica->config.node_id ||
+        struct walrus_error own;
+        const char *seed = replica->config.seeds[i];
+        enum walrus_code code = discover_ask(replica, seed, &report, &roster, &group_id, &own);
+        if (code != WALRUS_OK && peer_may_hide_group(&own))
+            return service_fail(error, code, own.system_errno,
+                                "this node's files may be old, and the peer %s may have newer ones (%s); correct "
+                                "that, or stop it",
+                                seed, own.message);
+        if (code != WALRUS_OK || group_id != replica->group_id || report.id == replica->config.node_id ||
             !generation_compare(replica, &report))
             continue;
         pthread_mutex_lock(&replica->mutex);
@@ -191,5 +242,62 @@ enum walrus_code discover_later_roster(struct replica *replica, struct walrus_er
             replica->identity.roster = roster;
         pthread_mutex_unlock(&replica->mutex);
     }
+    return generation_check_kept(replica, error);
+}
+
+/* ---- the question at a start ---- */
+
+struct question {
+    struct replica *replica;
+    const char *address;
+    bool is_answered; /* by another replica of this Raft group */
+    bool lists_self;
+    struct report report;
+};
+
+static void ask_briefly(void *argument)
+{
+    struct question *question = argument;
+    struct replica *replica = question->replica;
+    const uint32_t timeout_ms =
+        (uint32_t)MIN(replica->config.election_timeout_ms / HEARTBEATS_PER_ELECTION, PEER_TIMEOUT_MS);
+    const struct peer_call call = {.operation = CALL_STATUS};
+    struct walrus_slice answer = {0};
+    struct roster roster;
+    struct peer peer;
+    question->is_answered = peer_dial_briefly(replica, question->address, 0, timeout_ms, &peer, NULL) == WALRUS_OK &&
+                            peer_call(&peer, &call, timeout_ms, &answer, NULL) == WALRUS_OK &&
+                            status_decode(answer, &question->report, &roster) &&
+                            question->report.id != replica->config.node_id;
+    question->lists_self = question->is_answered && roster_find(&roster, replica->config.node_id) != NULL;
+    peer_close(&peer);
+}
+
+enum walrus_code discover_standing(struct replica *replica, bool *has_leader, struct walrus_error *error)
+{
+    struct addresses peers;
+    replica_peer_addresses(replica, false, &peers);
+    struct question *questions = calloc(peers.count + 1, sizeof *questions);
+    if (questions == NULL)
+        return service_fail_memory(error, "start the node");
+    for (unsigned i = 0; i < peers.count; i++)
+        questions[i] = (struct question){.replica = replica, .address = peers.items[i]};
+    parallel_run(&(struct parallel_calls){.items = questions,
+                                          .item_bytes = sizeof *questions,
+                                          .count = peers.count,
+                                          .call = ask_briefly,
+                                          .thread_name = "walrus-probe"});
+    *has_leader = false;
+    for (const struct question *question = questions; question < questions + peers.count; question++) {
+        if (!question->is_answered)
+            continue;
+        enum generation_verdict verdict = generation_judge(replica, &question->report);
+        if (verdict == GENERATION_GIVE_UP)
+            generation_give_up(replica, question->report.generation.id);
+        /* A replica that is stopping still reports its last role. */
+        const bool leads = question->report.answers && question->report.is_leader;
+        *has_leader |= verdict == GENERATION_SAME && leads && question->lists_self;
+    }
+    free(questions);
     return generation_check_kept(replica, error);
 }

@@ -26,13 +26,27 @@ struct discovery {
 enum walrus_code discover_cluster(struct replica *replica, bool may_found, struct discovery *found,
                                   struct walrus_error *error);
 
-/* For a node that must found a cluster on a backup. Fails if a seed belongs to one, and waits for a slow seed. */
+/* As status_fetch(), for a caller that judges a failure with peer_is_silent() or peer_may_hide_group(). */
+enum walrus_code discover_ask(struct replica *replica, const char *address, struct report *report,
+                              struct roster *roster, uint64_t *group_id, struct walrus_error *error);
+
+/*
+ * For a node that must found a cluster on a backup. Fails if a seed belongs to one or refuses this node, and waits for
+ * a slow seed.
+ */
 enum walrus_code discover_none(struct replica *replica, struct walrus_error *error);
 
 /*
  * For a node whose files may be old. It asks each seed once, and takes the latest roster of its own Raft group. Fails
- * if a recovery has given these files up.
+ * if a recovery has given these files up, or if a seed refuses to say.
  */
 enum walrus_code discover_later_roster(struct replica *replica, struct walrus_error *error);
+
+/*
+ * For a start, before the replica changes its copy. Asks all members at once, and the seeds of a node that has not
+ * joined. It waits only briefly, because the monitor repeats the question. Fails if a recovery has given the replica
+ * up. Otherwise `*has_leader` says whether a leader of its generation counts on it.
+ */
+enum walrus_code discover_standing(struct replica *replica, bool *has_leader, struct walrus_error *error);
 
 #endif

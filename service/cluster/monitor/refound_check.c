@@ -2,6 +2,7 @@
 
 #include <errno.h>
 
+#include "service/cluster/monitor/discover.h"
 #include "service/cluster/monitor/status.h"
 
 #define WITNESSES_MAX (CLUSTER_SEEDS_MAX + 4 * MEMBERS_MAX)
@@ -73,7 +74,7 @@ static enum walrus_code ask(struct inquiry *inquiry, struct witness *witness, st
     struct roster roster;
     struct walrus_error own;
     uint64_t group_id = 0;
-    enum walrus_code code = status_fetch(replica, address, 0, &report, &roster, &group_id, &own);
+    enum walrus_code code = discover_ask(replica, address, &report, &roster, &group_id, &own);
     if (code != WALRUS_OK && own.system_errno == PEER_REPLACED)
         return service_fail(error, WALRUS_E_INVALID, EINVAL,
                             "cannot recover: %s already belongs to a recovered directory; delete this node's folder "
@@ -85,6 +86,11 @@ static enum walrus_code ask(struct inquiry *inquiry, struct witness *witness, st
                             "cannot recover: %s has recovered this cluster already; start this node with an empty "
                             "data directory and --join %s, or first stop all other nodes",
                             address, address);
+    if (code != WALRUS_OK && peer_may_hide_group(&own))
+        return service_fail(error, WALRUS_E_INVALID, EINVAL,
+                            "cannot recover: the node at %s may be running the cluster (%s); correct that, or first "
+                            "stop it",
+                            address, own.message);
     /* A seed can be an empty node, or this node under another name. */
     if (code != WALRUS_OK || group_id != replica->group_id || report.id == replica->config.node_id)
         return WALRUS_OK;

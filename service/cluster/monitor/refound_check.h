@@ -4,7 +4,7 @@
 
 #include "service/cluster/replica/replica.h"
 
-/* Asks each known member and seed once, and each member that they name. A node that is silent counts as lost. */
+/* Asks each known member and seed once, and each member that they name. Only a silent node counts as lost. */
 enum walrus_code refound_check(struct replica *replica, struct walrus_error *error);
 
 /* Finds the seeds for the check of a shard in the same way. The directory may be behind, and needs no leader. */

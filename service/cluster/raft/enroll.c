@@ -37,6 +37,10 @@ enum walrus_code enroll_identify(struct replica *replica, struct origin *origin,
     replica->has_lost_identity = identity->group_id == 0 && (is_damaged || node_files_were_member(&replica->files));
     replica->has_single_log =
         identity->group_id == 0 && !replica->has_lost_identity && node_files_have_log(&replica->files);
+    if (replica_has_false_start(replica)) {
+        replica->false_start = (struct false_start){identity->group_id, identity->generation.number, identity->roster};
+        *identity = (struct identity){.epoch = identity->epoch};
+    }
     replica->group_id = identity->group_id;
     replica->stored_identity = *identity;
     code = generation_check_kept(replica, error);
@@ -167,7 +171,8 @@ static enum walrus_code begin(struct replica *replica, struct walrus_error *erro
      * A node that has lost its identity was a member somewhere, so founding would start a second cluster beside its
      * own. The steward decides whether a placed replica founds its shard.
      */
-    bool may_found = !replica->config.must_join && !replica->has_lost_identity && !order->is_placed;
+    bool had_cluster = replica->has_lost_identity || replica->false_start.group_id != 0;
+    bool may_found = !replica->config.must_join && !had_cluster && !order->is_placed;
     enum walrus_code code = discover_cluster(replica, may_found, &cluster, &own);
     if (replica->has_lost_identity && !order->is_placed &&
         (code != WALRUS_OK ? own.system_errno != EXDEV : !is_listed_here(replica, &cluster.roster)))
@@ -261,6 +266,16 @@ enum walrus_code enroll_settle(struct replica *replica, struct walrus_error *err
     return code == WALRUS_OK && !has_log ? node_files_mark_replica(&replica->files, error) : code;
 }
 
+/* A node that was given up meanwhile stays outside, so that it can begin again. */
+static enum walrus_code note_joined(struct replica *replica, struct walrus_error *error)
+{
+    pthread_mutex_lock(&replica->mutex);
+    const bool is_kept = replica->identity.given_up_by == 0;
+    replica->identity.joined = is_kept;
+    pthread_mutex_unlock(&replica->mutex);
+    return is_kept ? replica_store_identity(replica, error) : generation_check_kept(replica, error);
+}
+
 enum walrus_code enroll_join(struct replica *replica, struct walrus_error *error)
 {
     struct addresses peers;
@@ -273,12 +288,8 @@ enum walrus_code enroll_join(struct replica *replica, struct walrus_error *error
                                 "this node has not finished joining; use --join again");
         const char *peer = peers.items[i % peers.count];
         enum walrus_code code = peer_call_leader(replica, peer, &(struct peer_call){.operation = CALL_JOIN}, &own);
-        if (code == WALRUS_OK) {
-            pthread_mutex_lock(&replica->mutex);
-            replica->identity.joined = true;
-            pthread_mutex_unlock(&replica->mutex);
-            return replica_store_identity(replica, error);
-        }
+        if (code == WALRUS_OK)
+            return note_joined(replica, error);
         if (!peer_may_recover(code) || monotonic_ms() >= deadline_ms || replica_is_cancelled(replica))
             return service_fail(error, code, own.system_errno, "cannot join through %s: %s", peer, own.message);
         replica_complain(replica, "cannot join through %s yet: %s", peer, own.message);

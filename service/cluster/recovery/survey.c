@@ -51,8 +51,11 @@ static void ask(void *argument)
     struct surveyed_node *node = question->node;
     struct node_report report;
     json_t *answer = NULL;
-    question->code = recovery_call(question->host, &node->member, &(struct peer_call){CALL_RECOVERY, {RECOVERY_SURVEY}},
-                                   &answer, &question->error);
+    const struct peer_call call = {CALL_RECOVERY, {RECOVERY_SURVEY}};
+    unsigned attempt = 0;
+    do
+        question->code = recovery_call(question->host, &node->member, &call, &answer, &question->error);
+    while (question->code != WALRUS_OK && peer_deserves_retry(&question->error, attempt++));
     node->answers = question->code == WALRUS_OK;
     if (node_report_read(answer, &report))
         node->copies = calloc(report.open_count + report.stored_count + 1, sizeof *node->copies);
@@ -66,18 +69,10 @@ static void ask(void *argument)
     node_report_free(&report);
 }
 
-/* Only the peer's silence makes it lost, and not a lack of descriptors or memory on this node. */
-static bool is_silent(const struct question *question)
-{
-    int number = question->error.system_errno;
-    return question->code == WALRUS_E_IO && number != EMFILE && number != ENFILE && number != ENOMEM &&
-           number != ENOBUFS && number != EADDRNOTAVAIL;
-}
-
 static enum walrus_code check_answer(const struct question *question, struct walrus_error *error)
 {
     uint64_t id = question->node->member.id;
-    bool is_refused = question->code != WALRUS_OK && !is_silent(question);
+    bool is_refused = question->code != WALRUS_OK && !peer_is_silent(&question->error);
     /* A node that has left the first shard refuses this node's greeting. */
     if (question->survey->widest_shard != DIRECTORY_SHARD &&
         (question->is_sharded || (is_refused && question->error.system_errno == ENXIO)))

@@ -10,6 +10,8 @@
 #include "service/cluster/replica/known_hosts.h"
 
 #define REDIRECTS_MAX 3
+#define CLOSED_RETRIES 3
+#define CLOSED_RETRY_MS 50
 #define READ_STEP_BYTES ((size_t)4096)
 
 static enum walrus_code no_answer(const struct peer *peer, int status, struct walrus_error *error)
@@ -40,7 +42,7 @@ static enum walrus_code receive_reply(struct peer *peer, size_t reply_max, uint6
 }
 
 static enum walrus_code greet(struct replica *replica, const char *address, uint64_t id, enum peer_purpose purpose,
-                              struct peer *peer, struct walrus_error *error)
+                              uint32_t timeout_ms, struct peer *peer, struct walrus_error *error)
 {
     struct greeting greeting = {.shard_id = replica->id,
                                 .purpose = purpose,
@@ -52,29 +54,29 @@ static enum walrus_code greet(struct replica *replica, const char *address, uint
     struct buffer message = {0};
     struct walrus_slice result = {0};
     memcpy(greeting.address, replica->config.address, sizeof greeting.address);
-    enum walrus_code code = link_connect(&peer->link, address, replica->config.key, PEER_TIMEOUT_MS, error);
+    enum walrus_code code = link_connect(&peer->link, address, replica->config.key, timeout_ms, error);
     if (code != WALRUS_OK)
         return code;
     /* After a partition, a new connection works long before TCP would retransmit on the old one. */
     (void)setsockopt(peer->link.fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &patience_ms, sizeof patience_ms);
     greeting_encode(&greeting, &message);
-    code = send_message(peer, &message, PEER_TIMEOUT_MS, error);
+    code = send_message(peer, &message, timeout_ms, error);
     if (code == WALRUS_OK)
-        code = receive_reply(peer, (size_t)2 * PEER_MESSAGE_MAX, PEER_TIMEOUT_MS, &result, error);
+        code = receive_reply(peer, (size_t)2 * PEER_MESSAGE_MAX, timeout_ms, &result, error);
     if (code == WALRUS_OK && result.length >= 8)
         peer->group_id = wire_load64(result.data);
     return code;
 }
 
-enum walrus_code peer_dial(struct replica *replica, const char *address, uint64_t id, enum peer_purpose purpose,
-                           struct peer *peer, struct walrus_error *error)
+static enum walrus_code dial(struct replica *replica, const char *address, uint64_t id, enum peer_purpose purpose,
+                             uint32_t timeout_ms, struct peer *peer, struct walrus_error *error)
 {
     char resolved[ADDRESS_MAX];
     *peer = (struct peer){0};
     (void)snprintf(peer->address, sizeof peer->address, "%s", address);
     known_hosts_get(address, resolved);
     bool is_known = resolved[0] != '\0';
-    enum walrus_code code = greet(replica, is_known ? resolved : address, id, purpose, peer, error);
+    enum walrus_code code = greet(replica, is_known ? resolved : address, id, purpose, timeout_ms, peer, error);
     if (code != WALRUS_OK && is_known)
         known_hosts_refresh(address);
     if (code == WALRUS_OK && !is_known) {
@@ -82,6 +84,18 @@ enum walrus_code peer_dial(struct replica *replica, const char *address, uint64_
         known_hosts_put(address, resolved);
     }
     return code;
+}
+
+enum walrus_code peer_dial(struct replica *replica, const char *address, uint64_t id, enum peer_purpose purpose,
+                           struct peer *peer, struct walrus_error *error)
+{
+    return dial(replica, address, id, purpose, PEER_TIMEOUT_MS, peer, error);
+}
+
+enum walrus_code peer_dial_briefly(struct replica *replica, const char *address, uint64_t id, uint32_t timeout_ms,
+                                   struct peer *peer, struct walrus_error *error)
+{
+    return dial(replica, address, id, PURPOSE_CALLS, timeout_ms, peer, error);
 }
 
 void peer_close(struct peer *peer)
@@ -168,4 +182,35 @@ enum walrus_code peer_call_leader(struct replica *replica, const char *address, 
 bool peer_may_recover(enum walrus_code code)
 {
     return code == WALRUS_E_IO || code == WALRUS_E_WOULD_BLOCK || code == WALRUS_E_DELETED;
+}
+
+static bool is_closed(const struct walrus_error *error)
+{
+    return error->code == WALRUS_E_IO && (error->system_errno == EPIPE || error->system_errno == ECONNRESET);
+}
+
+bool peer_is_silent(const struct walrus_error *error)
+{
+    const int number = error->system_errno;
+    bool is_garbled = number == EPROTO || number == EMSGSIZE;
+    bool is_local =
+        number == EMFILE || number == ENFILE || number == ENOMEM || number == ENOBUFS || number == EADDRNOTAVAIL;
+    return error->code == WALRUS_E_IO && !is_closed(error) && !is_garbled && !is_local;
+}
+
+bool peer_may_hide_group(const struct walrus_error *error)
+{
+    const int number = error->system_errno;
+    bool has_no_replica = error->code == WALRUS_E_WOULD_BLOCK;
+    bool has_other_group =
+        error->code == WALRUS_E_PERMISSION && (number == EPERM || number == PEER_REPLACED || number == PEER_REFOUNDED);
+    return !peer_is_silent(error) && !has_no_replica && !has_other_group;
+}
+
+bool peer_deserves_retry(const struct walrus_error *error, unsigned attempt)
+{
+    if (!is_closed(error) || attempt >= CLOSED_RETRIES)
+        return false;
+    sleep_ms(CLOSED_RETRY_MS);
+    return true;
 }

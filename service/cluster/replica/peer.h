@@ -29,6 +29,10 @@ enum walrus_code peer_dial(struct replica *replica, const char *address, uint64_
                            struct peer *peer, struct walrus_error *error);
 void peer_close(struct peer *peer);
 
+/* As peer_dial() for calls, but each step may take only `timeout_ms`. */
+enum walrus_code peer_dial_briefly(struct replica *replica, const char *address, uint64_t id, uint32_t timeout_ms,
+                                   struct peer *peer, struct walrus_error *error);
+
 /* `result` is valid until the next call. */
 enum walrus_code peer_call(struct peer *peer, const struct peer_call *call, uint64_t timeout_ms,
                            struct walrus_slice *result, struct walrus_error *error);
@@ -51,5 +55,20 @@ enum walrus_code peer_call_leader(struct replica *replica, const char *address, 
 
 /* Whether a failure may pass by itself, unlike a refusal. */
 bool peer_may_recover(enum walrus_code code);
+
+/*
+ * Whether a failed call allows the conclusion that the peer is lost. A peer that refuses the key or the version, or
+ * closes the connection, is alive. A lack of memory or descriptors on this node shows nothing.
+ */
+bool peer_is_silent(const struct walrus_error *error);
+
+/* Whether a failed call has left open what the peer has: it is not silent, and has not said that it lacks the group. */
+bool peer_may_hide_group(const struct walrus_error *error);
+
+/*
+ * Whether to repeat a call before its failure is judged, with `attempt` counting from 0. A process that ends closes its
+ * connections too, and only the next attempt finds it silent. Waits a moment if it returns true.
+ */
+bool peer_deserves_retry(const struct walrus_error *error, unsigned attempt);
 
 #endif

@@ -355,6 +355,15 @@ bool replica_next_chunk(struct replica *replica, struct buffer *bytes)
     return true;
 }
 
+bool replica_has_false_start(struct replica *replica)
+{
+    const bool has_all_nodes = !replica->config.order.is_placed || replica->id == 0;
+    pthread_mutex_lock(&replica->mutex);
+    bool is_false = replica->identity.given_up_by != 0 && !replica->identity.joined;
+    pthread_mutex_unlock(&replica->mutex);
+    return has_all_nodes && is_false;
+}
+
 static void end_run(struct replica *replica, const struct walrus_error *error, bool is_failure)
 {
     /* Under the mutex, so that a thread which sees the new phase also finds the reason. */
@@ -365,13 +374,17 @@ static void end_run(struct replica *replica, const struct walrus_error *error, b
     pthread_mutex_unlock(&replica->mutex);
     if (!is_first)
         return;
-    if (replica->id == 0 || !replica_has_siblings(replica))
+    const bool begins_again = replica_has_false_start(replica);
+    if (begins_again)
+        say(SAY_WARN, "this node was joining through a node that a recovery has given up; it looks for the survivors");
+    else if (replica->id == 0 || !replica_has_siblings(replica))
         say(is_failure ? SAY_ERROR : SAY_WARN, "this node must stop: %s", error->message);
     else if (is_failure)
         say(SAY_ERROR, "this node's replica must stop: %s", error->message);
     replica_begin_stop(replica);
     outbox_stop(replica->outbox);
-    replica->config.failed(replica->config.context, is_failure ? error : NULL);
+    if (!begins_again)
+        replica->config.failed(replica->config.context, is_failure ? error : NULL);
 }
 
 void replica_fail(struct replica *replica, const struct walrus_error *error)

@@ -91,6 +91,13 @@ struct recovery_state {
     atomic_bool sees_successor;  /* see generation_must_give_way() */
 };
 
+/* What a new node remembers of a cluster that it began to join, and that a recovery had given up. */
+struct false_start {
+    uint64_t group_id; /* 0: there was none */
+    uint64_t generation_number;
+    struct roster roster;
+};
+
 struct addresses {
     unsigned count;
     char items[MEMBERS_MAX + CLUSTER_SEEDS_MAX + 1][ADDRESS_MAX];
@@ -115,6 +122,7 @@ struct replica {
     uint64_t first_epoch;    /* with which this run began */
     bool has_lost_identity;
     bool has_single_log; /* the directory holds a log, but no cluster node */
+    struct false_start false_start;
     struct current *current;
     struct outbox *outbox;
     struct service *service;
@@ -123,6 +131,8 @@ struct replica {
     /* Set during the start, in PHASE_OPENING. */
     struct applier *applier;
     uint64_t start_index; /* where the Raft log ended */
+    /* May be NULL. False while the applier must wait before it ends `keeps_files`. */
+    bool (*may_roll_back)(struct replica *replica);
 
     struct replica_state state;
     struct machine machine;
@@ -130,6 +140,7 @@ struct replica {
     struct scrub scrub;
     struct recovery_state recovery;
     _Atomic uint64_t group_id; /* of the stored identity */
+    atomic_bool keeps_files;   /* the log is rolled back to the image only in memory; see heal_roll_back() */
     atomic_bool is_full;
     atomic_bool repair_pending; /* the applier should look at `repair` */
     atomic_bool awaits_founder; /* see discover.h */
@@ -299,6 +310,12 @@ void replica_receive_chunk(struct replica *replica, struct buffer *bytes);
 
 /* The oldest forwarded chunk, in place of `bytes`. False if there is none. */
 bool replica_next_chunk(struct replica *replica, struct buffer *bytes);
+
+/*
+ * Whether the node was given up before it had joined. It has taken the generation of a given-up peer, and has nothing
+ * of its own, so it begins again instead of stopping. For the copy of a shard, the steward does that.
+ */
+bool replica_has_false_start(struct replica *replica);
 
 /* Reports that the node cannot go on, and fails all requests. */
 void replica_fail(struct replica *replica, const struct walrus_error *error);

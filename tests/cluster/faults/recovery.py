@@ -4,6 +4,7 @@
 WALRUS_TEST_PAUSE names pause_at_identity.c as a library. WALRUS_TEST_THOROUGH=1 interrupts at every step.
 """
 import concurrent.futures
+import contextlib
 import itertools
 import json
 import os
@@ -11,7 +12,9 @@ import pathlib
 import random
 import shutil
 import signal
+import socketserver
 import subprocess
+import threading
 import unittest
 
 from sharded import (await_balanced, await_status, convert, holders, insist, name_on_each_shard, node_of, places,
@@ -172,6 +175,8 @@ class Plain(Case):
             self.assertNotEqual(refusal.returncode, 0)
             self.assertIn("node 3 cannot take part", refusal.stderr)
             lost.kill()
+            with closing_connections_at(lost.address):
+                self.assertIn("node 3 cannot take part", whole.attempt("cluster", "recover", "--yes").stderr)
             emptied.launch()  # it serves only once there is a leader
             wait_until(lambda: "has lost its files" in emptied.messages_of_this_run(), "the emptied node runs")
             self.assertEqual([group["winner"] for group in recover(whole, "--yes")["groups"]], [whole.id])
@@ -186,7 +191,6 @@ class Sharded(Case):
             self.fill(cluster, shards=3)
             status = await_balanced(cluster)
             lost = [node_of(cluster, number) for number in sorted(holders(status, 2))]
-            insist(lost[0], "cluster", "verify")  # which takes a snapshot, so that a lost node's log has the entries
             gone = {shard["id"] for shard in status["shards"] if holders(status, shard["id"]) == holders(status, 2)}
             lose(cluster, *lost)
             first, second = cluster.nodes
@@ -295,6 +299,22 @@ class TwoOperators(Case):
             self.assert_one_cluster(cluster)
 
 
+@contextlib.contextmanager
+def closing_connections_at(address):
+    """Acts like a node that refuses a handshake, and whose reason gets lost."""
+    host, _, port = address.rpartition(":")
+
+    class Server(socketserver.TCPServer):
+        allow_reuse_address = True
+
+    with Server((host, int(port)), socketserver.BaseRequestHandler) as server:
+        threading.Thread(target=server.serve_forever, args=(0.01,)).start()
+        try:
+            yield
+        finally:
+            server.shutdown()
+
+
 def launch_without_elections(nodes):
     for node in nodes:
         node.launch("--election-timeout", "60s")
@@ -331,7 +351,11 @@ class Flag(Case):
                 node.kill()
             launch_without_elections(majority)
             self.assertIn("still has a majority, 2 of its 3 voters", mistaken.refusal("--recover", group))
+            refusal = mistaken.refusal("--recover", group, "--cluster-key", cluster.key())
+            self.assertRegex(refusal, "may be running the cluster .*refused the cluster key")
             lose(cluster, majority[0])
+            with closing_connections_at(majority[0].address):
+                self.assertIn("may be running the cluster", mistaken.refusal("--recover", group))
             mistaken.start("--recover", group)  # one running survivor is no majority
             await_entries([mistaken], self.topics)
             self.assertIn("has recovered this cluster already", majority[0].refusal("--recover", group))
