@@ -404,16 +404,8 @@ static bool is_given_up(const struct sim_node *node)
     return false;
 }
 
-/* An empty node joins through the survivors. Another lost node would give it the history that was given up. */
 static void bring_back(struct sim_node *node)
 {
-    node->keeps_seeds = node->config.must_join = true;
-    node->config.seed_count = 0;
-    FOR_EACH_NODE(other)
-    {
-        if (!is_lost[other->id])
-            node->config.seeds[node->config.seed_count++] = other->config.address;
-    }
     node->may_refuse_start = is_given_up(node);
     if (node->may_refuse_start && sim_percent(30))
         return;
