@@ -31,6 +31,7 @@ struct replica_parts {
     struct raft_loop *loop;
     struct peer_port *port;
     struct monitor_thread *monitor;
+    struct standing_probe *probe;
     pthread_t threads[3];
     unsigned thread_count;
 };
@@ -79,6 +80,7 @@ static void stop(void *context)
     peer_port_remove(parts->port, replica);
     raft_loop_free(parts->loop);
     applier_stop(replica->applier);
+    discover_end_probe(parts->probe);
     while (replica_next_chunk(replica, &chunk)) {
     }
     buffer_free(&chunk);
@@ -126,27 +128,32 @@ static enum walrus_code create_service(struct replica_parts *parts, struct walru
     return replicated_create(&replicated, &replica->service, error);
 }
 
-/* Once a command of this run is committed in the directory, no recovery that it can know of has given the node up. */
-static bool is_directory_current(struct replica *replica)
+/*
+ * Once a command of this run is committed in the directory, no recovery that it can know of has given the node up. A
+ * directory without a majority cannot tell, and the shard must stay usable then.
+ */
+static bool has_awaited_directory(struct replica *replica)
 {
     struct peer_port *port = ((struct replica_parts *)replica)->port;
     struct peer_visit visit;
     struct replica *directory = peer_port_borrow(port, DIRECTORY_SHARD, &visit);
-    bool is_current = directory == NULL || outbox_has_begun(directory->outbox);
+    bool has_awaited =
+        directory == NULL || outbox_has_begun(directory->outbox) || outbox_has_timed_out(directory->outbox);
     peer_port_return(port, &visit);
-    return is_current;
+    return has_awaited;
 }
 
 /*
  * The rollback to the image takes the newest entries out of the log, and only a leader brings them back. A copy that
  * was given up gets none, and may be the last one. So the files stay as they are unless a leader is certain.
  */
-static enum walrus_code check_standing(struct replica *replica, struct walrus_error *error)
+static enum walrus_code check_standing(struct replica_parts *parts, struct walrus_error *error)
 {
+    struct replica *replica = &parts->replica;
     bool has_leader = false;
     if (replica->config.recover_from == replica->group_id)
         return WALRUS_OK;
-    enum walrus_code code = discover_standing(replica, &has_leader, error);
+    enum walrus_code code = discover_standing(replica, &parts->probe, &has_leader, error);
     pthread_mutex_lock(&replica->mutex);
     const struct roster_member *self = roster_find(&replica->identity.roster, replica->config.node_id);
     const bool is_only_voter = self != NULL && self->is_voter && roster_voters(&replica->identity.roster) == 1;
@@ -155,8 +162,8 @@ static enum walrus_code check_standing(struct replica *replica, struct walrus_er
         replica->keeps_files = !has_leader;
     } else if (replica->config.order.is_placed && replica->id != DIRECTORY_SHARD) {
         /* This copy elects itself, so only the directory can tell whether it still counts. */
-        replica->may_roll_back = is_directory_current;
-        replica->keeps_files = !is_directory_current(replica);
+        replica->may_roll_back = has_awaited_directory;
+        replica->keeps_files = !has_awaited_directory(replica);
     }
     return code;
 }
@@ -171,7 +178,7 @@ static enum walrus_code start_member(struct replica_parts *parts, struct walrus_
     if (code == WALRUS_OK)
         code = enroll_settle(replica, error);
     if (code == WALRUS_OK)
-        code = check_standing(replica, error);
+        code = check_standing(parts, error);
     if (code == WALRUS_OK)
         code = applier_create(replica, error);
     if (code == WALRUS_OK)

@@ -303,6 +303,8 @@ static enum walrus_code reopen(struct service *service, struct walrus_slice mani
         options.retention = (struct walrus_retention){.mode = WALRUS_RETAIN_INHERIT};
         options.lock_wait_ms = REOPEN_WAIT_MS;
     }
+    if (replica_keeps_files(service))
+        return walrus_open_point(&options, manifest, &service->log, error);
     enum walrus_code code = manifest.length > 0 ? walrus_point_restore(options.data_dir, manifest, error) : WALRUS_OK;
     return code == WALRUS_OK ? walrus_open_replica(&options, &service->log, error) : code;
 }

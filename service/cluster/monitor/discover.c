@@ -7,7 +7,6 @@
 #include <sys/param.h>
 
 #include "service/base/clock.h"
-#include "service/base/parallel.h"
 #include "service/cluster/monitor/status.h"
 #include "service/cluster/replica/generation.h"
 
@@ -229,11 +228,10 @@ enum walrus_code discover_later_roster(struct replica *replica, struct walrus_er
         struct walrus_error own;
         const char *seed = replica->config.seeds[i];
         enum walrus_code code = discover_ask(replica, seed, &report, &roster, &group_id, &own);
+        /* Such a peer may as well belong to another cluster, and nobody has asked this start to replace anything. */
         if (code != WALRUS_OK && peer_may_hide_group(&own))
-            return service_fail(error, code, own.system_errno,
-                                "this node's files may be old, and the peer %s may have newer ones (%s); correct "
-                                "that, or stop it",
-                                seed, own.message);
+            replica_complain(replica, "this node's files may be old, and it cannot ask %s for newer ones: %s", seed,
+                             own.message);
         if (code != WALRUS_OK || group_id != replica->group_id || report.id == replica->config.node_id ||
             !generation_compare(replica, &report))
             continue;
@@ -248,17 +246,30 @@ enum walrus_code discover_later_roster(struct replica *replica, struct walrus_er
 /* ---- the question at a start ---- */
 
 struct question {
-    struct replica *replica;
+    struct standing_probe *probe;
     const char *address;
+    pthread_t thread;
+    bool has_thread;
     bool is_answered; /* by another replica of this Raft group */
     bool lists_self;
     struct report report;
+    struct question *next_ended;
 };
 
-static void ask_briefly(void *argument)
+struct standing_probe {
+    struct replica *replica;
+    struct addresses peers;
+    pthread_mutex_t mutex; /* guards `ended` */
+    pthread_cond_t changed;
+    struct question *ended; /* those that have not been judged yet */
+    struct question questions[];
+};
+
+static void *ask_briefly(void *argument)
 {
     struct question *question = argument;
-    struct replica *replica = question->replica;
+    struct standing_probe *probe = question->probe;
+    struct replica *replica = probe->replica;
     const uint32_t timeout_ms =
         (uint32_t)MIN(replica->config.election_timeout_ms / HEARTBEATS_PER_ELECTION, PEER_TIMEOUT_MS);
     const struct peer_call call = {.operation = CALL_STATUS};
@@ -271,33 +282,75 @@ static void ask_briefly(void *argument)
                             question->report.id != replica->config.node_id;
     question->lists_self = question->is_answered && roster_find(&roster, replica->config.node_id) != NULL;
     peer_close(&peer);
+    pthread_mutex_lock(&probe->mutex);
+    question->next_ended = probe->ended;
+    probe->ended = question;
+    pthread_cond_signal(&probe->changed);
+    pthread_mutex_unlock(&probe->mutex);
+    return NULL;
 }
 
-enum walrus_code discover_standing(struct replica *replica, bool *has_leader, struct walrus_error *error)
+static struct standing_probe *begin_probe(struct replica *replica)
 {
     struct addresses peers;
     replica_peer_addresses(replica, false, &peers);
-    struct question *questions = calloc(peers.count + 1, sizeof *questions);
-    if (questions == NULL)
-        return service_fail_memory(error, "start the node");
-    for (unsigned i = 0; i < peers.count; i++)
-        questions[i] = (struct question){.replica = replica, .address = peers.items[i]};
-    parallel_run(&(struct parallel_calls){.items = questions,
-                                          .item_bytes = sizeof *questions,
-                                          .count = peers.count,
-                                          .call = ask_briefly,
-                                          .thread_name = "walrus-probe"});
+    struct standing_probe *probe = calloc(1, sizeof *probe + peers.count * sizeof *probe->questions);
+    if (probe == NULL)
+        return NULL;
+    probe->replica = replica;
+    probe->peers = peers;
+    pthread_mutex_init(&probe->mutex, NULL);
+    pthread_cond_init(&probe->changed, NULL);
+    for (unsigned i = 0; i < peers.count; i++) {
+        struct question *question = &probe->questions[i];
+        *question = (struct question){.probe = probe, .address = probe->peers.items[i]};
+        question->has_thread =
+            replica_start_thread(&question->thread, "walrus-probe", ask_briefly, question, NULL) == WALRUS_OK;
+        if (!question->has_thread)
+            (void)ask_briefly(question);
+    }
+    return probe;
+}
+
+static const struct question *await_question(struct standing_probe *probe)
+{
+    pthread_mutex_lock(&probe->mutex);
+    while (probe->ended == NULL)
+        pthread_cond_wait(&probe->changed, &probe->mutex);
+    const struct question *question = probe->ended;
+    probe->ended = question->next_ended;
+    pthread_mutex_unlock(&probe->mutex);
+    return question;
+}
+
+enum walrus_code discover_standing(struct replica *replica, struct standing_probe **probe, bool *has_leader,
+                                   struct walrus_error *error)
+{
     *has_leader = false;
-    for (const struct question *question = questions; question < questions + peers.count; question++) {
+    *probe = begin_probe(replica);
+    if (*probe == NULL)
+        return service_fail_memory(error, "start the node");
+    for (unsigned left = (*probe)->peers.count; left > 0 && !*has_leader; left--) {
+        const struct question *question = await_question(*probe);
         if (!question->is_answered)
             continue;
         enum generation_verdict verdict = generation_judge(replica, &question->report);
-        if (verdict == GENERATION_GIVE_UP)
+        if (verdict == GENERATION_GIVE_UP) {
             generation_give_up(replica, question->report.generation.id);
+            break;
+        }
         /* A replica that is stopping still reports its last role. */
         const bool leads = question->report.answers && question->report.is_leader;
-        *has_leader |= verdict == GENERATION_SAME && leads && question->lists_self;
+        *has_leader = verdict == GENERATION_SAME && leads && question->lists_self;
     }
-    free(questions);
     return generation_check_kept(replica, error);
+}
+
+void discover_end_probe(struct standing_probe *probe)
+{
+    for (unsigned i = 0; probe != NULL && i < probe->peers.count; i++) {
+        if (probe->questions[i].has_thread)
+            pthread_join(probe->questions[i].thread, NULL);
+    }
+    free(probe);
 }

@@ -38,15 +38,24 @@ enum walrus_code discover_none(struct replica *replica, struct walrus_error *err
 
 /*
  * For a node whose files may be old. It asks each seed once, and takes the latest roster of its own Raft group. Fails
- * if a recovery has given these files up, or if a seed refuses to say.
+ * if a recovery has given these files up.
  */
 enum walrus_code discover_later_roster(struct replica *replica, struct walrus_error *error);
+
+struct standing_probe;
 
 /*
  * For a start, before the replica changes its copy. Asks all members at once, and the seeds of a node that has not
  * joined. It waits only briefly, because the monitor repeats the question. Fails if a recovery has given the replica
  * up. Otherwise `*has_leader` says whether a leader of its generation counts on it.
+ *
+ * It returns at the first answer that decides this. The other questions run on in `*probe`, so discover_end_probe()
+ * must follow before the replica is freed.
  */
-enum walrus_code discover_standing(struct replica *replica, bool *has_leader, struct walrus_error *error);
+enum walrus_code discover_standing(struct replica *replica, struct standing_probe **probe, bool *has_leader,
+                                   struct walrus_error *error);
+
+/* NULL is allowed. */
+void discover_end_probe(struct standing_probe *probe);
 
 #endif

@@ -192,10 +192,9 @@ static bool is_closed(const struct walrus_error *error)
 bool peer_is_silent(const struct walrus_error *error)
 {
     const int number = error->system_errno;
-    bool is_garbled = number == EPROTO || number == EMSGSIZE;
     bool is_local =
         number == EMFILE || number == ENFILE || number == ENOMEM || number == ENOBUFS || number == EADDRNOTAVAIL;
-    return error->code == WALRUS_E_IO && !is_closed(error) && !is_garbled && !is_local;
+    return error->code == WALRUS_E_IO && !is_local;
 }
 
 bool peer_may_hide_group(const struct walrus_error *error)

@@ -57,8 +57,8 @@ enum walrus_code peer_call_leader(struct replica *replica, const char *address, 
 bool peer_may_recover(enum walrus_code code);
 
 /*
- * Whether a failed call allows the conclusion that the peer is lost. A peer that refuses the key or the version, or
- * closes the connection, is alive. A lack of memory or descriptors on this node shows nothing.
+ * Whether a failed call allows the conclusion that the peer is lost. A peer that refuses the key or the version is
+ * alive. A connection that just closes may be a proxy's. A lack of memory or descriptors on this node shows nothing.
  */
 bool peer_is_silent(const struct walrus_error *error);
 
@@ -66,8 +66,8 @@ bool peer_is_silent(const struct walrus_error *error);
 bool peer_may_hide_group(const struct walrus_error *error);
 
 /*
- * Whether to repeat a call before its failure is judged, with `attempt` counting from 0. A process that ends closes its
- * connections too, and only the next attempt finds it silent. Waits a moment if it returns true.
+ * Whether to repeat a call before its failure is judged, with `attempt` counting from 0. An older version may reset
+ * the connection before its refusal has been read. Waits a moment if it returns true.
  */
 bool peer_deserves_retry(const struct walrus_error *error, unsigned attempt);
 

@@ -175,11 +175,10 @@ class Plain(Case):
             self.assertNotEqual(refusal.returncode, 0)
             self.assertIn("node 3 cannot take part", refusal.stderr)
             lost.kill()
-            with closing_connections_at(lost.address):
-                self.assertIn("node 3 cannot take part", whole.attempt("cluster", "recover", "--yes").stderr)
             emptied.launch()  # it serves only once there is a leader
             wait_until(lambda: "has lost its files" in emptied.messages_of_this_run(), "the emptied node runs")
-            self.assertEqual([group["winner"] for group in recover(whole, "--yes")["groups"]], [whole.id])
+            with closing_connections_at(lost.address):
+                self.assertEqual([group["winner"] for group in recover(whole, "--yes")["groups"]], [whole.id])
             emptied.await_start()
             self.assert_one_cluster(cluster)
 
@@ -301,7 +300,7 @@ class TwoOperators(Case):
 
 @contextlib.contextmanager
 def closing_connections_at(address):
-    """Acts like a node that refuses a handshake, and whose reason gets lost."""
+    """Acts like a proxy in front of a node that is down."""
     host, _, port = address.rpartition(":")
 
     class Server(socketserver.TCPServer):
@@ -355,8 +354,7 @@ class Flag(Case):
             self.assertRegex(refusal, "may be running the cluster .*refused the cluster key")
             lose(cluster, majority[0])
             with closing_connections_at(majority[0].address):
-                self.assertIn("may be running the cluster", mistaken.refusal("--recover", group))
-            mistaken.start("--recover", group)  # one running survivor is no majority
+                mistaken.start("--recover", group)  # one running survivor is no majority
             await_entries([mistaken], self.topics)
             self.assertIn("has recovered this cluster already", majority[0].refusal("--recover", group))
 
