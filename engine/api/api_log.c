@@ -20,6 +20,7 @@
 #include "io/io.h"
 #include "io/io_overlay.h"
 #include "store/files/file_names.h"
+#include "store/files/rollback.h"
 #include "store/check/inspect.h"
 #include "store/log/log.h"
 #include "store/check/repair.h"
@@ -192,6 +193,44 @@ enum walrus_code walrus_open_replica(const struct walrus_options *options, struc
                                      struct walrus_error *error)
 {
     return open_checked(options, true, log, error);
+}
+
+/* The decision for the rollback is written to an overlay. The read-only open finds it, and carries it out in memory. */
+static enum walrus_code open_point(const struct walrus_options *options, struct walrus_slice manifest,
+                                   struct walrus_log **log, struct walrus_error *error)
+{
+    struct io *io = NULL;
+    int rc = io_fd_open(options->data_dir, options->instance_key, false, false, &io);
+    if (rc < 0)
+        return open_failed(rc, false, error);
+    enum walrus_code code = keep_others_out(io, options->data_dir, options->instance_key, false, error);
+    if (code != WALRUS_OK) {
+        io->ops->destroy(io);
+        return code;
+    }
+    io = io_overlay_open(io);
+    if (!io)
+        return error_system(error, -ENOMEM, "open a point");
+    code = rollback_decide(io, manifest, error);
+    if (code != WALRUS_OK) {
+        io->ops->destroy(io);
+        return code;
+    }
+    io_overlay_freeze(io);
+    return log_open_replica_on(io, options, log, error);
+}
+
+enum walrus_code walrus_open_point(const struct walrus_options *options, struct walrus_slice manifest,
+                                   struct walrus_log **log, struct walrus_error *error)
+{
+    if (!options || !log || !manifest.data)
+        return error_set(error, WALRUS_E_INVALID, 0, "the options, the manifest or the pointer for the log are NULL");
+    struct walrus_options reading = *options;
+    reading.access = WALRUS_READ_ONLY;
+    enum walrus_code code = api_check_options(&reading, error);
+    if (code == WALRUS_OK)
+        code = open_point(&reading, manifest, log, error);
+    return prefix_log("open", options->data_dir, options->instance_key, code, error);
 }
 
 enum walrus_code walrus_close(struct walrus_log *log, struct walrus_error *error)

@@ -8,9 +8,11 @@
 #include <stdio.h>
 
 #include "service/base/outage.h"
+#include "service/cluster/replica/heal.h"
 #include "service/cluster/replica/replica_files.h"
 #include "service/remote/router/directory_calls.h"
 #include "tests/simulation/drills.h"
+#include "tests/simulation/kernel.h"
 #include "tests/simulation/shard_checks.h"
 
 #define TOPIC_COUNT 4
@@ -34,6 +36,8 @@ static uint64_t lost_nodes;  /* a mask */
 static bool has_survivor[SIM_SHARDS_MAX + 1];
 static bool has_old_cluster_run; /* the old majority has elected a leader of all nodes */
 static uint64_t append_count;
+static uint64_t waited_nodes;            /* a mask; the directory has timed out in the node's present boot */
+static struct sim_node *stops_in_replay; /* may be NULL */
 
 static bool is_lost(const struct sim_node *node)
 {
@@ -214,12 +218,15 @@ static void follow_old_copy(const struct sim_replica *own)
     /* The only voter of a shard always leads, which shows nothing. */
     const bool is_only_voter = roster_voters(&replica->identity.roster) == 1;
     has_old_cluster_run |= is_led && replica->id == widest_shard();
-    SIM_CHECK(!outbox_has_begun(replica->outbox) || !is_only_voter || has_old_cluster_run,
-              "node %" PRIu64 " changes its only copy of shard %" PRIu64 " without the directory", own->node->id,
-              replica->id);
+    if (replica->id == DIRECTORY_SHARD && outbox_has_timed_out(replica->outbox))
+        waited_nodes |= NODE_BIT(own->node);
+    const bool may_go_on = has_old_cluster_run || (waited_nodes & NODE_BIT(own->node)) != 0;
+    SIM_CHECK(!outbox_has_begun(replica->outbox) || !is_only_voter || may_go_on,
+              "node %" PRIu64 " changes its only copy of shard %" PRIu64 " without waiting for the directory",
+              own->node->id, replica->id);
     if (outbox_has_begun(replica->outbox))
         copy->may_be_replaying = false;
-    else if (is_led && (!is_only_voter || has_old_cluster_run))
+    else if (is_led && (!is_only_voter || (may_go_on && own->node != stops_in_replay)))
         copy->may_be_replaying = true;
 }
 
@@ -265,6 +272,7 @@ static void boot(struct sim_node *node)
     is_being_checked[node->id] = true;
     check_copies(node);
     is_being_checked[node->id] = false;
+    waited_nodes &= ~NODE_BIT(node);
     node_start(node);
     node->is_retired = true;
     node->wants_stop = knows_its_fate(node); /* it refuses to start, which is no failure here */
@@ -359,6 +367,34 @@ static void drill_join(void)
     network_heal();
 }
 
+/* The stop comes at the worst moment: the files are rolled back, and the replay has not begun. */
+REPLACE(void, heal_roll_back, struct healer *healer)
+{
+    struct replica *replica = healer->replica;
+    const bool kept_files = replica->keeps_files;
+    REAL(heal_roll_back)(healer);
+    if (stops_in_replay == NULL || sim_own_node() != stops_in_replay || !kept_files || replica->keeps_files)
+        return;
+    node_stop(stops_in_replay);
+    replica_begin_stop(replica);
+    sim_count("stops during a replay");
+}
+
+/* An only copy goes on when the directory has timed out. A stop during its replay must take no entry from it. */
+static void drill_stop_in_replay(void)
+{
+    struct sim_node *node = pick_node(is_lost);
+    if (old_copies[node->id][FIRST_SHARD].entry_count + old_copies[node->id][last_shard()].entry_count == 0)
+        return;
+    hide_survivors();
+    stops_in_replay = node;
+    boot(node);
+    DRILL_AWAIT(node->state == NODE_DOWN, sim.settings.settle_ms, "an only copy waits for the directory for ever");
+    stops_in_replay = NULL;
+    check_copies(node);
+    network_heal();
+}
+
 /* ---- the scenario ---- */
 
 static void configure(void)
@@ -412,7 +448,8 @@ static void lose_all_but_one(void)
 static void set_up(void)
 {
     char text[24];
-    (void)snprintf(text, sizeof text, "%u %u", shard_count, 1 + (unsigned)sim_below(3));
+    const unsigned copies = 1 + (unsigned)sim_below(3);
+    (void)snprintf(text, sizeof text, "%u %u", shard_count, copies);
     if (shard_count > 0) {
         insist(CLUSTER_SHARDS_REQUEST, text);
         shard_checks_await_balance();
@@ -420,6 +457,8 @@ static void set_up(void)
     SIM_CHECK(node_run(node_pick_running(), fill_topics, NULL), "a node has ended");
     sim_settle();
     lose_all_but_one();
+    if (shard_count > 0 && copies == 1)
+        drill_stop_in_replay();
     if (sim_percent(30))
         drill_join();
 }
@@ -457,6 +496,7 @@ static const struct fault faults[] = {{"boot of a given-up node", 20, boot_alone
                                       {0}};
 
 const struct scenario given_up_scenario = {.name = "given-up",
+                                           .weight = 1,
                                            .configure = configure,
                                            .set_up = set_up,
                                            .on_start = run_writer,

@@ -265,6 +265,16 @@ void advise_on_level(const json_t *status)
     }
 }
 
+static bool has_starting_copy(const json_t *shard)
+{
+    const json_t *copies = json_object_get(shard, "nodes");
+    for (size_t i = 0; i < json_array_size(copies); i++) {
+        if (flag_of(json_array_get(copies, i), "starting"))
+            return true;
+    }
+    return false;
+}
+
 /* After --recover of the directory, a shard may still have its majority on nodes that have not joined again. */
 static void advise_on_shard(const json_t *status, const json_t *shard)
 {
@@ -276,7 +286,7 @@ static void advise_on_shard(const json_t *status, const json_t *shard)
                    id, id);
     if (!has_text(shard, "health", "unavailable"))
         return;
-    if (number_of(shard, "recover_node") == 0)
+    if (number_of(shard, "recover_node") == 0 && !has_starting_copy(shard))
         out_printf(&std_out,
                    "\nNo copy of shard %lld answers, so its topics fail. Start one of its nodes.\n"
                    "If all copies are lost, restore it from a backup, or run 'walrus cluster abandon %lld'.\n",
@@ -296,12 +306,12 @@ static void print_advice(const json_t *status)
     advise_on_level(status);
     advise_on_silent_nodes(status);
     advise_on_duties(status);
-    if (number_of(status, "recover_node") != 0)
+    if (number_of(status, "leader") == 0)
         out_printf(&std_out,
                    "\nThe directory has no leader, so no top-level name can be created and no shard can move.\n");
     for (size_t i = 0; i < json_array_size(shards); i++)
         advise_on_shard(status, json_array_get(shards, i));
-    if (number_of(status, "recover_node") != 0 || count_shards(status, "unavailable") > 0)
+    if (number_of(status, "leader") == 0 || count_shards(status, "unavailable") > 0)
         out_printf(&std_out, "\nIf a majority is lost for good or has lost its files, run 'walrus cluster recover'.\n");
 }
 

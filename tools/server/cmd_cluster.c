@@ -38,7 +38,7 @@ static void print_node(const json_t *node)
 static void print_advice(const json_t *status)
 {
     advise_on_level(status);
-    if (number_of(status, "recover_node") != 0)
+    if (number_of(status, "leader") == 0)
         out_printf(&std_out, "\nThe cluster has no leader. Start every node that can still run.\n"
                              "If a majority is lost for good or has lost its files, run 'walrus cluster recover'.\n");
 }

@@ -41,6 +41,13 @@ enum walrus_code walrus_open_replica(const struct walrus_options *options, struc
                                      struct walrus_error *error);
 
 /*
+ * Opens a replica for reading, as it would be after walrus_point_restore() with this manifest. No file changes, so the
+ * entries after the point stay on the disk. `options->access` is ignored.
+ */
+enum walrus_code walrus_open_point(const struct walrus_options *options, struct walrus_slice manifest,
+                                   struct walrus_log **log, struct walrus_error *error);
+
+/*
  * Makes a replica add the walrus.* headers to dead letters, as other logs always do. Version 0.2.1 does not add them,
  * so all replicas must call this at the same point, and again after each open.
  */

@@ -86,6 +86,17 @@ static void complain(const struct peer_visit *visit, const char *reason)
         replica_complain(visit->transport->replica, "refused a peer at %s: %s", host, reason);
 }
 
+/* Closing a socket with unread bytes resets the connection, and the peer could miss that it was refused. */
+static void drain(int fd, uint64_t deadline_ms)
+{
+    struct link plain = {.fd = fd};
+    uint8_t unread[1024];
+    size_t count = 0;
+    (void)shutdown(fd, SHUT_WR);
+    while (monotonic_ms() < deadline_ms && link_read_some(&plain, unread, sizeof unread, &count, deadline_ms) == 0) {
+    }
+}
+
 /* Enters a replica in any case. */
 static bool greet(struct peer_port *port, struct peer_visit *visit, struct link *link, struct greeting *greeting)
 {
@@ -101,6 +112,7 @@ static bool greet(struct peer_port *port, struct peer_visit *visit, struct link 
     if (status == EKEYREJECTED) {
         complain(visit, "it has a different cluster key or none");
         (void)send(visit->fd, alert, sizeof alert, MSG_NOSIGNAL);
+        drain(visit->fd, deadline_ms);
     }
     if (status != 0 && status != EMSGSIZE) {
         buffer_free(&bytes);
@@ -120,6 +132,8 @@ static bool greet(struct peer_port *port, struct peer_visit *visit, struct link 
     bool is_sent =
         !bytes.failed && link_write_frame(link, bytes.bytes, bytes.length, monotonic_ms() + PEER_TIMEOUT_MS) == 0;
     buffer_free(&bytes);
+    if (status == EMSGSIZE) /* as for a peer that has a key, if this node has none */
+        drain(visit->fd, deadline_ms);
     return is_sent && code == WALRUS_OK;
 }
 

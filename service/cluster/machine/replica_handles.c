@@ -246,6 +246,9 @@ static enum walrus_code ask_log(struct service *service, struct query query, str
         struct walrus_topic_info *info = query.row;
         info->durable_sequence = info->next_sequence;
     }
+    /* A log that is read-only becomes writable before the first change is applied. */
+    if (code == WALRUS_OK && query.kind == QUERY_LOG_INFO)
+        ((struct walrus_log_info *)query.row)->read_only = false;
     return code;
 }
 

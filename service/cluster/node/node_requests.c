@@ -7,6 +7,7 @@
 
 #include "service/base/clock.h"
 #include "service/report/json_value.h"
+#include "service/cluster/replica/peer.h"
 #include "service/cluster/shards/census.h"
 #include "service/cluster/shards/conversion.h"
 #include "service/cluster/shards/levels.h"
@@ -276,10 +277,38 @@ static void tell_costs(struct request *request, const struct layout *layout, con
     json_add(&request->reply, json_pack("{s:o}", "costs", costs));
 }
 
+/* A node with another cluster key or protocol answers no census, but it is running and has its copies. */
+static enum walrus_code check_lost(struct request *request)
+{
+    struct cluster_node *node = request->node;
+    struct neighbors neighbors;
+    struct walrus_error cause;
+    enum walrus_code code = WALRUS_OK;
+    unsigned attempt = 0;
+    node_neighbors(node, &neighbors);
+    const struct roster_member *member = roster_find(&neighbors.roster, request->numbers[0]);
+    if (member == NULL)
+        return WALRUS_OK;
+    do {
+        struct peer peer;
+        code = peer_dial_briefly(node->directory, member->address, member->id, node->config.election_timeout_ms, &peer,
+                                 &cause);
+        peer_close(&peer);
+    } while (code != WALRUS_OK && peer_deserves_retry(&cause, attempt++));
+    /* Other refusals show that another node has taken the address. */
+    if (code != WALRUS_E_VERSION && (code != WALRUS_E_PERMISSION || cause.system_errno != EACCES))
+        return WALRUS_OK;
+    return service_fail(request->error, WALRUS_E_INVALID, EINVAL,
+                        "cannot remove node %" PRIu64 " as lost: it may be running (%s); correct that, or stop it",
+                        member->id, cause.message);
+}
+
 /* After a recovery of the directory, a lost node is no member, but shards still wait for it. */
 static enum walrus_code remove_lost(struct request *request, bool is_member, bool is_missing[SHARDS_MAX + 1])
 {
-    enum walrus_code code = is_member ? pass_on(request) : WALRUS_OK;
+    enum walrus_code code = check_lost(request);
+    if (code == WALRUS_OK && is_member)
+        code = pass_on(request);
     if (code == WALRUS_OK)
         code = lost_shards_forget_node(request->node, request->numbers[0], is_missing, request->error);
     return is_member && code == WALRUS_E_NOT_FOUND ? WALRUS_OK : code;

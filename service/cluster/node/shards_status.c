@@ -130,6 +130,11 @@ static json_t *describe_shard(const struct census *census, const struct layout *
         if (replica == NULL && !layout_wants(place, member->id) && !is_voter(facts, member->id))
             continue;
         json_t *copy = describe_copy(member, facts, place, status_of(replica));
+        /* A copy that has failed to open may never open, so nobody should wait for its later attempts. */
+        if ((replica == NULL || !replica->report.answers) && node_report_is_opening(&census->reports[i], id))
+            (void)json_object_set_new(copy, "starting", json_true());
+        else
+            (void)json_object_del(copy, "starting");
         if (replica != NULL && (json_int_t)replica->topic_count > topics)
             topics = (json_int_t)replica->topic_count;
         if (is_sound(copy))

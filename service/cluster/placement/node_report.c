@@ -76,6 +76,16 @@ void node_report_free(struct node_report *report)
     *report = (struct node_report){0};
 }
 
+bool node_report_is_opening(const struct node_report *report, uint64_t shard)
+{
+    const json_t *opening = json_object_get(report->answer, "opening");
+    for (size_t i = 0; i < count_copies(opening); i++) {
+        if ((uint64_t)json_integer_value(json_array_get(opening, i)) == shard)
+            return true;
+    }
+    return false;
+}
+
 const struct open_copy *node_report_find(const struct node_report *report, uint64_t shard, uint64_t group_id)
 {
     for (size_t i = 0; group_id != 0 && i < report->open_count; i++) {

@@ -42,15 +42,20 @@ static void await_loop(struct replica *replica, _Atomic uint64_t *request)
 static void check_raft_files(struct replica *replica)
 {
     char finding[RAFT_FINDING_MAX];
-    replica->scrub.renews_raft_files = 1;
-    await_loop(replica, &replica->scrub.renews_raft_files);
+    const bool takes_snapshots = !replica->keeps_files; /* one would roll the files back */
+    if (takes_snapshots) {
+        replica->scrub.renews_raft_files = 1;
+        await_loop(replica, &replica->scrub.renews_raft_files);
+    }
     uint64_t index = raft_check_closed(replica->files.raft_path, finding);
     if (index == 0)
         return;
-    replica->scrub.drops_raft_until = index;
-    (void)replicated_command(replica->service, COMMAND_BARRIER, NULL, 0, NULL);
-    await_loop(replica, &replica->scrub.drops_raft_until);
-    if (replica->scrub.drops_raft_until == 0)
+    if (takes_snapshots) {
+        replica->scrub.drops_raft_until = index;
+        (void)replicated_command(replica->service, COMMAND_BARRIER, NULL, 0, NULL);
+        await_loop(replica, &replica->scrub.drops_raft_until);
+    }
+    if (takes_snapshots && replica->scrub.drops_raft_until == 0)
         health_count_repair(replica, finding);
     else
         replica_complain(replica, "the Raft log is damaged, and the next snapshot will repair it: %s", finding);
@@ -69,7 +74,10 @@ static void check_node_files(struct replica *replica)
         health_count_repair(replica, "the cluster node's 'identity' is damaged");
     struct image *before = replica_image(replica);
     struct image *now = NULL;
-    if (before != NULL && node_files_read_image(&replica->files, &bytes, &error) != WALRUS_OK) {
+    const bool has_bad_image = before != NULL && node_files_read_image(&replica->files, &bytes, &error) != WALRUS_OK;
+    if (has_bad_image && replica->keeps_files) {
+        replica_complain(replica, "%s; the next snapshot will repair it", error.message);
+    } else if (has_bad_image) {
         applier_save(replica->applier, 0);
         do {
             image_release(now);

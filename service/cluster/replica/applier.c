@@ -22,6 +22,7 @@ struct applier {
     pthread_t thread;
     bool is_running;
     _Atomic uint64_t backlog_bytes;
+    atomic_bool has_missed_entry; /* one has failed, or could not be queued */
 
     pthread_mutex_t mutex; /* guards the queue */
     pthread_cond_t queued;
@@ -40,6 +41,8 @@ static void apply(struct applier *applier, const struct task *task)
     enum walrus_code code = machine_apply(machine, task->index, task->bytes, task->size, now_ms, &error);
     replica->state.progress.marks[PROGRESS_APPLIER] = 0;
     heal_after_apply(&applier->healer, code, &error);
+    if (code != WALRUS_OK)
+        applier->has_missed_entry = true;
     if (machine->level > level) /* only an image keeps an older version from starting */
         saver_owe(&applier->healer.saver, task->index);
     replica->applied_ms = now_ms;
@@ -70,15 +73,28 @@ static struct task *next_task(struct applier *applier)
     return task;
 }
 
+static void put_back(struct applier *applier, struct task *task)
+{
+    pthread_mutex_lock(&applier->mutex);
+    DL_PREPEND(applier->tasks, task);
+    pthread_mutex_unlock(&applier->mutex);
+}
+
 static void *run(void *argument)
 {
     struct applier *applier = argument;
     while (!replica_is_stopping(applier->replica)) {
         struct task *task = next_task(applier);
+        if (task != NULL)
+            heal_roll_back(&applier->healer);
         heal_work(&applier->healer);
+        if (task != NULL && replica_is_stopping(applier->replica)) {
+            put_back(applier, task);
+            break;
+        }
         if (task != NULL && task->size == 0)
             saver_owe(&applier->healer.saver, task->index);
-        else if (task != NULL && !replica_is_stopping(applier->replica))
+        else if (task != NULL)
             apply(applier, task);
         free(task);
         heal_work(&applier->healer);
@@ -92,6 +108,7 @@ void applier_apply(struct applier *applier, uint64_t index, const void *bytes, s
     if (task == NULL) {
         struct walrus_error error;
         (void)service_fail_memory(&error, "apply a Raft entry");
+        applier->has_missed_entry = true;
         replica_fail(applier->replica, &error);
         return;
     }
@@ -133,6 +150,24 @@ enum walrus_code applier_start(struct applier *applier, struct walrus_error *err
     return code;
 }
 
+/*
+ * An only voter may stop because its node was given up, and then never starts again. No other copy has the entries that
+ * the rollback has taken out of its log.
+ */
+static void finish_replay(struct applier *applier)
+{
+    struct replica *replica = applier->replica;
+    pthread_mutex_lock(&replica->mutex);
+    const bool has_one_voter = roster_voters(&replica->identity.roster) == 1;
+    pthread_mutex_unlock(&replica->mutex);
+    if (!has_one_voter || replica->keeps_files || !replica_is_loaded(replica))
+        return;
+    for (const struct task *task = applier->tasks; task != NULL && !applier->has_missed_entry; task = task->next) {
+        if (task->size > 0 && task->index <= replica->start_index)
+            apply(applier, task);
+    }
+}
+
 void applier_stop(struct applier *applier)
 {
     if (applier == NULL)
@@ -142,6 +177,7 @@ void applier_stop(struct applier *applier)
     pthread_mutex_unlock(&applier->mutex);
     if (applier->is_running)
         pthread_join(applier->thread, NULL);
+    finish_replay(applier);
     heal_end(&applier->healer);
     for (struct task *task = applier->tasks, *next = NULL; task != NULL; task = next) {
         next = task->next;

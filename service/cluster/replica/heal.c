@@ -13,6 +13,7 @@
 
 #define PAUSE_MIN_MS 100
 #define PAUSE_MAX_MS 5000
+#define ROLL_BACK_POLL_MS 10
 #define REPAIRS_PER_MUTATION 3
 
 static uint64_t next_pause_ms(struct healer *healer)
@@ -135,6 +136,13 @@ static void note_healed(struct healer *healer, const struct fetch_order *order)
         say(SAY_INFO, "this node's copy is healed");
     if (!order->suspects.all)
         report_findings(replica);
+}
+
+/* Whether a peer's copy can help after a failed load. Any other failure stops the replica. */
+static bool is_damage(enum walrus_code code)
+{
+    return code == WALRUS_E_DAMAGED || code == WALRUS_E_NOT_FOUND || code == WALRUS_E_IO || code == WALRUS_E_RANGE ||
+           code == WALRUS_E_NO_SPACE;
 }
 
 enum load_kind { LOAD_ALL, LOAD_LOG, LOAD_LOG_IN_CHUNK };
@@ -327,10 +335,56 @@ static void take_care(struct healer *healer)
         replica_wake_loop(replica);
 }
 
+void heal_roll_back(struct healer *healer)
+{
+    struct replica *replica = healer->replica;
+    struct walrus_error error;
+    struct image *image = NULL;
+    if (!replica->keeps_files)
+        return;
+    while (replica->may_roll_back != NULL && !replica->may_roll_back(replica) &&
+           replica_wait(replica, ROLL_BACK_POLL_MS)) {
+    }
+    if (replica_is_stopping(replica))
+        return;
+    /* A load changes the image's hold, which a peer that is copying may use. */
+    struct image *stored = replica_image(replica);
+    enum walrus_code code = image_with_manifest(stored, stored->manifest, &image, &error);
+    image_release(stored);
+    replica_keep_files(replica->service, false);
+    if (code == WALRUS_OK)
+        code = load(replica, image, LOAD_LOG, &error);
+    replica->keeps_files = false;
+    replica_set_image(replica, code == WALRUS_OK ? image : NULL);
+    if (code == WALRUS_OK)
+        return;
+    healer->own = image;
+    if (!is_damage(code))
+        replica_fail(replica, &error);
+    health_lose_state(replica, replica->machine.applied_index, is_damage(code) ? error.message : NULL);
+}
+
+/* A repair would roll the files back. Without a peer it would gain nothing, and this copy may be the last one. */
+static bool must_put_off_repair(struct replica *replica)
+{
+    bool has_peer = false;
+    if (!replica->keeps_files || !replica_is_loaded(replica))
+        return false;
+    pthread_mutex_lock(&replica->mutex);
+    for (unsigned i = 0; i < MEMBERS_MAX; i++)
+        has_peer |= replica->reports[i].answers;
+    has_peer |= replica->repair.offered_index > 0;
+    pthread_mutex_unlock(&replica->mutex);
+    return !has_peer;
+}
+
 void heal_work(struct healer *healer)
 {
-    if (healer->replica->repair_pending)
-        take_care(healer);
+    if (healer->replica->repair_pending && !must_put_off_repair(healer->replica)) {
+        heal_roll_back(healer);
+        if (!healer->replica->keeps_files)
+            take_care(healer);
+    }
     /* The caller applies the next entry now. */
     INVARIANT(healer->replica->service->log != NULL || replica_is_stopping(healer->replica));
     if (replica_is_stopping(healer->replica))
@@ -397,12 +451,28 @@ void heal_after_apply(struct healer *healer, enum walrus_code code, const struct
 
 /* ---- the start ---- */
 
+static enum walrus_code load_at_start(struct replica *replica, struct image *image, bool keeps_files,
+                                      struct walrus_error *error)
+{
+    if (keeps_files) {
+        replica_keep_files(replica->service, true);
+        enum walrus_code code = load(replica, image, LOAD_ALL, error);
+        replica->keeps_files = code == WALRUS_OK;
+        replica_keep_files(replica->service, replica->keeps_files);
+        /* Only the usual way repairs files. It would meet the same refusal, but after the rollback. */
+        if (code == WALRUS_OK || code == WALRUS_E_PERMISSION)
+            return code;
+    }
+    return load(replica, image, LOAD_ALL, error);
+}
+
 enum walrus_code heal_begin(struct healer *healer, struct replica *replica, struct walrus_error *error)
 {
     struct buffer bytes = {0};
     struct walrus_error own;
     *healer = (struct healer){.replica = replica, .saver.replica = replica};
     cross_check_init(&healer->cross_check, replica);
+    const bool keeps_files = atomic_exchange(&replica->keeps_files, false);
     replica->machine.mend = mend;
     replica->machine.context = healer;
     if (order_for(healer).keeps_nothing) {
@@ -414,14 +484,13 @@ enum walrus_code heal_begin(struct healer *healer, struct replica *replica, stru
         code = image_wrap(&bytes, &healer->own, &own);
     buffer_free(&bytes);
     if (code == WALRUS_OK)
-        code = load(replica, healer->own, LOAD_ALL, &own);
+        code = load_at_start(replica, healer->own, keeps_files, &own);
     if (code == WALRUS_OK) {
         replica_set_image(replica, healer->own);
         healer->own = NULL;
         (void)replica_note(replica, COPY_LOADED);
         report_findings(replica);
-    } else if (code == WALRUS_E_DAMAGED || code == WALRUS_E_NOT_FOUND || code == WALRUS_E_IO ||
-               code == WALRUS_E_RANGE || code == WALRUS_E_NO_SPACE) {
+    } else if (is_damage(code)) {
         health_lose_state(replica, 0, own.message);
     } else {
         return service_fail(error, code, own.system_errno, "%s", own.message);

@@ -34,6 +34,12 @@ struct healer {
 /* Loads the stored image. Damage is no failure: heal_work() then gets the state. */
 enum walrus_code heal_begin(struct healer *healer, struct replica *replica, struct walrus_error *error);
 
+/*
+ * With replica->keeps_files, the start has rolled the log back only in memory. This does it in the files, unless the
+ * replica is stopping. Call it before anything changes the copy, and heal_work() afterwards.
+ */
+void heal_roll_back(struct healer *healer);
+
 /* Between two Raft entries. Returns when the state machine is usable, or the replica is stopping. */
 void heal_work(struct healer *healer);
 

@@ -38,9 +38,27 @@ static json_t *list_stored(const struct cluster_node *node)
     return stored;
 }
 
+/* The stored copies that the node is about to open for the first time since its start. */
+static json_t *list_opening(const struct cluster_node *node, const json_t *stored)
+{
+    json_t *opening = json_array();
+    for (size_t i = 0; i < json_array_size(stored); i++) {
+        const uint64_t id = (uint64_t)json_integer_value(json_array_get(stored, i));
+        struct replica_files files;
+        if (node->has_tried_copy[id])
+            continue;
+        replica_files_examine(node->dir, id, &files);
+        if (files.identity.joined && files.identity.given_up_by == 0)
+            (void)json_array_append(opening, json_array_get(stored, i));
+    }
+    return opening;
+}
+
 json_t *census_describe_node(struct cluster_node *node)
 {
     struct statvfs disk = {0};
+    json_t *stored = list_stored(node);
+    json_t *opening = list_opening(node, stored); /* first, so that a copy which opens meanwhile is in one list */
     json_t *replicas = json_array();
     for (uint64_t id = 0; id <= SHARDS_MAX; id++) {
         struct peer_visit visit;
@@ -50,10 +68,10 @@ json_t *census_describe_node(struct cluster_node *node)
         peer_port_return(node->port, &visit);
     }
     (void)statvfs(node->dir, &disk);
-    return json_pack("{s:s, s:s, s:I, s:I, s:o, s:o}", "zone", node->config.zone, "client_address",
+    return json_pack("{s:s, s:s, s:I, s:I, s:o, s:o, s:o}", "zone", node->config.zone, "client_address",
                      node->config.client_address, "free_bytes", (json_int_t)disk.f_bavail * (json_int_t)disk.f_frsize,
                      "total_bytes", (json_int_t)disk.f_blocks * (json_int_t)disk.f_frsize, "replicas", replicas,
-                     "stored", list_stored(node));
+                     "stored", stored, "opening", opening);
 }
 
 static void note_node(const struct node_report *report, uint64_t directory_id, struct node_facts *facts)

@@ -473,8 +473,11 @@ static enum walrus_code carry_out(struct steward *steward, const struct steward_
         node_wait_until(steward->node, &steward->seen_news, action->until_ms);
         return WALRUS_OK;
     }
-    if (steward->replica == NULL)
-        return act_while_closed(steward, action, error);
+    if (steward->replica == NULL) {
+        enum walrus_code code = act_while_closed(steward, action, error);
+        steward->node->has_tried_copy[steward->id] = true;
+        return code;
+    }
     enum walrus_code code = act_while_open(steward, action, error);
     if (code != WALRUS_OK)
         complain(steward->replica, action->verb, error);

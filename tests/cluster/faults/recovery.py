@@ -110,6 +110,27 @@ class Plain(Case):
             cluster.start_all()
             self.assert_one_cluster(cluster)
 
+    def test_a_given_up_node_keeps_its_entries_through_a_boot_without_an_answer(self):
+        with Cluster(*FLAGS) as cluster:
+            survivor, lost = cluster.found(2)
+            self.fill(cluster)
+            lose(cluster, lost)
+            recover(survivor, "--yes")
+            survivor.stop()
+            mode = lost.data.stat().st_mode
+            lost.data.chmod(0o777)
+            self.assertIn("any user can delete files", lost.refusal())
+            lost.data.chmod(mode)
+            lost.launch("--write-timeout", "500ms")
+            wait_until(lambda: "The cluster has no leader" in lost.attempt("cluster", "status").stdout, "it runs")
+            # The scrub ends, and only the comparison of the copies needs a majority.
+            self.assertIn("a majority of the cluster did not answer", lost.attempt("cluster", "verify").stderr)
+            lost.kill()
+            self.assertEqual(lost.walrus("cat", "t"), self.topics["t"])
+            survivor.start()
+            self.assert_given_up(lost)
+            self.assertEqual(lost.walrus("cat", "t"), self.topics["t"])
+
     def test_an_old_copy_of_the_only_member_learns_of_a_recovery_from_its_flags(self):
         with Cluster(*FLAGS) as cluster:
             one, = cluster.add(1)
@@ -217,6 +238,42 @@ class Sharded(Case):
             await_status(first, lambda status: shard_in(status, 2)["health"] == "ok", "the saved copy is back")
             self.topics |= {name: content for name, content in everything.items() if places(status)[name] == 2}
             self.assert_one_cluster(cluster)
+
+    def test_an_only_copy_replays_its_raft_log_after_a_restart_without_the_directory(self):
+        with Cluster(*FLAGS) as cluster:
+            first, second = cluster.found(2)
+            self.fill(cluster, shards=2, copies=1)
+            status = await_balanced(cluster)
+            name, = (name for name in self.topics if holders(status, places(status)[name]) == {first.id})
+            number = places(status)[name]
+            insist(first, "cluster", "verify")  # which takes a snapshot, so that the node knows its shards at a start
+            first.walrus("produce", name, input="after the snapshot\n")
+
+            def applied_index(status):
+                return shard_in(status, number)["nodes"][0].get("applied_index", 0)
+
+            before = applied_index(first.status())
+            lose(cluster, second)
+            first.kill()
+            first.launch("--write-timeout", "1s")
+            await_status(first, lambda status: applied_index(status) > before, "the copy goes on")
+
+    def test_a_refusing_node_is_not_removed_and_a_broken_copy_is_not_awaited(self):
+        with Cluster(*FLAGS) as cluster:
+            whole, broken, refusing = cluster.found(3)
+            self.fill(cluster, shards=2)
+            await_balanced(cluster)
+            lose(cluster, refusing)
+            refusing.launch("--cluster-key", cluster.key())
+            wait_until(lambda: "cluster key" in whole.messages(), "the node with another key runs")
+            self.assertIn("it may be running", whole.attempt("cluster", "remove", "--force", refusing.id).stderr)
+            refusing.kill()
+            broken.kill()
+            (broken.data / ".shard-2" / "log").chmod(0o777)
+            broken.launch()
+            wait_until(lambda: "any user can delete files" in broken.messages_of_this_run(), "the copy does not open")
+            await_status(whole, lambda status: status["leader"] and shard_in(status, 2).get("recover_node") == whole.id,
+                         "the node with the usable copy is named")
 
     def test_one_shard_is_recovered_beside_a_working_directory(self):
         with Cluster(*FLAGS) as cluster:

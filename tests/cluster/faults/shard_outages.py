@@ -379,9 +379,7 @@ class Mistakes(Filled):
         status = await_status(emptied[0], lambda status: shard_in(status, 1)["leader"], "the first shard is back")
         self.assertEqual(shard_in(status, 2)["health"], "unavailable")
         last.start()
-        # The status chooses among the copies that answer, and a node opens its shards after it has started.
-        status = await_status(last, lambda status: any(copy["id"] == last.id and "lag" in copy
-                                                       for copy in shard_in(status, 2)["nodes"]), "its copy answers")
+        status = await_status(last, lambda status: shard_in(status, 2).get("recover_node"), "a node is named")
         self.assertEqual(shard_in(status, 2)["recover_node"], last.id)
         last.stop()
         last.start("--recover", shard_in(status, 2)["group"])

@@ -1,6 +1,8 @@
 /* test_backup.c - points of an open log, copied to another directory. */
 #include <pthread.h>
 
+#include <walrus/walrus_replica.h>
+
 #include "backing_up.h"
 
 /* A source log and the directory of its copy. */
@@ -304,6 +306,17 @@ static void a_staged_point_replaces_a_log_that_was_open(void **state)
     walrus_point_preserve(pair.copy.log);
     walrus_point_release(present);
     temp_log_close(&pair.copy);
+
+    /* A look at the point leaves the files as they are. */
+    struct temp_log reader = pair.copy;
+    OK(walrus_open_point(&reader.options, walrus_point_manifest(wanted), &reader.log, &failure));
+    assert_topic(&reader, "t", 0, 210);
+    temp_log_close(&reader);
+    reader.options.access = WALRUS_READ_ONLY;
+    temp_log_open(&reader);
+    assert_int_equal(log_info_of(&reader).topic_count, 2);
+    temp_log_close(&reader);
+
     OK(walrus_point_restore(pair.directory, walrus_point_manifest(wanted), &failure));
     check_and_open(&pair.copy);
     assert_topic(&pair.copy, "t", 0, 210);
