@@ -322,10 +322,12 @@ static bool is_left_alone(const struct kafka_topic_configs *configs, enum kafka_
         return false;
     if (config == CONFIG_RETENTION_MS && changes->shows_consumed)
         return true;
-    /* Clients change all partitions, so two different values from clients mean an interrupted change. Undo that. */
-    if (changes->of[config].is_from_client && configs->of[config].origin == ORIGIN_CLIENT)
-        return false;
-    if (is_description(changes))
+    /*
+     * Clients change all partitions, so two different values from clients usually mean an interrupted change, which the
+     * request undoes. But a client may also have sent back a value that only partition 0 had, so no limit may shrink.
+     */
+    bool undoes_change = changes->of[config].is_from_client && configs->of[config].origin == ORIGIN_CLIENT;
+    if (is_description(changes) && !undoes_change)
         return true;
     if (!is_limit(config))
         return false;

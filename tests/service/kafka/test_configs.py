@@ -239,6 +239,19 @@ class Single(Case):
             self.assertEqual([rule(self.server, f"p/{index}") for index in range(4)], ["age:1h"] + ["age:30d"] * 3)
         self.send_in_every_way(self.admin.all("p"), lambda: "p", check)
 
+    def test_sending_back_a_limit_twice_shortens_no_other_partition(self):
+        """Seven days load as the default, so the first request makes them a client's value on partition 0."""
+        self.start()
+        self.kafka.create("p", 3, retention_ms=30 * 86400000)
+        walrus(self.server, "topic", "config", "p/0", "retention=age:7d")
+
+        def check(*_):
+            self.assertEqual([rule(self.server, f"p/{index}") for index in range(3)], ["age:7d"] + ["age:30d"] * 2)
+        for _ in range(2):
+            self.assertEqual(self.admin.change("p", retention_ms=7 * 86400000), 0)
+            check()
+        self.send_in_every_way(self.admin.all("p"), lambda: "p", check)
+
     def test_a_copy_of_a_copy_keeps_everything(self):
         self.start()
         for own in "log", "consumed":
