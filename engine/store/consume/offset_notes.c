@@ -25,11 +25,16 @@ struct twins {
     struct note notes[2]; /* without texts; the count of a missing one is 0 */
 };
 
-static bool get_twins(const struct group_cursor *cursor, struct twins *twins)
+static bool get_twins_from(struct notes *notes, const struct group_cursor *cursor, struct twins *twins)
 {
     *twins = (struct twins){0};
-    bool has_first = notes_get(&cursor->topic->log->notes, key_of(cursor, 0), &twins->notes[0], NULL);
-    return notes_get(&cursor->topic->log->notes, key_of(cursor, 1), &twins->notes[1], NULL) || has_first;
+    bool has_first = notes_get(notes, key_of(cursor, 0), &twins->notes[0], NULL);
+    return notes_get(notes, key_of(cursor, 1), &twins->notes[1], NULL) || has_first;
+}
+
+static bool get_twins(const struct group_cursor *cursor, struct twins *twins)
+{
+    return get_twins_from(&cursor->topic->log->notes, cursor, twins);
 }
 
 /* The twin that counts for a cursor at `sequence`, or -1. */
@@ -140,9 +145,31 @@ enum walrus_code offset_notes_put_locked(struct group_cursor *cursor, const stru
     return notes_put(notes, &note, error);
 }
 
+enum walrus_code offset_notes_load_stored(struct walrus_log *log, struct notes *stored, struct walrus_error *error)
+{
+    struct io *io = log->notes.io;
+    struct io_file *file = NULL;
+    uint64_t invalid = 0;
+    /* A failed append may have written some of its records. They must not count here and be lost in a power cut. */
+    if (io->ops->open(io, NOTES_NAME, 0, &file) == 0) {
+        (void)file->ops->sync(file);
+        file->ops->close(file);
+    }
+    notes_init(stored, io, log->notes.figures, false);
+    return notes_load(stored, log->notes.log_id, true, &invalid, error);
+}
+
+bool offset_notes_contradict(struct notes *stored, const struct group_cursor *cursor, uint64_t sequence, int64_t offset)
+{
+    struct twins twins;
+    return get_twins_from(stored, cursor, &twins) && has_other_offset(&twins, sequence, offset);
+}
+
 void offset_notes_undo_locked(struct group_cursor *cursor, const struct offset_note_change *change)
 {
     struct notes *notes = &cursor->topic->log->notes;
+    if (!change->is_made)
+        return;
     if (change->replaced.count == 0 || notes_put(notes, &change->replaced, NULL) != WALRUS_OK)
         (void)notes_remove(notes, change->replaced.key);
 }

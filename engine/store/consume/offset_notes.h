@@ -1,7 +1,7 @@
 /*
  * offset_notes.h - what a cursor cannot hold of a commit: a text, or an offset outside the topic. A note counts while
  * the cursor has the sequence that the note names. A cursor has two notes, so that the old one survives until the
- * cursor has moved. All calls need the cursor's lock.
+ * cursor has moved. The calls that end in _locked need the cursor's lock.
  */
 #ifndef WALRUS_STORE_OFFSET_NOTES_H
 #define WALRUS_STORE_OFFSET_NOTES_H
@@ -10,6 +10,7 @@
 
 #include "format/note_record.h"
 #include "store/consume/group_cursor.h"
+#include "store/files/notes.h"
 
 #define NO_SEQUENCE UINT64_MAX
 
@@ -30,6 +31,16 @@ struct offset_note_change {
 enum walrus_code offset_notes_put_locked(struct group_cursor *cursor, const struct walrus_commit *commit,
                                          uint64_t sequence, struct offset_note_change *change,
                                          struct walrus_error *error);
+
+/*
+ * Loads the notes that the next open would find, which differ from the log's after a failed sync. The caller ends
+ * `stored` with notes_fini(), also after a failure.
+ */
+enum walrus_code offset_notes_load_stored(struct walrus_log *log, struct notes *stored, struct walrus_error *error);
+
+/* Whether `stored` would give a cursor at `sequence` an offset that is neither that sequence nor `offset`. */
+bool offset_notes_contradict(struct notes *stored, const struct group_cursor *cursor, uint64_t sequence,
+                             int64_t offset);
 
 /* Takes a change back while the cursor has not moved, so that a repeated commit finds the same notes. */
 void offset_notes_undo_locked(struct group_cursor *cursor, const struct offset_note_change *change);

@@ -73,6 +73,7 @@ struct move {
     const struct walrus_commit *commit;
     struct walrus_cursor *handle;
     struct walrus_position to;
+    uint64_t sequence; /* of the cursor after the commit; a negative offset may leave it elsewhere than `to` */
     bool is_needed;
     bool is_under_way;
     bool is_cancelled;
@@ -88,6 +89,9 @@ struct committing {
     unsigned flags;
     bool keeps_more;
     bool needs_notes; /* the result would be wrong without the changes of the notes */
+    bool has_cancelled;
+    enum walrus_code sync_code; /* of the notes */
+    struct walrus_error sync_error;
 };
 
 /* By topic, and the last commit of a topic first. */
@@ -150,6 +154,7 @@ static enum walrus_code prepare(struct committing *committing, struct move *move
     bool stays =
         move->commit->offset < 0 && (committing->flags & WALRUS_COMMIT_NEGATIVE_STAYS) != 0 && present != NO_SEQUENCE;
     uint64_t sequence = stays ? present : move->to.sequence;
+    move->sequence = sequence;
     committing->keeps_more |= sequence < present;
     move->is_needed = !stays && !is_already_at_locked(cursor, present, sequence);
     code = offset_notes_put_locked(cursor, move->commit, sequence, &move->note, error);
@@ -202,43 +207,48 @@ static void end_move(struct move *move, bool is_durable, bool has_failed)
 }
 
 /*
- * The notes that the commit needs are durable before any cursor moves. Otherwise a crash could keep a new position
- * without its text or offset.
+ * After a failed sync, cancels each commit for whose position the next open would find a note with another offset,
+ * because a consumer could then skip entries. The file may still have notes that are long gone from memory.
  */
-static enum walrus_code sync_notes(const struct committing *committing, struct walrus_error *error)
+static enum walrus_code cancel_unsafe_moves(struct committing *committing, struct walrus_error *error)
 {
-    struct notes *notes = &committing->log->notes;
-    struct walrus_error own;
-    enum walrus_code code = notes_sync(notes, &own);
-    if (!committing->needs_notes)
-        return WALRUS_OK;
-    /* After a failure, a sync writes a file without the obsolete records, which may fit. */
-    if (code == WALRUS_E_NO_SPACE)
-        code = notes_sync(notes, &own);
-    return code == WALRUS_OK ? WALRUS_OK : error_pass(error, code, &own);
-}
-
-/*
- * On a full disk the cursors must move, because that may free entries. Their notes stay in memory until a later sync
- * finds space. The exception is a commit that outdates a note with another offset: the next open would bring that
- * offset back, and a consumer could skip entries. Returns whether there was such a commit.
- */
-static bool cancel_unsafe_moves(struct committing *committing)
-{
-    bool has_cancelled = false;
+    struct notes stored;
+    enum walrus_code code = offset_notes_load_stored(committing->log, &stored, error);
     for (size_t i = 0; i < committing->count; i++) {
         struct move *move = &committing->moves[i];
-        if (!move->note.outdates_offset)
-            continue;
         struct group_cursor *cursor = move->handle->shared;
+        if (code == WALRUS_OK && !move->note.outdates_offset &&
+            !offset_notes_contradict(&stored, cursor, move->sequence, move->commit->offset))
+            continue;
         pthread_mutex_lock(&cursor->lock);
         offset_notes_undo_locked(cursor, &move->note);
         pthread_mutex_unlock(&cursor->lock);
         move->is_needed = false;
         move->is_cancelled = true;
-        has_cancelled = true;
+        committing->has_cancelled = true;
     }
-    return has_cancelled;
+    notes_fini(&stored);
+    return code;
+}
+
+/*
+ * The notes that the commit needs are durable before any cursor moves. Otherwise a crash could keep a new position
+ * without its text or offset. But on a full disk the cursors must move, because that may free entries. Their notes stay
+ * in memory until a later sync finds space.
+ */
+static enum walrus_code sync_notes(struct committing *committing, struct walrus_error *error)
+{
+    struct notes *notes = &committing->log->notes;
+    enum walrus_code code = notes_sync(notes, &committing->sync_error);
+    /* After a failure, a sync writes a file without the obsolete records, which may fit. */
+    if (code == WALRUS_E_NO_SPACE)
+        code = notes_sync(notes, &committing->sync_error);
+    committing->sync_code = code;
+    if (code == WALRUS_OK)
+        return WALRUS_OK;
+    if (code != WALRUS_E_NO_SPACE && committing->needs_notes)
+        return error_pass(error, code, &committing->sync_error);
+    return cancel_unsafe_moves(committing, error);
 }
 
 static enum walrus_code move_all(struct committing *committing, struct walrus_error *error)
@@ -247,17 +257,11 @@ static enum walrus_code move_all(struct committing *committing, struct walrus_er
     struct move *moves = committing->moves;
     enum walrus_code code = WALRUS_OK;
     uint64_t ticket = 0;
-    struct walrus_error of_notes;
-    bool has_cancelled = false;
     for (size_t i = 0; code == WALRUS_OK && i < committing->count; i++)
         code = prepare(committing, &moves[i], error);
     if (code == WALRUS_OK) {
         (void)leases_note_use(log, committing->group);
-        enum walrus_code synced = sync_notes(committing, &of_notes);
-        if (synced == WALRUS_E_NO_SPACE)
-            has_cancelled = cancel_unsafe_moves(committing);
-        else if (synced != WALRUS_OK)
-            code = error_pass(error, synced, &of_notes);
+        code = sync_notes(committing, error);
     }
     for (size_t i = 0; code == WALRUS_OK && i < committing->count; i++) {
         code = moves[i].is_needed ? begin_move(&moves[i], error) : WALRUS_OK;
@@ -270,7 +274,9 @@ static enum walrus_code move_all(struct committing *committing, struct walrus_er
         end_move(&moves[i], waited == WALRUS_OK, code != WALRUS_OK || waited != WALRUS_OK || moves[i].is_cancelled);
     if (code == WALRUS_OK)
         code = waited;
-    return code == WALRUS_OK && has_cancelled ? error_pass(error, WALRUS_E_NO_SPACE, &of_notes) : code;
+    if (code == WALRUS_OK && committing->has_cancelled)
+        return error_pass(error, committing->sync_code, &committing->sync_error);
+    return code;
 }
 
 /* An open counts its handle and then looks at is_committing, so one of the two sees the other. */

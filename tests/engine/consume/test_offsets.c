@@ -485,6 +485,40 @@ static void a_full_disk_never_brings_back_a_replaced_offset(void **state)
     temp_log_close(temp);
 }
 
+static void a_cursor_does_not_return_to_an_offset_that_only_the_file_has(void **state)
+{
+    static char text[1000];
+    struct temp_log *temp = *state;
+    struct memory_disk_knobs *knobs = memory_disk_knobs(temp->disk);
+    temp_log_open(temp);
+    struct walrus_topic *topic = filled_topic(temp, "t", ENTRIES);
+    struct walrus_topic *other = filled_topic(temp, "u", ENTRIES);
+    OK(commit(topic, "g", -1, ""));
+    memset(text, 'x', sizeof(text) - 1);
+    OK(commit(other, "g", 0, ""));
+    knobs->capacity_bytes = 1;
+    for (int i = 0; i < 30; i++) /* uses up the space that the file of notes has */
+        OK(commit(other, "g", 0, text));
+
+    OK(commit(topic, "g", 5, ""));
+    FAILS(WALRUS_E_NO_SPACE, commit(topic, "g", 0, ""));
+    expect_offset(topic, 5, "");
+    OK(commit(topic, "g", 4, "four"));
+    OK(commit(topic, "g", 3, "three"));
+    FAILS(WALRUS_E_NO_SPACE, commit(topic, "g", 0, "zero"));
+    expect_offset(topic, 3, "three");
+
+    knobs->capacity_bytes = 0;
+    OK(commit(topic, "g", 0, ""));
+    walrus_topic_close(other);
+    walrus_topic_close(topic);
+    reopen(temp);
+    topic = line_topic(temp, "t");
+    expect_offset(topic, 0, "");
+    walrus_topic_close(topic);
+    temp_log_close(temp);
+}
+
 static void damaged_notes_never_move_a_cursor(void **state)
 {
     struct temp_log *temp = *state;
@@ -523,6 +557,7 @@ int main(void)
         LOG_TEST(the_notes_stay_small),
         LOG_TEST(commits_with_a_text_go_on_when_the_disk_is_full),
         LOG_TEST(a_full_disk_never_brings_back_a_replaced_offset),
+        LOG_TEST(a_cursor_does_not_return_to_an_offset_that_only_the_file_has),
         LOG_TEST(damaged_notes_never_move_a_cursor),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
