@@ -107,7 +107,18 @@ static void note_outcome(struct commit_run *run, enum walrus_code code, const st
         *run->error = *error;
 }
 
-/* A mutation fails whole, so a batch with a deleted topic, or with topics of several shards, is halved. */
+/* Whether the failure may concern only some topics of a batch. */
+static bool may_be_partial(const struct service *service, enum walrus_code code, const struct walrus_error *error)
+{
+    if (code == WALRUS_OK)
+        return false;
+    /* A single server with a full disk refuses only some commits. A cluster would refuse each half as well. */
+    if (code == WALRUS_E_NO_SPACE)
+        return service->backend->applies_inline;
+    return code == WALRUS_E_DELETED || error->system_errno == EXDEV; /* EXDEV: topics of several shards */
+}
+
+/* A mutation has one result, so a batch is halved until each commit has its own. */
 static void commit_part(struct commit_run *run, struct service *service, size_t first, size_t count)
 {
     struct walrus_error error;
@@ -117,7 +128,7 @@ static void commit_part(struct commit_run *run, struct service *service, size_t 
                               .batch = run->batch + first,
                               .count = count};
     enum walrus_code code = service_submit(service, &commit, &error);
-    if (count > 1 && code != WALRUS_OK && (code == WALRUS_E_DELETED || error.system_errno == EXDEV)) {
+    if (count > 1 && may_be_partial(service, code, &error)) {
         commit_part(run, service, first, count / 2);
         commit_part(run, service, first + count / 2, count - count / 2);
         return;

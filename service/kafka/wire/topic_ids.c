@@ -103,10 +103,11 @@ struct topic_ids topic_ids_of_directory(struct service *service, struct topic_id
     enum walrus_code code = read_ids(service, name, directory, &fresh.ids);
     if (code == WALRUS_E_NOT_FOUND)
         return fresh.ids;
+    fresh.is_confirmed = code == WALRUS_OK;
     if (code != WALRUS_OK && is_cached)
-        fresh.ids = cached.ids;
+        fresh = cached;
     memcpy(fresh.directory, directory, KAFKA_UUID_BYTES);
-    fresh.fresh_until_ms = monotonic_ms() + (topic_id_is_zero(fresh.ids.shown) ? RETRY_MS : FRESH_MS);
+    fresh.fresh_until_ms = monotonic_ms() + (fresh.is_confirmed ? FRESH_MS : RETRY_MS);
     pthread_mutex_lock(&cache->mutex);
     *place = fresh;
     pthread_mutex_unlock(&cache->mutex);

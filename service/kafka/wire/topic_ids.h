@@ -27,6 +27,7 @@ struct topic_id_cache {
         uint8_t directory[KAFKA_UUID_BYTES];
         struct topic_ids ids;
         uint64_t fresh_until_ms;
+        bool is_confirmed; /* the ids come from a lookup that has succeeded */
     } entries[TOPIC_ID_CACHE_ENTRIES];
 };
 
