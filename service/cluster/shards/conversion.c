@@ -40,10 +40,20 @@ static uint64_t chosen_directory(struct cluster_node *node)
     return id;
 }
 
+/* Until the first shard is current, it may only be replaying an earlier choice. */
+static bool has_chosen_another(struct cluster_node *node, uint64_t directory_id)
+{
+    struct peer_visit visit;
+    struct replica *first = peer_port_borrow(node->port, FIRST_SHARD, &visit);
+    bool has = first != NULL && outbox_has_begun(first->outbox) && first->machine.fence.directory_id != directory_id;
+    peer_port_return(node->port, &visit);
+    return has;
+}
+
 static bool is_cancelled(void *context)
 {
     struct cluster_node *node = context;
-    if (node->joining_directory != 0 && (node->converts || chosen_directory(node) != node->joining_directory))
+    if (node->joining_directory != 0 && (node->converts || has_chosen_another(node, node->joining_directory)))
         return true;
     return node->stopping || (node->config.is_cancelled != NULL && node->config.is_cancelled(node->config.context));
 }
@@ -170,10 +180,11 @@ static enum walrus_code check_membership(struct replica *first, struct walrus_er
 }
 
 /* Behind the fence, the directory may have been recovered under another id. */
-static enum walrus_code join_directory(struct cluster_node *node, struct replica *first, bool is_member,
-                                       struct walrus_error *error)
+static enum walrus_code join_directory(struct cluster_node *node, struct replica *first,
+                                       const struct identity *identity, struct walrus_error *error)
 {
     struct cluster_config config;
+    const bool is_member = identity->joined;
     enum walrus_code code = !is_member && first->machine.fence.floor == 0 ? check_membership(first, error) : WALRUS_OK;
     if (code != WALRUS_OK)
         return code;
@@ -181,6 +192,9 @@ static enum walrus_code join_directory(struct cluster_node *node, struct replica
     node_neighbors(node, &node->directory_seeds);
     if (!is_member && first->machine.fence.floor == 0)
         node->joining_directory = config.order.group_id = first->machine.fence.directory_id;
+    /* A copy from an earlier run may wait for a peer's state too, which never comes if the others have discarded it. */
+    if (identity->group_id != 0 && first->machine.fence.floor == 0)
+        node->joining_directory = identity->group_id;
     for (unsigned i = 0; !is_member && i < node->directory_seeds.roster.count && config.seed_count < CLUSTER_SEEDS_MAX;
          i++) {
         if (node->directory_seeds.roster.members[i].id != config.node_id)
@@ -265,7 +279,7 @@ static enum walrus_code advance(struct cluster_node *node, struct replica *first
     if (is_unfinished || is_replaced)
         return discard_directory(node, error);
     if (node->directory == NULL && (own != 0 || (chosen != 0 && is_current) || is_fenced))
-        code = join_directory(node, first, files.identity.joined, error);
+        code = join_directory(node, first, &files.identity, error);
     if (code != WALRUS_OK || node->directory == NULL)
         return code;
     if (!is_fenced && own == chosen && replica_leads(node->directory) && has_all_members(node->directory, first))
