@@ -39,10 +39,11 @@ enum walrus_code open_file_update_framing(struct open_file *file, enum read_mode
     return file->framing_is_final ? WALRUS_OK : open_file_read_settings(file, mode, error);
 }
 
-static enum walrus_code read_current_settings(struct open_file *file, struct walrus_error *error)
+enum walrus_code open_file_confirm_settings(struct open_file *file, bool is_remote, struct walrus_error *error)
 {
     struct walrus_topic_info info;
-    enum walrus_code code = service_topic_info_current(file->topic, &info, error);
+    enum walrus_code code = is_remote ? service_topic_info_current(file->topic, &info, error)
+                                      : service_topic_info_awaited(file->topic, &info, error);
     if (code == WALRUS_OK && info.created_ns != 0) {
         open_file_keep_settings(file, &info);
     }
@@ -52,17 +53,6 @@ static enum walrus_code read_current_settings(struct open_file *file, struct wal
 static bool has_timed_out(enum walrus_code code, const struct walrus_error *error)
 {
     return code == WALRUS_E_TIMED_OUT && error->system_errno == ETIMEDOUT;
-}
-
-enum walrus_code open_file_confirm_settings(struct open_file *file, bool is_remote, struct walrus_error *error)
-{
-    const uint64_t began_ms = monotonic_ms();
-    enum walrus_code code = read_current_settings(file, error);
-    if (is_remote || !has_timed_out(code, error) || monotonic_ms() - began_ms >= WAIT_SPARE_MS) {
-        return code;
-    }
-    /* A node that has lost its majority refuses that read at once. A sync waits for the majority, as a write does. */
-    return service_topic_sync(file->topic, NULL) == WALRUS_OK ? read_current_settings(file, error) : code;
 }
 
 enum walrus_code open_file_await_settings(struct open_file *file, bool is_remote, bool is_sharded,

@@ -381,8 +381,15 @@ static void end_line_of_exited_writer(const struct request *request, struct open
     struct requester_state state;
     pid_t last = appending->line_process;
     appending->line_process = requester_read_state(thread, &state) ? state.process : 0;
-    if (last != 0 && last != appending->line_process && !is_plain(appending, appending->last_writer) &&
-        (requester_read_state(last, &state) ? state.has_exited : errno == ENOENT)) {
+    bool has_open_line = !is_plain(appending, appending->last_writer);
+    if (last == 0 || last == appending->line_process || (!has_open_line && appending->next_writer == 0)) {
+        return;
+    }
+    if (!(requester_read_state(last, &state) ? state.has_exited : errno == ENOENT)) {
+        return;
+    }
+    appending->next_writer = 0; /* the kernel may give its lock owner to the next process, which was not refused */
+    if (has_open_line) {
         (void)end_line(request, file, true, true); /* .walrus/errors has a failure */
     }
 }

@@ -52,6 +52,10 @@ enum walrus_code service_lookup_current(struct service *service, const char *nam
 enum walrus_code service_topic_info_current(struct service_topic *topic, struct walrus_topic_info *info,
                                             struct walrus_error *error);
 
+/* Likewise, but it waits for a lost majority as long as a write does. `error` must not be NULL. */
+enum walrus_code service_topic_info_awaited(struct service_topic *topic, struct walrus_topic_info *info,
+                                            struct walrus_error *error);
+
 /* ---- producers ---- */
 
 struct service_producer {

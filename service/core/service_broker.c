@@ -9,6 +9,8 @@
 
 #include <walrus/walrus_broker.h>
 
+#include "service/base/clock.h"
+#include "service/base/wait_scope.h"
 #include "service/core/backend.h"
 
 /* ---- partitions ---- */
@@ -74,6 +76,17 @@ enum walrus_code service_topic_info_current(struct service_topic *topic, struct 
 {
     return service_query(topic->service, &(struct query){QUERY_TOPIC_INFO_CURRENT, .topic = topic, .row = info},
                          READ_FRESH, error);
+}
+
+enum walrus_code service_topic_info_awaited(struct service_topic *topic, struct walrus_topic_info *info,
+                                            struct walrus_error *error)
+{
+    const uint64_t began_ms = monotonic_ms();
+    enum walrus_code code = service_topic_info_current(topic, info, error);
+    if (code != WALRUS_E_TIMED_OUT || error->system_errno != ETIMEDOUT || monotonic_ms() - began_ms >= WAIT_SPARE_MS)
+        return code;
+    /* A node that has lost its majority refuses that read at once. A sync waits for the majority, as a write does. */
+    return service_topic_sync(topic, NULL) == WALRUS_OK ? service_topic_info_current(topic, info, error) : code;
 }
 
 /* ---- producers ---- */

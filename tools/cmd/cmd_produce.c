@@ -426,7 +426,7 @@ static enum walrus_code read_current_info(struct produce *produce, struct walrus
     enum walrus_code code = topic_set_write(&produce->set, 0, error);
 
     if (code == WALRUS_OK)
-        code = service_topic_info_current(produce->set.topics[0], info, error);
+        code = service_topic_info_awaited(produce->set.topics[0], info, error);
     return code == WALRUS_E_VERSION ? read_info(produce, info, error) : code;
 }
 

@@ -14,8 +14,8 @@ const char *role_name(enum node_role role)
 
 const char *health_name(enum node_health health)
 {
-    static const char *const names[HEALTH_COUNT] = {"ok",       "differs", "damaged", "healing",
-                                                    "diverged", "full",    "stalled"};
+    static const char *const names[HEALTH_COUNT] = {"ok",      "differs",  "damaged", "healing",
+                                                    "stalled", "diverged", "full"};
     return names[health];
 }
 

@@ -15,9 +15,9 @@ enum node_health {
     HEALTH_DIFFERS,  /* its state differs from a peer's, and no majority shows which is right */
     HEALTH_DAMAGED,  /* the node has found damage that no peer has healed yet; the rest of its copy serves */
     HEALTH_HEALING,  /* it applies nothing until it has what it needs from a peer */
+    HEALTH_STALLED,  /* its disk completes no writes */
     HEALTH_DIVERGED, /* its state differed from the majority's, and it is copying that */
     HEALTH_FULL,     /* it cannot apply or store for lack of space */
-    HEALTH_STALLED,  /* its disk completes no writes */
     HEALTH_COUNT
 };
 
