@@ -254,7 +254,8 @@ static int recover(struct raft_io *io, const struct raft_configuration *members)
 {
     const struct contents *contents = &disk_of(io)->contents;
     raft_term term = contents->count > 0 ? contents->entries[contents->count - 1].term : contents->snapshot.term;
-    return store_members(disk_of(io), members, term != 0 ? term : 1);
+    SIM_CHECK(term != 0, "raft_recover() gives the first entry of an empty Raft log the term 0");
+    return store_members(disk_of(io), members, term);
 }
 
 static struct raft_snapshot *copy_snapshot(const struct contents *contents)
@@ -477,6 +478,9 @@ REPLACE(int, raft_check, const char *path, uint64_t node_id, const struct raft_p
 
 REPLACE(bool, raft_check_vote, const char *path, const struct raft_position *said)
 {
-    (void)path, (void)said;
-    return true;
+    char file[PATH_MAX];
+    struct contents contents;
+    name_file(path, file);
+    (void)read_file(file, &contents);
+    return access(path, F_OK) != 0 || (contents.term == said->term && contents.vote == said->vote);
 }

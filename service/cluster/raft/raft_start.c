@@ -140,11 +140,36 @@ static int stand_alone(struct raft_node *node, int (*configure)(struct raft *, c
     return status;
 }
 
-/* libraft stores the first term before the first entry. After a crash between the two, it refuses to begin again. */
+/*
+ * Only a founder that has not applied any entry begins a Raft log. A founder that has lost its log must not begin
+ * another one, because it would lead a second history beside the nodes that have joined since.
+ */
+static bool may_begin_log(struct raft_node *node)
+{
+    struct replica *replica = node->replica;
+    bool is_unused = node->is_new && replica_is_loaded(replica) && replica->stored_index == 0;
+    return replica->identity.is_founder && is_unused && (!replica_in_doubt(replica) || is_alone(replica));
+}
+
+/*
+ * Guard: libraft stores the first term before the first entry. After a crash between the two, it refuses to begin
+ * again. So that term goes before libraft reads it. The new witness has no term yet, so a second crash shows no loss.
+ */
+static enum walrus_code undo_half_begun_log(struct raft_node *node, struct walrus_error *error)
+{
+    const char *path = node->replica->files.raft_path;
+    if (!may_begin_log(node) || !raft_check_vote(path, &(struct raft_position){.term = 1}))
+        return WALRUS_OK;
+    int status = raft_files_remove_all(path);
+    errno = status;
+    return status == 0 ? WALRUS_OK : node_files_failed("empty", "raft", error);
+}
+
+/* A later term or a vote shows that the group has run. The node then waits for a leader to send it the log. */
 static int begin_log(struct raft_node *node)
 {
     int status = stand_alone(node, raft_bootstrap);
-    return status == RAFT_CANTBOOTSTRAP ? stand_alone(node, raft_recover) : status;
+    return status == RAFT_CANTBOOTSTRAP ? 0 : status;
 }
 
 static int settle_members(struct raft_node *node)
@@ -152,12 +177,7 @@ static int settle_members(struct raft_node *node)
     struct replica *replica = node->replica;
     bool has_moved =
         is_alone(replica) && strcmp(replica->identity.roster.members[0].address, replica->config.address) != 0;
-    /*
-     * Only a founder that has not applied any entry begins a Raft log. A founder that has lost its log must not begin
-     * another one, because it would lead a second history beside the nodes that have joined since.
-     */
-    bool is_unused = node->is_new && replica_is_loaded(replica) && replica->stored_index == 0;
-    if (replica->identity.is_founder && is_unused && (!replica_in_doubt(replica) || is_alone(replica)))
+    if (may_begin_log(node))
         return begin_log(node);
     int status = recovers(replica) || has_moved ? stand_alone(node, raft_recover) : 0;
     return status == 0 && recovers(replica) && enroll_refound(replica, NULL) != WALRUS_OK ? RAFT_IOERR : status;
@@ -201,6 +221,8 @@ enum walrus_code raft_node_start(struct raft_node *node, struct walrus_error *er
     enum walrus_code code = check_files(node, error);
     if (code == WALRUS_OK)
         code = begin_witness(node, error);
+    if (code == WALRUS_OK)
+        code = undo_half_begun_log(node, error);
     int status = code == WALRUS_OK ? start(node) : 0;
     node->caution.started_ms = node->caution.led_ms = monotonic_ms();
     if (status == 0)

@@ -2,6 +2,7 @@
 """An operator founds, moves, removes and recovers nodes, and makes mistakes on the way."""
 import shutil
 import signal
+import struct
 import unittest
 
 from damage import await_sound, damage_text
@@ -115,6 +116,20 @@ class Founding(unittest.TestCase):
         node.start()
         node.stop()
         node.start("--join", node.address)  # a member stays one
+
+    def test_a_founder_that_has_stored_only_its_first_term_begins_again(self):
+        founder = self.prepare(1)
+        term_file = founder.data / ".shard-1" / "raft" / "metadata1"
+        term_file.parent.mkdir(parents=True)
+        term_file.symlink_to("missing/file")  # so the first start ends just before the Raft log begins
+        founder.refusal()
+        term_file.unlink()
+        term_file.write_bytes(struct.pack("<4Q", 1, 1, 1, 0))  # the format, the version, the term and the vote
+        self.cluster.nodes.append(founder.start())
+        founder.walrus("produce", "t", input="first\n")
+        joined, = self.cluster.add(2)
+        joined.walrus("produce", "t", input="second\n")
+        self.assertEqual(joined.walrus("cat", "t"), "first\nsecond\n")
 
     def test_a_peer_that_is_about_to_found_is_not_empty(self):
         alone = self.prepare(2)
