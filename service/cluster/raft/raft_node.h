@@ -55,7 +55,7 @@ struct caution {
     uint64_t started_ms;
     uint64_t led_ms;      /* when this node last knew of a leader */
     uint64_t begun_index; /* at or after this run's first command */
-    bool has_own_term;    /* as the only voter, and above the terms of all standbys */
+    uint64_t own_term;    /* that it took as the only voter, above the terms of all standbys; or 0 */
 };
 
 /* leader.c has the table of legal transitions. */

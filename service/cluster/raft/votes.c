@@ -204,7 +204,19 @@ static bool has_lost_promotion_locked(const struct raft_node *node)
            replica->identity.roster.index > replica->view.members_index;
 }
 
-/* A member of the roster that has a better log than this node, or may have one because it does not answer; or NULL. */
+/*
+ * Whether the member may have entries that this node lacks. Its Raft log alone does not show that: a member in doubt
+ * may have lost its log, and its state can include entries that its log does not have.
+ */
+static bool may_have_more(struct raft_node *node, const struct report *report)
+{
+    const uint64_t last_index = raft_last_index(&node->raft);
+    if (!report->answers || report->level < LEVEL_2 || report->in_doubt)
+        return true;
+    return report->state_index > last_index || !has_no_better_log(report, node->last_term, last_index);
+}
+
+/* A member of the roster that may have entries which this node lacks, or NULL. */
 static const struct roster_member *find_rival_locked(struct raft_node *node)
 {
     const struct replica *replica = node->replica;
@@ -213,8 +225,7 @@ static const struct roster_member *find_rival_locked(struct raft_node *node)
         const struct report *report = replica_report_locked(replica, roster->members[i].id);
         if (roster->members[i].id == replica->config.node_id)
             continue;
-        if (!report->answers || report->level < LEVEL_2 ||
-            !has_no_better_log(report, node->last_term, raft_last_index(&node->raft)))
+        if (may_have_more(node, report))
             return &roster->members[i];
     }
     return NULL;
@@ -227,6 +238,12 @@ static const struct roster_member *find_rival_locked(struct raft_node *node)
 static bool may_lead_alone_locked(struct raft_node *node)
 {
     return is_only_voter_locked(node->replica) || (has_lost_promotion_locked(node) && find_rival_locked(node) == NULL);
+}
+
+/* The only voter leads without raising its term, so the term must be one in which no other node can lead. */
+static bool has_own_term(const struct raft_node *node)
+{
+    return node->caution.own_term != 0 && node->caution.own_term == node->raft.current_term;
 }
 
 /*
@@ -256,7 +273,7 @@ void votes_before_tick(struct raft_node *node)
     if (!replica_in_doubt(replica) || raft_state(raft) != RAFT_FOLLOWER || count_voters(raft) != 1)
         return;
     pthread_mutex_lock(&replica->mutex);
-    if (!node->caution.has_own_term || !may_lead_alone_locked(node))
+    if (!has_own_term(node) || !may_lead_alone_locked(node))
         raft->election_timer_start = node->io.time(&node->io);
     pthread_mutex_unlock(&replica->mutex);
 }
@@ -343,28 +360,31 @@ static void abstain(struct raft_node *node)
     /* From here on the node takes Raft messages, so it must have no vote left in any term that it may have voted in. */
     INVARIANT(raft->current_term >= term || raft_state(raft) == RAFT_LEADER);
     RAFT_INVARIANT(node, raft->current_term == 0 || node->stored_vote != 0 || raft_state(raft) == RAFT_LEADER);
-    node->caution.has_own_term = wants_own_term;
+    node->caution.own_term = wants_own_term ? term : 0;
     (void)replica_note(node->replica, VOTE_TERM_KNOWN);
 }
 
 /*
  * For a node in doubt. Usually the promoted node has the entry, stands, and sends it again. If no log has it, this node
  * needs a term of its own, even if it has abstained before its last peer answered. Otherwise the operator must decide.
+ * An only voter also needs a new term if a message has ended the one that it had taken.
  */
-static void check_lost_promotion(struct raft_node *node, uint64_t now_ms)
+static void check_own_term(struct raft_node *node, uint64_t now_ms)
 {
     struct replica *replica = node->replica;
     pthread_mutex_lock(&replica->mutex);
-    bool is_lost = raft_state(&node->raft) == RAFT_FOLLOWER && has_lost_promotion_locked(node);
+    bool is_follower = raft_state(&node->raft) == RAFT_FOLLOWER;
+    bool is_lost = is_follower && has_lost_promotion_locked(node);
+    bool needs_term = is_follower && (is_lost || node->caution.own_term != 0) && may_lead_alone_locked(node);
     const struct roster_member *rival = is_lost ? find_rival_locked(node) : NULL;
     uint64_t rival_id = rival != NULL ? rival->id : 0;
     pthread_mutex_unlock(&replica->mutex);
-    if (is_lost && rival_id == 0 && !node->caution.has_own_term)
+    if (needs_term && !has_own_term(node))
         abstain(node);
     if (rival_id != 0 && now_ms >= node->caution.led_ms + LEADERLESS_TIMEOUTS * replica->config.election_timeout_ms)
         replica_complain(replica,
                          "this node has lost the Raft entry that added a voter, and waits for node %" PRIu64
-                         ", which may have a longer log; if no leader is elected, run 'walrus cluster recover'",
+                         ", which may have more entries; if no leader is elected, run 'walrus cluster recover'",
                          rival_id);
 }
 
@@ -419,7 +439,7 @@ void votes_work(struct raft_node *node, uint64_t now_ms)
     if (replica->state.vote == VOTE_IN_DOUBT && !takeover_is_frozen(node))
         abstain(node);
     if (replica_in_doubt(replica) && !takeover_is_frozen(node))
-        check_lost_promotion(node, now_ms);
+        check_own_term(node, now_ms);
     /* It has won only because all voters answered and none had a better log, so there is nothing to catch up with. */
     if (replica->state.vote == VOTE_CATCHING_UP && raft_state(&node->raft) == RAFT_LEADER)
         end_doubt(node, VOTE_WON, "has the best Raft log of all voters");

@@ -8,7 +8,8 @@
  * start in which most nodes are in doubt. The winner has the best log that is left, so its doubt ends.
  *
  * A node in doubt that is the only voter leads only after all its standbys have answered, and know of no other voter.
- * If its own roster has another voter, it leads only if no member has a better log, so that none has the promotion.
+ * If its own roster has another voter, it leads only if all members answer, none is in doubt, and none has a better log
+ * or a later state. Then none has the promotion.
  *
  * Some restores leave no trace. So for a moment after any start, a node also supports no candidate whose log is worse
  * than that of a voter that answers.

@@ -158,10 +158,54 @@ static void judge_only_voter(void)
     RULE(votes_allow_lead_at_start(&node, 1) == (roster->count == 1) && !votes_allow_lead_at_start(&node, 2),
          "a node in doubt leads at its start only if it knows no other member");
     votes_work(&node, sim_now_ms());
-    RULE(node.caution.has_own_term ==
+    RULE((node.caution.own_term != 0) ==
              (all_answer && !is_frozen(replica) && replica->view.members_index <= roster->index),
          "the only voter waits for all members of its log and its roster");
-    RULE(!node.caution.has_own_term || stored_term > highest_term, "the only voter leads in a new term");
+    RULE(node.caution.own_term == 0 || stored_term > highest_term, "the only voter leads in a new term");
+}
+
+static bool may_elect_itself(void)
+{
+    node.raft.election_timer_start = 0;
+    votes_before_tick(&node);
+    return node.raft.election_timer_start == 0;
+}
+
+/* The Raft log has this node as its only voter. In half of the cases the roster is later, and has more voters. */
+static void judge_lone_lead(void)
+{
+    struct replica *replica = make_node();
+    struct roster *roster = &replica->identity.roster;
+    const bool has_lost_promotion = sim_percent(50) && roster->count > 1;
+    bool must_wait = false;
+    replica->recovery = (struct recovery_state){0};
+    replica->state.vote = VOTE_IN_DOUBT;
+    roster->index = replica->view.members_index + has_lost_promotion;
+    for (unsigned i = 0; i < roster->count; i++) {
+        struct report *report = situation_report(replica, i + 1);
+        const bool is_self = i + 1 == replica->config.node_id;
+        servers[i].role = is_self ? RAFT_VOTER : RAFT_STANDBY;
+        replica->view.members[i].is_voter = is_self;
+        roster->members[i].is_voter = is_self || has_lost_promotion;
+        if (is_self)
+            continue;
+        report->last_term = SITUATION_TERM;
+        report->last_index = seldom() ? SITUATION_INDEX + 1 : sim_below(SITUATION_INDEX + 1);
+        report->state_index = SITUATION_INDEX + seldom();
+        bool has_more = report->last_index > SITUATION_INDEX || report->state_index > SITUATION_INDEX;
+        must_wait |= !report->answers || (has_lost_promotion && (has_more || report->in_doubt));
+    }
+    votes_work(&node, sim_now_ms());
+    RULE(may_elect_itself() == !must_wait, "the only voter leads unless a member is silent, or may have more");
+    if (must_wait)
+        return;
+    const raft_term foreign_term = node.raft.current_term + 1;
+    (void)set_term(&node.io, foreign_term);
+    node.raft.current_term = foreign_term;
+    node.raft.voted_for = 0;
+    RULE(!may_elect_itself(), "the only voter does not lead in a term that another node has begun");
+    votes_work(&node, sim_now_ms());
+    RULE(may_elect_itself() && stored_term > foreign_term, "the only voter takes a new term after it has lost its own");
 }
 
 static void judge_abstention(void)
@@ -229,8 +273,8 @@ static void judge_tick(void)
         node.raft.configuration.n = 1;
     for (unsigned i = 0; i < node.raft.configuration.n; i++)
         voters += servers[i].role == RAFT_VOTER;
-    node.caution.has_own_term = sim_percent(50);
-    const bool has_asked = node.caution.has_own_term && is_only_voter(replica);
+    node.caution.own_term = sim_percent(70) ? node.raft.current_term - seldom() : 0;
+    const bool has_asked = node.caution.own_term == node.raft.current_term && is_only_voter(replica);
     votes_before_tick(&node);
     RULE((node.raft.election_timer_start != 0) ==
              (is_frozen(replica) || node.last_term < replica->recovery.generation_term ||
@@ -244,6 +288,7 @@ void situations_of_votes(void)
         judge_message();
     judge_abstention();
     judge_only_voter();
+    judge_lone_lead();
     judge_catch_up();
     judge_witness();
     judge_tick();
