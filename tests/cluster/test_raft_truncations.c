@@ -5,6 +5,7 @@
 #include <stddef.h>
 #include <stdio.h>
 #include <sys/resource.h>
+#include <unistd.h>
 
 #include <cmocka.h>
 
@@ -167,7 +168,7 @@ static void a_full_node_replaces_entries_only_when_it_has_room(void **state)
 {
     (void)state;
     begin_with_pool();
-    script.replica.space.free_bytes = 2 * script.replica.space.segment_bytes - 1;
+    script.replica.space.free_bytes = script.replica.space.segment_bytes + (1 << 20) - 1;
     APPEND(.term = 2, .after = 2, .after_term = 1, .commit = 3, .entries = "-");
     run_jobs();
     assert_int_equal(raft_current_term(raft), 2);
@@ -186,18 +187,33 @@ static void a_full_node_replaces_entries_only_when_it_has_room(void **state)
 static int (*set_term)(struct raft_io *io, raft_term term);
 static unsigned refusals;
 
-/* libraft counts a failed write too, so the next one goes to its other file. */
+/* Makes one of the two files for the term a link to a device that is always full, or puts the file back. */
+static void set_vote_file_full(unsigned number, bool is_full)
+{
+    char path[PATH_MAX + 16];
+    char aside[PATH_MAX + 16];
+    (void)snprintf(path, sizeof path, "%s/metadata%u", script.path, number);
+    (void)snprintf(aside, sizeof aside, "%s/aside%u", script.path, number);
+    if (is_full) {
+        assert_int_equal(rename(path, aside), 0);
+        assert_int_equal(symlink("/dev/full", path), 0);
+    } else {
+        assert_int_equal(rename(aside, path), 0);
+    }
+}
+
+/* The failure is libraft's own, because the node knows a full disk only by the text of the message. */
 static int set_term_on_full_disk(struct raft_io *io, raft_term term)
 {
-    struct rlimit usual;
     if (refusals == 0)
         return set_term(io, term);
     refusals--;
-    assert_int_equal(getrlimit(RLIMIT_NOFILE, &usual), 0);
-    assert_int_equal(setrlimit(RLIMIT_NOFILE, &(struct rlimit){0, usual.rlim_max}), 0);
+    set_vote_file_full(1, true);
+    set_vote_file_full(2, true);
     int status = set_term(io, term);
-    assert_int_equal(setrlimit(RLIMIT_NOFILE, &usual), 0);
-    (void)snprintf(io->errmsg, sizeof io->errmsg, "persist metadata1: write: %s", uv_strerror(UV_ENOSPC));
+    set_vote_file_full(1, false);
+    set_vote_file_full(2, false);
+    assert_int_not_equal(status, 0);
     return status;
 }
 
@@ -214,6 +230,11 @@ static void a_full_node_waits_to_store_its_term(void **state)
     assert_false(replica_has_failed(&script.replica));
     assert_false(script.replica.is_full);
     assert_true(raft_check_vote(script.path, &(struct raft_position){.term = 3}));
+    /* The applier has found the disk full, and a stored term does not show that its write would fit. */
+    script.replica.is_full = true;
+    refusals = 1;
+    assert_int_equal(script.node.io.set_term(&script.node.io, 4), 0);
+    assert_true(script.replica.is_full);
     assert_clean_stop();
 }
 

@@ -7,7 +7,7 @@
 
 #define TOPIC "bulk"
 #define PLENTY_BYTES ((uint64_t)32 << 30)
-#define SHORT_BYTES ((uint64_t)32 << 20) /* less than the reserve, but every write works */
+#define SHORT_BYTES ((uint64_t)24 << 20) /* less than the reserve, but every write works */
 
 /* The image is written with stdio, which the linker cannot replace. files.c refuses the engine's blocks. */
 REPLACE(enum walrus_code, node_files_write_image, const struct node_files *files, const struct buffer *bytes,

@@ -47,11 +47,13 @@ static int store_vote(struct raft_node *node, int (*store)(struct raft_io *, uns
     int status = store(&node->io, number);
     if (status == 0 || !lacked_space(&node->io))
         return raft_writes_stop_on_error(node, status);
+    bool has_set_full = false; /* if the applier or the saver has set that state, it is theirs to end */
     /* libraft writes its files in turn, and counts failed attempts too. The next start needs two adjacent counts. */
     for (unsigned stored_count = 0; stored_count < VOTE_FILES;) {
         if (status != 0 && (!lacked_space(&node->io) || replica_is_stopping(replica)))
             return raft_writes_stop_on_error(node, status);
         if (status != 0 && !space_release_ballast(replica)) {
+            has_set_full |= !replica->is_full;
             health_set_full(replica, true);
             outbox_expire(replica->outbox, monotonic_ms());
             sleep_ms(SPACE_RETRY_MS);
@@ -59,7 +61,8 @@ static int store_vote(struct raft_node *node, int (*store)(struct raft_io *, uns
         status = store(&node->io, number);
         stored_count = status == 0 ? stored_count + 1 : 0;
     }
-    health_set_full(replica, false);
+    if (has_set_full)
+        health_set_full(replica, false);
     return 0;
 }
 

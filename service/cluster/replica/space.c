@@ -36,12 +36,12 @@ uint64_t space_measure(struct replica *replica)
 }
 
 /*
- * The free space that the Raft log needs. To replace entries, libraft writes a shorter copy of one segment while it
- * allocates the next one. The ballast is larger than this.
+ * The free space that the Raft log needs: for its next segment, or for the shorter copy of one that replaces entries.
+ * libraft waits for the first, so only the second must fit. Asking for both would hold up a follower that can go on.
  */
 static uint64_t raft_need_bytes(const struct space *space)
 {
-    return 2 * space->segment_bytes;
+    return space->segment_bytes + MIB;
 }
 
 bool space_allows_truncation(struct replica *replica)
