@@ -4,6 +4,7 @@
  * Each run harms only one node, because two nodes that lose the same entry may leave no copy of it.
  */
 #include <dirent.h>
+#include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -11,6 +12,7 @@
 #include <unistd.h>
 
 #include "service/cluster/replica/applier.h"
+#include "service/cluster/replica/entry_sums.h"
 #include "service/cluster/replica/fetch.h"
 #include "service/cluster/replica/health.h"
 #include "tests/simulation/apply_faults.h"
@@ -294,12 +296,91 @@ static bool has_checked_entries(void)
     return replica != NULL && !node_files_are_unchecked(&replica->files);
 }
 
-/* A node that has taken a peer's state has the peer's sums, but may have kept a wrong entry until it has compared it.
- */
+static bool peers_disagree; /* with the victim, and with each other */
+static bool fails_read;     /* the victim's next one for a sum */
+static bool is_summing;
+
+REPLACE(enum walrus_code, entry_sums_answer, struct replica *replica, struct topic_list *topics,
+        const struct peer_call *call, struct buffer *reply, struct walrus_error *error)
+{
+    if (!peers_disagree)
+        return REAL(entry_sums_answer)(replica, topics, call, reply, error);
+    wire_put_number(reply, replica->config.node_id);
+    return WALRUS_OK;
+}
+
+REPLACE(enum walrus_code, entry_sums_read, struct replica *replica, struct topic_list *topics, struct entry_range range,
+        uint64_t most_bytes, struct entry_sum *result, struct walrus_error *error)
+{
+    is_summing = true;
+    enum walrus_code code = REAL(entry_sums_read)(replica, topics, range, most_bytes, result, error);
+    is_summing = false;
+    return code;
+}
+
+REPLACE(enum walrus_code, walrus_seek_sequence, struct walrus_topic *topic, uint64_t sequence,
+        struct walrus_position *position, struct walrus_error *error)
+{
+    if (!fails_read || !is_summing || sim_own_node() != victim)
+        return REAL(walrus_seek_sequence)(topic, sequence, position, error);
+    fails_read = false;
+    return service_fail(error, WALRUS_E_IO, EIO, "cannot read a segment: %s", strerror(EIO));
+}
+
+static struct repair_state repair_of_victim(void)
+{
+    const struct replica *replica = drill_replica(victim);
+    return replica != NULL ? replica->repair : (struct repair_state){0};
+}
+
+/* A start compares only the entries of its image, because it applies the later ones anew. */
+static void restart_unchecked(void)
+{
+    char path[PATH_MAX];
+    const uint64_t index = drill_replica(victim)->machine.applied_index;
+    drill_begin();
+    DRILL_AWAIT(drill_replica(victim)->stored_index >= index, DIGEST_WAIT_MS, "the node stores no image");
+    drill_hold_down(victim);
+    (void)snprintf(path, sizeof path, "%s/.shard-1/unchecked", victim->dir);
+    int fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
+    SIM_CHECK(fd >= 0, "cannot create %s", path);
+    close(fd);
+    node_start(victim);
+}
+
+static void dispute_entries(void)
+{
+    peers_disagree = true;
+    restart_unchecked();
+    DRILL_AWAIT(repair_of_victim().has_disputed_entries, DIGEST_WAIT_MS, "a dispute about entries does not show");
+    sim_sleep_ms(4 * sim_election_ms());
+    SIM_CHECK(repair_of_victim().has_disputed_entries && !has_checked_entries(), "a dispute is forgotten");
+    peers_disagree = false;
+    DRILL_AWAIT(has_checked_entries(), DIGEST_WAIT_MS, "disputed entries are not compared again");
+    SIM_CHECK(!repair_of_victim().has_disputed_entries, "a dispute shows after it has ended");
+    sim_count("disputes about entries");
+}
+
+static void fail_read_of_entries(void)
+{
+    fails_read = true;
+    restart_unchecked();
+    DRILL_AWAIT(!fails_read && has_checked_entries(), DIGEST_WAIT_MS, "a failed read ends a comparison");
+    DRILL_AWAIT(repair_of_victim().repairs > 0, DIGEST_WAIT_MS, "a failed read does not reach the healer");
+    sim_count("failed reads in a comparison");
+}
+
+/* A node that has taken a peer's state has the peer's sums, but may keep a wrong entry until it has compared it. */
 static void finish_difference(void)
 {
     DRILL_AWAIT(has_checked_entries(), DIGEST_WAIT_MS, "node %" PRIu64 " does not compare its entries", victim->id);
     read_everywhere();
+    if (drill_info(victim, TOPIC).next_sequence == 0)
+        return;
+    if (sim_percent(15))
+        dispute_entries();
+    else if (sim_percent(15))
+        fail_read_of_entries();
 }
 
 const struct scenario difference_scenario = {.name = "difference",

@@ -1,6 +1,8 @@
 #include "service/cluster/replica/cross_check.h"
 
 #include <inttypes.h>
+#include <poll.h>
+#include <stdlib.h>
 #include <sys/param.h>
 
 #include "service/base/clock.h"
@@ -12,8 +14,9 @@
 #define STEP_BYTES ((uint64_t)4 << 20)
 #define REST_FACTOR 9 /* the comparison works for a tenth of the time, so that it slows no client down */
 #define RETRY_MS 1000
-#define DELETED_RETRY_MS 10000
+#define ROUND_PAUSE_MS 10000 /* before deleted and disputed topics are tried again */
 #define CALL_TIMEOUT_MS 10000
+#define STOP_CHECK_MS 100
 
 /* One comparison of the whole log. */
 struct pass {
@@ -22,6 +25,13 @@ struct pass {
     struct topic_list topics;
     struct peer peer;
     uint64_t peer_id; /* 0: `peer` is closed */
+    bool has_dispute; /* in this round through the topics */
+};
+
+struct judges {
+    struct roster present; /* the other voters that answer and know the call */
+    unsigned voter_count;
+    unsigned other_count; /* the voters apart from this node, which may be a standby */
 };
 
 enum verdict { VERDICT_AGREED, VERDICT_OUTVOTED, VERDICT_DISPUTED, VERDICT_OPEN };
@@ -48,20 +58,35 @@ static void disconnect(struct pass *pass)
     pass->peer_id = 0;
 }
 
-/* The other voters that answer and know the call. Returns the number of all voters. */
-static unsigned find_judges(struct replica *replica, struct roster *judges)
+static void find_judges(struct replica *replica, struct judges *judges)
 {
     const struct roster *roster = &replica->identity.roster;
-    judges->count = 0;
+    *judges = (struct judges){0};
     pthread_mutex_lock(&replica->mutex);
     for (unsigned i = 0; i < roster->count; i++) {
-        const struct report *report = replica_report_locked(replica, roster->members[i].id);
-        if (roster->members[i].is_voter && report->answers && report->level >= LEVEL_4)
-            judges->members[judges->count++] = roster->members[i];
+        const struct roster_member *member = &roster->members[i];
+        const struct report *report = replica_report_locked(replica, member->id);
+        if (!member->is_voter || member->id == replica->config.node_id)
+            continue;
+        judges->other_count++;
+        if (report->answers && report->level >= LEVEL_4)
+            judges->present.members[judges->present.count++] = *member;
     }
-    unsigned voters = roster_voters(roster);
+    judges->voter_count = roster_voters(roster);
     pthread_mutex_unlock(&replica->mutex);
-    return voters;
+}
+
+/* Waits in short steps, so that a frozen peer does not hold up a stop. */
+static enum walrus_code await_reply(struct pass *pass, struct walrus_slice *result)
+{
+    const uint64_t end_ms = monotonic_ms() + CALL_TIMEOUT_MS;
+    enum walrus_code code = WALRUS_OK;
+    while (!peer_try_receive(&pass->peer, &code, result)) {
+        if (!goes_on(pass) || monotonic_ms() >= end_ms)
+            return WALRUS_E_IO;
+        (void)poll(&(struct pollfd){.fd = pass->peer.link.fd, .events = POLLIN}, 1, STOP_CHECK_MS);
+    }
+    return code;
 }
 
 static bool ask(struct pass *pass, const struct roster_member *judge, struct entry_range range, uint64_t *sum)
@@ -75,7 +100,9 @@ static bool ask(struct pass *pass, const struct roster_member *judge, struct ent
         code = peer_dial(pass->replica, judge->address, judge->id, PURPOSE_CALLS, &pass->peer, NULL);
     }
     if (code == WALRUS_OK)
-        code = peer_call(&pass->peer, &call, CALL_TIMEOUT_MS, &result, NULL);
+        code = peer_send(&pass->peer, &call, PEER_TIMEOUT_MS, NULL);
+    if (code == WALRUS_OK)
+        code = await_reply(pass, &result);
     if (code != WALRUS_OK || result.length != sizeof *sum) {
         disconnect(pass);
         return false;
@@ -85,24 +112,24 @@ static bool ask(struct pass *pass, const struct roster_member *judge, struct ent
 }
 
 /* One peer that agrees is enough. Only a majority of the voters can make the node give up its blocks. */
-static enum verdict judge(struct pass *pass, const struct roster *judges, unsigned voters, const struct entry_sum *own)
+static enum verdict judge(struct pass *pass, const struct judges *judges, const struct entry_sum *own)
 {
     uint64_t sums[MEMBERS_MAX];
     unsigned count = 0;
-    for (unsigned i = 0; i < judges->count && goes_on(pass); i++) {
+    for (unsigned i = 0; i < judges->present.count && goes_on(pass); i++) {
         uint64_t sum = 0;
         unsigned same = 0;
-        if (!ask(pass, &judges->members[i], own->range, &sum))
+        if (!ask(pass, &judges->present.members[i], own->range, &sum))
             continue;
         if (sum == own->sum)
             return VERDICT_AGREED;
         sums[count++] = sum;
         for (unsigned j = 0; j < count; j++)
             same += sums[j] == sum;
-        if (2 * same > voters)
+        if (2 * same > judges->voter_count)
             return VERDICT_OUTVOTED;
     }
-    return count > 0 && count + 1 >= voters ? VERDICT_DISPUTED : VERDICT_OPEN;
+    return count > 0 && count == judges->other_count ? VERDICT_DISPUTED : VERDICT_OPEN;
 }
 
 /* ---- the entries ---- */
@@ -116,69 +143,107 @@ static bool is_unchanged(struct pass *pass, const struct entry_sum *own)
            again.sum == own->sum;
 }
 
-/* Compares the first entries of `left`, and removes them from it. After a failure it has removed none. */
+static void report_dispute(struct pass *pass, struct entry_range range)
+{
+    pass->has_dispute = true;
+    if (health_set_disputed_entries(pass->replica, true))
+        say(SAY_ERROR,
+            "entries %" PRIu64 " to %" PRIu64 " of the topic with id %" PRIu64
+            " differ from those of the other nodes, and no majority shows which are right",
+            range.from, range.until - 1, range.topic_id);
+}
+
+/*
+ * Compares the first entries of `left`, and removes them from it. After a failure it has removed none. A dispute gives
+ * WALRUS_E_REFUSED.
+ */
 static enum walrus_code compare_some(struct pass *pass, struct entry_range *left)
 {
     struct replica *replica = pass->replica;
-    struct roster judges;
+    struct judges judges;
     struct entry_sum own;
     struct walrus_error error;
-    unsigned voters = find_judges(replica, &judges);
-    if (judges.count == 0)
+    find_judges(replica, &judges);
+    /* An operator settles a dispute by a recovery, which leaves one voter. */
+    if (judges.other_count == 0)
+        (void)health_set_disputed_entries(replica, false);
+    if (judges.present.count == 0)
         return WALRUS_E_WOULD_BLOCK;
     enum walrus_code code = entry_sums_read(replica, &pass->topics, *left, STEP_BYTES, &own, &error);
     if (code != WALRUS_OK)
         return code;
     /* Later entries were applied to the peer's state, so the digests cover them. */
     left->until = MIN(left->until, own.next_sequence);
-    enum verdict verdict = own.range.from < own.range.until ? judge(pass, &judges, voters, &own) : VERDICT_AGREED;
+    enum verdict verdict = own.range.from < own.range.until ? judge(pass, &judges, &own) : VERDICT_AGREED;
     if (verdict == VERDICT_OUTVOTED && is_unchanged(pass, &own))
         health_report_divergence(replica, replica->machine.applied_index);
     if (verdict == VERDICT_OUTVOTED || verdict == VERDICT_OPEN)
         return WALRUS_E_WOULD_BLOCK;
-    if (verdict == VERDICT_DISPUTED)
-        say(SAY_ERROR,
-            "entries %" PRIu64 " to %" PRIu64 " of the topic with id %" PRIu64
-            " differ from those of the other nodes, and no majority shows which are right",
-            own.range.from, own.range.until - 1, left->topic_id);
+    if (verdict == VERDICT_DISPUTED) {
+        report_dispute(pass, own.range);
+        return WALRUS_E_REFUSED;
+    }
     left->from = own.range.until;
     return WALRUS_OK;
 }
 
-/* False if the topic must be compared later. A deleted one cannot be read, but it may be restored. */
-static bool compare_topic(struct pass *pass, uint64_t id)
+/*
+ * False if the rest of the topic must be compared later. A deleted one cannot be read, but it may be restored. A
+ * dispute can end by a trim, or by a change of the voters.
+ */
+static bool compare_topic(struct pass *pass, struct entry_range *left)
 {
-    struct entry_range left = {.topic_id = id, .until = UINT64_MAX};
-    while (left.from < left.until && goes_on(pass)) {
+    while (left->from < left->until && goes_on(pass)) {
         uint64_t began_ms = monotonic_ms();
-        enum walrus_code code = compare_some(pass, &left);
-        if (code == WALRUS_E_NOT_FOUND || code == WALRUS_E_DELETED)
+        enum walrus_code code = compare_some(pass, left);
+        if (code == WALRUS_E_NOT_FOUND || code == WALRUS_E_DELETED || code == WALRUS_E_REFUSED)
             return code == WALRUS_E_NOT_FOUND;
-        rest(pass, code == WALRUS_OK ? MIN(REST_FACTOR * (monotonic_ms() - began_ms), RETRY_MS) : RETRY_MS);
+        rest(pass, code == WALRUS_OK ? REST_FACTOR * (monotonic_ms() - began_ms) : RETRY_MS);
     }
-    return left.from >= left.until;
+    return left->from >= left->until;
+}
+
+/* A range for all entries of each topic. NULL after a failure. */
+static struct entry_range *list_ranges(struct pass *pass, size_t *count)
+{
+    struct walrus_error error;
+    if (topic_list_renew(&pass->topics, pass->replica, &error) != WALRUS_OK)
+        return NULL;
+    struct entry_range *ranges = calloc(pass->topics.count + 1, sizeof *ranges);
+    if (ranges == NULL)
+        return NULL;
+    *count = pass->topics.count;
+    for (size_t i = 0; i < *count; i++)
+        ranges[i] = (struct entry_range){.topic_id = pass->topics.items[i].id, .until = UINT64_MAX};
+    return ranges;
+}
+
+/* Moves the ranges that are not done to the front, and returns their number. */
+static size_t compare_round(struct pass *pass, struct entry_range *ranges, size_t count)
+{
+    size_t left_count = 0;
+    pass->has_dispute = false;
+    for (size_t i = 0; i < count; i++) {
+        if (!compare_topic(pass, &ranges[i]))
+            ranges[left_count++] = ranges[i];
+    }
+    disconnect(pass);
+    if (goes_on(pass) && !pass->has_dispute)
+        (void)health_set_disputed_entries(pass->replica, false);
+    return left_count;
 }
 
 static void *compare_all(void *argument)
 {
     struct cross_check *check = argument;
     struct pass pass = {.check = check, .replica = check->replica};
-    struct topic_list wanted = {0}; /* an id of 0 stands for a topic that is done */
-    struct walrus_error error;
-    while (goes_on(&pass) && topic_list_renew(&wanted, pass.replica, &error) != WALRUS_OK)
+    struct entry_range *ranges = NULL;
+    size_t count = 0;
+    while (goes_on(&pass) && (ranges = list_ranges(&pass, &count)) == NULL)
         rest(&pass, RETRY_MS);
-    for (size_t left = wanted.count; left > 0 && goes_on(&pass);) {
-        for (size_t i = 0; i < wanted.count; i++) {
-            if (wanted.items[i].id != 0 && compare_topic(&pass, wanted.items[i].id)) {
-                wanted.items[i].id = 0;
-                left--;
-            }
-        }
-        disconnect(&pass);
-        if (left > 0)
-            rest(&pass, DELETED_RETRY_MS);
-    }
-    topic_list_free(&wanted);
+    while (ranges != NULL && goes_on(&pass) && (count = compare_round(&pass, ranges, count)) > 0)
+        rest(&pass, ROUND_PAUSE_MS);
+    free(ranges);
     topic_list_free(&pass.topics);
     check->has_ended = true;
     return NULL;
@@ -207,13 +272,20 @@ void cross_check_end(struct cross_check *check)
     check->is_running = false;
 }
 
+static void remove_marker(struct replica *replica)
+{
+    if (node_files_are_unchecked(&replica->files) &&
+        node_files_set_unchecked(&replica->files, false, NULL) == WALRUS_OK)
+        say(SAY_INFO, "the peers have confirmed the entries that this node had kept");
+}
+
 void cross_check_work(struct cross_check *check)
 {
     struct replica *replica = check->replica;
     if (check->is_running && check->has_ended) {
         cross_check_end(check);
         if (!check->is_owed && !replica_is_stopping(replica))
-            (void)node_files_set_unchecked(&replica->files, false, NULL);
+            remove_marker(replica);
     }
     if (!check->is_owed || check->is_running)
         return;

@@ -4,7 +4,8 @@
  * A node that has applied something differently can have blocks that are valid but wrong. The next digest shows that,
  * unless the node replaces its state first: it then has the peer's sums, and keeps its own blocks. So a thread compares
  * all entries after such a replacement, slowly, while the node serves. A node that a majority outvotes copies the log
- * again. The file `unchecked` makes a restart begin the comparison anew.
+ * again. Without such a majority it shows `differs`, and asks again from time to time. The file `unchecked` stays until
+ * all entries are confirmed, and makes a restart begin the comparison anew.
  *
  * These functions are for the applier's thread.
  */

@@ -184,10 +184,11 @@ enum walrus_code entry_sums_read(struct replica *replica, struct topic_list *top
         range.from = MIN(MAX(range.from, topic.info.first_sequence), range.until);
         *result = (struct entry_sum){.range = range, .next_sequence = topic.info.next_sequence};
     }
-    if (code == WALRUS_OK && range.from < range.until)
+    bool reads = code == WALRUS_OK && range.from < range.until;
+    if (reads)
         code = sum_range(topic.handle, most_bytes, result, error);
     /* Reported before the log can be replaced, so that no finding outlives its repair. */
-    if (code == WALRUS_E_DAMAGED)
+    if (code == WALRUS_E_DAMAGED || (reads && code == WALRUS_E_IO))
         health_report_damage(replica, error);
     walrus_topic_close(topic.handle);
     points_leave_log(service->points);

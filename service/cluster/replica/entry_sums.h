@@ -35,8 +35,9 @@ struct entry_sum {
 };
 
 /*
- * Sums the first entries of the range that the replica has, and stops after about `most_bytes`. Damage is reported to
- * the healer. WALRUS_E_DELETED if the topic can be restored, and WALRUS_E_NOT_FOUND if it is gone for good.
+ * Sums the first entries of the range that the replica has, and stops after about `most_bytes`. Damage and failed
+ * reads are reported to the healer. WALRUS_E_DELETED if the topic can be restored, and WALRUS_E_NOT_FOUND if it is gone
+ * for good.
  */
 enum walrus_code entry_sums_read(struct replica *replica, struct topic_list *topics, struct entry_range range,
                                  uint64_t most_bytes, struct entry_sum *result, struct walrus_error *error);

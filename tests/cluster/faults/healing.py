@@ -380,7 +380,9 @@ class CatchUp(unittest.TestCase):
             fill(one, 2 << 10)
             with traffic_below(4 << 10):
                 three.start()
-            wait_until(lambda: not (three.data / ".shard-1" / "unchecked").exists(), "its peers confirm its entries")
+            # The node says this only when it removes the file.
+            wait_until(lambda: "have confirmed" in three.messages_of_this_run(), "its peers confirm its entries")
+            self.assertFalse((three.data / ".shard-1" / "unchecked").exists())
             self.assertNotIn("differ", three.messages())
             self.assertEqual((three.mount / "filler").read_bytes(), (one.mount / "filler").read_bytes())
             damage_text(three, "topic_data", "job-010")
