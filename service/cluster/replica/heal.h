@@ -6,7 +6,7 @@
  *   mutation that met the damage gives its usual result. If no peer can help, the node goes on and tries again later.
  * - A replacement takes a peer's state. It serves a new node, a node that is too far behind for the Raft log, and a
  *   node whose state is lost or has diverged. The node then skips the Raft entries that this state includes, and
- * compares the entries that it has kept with its peers' (cross_check.h).
+ *   compares the entries that it has kept with its peers' (cross_check.h).
  *
  * Writing the new image decides: a start after that finds the staged files. Where no image fits the files for a
  * moment, the node removes its image first, and a start then asks a peer.

@@ -72,6 +72,15 @@ void health_report_divergence(struct replica *replica, uint64_t index)
             index);
 }
 
+bool health_set_disputed_entries(struct replica *replica, bool are_disputed)
+{
+    pthread_mutex_lock(&replica->mutex);
+    bool changes = replica->repair.has_disputed_entries != are_disputed;
+    replica->repair.has_disputed_entries = are_disputed;
+    pthread_mutex_unlock(&replica->mutex);
+    return changes;
+}
+
 void health_count_repair(struct replica *replica, const char *what)
 {
     pthread_mutex_lock(&replica->mutex);

@@ -16,6 +16,9 @@ void health_lose_state(struct replica *replica, uint64_t index, const char *why)
 /* The state differs from the majority's, so nothing of it may be served or kept. */
 void health_report_divergence(struct replica *replica, uint64_t index);
 
+/* Whether entries differ from the other voters', and no majority shows which are right. True if that has changed. */
+bool health_set_disputed_entries(struct replica *replica, bool are_disputed);
+
 /* Counts damage that the caller has repaired by itself. */
 void health_count_repair(struct replica *replica, const char *what);
 

@@ -77,7 +77,7 @@ static enum node_health health_locked(const struct replica *replica)
         return HEALTH_HEALING;
     if (suspects_exist(&replica->repair.suspects))
         return HEALTH_DAMAGED;
-    return replica->repair.is_disputed ? HEALTH_DIFFERS : HEALTH_OK;
+    return replica->repair.is_disputed || replica->repair.has_disputed_entries ? HEALTH_DIFFERS : HEALTH_OK;
 }
 
 void replica_view(struct replica *replica, struct replica_view *view)
@@ -85,7 +85,7 @@ void replica_view(struct replica *replica, struct replica_view *view)
     pthread_mutex_lock(&replica->mutex);
     *view = replica->view;
     view->health = health_locked(replica);
-    view->sees_difference = replica->repair.sees_difference;
+    view->sees_difference = replica->repair.sees_difference || replica->repair.has_disputed_entries;
     view->damages = replica->repair.damages;
     view->repairs = replica->repair.repairs;
     view->scrubs = replica->scrub.ended_count;

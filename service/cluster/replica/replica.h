@@ -46,12 +46,13 @@ struct suspects {
 struct repair_state {
     struct suspects suspects;
     bool has_diverged;
-    bool sees_difference;    /* see struct replica_view */
-    bool is_disputed;        /* besides, no majority has this node's digest */
-    uint64_t diverged_index; /* digests up to here have been acted on */
-    uint64_t required_index; /* no older image may be loaded */
-    uint64_t offered_index;  /* of a leader's snapshot, until the applier has tried to reach it */
-    uint64_t retry_at_ms;    /* of a repair that has failed */
+    bool sees_difference;      /* see struct replica_view */
+    bool is_disputed;          /* besides, no majority has this node's digest */
+    bool has_disputed_entries; /* see cross_check.h */
+    uint64_t diverged_index;   /* digests up to here have been acted on */
+    uint64_t required_index;   /* no older image may be loaded */
+    uint64_t offered_index;    /* of a leader's snapshot, until the applier has tried to reach it */
+    uint64_t retry_at_ms;      /* of a repair that has failed */
     uint64_t damages;
     uint64_t repairs;
 };
