@@ -81,6 +81,32 @@ static void an_empty_folder_is_deleted(void **state)
     assert_int_equal(first_verb(), STEWARD_DELETE);
 }
 
+/* Version 0.2.3 does not update the list, so it can lack a copy. */
+static void a_recovered_copy_opens_with_a_stale_list(void **state)
+{
+    (void)state;
+    make_folder(&(struct identity){.group_id = GROUP_ID + 1, .former_id = GROUP_ID, .node_id = 1, .joined = true});
+    replica_files_examine(dir, SHARD, &event.facts.files);
+    event.facts.own = (struct own_copy){.has_list = true};
+    assert_int_equal(first_verb(), STEWARD_RESUME);
+    event.facts.place.group_id = GROUP_ID + 2;
+    assert_int_equal(first_verb(), STEWARD_SET_ASIDE);
+}
+
+static void the_layout_stands_in_for_an_unreadable_list(void **state)
+{
+    (void)state;
+    make_folder(&(struct identity){.group_id = GROUP_ID, .node_id = 1, .joined = true});
+    replica_files_examine(dir, SHARD, &event.facts.files);
+    event.facts.own = (struct own_copy){.is_unknown = true};
+    assert_int_equal(first_verb(), STEWARD_RESUME);
+    event.facts.place.group_id = GROUP_ID + 1;
+    assert_int_equal(first_verb(), STEWARD_WAIT);
+    event.facts.has_place = false;
+    event.facts.place = (struct layout_shard){0};
+    assert_int_equal(first_verb(), STEWARD_WAIT);
+}
+
 static void create_file(int dir_fd, const char *name)
 {
     int fd = openat(dir_fd, name, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
@@ -126,6 +152,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_teardown(a_lack_of_descriptors_deletes_no_member, remove_folder),
         cmocka_unit_test_teardown(an_empty_folder_is_deleted, remove_folder),
+        cmocka_unit_test_teardown(a_recovered_copy_opens_with_a_stale_list, remove_folder),
+        cmocka_unit_test_teardown(the_layout_stands_in_for_an_unreadable_list, remove_folder),
         cmocka_unit_test_teardown(an_unfinished_first_folder_is_no_old_copy, remove_folder),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

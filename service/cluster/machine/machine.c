@@ -423,8 +423,10 @@ static enum walrus_code command_rename(struct step *step, const uint8_t *body, s
     const struct rename_site site = {
         machine->service, &machine->fence, {.time_ns = machine->time_ns, .first_id = machine->first_id}};
     machine->policy_version++;
+    enum walrus_code code = rename_apply(&site, body, size, step->result.error);
+    /* Only now, so that a backup repeats a point that it took between the unlink and the restore. */
     machine->mutation_count++;
-    return rename_apply(&site, body, size, step->result.error);
+    return code;
 }
 
 static enum walrus_code raise_level(struct step *step, uint64_t level)

@@ -143,7 +143,8 @@ static enum walrus_code recover_shard(struct cluster_node *node, struct walrus_e
     return WALRUS_OK;
 }
 
-static bool has_other_shards(const char *dir)
+/* A shard whose folder only a cluster with shards has, or 0. */
+static uint64_t find_placed_shard(const char *dir)
 {
     for (uint64_t id = FIRST_SHARD; id <= SHARDS_MAX; id++) {
         struct replica_files files;
@@ -151,9 +152,9 @@ static bool has_other_shards(const char *dir)
         replica_files_examine(dir, id, &files);
         replica_files_log_dir(dir, id, log_dir);
         if (files.has_folder && strcmp(log_dir, dir) != 0)
-            return true;
+            return id;
     }
-    return false;
+    return 0;
 }
 
 /* Returns with `*is_sharded` if the node must begin with the directory instead. */
@@ -162,10 +163,18 @@ static enum walrus_code open_first(struct cluster_node *node, bool *is_sharded, 
     struct replica_files files;
     replica_files_examine(node->dir, DIRECTORY_SHARD, &files);
     node->has_directory = files.identity.group_id != 0;
+    const bool has_begun_conversion = files.has_folder || replica_files_are_marked(node->dir);
     bool has_only_directory = files.has_log;
     replica_files_examine(node->dir, FIRST_SHARD, &files);
     has_only_directory &= !files.has_folder;
-    *is_sharded = replica_files_are_marked(node->dir) || has_only_directory || has_other_shards(node->dir);
+    const uint64_t placed = find_placed_shard(node->dir);
+    /* The mark cannot be taken back, so a folder from elsewhere must not cause it. */
+    if (!has_begun_conversion && files.identity.joined && placed > FIRST_SHARD)
+        return service_fail(error, WALRUS_E_NOT_EMPTY, ENOTEMPTY,
+                            "'%s' belongs to a cluster without shards, but has the folder .shard-%" PRIu64
+                            "; move that folder away",
+                            node->dir, placed);
+    *is_sharded = replica_files_are_marked(node->dir) || has_only_directory || placed != 0;
     if (*is_sharded)
         return WALRUS_OK;
     enum walrus_code code = steward_create(node, FIRST_SHARD, error);

@@ -364,22 +364,32 @@ static enum walrus_code remove_with_shards(struct request *request)
 
 typedef enum walrus_code request_handler(struct request *request);
 
+/*
+ * If the directory's founder has died, only a new request ends the conversion. Its directory takes the members from the
+ * first shard, and then has the change already.
+ */
+static enum walrus_code fail_as_incomplete(struct request *request)
+{
+    return service_fail(request->error, WALRUS_E_TIMED_OUT, ETIMEDOUT,
+                        "the change is incomplete, because the cluster is being converted to shards; run 'walrus "
+                        "cluster shards' again, and then repeat this command unless 'walrus cluster status' shows the "
+                        "change");
+}
+
 /* This node's copy of the directory may not know a member that has just joined. */
 static enum walrus_code change_in_directory(struct request *request, request_handler *with_shards)
 {
     struct cluster_node *node = request->node;
     struct peer_visit visit;
     if (!conversion_await_directory(node))
-        return service_fail(request->error, WALRUS_E_TIMED_OUT, ETIMEDOUT,
-                            "the change is incomplete, because the cluster is being converted to shards; run the "
-                            "command again when 'walrus cluster shards' has succeeded");
+        return fail_as_incomplete(request);
     struct replica *directory = peer_port_borrow(node->port, DIRECTORY_SHARD, &visit);
     enum walrus_code code = directory != NULL
                                 ? replicated_command(directory->service, COMMAND_BARRIER, NULL, 0, request->error)
                                 : WALRUS_OK;
     peer_port_return(node->port, &visit);
     if (code != WALRUS_OK)
-        return code;
+        return fail_as_incomplete(request);
     return node->is_marked ? with_shards(request) : pass_to(request, DIRECTORY_SHARD);
 }
 
@@ -397,12 +407,12 @@ static enum walrus_code change_member(struct request *request, request_handler *
         return first;
     /* A node that has left hears nothing more, so it joins only a directory that it knows already. */
     const bool is_self = strtoull(request->text, NULL, 10) == node->config.node_id;
-    enum walrus_code code = first == WALRUS_OK && !is_self ? conversion_catch_up(node, request->error) : WALRUS_OK;
-    if (code != WALRUS_OK)
-        return code;
+    /* The change is committed, so a failure to catch up must not fail the request. */
+    if (first == WALRUS_OK && !is_self)
+        (void)conversion_catch_up(node, request->error);
     if (!conversion_has_begun(node))
         return first;
-    code = change_in_directory(request, with_shards);
+    enum walrus_code code = change_in_directory(request, with_shards);
     return code == WALRUS_E_NOT_FOUND ? first : code;
 }
 
@@ -415,7 +425,7 @@ static enum walrus_code check_not_converting(struct request *request)
         return WALRUS_OK;
     node_neighbors(node, &neighbors);
     int index = neighbors_find(&neighbors, request->numbers[0]);
-    if (index < 0 || !neighbors.answers[index])
+    if (index < 0 || !neighbors.answers[index] || !answers_now(node, &neighbors.roster.members[index]))
         return WALRUS_OK;
     return service_fail(request->error, WALRUS_E_WOULD_BLOCK, EAGAIN,
                         "cannot remove node %" PRIu64 " while it runs and the cluster is being converted to shards; "

@@ -11,6 +11,7 @@
 #include "service/remote/router/router.h"
 #include "service/cluster/shards/backup_points.h"
 #include "service/cluster/shards/directory_requests.h"
+#include "service/cluster/shards/folder_aside.h"
 #include "service/cluster/replica/peer.h"
 #include "service/cluster/replica/replica_files.h"
 
@@ -141,15 +142,37 @@ enum walrus_code conversion_resume(struct cluster_node *node, struct walrus_erro
     return code == WALRUS_OK ? put_to_use(node, error) : code;
 }
 
-static enum walrus_code discard_directory(struct cluster_node *node, struct walrus_error *error)
+enum directory_stage { DIRECTORY_UNKNOWN, DIRECTORY_BEGUN, DIRECTORY_READY };
+
+/* DIRECTORY_UNKNOWN unless the node's directory runs, and its layout is that of the first shard's cluster. */
+static enum directory_stage find_stage(const struct cluster_node *node, const struct replica *first)
 {
+    enum directory_stage stage = DIRECTORY_UNKNOWN;
+    struct layout *layout = node->directory != NULL ? malloc(sizeof *layout) : NULL;
+    if (layout != NULL && layout_read(node->directory->service, READ_STALE, layout, NULL) == WALRUS_OK &&
+        layout->cluster_id == first->group_id)
+        stage = layout->is_ready ? DIRECTORY_READY : DIRECTORY_BEGUN;
+    free(layout);
+    return stage;
+}
+
+/* A log that the node cannot recognize may be another cluster's directory, or a part of a backup, so it is kept. */
+static enum walrus_code discard_directory(struct cluster_node *node, const struct replica *first,
+                                          struct walrus_error *error)
+{
+    const bool is_own = find_stage(node, first) == DIRECTORY_BEGUN;
     struct replica_files files;
     /* Once the node is marked, its directory is the cluster's, and has the map of all names. */
     INVARIANT(!node->is_marked);
     conversion_close_directory(node);
     node->has_directory = false;
     replica_files_examine(node->dir, DIRECTORY_SHARD, &files);
-    return files.has_folder ? replica_files_delete(node->dir, DIRECTORY_SHARD, error) : WALRUS_OK;
+    if (!files.has_folder)
+        return WALRUS_OK;
+    if (is_own || (!files.has_log && !files.is_unreadable))
+        return replica_files_delete(node->dir, DIRECTORY_SHARD, error);
+    return folder_set_aside(node->dir, DIRECTORY_SHARD, files.identity.group_id,
+                            "the folder .shard-0 holds a shard directory that this cluster does not use; it", error);
 }
 
 static enum walrus_code send_fence(struct replica *first, enum fence_verb verb, uint64_t directory_id,
@@ -245,15 +268,6 @@ static enum walrus_code close_fence(struct replica *directory, struct replica *f
     return send_fence(first, FENCE_CLOSE, directory->group_id, error);
 }
 
-static bool has_ready_layout(struct replica *directory)
-{
-    struct layout *layout = malloc(sizeof *layout);
-    bool is_ready =
-        layout != NULL && layout_read(directory->service, READ_STALE, layout, NULL) == WALRUS_OK && layout->is_ready;
-    free(layout);
-    return is_ready;
-}
-
 static enum walrus_code advance(struct cluster_node *node, struct replica *first, struct walrus_error *error)
 {
     struct replica_files files = {0};
@@ -277,14 +291,14 @@ static enum walrus_code advance(struct cluster_node *node, struct replica *first
      */
     bool is_replaced = is_current && !is_fenced && own != 0 && own != chosen;
     if (is_unfinished || is_replaced)
-        return discard_directory(node, error);
+        return discard_directory(node, first, error);
     if (node->directory == NULL && (own != 0 || (chosen != 0 && is_current) || is_fenced))
         code = join_directory(node, first, &files.identity, error);
     if (code != WALRUS_OK || node->directory == NULL)
         return code;
     if (!is_fenced && own == chosen && replica_leads(node->directory) && has_all_members(node->directory, first))
         return close_fence(node->directory, first, error);
-    if (!is_fenced && !has_ready_layout(node->directory))
+    if (!is_fenced && find_stage(node, first) != DIRECTORY_READY)
         return WALRUS_OK;
     code = replica_files_mark(node->dir, error);
     return code == WALRUS_OK ? put_to_use(node, error) : code;
@@ -408,7 +422,7 @@ static enum walrus_code begin_locked(struct cluster_node *node, struct wish *wis
     if (code == WALRUS_OK)
         code = send_fence(wish->first, FENCE_CHOOSE, 0, error);
     if (code == WALRUS_OK)
-        code = discard_directory(node, error);
+        code = discard_directory(node, wish->first, error);
     if (code != WALRUS_OK)
         return code;
     node_configure_replica(node, DIRECTORY_SHARD, node->directory_log, &config);

@@ -19,6 +19,7 @@
 struct own_copy {
     bool has_list; /* otherwise any folder counts as the node's own, as in versions before 0.2.4 */
     uint64_t group_id;
+    bool is_unknown; /* the list cannot be read */
 };
 
 /* Makes the list from the folders that exist, unless there is one. Call it before any steward uses the layout. */

@@ -2,9 +2,7 @@
 
 #include <errno.h>
 #include <inttypes.h>
-#include <stdio.h>
 #include <stdlib.h>
-#include <unistd.h>
 
 #include "service/base/clock.h"
 #include "service/base/invariant.h"
@@ -14,6 +12,7 @@
 #include "service/cluster/monitor/status.h"
 #include "service/cluster/monitor/refound_check.h"
 #include "service/cluster/shards/backup_points.h"
+#include "service/cluster/shards/folder_aside.h"
 #include "service/cluster/shards/janitor.h"
 #include "service/cluster/steward/janitor_rounds.h"
 #include "service/cluster/shards/letter_courier.h"
@@ -291,13 +290,6 @@ static enum walrus_code delete_copy(struct steward *steward, struct walrus_error
     return code == WALRUS_OK ? note_copy(steward, 0, error) : code;
 }
 
-static bool has_folder_aside(const struct steward *steward, uint64_t suffix)
-{
-    char path[PATH_MAX];
-    (void)snprintf(path, sizeof path, "%s/.shard-%" PRIu64 ".%016" PRIx64, steward->node->dir, steward->id, suffix);
-    return access(path, F_OK) == 0;
-}
-
 static enum walrus_code set_aside(struct steward *steward, uint64_t group_id, struct walrus_error *error)
 {
     const struct steward_facts *facts = &steward->event.facts;
@@ -305,14 +297,9 @@ static enum walrus_code set_aside(struct steward *steward, uint64_t group_id, st
     const uint64_t former_id = facts->place.former_id;
     const bool was_recovered =
         identity->given_up_by != 0 || (former_id != 0 && (former_id == group_id || former_id == identity->former_id));
-    uint64_t suffix = group_id;
-    while (has_folder_aside(steward, suffix))
-        suffix++;
-    say(SAY_WARN, "%s stays in .shard-%" PRIu64 ".%016" PRIx64 " until you delete it",
-        was_recovered ? "the shard was recovered on another node; this node's old copy"
-                      : "the shard's folder holds a copy that this cluster does not use; it",
-        steward->id, suffix);
-    enum walrus_code code = replica_files_set_aside(steward->node->dir, steward->id, suffix, error);
+    const char *subject = was_recovered ? "the shard was recovered on another node; this node's old copy"
+                                        : "the shard's folder holds a copy that this cluster does not use; it";
+    enum walrus_code code = folder_set_aside(steward->node->dir, steward->id, group_id, subject, error);
     return code == WALRUS_OK ? note_copy(steward, 0, error) : code;
 }
 
@@ -445,12 +432,11 @@ static void complain(struct replica *replica, enum steward_verb verb, const stru
 
 /* ---- the thread ---- */
 
-/* Without the list, the steward cannot tell whose folder it is, and so judges nothing by its files. */
 static void examine_folder(const struct steward *steward, struct steward_facts *facts)
 {
     replica_files_examine(steward->node->dir, steward->id, &facts->files);
     if (own_copies_read(steward->node->dir, steward->id, &facts->own, NULL) != WALRUS_OK)
-        facts->files = (struct replica_files){.has_folder = facts->files.has_folder, .is_unreadable = true};
+        facts->own = (struct own_copy){.is_unknown = true};
 }
 
 static void gather_facts(struct steward *steward, struct steward_facts *facts)

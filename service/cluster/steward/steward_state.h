@@ -140,7 +140,8 @@ struct steward_state {
     uint64_t group_id;       /* of the replica whose run has ended */
     uint64_t tried_group_id; /* that the layout had at the start of this turn */
     uint64_t pause_ms;
-    uint64_t until_ms; /* the end of the pause, or of the wait for the node's mark */
+    uint64_t until_ms;       /* the end of the pause, or of the wait for the node's mark */
+    const char *told_reason; /* why the folder stays closed, as last logged */
     struct duties duties;
 };
 

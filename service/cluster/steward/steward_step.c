@@ -13,6 +13,12 @@
 #define PAUSE_MIN_MS 200
 #define PAUSE_MAX_MS 30000
 
+/* Why a folder stays closed. */
+static const char NOT_LISTED[] = "this node does not list it as its own, and either the shard directory has not "
+                                 "answered yet or the cluster has no such shard";
+static const char LIST_UNKNOWN[] = "this node cannot read the file .sharded, which lists its own copies, and the shard "
+                                   "directory has not confirmed this one";
+
 static struct steward_action wait_until(uint64_t until_ms)
 {
     return (struct steward_action){STEWARD_WAIT, .until_ms = until_ms};
@@ -51,6 +57,14 @@ static struct steward_action found_if_due(const struct steward_state *state, con
     return (struct steward_action){place->awaits_restore || has_part ? STEWARD_FOUND_ON_PART : STEWARD_FOUND};
 }
 
+/* A copy that was refounded with --recover has a new group, and the layout names its former one until its claim. */
+static bool is_named_by_layout(const struct steward_facts *facts)
+{
+    const struct identity *identity = &facts->files.identity;
+    const uint64_t group_id = facts->place.group_id;
+    return group_id != 0 && (identity->group_id == group_id || identity->former_id == group_id);
+}
+
 /* Whether a replica has run in the folder, and neither the node's list nor a current layout says that it is its own. */
 static bool is_stranger(const struct steward_facts *facts)
 {
@@ -61,7 +75,7 @@ static bool is_stranger(const struct steward_facts *facts)
     /* A folder that has lost its identity counts as the copy that the node should have. */
     if (identity->group_id == 0)
         return !facts->files.is_unreadable && (own_id == 0 || own_id != facts->place.group_id);
-    if (identity->group_id == own_id || identity->group_id == facts->place.group_id)
+    if (identity->group_id == own_id || is_named_by_layout(facts))
         return false;
     /* The node may have crashed before it could list a group that it had founded or recovered. */
     if (own_id == OWN_COPY_FOUNDING)
@@ -69,8 +83,17 @@ static bool is_stranger(const struct steward_facts *facts)
     return own_id == 0 || own_id != identity->former_id;
 }
 
+static struct steward_action keep_closed(struct steward_state *state, const struct steward_facts *facts,
+                                         const char *reason, uint64_t now_ms)
+{
+    if (state->told_reason != reason)
+        say(SAY_WARN, "the folder .shard-%" PRIu64 " stays closed for now, because %s", state->shard, reason);
+    state->told_reason = reason;
+    return wait_while_closed(state, facts, now_ms);
+}
+
 /* A member opens without a layout, so that it votes at once. */
-static struct steward_action open_if_due(const struct steward_state *state, const struct steward_facts *facts,
+static struct steward_action open_if_due(struct steward_state *state, const struct steward_facts *facts,
                                          uint64_t now_ms)
 {
     const struct replica_files *files = &facts->files;
@@ -83,7 +106,9 @@ static struct steward_action open_if_due(const struct steward_state *state, cons
         return set_aside(identity->group_id);
     /* Opening a copy takes its log back to the last image, so a stranger is never opened. */
     if (is_stranger(facts))
-        return facts->has_place ? set_aside(identity->group_id) : wait_while_closed(state, facts, now_ms);
+        return facts->has_place ? set_aside(identity->group_id) : keep_closed(state, facts, NOT_LISTED, now_ms);
+    if (facts->own.is_unknown && files->was_member && !is_named_by_layout(facts))
+        return keep_closed(state, facts, LIST_UNKNOWN, now_ms);
     /* A member runs even if the layout does not want it, because its Raft group counts on it until its removal. */
     if (identity->joined)
         return (struct steward_action){STEWARD_RESUME, .group_id = identity->group_id};

@@ -315,6 +315,11 @@ static enum walrus_code switch_route(struct routed_shard *shard, struct service 
     fresh->service = local;
     fresh->is_local = local != NULL;
     fresh->generation = old->generation + 1;
+    /* The old route may have failed, and moving the cursors can take long. So reads leave it first. */
+    if (is_forced) {
+        fresh->may_lag = true;
+        shard->side = fresh->side;
+    }
     pthread_mutex_unlock(&shard->mutex);
     enum walrus_code code = move_cursors(old, fresh, is_forced, error);
     if (code != WALRUS_OK) {

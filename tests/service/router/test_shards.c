@@ -664,6 +664,28 @@ static void test_a_handle_reaches_no_successor_with_its_id(void **state)
     OK(service_close(recovered, &error));
 }
 
+static atomic_bool has_left_replica;
+
+static void note_route(void)
+{
+    has_left_replica = !shard_is_local(&((struct router *)service->own)->shards[2]);
+}
+
+static void test_reads_leave_a_failed_replica_before_its_cursors(void **state)
+{
+    struct service_cursor *cursor;
+    (void)state;
+    create_on(2, "t", "a");
+    topic = open_topic("t", 0);
+    OK(service_cursor_open(topic, NULL, NULL, &cursor, &error));
+    fake.shards[2].hooked_kind = MUTATION_CURSOR_OPEN;
+    fake.shards[2].hook = note_route;
+    router_detach(service, 2);
+    assert_true(has_left_replica);
+    OK(service_cursor_close(cursor, &error));
+    service_topic_close(topic);
+}
+
 static void *detach(void *has_ended)
 {
     router_detach(service, 2);
@@ -800,6 +822,7 @@ int main(void)
         SHARDED(test_holds_need_no_other_node),
         SHARDED(test_handles_survive_moves),
         SHARDED(test_a_handle_reaches_no_successor_with_its_id),
+        SHARDED(test_reads_leave_a_failed_replica_before_its_cursors),
         SHARDED(test_a_move_waits_for_pending_appends),
         SHARDED(test_work_goes_on_during_moves),
         SHARDED(test_clients),

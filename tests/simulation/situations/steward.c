@@ -54,6 +54,8 @@ static void choose_files(void)
     facts->own = (struct own_copy){0};
     if (sim_percent(70))
         facts->own = (struct own_copy){true, sim_percent(15) ? OWN_COPY_FOUNDING : group_or_none(20)};
+    else
+        facts->own.is_unknown = sim_percent(30);
 }
 
 static void choose_replica(const struct replica *model)
@@ -97,9 +99,12 @@ static bool may_be_own(void)
 {
     const struct identity *identity = &facts->files.identity;
     const uint64_t listed_id = facts->own.group_id;
-    if (!facts->own.has_list || !facts->files.was_member || facts->files.is_unreadable)
+    const uint64_t placed_id = facts->place.group_id;
+    if (placed_id != 0 && (identity->group_id == placed_id || identity->former_id == placed_id))
         return true;
-    if (identity->group_id != 0 && identity->group_id == facts->place.group_id)
+    if (facts->own.is_unknown)
+        return !facts->files.was_member;
+    if (!facts->own.has_list || !facts->files.was_member || facts->files.is_unreadable)
         return true;
     if (listed_id == OWN_COPY_FOUNDING)
         return identity->is_founder;
@@ -120,6 +125,8 @@ static void judge_while_closed(enum steward_verb verb)
     RULE(verb != STEWARD_DELETE || past.is_removed || !identity->joined, "only a removal deletes a member's copy");
     RULE(verb != STEWARD_SET_ASIDE || is_replaced || past.is_replaced || (!may_be_own() && facts->has_place),
          "only a replaced copy is set aside, or one that neither the node nor a current layout knows");
+    RULE(verb != STEWARD_SET_ASIDE || is_replaced || past.is_replaced || !facts->own.is_unknown,
+         "no copy counts as a stranger while the list cannot be read");
     RULE(verb == STEWARD_WAIT || verb == STEWARD_SET_ASIDE || past.is_removed || may_be_own(),
          "a stranger's folder is neither opened nor deleted");
     RULE(verb != STEWARD_RESUME || (identity->joined && !is_replaced), "a replaced copy never runs again");
