@@ -3,6 +3,7 @@ service_sources += files(
   'directory_calls.c',
   'dispatch.c',
   'gather.c',
+  'letter_targets.c',
   'listings.c',
   'names.c',
   'remote_router.c',
