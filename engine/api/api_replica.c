@@ -160,16 +160,6 @@ enum walrus_code walrus_letter_admit(const struct walrus_letter *letter, const s
     return dead_letter_admit(letter, path, depth, is_new, target, error);
 }
 
-enum walrus_code walrus_letter_check_readers(const char *source, const struct walrus_attributes *from,
-                                             size_t from_count, const struct walrus_attributes *to, size_t to_count,
-                                             struct walrus_error *error)
-{
-    const size_t most = WALRUS_NAME_MAX / 2 + 1;
-    if (from_count == 0 || from_count > most || to_count == 0 || to_count > most)
-        return error_set(error, WALRUS_E_INVALID, 0, "a topic's name has 1 to %zu components", most);
-    return dead_letter_check_paths(source, from, from_count - 1, to, to_count - 1, error);
-}
-
 void walrus_write_back(struct walrus_log *log)
 {
     segment_set_write_back_all(&log->segments);

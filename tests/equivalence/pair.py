@@ -11,6 +11,7 @@ import reopening
 import retention
 import rules
 import views
+import waiting_letters
 from plan import DELETING, LETTER_TOPICS, Step
 from rules import demand, has_failed
 from setups import REFERENCE, SETUPS, Side
@@ -217,6 +218,9 @@ class Pair:
                      for topic in LETTER_TOPICS if step.kind == "fail_job"}
         if moves_letters:
             self.letters = self.letter_counts(self.reference)
+        may_move = moves_letters and (not may_write or may_write[step.arguments[0][-2]])  # the word after --dead-letter
+        source = waiting_letters.private_source(self, step, file) if may_move else []
+        moved = waiting_letters.moved_from(self, source)
         users = [side.user(step.user) for side in self.sides]
         may_cross = self.tested.shards and placement.names_in(step)
         with events.disturbance(self, step, users[1].has_answered):
@@ -232,6 +236,7 @@ class Pair:
         results = [users[0].receive(), got]
         if results[0] != results[1]:
             self.reconcile(step, file, users, results)
+        waiting_letters.check(self, source, moved)
         remarks = " / ".join(user.remark.strip() for user in users if user.remark)
         self.compare(f"the result of {step.kind} ({self.outcomes(results)})", *results, remarks)
         if step.kind == "job_redrive" and results[0].endswith("redrove 0 jobs\n"):  # it has only read the topic

@@ -13,6 +13,7 @@ BITS = {"r": 4, "w": 2, "x": 1}
 DIFFERENCES = {
     "one shard": "shards.md: a batch across shards fails with EXDEV, and so does `topic restore --as`",
     "late letter": "consuming.md: a dead letter or a redriven job for another shard arrives after the call returns",
+    "waiting letter": "consuming.md: a dead letter waits while its target is too open, and the job stays acknowledged",
     "open file": "cluster.md: a file that is already open sees a write once its node has applied it",
     "late directory": "remote.md: in .work, an open topic that grows becomes a directory a moment later",
     "own partitions": "credentials.md: a credential that may not write partition 0 owns the partitions that it adds",

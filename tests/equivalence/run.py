@@ -30,6 +30,7 @@ from plan import DISTURBANCES, EVENTS, KINDS, ORPHANS, PLAIN_TOPICS, SUCCESS, Pl
 from rules import Difference, demand, has_failed  # noqa: E402
 from setups import SETUPS  # noqa: E402
 from users import USERS  # noqa: E402
+from waiting_letters import Parted  # noqa: E402
 
 LOOK_INTERVAL = 100
 # Kinds that a failure often needs none of.
@@ -99,6 +100,8 @@ class Runner:
                            f"{step.kind} has a wrong result on both sides", f"{result!r} instead of {step.gives!r}")
                 if len(done) % LOOK_INTERVAL == 0 or len(done) == len(steps) or step.during or step.kind in EVENTS:
                     self.timed("(looking)", self.pair.look)
+        except Parted:
+            pass
         except Difference as difference:
             self.pair.tested.is_spent |= bool(done[-1].during)
             self.pair.forget_files()

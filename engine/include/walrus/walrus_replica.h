@@ -98,14 +98,6 @@ enum walrus_code walrus_letter_admit(const struct walrus_letter *letter, const s
                                      struct walrus_error *error);
 
 /*
- * Applies the same rule before a move. `from` and `to` have the attributes of the namespaces above the source and the
- * target, without the root, and then those of that topic. The name `source` is for the message.
- */
-enum walrus_code walrus_letter_check_readers(const char *source, const struct walrus_attributes *from,
-                                             size_t from_count, const struct walrus_attributes *to, size_t to_count,
-                                             struct walrus_error *error);
-
-/*
  * Starts to write appended entries to the disk, so that the next walrus_sync() has less to do. Makes nothing durable.
  * That sync reports any error.
  */

@@ -149,26 +149,6 @@ enum walrus_code dead_letter_check_readers(struct walrus_topic *source, struct w
     return compare((struct walrus_slice){source->name, strlen(source->name)}, &from, &wanted, &to, &found, error);
 }
 
-static void make_path(const struct walrus_attributes *namespaces, size_t depth, struct path *path)
-{
-    path->count = 0;
-    for (size_t i = 0; i < depth; i++) {
-        path->gates[path->count] = gate_of(&namespaces[i], MAY_SEARCH);
-        path->count += !is_open(&path->gates[path->count]);
-    }
-}
-
-enum walrus_code dead_letter_check_paths(const char *source, const struct walrus_attributes *from, size_t from_depth,
-                                         const struct walrus_attributes *to, size_t to_depth,
-                                         struct walrus_error *error)
-{
-    struct path from_path, to_path;
-    make_path(from, from_depth, &from_path);
-    make_path(to, to_depth, &to_path);
-    return compare((struct walrus_slice){source, strlen(source)}, &from_path, &from[from_depth], &to_path,
-                   &to[to_depth], error);
-}
-
 /* ---- letters in transit ---- */
 
 #define ENVELOPE_NAME "walrus.transit"
@@ -262,7 +242,10 @@ enum walrus_code dead_letter_admit(const struct walrus_letter *letter, const str
         from.gates[from.count++] =
             (struct gate){load_le32(at + GATE_AT_UID), load_le32(at + GATE_AT_GID),
                           (at[GATE_AT_PASSES] & GROUP_PASSES) != 0, (at[GATE_AT_PASSES] & OTHERS_PASS) != 0};
-    make_path(path, depth, &to);
+    for (size_t i = 0; i < depth; i++) {
+        to.gates[to.count] = gate_of(&path[i], MAY_SEARCH);
+        to.count += !is_open(&to.gates[to.count]);
+    }
     if (is_new) {
         *target = wanted;
         restrict_to(&from, &to, target);

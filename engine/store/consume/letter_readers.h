@@ -19,11 +19,6 @@ void dead_letter_restrict(struct walrus_topic *source, const char *name, struct 
 enum walrus_code dead_letter_check_readers(struct walrus_topic *source, struct walrus_topic *target,
                                            struct walrus_error *error);
 
-/* The same for topics of other logs. Each array has `depth` namespaces, and then the topic. */
-enum walrus_code dead_letter_check_paths(const char *source, const struct walrus_attributes *from, size_t from_depth,
-                                         const struct walrus_attributes *to, size_t to_depth,
-                                         struct walrus_error *error);
-
 /* Adds the envelope after `*length` bytes of a buffer of WALRUS_METADATA_BUFFER_BYTES. False if it does not fit. */
 bool dead_letter_wrap(struct walrus_topic *source, const char *target, uint8_t *buffer, size_t *length);
 

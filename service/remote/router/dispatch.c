@@ -235,9 +235,6 @@ enum walrus_code dispatch_mutation(struct router *router, const struct mutation 
     code = await_conversion(router, error);
     if (code == WALRUS_OK)
         code = change_sharded(router, mutation, error);
-    const enum operation_route route = operation_of(mutation->kind)->route;
-    if (route == ROUTE_NAME || route == ROUTE_NEW_NAME || route == ROUTE_SETTING)
-        router->name_change_count++;
     /* The router can refuse a name before any shard has seen the change. One log checks the rights first. */
     if ((code == WALRUS_E_NOT_FOUND || code == WALRUS_E_EXISTS || code == WALRUS_E_INVALID) &&
         router->config.is_forbidden != NULL && router->config.is_forbidden(router->config.context, mutation->kind))

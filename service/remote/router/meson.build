@@ -3,7 +3,6 @@ service_sources += files(
   'directory_calls.c',
   'dispatch.c',
   'gather.c',
-  'letter_targets.c',
   'listings.c',
   'names.c',
   'remote_router.c',

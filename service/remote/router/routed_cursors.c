@@ -16,7 +16,6 @@
 #include <utlist.h>
 
 #include "service/remote/client/client.h"
-#include "service/remote/router/letter_targets.h"
 
 struct routed_cursor {
     struct service_topic *topic;          /* a handle of its own */
@@ -29,7 +28,6 @@ struct routed_cursor {
     struct service_worker worker;
     _Atomic uint32_t lease_ms; /* of its last take */
     atomic_bool has_groups_lease;
-    struct target_memo target_memo;
     struct routed_cursor *prev, *next;
     char group[];
 };
@@ -168,8 +166,7 @@ static enum walrus_code close_cursor(struct routed_cursor *cursor, struct walrus
     return code;
 }
 
-static enum walrus_code change_cursor(struct route *route, struct mutation own, const struct target_verdict *verdict,
-                                      struct walrus_error *error)
+static enum walrus_code change_cursor(struct route *route, struct mutation own, struct walrus_error *error)
 {
     struct routed_cursor *cursor = cursor_of(own.cursor);
     struct service_cursor *inner;
@@ -178,35 +175,18 @@ static enum walrus_code change_cursor(struct route *route, struct mutation own, 
         cursor->has_groups_lease = own.kind == MUTATION_TAKE_JOBS && !own.has_queue;
     }
     enum walrus_code code = cursor_on_route(cursor, cursor->topic, route, &inner, error);
-    struct walrus_entries *taken = own.kind == MUTATION_TAKE_JOBS ? own.result.entries : NULL;
-    if (code == WALRUS_OK)
-        code = service_submit_held(inner, &own, error);
-    return code == WALRUS_OK ? letter_targets_end_take(inner, taken, verdict, error) : code;
+    return code == WALRUS_OK ? service_submit_held(inner, &own, error) : code;
 }
 
-static enum walrus_code submit_change(struct routed_cursor *cursor, struct mutation own, struct walrus_error *error)
-{
-    struct target_verdict verdict;
-    struct route *route;
-    enum walrus_code code =
-        letter_targets_check(cursor->topic, cursor->group, &cursor->target_memo, &own, &verdict, error);
-    if (code == WALRUS_OK)
-        code = route_enter(routed(cursor->topic)->shard, USE_CHANGE, &route, error);
-    if (code != WALRUS_OK)
-        return code;
-    code = change_cursor(route, own, &verdict, error);
-    route_leave(route, USE_CHANGE);
-    return code;
-}
-
-static enum walrus_code submit_open(struct routed_shard *shard, const struct mutation *mutation,
-                                    struct walrus_error *error)
+static enum walrus_code submit_on(struct routed_shard *shard, const struct mutation *mutation,
+                                  struct walrus_error *error)
 {
     struct route *route;
     enum walrus_code code = route_enter(shard, USE_CHANGE, &route, error);
     if (code != WALRUS_OK)
         return code;
-    code = open_cursor(route, mutation, error);
+    code = mutation->kind == MUTATION_CURSOR_OPEN ? open_cursor(route, mutation, error)
+                                                  : change_cursor(route, *mutation, error);
     route_leave(route, USE_CHANGE);
     return code;
 }
@@ -217,12 +197,12 @@ enum walrus_code routed_cursor_submit(const struct mutation *mutation, struct wa
     if (mutation->kind == MUTATION_CURSOR_CLOSE) /* also after an open that timed out */
         return cursor != NULL ? close_cursor(cursor, error) : WALRUS_OK;
     if (mutation->kind != MUTATION_CURSOR_OPEN)
-        return submit_change(cursor, *mutation, error);
+        return submit_on(routed(cursor->topic)->shard, mutation, error);
     struct routed_shard *shard = routed(mutation->topic)->shard;
-    enum walrus_code code = submit_open(shard, mutation, error);
+    enum walrus_code code = submit_on(shard, mutation, error);
     if (code == WALRUS_E_NOT_FOUND && router_has_shards(shard->router) &&
         settings_spread_group(shard->router, mutation->name, shard->id))
-        code = submit_open(shard, mutation, error);
+        code = submit_on(shard, mutation, error);
     return code;
 }
 

@@ -63,7 +63,6 @@ struct router {
     atomic_bool is_sharded;
     atomic_bool is_converted;             /* the directory has answered */
     _Atomic uint64_t epoch;               /* this node's last as the coordinator of Kafka groups */
-    _Atomic uint64_t name_change_count;   /* of the changes of names and settings through this router */
     _Atomic uint64_t hints[ROUTER_HINTS]; /* where names were last found: a hash, with the shard in its low byte */
     pthread_mutex_t mutex;                /* for the sweeper's three fields; taken after a shard's */
     pthread_cond_t closing;

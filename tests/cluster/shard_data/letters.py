@@ -1,5 +1,4 @@
 """Dead letters reach a topic on another shard once and in order, whichever node is killed on their way."""
-import itertools
 import os
 import stat
 import unittest
@@ -66,31 +65,12 @@ class Letters(unittest.TestCase):
         return node_of(self.cluster, shard_in(await_sound(self.cluster), shard)["leader"])
 
     def hold_back(self, stem, count):
-        """Returns jobs that wait in transit, because the target is more open than the source of the first one was."""
-        jobs = numbered("job", count)
-        attempts = itertools.count()
-        wait_until(lambda: self.outrun_check(f"{stem}{next(attempts)}", jobs), "a letter passes the worker's check")
+        """Returns jobs that wait in transit, because their target is more open than their source."""
+        self.prepare(stem)
+        (self.nodes[0].mount / self.source).chmod(0o600)
+        jobs = self.fail_jobs(count)
         self.await_complaint("admits users who may not read")
         return jobs
-
-    def outrun_check(self, stem, jobs):
-        """Another node restricts the source just after the worker's node has looked. False if it has looked again."""
-        self.prepare(stem)
-        worker, other = self.nodes[:2]
-        worker.walrus("produce", self.source, input=jobs)
-        mode = stat.S_IMODE((other.mount / self.source).stat().st_mode)
-        with open(worker.mount / ".work" / f"@{self.group}" / self.source, "r+b", buffering=0) as queue:
-            queue.readline()
-            (other.mount / self.source).chmod(0o600)
-            queue.write(b"nack\n")
-            try:
-                queue.readline()
-            except PermissionError:
-                return False
-            (worker.mount / self.source).chmod(mode)
-            queue.write(b"nack\n")
-        reject(worker, self.group, self.source, jobs.count("\n") - 2)
-        return True
 
     def let_go(self):
         (self.nodes[0].mount / self.target).chmod(0o600)
@@ -149,28 +129,17 @@ class ThreeCopies(Letters):
         node = self.nodes[0]
         self.prepare("wrong", "split")
         node.walrus("topic", "create", "--partitions", 2, "split")
-        with self.assertRaises(IsADirectoryError):
-            self.fail_jobs(3)
+        jobs = self.fail_jobs(3)
+        self.await_complaint("3 waiting")
+        for report in ("topic", "ls"), ("stat",), ("cluster", "status", "--json"), ("group", "describe", "wrong"):
+            self.assertNotIn(TRANSIT, node.walrus(*report))
+        self.assertNotIn(TRANSIT, os.listdir(node.mount))
         node.walrus("topic", "rm", "split")
-        reject(node, self.group, self.source, 2)
-        self.await_letters(numbered("job", 3))
-
-    def test_target_has_too_many_readers(self):
-        node = self.nodes[0]
-        self.prepare("open")
-        (node.mount / self.source).chmod(0o600)
-        with self.assertRaises(PermissionError):
-            self.fail_jobs(3)
-        self.let_go()
-        reject(node, self.group, self.source, 2)
-        self.await_letters(numbered("job", 3))
+        self.await_letters(jobs)
 
     def test_target_grows_while_letters_wait(self):
         node = self.nodes[0]
         jobs = self.hold_back("grown", 3)
-        for report in ("topic", "ls"), ("stat",), ("cluster", "status", "--json"), ("group", "describe", self.group):
-            self.assertNotIn(TRANSIT, node.walrus(*report))
-        self.assertNotIn(TRANSIT, os.listdir(node.mount))
         node.walrus("group", "config", self.group, "--dead-letter", f"{self.target}/0")
         wait_until(lambda: node.attempt("topic", "grow", "--partitions", 2, self.target).returncode == 0,
                    "the target's shard has the group's new setting")
