@@ -456,6 +456,9 @@ static enum walrus_code carry_out(struct steward *steward, const struct steward_
                                   struct walrus_error *error)
 {
     if (action->verb == STEWARD_WAIT) {
+        /* A folder that stays closed, such as a stranger's, must not count as a copy that is opening. */
+        if (steward->replica == NULL)
+            steward->node->has_tried_copy[steward->id] = true;
         node_wait_until(steward->node, &steward->seen_news, action->until_ms);
         return WALRUS_OK;
     }
