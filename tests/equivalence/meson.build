@@ -6,6 +6,7 @@ noting_walrusfs = executable('noting-walrusfs', 'note_operations.c', dependencie
   link_args: ['-Wl,--wrap=mutation_apply', '-Wl,--wrap=operation_of'])
 
 test('equivalence tables', python, args: files('coverage.py'), env: python_environment, suite: 'structure')
+# The last steps leave a waiting letter, which ends the episode. New steps go before the transfer that precedes them.
 test('equivalence past differences', python,
   args: [equivalence_run, 'shards', '--shorten=0', '--replay', files('past.steps')],
   env: python_environment, depends: node_programs, suite: 'long', timeout: 600)
