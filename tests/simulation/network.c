@@ -14,6 +14,7 @@
 #include <utlist.h>
 
 #include "service/base/failure.h"
+#include "tests/simulation/remote/callers.h"
 #include "tests/simulation/kernel.h"
 
 #define FIRST_FD (1 << 20) /* above every real descriptor */
@@ -37,6 +38,7 @@ struct socket {
     struct socket *prev, *next; /* in `listeners`, or in a listener's `backlog` */
     enum socket_kind kind;
     const struct sim_node *node;
+    const struct caller *caller; /* on both ends of its connections */
     unsigned descriptor_count;
     struct fiber *poller;
     const char *address; /* of a listener, or of the listener that a stream has dialled */
@@ -52,6 +54,7 @@ static struct socket *descriptors[DESCRIPTORS_MAX];
 static int descriptor_count;
 static struct socket *listeners;
 static bool is_cut[SIM_NODES_MAX + 1][SIM_NODES_MAX + 1]; /* by node id; 0 is the clients' machine */
+static uint64_t held_until_ns[SIM_NODES_MAX + 1][SIM_NODES_MAX + 1];
 
 /* ---- the wires ---- */
 
@@ -69,6 +72,18 @@ static bool can_pass(const struct sim_node *from, const struct sim_node *to)
 void network_cut(const struct sim_node *from, const struct sim_node *to)
 {
     is_cut[id_of(from)][id_of(to)] = from != to;
+}
+
+void network_hold(const struct sim_node *from, const struct sim_node *to, uint64_t ms)
+{
+    held_until_ns[id_of(from)][id_of(to)] = sim.now_ns + ms * MS_NS;
+}
+
+static bool is_held_by_caller(const struct socket *sender)
+{
+    if (sender->caller == NULL)
+        return false;
+    return sender->node == NULL ? sender->caller->is_mute : sender->caller->is_deaf;
 }
 
 void network_heal(void)
@@ -121,7 +136,12 @@ static void deliver(struct event *event)
     struct socket *socket = (struct socket *)event;
     struct socket *peer = socket->peer;
     struct packet *packet = socket->sent;
-    if (!can_pass(socket->node, peer->node)) {
+    const uint64_t held_ns = held_until_ns[id_of(socket->node)][id_of(peer->node)];
+    if (sim.now_ns < held_ns) {
+        event_schedule(event, held_ns);
+        return;
+    }
+    if (!can_pass(socket->node, peer->node) || is_held_by_caller(socket)) {
         if (sim.now_ns < packet->due_ns + GIVE_UP_NS) {
             event_schedule(event, sim.now_ns + retry_ns());
         } else {
@@ -166,6 +186,17 @@ void network_reset(const struct sim_node *one, const struct sim_node *other)
             continue;
         if ((socket->node == one && socket->peer->node == other) ||
             (socket->node == other && socket->peer->node == one)) {
+            reset(socket);
+            reset(socket->peer);
+        }
+    }
+}
+
+void network_reset_caller(const struct caller *caller)
+{
+    for (int i = 0; i < descriptor_count; i++) {
+        struct socket *socket = descriptors[i];
+        if (socket != NULL && socket->caller == caller) {
             reset(socket);
             reset(socket->peer);
         }
@@ -340,10 +371,18 @@ REPLACE(enum walrus_code, link_connect, struct link *link, const char *address, 
 REPLACE(enum walrus_code, link_connect_unless, struct link *link, const char *address, const struct link_key *key,
         uint32_t timeout_ms, const int *stop_fd, struct walrus_error *error)
 {
-    (void)key;
-    enum walrus_code code = REAL(link_connect)(link, address, NULL, timeout_ms, error);
+    const struct caller *caller = (const struct caller *)key;
+    enum walrus_code code =
+        REAL(link_connect)(link, caller != NULL && caller->is_offline ? "nowhere:1" : address, NULL, timeout_ms, error);
     link->stop_fd = stop_fd;
+    if (code == WALRUS_OK)
+        socket_of(link->fd)->caller = socket_of(link->fd)->peer->caller = caller;
     return code;
+}
+
+const struct caller *network_caller(int fd)
+{
+    return socket_of(fd)->caller;
 }
 
 REPLACE(int, link_begin, struct link *link, int fd, const struct link_key *key, bool is_server, uint64_t deadline_ms)

@@ -1,0 +1,271 @@
+/* restarts.c - a single server is killed in the middle of a change. The client's repeat must then apply it once. */
+#include <stdio.h>
+
+#include "tests/simulation/kernel.h"
+#include "tests/simulation/remote/remote.h"
+
+#define LOCAL_NUMBER 999
+#define STOP_MS 40 /* a change reaches its stop within this time */
+
+static struct sim_node *server;
+static struct caller *caller;
+static struct caller *other; /* its link does not fail */
+
+/* Without a stop, the change is complete and only its reply is lost. */
+static void kill_during(struct task *task, enum server_stop stop)
+{
+    caller_catch_up(caller);
+    server_stop_at(stop);
+    caller->is_deaf = true;
+    task_start(task);
+    sim_sleep_ms(STOP_MS);
+    SIM_CHECK(stop < STOP_AFTER_INTENT || server_has_stopped(), "the change does not reach stop %d", stop);
+    node_crash(server);
+    caller_leave(caller);
+}
+
+/* A second start before the client's return must not lose what the first one has found out. */
+static void restart(void)
+{
+    server_start();
+    if (sim_percent(25)) {
+        node_crash(server);
+        server_start();
+    }
+    caller_return(caller);
+}
+
+static void append_locally(struct sim_node *node, void *argument)
+{
+    const struct task *task = argument;
+    caller_append(caller_open(&(struct caller){.service = node->service}, task->name), LOCAL_NUMBER);
+}
+
+/* ---- appends ---- */
+
+static enum walrus_code append_to_two(struct task *task)
+{
+    const struct service_batch_entry batch[] = {{task->topic, &task->number, sizeof task->number},
+                                                {task->other_topic, &task->number, sizeof task->number},
+                                                {task->topic, &task->number, sizeof task->number}};
+    return service_append_batch_topics(task->service, batch, 3, 0, task->receipts, &task->error);
+}
+
+static void kill_append(enum server_stop stop)
+{
+    const bool is_batch = sim_percent(40);
+    struct task task = {is_batch ? append_to_two : task_append, caller->service, caller_new_name(), .number = 1};
+    task.topic = caller_open(caller, task.name);
+    task.other_topic = caller_open(caller, caller_new_name());
+    if (sim_percent(50))
+        caller_append(task.topic, 0);
+    kill_during(&task, stop);
+    if (sim_percent(60)) {
+        server_start_local();
+        (void)node_run(server, append_locally, &task);
+        node_crash(server);
+    }
+    restart();
+    task_must_succeed(&task);
+    SIM_CHECK(caller_count(task.topic, 1) == 1U + is_batch && caller_count(task.other_topic, 1) == is_batch,
+              "an append is lost or stored twice after a kill at stop %d", stop);
+    caller_check_entry(task.topic, task.receipts[0], 1);
+    if (is_batch) {
+        caller_check_entry(task.other_topic, task.receipts[1], 1);
+        SIM_CHECK(task.receipts[2].sequence == task.receipts[0].sequence + 1, "a repeated batch has a wrong receipt");
+    }
+    service_topic_close(task.topic);
+    service_topic_close(task.other_topic);
+}
+
+/* ---- names ---- */
+
+static enum walrus_code create_topic(struct task *task)
+{
+    return service_topic_open(task->service, task->name, WALRUS_CREATE | WALRUS_EXCLUSIVE, NULL, &task->topic,
+                              &task->error);
+}
+
+static enum walrus_code delete_topic(struct task *task)
+{
+    return service_topic_delete(task->service, task->name, &task->error);
+}
+
+static enum walrus_code unlink_topic(struct task *task)
+{
+    return service_topic_unlink(task->service, task->name, &(bool){false}, &task->error);
+}
+
+static enum walrus_code create_namespace(struct task *task)
+{
+    return service_namespace_create(task->service, task->name, &(struct walrus_attributes){.mode = 0700}, &task->error);
+}
+
+static enum walrus_code remove_namespace(struct task *task)
+{
+    return service_namespace_remove(task->service, task->name, &task->error);
+}
+
+static enum walrus_code create_group(struct task *task)
+{
+    return service_group_create(task->service, task->name, NULL, &task->error);
+}
+
+static enum walrus_code delete_group(struct task *task)
+{
+    return service_group_delete(task->service, task->name, &task->error);
+}
+
+static bool exists(const char *name)
+{
+    return service_lookup(caller->service, name, &(struct walrus_node){0}, NULL) == WALRUS_OK ||
+           service_group_find(caller->service, name, &(struct walrus_group_info){0}, NULL) == WALRUS_OK;
+}
+
+static enum server_stop pick_stop(void)
+{
+    return (const enum server_stop[]){STOP_NOWHERE, STOP_BEFORE_CHANGE, STOP_AFTER_CHANGE}[sim_below(3)];
+}
+
+static void kill_changes_of_name(void)
+{
+    static enum walrus_code (*const pairs[][2])(struct task *) = {{create_topic, delete_topic},
+                                                                  {create_topic, unlink_topic},
+                                                                  {create_namespace, remove_namespace},
+                                                                  {create_group, delete_group}};
+    const size_t kind = sim_below(sizeof pairs / sizeof pairs[0]);
+    const char *name = caller_new_name();
+    for (size_t step = 0; step < 2; step++) {
+        struct task task = {pairs[kind][step], caller->service, name};
+        struct task again = task;
+        kill_during(&task, pick_stop());
+        if (step == 1 && sim_percent(50)) {
+            /* The repeat of a deletion must not hit a successor. */
+            server_start();
+            const bool is_replaced = pairs[kind][0](&(struct task){.service = other->service, .name = name}) == WALRUS_OK;
+            caller_return(caller);
+            task_must_succeed(&task);
+            SIM_CHECK(exists(name) == is_replaced, "a deletion is lost or repeated after a kill");
+            return;
+        }
+        restart();
+        task_must_succeed(&task);
+        SIM_CHECK(exists(name) == (step == 0), "a change of a name is lost after a kill");
+        kill_during(&again, STOP_BEFORE_CHANGE);
+        restart();
+        SIM_CHECK(task_await(&again) != WALRUS_OK, "a change of a name that must fail succeeds after a kill");
+    }
+}
+
+/* ---- cursors ---- */
+
+static enum walrus_code take_job(struct task *task)
+{
+    return service_cursor_take(task->cursor, &(struct walrus_read_limits){.max_entries = 1}, 0, 0, &task->entries,
+                               &task->error);
+}
+
+static enum walrus_code acknowledge_job(struct task *task)
+{
+    return service_cursor_acknowledge(task->cursor, 0, 1, &task->error);
+}
+
+static void kill_consumer_calls(void)
+{
+    struct service_topic *topic = caller_open(caller, caller_new_name());
+    struct service_topic *unused = caller_open(caller, caller_new_name());
+    struct task take = {take_job, .cursor = caller_open_cursor(topic)};
+    struct task finish = {acknowledge_job, .cursor = take.cursor};
+    struct service_cursor_report report;
+    struct service_cursor *closed = caller_open_cursor(unused);
+    caller_append(unused, 0);
+    MUST(service_cursor_set(closed, 1, &caller_error));
+    MUST(service_cursor_close(closed, &caller_error));
+    MUST(service_cursor_delete(unused, "default", &caller_error));
+    caller_append(topic, 0);
+    caller_append(topic, 1);
+    kill_during(&take, pick_stop());
+    restart();
+    task_must_succeed(&take);
+    SIM_CHECK(take.entries.count == 1 && take.entries.items[0].sequence == 0, "a repeated take skips a job");
+    SIM_CHECK(caller_take(caller_open_cursor(topic)) == 1, "a repeated take gives a job that it does not hold");
+    SIM_CHECK(service_cursor_find(unused, "default", &report, NULL) == WALRUS_E_NOT_FOUND,
+              "a restart brings a deleted cursor back");
+    kill_during(&finish, STOP_NOWHERE);
+    restart();
+    task_must_succeed(&finish);
+}
+
+/* ---- the machine and its files ---- */
+
+static void reboot_during_append(void)
+{
+    struct caller *revoked = caller_create();
+    struct service_reply reply = {0};
+    struct task task = {task_append, .topic = caller_open(caller, caller_new_name())};
+    MUST(service_request(caller->service, GATEWAY_REVOKE_REQUEST,
+                         &(struct walrus_slice){revoked->credential.name, strlen(revoked->credential.name)}, &reply,
+                         &caller_error));
+    kill_during(&task, STOP_NOWHERE);
+    server_reboot();
+    restart();
+    SIM_CHECK(task_await(&task) != WALRUS_OK && caller_count(task.topic, 0) == 1,
+              "an append is repeated after a restart of the server's machine");
+    SIM_CHECK(caller_connect(revoked, server) == WALRUS_E_PERMISSION, "a restart of the machine undoes a revocation");
+}
+
+/* The restored log gives the same id to another topic with the same name. */
+static void restore_backup(void)
+{
+    char backup[sizeof server->dir + sizeof ".backup"];
+    const char *name = caller_new_name();
+    struct service_topic *kept = caller_open(caller, caller_new_name());
+    struct walrus_topic_info info;
+    (void)snprintf(backup, sizeof backup, "%s.backup", server->dir);
+    caller_catch_up(other);
+    node_crash(server);
+    files_copy_tree(server->dir, backup);
+    server_start();
+    struct task lost = {task_append, .topic = caller_open(caller, name)};
+    caller_append(kept, 0);
+    caller_leave(caller);
+    node_crash(server);
+    files_remove_tree(server->dir);
+    files_copy_tree(backup, server->dir);
+    server_start();
+    struct service_topic *successor = caller_open(other, name);
+    task_start(&lost);
+    caller_return(caller);
+    SIM_CHECK(task_await(&lost) != WALRUS_OK && caller_end_of(successor) == 0,
+              "a handle reaches another topic after a restore");
+    caller_catch_up(caller);
+    MUST(service_topic_info_with(kept, &info, READ_STALE, &caller_error));
+    SIM_CHECK(info.next_sequence == 0 && !info.deleted, "a client keeps the end that a topic had before a restore");
+    caller_append(kept, 1);
+}
+
+static void replace_log(void)
+{
+    struct task task = {create_topic, caller->service, caller_new_name()};
+    node_crash(server);
+    files_remove_tree(server->dir);
+    server_start();
+    task_start(&task);
+    sim_sleep_ms(REMOTE_CLAIM_MS);
+    caller->is_interrupted = true;
+    SIM_CHECK(task_await(&task) != WALRUS_OK, "a client writes to another log that has appeared at its address");
+}
+
+void drill_restarts(struct sim_node *host, struct caller *admin)
+{
+    server = host;
+    other = admin;
+    caller = caller_start(server);
+    for (int stop = 0; stop < STOP_KINDS; stop++)
+        kill_append((enum server_stop)stop);
+    kill_changes_of_name();
+    kill_consumer_calls();
+    reboot_during_append();
+    restore_backup();
+    replace_log();
+}
