@@ -85,7 +85,9 @@ void caller_return(struct caller *caller)
 void caller_catch_up(struct caller *caller)
 {
     MUST(service_lookup(caller->service, "", &(struct walrus_node){0}, &caller_error));
-    sim_sleep_ms(10); /* a reply can overtake a push */
+    if (service_is_sharded(caller->service))
+        MUST(service_sync(caller->service, &caller_error)); /* it reaches every shard */
+    sim_sleep_ms(10);                                       /* a reply can overtake a push */
 }
 
 /* ---- topics ---- */
@@ -114,7 +116,7 @@ uint64_t caller_end_of(struct service_topic *topic)
 {
     struct walrus_topic_info info;
     /* As with a file, a lookup makes the handle current. */
-    MUST(service_lookup(topic->service, "", &(struct walrus_node){0}, &caller_error));
+    MUST(service_lookup(topic->service, service_topic_name(topic), &(struct walrus_node){0}, &caller_error));
     MUST(service_topic_info(topic, &info, &caller_error));
     return info.next_sequence;
 }

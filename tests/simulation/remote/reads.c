@@ -2,6 +2,8 @@
 #include <inttypes.h>
 #include <sys/param.h>
 
+#include "service/base/clock.h"
+#include "service/base/wait_scope.h"
 #include "service/core/backend.h"
 #include "tests/simulation/kernel.h"
 #include "tests/simulation/remote/remote.h"
@@ -172,8 +174,7 @@ static void replace_topic(struct caller *caller, struct caller *admin, bool is_m
 }
 
 /* The client's copy of an info must not pass for a current one. */
-static void ask_while_deaf(struct caller *caller, struct service_topic *own,
-                           struct service_topic *other)
+static void ask_while_deaf(struct caller *caller, struct service_topic *own, struct service_topic *other)
 {
     caller_catch_up(caller);
     caller->is_deaf = true;
@@ -184,6 +185,51 @@ static void ask_while_deaf(struct caller *caller, struct service_topic *own,
     caller->is_deaf = false;
     MUST(service_topic_info(own, &info, &caller_error));
     SIM_CHECK(info.next_sequence == end, "a client gives an old end of a topic");
+}
+
+/* A request accepts only what was asked for since it began, and since its own last change. */
+static void ask_within_request(struct caller *caller, struct caller *admin)
+{
+    const char *name = caller_new_name();
+    struct service_topic *topic = NULL;
+    struct walrus_topic_info info;
+    service_look_early(caller->service, name, false);
+    caller_catch_up(caller);
+    struct service_topic *other = caller_open(admin, name);
+    caller_append(other, 0);
+    struct wait_scope scope = {.began_ms = monotonic_ms(), .fresh_ns = monotonic_ns()};
+    struct wait_scope *outer = wait_scope_enter(&scope);
+    MUST(service_topic_open(caller->service, name, 0, NULL, &topic, &caller_error));
+    caller_append(topic, 1);
+    MUST(service_topic_info(topic, &info, &caller_error));
+    SIM_CHECK(info.next_sequence == 2, "a request does not see its own append");
+    MUST(service_topic_trim(topic, 1, &caller_error));
+    MUST(service_topic_info(topic, &info, &caller_error));
+    SIM_CHECK(info.first_sequence == 1, "a request does not see its own trim");
+    (void)wait_scope_enter(outer);
+
+    info.settings.retention.mode = WALRUS_RETAIN_CONSUMED;
+    MUST(service_topic_configure(other, &info.settings, WALRUS_SET_RETENTION, &caller_error));
+    caller_catch_up(caller);
+    MUST(service_topic_info_with(topic, &info, READ_STALE, &caller_error));
+    SIM_CHECK(info.settings.retention.mode == WALRUS_RETAIN_CONSUMED, "a client is not told of a topic's new settings");
+}
+
+static void refuse_name(const struct mutation *mutation, void *context)
+{
+    (void)context;
+    sim_fail("a client without the right to read hears of the name '%s'", mutation->name);
+}
+
+static void listen_without_right(struct sim_node *host, struct caller *admin)
+{
+    struct caller *caller = caller_create();
+    caller->credential.rights = RIGHT_WRITE;
+    MUST(caller_connect(caller, host));
+    MUST(service_listen(caller->service, MUTATION_BIT(MUTATION_TOPIC_CREATE), refuse_name, NULL, &caller_error));
+    (void)caller_open(admin, caller_new_name());
+    caller_catch_up(caller);
+    caller_end(caller);
 }
 
 void drill_reads(struct sim_node *host, struct caller *admin)
@@ -205,5 +251,7 @@ void drill_reads(struct sim_node *host, struct caller *admin)
         replace_topic(caller, admin, is_missed);
     }
     append_for_watcher(caller, own, other, false);
+    ask_within_request(caller, admin);
+    listen_without_right(host, admin);
     caller_end(caller);
 }

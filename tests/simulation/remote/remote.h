@@ -11,12 +11,14 @@
 void drill_retries(struct sim_node *host, struct caller *admin);
 void drill_reads(struct sim_node *host, struct caller *admin);
 void drill_rights(struct sim_node *host, struct caller *admin);
+void drill_silence(struct sim_node *host, struct caller *admin);
 
 /* These need the cluster. */
 void drill_lagging_node(void);
+void drill_minority(void);
 
 /* These need the single server. */
-void drill_silence(struct sim_node *host, struct caller *admin);
+void drill_expiry(struct sim_node *host, struct caller *admin);
 void drill_restarts(struct sim_node *host, struct caller *admin);
 
 /* ---- server.c: a server without a cluster, on a machine of its own ---- */

@@ -11,15 +11,30 @@ static struct sim_node *server;
 static struct caller *caller;
 static struct caller *other; /* its link does not fail */
 
+/* It replaces the journal's file. */
+static enum walrus_code revoke_credential(struct task *task)
+{
+    return service_request(task->service, GATEWAY_REVOKE_REQUEST,
+                           &(struct walrus_slice){task->name, strlen(task->name)}, &(struct service_reply){0},
+                           &task->error);
+}
+
 /* Without a stop, the change is complete and only its reply is lost. */
 static void kill_during(struct task *task, enum server_stop stop)
 {
+    caller_catch_up(other);
     caller_catch_up(caller);
     server_stop_at(stop);
     caller->is_deaf = true;
     task_start(task);
     sim_sleep_ms(STOP_MS);
     SIM_CHECK(stop < STOP_AFTER_INTENT || server_has_stopped(), "the change does not reach stop %d", stop);
+    if (stop != STOP_NOWHERE && sim_percent(25)) {
+        struct task *rival = sim_allocate(sizeof *rival);
+        *rival = (struct task){revoke_credential, other->service, caller_new_name()};
+        task_start(rival);
+        sim_sleep_ms(STOP_MS);
+    }
     node_crash(server);
     caller_leave(caller);
 }
@@ -33,6 +48,21 @@ static void restart(void)
         server_start();
     }
     caller_return(caller);
+}
+
+/* A local program opens the log while the server is down. */
+static void run_locally(void (*run)(struct sim_node *node, void *task), struct task *task)
+{
+    server_start_local();
+    (void)node_run(server, run, task);
+    node_crash(server);
+}
+
+static void run_task(struct sim_node *node, void *argument)
+{
+    struct task *task = argument;
+    task->service = node->service;
+    task->code = task->run(task);
 }
 
 static void append_locally(struct sim_node *node, void *argument)
@@ -60,11 +90,8 @@ static void kill_append(enum server_stop stop)
     if (sim_percent(50))
         caller_append(task.topic, 0);
     kill_during(&task, stop);
-    if (sim_percent(60)) {
-        server_start_local();
-        (void)node_run(server, append_locally, &task);
-        node_crash(server);
-    }
+    if (sim_percent(60))
+        run_locally(append_locally, &task);
     restart();
     task_must_succeed(&task);
     SIM_CHECK(caller_count(task.topic, 1) == 1U + is_batch && caller_count(task.other_topic, 1) == is_batch,
@@ -76,6 +103,32 @@ static void kill_append(enum server_stop stop)
     }
     service_topic_close(task.topic);
     service_topic_close(task.other_topic);
+}
+
+static void trim_locally(struct sim_node *node, void *argument)
+{
+    const struct task *task = argument;
+    struct service_topic *topic = caller_open(&(struct caller){.service = node->service}, task->name);
+    if (sim_percent(50))
+        caller_append(topic, LOCAL_NUMBER);
+    MUST(service_topic_trim(topic, 1, &caller_error));
+}
+
+/* The server cannot know any more whether the append was applied, so it must not apply it. */
+static void kill_append_and_trim(void)
+{
+    struct task task = {task_append, caller->service, caller_new_name(), .number = 1};
+    struct walrus_topic_info info;
+    task.topic = caller_open(caller, task.name);
+    kill_during(&task, STOP_AFTER_CHANGE);
+    server_start_local();
+    (void)node_run(server, trim_locally, &task);
+    const uint64_t end = drill_info(server, task.name).next_sequence;
+    node_crash(server);
+    restart();
+    (void)task_await(&task);
+    MUST(service_topic_info(task.topic, &info, &caller_error));
+    SIM_CHECK(info.next_sequence == end, "an append is repeated after its entry was trimmed");
 }
 
 /* ---- names ---- */
@@ -141,11 +194,11 @@ static void kill_changes_of_name(void)
         kill_during(&task, pick_stop());
         if (step == 1 && sim_percent(50)) {
             /* The repeat of a deletion must not hit a successor. */
-            server_start();
-            const bool is_replaced = pairs[kind][0](&(struct task){.service = other->service, .name = name}) == WALRUS_OK;
-            caller_return(caller);
+            struct task successor = {pairs[kind][0], .name = name};
+            run_locally(run_task, &successor);
+            restart();
             task_must_succeed(&task);
-            SIM_CHECK(exists(name) == is_replaced, "a deletion is lost or repeated after a kill");
+            SIM_CHECK(exists(name) == (successor.code == WALRUS_OK), "a deletion is lost or repeated after a kill");
             return;
         }
         restart();
@@ -176,12 +229,10 @@ static void kill_consumer_calls(void)
     struct service_topic *unused = caller_open(caller, caller_new_name());
     struct task take = {take_job, .cursor = caller_open_cursor(topic)};
     struct task finish = {acknowledge_job, .cursor = take.cursor};
-    struct service_cursor_report report;
     struct service_cursor *closed = caller_open_cursor(unused);
     caller_append(unused, 0);
     MUST(service_cursor_set(closed, 1, &caller_error));
     MUST(service_cursor_close(closed, &caller_error));
-    MUST(service_cursor_delete(unused, "default", &caller_error));
     caller_append(topic, 0);
     caller_append(topic, 1);
     kill_during(&take, pick_stop());
@@ -189,11 +240,35 @@ static void kill_consumer_calls(void)
     task_must_succeed(&take);
     SIM_CHECK(take.entries.count == 1 && take.entries.items[0].sequence == 0, "a repeated take skips a job");
     SIM_CHECK(caller_take(caller_open_cursor(topic)) == 1, "a repeated take gives a job that it does not hold");
-    SIM_CHECK(service_cursor_find(unused, "default", &report, NULL) == WALRUS_E_NOT_FOUND,
-              "a restart brings a deleted cursor back");
+    SIM_CHECK(service_cursor_delete(unused, "default", NULL) == WALRUS_OK, "a restart opens a closed handle");
     kill_during(&finish, STOP_NOWHERE);
     restart();
     task_must_succeed(&finish);
+}
+
+static enum walrus_code consume_one(struct task *task)
+{
+    return service_cursor_read(task->cursor, &(struct walrus_read_limits){.max_entries = 1}, 0, &task->entries,
+                               &task->error);
+}
+
+static void kill_after_consuming(void)
+{
+    const char *name = caller_new_name();
+    struct caller *leaver = caller_start(server);
+    struct service_topic *topic = caller_open(caller, name);
+    struct task task = {consume_one, .cursor = caller_open_cursor(topic)};
+    (void)caller_open_cursor(caller_open(leaver, name));
+    caller_end(leaver);
+    caller_append(topic, 0);
+    caller_append(topic, 1);
+    kill_during(&task, STOP_NOWHERE);
+    restart();
+    task_must_succeed(&task);
+    SIM_CHECK(task.entries.count == 1 && task.entries.items[0].sequence == 0, "a consumer loses an entry in a kill");
+    MUST(service_cursor_close(task.cursor, &caller_error));
+    SIM_CHECK(service_cursor_delete(topic, "default", NULL) == WALRUS_OK,
+              "a restart opens the handle of a client that has left");
 }
 
 /* ---- the machine and its files ---- */
@@ -201,11 +276,8 @@ static void kill_consumer_calls(void)
 static void reboot_during_append(void)
 {
     struct caller *revoked = caller_create();
-    struct service_reply reply = {0};
     struct task task = {task_append, .topic = caller_open(caller, caller_new_name())};
-    MUST(service_request(caller->service, GATEWAY_REVOKE_REQUEST,
-                         &(struct walrus_slice){revoked->credential.name, strlen(revoked->credential.name)}, &reply,
-                         &caller_error));
+    MUST(revoke_credential(&(struct task){.service = caller->service, .name = revoked->credential.name}));
     kill_during(&task, STOP_NOWHERE);
     server_reboot();
     restart();
@@ -263,8 +335,11 @@ void drill_restarts(struct sim_node *host, struct caller *admin)
     caller = caller_start(server);
     for (int stop = 0; stop < STOP_KINDS; stop++)
         kill_append((enum server_stop)stop);
-    kill_changes_of_name();
+    for (int i = 0; i < 2; i++)
+        kill_changes_of_name();
     kill_consumer_calls();
+    kill_after_consuming();
+    kill_append_and_trim();
     reboot_during_append();
     restore_backup();
     replace_log();

@@ -118,6 +118,30 @@ static void interrupt_calls(const struct pair *pair)
     caller_return(caller);
 }
 
+static enum walrus_code open_cursor(struct task *task)
+{
+    return service_cursor_open(task->topic, "default", NULL, &task->cursor, &task->error);
+}
+
+/* A handle that nobody knows would keep the cursor from being deleted. */
+static void interrupt_opening(const struct pair *pair)
+{
+    struct task task = {open_cursor, .topic = pair->own};
+    pair->caller->is_deaf = true;
+    task_start(&task);
+    sim_sleep_ms(50);
+    pair->caller->is_interrupted = true;
+    SIM_CHECK(task_await(&task) != WALRUS_OK, "a call without an answer succeeds");
+    pair->caller->is_interrupted = false;
+    if (sim_percent(70))
+        caller_leave(pair->caller);
+    caller_return(pair->caller);
+    caller_append(pair->own, 0);
+    caller_append(pair->own, 0);
+    SIM_CHECK(service_cursor_delete(pair->seen, "default", NULL) != WALRUS_E_BUSY,
+              "an interrupted opening leaves a handle behind");
+}
+
 /* A revived mount does this with the session of the dead one. */
 static void succeed(const struct caller *caller, struct sim_node *host)
 {
@@ -178,6 +202,8 @@ void drill_retries(struct sim_node *host, struct caller *admin)
     lose_replies_of_appends(&pair);
     lose_reply_of_consumer(&pair);
     interrupt_calls(&pair);
+    const struct pair unused = pair_up(pair.caller, admin);
+    interrupt_opening(&unused);
     caller_end(pair.caller);
     expire(host, admin, sim_percent(25), succeed);
     leave_with_job(host, admin);
@@ -200,6 +226,33 @@ void drill_silence(struct sim_node *host, struct caller *admin)
     caller_append(pair.own, 1);
     SIM_CHECK(caller_take(own) == 1, "a client that was silent has lost its cursor");
     caller_end(pair.caller);
-    if (sim_percent(30))
-        expire(host, admin, false, outlast_session);
+}
+
+void drill_expiry(struct sim_node *host, struct caller *admin)
+{
+    expire(host, admin, false, outlast_session);
+}
+
+static bool knows_end(struct service_topic *topic, uint64_t end)
+{
+    struct walrus_topic_info info;
+    MUST(service_topic_info_with(topic, &info, READ_STALE, &caller_error));
+    return info.next_sequence == end;
+}
+
+/* The node still answers its clients. One of them only waits for entries, so no request of it fails. */
+void drill_minority(void)
+{
+    struct sim_node *node = node_pick_running();
+    struct caller *waiter = caller_start(node);
+    const struct pair pair = pair_up(caller_start(node), waiter);
+    struct task task = {task_append, .topic = pair.own};
+    sim_sleep_ms(REMOTE_CLAIM_MS); /* they learn the other addresses */
+    drill_isolate(node);
+    task_start(&task);
+    task_must_succeed(&task);
+    DRILL_AWAIT(knows_end(pair.seen, 1), CALLER_BOUND_MS, "a waiting client stays on a node without a majority");
+    caller_end(waiter);
+    caller_end(pair.caller);
+    network_heal();
 }

@@ -124,11 +124,18 @@ static enum walrus_code append_one(struct lag *lag)
     return service_append(lag->handle, "x", 1, 0, NULL, &caller_error);
 }
 
+/* With shards, any node may lead. */
+static void hold_follower(const struct lag *lag, uint64_t ms)
+{
+    network_hold(lag->leader, lag->follower, ms);
+    network_hold(drill_next(lag->follower), lag->follower, ms);
+}
+
 /* The lag is too short for an election, and for the follower to call itself stale. */
 static void begin_lag(const struct lag *lag)
 {
     caller_catch_up(lag->user);
-    network_hold(lag->leader, lag->follower, sim_election_ms() / 4);
+    hold_follower(lag, sim_election_ms() / 4);
 }
 
 static void set_mode_unseen(const struct lag *lag, uint32_t mode)
@@ -161,11 +168,18 @@ static void return_to_lagging_node(struct lag *lag, struct service_topic *other)
     size_t got = 0;
     caller_catch_up(lag->user);
     caller_leave(lag->user);
-    network_hold(lag->leader, lag->follower, sim_election_ms() * 3 / 5);
+    hold_follower(lag, sim_election_ms() * 3 / 5);
     MUST(service_append(other, "y", 1, 0, &receipt, &caller_error));
     caller_return(lag->user);
     MUST(service_read_stream(lag->handle, NULL, receipt.offset, &byte, 1, &got, &caller_error));
     SIM_CHECK(byte == 'y', "a topic is shorter on the node to which a client has come");
+}
+
+/* The text protocol and the Kafka port ask in this way. */
+static void admit(struct sim_node *node, void *credential)
+{
+    SIM_CHECK(gateway_admit(cluster_node_gateway(node->node), credential, true, &caller_error) == WALRUS_E_PERMISSION,
+              "a lagging node admits a revoked credential to its other ports");
 }
 
 void drill_lagging_node(void)
@@ -187,6 +201,10 @@ void drill_lagging_node(void)
     revoke_credential(lag.admin, revoked);
     SIM_CHECK(caller_connect(revoked, lag.follower) == WALRUS_E_PERMISSION,
               "a lagging node admits a revoked credential");
+    revoked = caller_create();
+    begin_lag(&lag);
+    revoke_credential(lag.admin, revoked);
+    (void)node_run(lag.follower, admit, &revoked->credential);
     caller_end(lag.user);
     caller_end(lag.admin);
 }

@@ -4,6 +4,8 @@
  * The run has no random faults, because each drill needs one exact fault at one moment of a call.
  */
 #include "tests/simulation/remote/remote.h"
+#include "tests/simulation/shard_checks.h"
+#include "tests/simulation/shard_faults.h"
 
 static void configure(void)
 {
@@ -21,11 +23,20 @@ static void configure(void)
     settings->config.segment_entries = 0;
 }
 
+static void set_up(void)
+{
+    if (!sim_percent(40))
+        return;
+    operator_convert(2, 3);
+    shard_checks_await_balance();
+}
+
 static void drill_any_host(struct sim_node *host, struct caller *admin)
 {
     drill_retries(host, admin);
     drill_reads(host, admin);
     drill_rights(host, admin);
+    drill_silence(host, admin);
 }
 
 static void finish(void)
@@ -35,15 +46,23 @@ static void finish(void)
     struct caller *admin = caller_start(node_pick_running());
     drill_any_host(node_pick_running(), admin);
     caller_end(admin);
+    drill_minority();
     FOR_EACH_NODE(node)
     drill_hold_down(node);
 
     struct sim_node *server = server_create();
+    sim.settings.loses_unsynced_writes = true; /* for the checks of the journal's syncs */
     server_start();
     admin = caller_start(server);
     drill_any_host(server, admin);
-    drill_silence(server, admin);
+    if (sim_percent(25))
+        drill_expiry(server, admin);
     drill_restarts(server, admin);
 }
 
-const struct scenario remote_scenario = {.name = "remote", .weight = 1, .configure = configure, .finish = finish};
+const struct scenario remote_scenario = {.name = "remote",
+                                         .weight = 1,
+                                         .configure = configure,
+                                         .set_up = set_up,
+                                         .check = shard_checks_follow,
+                                         .finish = finish};

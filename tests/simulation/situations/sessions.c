@@ -2,6 +2,7 @@
 #include "service/cluster/monitor/upkeep.h"
 #include "service/cluster/calls/replica_life.h"
 #include "service/cluster/replica/clocks.h"
+#include "service/remote/client/client_state.h"
 #include "service/remote/gateway/session_upkeep.h"
 #include "service/remote/protocol/protocol.h"
 #include "tests/simulation/situations/situations.h"
@@ -306,6 +307,42 @@ static void judge_generations(void)
          "a recovery of the directory counts for every shard");
 }
 
+static struct client_greeting greeting_of(uint64_t shard_recoveries, uint64_t directory_recoveries)
+{
+    return (struct client_greeting){.flags = GATEWAY_NAMED | GATEWAY_HAS_GENERATIONS | GATEWAY_SHARDED,
+                                    .is_cluster = true,
+                                    .names = {.cluster = 1, .history = 1 + shard_recoveries},
+                                    .generations = {.shard = {2, shard_recoveries, shard_recoveries},
+                                                    .directory = {3, directory_recoveries, directory_recoveries}}};
+}
+
+/* Two clients of one process meet nodes from before and after recoveries, in any order. */
+static void judge_home(void)
+{
+    struct client_family family = {.mutex = PTHREAD_MUTEX_INITIALIZER};
+    static struct client clients[2];
+    uint64_t met[2] = {0};
+    uint64_t met_directory = 0;
+    for (size_t i = 0; i < 2; i++)
+        clients[i] = (struct client){.config = {.family = &family, .shard = FIRST_SHARD + i}, .history = 1};
+    for (unsigned step = 0; step < 4; step++) {
+        const size_t i = sim_below(2);
+        const uint64_t shard = sim_below(3);
+        const uint64_t directory = sim_below(3);
+        const struct client_greeting greeting = greeting_of(shard, directory);
+        const bool is_current = shard >= met[i] && directory >= met_directory;
+        clients[i].has_new_history = false;
+        RULE(home_accept(&clients[i], &greeting) == is_current, "a process never returns to before a recovery");
+        if (!is_current)
+            continue;
+        RULE(clients[i].has_new_history == (shard != met[i]), "a client doubts its topics after a recovery");
+        RULE(directory == met_directory || clients[!i].node_directory.group == 0 || home_has_left_node(&clients[!i]),
+             "the other clients of a process leave their nodes after a recovery of the directory");
+        met[i] = shard;
+        met_directory = directory;
+    }
+}
+
 void situations_of_sessions(void)
 {
     sessions_init(&table);
@@ -315,4 +352,5 @@ void situations_of_sessions(void)
     judge_silence_of_nodes();
     judge_standing();
     judge_generations();
+    judge_home();
 }
