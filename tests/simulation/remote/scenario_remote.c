@@ -61,7 +61,7 @@ static void finish(void)
 }
 
 const struct scenario remote_scenario = {.name = "remote",
-                                         .weight = 1,
+                                         .weight = 2,
                                          .configure = configure,
                                          .set_up = set_up,
                                          .check = shard_checks_follow,
