@@ -19,6 +19,13 @@ simulation_sources = files(
   'power.c',
   'raft_disk.c',
   'raft_links.c',
+  'remote/callers.c',
+  'remote/reads.c',
+  'remote/restarts.c',
+  'remote/retries.c',
+  'remote/rights.c',
+  'remote/scenario_remote.c',
+  'remote/server.c',
   'run.c',
   'scenario_faults.c',
   'scenario_full_disks.c',
@@ -69,6 +76,8 @@ foreach scenario : ['shards', 'recovery']
     suite: 'long', timeout: 600)
 endforeach
 test('cluster simulation of situations', simulate, args: ['--scenario', 'situations', '--seed', '1', '--seeds', '2'],
+  suite: 'long', timeout: 600)
+test('cluster simulation of remote clients', simulate, args: ['--scenario', 'remote', '--seed', '1', '--seeds', '8'],
   suite: 'long', timeout: 600)
 test('cluster simulation of a slow copy', simulate, args: ['--scenario', 'slow-copy', '--seed', '1', '--seeds', '4'],
   suite: 'long', timeout: 600)
