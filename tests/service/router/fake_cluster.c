@@ -18,6 +18,7 @@
 #define PATIENCE_MS 60000
 #define CLIENT_TIMEOUT_MS 20000
 #define IDLE_MS 150
+#define LATE_MAX 8
 
 struct fake_cluster fake;
 
@@ -25,6 +26,8 @@ static struct {
     pthread_mutex_t mutex;
     struct gateway *gateway;
     int directory_fd;
+    struct holder_id late[LATE_MAX][2]; /* exchanges that have timed out, and will be applied */
+    size_t late_count;
 } hosts[FAKE_SHARDS + 1];
 
 static struct {
@@ -48,14 +51,25 @@ static void require(bool holds)
 
 static enum walrus_code barrier(struct service *service, enum barrier_reason reason, struct walrus_error *error)
 {
-    const struct fake_shard *shard = service->own;
-    (void)reason;
+    struct fake_shard *shard = service->own;
+    if (reason == BARRIER_NAMES || reason == BARRIER_STRICT)
+        shard->may_lag = false;
     return shard->is_down ? service_fail(error, WALRUS_E_IO, EIO, "the shard has no majority") : WALRUS_OK;
+}
+
+static void apply_late_exchanges(struct fake_shard *shard)
+{
+    for (size_t i = 0; i < hosts[shard->id].late_count; i++) {
+        const struct holder_id *pair = hosts[shard->id].late[i];
+        (void)holders_exchange(shard->service->holders, pair[0], pair[1], NULL);
+    }
+    hosts[shard->id].late_count = 0;
 }
 
 static void apply(struct fake_shard *shard, struct mutation *mutation)
 {
     pthread_mutex_lock(&hosts[shard->id].mutex);
+    apply_late_exchanges(shard);
     mutation_resolve(mutation, realtime_ns() + shard->clock_lead_ns);
     mutation->stamp.first_id = shard->id > FIRST_SHARD ? (shard->id - 1) << SHARD_ID_BITS : 0;
     mutation->result.code = fence_check(&shard->fence, shard->service->log, mutation);
@@ -299,8 +313,21 @@ static enum walrus_code exchange_holders(struct service *local, const struct hol
 {
     if (fake.exchange == EXCHANGE_IS_UNKNOWN)
         return service_fail(error, WALRUS_E_VERSION, EOPNOTSUPP, "the level is too low");
-    enum walrus_code code =
-        fake.exchange != EXCHANGE_IS_LOST ? holders_exchange(local->holders, *one, *other, error) : WALRUS_OK;
+
+    struct fake_shard *shard = local->own;
+    pthread_mutex_lock(&hosts[shard->id].mutex);
+    if (fake.exchange == EXCHANGE_IS_LATE) {
+        require(hosts[shard->id].late_count < LATE_MAX);
+        struct holder_id *pair = hosts[shard->id].late[hosts[shard->id].late_count++];
+        pair[0] = *one;
+        pair[1] = *other;
+    } else {
+        apply_late_exchanges(shard);
+    }
+    pthread_mutex_unlock(&hosts[shard->id].mutex);
+
+    const bool is_applied = fake.exchange == EXCHANGE_WORKS || fake.exchange == EXCHANGE_IS_UNANSWERED;
+    enum walrus_code code = is_applied ? holders_exchange(local->holders, *one, *other, error) : WALRUS_OK;
     return fake.exchange == EXCHANGE_WORKS ? code : service_fail(error, WALRUS_E_TIMED_OUT, ETIMEDOUT, "no majority");
 }
 

@@ -15,6 +15,7 @@ struct fake_shard {
     struct service *service;
     struct fence fence;
     atomic_bool is_down; /* it has no majority */
+    atomic_bool may_lag; /* until a barrier that waits */
     uint64_t clock_lead_ns;
     atomic_bool parks;               /* the next append in two steps stays pending */
     struct mutation *_Atomic parked; /* that append, which is applied by fake_complete() */
@@ -24,8 +25,14 @@ struct fake_shard {
     atomic_uint connections; /* open ones */
 };
 
-/* What becomes of an exchange of cursor handles. The last two time out. */
-enum fake_exchange { EXCHANGE_IS_UNKNOWN, EXCHANGE_WORKS, EXCHANGE_IS_LOST, EXCHANGE_IS_UNANSWERED };
+/* What becomes of an exchange of cursor handles. The last three time out. */
+enum fake_exchange {
+    EXCHANGE_IS_UNKNOWN,
+    EXCHANGE_WORKS,
+    EXCHANGE_IS_LOST,
+    EXCHANGE_IS_UNANSWERED,
+    EXCHANGE_IS_LATE /* it stays in the node's outbox until the next change that works; no barrier waits for it */
+};
 
 extern struct fake_cluster {
     enum fake_exchange exchange;

@@ -10,3 +10,14 @@ if have_cluster and get_option('mount') and get_option('tools')
       'PYTHONPATH': meson.project_source_root() / 'tests/cluster/faults',
     } + node_variables, depends: [walrusfs, walrus_tool] + node_libraries, suite: 'cluster', timeout: 300)
 endif
+
+# The linker replaces what needs Raft or a network. That does not work across link-time optimization.
+if have_cluster and not get_option('b_lto')
+  race_wraps = []
+  foreach name : ['layout_read', 'node_connect_same', 'node_neighbors', 'parallel_run', 'upkeep_trim_partitions']
+    race_wraps += '-Wl,--wrap=' + name
+  endforeach
+  test('router races', executable('test_races', 'test_races.c', 'lagging_cluster.c', 'races_backups.c', 'races_letters.c',
+    'races_names.c', 'races_retention.c', 'races_settings.c', link_with: conformance, link_args: race_wraps,
+    include_directories: test_includes, dependencies: [service_dep, cmocka]), suite: 'unit', timeout: 300)
+endif

@@ -572,16 +572,31 @@ static void test_jobs_outlast_an_outage_in_a_switch(void **state)
 {
     struct service_cursor *cursor = NULL;
     (void)state;
-    create_on(2, "jobs", "abcd");
+    create_on(2, "jobs", "abcdef");
     struct service_topic *jobs = open_topic("jobs", 0);
     OK(service_cursor_open(jobs, "default", NULL, &cursor, &error));
     interrupt_switch(cursor, false, EXCHANGE_IS_LOST);
     interrupt_switch(cursor, true, EXCHANGE_IS_LOST);
     interrupt_switch(cursor, false, EXCHANGE_IS_UNANSWERED);
     interrupt_switch(cursor, true, EXCHANGE_IS_UNANSWERED);
+    interrupt_switch(cursor, false, EXCHANGE_IS_LATE);
+    interrupt_switch(cursor, true, EXCHANGE_IS_LATE);
     EVENTUALLY(fake.shards[2].connections == 0);
     OK(service_cursor_close(cursor, &error));
     service_topic_close(jobs);
+}
+
+/* The figures of a topic pass no barrier, so a new copy must first get what the client has shown. */
+static void test_a_new_copy_catches_up_in_the_switch(void **state)
+{
+    (void)state;
+    router_detach(service, 2);
+    create_on(2, "t", "a");
+    topic = open_topic("t", 0);
+    fake.shards[2].may_lag = true;
+    OK(router_attach(service, 2, fake.shards[2].service, &error));
+    assert_false(fake.shards[2].may_lag);
+    service_topic_close(topic);
 }
 
 static void count_wake(void *count)
@@ -820,6 +835,7 @@ int main(void)
         SHARDED(test_an_unavailable_shard),
         SHARDED(test_metrics_need_no_other_node),
         SHARDED(test_holds_need_no_other_node),
+        SHARDED(test_a_new_copy_catches_up_in_the_switch),
         SHARDED(test_handles_survive_moves),
         SHARDED(test_a_handle_reaches_no_successor_with_its_id),
         SHARDED(test_reads_leave_a_failed_replica_before_its_cursors),

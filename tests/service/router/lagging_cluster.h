@@ -1,0 +1,70 @@
+/*
+ * lagging_cluster.h - two nodes in one thread, each with the real router and directory, and a copy of every shard.
+ *
+ * A copy lags as far as Raft allows: it applies the other node's changes only at a barrier or before a change of its
+ * own. So each missing barrier gives a stale answer. race_run() interrupts a piece of work before each of its calls.
+ */
+#ifndef WALRUS_TESTS_LAGGING_CLUSTER_H
+#define WALRUS_TESTS_LAGGING_CLUSTER_H
+
+#include "service/cluster/shards/node_state.h"
+#include "tests/service/conformance/cases.h"
+
+#define LAGGING_SHARDS 2
+
+struct lagging_copy {
+    struct replica replica; /* has only its id, its service, its fence and its count of mutations */
+    size_t applied_count;
+    bool is_cut_off; /* changes and strict barriers time out, and other reads are stale */
+};
+
+struct lagging_node {
+    struct cluster_node node;
+    struct service *router;
+    struct lagging_copy copies[LAGGING_SHARDS + 1];
+};
+
+/* A race interrupts the work of `near`. Its rival works on `far`. */
+extern struct lagging_node *near;
+extern struct lagging_node *far;
+
+/* Changes are stamped so much earlier than the present. */
+extern uint64_t lagging_age_ns;
+
+/* For cmocka. At first `near` gives new names to shard 1, and `far` to shard 2. */
+int lagging_open(void **state);
+int lagging_close(void **state);
+
+void lagging_choose_shard(struct lagging_node *node, uint64_t shard);
+void lagging_catch_up(struct lagging_node *node);
+
+/* Recovers the shard from the copy of `near`. The copy of `far` is cut off for good. */
+void lagging_set_back(uint64_t shard);
+
+static inline struct service *copy_of(const struct lagging_node *node, uint64_t shard)
+{
+    return node->copies[shard].replica.service;
+}
+
+enum mishap {
+    MISHAP_PAUSE = 1,      /* the work stands still while the rival runs */
+    MISHAP_DEATH = 2,      /* its node loses all shards, and the rival runs */
+    MISHAP_LOST_REPLY = 4, /* one of its changes is applied but times out, and the rival runs */
+    MISHAP_ANY = 7
+};
+
+struct race {
+    unsigned mishaps;
+    void (*set_up)(void);
+    void (*work)(struct lagging_node *node);
+    void (*rival)(struct lagging_node *node);
+    void (*judge)(void); /* `near` has its shards back, but has not caught up */
+};
+
+/* Runs the race in a new cluster for each mishap at each call of the work. */
+void race_run(struct race race);
+
+/* The same, and then with the work and the rival exchanged. */
+void race_run_both_ways(struct race race);
+
+#endif

@@ -1,0 +1,117 @@
+/* The leader of shard 1 must keep a partition's entries for a group that so far reads only on other shards. */
+#include <string.h>
+
+#include "races.h"
+#include "service/base/clock.h"
+#include "service/cluster/monitor/upkeep.h"
+#include "service/cluster/shards/shared_retention.h"
+#include "service/consumer/partitions.h"
+#include "service/core/broker.h"
+
+#define CONSUMED 10
+#define NO_SHARD UINT64_MAX
+
+static uint64_t consumed; /* by the cursors that the partition has; it grows during a round */
+static uint64_t trimmed;
+
+void __wrap_upkeep_trim_partitions(struct replica *replica, upkeep_trim_filter *filter, void *context);
+void __wrap_upkeep_trim_partitions(struct replica *replica, upkeep_trim_filter *filter, void *context)
+{
+    (void)replica;
+    const uint64_t sequence = filter("orders/0", consumed++, context);
+    trimmed = sequence > trimmed ? sequence : trimmed;
+}
+
+/* Returns the sequence up to which the round has freed entries. */
+static uint64_t run_round(void)
+{
+    struct shared_retention retention = {0};
+    near->copies[1].replica.leading_term = 1;
+    consumed = CONSUMED;
+    trimmed = 0;
+    shared_retention_tend(&near->node, &near->copies[1].replica, &retention);
+    assert_true(retention.has_thread);
+    while (!retention.has_ended)
+        sleep_ms(1);
+    shared_retention_end(&retention);
+    return trimmed;
+}
+
+static void consume(const char *name, const char *group)
+{
+    struct service_topic *partition = NULL;
+    struct service_cursor *cursor = NULL;
+    assert_true(put_letter(far, name, 'x'));
+    OK(service_topic_open(far->router, name, 0, NULL, &partition, &error));
+    OK(service_cursor_open(partition, group, NULL, &cursor, &error));
+    OK(service_cursor_set(cursor, 1, &error));
+    OK(service_cursor_close(cursor, &error));
+    service_topic_close(partition);
+}
+
+/* `near` has not heard of the late group's cursor in `partition`, and cannot reach the shard `cut_off`. */
+static void start_late_group(uint64_t home, const char *partition, uint64_t cut_off)
+{
+    (void)lagging_open(NULL);
+    lagging_choose_shard(near, home);
+    OK(service_partitions_create(near->router, "orders", NULL, 2, &error));
+    OK(service_group_create(near->router, "late", NULL, &error));
+    lagging_choose_shard(near, 1);
+    assert_true(put_letter(near, "orders/0", 'x'));
+    consume("orders/0", "default");
+    const bool grows = strcmp(partition, "orders/2") == 0;
+    lagging_choose_shard(far, grows ? 1 : 2);
+    consume("orders/1", "default");
+    lagging_choose_shard(far, 2);
+    assert_int_equal(run_round(), CONSUMED);
+
+    if (grows)
+        OK(partitions_grow(far->router, "orders", 3, &error));
+    consume(partition, "late");
+    for (uint64_t shard = DIRECTORY_SHARD; shard <= LAGGING_SHARDS; shard++)
+        near->copies[shard].is_cut_off = shard == cut_off;
+    assert_int_equal(run_round(), 0);
+
+    for (uint64_t shard = DIRECTORY_SHARD; shard <= LAGGING_SHARDS; shard++)
+        near->copies[shard].is_cut_off = false;
+    consume("orders/0", "late");
+    assert_int_equal(run_round(), CONSUMED);
+    assert_int_equal(lagging_close(NULL), 0);
+}
+
+void test_partitions_wait_for_every_group(void **state)
+{
+    (void)state;
+    for (uint64_t home = FIRST_SHARD; home <= LAGGING_SHARDS; home++) {
+        start_late_group(home, "orders/1", NO_SHARD);
+        start_late_group(home, "orders/1", 2);
+        start_late_group(home, "orders/2", NO_SHARD);
+    }
+    start_late_group(2, "orders/2", 2); /* the count of partitions is stale */
+}
+
+static bool is_reported_as_used(const char *group)
+{
+    struct service_reply reply = {0};
+    const bool is_used = service_request(copy_of(near, 2), "shard.used-groups", NULL, &reply, &error) == WALRUS_OK &&
+                         reply.length > 0 && memmem(reply.data, reply.length, group, strlen(group)) != NULL;
+    free(reply.data);
+    return is_used;
+}
+
+void test_a_new_group_is_not_taken_for_used(void **state)
+{
+    (void)state;
+    OK(shared_retention_offer(&near->copies[2].replica, &error));
+    OK(service_group_create(far->router, "late", NULL, &error));
+    assert_false(is_reported_as_used("late"));
+    consume("t", "late");
+    assert_true(is_reported_as_used("late"));
+
+    OK(service_group_delete(far->router, "late", &error));
+    OK(service_group_create(far->router, "late", NULL, &error));
+    near->copies[2].is_cut_off = true;
+    assert_false(is_reported_as_used("late"));
+    near->copies[2].is_cut_off = false;
+    assert_false(is_reported_as_used("late"));
+}

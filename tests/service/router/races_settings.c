@@ -1,0 +1,135 @@
+/* Races of a user who changes settings with the janitor who copies them to shard 1. */
+#include "races.h"
+#include "service/cluster/shards/janitor.h"
+#include "service/cluster/steward/janitor_rounds.h"
+
+#define GROUP "g"
+#define MODE 0711
+#define LIMIT 123456789
+#define ALL_CHANGES 15U /* of find_changes() */
+
+static bool is_acknowledged;
+
+static void copy_settings(struct lagging_node *node)
+{
+    struct walrus_error ignored;
+    (void)janitor_copy_settings(copy_of(node, DIRECTORY_SHARD), copy_of(node, 1), &ignored);
+}
+
+static bool has_group(uint64_t shard)
+{
+    struct walrus_group_info group;
+    return service_group_find(copy_of(far, shard), GROUP, &group, NULL) == WALRUS_OK;
+}
+
+/* ---- changes ---- */
+
+static void set_up_group(void)
+{
+    is_acknowledged = false;
+    OK(service_group_create(near->router, GROUP, NULL, &error));
+}
+
+static enum walrus_code pause_group(struct lagging_node *node)
+{
+    const struct group_rules paused = {.is_paused = true};
+    return service_group_set_rules(node->router, GROUP, &paused, RULE_BIT(GROUP_PAUSED), NULL);
+}
+
+static void change_settings(struct lagging_node *node)
+{
+    const struct walrus_retention retention = {WALRUS_RETAIN_BYTES, LIMIT};
+    const struct walrus_undo_settings undo = {3600000, LIMIT};
+    const struct walrus_attributes attributes = {.mode = MODE};
+    is_acknowledged = pause_group(node) == WALRUS_OK &&
+                      service_log_configure(node->router, NULL, &retention, NULL) == WALRUS_OK &&
+                      service_undo_configure(node->router, &undo, NULL) == WALRUS_OK &&
+                      service_change_attributes(node->router, "", 0, &attributes, WALRUS_SET_MODE, NULL) == WALRUS_OK &&
+                      !node->copies[1].is_cut_off;
+}
+
+/* One bit for each of those changes that the shard has. */
+static unsigned find_changes(uint64_t shard)
+{
+    struct service *copy = copy_of(far, shard);
+    struct group_rules rules;
+    struct walrus_log_info info;
+    struct walrus_undo_info undo;
+    struct walrus_node root;
+    OK(service_group_get_rules(copy, GROUP, GROUP_RULES_ALL, &rules, READ_FRESH, &error));
+    OK(service_log_info(copy, &info, &error));
+    OK(service_undo_info(copy, &undo, &error));
+    OK(service_lookup(copy, "", &root, &error));
+    return (rules.is_paused ? 1U : 0U) | (info.retention.limit == LIMIT ? 2U : 0U) |
+           (undo.settings.bytes == LIMIT ? 4U : 0U) | (root.attributes.mode == MODE ? 8U : 0U);
+}
+
+static void judge_settings(void)
+{
+    if (is_acknowledged)
+        assert_int_equal(find_changes(1), ALL_CHANGES);
+    /* The next round would take back what only the shard has. */
+    assert_int_equal(find_changes(1) & ~find_changes(DIRECTORY_SHARD), 0);
+    copy_settings(far);
+    assert_int_equal(find_changes(1), find_changes(DIRECTORY_SHARD));
+}
+
+void test_the_janitor_undoes_no_setting(void **state)
+{
+    (void)state;
+    race_run_both_ways((struct race){MISHAP_ANY, set_up_group, copy_settings, change_settings, judge_settings});
+}
+
+/* ---- groups that come and go ---- */
+
+static void set_up_missed_group(void)
+{
+    is_acknowledged = false;
+    far->copies[1].is_cut_off = true;
+    OK(service_group_create(far->router, GROUP, NULL, &error));
+    far->copies[1].is_cut_off = false;
+}
+
+static void delete_group(struct lagging_node *node)
+{
+    is_acknowledged = service_group_delete(node->router, GROUP, NULL) == WALRUS_OK;
+}
+
+/* A group that only a shard has would keep entries for ever. */
+static void judge_deletion(void)
+{
+    assert_false(is_acknowledged && has_group(DIRECTORY_SHARD));
+    for (uint64_t shard = FIRST_SHARD; shard <= LAGGING_SHARDS; shard++)
+        assert_true(has_group(DIRECTORY_SHARD) || !has_group(shard));
+}
+
+void test_the_janitor_revives_no_group(void **state)
+{
+    (void)state;
+    race_run_both_ways((struct race){MISHAP_ANY, set_up_missed_group, copy_settings, delete_group, judge_deletion});
+}
+
+static void judge_creation(void)
+{
+    copy_settings(far);
+    assert_true(has_group(1));
+    assert_int_equal(find_changes(1), find_changes(DIRECTORY_SHARD));
+}
+
+void test_the_janitor_keeps_a_group_that_is_created(void **state)
+{
+    (void)state;
+    race_run((struct race){MISHAP_ANY, set_up_missed_group, copy_settings, change_settings, judge_creation});
+}
+
+/* The first shard's leader still takes the conversion for unfinished, and its shard has missed a later change. */
+void test_a_late_conversion_undoes_no_setting(void **state)
+{
+    uint64_t old_ticket = 0;
+    (void)state;
+    set_up_group();
+    far->copies[1].is_cut_off = true;
+    change_settings(far);
+    OK(janitor_end_conversion(&near->node, &near->copies[1].replica, &old_ticket, &error));
+    assert_int_equal(find_changes(DIRECTORY_SHARD), ALL_CHANGES);
+}
