@@ -167,7 +167,7 @@ static enum submit_outcome submit(struct service *own, struct mutation *mutation
         return SUBMIT_WOULD_WAIT;
 
     (void)strikes(MISHAP_PAUSE | MISHAP_DEATH);
-    if (copy->is_cut_off) {
+    if (copy->is_cut_off || (copy->loses_trims && mutation->kind == MUTATION_TOPIC_TRIM)) {
         mutation->result.code = time_out(mutation->result.error);
         return SUBMIT_DONE;
     }
@@ -187,17 +187,14 @@ static enum submit_outcome submit(struct service *own, struct mutation *mutation
 
 /* ---- nodes ---- */
 
-void __wrap_node_neighbors(struct cluster_node *node, struct neighbors *neighbors);
-void __wrap_node_neighbors(struct cluster_node *node, struct neighbors *neighbors)
+STAND_IN(void, node_neighbors, struct cluster_node *node, struct neighbors *neighbors)
 {
     (void)node;
     neighbors->roster.count = 0;
 }
 
-enum walrus_code __wrap_layout_read(struct service *directory, enum read_mode mode, struct layout *layout,
-                                    struct walrus_error *cause);
-enum walrus_code __wrap_layout_read(struct service *directory, enum read_mode mode, struct layout *layout,
-                                    struct walrus_error *cause)
+STAND_IN(enum walrus_code, layout_read, struct service *directory, enum read_mode mode, struct layout *layout,
+         struct walrus_error *cause)
 {
     (void)directory, (void)mode, (void)cause;
     *layout = near->node.layout;

@@ -12,10 +12,16 @@
 
 #define LAGGING_SHARDS 2
 
+/* Begins the function that the linker calls in place of `name`. meson.build lists these names. */
+#define STAND_IN(type, name, ...)                                                                                      \
+    type __wrap_##name(__VA_ARGS__);                                                                                   \
+    type __wrap_##name(__VA_ARGS__)
+
 struct lagging_copy {
     struct replica replica; /* has only its id, its service, its fence and its count of mutations */
     size_t applied_count;
-    bool is_cut_off; /* changes and strict barriers time out, and other reads are stale */
+    bool loses_trims; /* they time out, and are never applied */
+    bool is_cut_off;  /* changes and strict barriers time out, and other reads are stale */
 };
 
 struct lagging_node {

@@ -22,6 +22,7 @@ void test_a_removed_topic_stays_removed(void **state);
 void test_a_stray_keeps_its_entries(void **state);
 void test_a_recovered_directory_waits_for_the_names(void **state);
 void test_a_new_ticket_keeps_the_shard(void **state);
+void test_a_deleted_topic_stays_at_its_home(void **state);
 void test_a_namespace_gets_partitions_while_it_gets_a_topic(void **state);
 
 /* races_settings.c */

@@ -36,18 +36,15 @@ static enum walrus_code pass_request(struct service *client, const char *name, c
     return code;
 }
 
-enum walrus_code __wrap_node_connect_same(struct cluster_node *node, uint64_t shard, struct service **client,
-                                          struct walrus_error *cause);
-enum walrus_code __wrap_node_connect_same(struct cluster_node *node, uint64_t shard, struct service **client,
-                                          struct walrus_error *cause)
+STAND_IN(enum walrus_code, node_connect_same, struct cluster_node *node, uint64_t shard, struct service **client,
+         struct walrus_error *cause)
 {
     static const struct service_backend backend = {.reads = &local_reads, .request = pass_request};
     (void)node;
     return service_create(&backend, &near->copies[shard], NULL, 1, client, cause);
 }
 
-void __wrap_parallel_run(const struct parallel_calls *calls);
-void __wrap_parallel_run(const struct parallel_calls *calls)
+STAND_IN(void, parallel_run, const struct parallel_calls *calls)
 {
     for (size_t i = 0; i < calls->count; i++)
         calls->call((char *)calls->items + i * calls->item_bytes);

@@ -79,10 +79,19 @@ static void judge_letters(void)
     assert_int_equal(letters_backlog(copy_of(far, 1)).count, 0);
 }
 
+static void forward_without_last_trim(struct lagging_node *node)
+{
+    lead(node, 2);
+    node->copies[1].loses_trims = true;
+    lead(node, 1);
+    node->copies[1].loses_trims = false;
+}
+
 void test_each_letter_arrives_once(void **state)
 {
     (void)state;
     race_run((struct race){MISHAP_ANY, set_up_letters, forward_all, forward_all, judge_letters});
+    race_run((struct race){MISHAP_PAUSE, set_up_letters, forward_all, forward_without_last_trim, judge_letters});
 }
 
 /* ---- the target has forgotten the producer ---- */

@@ -387,3 +387,18 @@ void test_a_namespace_gets_partitions_while_it_gets_a_topic(void **state)
     race_run((struct race){MISHAP_ANY, set_up_plain_namespace, write_entry, count_and_write, judge_entries});
     race_run((struct race){MISHAP_PAUSE, set_up_plain_namespace, count_and_write, write_entry, judge_entries});
 }
+
+/* The topic was deleted before its namespace got a count, so it has no assignment that leads to its shard. */
+void test_a_deleted_topic_stays_at_its_home(void **state)
+{
+    struct assignment assignment;
+    (void)state;
+    set_up_plain_namespace();
+    OK(service_undo_configure(near->router, &(struct walrus_undo_settings){3600000, 1 << 30}, &error));
+    write_entry(near);
+    OK(service_topic_unlink(near->router, name, NULL, &error));
+    OK(service_submit(near->router, &(struct mutation){MUTATION_PARTITIONS_GROW, .name = top, .partitions = 2},
+                      &error));
+    OK(directory_settle(&far->node, &(struct assignment_wish){name}, &assignment, &error));
+    judge_restored();
+}

@@ -14,8 +14,7 @@
 static uint64_t consumed; /* by the cursors that the partition has; it grows during a round */
 static uint64_t trimmed;
 
-void __wrap_upkeep_trim_partitions(struct replica *replica, upkeep_trim_filter *filter, void *context);
-void __wrap_upkeep_trim_partitions(struct replica *replica, upkeep_trim_filter *filter, void *context)
+STAND_IN(void, upkeep_trim_partitions, struct replica *replica, upkeep_trim_filter *filter, void *context)
 {
     (void)replica;
     const uint64_t sequence = filter("orders/0", consumed++, context);

@@ -51,6 +51,7 @@ int main(int count, char **arguments)
         cmocka_unit_test(test_a_recovered_directory_waits_for_the_names),
         cmocka_unit_test_setup_teardown(test_a_new_ticket_keeps_the_shard, lagging_open, lagging_close),
         cmocka_unit_test(test_a_namespace_gets_partitions_while_it_gets_a_topic),
+        cmocka_unit_test_setup_teardown(test_a_deleted_topic_stays_at_its_home, lagging_open, lagging_close),
         cmocka_unit_test(test_the_janitor_undoes_no_setting),
         cmocka_unit_test(test_the_janitor_revives_no_group),
         cmocka_unit_test(test_the_janitor_keeps_a_group_that_is_created),
