@@ -40,6 +40,10 @@ void test_letters_outlast_a_recovery_of_their_shard(void **state);
 void test_partitions_wait_for_every_group(void **state);
 void test_a_new_group_is_not_taken_for_used(void **state);
 
+/* races_restores.c */
+void test_a_recovered_shard_gives_no_id_again(void **state);
+void test_a_restored_shard_refuses_retired_tickets(void **state);
+
 /* races_backups.c */
 void test_a_backup_has_one_moment_of_all_shards(void **state);
 

@@ -61,6 +61,8 @@ int main(int count, char **arguments)
         cmocka_unit_test(test_letters_outlast_a_recovery_of_their_shard),
         cmocka_unit_test(test_partitions_wait_for_every_group),
         cmocka_unit_test_setup_teardown(test_a_new_group_is_not_taken_for_used, lagging_open, lagging_close),
+        cmocka_unit_test(test_a_recovered_shard_gives_no_id_again),
+        cmocka_unit_test_setup_teardown(test_a_restored_shard_refuses_retired_tickets, lagging_open, lagging_close),
         cmocka_unit_test(test_a_backup_has_one_moment_of_all_shards),
     };
     if (count > 1)
