@@ -7,6 +7,7 @@
 #include "tests/simulation/checks.h"
 #include "tests/simulation/kernel.h"
 #include "tests/simulation/shard_names.h"
+#include "tests/simulation/stored_checks.h"
 
 static struct {
     unsigned mutation_count;
@@ -43,6 +44,7 @@ REPLACE(enum walrus_code, saver_write, struct replica *replica, const struct ima
 {
     const uint64_t id = replica->config.node_id;
     SIM_CHECK(!replica_is_blocked(replica), "an image from within a chunk is stored");
+    check_fetched_image(replica, image);
     if (sim.is_calm || !failing[id].store)
         return REAL(saver_write)(replica, image, error);
     failing[id].store = false;

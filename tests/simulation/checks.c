@@ -180,6 +180,14 @@ static void check_silences(struct sim_replica *own)
     }
 }
 
+/* A current read ends when the view has reached its index. */
+static void check_applied_in_view(const struct replica *replica, const struct group *group)
+{
+    for (uint64_t index = replica->machine.applied_index + 1; index <= replica->view.applied_index; index++)
+        SIM_CHECK(table_get(&group->states, index) == 0,
+                  "shard %" PRIu64 " shows entry %" PRIu64 " as applied, but its state lacks it", replica->id, index);
+}
+
 /* A start that finds a mistaken leader fails before the replica runs, and before any peer has heard of it. */
 void check_raft(struct sim_replica *own)
 {
@@ -191,6 +199,7 @@ void check_raft(struct sim_replica *own)
     check_members(own);
     check_start(own, group);
     check_silences(own);
+    check_applied_in_view(own->replica, group);
 }
 
 void check_vote_change(struct sim_replica *own, raft_term old_term, raft_id old_vote, raft_term term, raft_id vote)

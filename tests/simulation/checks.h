@@ -22,6 +22,10 @@ void check_loss(const char *finding);
 /* Before the state is replaced. */
 void check_image_to_load(const struct machine *machine, const struct image *image);
 
+/* Before the node asks a peer for its state. */
+struct fetch_order;
+void check_fetch_order(const struct replica *replica, const struct fetch_order *order);
+
 /* Why some Raft group is not healthy, or NULL. It runs like a scenario's `check`. */
 const char *check_health(void);
 

@@ -10,6 +10,7 @@
 #include "tests/simulation/history.h"
 #include "tests/simulation/kernel.h"
 #include "tests/simulation/nodes.h"
+#include "tests/simulation/readers.h"
 
 #define SET_BACK_NS (4000 * (int64_t)MS_NS) /* too little to make a clock wrong */
 
@@ -172,12 +173,18 @@ static void configure(void)
     sim.settings.expects_no_loss = true;
 }
 
+static void finish(void)
+{
+    clients_check_speed();
+    readers_drill();
+}
+
 const struct scenario faults_scenario = {
     .name = "faults",
     .weight = 20,
     .configure = configure,
     .on_start = change_retention,
-    .finish = clients_check_speed,
+    .finish = finish,
     .faults = (const struct fault[]){{"interrupted large append", 1, interrupt_large_append},
                                      {"lost files and time", 2, lose_files_and_time},
                                      {"late trim", 1, trim_late},

@@ -16,8 +16,10 @@
 #include "service/cluster/replica/fetch.h"
 #include "service/cluster/replica/health.h"
 #include "tests/simulation/apply_faults.h"
+#include "tests/simulation/checks.h"
 #include "tests/simulation/drills.h"
 #include "tests/simulation/kernel.h"
+#include "tests/simulation/stored_checks.h"
 
 #define TOPIC "kept"
 #define SOUND_TEXT "this entry is sound"
@@ -241,7 +243,10 @@ REPLACE(enum walrus_code, fetch_image, struct replica *replica, const struct fet
             health_report_divergence(replica, replica->machine.applied_index);
         sim_count(is_outvoted ? "nodes outvoted during a copy" : "copies by a node that may differ");
     }
+    check_fetch_order(replica, order);
     enum walrus_code code = REAL(fetch_image)(replica, order, image, error);
+    if (code == WALRUS_OK)
+        stored_note_fetch(replica, order, *image);
     if (code == WALRUS_OK && sim_own_node()->copy_ms > 0)
         sim_sleep_ms(sim_own_node()->copy_ms);
     return code;

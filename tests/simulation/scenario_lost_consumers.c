@@ -91,10 +91,32 @@ static void expect_job_returns(struct sim_node *node, struct consumer *rival, ui
               sim_now_ms() - silent_ms);
 }
 
+static void close_cursor(struct sim_node *node, void *argument)
+{
+    struct consumer *consumer = argument;
+    (void)node;
+    (void)service_cursor_close(consumer->cursor, NULL);
+    consumer->cursor = NULL;
+}
+
+/* The node loses its job and comes back without a restart. Its consumer then takes the job with the same handle. */
+static void lose_node_for_a_while(struct sim_node *node, struct consumer *holder, struct consumer *rival)
+{
+    drill_isolate(node);
+    expect_job_returns(drill_next(node), rival, claim_ms() - sim_election_ms());
+    network_heal();
+    sim_settle();
+    SIM_CHECK(node_run(drill_next(node), close_cursor, rival), "a node has ended");
+    await_job(node, holder, sim.settings.settle_ms, "a consumer that was silent gets no job any more");
+    sim_count("nodes that are lost twice");
+}
+
 static void lose_node(struct sim_node *node, struct consumer *rival)
 {
     struct consumer holder = {0};
     await_job(node, &holder, sim.settings.settle_ms, "a consumer gets no job");
+    if (sim_percent(70))
+        lose_node_for_a_while(node, &holder, rival);
     expect_job_stays(drill_next(node), rival);
     if (sim_percent(50))
         drill_hold_down(node);

@@ -1,14 +1,18 @@
 /* state_checks.c - what must hold for the state machine and its images. */
 #include <inttypes.h>
+#include <sys/param.h>
 
 #include "service/cluster/machine/digest.h"
 #include "service/cluster/machine/replicated.h"
+#include "service/cluster/replica/fetch.h"
 #include "service/core/holders.h"
 #include "tests/simulation/checks.h"
 #include "tests/simulation/groups.h"
 #include "tests/simulation/history.h"
 #include "tests/simulation/kernel.h"
 #include "tests/simulation/old_chunks.h"
+#include "tests/simulation/readers.h"
+#include "tests/simulation/stored_checks.h"
 
 #define DIGEST_EVERY 16 /* entries; a digest of the log costs more than the other checks together */
 
@@ -77,6 +81,9 @@ static bool check_admission(struct machine *machine, const struct chunk *chunk, 
     }
     SIM_CHECK(after.origin.session == chunk->origin.session && after.serial == chunk->serial,
               "the next chunk of node %" PRIu64 " is not accepted", chunk->origin.node);
+    /* The leader releases only active sessions, so the jobs that the node takes from now on would never come back. */
+    SIM_CHECK(after.state == SESSION_ACTIVE, "node %" PRIu64 " is heard again, but its session stays ended",
+              chunk->origin.node);
     SIM_CHECK(!begins || before->origin.session == 0 || count_handle_bytes(machine, before->origin.session) == 0,
               "the handles of an earlier run of node %" PRIu64 " stay open", chunk->origin.node);
     return true;
@@ -90,6 +97,27 @@ static void check_state(struct machine *machine, uint64_t index)
               index);
 }
 
+enum walrus_code REAL(machine_apply)(struct machine *machine, uint64_t index, const uint8_t *bytes, size_t size,
+                                     uint64_t now_ms, struct walrus_error *error);
+
+/* Raft delivers a chunk once. So it counts as lost from the start, until it is applied. */
+static enum walrus_code apply_watched(struct machine *machine, uint64_t index, const uint8_t *bytes, size_t size,
+                                      uint64_t now_ms, struct walrus_error *error)
+{
+    struct sim_replica *own = find_own(machine);
+    if (own == NULL)
+        return REAL(machine_apply)(machine, index, bytes, size, now_ms, error);
+    const uint64_t lost_index = own->lost_index;
+    readers_before_apply();
+    own->lost_index = index;
+    enum walrus_code code = REAL(machine_apply)(machine, index, bytes, size, now_ms, error);
+    readers_after_apply();
+    own = find_own(machine);
+    if (code == WALRUS_OK && own != NULL)
+        own->lost_index = lost_index;
+    return code;
+}
+
 REPLACE(enum walrus_code, machine_apply, struct machine *machine, uint64_t index, const uint8_t *bytes, size_t size,
         uint64_t now_ms, struct walrus_error *error)
 {
@@ -99,9 +127,7 @@ REPLACE(enum walrus_code, machine_apply, struct machine *machine, uint64_t index
     const struct session before = session_of(machine, chunk.origin.node);
     const uint64_t time_ns = machine->time_ns;
     history_note_stamp(replica_of(machine)->id, chunk.time_ns);
-    enum walrus_code code = REAL(machine_apply)(machine, index, bytes, size, now_ms, error);
-    if (code != WALRUS_OK && find_own(machine) != NULL)
-        find_own(machine)->lost_index = index;
+    enum walrus_code code = apply_watched(machine, index, bytes, size, now_ms, error);
     if (code != WALRUS_OK || !is_new)
         return code;
     SIM_CHECK(machine->time_ns > time_ns || machine->time_ns + TIME_STEP_NS <= time_ns,
@@ -167,6 +193,7 @@ REPLACE(enum walrus_code, replica_load, struct service *service, struct walrus_s
         const struct replica_rules *rules, enum walrus_code (*loaded)(void *context, struct walrus_error *error),
         void *context, struct walrus_error *error)
 {
+    check_image_fits_log(service, manifest);
     note_replacing(service, true);
     enum walrus_code code = REAL(replica_load)(service, manifest, rules, loaded, context, error);
     note_replacing(service, false);
@@ -211,9 +238,33 @@ void check_image_to_load(const struct machine *machine, const struct image *imag
               image->index, own->lost_index);
 }
 
+/* A peer may lag, and sends any image that the order allows. Runs seldom have one that is just too old. */
+void check_fetch_order(const struct replica *replica, const struct fetch_order *order)
+{
+    const struct sim_replica *own = find_own(&replica->machine);
+    if (own == NULL || order->state != NULL)
+        return;
+    const uint64_t needed_index = MAX(own->lost_index, replica->machine.applied_index);
+    SIM_CHECK(order->least_index >= needed_index,
+              "the node would take a state at index %" PRIu64 ", though entry %" PRIu64 " does not come again",
+              order->least_index, needed_index);
+}
+
+/* ---- the end of a run ---- */
+
+/* Every client has closed its cursors by now. A handle that is still open would keep its jobs from all others. */
+static void check_handles_are_closed(struct replica *replica)
+{
+    if (replica_has_siblings(replica) || sim.settings.loses_history)
+        return;
+    SIM_CHECK(count_handle_bytes(&replica->machine, outbox_origin(replica->outbox)->session) == 0,
+              "a cursor that a client of node %" PRIu64 " has closed stays open", replica->config.node_id);
+}
+
 void check_states(void)
 {
     for (struct sim_replica *one = sim.replicas; one != NULL; one = one->next) {
+        check_handles_are_closed(one->replica);
         for (struct sim_replica *other = one->next; other != NULL; other = other->next) {
             struct machine *a = &one->replica->machine;
             struct machine *b = &other->replica->machine;

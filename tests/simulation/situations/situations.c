@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <sys/stat.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <unistd.h>
@@ -166,16 +167,46 @@ static void judge_identity(void)
          "either copy of the identity has all of it");
 }
 
+static uint64_t read_epoch(const struct node_files *files, bool *is_damaged)
+{
+    struct identity read;
+    RULE(node_files_read_identity(files, &read, is_damaged, NULL) == WALRUS_OK, "an identity can be read");
+    return read.epoch;
+}
+
+/* A folder with the name of one of the temporary files ends the store there, as a crash would. */
+static void judge_interrupted_identity(const char *obstacle)
+{
+    struct identity identity = situation_replica()->identity;
+    const struct node_files files = {.shard_fd = open(sim.dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC)};
+    bool is_damaged = false;
+    identity.has_witness = true;
+    identity.epoch = 1;
+    SIM_CHECK(node_files_write_identity(&files, &identity, NULL) == WALRUS_OK, "cannot write an identity");
+    SIM_CHECK(mkdirat(files.shard_fd, obstacle, 0700) == 0, "cannot create %s", obstacle);
+    identity.epoch++;
+    RULE(node_files_write_identity(&files, &identity, NULL) != WALRUS_OK, "an identity counts only with both copies");
+    const uint64_t epoch = read_epoch(&files, &is_damaged);
+    RULE(epoch != 0 && !is_damaged, "a crash in a store is no damage");
+    (void)unlinkat(files.shard_fd, "identity", 0);
+    RULE(read_epoch(&files, &is_damaged) >= epoch, "the copy of the identity has all that a start has acted on");
+    (void)unlinkat(files.shard_fd, obstacle, AT_REMOVEDIR);
+    close(files.shard_fd);
+}
+
 /* ---- all of them ---- */
 
 static const char *run_all(void)
 {
     judge_identity();
+    judge_interrupted_identity("identity.new");
+    judge_interrupted_identity("identity.copy.new");
     for (unsigned i = 0; i < sim.settings.situation_count; i++) {
         situations_of_votes();
         situations_of_messages();
         situations_of_members();
         situations_of_reads();
+        situations_of_upkeep();
         situations_of_sessions();
         situations_of_steward();
         situations_of_placement();
