@@ -260,6 +260,9 @@ static bool restore_own(struct healer *healer)
     if (healer->own == NULL || healer->own->index < order.least_index)
         return false;
     order = order_for(healer);
+    /* The comparison of the kept entries can outvote a node just before its rollback fails. */
+    if (order.keeps_nothing)
+        return false;
     order.state = healer->own;
     struct image *image = fetch_from_any(healer, order);
     if (image == NULL)

@@ -6,6 +6,18 @@ endforeach
 if have_cluster
   test('cluster machine', executable('test_machine', 'test_machine.c', '../core/replica.c', include_directories: test_includes,
     link_args: '-Wl,--wrap=clock_gettime', dependencies: [service_dep, cmocka]), suite: 'unit', timeout: 120)
+  # The test's model stands in for these functions.
+  heal_renames = []
+  foreach name : ['cross_check_owe', 'cross_check_work', 'fetch_image', 'machine_load', 'machine_load_log',
+      'machine_save', 'node_files_have_log', 'node_files_read_image', 'node_files_remove_image',
+      'replica_complain', 'replica_set_image', 'replica_store_identity', 'replica_unload', 'replica_wait',
+      'saver_await', 'saver_work', 'saver_write', 'say', 'space_release_ballast', 'walrus_log_info',
+      'walrus_point_preserve']
+    heal_renames += '-D' + name + '=model_' + name
+  endforeach
+  test('cluster healer', executable('test_heal', 'test_heal.c', '../../../service/cluster/replica/heal.c',
+    '../../../service/cluster/replica/health.c', c_args: heal_renames, link_args: '-Wl,--wrap=clock_gettime',
+    include_directories: test_includes, dependencies: [service_dep, cmocka]), suite: 'unit', timeout: 120)
   test('cluster conformance', executable('test_cluster_conformance', 'test_cluster_conformance.c', link_with: conformance,
     include_directories: test_includes, dependencies: [service_dep, cmocka]), env: node_variables,
     depends: node_libraries, suite: ['unit', 'threads'], timeout: 300)

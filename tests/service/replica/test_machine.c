@@ -59,6 +59,15 @@ static void on_stop(void *context)
     outbox_destroy(node->outbox);
 }
 
+/* A current read gives up. A command gets through before its caller looks, so the outbox is not stalled any more. */
+static bool give_up_reading(void *context)
+{
+    const struct node *node = context;
+    outbox_stall(node->outbox);
+    (void)outbox_claim(node->outbox);
+    return true;
+}
+
 static void create_service(struct node *node)
 {
     uint64_t id = (uint64_t)(node - nodes) + 1;
@@ -68,6 +77,7 @@ static void create_service(struct node *node)
         .timeout_ms = TIMEOUT_MS,
         .resend_ms = TIMEOUT_MS};
     struct replicated_config config = {.outbox = outbox_create(&outbox), .stop = on_stop, .context = node};
+    config.await_current = give_up_reading;
     walrus_options_defaults(&config.options);
     config.options.data_dir = node->directory;
     config.options.block_bytes_max = 4096U << (4 * (id - 1));
@@ -373,6 +383,12 @@ static void test_an_exchange_keeps_held_entries(void **state)
     assert_equal_states();
 }
 
+static void test_a_strict_barrier_fails_with_its_read(void **state)
+{
+    (void)state;
+    assert_int_equal(service_barrier(nodes[1].service, BARRIER_STRICT, &error), WALRUS_E_TIMED_OUT);
+}
+
 #define CASE(test) cmocka_unit_test_setup_teardown(test, set_up, tear_down)
 
 int main(void)
@@ -380,6 +396,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         CASE(test_an_image_keeps_a_half_received_command),
         CASE(test_an_image_keeps_the_producers),
+        CASE(test_a_strict_barrier_fails_with_its_read),
         CASE(test_a_stale_trim_is_dropped),
         CASE(test_an_exchange_keeps_held_entries),
     };
