@@ -188,6 +188,26 @@ static void check_applied_in_view(const struct replica *replica, const struct gr
                   "shard %" PRIu64 " shows entry %" PRIu64 " as applied, but its state lacks it", replica->id, index);
 }
 
+/* As a leader, the replica would tell current reads to wait for this index. */
+static void check_last_change(const struct sim_replica *own, const struct group *group)
+{
+    for (uint64_t index = own->replica->last_change_index + 1; index <= own->checked_commit; index++)
+        SIM_CHECK(table_get(&group->states, index) == 0, "shard %" PRIu64 " does not count entry %" PRIu64 " as a change",
+                  own->replica->id, index);
+}
+
+/* A recovery compares the logs as the frozen replicas report them. */
+static void check_freeze(struct sim_replica *own)
+{
+    const struct replica *replica = own->replica;
+    struct raft *raft = &own->raft->raft;
+    if (replica->recovery.frozen_for == 0 || replica->recovery.still_for != replica->recovery.frozen_for)
+        return;
+    SIM_CHECK(raft_state(raft) == RAFT_FOLLOWER && replica->view.term == raft_current_term(raft) &&
+                  replica->view.last_index == raft_last_index(raft),
+              "shard %" PRIu64 " counts as frozen, but its term or its log is not the one that it reports", replica->id);
+}
+
 /* A start that finds a mistaken leader fails before the replica runs, and before any peer has heard of it. */
 void check_raft(struct sim_replica *own)
 {
@@ -199,6 +219,7 @@ void check_raft(struct sim_replica *own)
     check_members(own);
     check_start(own, group);
     check_silences(own);
+    check_last_change(own, group);
     check_applied_in_view(own->replica, group);
 }
 
@@ -301,6 +322,21 @@ void check_message(struct sim_replica *own, const struct raft_message *message)
         group_of(own->replica)->acknowledged[own->node->id] = raft_commit_index(raft);
 }
 
+/* A node that a recovery has given up may still lead the old majority, over a connection from before. */
+REPLACE(void, raft_receive, struct raft_node *node, struct raft_message *message, bool is_congested)
+{
+    const struct identity *receiver = &node->replica->stored_identity;
+    for (const struct sim_replica *own = sim.replicas; own != NULL; own = own->next) {
+        const struct identity *sender = &own->replica->stored_identity;
+        if (own->node->id != message->server_id || sender->group_id != receiver->group_id || !sender->joined)
+            continue;
+        SIM_CHECK(sender->generation.number >= receiver->generation.number || own->node->may_refuse_start,
+                  "a survivor takes a Raft message of node %" PRIu64 ", which the recovery has left behind",
+                  own->node->id);
+    }
+    REAL(raft_receive)(node, message, is_congested);
+}
+
 /* ---- what a leader asks of libraft ---- */
 
 static bool has_entries(struct raft *raft, raft_id id, raft_index index)
@@ -341,6 +377,7 @@ void check_event(struct sim_node *node)
             struct group *group = group_of(own->replica);
             check_leader(own, group);
             check_doubt(own, group);
+            check_freeze(own);
             check_term_after_loss(own, group);
         }
     }
@@ -384,6 +421,8 @@ static const char *find_trouble(const struct sim_replica *own)
         return "it has no leader";
     if (view.stale || !outbox_has_begun(own->replica->outbox) || outbox_pending_bytes(own->replica->outbox) > 0)
         return "its commands do not get through";
+    if (own->replica->stored_identity.epoch < outbox_origin(own->replica->outbox)->epoch)
+        return "its next run would begin with an epoch that is used";
     /* A follower applies a last, empty entry only with the next heartbeat, and a session's reports keep adding one. */
     if (view.applied_index < leader->replica->last_change_index ||
         own->raft->raft.last_stored != raft_last_index(&leader->raft->raft))

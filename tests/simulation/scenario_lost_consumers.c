@@ -138,8 +138,7 @@ static void let_lease_end(struct sim_node *node, struct consumer *rival)
     await_job(drill_next(node), rival, sim_election_ms(), "a job does not come back after its lease");
 }
 
-/* No node can report its clients meanwhile. */
-static void lose_majority(void)
+static void isolate_all_nodes(void)
 {
     for (const struct sim_node *from = sim.nodes; from < sim.nodes + sim.settings.node_count; from++) {
         FOR_EACH_NODE(to)
@@ -148,8 +147,30 @@ static void lose_majority(void)
                 network_cut(from, to);
         }
     }
+}
+
+/* No node can report its clients meanwhile. */
+static void lose_majority(void)
+{
+    isolate_all_nodes();
     sim_sleep_ms(2 * claim_ms());
     network_heal();
+    sim_settle();
+}
+
+/* The close times out before any leader has it. Its node lives on, so nothing else would give the job back. */
+static void close_without_majority(struct sim_node *node)
+{
+    struct consumer holder = {0};
+    struct consumer rival = {0};
+    await_job(node, &holder, sim.settings.settle_ms, "a consumer gets no job");
+    isolate_all_nodes();
+    sim_sleep_ms(3 * sim_election_ms());
+    SIM_CHECK(node_run(node, close_cursor, &holder), "a node has ended");
+    network_heal();
+    sim_settle();
+    await_job(node, &rival, 10 * sim_election_ms(), "the job of a closed cursor does not come back");
+    SIM_CHECK(node_run(node, close_cursor, &rival), "a node has ended");
     sim_settle();
 }
 
@@ -260,6 +281,7 @@ static void finish(void)
     drill_begin();
     drill_create_topic(TOPIC, (struct walrus_retention){WALRUS_RETAIN_ALL});
     SIM_CHECK(drill_append(node_pick_running(), TOPIC, TOPIC) == WALRUS_OK, "cannot append a job");
+    close_without_majority(node_pick_running());
     losses[sim_below(sizeof losses / sizeof losses[0])](node_pick_running(), &rival);
 }
 

@@ -67,6 +67,8 @@ void check_image_fits_log(const struct service *service, struct walrus_slice man
         own = own->next;
     if (own == NULL || !replica_is_running(own->replica))
         return;
+    SIM_CHECK(!folders_has_unsynced_change(own->replica->files.shard_fd, "image"),
+              "the log is replaced while a power cut could bring the earlier image back");
     if (node_files_read_image(&own->replica->files, &bytes, NULL) == WALRUS_OK &&
         image_wrap(&bytes, &stored, NULL) == WALRUS_OK)
         SIM_CHECK(stored->manifest.length == manifest.length &&
@@ -88,6 +90,9 @@ void stored_note_fetch(const struct replica *replica, const struct fetch_order *
 /* No digest shows a wrong block after the peer's state is stored, so a restart must know that it has to compare. */
 void check_fetched_image(const struct replica *replica, const struct image *image)
 {
-    SIM_CHECK(mixed_images[replica->config.node_id] != image || node_files_are_unchecked(&replica->files),
+    const struct node_files *files = &replica->files;
+    if (mixed_images[replica->config.node_id] != image)
+        return;
+    SIM_CHECK(node_files_are_unchecked(files) && !folders_has_unsynced_change(files->shard_fd, "unchecked"),
               "a peer's state is stored before the node has noted that it must compare the entries that it keeps");
 }
