@@ -192,8 +192,8 @@ static void check_applied_in_view(const struct replica *replica, const struct gr
 static void check_last_change(const struct sim_replica *own, const struct group *group)
 {
     for (uint64_t index = own->replica->last_change_index + 1; index <= own->checked_commit; index++)
-        SIM_CHECK(table_get(&group->states, index) == 0, "shard %" PRIu64 " does not count entry %" PRIu64 " as a change",
-                  own->replica->id, index);
+        SIM_CHECK(table_get(&group->states, index) == 0,
+                  "shard %" PRIu64 " does not count entry %" PRIu64 " as a change", own->replica->id, index);
 }
 
 /* A recovery compares the logs as the frozen replicas report them. */
@@ -205,7 +205,8 @@ static void check_freeze(struct sim_replica *own)
         return;
     SIM_CHECK(raft_state(raft) == RAFT_FOLLOWER && replica->view.term == raft_current_term(raft) &&
                   replica->view.last_index == raft_last_index(raft),
-              "shard %" PRIu64 " counts as frozen, but its term or its log is not the one that it reports", replica->id);
+              "shard %" PRIu64 " counts as frozen, but its term or its log is not the one that it reports",
+              replica->id);
 }
 
 /* A start that finds a mistaken leader fails before the replica runs, and before any peer has heard of it. */

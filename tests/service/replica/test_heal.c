@@ -171,7 +171,8 @@ enum walrus_code node_files_read_image(const struct node_files *files, struct bu
 static void change_stored_image(void)
 {
     RULE(!model.is_saving, "no earlier image is being stored while the healer changes that file");
-    RULE(!model.knew_outvoted || model.stored_keeps_nothing, "a start after this step knows that the node was outvoted");
+    RULE(!model.knew_outvoted || model.stored_keeps_nothing,
+         "a start after this step knows that the node was outvoted");
 }
 
 enum walrus_code saver_write(struct replica *own, const struct image *image, struct walrus_error *error)

@@ -322,6 +322,8 @@ static void test_a_stale_trim_is_dropped(void **state)
 {
     const struct holder_id holder = {outbox_origin(nodes[0].outbox)->session, 1};
     const struct walrus_topic_settings keep_all = {.retention.mode = WALRUS_RETAIN_ALL};
+    const uint8_t offset[COMMIT_OFFSET_BYTES] = {10};
+    struct service_batch_entry commit = {&topic, offset, sizeof offset};
     const struct mutation changes[] = {
         {.kind = MUTATION_TOPIC_CONFIGURE,
          .topic = &topic,
@@ -333,6 +335,7 @@ static void test_a_stale_trim_is_dropped(void **state)
         {.kind = MUTATION_GROUP_CREATE, .name = "late"},
         {.kind = MUTATION_CURSOR_OPEN, .holder = holder, .topic = &topic, .name = "late"},
         {.kind = MUTATION_CURSOR_SET, .holder = holder, .sequence = 5},
+        {.kind = MUTATION_OFFSETS_COMMIT, .name = "kafka", .batch = &commit, .count = 1},
     };
     (void)state;
     append_small(3);
@@ -383,6 +386,45 @@ static void test_an_exchange_keeps_held_entries(void **state)
     assert_equal_states();
 }
 
+static void end_session(enum command_type command, uint64_t session)
+{
+    struct proposal *proposal = proposal_create(command, sizeof session);
+    assert_non_null(proposal);
+    wire_store64(proposal_body(proposal), session);
+    outbox_add(nodes[0].outbox, proposal, NULL, false, 0);
+    commit_all();
+}
+
+static size_t take_one(struct holder_id holder)
+{
+    change((struct mutation){.kind = MUTATION_CURSOR_TAKE, .holder = holder, .limits.max_entries = 1});
+    return last.entries.count;
+}
+
+/* A silent node may come back, so it keeps its handles. A removed one does not. */
+static void test_an_ended_session_gives_back_only_its_own_jobs(void **state)
+{
+    const struct holder_id silent = {1, 1};
+    const struct holder_id rival = {2, 1};
+    struct buffer opens = {0};
+    (void)state;
+    append_small(1);
+    change((struct mutation){.kind = MUTATION_CURSOR_OPEN, .holder = silent, .topic = &topic, .name = "default"});
+    change((struct mutation){.kind = MUTATION_CURSOR_OPEN, .holder = rival, .topic = &topic, .name = "default"});
+    assert_int_equal(take_one(silent), 1);
+    end_session(COMMAND_RELEASE, rival.session);
+    end_session(COMMAND_FORGET, 0);
+    assert_int_equal(take_one(rival), 0);
+    end_session(COMMAND_RELEASE, silent.session);
+    restart(&nodes[1]);
+    assert_int_equal(take_one(rival), 1);
+    end_session(COMMAND_FORGET, rival.session);
+    machine_save_handles(&nodes[0].machine, rival.session, &opens);
+    assert_int_equal(opens.length, 0);
+    assert_int_equal(take_one(silent), 1);
+    assert_equal_states();
+}
+
 static void test_a_strict_barrier_fails_with_its_read(void **state)
 {
     (void)state;
@@ -396,6 +438,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         CASE(test_an_image_keeps_a_half_received_command),
         CASE(test_an_image_keeps_the_producers),
+        CASE(test_an_ended_session_gives_back_only_its_own_jobs),
         CASE(test_a_strict_barrier_fails_with_its_read),
         CASE(test_a_stale_trim_is_dropped),
         CASE(test_an_exchange_keeps_held_entries),

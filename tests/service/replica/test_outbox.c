@@ -181,6 +181,20 @@ static void test_a_stopped_outbox_is_stalled(void **state)
     assert_true(outbox_is_stalled(outbox));
 }
 
+/* With a new epoch, the state machine would take the session's chunks for those of a new run. */
+static void test_only_a_session_that_has_not_begun_changes_its_epoch(void **state)
+{
+    (void)state;
+    add(&waiters[0], 1, false, 0);
+    assert_int_equal(next(1, 0), 1);
+    outbox_pass_epoch(outbox, 5);
+    assert_int_equal(next(1, 0), 1);
+    assert_int_equal(chunk.origin.epoch, 6);
+    outbox_passed(outbox, 1, 1, 0);
+    outbox_pass_epoch(outbox, 9);
+    assert_int_equal(outbox_origin(outbox)->epoch, 6);
+}
+
 #define CASE(test) cmocka_unit_test_setup_teardown(test, set_up, tear_down)
 
 int main(void)
@@ -191,6 +205,7 @@ int main(void)
         CASE(test_chunks_are_sent_again),
         CASE(test_timeout_tells_what_may_still_happen),
         CASE(test_results_are_lost_with_a_copied_image),
+        CASE(test_only_a_session_that_has_not_begun_changes_its_epoch),
         CASE(test_stop_fails_everybody),
         CASE(test_a_stopped_outbox_is_stalled),
     };

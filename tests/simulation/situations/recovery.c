@@ -266,6 +266,9 @@ static void judge_replica(void)
     const bool is_later = next->number > before.generation.number;
     const bool is_survivor = is_later && before.promised >= next->number && next->survivors[0] != 0;
     const uint64_t choice = sim_below(4);
+    /* The loop has not confirmed the freeze of a later recovery yet. */
+    if (choice == 1 && before.promised > next->number)
+        replica->recovery.still_for = next->number;
     if (choice == 0) {
         const uint64_t number = before.promised + sim_below(2);
         const bool is_done = generation_freeze(replica, number, &error) == WALRUS_OK;

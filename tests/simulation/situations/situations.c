@@ -207,6 +207,8 @@ static const char *run_all(void)
         situations_of_members();
         situations_of_reads();
         situations_of_upkeep();
+        situations_of_clocks();
+        situations_of_takeover();
         situations_of_sessions();
         situations_of_steward();
         situations_of_placement();

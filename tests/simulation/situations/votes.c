@@ -282,8 +282,38 @@ static void judge_tick(void)
          "only a frozen node, or one with an outdated log, is kept from electing itself");
 }
 
+static void append_chunk(uint64_t stamp_ns)
+{
+    uint8_t bytes[CHUNK_HEADER_BYTES + COMMAND_HEADER_BYTES] = {0};
+    chunk_finish(bytes, &(struct origin){1, 1, 1}, 1, COMMAND_HEADER_BYTES);
+    chunk_stamp(bytes, 1, stamp_ns);
+    votes_before_append(&node, &(struct raft_entry){.type = RAFT_COMMAND, .buf = {bytes, sizeof bytes}}, 1);
+    node.append_index++;
+}
+
+/* A start drops a segment whose stamps are before the witness's, and a log that has another entry at a landmark. */
+static void judge_landmarks(void)
+{
+    const struct landmark *stored = node.witness.stored.landmarks;
+    (void)make_node();
+    node.append_index = SITUATION_INDEX;
+    append_chunk(20);
+    votes_store_position(&node);
+    append_chunk(10);
+    RULE(stored[LANDMARK_FIRST].stamp_ns == 10 && stored[LANDMARK_LAST].stamp_ns == 10,
+         "the witness knows of a stamp that goes back before the entry is written");
+    const uint64_t index = around(SITUATION_INDEX + 1);
+    votes_before_truncation(&node, index);
+    RULE(stored[LANDMARK_FIRST].index < index && stored[LANDMARK_LAST].index < index,
+         "the witness names no entry that is about to be replaced");
+    votes_before_snapshot(&node, SITUATION_INDEX + 5, true);
+    RULE(stored[LANDMARK_FIRST].index == 0 && stored[LANDMARK_LAST].index == 0,
+         "the witness names no entry of a log that a snapshot replaces");
+}
+
 void situations_of_votes(void)
 {
+    judge_landmarks();
     for (unsigned i = 0; i < 3; i++)
         judge_message();
     judge_abstention();
