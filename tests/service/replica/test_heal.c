@@ -115,7 +115,7 @@ static void get_outvoted(void)
     health_report_divergence(&replica, replica.machine.applied_index);
 }
 
-int __wrap_clock_gettime(clockid_t clock, struct timespec *time);
+int __wrap_clock_gettime(clockid_t clock, struct timespec *time); /* NOLINT(bugprone-reserved-identifier) */
 int __wrap_clock_gettime(clockid_t clock, struct timespec *time)
 {
     (void)clock;
