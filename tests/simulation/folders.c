@@ -135,6 +135,21 @@ void folders_check_idle(void)
                   "a thread has replaced '%s', and goes on without a sync of its folder", move->to.name);
 }
 
+static bool is_place(const struct place *place, ino_t folder, const char *name)
+{
+    return place->folder == folder && strcmp(place->name, name) == 0;
+}
+
+bool folders_has_unsynced_change(int folder_fd, const char *name)
+{
+    const ino_t folder = inode_at(folder_fd, ".");
+    for (const struct move *move = moves; move != NULL; move = move->next) {
+        if (is_place(&move->from, folder, name) || is_place(&move->to, folder, name))
+            return true;
+    }
+    return false;
+}
+
 /* A fault, or a later change that is durable, may have used one of the two names since. */
 static void undo(const struct move *move)
 {

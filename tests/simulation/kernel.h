@@ -111,6 +111,9 @@ void folders_note_sync(ino_t folder, uint64_t began_ns);
 /* Before the running fiber waits for other work. It must have synced the folder of each file that it has replaced. */
 void folders_check_idle(void);
 
+/* Whether a power cut could take back the creation, the replacement or the removal of this file. */
+bool folders_has_unsynced_change(int folder_fd, const char *name);
+
 /* The node loses its newest changes of names, back to a random one. */
 void folders_take_back(const struct sim_node *node);
 void folders_sync_all(const struct sim_node *node);

@@ -19,6 +19,7 @@ simulation_sources = files(
   'power.c',
   'raft_disk.c',
   'raft_links.c',
+  'readers.c',
   'remote/callers.c',
   'remote/reads.c',
   'remote/restarts.c',
@@ -46,6 +47,7 @@ simulation_sources = files(
   'shard_faults.c',
   'shard_names.c',
   'sites.c',
+  'situations/clocks.c',
   'situations/lost_shards.c',
   'situations/members.c',
   'situations/messages.c',
@@ -56,9 +58,12 @@ simulation_sources = files(
   'situations/sessions.c',
   'situations/situations.c',
   'situations/steward.c',
+  'situations/takeover.c',
+  'situations/upkeep.c',
   'situations/votes.c',
   'state_checks.c',
   'stops.c',
+  'stored_checks.c',
   'threads.c',
 )
 

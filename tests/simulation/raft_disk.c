@@ -15,6 +15,7 @@
 #include "service/cluster/raft_log/raft_check.h"
 #include "tests/simulation/checks.h"
 #include "tests/simulation/raft_io.h"
+#include "tests/simulation/stored_checks.h"
 #include "tests/simulation/stops.h"
 
 #define DISK_RETRY_NS (500 * MS_NS)
@@ -466,6 +467,8 @@ REPLACE(int, raft_check, const char *path, uint64_t node_id, const struct raft_p
         check_loss(verdict->loss);
     if (state != WITNESS_SOUND)
         check_loss("its witness is lost");
+    if (repairs && (verdict->loss[0] != '\0' || state != WITNESS_SOUND))
+        check_doubt_is_stored(path);
     if (repairs && truncate(file, (off_t)size) != 0 && errno != ENOENT)
         return errno;
     if (repairs && is_vote_old) {

@@ -14,6 +14,7 @@
 #include "service/remote/router/remote_router.h"
 #include "tests/simulation/drills.h"
 #include "tests/simulation/kernel.h"
+#include "tests/simulation/stored_checks.h"
 #include "tests/simulation/raft_io.h"
 
 #define TOPIC "steady"
@@ -74,7 +75,9 @@ REPLACE(void, witness_note, struct witness *witness, struct raft_position stored
         await_disk(STALL_SYNCS);
     if (memcmp(&stored, &witness->stored, sizeof stored) != 0)
         await_disk(STALL_WRITES);
+    const struct raft_position before = witness->stored;
     REAL(witness_note)(witness, stored);
+    check_witness_change(witness, &before);
 }
 
 REPLACE(bool, node_files_are_gone, const struct node_files *files)
