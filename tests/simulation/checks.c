@@ -346,6 +346,16 @@ static bool has_entries(struct raft *raft, raft_id id, raft_index index)
     return raft_match_index(raft, id, &match) == 0 && match >= index;
 }
 
+static bool is_storing_end_of_doubt(uint64_t node_id, uint64_t shard, uint64_t run)
+{
+    for (const struct sim_replica *own = sim.replicas; own != NULL; own = own->next) {
+        const struct replica *replica = own->replica;
+        if (own->node->id == node_id && replica->id == shard && replica->first_epoch == run)
+            return !replica_in_doubt(replica) && replica->stored_identity.in_doubt;
+    }
+    return false;
+}
+
 REPLACE(int, raft_assign, struct raft *raft, struct raft_change *request, raft_id id, int role, raft_change_cb changed)
 {
     const struct raft_node *node = raft->data;
@@ -353,6 +363,9 @@ REPLACE(int, raft_assign, struct raft *raft, struct raft_change *request, raft_i
     SIM_CHECK(role != RAFT_VOTER || (report->answers && !report->in_doubt && has_entries(raft, id, 1) &&
                                      leader_silence_ms(node, id) < sim_election_ms()),
               "node %llu is made a voter of shard %" PRIu64 ", though it is silent or in doubt", id, node->replica->id);
+    SIM_CHECK(role != RAFT_VOTER || !is_storing_end_of_doubt(id, node->replica->id, report->run),
+              "node %llu is made a voter of shard %" PRIu64 ", though a crash would leave it in doubt", id,
+              node->replica->id);
     return REAL(raft_assign)(raft, request, id, role, changed);
 }
 

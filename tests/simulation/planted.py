@@ -277,6 +277,7 @@ BUGS = {
     "empty-copy-may-have-topics": ("steward/steward.c", "strangers", " && info.topic_count == 0", ""),
     "stranger-is-opened": ("steward/steward_step.c", "strangers", "if (is_stranger(facts))",
                            "if (is_stranger(facts) && false)"),
+    "unstored-vote-right-is-reported": ("replica/replica.c", "shards", " || replica->stored_identity.in_doubt;", ";"),
     "unstored-term-is-witnessed": ("raft/votes.c", "situations", "stored.term = node->replica->term;",
                                    "stored.term = raft->current_term;"),
     "lost-promotion-elects-nobody": ("raft/votes.c", "members", "|| (has_lost_promotion_locked(node) &&",

@@ -89,12 +89,12 @@ void replica_view(struct replica *replica, struct replica_view *view)
     view->damages = replica->repair.damages;
     view->repairs = replica->repair.repairs;
     view->scrubs = replica->scrub.ended_count;
+    /* Peers promote or remove members by this, so it must also hold after a crash. */
+    view->in_doubt = replica_in_doubt(replica) || replica->stored_identity.in_doubt;
     pthread_mutex_unlock(&replica->mutex);
     view->change_index = replica->machine.applied_index;
     view->level = replica->machine.level;
     view->stale = outbox_is_stalled(replica->outbox);
-    /* Peers promote or remove members by this, so it must also hold after a crash. */
-    view->in_doubt = replica_in_doubt(replica) || replica->stored_identity.in_doubt;
     view->fetch_done_bytes = replica->fetch_done_bytes;
     view->fetch_total_bytes = replica->fetch_total_bytes;
     view->scrub_done_bytes = replica->scrub.done_bytes;
