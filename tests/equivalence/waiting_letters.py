@@ -31,11 +31,15 @@ def check(pair, source, moved_before):
     def surplus():
         return sum(pair.letter_counts(pair.tested).values()) - sum(pair.letter_counts(pair.reference).values())
 
+    def has_complained():
+        return any("admits users who may not read" in node.messages() for node in pair.tested.nodes)
+
     gains = [after - before for before, after in zip(moved_before, moved_from(pair, source))]
     if gains[1] <= gains[0] or not pair.letters:
         return
     pair.accept("waiting letter")
     pair.tested.is_spent = True
+    demand(pair.soon(lambda: surplus() > 0 or has_complained()), "a letter waits in silence", source)
     demand(surplus() <= 0, "a dead letter reaches too many readers", source)
     for target in pair.letter_counts(pair.tested):
         os.chown(f"{pair.tested.mount}/{target}", 0, 0)

@@ -278,6 +278,7 @@ BUGS = {
     "stranger-is-opened": ("steward/steward_step.c", "strangers", "if (is_stranger(facts))",
                            "if (is_stranger(facts) && false)"),
     "unstored-vote-right-is-reported": ("replica/replica.c", "shards", " || replica->stored_identity.in_doubt;", ";"),
+    "returned-node-is-released-again": ("monitor/upkeep.c", "lost-consumers", " && now_ms >= *spared_until_ms;", ";"),
     "unstored-term-is-witnessed": ("raft/votes.c", "situations", "stored.term = node->replica->term;",
                                    "stored.term = raft->current_term;"),
     "lost-promotion-elects-nobody": ("raft/votes.c", "members", "|| (has_lost_promotion_locked(node) &&",

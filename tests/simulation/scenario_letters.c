@@ -174,7 +174,7 @@ static void set_target_mode(struct sim_node *node, void *mode)
     (void)service_change_attributes(node->service, queue.dead_letter, 0, &attributes, WALRUS_SET_MODE, NULL);
 }
 
-/* Letters wait while their target has more readers than their source. */
+/* A target with more readers than the source makes rounds of the courier fail. No letter may be lost by that. */
 static void open_target(void)
 {
     (void)node_run(operator_pick_member(), set_target_mode, &(uint32_t){0644});

@@ -74,13 +74,23 @@ static struct upkeep_action request_digest(struct upkeep *upkeep, struct clock_p
     return is_due ? send_command(upkeep, UPKEEP_STAGE_DIGEST, COMMAND_DIGEST) : apply_retention(upkeep, now);
 }
 
-/* Only a committed change of the members shows that a node was removed. */
-static bool must_end(const struct replica *replica, const struct replica_view *view, const struct session *session)
+/*
+ * Only a committed change of the members shows that a node was removed. The first command of a node that returns can
+ * arrive before its first Raft message, so a session that has become active again gets the whole timeout anew.
+ */
+static bool must_end(struct upkeep *upkeep, const struct replica_view *view, const struct session *session,
+                     uint64_t now_ms)
 {
+    const uint64_t timeout_ms = upkeep->replica->config.claim_timeout_ms;
     const struct member *member = view_member(view, session->origin.node);
     if (member == NULL)
         return view->membership_settled && session->state != SESSION_FORGOTTEN;
-    return member->silent_ms >= replica->config.claim_timeout_ms && session->state == SESSION_ACTIVE;
+    uint64_t *spared_until_ms = &upkeep->spared_until_ms[member - view->members];
+    if (session->state != SESSION_ACTIVE) {
+        *spared_until_ms = now_ms + timeout_ms;
+        return false;
+    }
+    return member->silent_ms >= timeout_ms && now_ms >= *spared_until_ms;
 }
 
 /* Ends one session whose node is silent or has been removed. */
@@ -93,7 +103,7 @@ static struct upkeep_action end_session(struct upkeep *upkeep, struct clock_pair
     replica_view(replica, &view);
     pthread_mutex_lock(&machine->mutex);
     for (size_t i = 0; i < machine->session_count && origin.node == 0; i++) {
-        if (must_end(replica, &view, &machine->sessions[i]))
+        if (must_end(upkeep, &view, &machine->sessions[i], clocks_ms(now)))
             origin = machine->sessions[i].origin;
     }
     pthread_mutex_unlock(&machine->mutex);

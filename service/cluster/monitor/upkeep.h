@@ -54,6 +54,7 @@ struct upkeep {
     bool lease_ends_soon;
     uint64_t digest_ms; /* when each was last due */
     uint64_t retention_ms;
+    uint64_t spared_until_ms[MEMBERS_MAX]; /* for each member of the view: its session does not end before */
 };
 
 void upkeep_init(struct upkeep *upkeep, struct replica *replica, uint64_t now_ms);

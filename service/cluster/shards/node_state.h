@@ -53,7 +53,7 @@ struct cluster_node {
     atomic_bool has_new_layout; /* in the directory's log */
     _Atomic unsigned replica_count;
     _Atomic unsigned last_located;
-    atomic_bool has_tried_copy[SHARDS_MAX + 1]; /* the steward has opened the shard's folder, or failed to */
+    atomic_bool has_tried_copy[SHARDS_MAX + 1]; /* the steward has opened the shard's folder, or cannot now */
     struct name_counts names;
     struct steward *stewards[SHARDS_MAX + 1]; /* the manager's */
     pthread_t threads[2];

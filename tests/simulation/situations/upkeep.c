@@ -97,6 +97,15 @@ void situations_of_upkeep(void)
         run_round(replica, &upkeep, may_decide);
     for (unsigned i = 0; may_decide && replica->view.role == ROLE_LEADER && i < SITUATION_NODES_MAX; i++)
         RULE(sessions[i].state == due_state(replica, &sessions[i]), "the jobs of a silent or removed node come back");
+    /* The first command of a node that returns makes its session active, while Raft may still take it for silent. */
+    run_round(replica, &upkeep, may_decide);
+    for (unsigned i = 0; i < SITUATION_NODES_MAX; i++) {
+        if (sessions[i].state != SESSION_RELEASED)
+            continue;
+        sessions[i].state = SESSION_ACTIVE;
+        run_round(replica, &upkeep, may_decide);
+        RULE(sessions[i].state != SESSION_RELEASED, "a node that returns keeps the jobs that it takes");
+    }
     outbox_stall(replica->outbox);
     judge_seeking(&upkeep);
 }
