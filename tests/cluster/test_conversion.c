@@ -78,11 +78,24 @@ static void a_request_keeps_the_first_shard_open(void **state)
     assert_false(is_borrowed);
 }
 
+static void a_removed_node_does_not_open_the_directory_again(void **state)
+{
+    static struct replica directory;
+    (void)state;
+    first.state.phase = directory.state.phase = PHASE_FAILED;
+    node.directory = &directory;
+    node.has_left_directory = true;
+    expect_function_call(use_first);
+    conversion_step(&node);
+    assert_ptr_equal(node.directory, &directory);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup(a_step_keeps_the_first_shard_open, set_up),
         cmocka_unit_test_setup(a_request_keeps_the_first_shard_open, set_up),
+        cmocka_unit_test_setup(a_removed_node_does_not_open_the_directory_again, set_up),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

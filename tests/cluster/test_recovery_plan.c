@@ -198,6 +198,37 @@ static void a_shard_is_lost_only_if_no_survivor_has_its_files(void **state)
     assert_winner(1, 3, 1);
 }
 
+static void a_copy_that_awaits_the_layout_is_planned_after_the_directory(void **state)
+{
+    (void)state;
+    add(3, 0, 1, 9)->state_index = 9;
+    add(4, 0, 1, 9);
+    add(3, 1, 1, 5);
+    add(4, 1, 0, 0);
+    copies[4][1].is_running = false;
+    copies[4][1].awaits_layout = true;
+    assert_int_equal(make(&layout), WALRUS_OK);
+    assert_winner(0, 3, 2);
+    assert_int_equal(plan.group_count, 1);
+    assert_true(recovery_plan_may_be_incomplete(&survey, &plan, 3));
+    add(5, 0, 1, 9)->is_leader = true;
+    assert_int_equal(make(&layout), WALRUS_E_WOULD_BLOCK);
+}
+
+static void a_plan_from_an_old_layout_may_be_incomplete(void **state)
+{
+    (void)state;
+    add(3, 0, 1, 9)->state_index = 9;
+    add(4, 0, 1, 8)->state_index = 8;
+    add(3, 1, 1, 5);
+    assert_int_equal(make(&layout), WALRUS_OK);
+    assert_false(recovery_plan_may_be_incomplete(&survey, &plan, 3));
+    assert_true(recovery_plan_may_be_incomplete(&survey, &plan, 4));
+    layout.shard_count = 0;
+    assert_int_equal(make(&layout), WALRUS_OK);
+    assert_true(recovery_plan_may_be_incomplete(&survey, &plan, 3));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -212,6 +243,8 @@ int main(void)
         cmocka_unit_test_setup(the_only_voter_wins_a_tie, reset),
         cmocka_unit_test_setup(a_node_that_a_survivor_hears_is_not_given_up, reset),
         cmocka_unit_test_setup(a_shard_is_lost_only_if_no_survivor_has_its_files, reset),
+        cmocka_unit_test_setup(a_copy_that_awaits_the_layout_is_planned_after_the_directory, reset),
+        cmocka_unit_test_setup(a_plan_from_an_old_layout_may_be_incomplete, reset),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

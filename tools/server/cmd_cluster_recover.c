@@ -47,6 +47,10 @@ static void print_plan(const json_t *plan)
     if (flag_of(plan, "sharded"))
         print_list(plan, "lost_shards", "Shards without a copy");
     print_groups(plan);
+    if (flag_of(plan, "may_be_incomplete"))
+        out_printf(&std_out, "\nThis plan may lack shards, also ones without a copy. Until the directory works,\n"
+                             "this node's layout may be old, and some copies may stay closed.\n"
+                             "The recovery includes those shards too.\n");
     out_printf(&std_out, "\nWrites that only the lost nodes have will be gone.\n"
                          "The survivors cannot go back to a version before 0.2.3.\n");
 }
@@ -107,6 +111,7 @@ static int run_recover(struct cli *cli, int argc, char **argv)
     if (is_needed && agrees)
         status = carry_out(cli, plan);
     if (status == CLI_OK && cli->json) {
+        (void)json_object_del(plan, "may_be_incomplete");
         (void)json_object_set_new(plan, "recovered", json_boolean(is_needed && agrees));
         out_json(&std_out, json_incref(plan));
     } else if (status == CLI_OK && is_needed && !agrees) {

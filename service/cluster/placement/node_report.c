@@ -76,14 +76,24 @@ void node_report_free(struct node_report *report)
     *report = (struct node_report){0};
 }
 
-bool node_report_is_opening(const struct node_report *report, uint64_t shard)
+static bool lists_shard(const struct node_report *report, const char *name, uint64_t shard)
 {
-    const json_t *opening = json_object_get(report->answer, "opening");
-    for (size_t i = 0; i < count_copies(opening); i++) {
-        if ((uint64_t)json_integer_value(json_array_get(opening, i)) == shard)
+    const json_t *shards = json_object_get(report->answer, name);
+    for (size_t i = 0; i < count_copies(shards); i++) {
+        if ((uint64_t)json_integer_value(json_array_get(shards, i)) == shard)
             return true;
     }
     return false;
+}
+
+bool node_report_is_opening(const struct node_report *report, uint64_t shard)
+{
+    return lists_shard(report, "opening", shard);
+}
+
+bool node_report_awaits_layout(const struct node_report *report, uint64_t shard)
+{
+    return lists_shard(report, "awaiting_layout", shard);
 }
 
 const struct open_copy *node_report_find(const struct node_report *report, uint64_t shard, uint64_t group_id)

@@ -47,6 +47,9 @@ void node_report_free(struct node_report *report);
 /* Whether the node has a copy of the shard, and its first attempt to open it has not ended. */
 bool node_report_is_opening(const struct node_report *report, uint64_t shard);
 
+/* Whether the node keeps the shard's folder closed until the directory has a leader. */
+bool node_report_awaits_layout(const struct node_report *report, uint64_t shard);
+
 /* The node's open replica in that Raft group, or NULL. */
 const struct open_copy *node_report_find(const struct node_report *report, uint64_t shard, uint64_t group_id);
 

@@ -67,8 +67,9 @@ static json_t *describe_plan(const struct recovery *recovery)
         else if (group->need != GROUP_WORKS)
             (void)json_array_append_new(lost, json_integer((json_int_t)group->shard));
     }
-    return json_pack("{s:b, s:b, s:o, s:o, s:o}", "needed", plan->has_work, "sharded",
-                     recovery->survey.widest_shard == DIRECTORY_SHARD, "given_up",
+    const bool may_be_incomplete = recovery_plan_may_be_incomplete(&recovery->survey, plan, recovery->config->node_id);
+    return json_pack("{s:b, s:b, s:b, s:o, s:o, s:o}", "needed", plan->has_work, "may_be_incomplete", may_be_incomplete,
+                     "sharded", recovery->survey.widest_shard == DIRECTORY_SHARD, "given_up",
                      describe_ids(plan->given_up, plan->given_up_count), "groups", groups, "lost_shards", lost);
 }
 

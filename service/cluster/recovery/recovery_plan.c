@@ -262,25 +262,73 @@ static enum walrus_code give_up_silent(const struct survey *survey, struct recov
     return code;
 }
 
+static bool has_copy_awaiting_layout(const struct survey *survey, const struct group_plan *group)
+{
+    for (const struct surveyed_node *node = survey->nodes; node < survey->nodes + survey->node_count; node++) {
+        const struct surveyed_copy *copy = survey_find_copy(node, group->shard, group->group_id);
+        if (copy != NULL && copy->awaits_layout)
+            return true;
+    }
+    return false;
+}
+
+static enum walrus_code add_need(const struct survey *survey, struct group_plan *group, struct recovery_plan *plan,
+                                 struct walrus_error *error)
+{
+    if (group->group_id == 0) {
+        group->need = GROUP_IS_MISSING;
+        return WALRUS_OK;
+    }
+    enum walrus_code code = plan_group(survey, false, group, error);
+    plan->has_work |= group->need == GROUP_NEEDS_RECOVERY || group->need == GROUP_IS_LOST;
+    return code;
+}
+
 enum walrus_code recovery_plan_make(const struct survey *survey, const struct layout *layout,
                                     struct recovery_plan *plan, struct walrus_error *error)
 {
-    enum walrus_code code = WALRUS_OK;
+    struct group_plan *widest = &plan->groups[0];
     *plan = (struct recovery_plan){.group_count = 1};
-    plan->groups[0] = (struct group_plan){.shard = survey->widest_shard, .group_id = survey->widest_id};
-    for (uint64_t id = FIRST_SHARD; layout != NULL && id <= layout->shard_count; id++) {
+    *widest = (struct group_plan){.shard = survey->widest_shard, .group_id = survey->widest_id};
+    enum walrus_code code = add_need(survey, widest, plan, error);
+    for (uint64_t id = FIRST_SHARD; code == WALRUS_OK && layout != NULL && id <= layout->shard_count; id++) {
         const struct layout_shard *place = &layout->shards[id];
-        /* Otherwise the shard is new, and the placement finds it another founder. */
-        if (place->group_id != 0 || place->awaits_restore)
-            plan->groups[plan->group_count++] = (struct group_plan){.shard = id, .group_id = place->group_id};
-    }
-    for (struct group_plan *group = plan->groups; code == WALRUS_OK && group < plan->groups + plan->group_count;
-         group++) {
-        if (group->group_id == 0)
-            group->need = GROUP_IS_MISSING;
-        else
-            code = plan_group(survey, false, group, error);
-        plan->has_work |= group->need == GROUP_NEEDS_RECOVERY || group->need == GROUP_IS_LOST;
+        const struct group_plan group = {.shard = id, .group_id = place->group_id};
+        /* The shard is new, and the placement finds it another founder. */
+        if (place->group_id == 0 && !place->awaits_restore)
+            continue;
+        /* Such a copy opens only after the directory's recovery. That comes first, and a new plan follows it. */
+        if (widest->need == GROUP_NEEDS_RECOVERY && has_copy_awaiting_layout(survey, &group))
+            continue;
+        plan->groups[plan->group_count] = group;
+        code = add_need(survey, &plan->groups[plan->group_count++], plan, error);
     }
     return code == WALRUS_OK && plan->has_work ? give_up_silent(survey, plan, error) : code;
+}
+
+static bool covers_copy(const struct recovery_plan *plan, const struct surveyed_copy *copy)
+{
+    for (const struct group_plan *group = plan->groups; group < plan->groups + plan->group_count; group++) {
+        if (group->shard == copy->shard && group->group_id == copy->group_id)
+            return true;
+    }
+    return false;
+}
+
+bool recovery_plan_may_be_incomplete(const struct survey *survey, const struct recovery_plan *plan, uint64_t asker)
+{
+    const struct group_plan *directory = &plan->groups[0];
+    if (survey->widest_shard != DIRECTORY_SHARD || directory->need != GROUP_NEEDS_RECOVERY)
+        return false;
+    for (const struct surveyed_node *node = survey->nodes; node < survey->nodes + survey->node_count; node++) {
+        for (unsigned i = 0; i < node->copy_count; i++) {
+            const struct surveyed_copy *copy = &node->copies[i];
+            const bool has_given_layout = node->member.id == asker && copy->shard == DIRECTORY_SHARD;
+            if (has_given_layout && copy->report.state_index < directory->winner->report.last_index)
+                return true;
+            if (!covers_copy(plan, copy))
+                return true;
+        }
+    }
+    return false;
 }

@@ -10,7 +10,8 @@
 struct surveyed_copy {
     uint64_t shard;
     uint64_t group_id;
-    bool is_running; /* otherwise only its files exist, and the rest is zero */
+    bool awaits_layout; /* it opens only once the directory has a leader */
+    bool is_running;    /* otherwise only its files exist, and the rest is zero */
     struct report report;
     unsigned voter_count; /* in its own list of members */
     uint64_t voters[MEMBERS_MAX];
@@ -66,6 +67,10 @@ struct recovery_plan {
  */
 enum walrus_code recovery_plan_make(const struct survey *survey, const struct layout *layout,
                                     struct recovery_plan *plan, struct walrus_error *error);
+
+/* Whether the plan may lack shards, because the layout that node `asker` has stored is old or a copy cannot open yet.
+ */
+bool recovery_plan_may_be_incomplete(const struct survey *survey, const struct recovery_plan *plan, uint64_t asker);
 
 /* NULL if there is none. */
 const struct surveyed_copy *survey_find_copy(const struct surveyed_node *node, uint64_t shard, uint64_t group_id);

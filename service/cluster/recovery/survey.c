@@ -64,8 +64,11 @@ static void ask(void *argument)
         question->code = service_fail_memory(&question->error, "plan a recovery");
     for (size_t i = 0; node->copies != NULL && i < report.open_count; i++)
         add_open_copy(question, &report.open[i]);
-    for (size_t i = 0; node->copies != NULL && i < report.stored_count; i++)
-        (void)add_copy(node, report.stored[i].shard, report.stored[i].group_id);
+    for (size_t i = 0; node->copies != NULL && i < report.stored_count; i++) {
+        struct surveyed_copy *copy = add_copy(node, report.stored[i].shard, report.stored[i].group_id);
+        if (copy != NULL)
+            copy->awaits_layout = node_report_awaits_layout(&report, copy->shard);
+    }
     node_report_free(&report);
 }
 

@@ -54,6 +54,16 @@ static json_t *list_opening(const struct cluster_node *node, const json_t *store
     return opening;
 }
 
+static json_t *list_awaiting_layout(const struct cluster_node *node)
+{
+    json_t *shards = json_array();
+    for (uint64_t id = FIRST_SHARD; id <= SHARDS_MAX; id++) {
+        if (node->awaits_layout[id])
+            (void)json_array_append_new(shards, json_integer((json_int_t)id));
+    }
+    return shards;
+}
+
 json_t *census_describe_node(struct cluster_node *node)
 {
     struct statvfs disk = {0};
@@ -68,10 +78,10 @@ json_t *census_describe_node(struct cluster_node *node)
         peer_port_return(node->port, &visit);
     }
     (void)statvfs(node->dir, &disk);
-    return json_pack("{s:s, s:s, s:I, s:I, s:o, s:o, s:o}", "zone", node->config.zone, "client_address",
+    return json_pack("{s:s, s:s, s:I, s:I, s:o, s:o, s:o, s:o}", "zone", node->config.zone, "client_address",
                      node->config.client_address, "free_bytes", (json_int_t)disk.f_bavail * (json_int_t)disk.f_frsize,
                      "total_bytes", (json_int_t)disk.f_blocks * (json_int_t)disk.f_frsize, "replicas", replicas,
-                     "stored", stored, "opening", opening);
+                     "stored", stored, "opening", opening, "awaiting_layout", list_awaiting_layout(node));
 }
 
 static void note_node(const struct node_report *report, uint64_t directory_id, struct node_facts *facts)

@@ -22,6 +22,7 @@
 static void on_ended(void *context, const struct walrus_error *error)
 {
     struct cluster_node *node = context;
+    node->has_left_directory = error == NULL;
     if (!node->is_marked && !node->resumes_directory)
         return;
     /* Without the directory, the node's other replicas cannot tell whether they still count. */
@@ -70,6 +71,7 @@ static void hear_layout(const struct mutation *mutation, void *context)
 static enum walrus_code open_directory(struct cluster_node *node, struct cluster_config *config,
                                        struct walrus_error *error)
 {
+    node->has_left_directory = false;
     config->failed = on_ended;
     config->is_cancelled = is_cancelled;
     config->context = node;
@@ -280,6 +282,9 @@ static enum walrus_code advance(struct cluster_node *node, struct replica *first
         replica_files_examine(node->dir, DIRECTORY_SHARD, &files);
     uint64_t own = node->directory != NULL ? node->directory->group_id : files.identity.group_id;
     bool is_unfinished = files.has_log && !files.was_member;
+    /* The node was removed from the cluster, and the first shard's steward stops it. */
+    if (node->has_left_directory && replica_has_failed(first))
+        return WALRUS_OK;
     /* A replica that has failed is opened again in the next step. */
     if (node->directory != NULL && replica_has_failed(node->directory)) {
         conversion_close_directory(node);

@@ -40,10 +40,11 @@ struct cluster_node {
     struct neighbors directory_seeds;
     uint64_t joining_directory; /* the id that it is joining before the fence has closed, or 0 */
     atomic_bool has_directory;
-    atomic_bool is_marked;         /* the node has stored that its cluster has shards */
-    atomic_bool resumes_directory; /* it had stored that before this start, so it stops if that replica does */
-    atomic_bool is_ready;          /* as the layout says */
-    atomic_bool converts;          /* a request is waiting to begin a conversion */
+    atomic_bool has_left_directory; /* that replica has ended, because the node was removed from it */
+    atomic_bool is_marked;          /* the node has stored that its cluster has shards */
+    atomic_bool resumes_directory;  /* it had stored that before this start, so it stops if that replica does */
+    atomic_bool is_ready;           /* as the layout says */
+    atomic_bool converts;           /* a request is waiting to begin a conversion */
 
     atomic_bool stopping;
     atomic_bool gives_up; /* its requests, because its stop takes too long */
@@ -54,6 +55,7 @@ struct cluster_node {
     _Atomic unsigned replica_count;
     _Atomic unsigned last_located;
     atomic_bool has_tried_copy[SHARDS_MAX + 1]; /* the steward has opened the shard's folder, or cannot now */
+    atomic_bool awaits_layout[SHARDS_MAX + 1];  /* it keeps the folder closed until a current layout names its group */
     struct name_counts names;
     struct steward *stewards[SHARDS_MAX + 1]; /* the manager's */
     pthread_t threads[2];

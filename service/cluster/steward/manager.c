@@ -5,6 +5,7 @@
 #include "service/base/clock.h"
 #include "service/base/say.h"
 #include "service/cluster/placement/backup_part.h"
+#include "service/cluster/replica/applier.h"
 #include "service/cluster/shards/conversion.h"
 #include "service/cluster/steward/own_copies.h"
 #include "service/cluster/steward/steward.h"
@@ -90,6 +91,9 @@ static bool read_layout(struct cluster_node *node)
     free(layout);
     if (is_news)
         node_tell(node);
+    /* After a restart without a majority, the status and the plan of a recovery have only the layout of the image. */
+    if (is_news && is_current)
+        applier_save(directory->applier, 0);
     return is_current;
 }
 

@@ -455,6 +455,7 @@ static void gather_facts(struct steward *steward, struct steward_facts *facts)
 static enum walrus_code carry_out(struct steward *steward, const struct steward_action *action,
                                   struct walrus_error *error)
 {
+    steward->node->awaits_layout[steward->id] = action->awaits_layout;
     if (action->verb == STEWARD_WAIT) {
         /* A folder that stays closed, such as a stranger's, must not count as a copy that is opening. */
         if (steward->replica == NULL)

@@ -6,7 +6,7 @@ void steward_facts_of_node(struct cluster_node *node, uint64_t shard, struct ste
     facts->has_place = node_place(node, shard, &facts->place);
     /* After the place, because only a marked node has one. */
     facts->is_marked = node->is_marked;
-    facts->has_directory = node->has_directory;
+    facts->has_directory = node->has_directory && !node->has_left_directory;
     facts->copies = facts->node_count = facts->neighbors.roster.count = 0;
     facts->directory = (struct directory_facts){0};
     if (!facts->has_place)

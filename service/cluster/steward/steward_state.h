@@ -40,8 +40,8 @@ struct directory_facts {
 struct steward_facts {
     bool is_stopping;
     bool is_marked;
-    bool has_directory;
-    bool has_place; /* the layout is current and has the shard; otherwise `place` and the next three are zero */
+    bool has_directory; /* and has not been removed from it */
+    bool has_place;     /* the layout is current and has the shard; otherwise `place` and the next three are zero */
     struct layout_shard place;
     unsigned copies;
     unsigned node_count;
@@ -103,6 +103,7 @@ struct steward_action {
     uint64_t until_ms;
     uint64_t group_id;
     uint64_t node_id;
+    bool awaits_layout; /* STEWARD_WAIT: the folder opens only if a current layout names its group */
     struct peer_call call;
 };
 

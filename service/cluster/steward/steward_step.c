@@ -89,7 +89,9 @@ static struct steward_action keep_closed(struct steward_state *state, const stru
     if (state->told_reason != reason)
         say(SAY_WARN, "the folder .shard-%" PRIu64 " stays closed for now, because %s", state->shard, reason);
     state->told_reason = reason;
-    return wait_while_closed(state, facts, now_ms);
+    struct steward_action action = wait_while_closed(state, facts, now_ms);
+    action.awaits_layout = !facts->has_place;
+    return action;
 }
 
 /* A member opens without a layout, so that it votes at once. */

@@ -258,6 +258,23 @@ class Sharded(Case):
             first.launch("--write-timeout", "1s")
             await_status(first, lambda status: applied_index(status) > before, "the copy goes on")
 
+    def test_a_copy_that_its_node_does_not_list_is_recovered(self):
+        with Cluster(*FLAGS) as cluster:
+            survivor, lost = cluster.found(2)
+            self.fill(cluster, shards=2, copies=2)
+            await_balanced(cluster)
+            insist(survivor, "cluster", "verify")  # which takes a snapshot with the layout
+            survivor.kill()
+            lose(cluster, lost)
+            with open(survivor.data / ".sharded", "r+b") as own_copies:  # as if version 0.2.3 had made the copy
+                own_copies.seek(2 * 8)
+                own_copies.write(bytes(8))
+            survivor.launch()
+            wait_until(lambda: ".shard-2 stays closed" in survivor.messages_of_this_run(), "the copy waits")
+            survivor.await_start()
+            self.assertIn("This plan may lack shards", survivor.walrus("cluster", "recover", "--yes"))
+            self.assert_one_cluster(cluster)
+
     def test_a_refusing_node_is_not_removed_and_a_broken_copy_is_not_awaited(self):
         with Cluster(*FLAGS) as cluster:
             whole, broken, refusing = cluster.found(3)
