@@ -110,7 +110,11 @@ static void check_members(struct sim_replica *own)
     check_record_of_members(own, logged);
 }
 
-/* A doubt outlasts restarts. It ends with a recovery, or once the node has all that it may have acknowledged. */
+/*
+ * A doubt outlasts restarts. It ends with a recovery, or once the node has all that it may have acknowledged. One that
+ * arises in a running node counts for later runs once it is stored, because the crash could have come before it as
+ * well.
+ */
 static void check_doubt(struct sim_replica *own, struct group *group)
 {
     uint64_t *doubted_at = &group->doubted_at[own->node->id];
@@ -119,9 +123,16 @@ static void check_doubt(struct sim_replica *own, struct group *group)
         sim_wake(&sim.catching_up);
     }
     if (replica_in_doubt(own->replica)) {
-        *doubted_at = *doubted_at != 0 ? *doubted_at : group->commit_index + 1;
+        if (own->unstored_doubted_at == 0)
+            own->unstored_doubted_at = group->commit_index + 1;
+        if (*doubted_at == 0 && (!own->was_without_doubt || own->replica->stored_identity.in_doubt))
+            *doubted_at = own->unstored_doubted_at;
         return;
     }
+    if (*doubted_at == 0)
+        *doubted_at = own->unstored_doubted_at;
+    own->unstored_doubted_at = 0;
+    own->was_without_doubt = true;
     SIM_CHECK(own->raft->raft.last_stored + 1 >= *doubted_at || own->replica->identity.promised != 0,
               "node %" PRIu64 " votes in shard %" PRIu64 " again, but has not stored entry %" PRIu64, own->node->id,
               own->replica->id, *doubted_at - 1);

@@ -69,11 +69,13 @@ struct sim_replica {
     struct raft_links *links;
     uint64_t checked_commit;
     bool has_new_members;
-    bool is_replacing_log; /* a thread closes or loads the log, and keeps the product's readers out */
-    bool is_checked;       /* since it runs */
-    bool answers_old_term; /* it is handling a leader's message of an earlier term */
-    uint64_t led_term;     /* the last one in this run */
-    uint64_t lost_index;   /* of the last chunk that it could not apply */
+    bool is_replacing_log;        /* a thread closes or loads the log, and keeps the product's readers out */
+    bool is_checked;              /* since it runs */
+    bool was_without_doubt;       /* in this run */
+    uint64_t unstored_doubted_at; /* like a group's `doubted_at`, for a doubt that a crash may still take back */
+    bool answers_old_term;        /* it is handling a leader's message of an earlier term */
+    uint64_t led_term;            /* the last one in this run */
+    uint64_t lost_index;          /* of the last chunk that it could not apply */
     uint64_t silences_ms[SIM_NODES_MAX + 1];
 };
 
