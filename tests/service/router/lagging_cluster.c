@@ -141,6 +141,9 @@ static enum walrus_code barrier(struct service *own, enum barrier_reason reason,
     if (reason == BARRIER_FIGURES)
         return WALRUS_OK;
 
+    if (reason == BARRIER_STRICT && strikes(MISHAP_TIMEOUT))
+        return time_out(cause);
+
     (void)strikes(MISHAP_PAUSE);
     catch_up(copy);
     trial.is_past_barrier = true;
@@ -167,7 +170,7 @@ static enum submit_outcome submit(struct service *own, struct mutation *mutation
         return SUBMIT_WOULD_WAIT;
 
     (void)strikes(MISHAP_PAUSE | MISHAP_DEATH);
-    if (copy->is_cut_off || (copy->loses_trims && mutation->kind == MUTATION_TOPIC_TRIM)) {
+    if (strikes(MISHAP_TIMEOUT) || copy->is_cut_off || (copy->loses_trims && mutation->kind == MUTATION_TOPIC_TRIM)) {
         mutation->result.code = time_out(mutation->result.error);
         return SUBMIT_DONE;
     }
@@ -320,7 +323,7 @@ static bool run_trial(const struct race *race, enum mishap mishap, unsigned call
 
 void race_run(struct race race)
 {
-    for (enum mishap mishap = MISHAP_PAUSE; mishap <= MISHAP_LOST_REPLY; mishap *= 2) {
+    for (enum mishap mishap = MISHAP_PAUSE; mishap <= MISHAP_TIMEOUT; mishap *= 2) {
         unsigned call = 0;
         if ((race.mishaps & mishap) == 0)
             continue;
@@ -331,7 +334,8 @@ void race_run(struct race race)
             (void)run_trial(&race, mishap, call, ARRIVES_IN_DIRECTORY);
             (void)run_trial(&race, mishap, call, ARRIVES_IN_SHARDS);
         }
-        assert_true(mishap != MISHAP_PAUSE || call > 0);
+        if (call == 0)
+            fail_msg("the work has no call at which mishap %d can strike", (int)mishap);
     }
 }
 

@@ -56,7 +56,8 @@ enum mishap {
     MISHAP_PAUSE = 1,      /* the work stands still while the rival runs */
     MISHAP_DEATH = 2,      /* its node loses all shards, and the rival runs */
     MISHAP_LOST_REPLY = 4, /* one of its changes is applied but times out, and the rival runs */
-    MISHAP_ANY = 7
+    MISHAP_TIMEOUT = 8,    /* the rival runs, and one change or strict barrier times out without any effect */
+    MISHAP_ANY = 15
 };
 
 struct race {
@@ -67,7 +68,7 @@ struct race {
     void (*judge)(void); /* `near` has its shards back, but has not caught up */
 };
 
-/* Runs the race in a new cluster for each mishap at each call of the work. */
+/* Runs the race in a new cluster for each mishap at each call of the work. Each mishap must strike at least once. */
 void race_run(struct race race);
 
 /* The same, and then with the work and the rival exchanged. */

@@ -46,5 +46,6 @@ void test_a_restored_shard_refuses_retired_tickets(void **state);
 
 /* races_backups.c */
 void test_a_backup_has_one_moment_of_all_shards(void **state);
+void test_a_backup_needs_every_shard(void **state);
 
 #endif

@@ -96,20 +96,17 @@ static void judge_cut(void)
     assert_true(is_moment);
 }
 
-static void set_up_outage(void)
-{
-    set_up_topics();
-    near->copies[2].is_cut_off = true;
-}
-
-static void judge_outage(void)
-{
-    FAILS(WALRUS_E_TIMED_OUT, outcome);
-}
-
 void test_a_backup_has_one_moment_of_all_shards(void **state)
 {
     (void)state;
     race_run((struct race){MISHAP_PAUSE, set_up_topics, take_cut, write_in_turn, judge_cut});
-    race_run((struct race){MISHAP_DEATH, set_up_outage, take_cut, write_in_turn, judge_outage});
+}
+
+void test_a_backup_needs_every_shard(void **state)
+{
+    (void)state;
+    set_up_topics();
+    near->copies[2].is_cut_off = true;
+    take_cut(near);
+    FAILS(WALRUS_E_TIMED_OUT, outcome);
 }

@@ -1,4 +1,5 @@
 /* Races of two couriers that forward dead letters from shard 1 to shard 2. Each must arrive once, and in order. */
+#include <stdio.h>
 #include <string.h>
 
 #include "races.h"
@@ -111,14 +112,16 @@ static void forward_days_later(struct lagging_node *node)
 void test_old_letters_arrive_once(void **state)
 {
     (void)state;
-    race_run((struct race){MISHAP_DEATH | MISHAP_LOST_REPLY, set_up_old_letters, forward_all, forward_days_later,
-                           judge_letters});
+    race_run(
+        (struct race){MISHAP_ANY & ~MISHAP_PAUSE, set_up_old_letters, forward_all, forward_days_later, judge_letters});
 }
 
 /* ---- the source gives old numbers to new letters ---- */
 
-static void recover_source(const char *lost, bool frees_target, const char *expected)
+/* The target has "a", the `lost` letters, and the `later` entries of a user. It has freed its first entries. */
+static void recover_source(const char *lost, const char *later, size_t freed_count)
 {
+    char expected[32];
     struct service_topic *target = NULL;
     (void)lagging_open(NULL);
     is_set_back = false;
@@ -129,22 +132,30 @@ static void recover_source(const char *lost, bool frees_target, const char *expe
     fail_jobs(far, lost);
     forward_all(far);
     OK(service_topic_open(far->router, "dead", 0, NULL, &target, &error));
-    if (frees_target)
-        OK(service_topic_trim(target, 1 + strlen(lost), &error));
+    if (later[0] != '\0')
+        append_letters(target, later);
+    if (freed_count > 0)
+        OK(service_topic_trim(target, freed_count, &error));
     service_topic_close(target);
 
     lagging_set_back(1);
     is_set_back = true;
     fail_jobs(near, "bc");
     forward_all(near);
-    assert_string_equal(read_letters(near->router, "dead"), expected);
+    (void)snprintf(expected, sizeof expected, "a%s%sbc", lost, later);
+    assert_string_equal(read_letters(near->router, "dead"), expected + freed_count);
     assert_int_equal(lagging_close(NULL), 0);
 }
 
 void test_letters_outlast_a_recovery_of_their_shard(void **state)
 {
     (void)state;
-    recover_source("XY", false, "aXYbc");
-    recover_source("XY", true, "bc");
-    recover_source("STUVWXYZ", false, "aSTUVWXYZbc");
+    /* The letter whose number comes again is the target's first entry, its last one, one in between, or freed. */
+    for (const char *lost = "STUVWXYZ"; lost[0] != '\0'; lost++) {
+        for (size_t freed_count = 0; freed_count <= 2; freed_count++) {
+            recover_source(lost, "", freed_count);
+            recover_source(lost, "u", freed_count);
+        }
+        recover_source(lost, "", 1 + strlen(lost));
+    }
 }

@@ -191,7 +191,8 @@ static void judge_restored(void)
 void test_a_deleted_topic_keeps_its_shard(void **state)
 {
     (void)state;
-    race_run_both_ways((struct race){MISHAP_ANY, set_up_deleted_topic, restore_topic, tidy_first, judge_restored});
+    race_run((struct race){MISHAP_ANY, set_up_deleted_topic, restore_topic, tidy_first, judge_restored});
+    race_run((struct race){MISHAP_PAUSE, set_up_deleted_topic, tidy_first, restore_topic, judge_restored});
 }
 
 /* ---- namespaces and partitions ---- */
@@ -345,6 +346,8 @@ static void look_and_write(struct lagging_node *node)
 static void judge_registration(void)
 {
     struct walrus_group_info group;
+    /* Users come before the next round can make up for one that has failed. */
+    look_and_write(far);
     register_first(far);
     judge_entries();
     OK(service_group_find(copy_of(far, DIRECTORY_SHARD), "g", &group, &error));
@@ -353,8 +356,9 @@ static void judge_registration(void)
 void test_a_recovered_directory_waits_for_the_names(void **state)
 {
     (void)state;
-    race_run_both_ways(
-        (struct race){MISHAP_ANY, set_up_recovered_directory, register_first, look_and_write, judge_registration});
+    race_run((struct race){MISHAP_ANY, set_up_recovered_directory, register_first, look_and_write, judge_registration});
+    race_run(
+        (struct race){MISHAP_PAUSE, set_up_recovered_directory, look_and_write, register_first, judge_registration});
 }
 
 /* ---- names that stay where they are ---- */

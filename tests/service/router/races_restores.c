@@ -47,7 +47,7 @@ static void judge_ids(void)
 void test_a_recovered_shard_gives_no_id_again(void **state)
 {
     (void)state;
-    race_run((struct race){MISHAP_DEATH | MISHAP_LOST_REPLY, set_up_lost_topics, run_round, do_nothing, judge_ids});
+    race_run((struct race){MISHAP_ANY & ~MISHAP_PAUSE, set_up_lost_topics, run_round, do_nothing, judge_ids});
 }
 
 void test_a_restored_shard_refuses_retired_tickets(void **state)

@@ -77,7 +77,8 @@ static void judge_settings(void)
 void test_the_janitor_undoes_no_setting(void **state)
 {
     (void)state;
-    race_run_both_ways((struct race){MISHAP_ANY, set_up_group, copy_settings, change_settings, judge_settings});
+    race_run((struct race){MISHAP_PAUSE, set_up_group, copy_settings, change_settings, judge_settings});
+    race_run((struct race){MISHAP_ANY, set_up_group, change_settings, copy_settings, judge_settings});
 }
 
 /* ---- groups that come and go ---- */

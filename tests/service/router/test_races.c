@@ -64,6 +64,7 @@ int main(int count, char **arguments)
         cmocka_unit_test(test_a_recovered_shard_gives_no_id_again),
         cmocka_unit_test_setup_teardown(test_a_restored_shard_refuses_retired_tickets, lagging_open, lagging_close),
         cmocka_unit_test(test_a_backup_has_one_moment_of_all_shards),
+        cmocka_unit_test_setup_teardown(test_a_backup_needs_every_shard, lagging_open, lagging_close),
     };
     if (count > 1)
         cmocka_set_test_filter(arguments[1]);
