@@ -1,6 +1,7 @@
 /* restarts.c - a single server is killed in the middle of a change. The client's repeat must then apply it once. */
 #include <stdio.h>
 
+#include "service/core/operation.h"
 #include "tests/simulation/kernel.h"
 #include "tests/simulation/remote/remote.h"
 
@@ -218,16 +219,22 @@ static enum walrus_code take_job(struct task *task)
                                &task->error);
 }
 
+static enum walrus_code take_queued_job(struct task *task)
+{
+    return service_cursor_take_jobs(task->cursor, &(struct walrus_read_limits){.max_entries = 1}, 0, NULL,
+                                    &task->entries, NULL, &task->error);
+}
+
 static enum walrus_code acknowledge_job(struct task *task)
 {
     return service_cursor_acknowledge(task->cursor, 0, 1, &task->error);
 }
 
-static void kill_consumer_calls(void)
+static void kill_worker_calls(enum walrus_code (*take_one)(struct task *), enum server_stop stop)
 {
     struct service_topic *topic = caller_open(caller, caller_new_name());
     struct service_topic *unused = caller_open(caller, caller_new_name());
-    struct task take = {take_job, .cursor = caller_open_cursor(topic)};
+    struct task take = {take_one, .cursor = caller_open_cursor(topic)};
     struct task finish = {acknowledge_job, .cursor = take.cursor};
     struct service_cursor *closed = caller_open_cursor(unused);
     caller_append(unused, 0);
@@ -235,7 +242,7 @@ static void kill_consumer_calls(void)
     MUST(service_cursor_close(closed, &caller_error));
     caller_append(topic, 0);
     caller_append(topic, 1);
-    kill_during(&take, pick_stop());
+    kill_during(&take, stop);
     restart();
     task_must_succeed(&take);
     SIM_CHECK(take.entries.count == 1 && take.entries.items[0].sequence == 0, "a repeated take skips a job");
@@ -244,6 +251,23 @@ static void kill_consumer_calls(void)
     kill_during(&finish, STOP_NOWHERE);
     restart();
     task_must_succeed(&finish);
+}
+
+/* Claims end with the server's process, so the repeat of any take must claim its jobs anew. */
+static void kill_every_take(void)
+{
+    static enum walrus_code (*const takes[MUTATION_KIND_END])(struct task *) = {
+        [MUTATION_CURSOR_TAKE] = take_job, [MUTATION_TAKE_JOBS] = take_queued_job};
+    for (unsigned kind = MUTATION_APPEND; kind < MUTATION_KIND_END; kind++) {
+        /* A consumer's read claims nothing. */
+        if ((operation_of(kind)->results & RESULT_ENTRIES) == 0 || kind == MUTATION_CURSOR_READ)
+            continue;
+
+        SIM_CHECK(takes[kind] != NULL, "no drill kills the server during '%s'", operation_of(kind)->name);
+        kill_worker_calls(takes[kind], STOP_NOWHERE);
+        if (sim_percent(50))
+            kill_worker_calls(takes[kind], sim_percent(50) ? STOP_BEFORE_CHANGE : STOP_AFTER_CHANGE);
+    }
 }
 
 static enum walrus_code consume_one(struct task *task)
@@ -337,7 +361,7 @@ void drill_restarts(struct sim_node *host, struct caller *admin)
         kill_append((enum server_stop)stop);
     for (int i = 0; i < 2; i++)
         kill_changes_of_name();
-    kill_consumer_calls();
+    kill_every_take();
     kill_after_consuming();
     kill_append_and_trim();
     reboot_during_append();

@@ -2,10 +2,12 @@
 #include <stdio.h>
 
 #include "service/base/clock.h"
+#include "service/core/operation.h"
 #include "tests/simulation/remote/remote.h"
 
 #define USER 1000
 #define PATH_BYTES 40
+#define STICKY_MODE 01777 /* only its owner may delete a name in such a folder */
 
 static void revoke_credential(struct caller *admin, const struct caller *caller)
 {
@@ -124,6 +126,18 @@ static enum walrus_code append_one(struct lag *lag)
     return service_append(lag->handle, "x", 1, 0, NULL, &caller_error);
 }
 
+static enum walrus_code trim_nothing(struct lag *lag)
+{
+    return service_topic_trim(lag->handle, 0, &caller_error);
+}
+
+static enum walrus_code open_cursor(struct lag *lag)
+{
+    struct service_cursor *cursor = NULL;
+    enum walrus_code code = service_cursor_open(lag->handle, "default", NULL, &cursor, &caller_error);
+    return code == WALRUS_OK ? service_cursor_close(cursor, &caller_error) : code;
+}
+
 /* With shards, any node may lead. */
 static void hold_follower(const struct lag *lag, uint64_t ms)
 {
@@ -147,16 +161,108 @@ static void set_mode_unseen(const struct lag *lag, uint32_t mode)
 
 static void change_modes(struct lag *lag)
 {
-    static enum walrus_code (*const calls[])(struct lag *) = {list_names,   look_up,     open_anew,
-                                                              list_cursors, create_name, append_one};
+    static enum walrus_code (*const calls[])(struct lag *) = {list_names, look_up, open_anew, list_cursors,
+                                                              create_name};
     for (size_t i = 0; i < sizeof calls / sizeof calls[0]; i++) {
         set_mode_unseen(lag, 0700);
-        /* An append goes by the node's own copy of the modes. */
-        SIM_CHECK(calls[i] == append_one || calls[i](lag) == WALRUS_E_PERMISSION,
-                  "a lagging node allows call %zu after a chmod has forbidden it", i);
+        SIM_CHECK(calls[i](lag) == WALRUS_E_PERMISSION, "a lagging node allows call %zu after a chmod has forbidden it",
+                  i);
         set_mode_unseen(lag, 0777);
         SIM_CHECK(calls[i](lag) == WALRUS_OK, "a lagging node refuses call %zu after a chmod has allowed it: %s", i,
                   caller_error.message);
+    }
+}
+
+/* A change through a handle goes by the node's own copy of the modes, but a refusal must be current. */
+static void allow_changes_of_topic(struct lag *lag)
+{
+    static enum walrus_code (*const calls[])(struct lag *) = {append_one, trim_nothing, open_cursor};
+    for (size_t i = 0; i < sizeof calls / sizeof calls[0]; i++) {
+        set_mode_unseen(lag, 0700);
+        set_mode_unseen(lag, 0777);
+        SIM_CHECK(calls[i](lag) == WALRUS_OK, "a lagging node refuses change %zu after a chmod has allowed it: %s", i,
+                  caller_error.message);
+    }
+}
+
+/* What forbids the change of a name, although the follower has not applied it. */
+enum unseen { UNSEEN_CHMOD, UNSEEN_CHOWN, UNSEEN_CREATION, UNSEEN_KINDS };
+
+static void set_owner(const struct lag *lag, const char *name, uint32_t uid)
+{
+    MUST(service_change_attributes(lag->admin->service, name, 0, &(struct walrus_attributes){.uid = uid},
+                                   WALRUS_SET_UID, &caller_error));
+}
+
+static void create_for(const struct lag *lag, unsigned kind, const char *name, uint32_t uid)
+{
+    if (kind == MUTATION_NAMESPACE_REMOVE || kind == MUTATION_PARTITIONS_GROW)
+        MUST(service_namespace_create(lag->admin->service, name, &(struct walrus_attributes){.mode = 0755},
+                                      &caller_error));
+    else
+        service_topic_close(caller_open(lag->admin, name));
+    set_owner(lag, name, uid);
+}
+
+static enum walrus_code change_name(const struct lag *lag, unsigned kind, const char *name)
+{
+    struct service_topic *topic = NULL;
+    struct mutation change = {(enum mutation_kind)kind, .name = name, .result.topic = &topic};
+    if (kind == MUTATION_PARTITIONS_GROW || kind == MUTATION_TOPIC_SPLIT)
+        change.partitions = 2;
+    if (kind == MUTATION_TOPIC_CREATE)
+        change.flags = WALRUS_CREATE;
+    if (kind == MUTATION_SET_ATTRIBUTES) {
+        change.flags = WALRUS_SET_MODE;
+        change.has_settings = true;
+        change.settings.attributes.mode = 0600;
+    }
+    return service_submit(lag->user->service, &change, &caller_error);
+}
+
+static void forbid_and_allow(const struct lag *lag, unsigned kind, enum unseen unseen)
+{
+    const struct operation_type *operation = operation_of(kind);
+    char name[PATH_BYTES];
+    (void)snprintf(name, sizeof name, "%s/%s", lag->folder, caller_new_name());
+    if (operation->permission != PERMIT_CREATE && unseen != UNSEEN_CREATION)
+        create_for(lag, kind, name, USER);
+
+    if (unseen == UNSEEN_CHMOD) {
+        set_mode_unseen(lag, 0700);
+    } else {
+        begin_lag(lag);
+        if (unseen == UNSEEN_CREATION)
+            create_for(lag, kind, name, USER + 1);
+        else
+            set_owner(lag, name, USER + 1);
+    }
+    SIM_CHECK(change_name(lag, kind, name) == WALRUS_E_PERMISSION,
+              "a lagging node lets a user %s after change %d has forbidden it", operation->name, unseen);
+
+    if (unseen == UNSEEN_CHMOD) {
+        set_mode_unseen(lag, STICKY_MODE);
+    } else {
+        begin_lag(lag);
+        set_owner(lag, name, USER);
+    }
+    SIM_CHECK(change_name(lag, kind, name) == WALRUS_OK, "a lagging node does not let a user %s: %s", operation->name,
+              caller_error.message);
+}
+
+/* Every change of a name that the modes can allow is checked against the current ones. */
+static void change_every_name(const struct lag *lag)
+{
+    set_mode_unseen(lag, STICKY_MODE);
+    for (unsigned kind = MUTATION_APPEND; kind < MUTATION_KIND_END; kind++) {
+        const struct operation_type *operation = operation_of(kind);
+        if (operation->permission == PERMIT_ROOT)
+            continue;
+
+        if (operation->route == ROUTE_NEW_NAME)
+            forbid_and_allow(lag, kind, UNSEEN_CHMOD);
+        else if (operation->route == ROUTE_NAME)
+            forbid_and_allow(lag, kind, (enum unseen)sim_below(UNSEEN_KINDS));
     }
 }
 
@@ -194,6 +300,8 @@ void drill_lagging_node(void)
     struct service_topic *other = caller_open(lag.admin, lag.topic);
     lag.handle = open_existing(lag.user, lag.topic);
     change_modes(&lag);
+    allow_changes_of_topic(&lag);
+    change_every_name(&lag);
     return_to_lagging_node(&lag, other);
 
     struct caller *revoked = caller_create();
