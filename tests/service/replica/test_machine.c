@@ -425,6 +425,44 @@ static void test_an_ended_session_gives_back_only_its_own_jobs(void **state)
     assert_equal_states();
 }
 
+/* A release and a restart open handles again by name. The old consumer must not get the successor's entries. */
+static void check_handle_stays_dead(struct mutation deletion, struct mutation creation)
+{
+    const struct holder_id old = {1, 1};
+    const struct holder_id successor = {2, 1};
+    change((struct mutation){.kind = MUTATION_GROUP_CREATE, .name = "workers"});
+    change((struct mutation){.kind = MUTATION_CURSOR_OPEN, .holder = old, .topic = &topic, .name = "workers"});
+    change(deletion);
+    change(creation);
+    topic.id = info_on(&nodes[0]).id;
+    change((struct mutation){.kind = MUTATION_CURSOR_OPEN, .holder = successor, .topic = &topic, .name = "workers"});
+    append_small(1);
+
+    restart(&nodes[1]);
+    end_session(COMMAND_RELEASE, old.session);
+    submit((struct mutation){.kind = MUTATION_CURSOR_TAKE, .holder = old, .limits.max_entries = 1});
+    commit_all();
+    assert_true(last.is_complete);
+    assert_int_not_equal(last.mutation.result.code, WALRUS_OK);
+    assert_int_equal(take_one(successor), 1);
+    assert_equal_states();
+}
+
+static void test_a_handle_ends_with_its_deleted_topic(void **state)
+{
+    (void)state;
+    check_handle_stays_dead(
+        (struct mutation){.kind = MUTATION_TOPIC_DELETE, .name = topic.name},
+        (struct mutation){.kind = MUTATION_TOPIC_CREATE, .name = topic.name, .flags = WALRUS_CREATE});
+}
+
+static void test_a_handle_ends_with_its_deleted_group(void **state)
+{
+    (void)state;
+    check_handle_stays_dead((struct mutation){.kind = MUTATION_GROUP_DELETE, .name = "workers"},
+                            (struct mutation){.kind = MUTATION_GROUP_CREATE, .name = "workers"});
+}
+
 static void test_a_strict_barrier_fails_with_its_read(void **state)
 {
     (void)state;
@@ -439,6 +477,8 @@ int main(void)
         CASE(test_an_image_keeps_a_half_received_command),
         CASE(test_an_image_keeps_the_producers),
         CASE(test_an_ended_session_gives_back_only_its_own_jobs),
+        CASE(test_a_handle_ends_with_its_deleted_topic),
+        CASE(test_a_handle_ends_with_its_deleted_group),
         CASE(test_a_strict_barrier_fails_with_its_read),
         CASE(test_a_stale_trim_is_dropped),
         CASE(test_an_exchange_keeps_held_entries),

@@ -7,6 +7,9 @@
 
 #define LOCAL_NUMBER 999
 #define STOP_MS 40 /* a change reaches its stop within this time */
+#define BATCH_RUNS 5
+#define RUN_ENTRIES_MAX 3
+#define BATCH_ENTRIES_MAX (BATCH_RUNS * RUN_ENTRIES_MAX)
 
 static struct sim_node *server;
 static struct caller *caller;
@@ -74,36 +77,61 @@ static void append_locally(struct sim_node *node, void *argument)
 
 /* ---- appends ---- */
 
-static enum walrus_code append_to_two(struct task *task)
+struct batch {
+    struct task task; /* first, so that append_batch() finds the rest */
+    size_t count;
+    uint64_t numbers[BATCH_ENTRIES_MAX];
+    struct service_batch_entry entries[BATCH_ENTRIES_MAX];
+    struct walrus_receipt receipts[BATCH_ENTRIES_MAX];
+};
+
+static enum walrus_code append_batch(struct task *task)
 {
-    const struct service_batch_entry batch[] = {{task->topic, &task->number, sizeof task->number},
-                                                {task->other_topic, &task->number, sizeof task->number},
-                                                {task->topic, &task->number, sizeof task->number}};
-    return service_append_batch_topics(task->service, batch, 3, 0, task->receipts, &task->error);
+    struct batch *batch = (struct batch *)task;
+    if (batch->count == 1)
+        return service_append(task->topic, batch->numbers, sizeof batch->numbers[0], 0, batch->receipts, &task->error);
+    return service_append_batch_topics(task->service, batch->entries, batch->count, 0, batch->receipts, &task->error);
 }
 
+static void add_entries(struct batch *batch, struct service_topic *topic, uint64_t count)
+{
+    for (uint64_t i = 0; i < count; i++) {
+        const size_t at = batch->count++;
+        batch->numbers[at] = at + 1;
+        batch->entries[at] = (struct service_batch_entry){topic, &batch->numbers[at], sizeof batch->numbers[at]};
+    }
+}
+
+/* The append is one entry, or a batch that alternates between two topics in runs of any length. */
 static void kill_append(enum server_stop stop)
 {
-    const bool is_batch = sim_percent(40);
-    struct task task = {is_batch ? append_to_two : task_append, caller->service, caller_new_name(), .number = 1};
-    task.topic = caller_open(caller, task.name);
-    task.other_topic = caller_open(caller, caller_new_name());
-    if (sim_percent(50))
-        caller_append(task.topic, 0);
-    kill_during(&task, stop);
-    if (sim_percent(60))
-        run_locally(append_locally, &task);
-    restart();
-    task_must_succeed(&task);
-    SIM_CHECK(caller_count(task.topic, 1) == 1U + is_batch && caller_count(task.other_topic, 1) == is_batch,
-              "an append is lost or stored twice after a kill at stop %d", stop);
-    caller_check_entry(task.topic, task.receipts[0], 1);
-    if (is_batch) {
-        caller_check_entry(task.other_topic, task.receipts[1], 1);
-        SIM_CHECK(task.receipts[2].sequence == task.receipts[0].sequence + 1, "a repeated batch has a wrong receipt");
+    struct batch batch = {.task = {append_batch, caller->service, caller_new_name()}};
+    struct task *task = &batch.task;
+    task->topic = caller_open(caller, task->name);
+    task->other_topic = caller_open(caller, caller_new_name());
+    if (sim_percent(50)) {
+        add_entries(&batch, task->topic, 1);
+    } else {
+        for (int run = 0; run < BATCH_RUNS; run++)
+            add_entries(&batch, run % 2 == 0 ? task->topic : task->other_topic, 1 + sim_below(RUN_ENTRIES_MAX));
     }
-    service_topic_close(task.topic);
-    service_topic_close(task.other_topic);
+    if (sim_percent(50))
+        caller_append(task->topic, 0);
+
+    kill_during(task, stop);
+    if (sim_percent(60))
+        run_locally(append_locally, task);
+    restart();
+    task_must_succeed(task);
+
+    for (size_t i = 0; i < batch.count; i++) {
+        SIM_CHECK(caller_count(batch.entries[i].topic, batch.numbers[i]) == 1,
+                  "an append is lost or stored twice after a kill at stop %d", stop);
+        caller_check_entry(batch.entries[i].topic, batch.receipts[i], batch.numbers[i]);
+    }
+    SIM_CHECK(caller_count(task->other_topic, batch.numbers[0]) == 0, "a repeated append reaches the wrong topic");
+    service_topic_close(task->topic);
+    service_topic_close(task->other_topic);
 }
 
 static void trim_locally(struct sim_node *node, void *argument)
@@ -310,6 +338,23 @@ static void reboot_during_append(void)
     SIM_CHECK(caller_connect(revoked, server) == WALRUS_E_PERMISSION, "a restart of the machine undoes a revocation");
 }
 
+static enum walrus_code read_bytes(struct task *task)
+{
+    size_t got = 0;
+    return service_read_stream(task->topic, NULL, 0, &task->number, sizeof task->number, &got, &task->error);
+}
+
+static enum walrus_code read_entries(struct task *task)
+{
+    return service_read_entries(task->topic, &(struct walrus_position){0},
+                                &(struct walrus_read_limits){.max_entries = 1}, &task->entries, &task->error);
+}
+
+static enum walrus_code seek_end(struct task *task)
+{
+    return service_seek_sequence(task->topic, 1, &(struct walrus_position){0}, &task->error);
+}
+
 /* The restored log gives the same id to another topic with the same name. */
 static void restore_backup(void)
 {
@@ -322,7 +367,13 @@ static void restore_backup(void)
     node_crash(server);
     files_copy_tree(server->dir, backup);
     server_start();
-    struct task lost = {task_append, .topic = caller_open(caller, name)};
+    struct service_topic *lost = caller_open(caller, name);
+    struct task calls[] = {{task_append, .topic = lost},
+                           {read_bytes, .topic = lost},
+                           {read_entries, .topic = lost},
+                           {seek_end, .topic = lost}};
+    const size_t call_count = sizeof calls / sizeof calls[0];
+    caller_append(lost, 0);
     caller_append(kept, 0);
     caller_leave(caller);
     node_crash(server);
@@ -330,10 +381,14 @@ static void restore_backup(void)
     files_copy_tree(backup, server->dir);
     server_start();
     struct service_topic *successor = caller_open(other, name);
-    task_start(&lost);
+    caller_append(successor, 1);
+    for (size_t i = 0; i < call_count; i++)
+        task_start(&calls[i]);
+    sim_sleep_ms(1); /* the calls now wait for a connection */
     caller_return(caller);
-    SIM_CHECK(task_await(&lost) != WALRUS_OK && caller_end_of(successor) == 0,
-              "a handle reaches another topic after a restore");
+    for (size_t i = 0; i < call_count; i++)
+        SIM_CHECK(task_await(&calls[i]) != WALRUS_OK, "call %zu of a handle reaches another topic after a restore", i);
+    SIM_CHECK(caller_end_of(successor) == 1, "a handle changes another topic after a restore");
     caller_catch_up(caller);
     MUST(service_topic_info_with(kept, &info, READ_STALE, &caller_error));
     SIM_CHECK(info.next_sequence == 0 && !info.deleted, "a client keeps the end that a topic had before a restore");
