@@ -281,7 +281,8 @@ static void locate(void *context, uint64_t shard, struct buffer *addresses)
 
 static void open_shard(struct walrus_options options, uint64_t id)
 {
-    static const struct service_backend backend = {.reads = &local_reads, .submit = submit, .barrier = barrier};
+    static const struct service_backend backend = {
+        .reads = &local_reads, .submit = submit, .barrier = barrier, .defers_acks = true};
     static const atomic_bool read_only;
     struct fake_shard *shard = &fake.shards[id];
     struct walrus_log *log;

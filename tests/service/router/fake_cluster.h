@@ -17,8 +17,8 @@ struct fake_shard {
     atomic_bool is_down; /* it has no majority */
     atomic_bool may_lag; /* until a barrier that waits */
     uint64_t clock_lead_ns;
-    atomic_bool parks;               /* the next append in two steps stays pending */
-    struct mutation *_Atomic parked; /* that append, which is applied by fake_complete() */
+    atomic_bool parks;               /* the next change in two steps stays pending */
+    struct mutation *_Atomic parked; /* that change, which is applied by fake_complete() */
     /* Called once, before the next mutation of this kind. */
     enum mutation_kind hooked_kind;
     void (*hook)(void);

@@ -14,7 +14,8 @@ endif
 # The linker replaces what needs Raft or a network. That does not work across link-time optimization.
 if have_cluster and not get_option('b_lto')
   race_wraps = []
-  foreach name : ['layout_read', 'node_connect_same', 'node_neighbors', 'parallel_run', 'upkeep_trim_partitions']
+  foreach name : ['layout_read', 'node_connect_same', 'node_neighbors', 'parallel_run', 'replicated_command',
+      'service_resume', 'upkeep_trim_partitions']
     race_wraps += '-Wl,--wrap=' + name
   endforeach
   test('router races', executable('test_races', 'test_races.c', 'lagging_cluster.c', 'races_backups.c', 'races_letters.c',

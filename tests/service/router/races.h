@@ -30,6 +30,8 @@ void test_the_janitor_undoes_no_setting(void **state);
 void test_the_janitor_revives_no_group(void **state);
 void test_the_janitor_keeps_a_group_that_is_created(void **state);
 void test_a_late_conversion_undoes_no_setting(void **state);
+void test_the_janitor_copies_each_log_setting(void **state);
+void test_the_janitor_copies_each_group_setting(void **state);
 
 /* races_letters.c */
 void test_each_letter_arrives_once(void **state);
@@ -38,14 +40,17 @@ void test_letters_outlast_a_recovery_of_their_shard(void **state);
 
 /* races_retention.c */
 void test_partitions_wait_for_every_group(void **state);
+void test_partitions_wait_for_a_group_in_a_new_one(void **state);
 void test_a_new_group_is_not_taken_for_used(void **state);
 
 /* races_restores.c */
 void test_a_recovered_shard_gives_no_id_again(void **state);
 void test_a_restored_shard_refuses_retired_tickets(void **state);
+void test_restored_revocations_outlast_a_timeout(void **state);
 
 /* races_backups.c */
 void test_a_backup_has_one_moment_of_all_shards(void **state);
 void test_a_backup_needs_every_shard(void **state);
+void test_a_point_that_lacks_a_change_is_outdated(void **state);
 
 #endif

@@ -110,3 +110,45 @@ void test_a_backup_needs_every_shard(void **state)
     take_cut(near);
     FAILS(WALRUS_E_TIMED_OUT, outcome);
 }
+
+/* ---- a change that has waited for the point ---- */
+
+static bool writes_at_resume;
+
+// NOLINTNEXTLINE(bugprone-reserved-identifier): the linker chooses this name
+__typeof__(service_resume) __real_service_resume;
+
+STAND_IN(void, service_resume, struct service *paused)
+{
+    __real_service_resume(paused);
+    if (writes_at_resume) {
+        writes_at_resume = false;
+        assert_true(put_letter(near, "first", 'w'));
+    }
+}
+
+static enum walrus_code ask_first_shard(struct service_caller *caller, const char *request)
+{
+    struct service_reply reply = {0};
+    enum walrus_code code =
+        service_answer(copy_of(near, 1), caller, request, &(struct walrus_slice){0}, &reply, &error);
+    free(reply.data);
+    return code;
+}
+
+void test_a_point_that_lacks_a_change_is_outdated(void **state)
+{
+    struct service_caller caller = {0};
+    (void)state;
+    set_up_topics();
+    OK(ask_first_shard(&caller, POINT_TAKE_REQUEST));
+    OK(ask_first_shard(&caller, POINT_COMPARE_REQUEST));
+    assert_true(put_letter(far, "first", 'c'));
+    FAILS(WALRUS_E_BUSY, ask_first_shard(&caller, POINT_COMPARE_REQUEST));
+
+    writes_at_resume = true;
+    OK(ask_first_shard(&caller, POINT_TAKE_REQUEST));
+    assert_false(writes_at_resume);
+    FAILS(WALRUS_E_BUSY, ask_first_shard(&caller, POINT_COMPARE_REQUEST));
+    service_caller_end(&caller);
+}

@@ -1,10 +1,19 @@
 /* Shard 1 comes back from an old copy. What the lost shard had given out or retired must not come into use again. */
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
+
 #include "races.h"
+#include "service/cluster/shards/backup_points.h"
 #include "service/cluster/shards/directory.h"
+#include "service/cluster/shards/janitor.h"
 #include "service/cluster/shards/restored_part.h"
 #include "service/cluster/steward/janitor_rounds.h"
+#include "service/core/backup.h"
 
 #define LOST_TOPICS 8
+#define REVOKED_COUNT 3
 
 static uint64_t lost_id; /* the highest one */
 
@@ -63,4 +72,73 @@ void test_a_restored_shard_refuses_retired_tickets(void **state)
     OK(restored_part_raise_floor(&near->node, &near->copies[1].replica, &error));
     FAILS(WALRUS_E_DELETED, service_submit(copy_of(near, 1), &delayed, &error));
     (void)create_topic(near, "new");
+}
+
+/* ---- revoked credentials ---- */
+
+static const char *const revoked_names[REVOKED_COUNT] = {"ann", "bob", "eve"};
+static int commands_before_timeout;
+static bool applies_despite_timeout;
+
+STAND_IN(enum walrus_code, replicated_command, struct service *own, enum command_type type, const void *body,
+         size_t size, struct walrus_error *cause)
+{
+    struct lagging_copy *copy = own->own;
+    struct session_command command;
+    const bool times_out = commands_before_timeout-- == 0;
+    assert_int_equal(type, COMMAND_CLIENTS);
+    assert_true(session_command_decode(body, size, &command));
+    if (!times_out || applies_despite_timeout)
+        OK(sessions_command(&copy->replica.machine.clients, &command, &(struct session_effects){0}, &error));
+    return times_out ? service_fail(cause, WALRUS_E_TIMED_OUT, ETIMEDOUT, "the shard has no majority") : WALRUS_OK;
+}
+
+static void write_revoked_names(const char *folder)
+{
+    char path[PATH_MAX];
+    (void)snprintf(path, sizeof path, "%s/" BACKUP_REVOKED_FILE, folder);
+    FILE *file = fopen(path, "we");
+    assert_non_null(file);
+    for (size_t i = 0; i < REVOKED_COUNT; i++)
+        assert_true(fprintf(file, "%s\n", revoked_names[i]) > 0);
+    assert_int_equal(fclose(file), 0);
+}
+
+/* The names go from the backup to the directory, and from there to a shard. Each step times out once. */
+static void restore_revocations(int failing_command)
+{
+    struct replica *directory = &near->copies[DIRECTORY_SHARD].replica;
+    struct replica *shard = &near->copies[1].replica;
+    char folder[] = "/tmp/walrus-revoked-XXXXXX";
+    assert_non_null(mkdtemp(folder));
+    write_revoked_names(folder);
+    sessions_init(&directory->machine.clients);
+    sessions_init(&shard->machine.clients);
+
+    commands_before_timeout = failing_command;
+    FAILS(WALRUS_E_TIMED_OUT, backup_points_revoke_again(directory, folder, &error));
+    OK(backup_points_revoke_again(directory, folder, &error));
+    assert_int_equal(rmdir(folder), 0); /* the list is gone */
+
+    commands_before_timeout = failing_command;
+    FAILS(WALRUS_E_TIMED_OUT, janitor_copy_revocations(directory, shard, &error));
+    OK(janitor_copy_revocations(directory, shard, &error));
+
+    for (size_t i = 0; i < REVOKED_COUNT; i++) {
+        assert_true(sessions_is_revoked(&directory->machine.clients, revoked_names[i]));
+        assert_true(sessions_is_revoked(&shard->machine.clients, revoked_names[i]));
+    }
+    sessions_fini(&directory->machine.clients);
+    sessions_fini(&shard->machine.clients);
+}
+
+void test_restored_revocations_outlast_a_timeout(void **state)
+{
+    (void)state;
+    for (int failing_command = 0; failing_command < REVOKED_COUNT; failing_command++) {
+        applies_despite_timeout = false;
+        restore_revocations(failing_command);
+        applies_despite_timeout = true;
+        restore_revocations(failing_command);
+    }
 }

@@ -89,6 +89,58 @@ void test_partitions_wait_for_every_group(void **state)
     start_late_group(2, "orders/2", 2); /* the count of partitions is stale */
 }
 
+/* ---- a topic that grows during the check ---- */
+
+static uint64_t home_shard;
+static uint64_t trimmed_before_growth;
+static bool has_missed_growth; /* in the previous trial */
+
+static void set_up_consumed_topic(void)
+{
+    lagging_choose_shard(near, home_shard);
+    OK(service_partitions_create(near->router, "orders", NULL, 1, &error));
+    OK(service_group_create(near->router, "late", NULL, &error));
+    lagging_choose_shard(near, 1);
+    assert_true(put_letter(near, "orders/0", 'x'));
+    consume("orders/0", "default");
+}
+
+static void free_entries(struct lagging_node *node)
+{
+    (void)node;
+    (void)run_round();
+}
+
+static void start_group_in_new_partition(struct lagging_node *node)
+{
+    trimmed_before_growth = trimmed;
+    OK(partitions_grow(node->router, "orders", 2, &error));
+    consume("orders/1", "late");
+}
+
+/*
+ * Each trial lets the topic grow one call later. The round may miss the growth only if that comes during its last read,
+ * which is the case if the next trial has the growth after the round.
+ */
+static void judge_trims(void)
+{
+    if (has_missed_growth)
+        assert_int_equal(trimmed_before_growth, CONSUMED);
+    has_missed_growth = trimmed > trimmed_before_growth;
+}
+
+void test_partitions_wait_for_a_group_in_a_new_one(void **state)
+{
+    (void)state;
+    for (home_shard = FIRST_SHARD; home_shard <= LAGGING_SHARDS; home_shard++) {
+        race_run((struct race){MISHAP_PAUSE, set_up_consumed_topic, free_entries, start_group_in_new_partition,
+                               judge_trims});
+        assert_int_equal(trimmed, CONSUMED); /* in the last trial, the topic grows after the round */
+    }
+}
+
+/* ---- groups that are new ---- */
+
 static bool is_reported_as_used(const char *group)
 {
     struct service_reply reply = {0};

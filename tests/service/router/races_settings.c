@@ -2,6 +2,7 @@
 #include "races.h"
 #include "service/cluster/shards/janitor.h"
 #include "service/cluster/steward/janitor_rounds.h"
+#include "tests/service/sample_settings.h"
 
 #define GROUP "g"
 #define MODE 0711
@@ -133,4 +134,83 @@ void test_a_late_conversion_undoes_no_setting(void **state)
     change_settings(far);
     OK(janitor_end_conversion(&near->node, &near->copies[1].replica, &old_ticket, &error));
     assert_int_equal(find_changes(DIRECTORY_SHARD), ALL_CHANGES);
+}
+
+/* ---- a shard that has missed the change of a single value ---- */
+
+static void expect_same_log(struct service *directory, struct service *shard)
+{
+    struct service *const copies[] = {directory, shard};
+    struct walrus_node roots[2];
+    struct walrus_log_info logs[2];
+    struct walrus_undo_info undos[2];
+    for (size_t i = 0; i < 2; i++) {
+        OK(service_lookup(copies[i], "", &roots[i], &error));
+        OK(service_log_info(copies[i], &logs[i], &error));
+        OK(service_undo_info(copies[i], &undos[i], &error));
+    }
+
+    assert_int_equal(logs[1].retention.mode, logs[0].retention.mode);
+    assert_int_equal(logs[1].retention.limit, logs[0].retention.limit);
+    assert_int_equal(undos[1].default_retention, undos[0].default_retention);
+    assert_int_equal(undos[1].configured, undos[0].configured);
+    assert_memory_equal(&undos[1].settings, &undos[0].settings, sizeof undos[0].settings);
+    assert_memory_equal(&roots[1].attributes, &roots[0].attributes, sizeof roots[0].attributes);
+}
+
+static void expect_janitor_to_copy(void)
+{
+    struct service *directory = copy_of(far, DIRECTORY_SHARD);
+    struct group_rules wanted;
+    struct group_rules has;
+    OK(janitor_copy_settings(copy_of(near, DIRECTORY_SHARD), copy_of(near, 1), &error));
+    expect_same_log(directory, copy_of(far, 1));
+    OK(service_group_get_rules(directory, GROUP, GROUP_RULES_ALL, &wanted, READ_FRESH, &error));
+    OK(service_group_get_rules(copy_of(far, 1), GROUP, GROUP_RULES_ALL, &has, READ_FRESH, &error));
+    assert_int_equal(rules_differing(&group_rule_table, &has, &wanted), 0);
+}
+
+/* In each list, an item differs from the one before it in a single member, where that is possible. */
+void test_the_janitor_copies_each_log_setting(void **state)
+{
+    static const struct walrus_retention retentions[] = {
+        {WALRUS_RETAIN_CONSUMED},     {WALRUS_RETAIN_DEFAULT},          {WALRUS_RETAIN_ALL},
+        {WALRUS_RETAIN_BYTES, LIMIT}, {WALRUS_RETAIN_BYTES, LIMIT + 1}, {WALRUS_RETAIN_AGE, LIMIT + 1},
+        {WALRUS_RETAIN_AGE, LIMIT}};
+    static const struct walrus_undo_settings undos[] = {{0, 0}, {1000, LIMIT}, {2000, LIMIT}, {2000, LIMIT + 1}};
+    static const struct walrus_attributes owners[] = {{MODE, 1, 1}, {0700, 1, 1}, {0700, 2, 1}, {0700, 2, 2}};
+    struct service *directory = copy_of(far, DIRECTORY_SHARD);
+    (void)state;
+    set_up_group();
+    for (size_t i = 0; i < sizeof retentions / sizeof *retentions; i++) {
+        OK(service_log_configure(directory, NULL, &retentions[i], &error));
+        expect_janitor_to_copy();
+    }
+    for (size_t i = 0; i < sizeof undos / sizeof *undos; i++) {
+        OK(service_undo_configure(directory, &undos[i], &error));
+        expect_janitor_to_copy();
+    }
+    for (size_t i = 0; i < sizeof owners / sizeof *owners; i++) {
+        OK(service_change_attributes(directory, "", 0, &owners[i], WALRUS_SET_MODE | WALRUS_SET_UID | WALRUS_SET_GID,
+                                     &error));
+        expect_janitor_to_copy();
+    }
+}
+
+void test_the_janitor_copies_each_group_setting(void **state)
+{
+    struct service *directory = copy_of(far, DIRECTORY_SHARD);
+    struct group_rules rules = {0};
+    (void)state;
+    set_up_group();
+    /* Backwards, because a limit on deliveries needs the dead-letter topic of a later row. */
+    for (unsigned row = group_rule_table.count; row-- > 0;) {
+        const struct rule *rule = &group_rule_table.rows[row];
+        OK(rule_parse(rule, rule->name, sample_text(rule), &rules, &error));
+        OK(service_group_set_rules(directory, GROUP, &rules, group_rules_with_companions(RULE_BIT(row)), &error));
+        expect_janitor_to_copy();
+    }
+
+    OK(service_group_set_rules(directory, GROUP, &(struct group_rules){0}, GROUP_RULES_ALL, &error));
+    expect_janitor_to_copy();
 }

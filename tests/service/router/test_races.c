@@ -56,15 +56,20 @@ int main(int count, char **arguments)
         cmocka_unit_test(test_the_janitor_revives_no_group),
         cmocka_unit_test(test_the_janitor_keeps_a_group_that_is_created),
         cmocka_unit_test_setup_teardown(test_a_late_conversion_undoes_no_setting, lagging_open, lagging_close),
+        cmocka_unit_test_setup_teardown(test_the_janitor_copies_each_log_setting, lagging_open, lagging_close),
+        cmocka_unit_test_setup_teardown(test_the_janitor_copies_each_group_setting, lagging_open, lagging_close),
         cmocka_unit_test(test_each_letter_arrives_once),
         cmocka_unit_test(test_old_letters_arrive_once),
         cmocka_unit_test(test_letters_outlast_a_recovery_of_their_shard),
         cmocka_unit_test(test_partitions_wait_for_every_group),
+        cmocka_unit_test(test_partitions_wait_for_a_group_in_a_new_one),
         cmocka_unit_test_setup_teardown(test_a_new_group_is_not_taken_for_used, lagging_open, lagging_close),
         cmocka_unit_test(test_a_recovered_shard_gives_no_id_again),
         cmocka_unit_test_setup_teardown(test_a_restored_shard_refuses_retired_tickets, lagging_open, lagging_close),
+        cmocka_unit_test_setup_teardown(test_restored_revocations_outlast_a_timeout, lagging_open, lagging_close),
         cmocka_unit_test(test_a_backup_has_one_moment_of_all_shards),
         cmocka_unit_test_setup_teardown(test_a_backup_needs_every_shard, lagging_open, lagging_close),
+        cmocka_unit_test_setup_teardown(test_a_point_that_lacks_a_change_is_outdated, lagging_open, lagging_close),
     };
     if (count > 1)
         cmocka_set_test_filter(arguments[1]);

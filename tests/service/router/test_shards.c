@@ -586,6 +586,56 @@ static void test_jobs_outlast_an_outage_in_a_switch(void **state)
     service_topic_close(jobs);
 }
 
+/* As on a real replica, an acknowledgement that has started gets its result only later. */
+static void acknowledge_in_two_steps(struct service_cursor *cursor, uint64_t sequence)
+{
+    fake.shards[2].parks = true;
+    const bool has_started = service_cursor_acknowledge_start(cursor, sequence, 1);
+    fake.shards[2].parks = false;
+    if (has_started)
+        fake_complete(&fake.shards[2]);
+    OK(service_cursor_acknowledge(cursor, sequence, 1, &error));
+}
+
+/* The acknowledgement is the cursor's first call after the outage, so nothing has settled the switch. */
+static void acknowledge_after_switch(struct service_cursor *cursor, bool attaches, enum fake_exchange exchange)
+{
+    struct walrus_entries taken = {0};
+    uint64_t next = 0;
+    OK(service_cursor_take(cursor, &(struct walrus_read_limits){0}, 0, 0, &taken, &error));
+    assert_int_equal(taken.count, 1);
+    const uint64_t sequence = taken.items[0].sequence;
+    walrus_entries_free(&taken);
+
+    fake.exchange = exchange;
+    if (attaches)
+        OK(router_attach(service, 2, fake.shards[2].service, &error));
+    else
+        FAILS(WALRUS_E_TIMED_OUT, router_hand_over(service, 2, &error));
+    fake.exchange = EXCHANGE_WORKS;
+
+    acknowledge_in_two_steps(cursor, sequence);
+    OK(service_cursor_get(cursor, &next, &error));
+    assert_int_equal(next, sequence + 1);
+    if (!attaches)
+        OK(router_hand_over(service, 2, &error));
+}
+
+static void test_a_deferred_acknowledgement_finds_its_job(void **state)
+{
+    struct service_cursor *cursor = NULL;
+    (void)state;
+    create_on(2, "jobs", "abcdef");
+    struct service_topic *jobs = open_topic("jobs", 0);
+    OK(service_cursor_open(jobs, "default", NULL, &cursor, &error));
+    for (enum fake_exchange exchange = EXCHANGE_IS_LOST; exchange <= EXCHANGE_IS_LATE; exchange++) {
+        acknowledge_after_switch(cursor, false, exchange);
+        acknowledge_after_switch(cursor, true, exchange);
+    }
+    OK(service_cursor_close(cursor, &error));
+    service_topic_close(jobs);
+}
+
 /* The figures of a topic pass no barrier, so a new copy must first get what the client has shown. */
 static void test_a_new_copy_catches_up_in_the_switch(void **state)
 {
@@ -825,6 +875,7 @@ int main(void)
         SHARDED(test_reports_keep_the_order_of_names),
         SHARDED(test_an_outdated_ticket_is_replaced),
         SHARDED(test_jobs_outlast_an_outage_in_a_switch),
+        SHARDED(test_a_deferred_acknowledgement_finds_its_job),
         cmocka_unit_test_setup_teardown(test_conversion, set_up_unsharded, tear_down),
         cmocka_unit_test_setup_teardown(test_a_group_outlasts_the_conversion, set_up_unsharded, tear_down),
         SHARDED(test_batches),
