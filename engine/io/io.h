@@ -70,12 +70,17 @@ struct io_ops {
     /* First byte >= offset that may hold data (holes read as zeros); -ENXIO when there is none. */
     int (*next_data)(struct io_file *file, uint64_t offset, uint64_t *data);
     int (*size)(struct io_file *file, uint64_t *size);
+    /* What the file takes of the disk. NULL: it is not known. */
+    int (*disk_bytes)(struct io_file *file, uint64_t *bytes);
     int (*truncate)(struct io_file *file, uint64_t size);
     /* Forgets at least the clean cached pages of the range (length 0: to the end of the file): what is read of it next
      * comes from the disk. */
     int (*drop_cache)(struct io_file *file, uint64_t offset, uint64_t length);
     int (*rename)(struct io *io, const char *from, const char *to);
     int (*unlink)(struct io *io, const char *name);
+    /* Fills the holes of a file, and copies the blocks that it shares with another, as far as there is space. No byte
+     * changes, and the file need not exist. NULL: files always have their space. */
+    void (*own_space)(struct io *io, const char *name);
     int (*list)(struct io *io, void (*visit)(const char *name, void *context), void *context);
     int (*free_bytes)(struct io *io, uint64_t *bytes); /* that the file system has left for who is not root */
     /* Whether somebody keeps something of his own under a name that list() told: a file, or a directory that is not

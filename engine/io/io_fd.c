@@ -25,6 +25,7 @@
 #include "base/bytes.h"
 #include "io/cache_id.h"
 #include "io/hard_links.h"
+#include "io/own_space.h"
 #include "io/zero_fill.h"
 
 #define LARGEST_FOLIO_BYTES ((uint64_t)2 << 20)
@@ -272,6 +273,15 @@ static int fd_size(struct io_file *file, uint64_t *size)
     return 0;
 }
 
+static int fd_disk_bytes(struct io_file *file, uint64_t *bytes)
+{
+    struct stat st;
+    if (fstat(fd_of(file), &st) < 0)
+        return -errno;
+    *bytes = (uint64_t)st.st_blocks * S_BLKSIZE;
+    return 0;
+}
+
 static int fd_truncate(struct io_file *file, uint64_t size)
 {
     if (is_parents(file))
@@ -300,6 +310,15 @@ static int fd_unlink(struct io *io, const char *name)
     if (of(io)->births != lock_file_births)
         return -ENOLCK;
     return unlinkat(of(io)->directory_fd, name, 0) < 0 ? -errno : 0;
+}
+
+static void fd_own_space(struct io *io, const char *name)
+{
+    int fd = io_fd_descriptor(io, name, 0);
+    if (fd < 0)
+        return;
+    own_space_take(fd);
+    close(fd);
 }
 
 static int list_names(int directory_fd, void (*visit)(const char *name, void *context), void *context)
@@ -547,10 +566,12 @@ const struct io_ops io_fd_ops = {
     .unreserve = fd_unreserve,
     .next_data = fd_next_data,
     .size = fd_size,
+    .disk_bytes = fd_disk_bytes,
     .truncate = fd_truncate,
     .drop_cache = fd_drop_cache,
     .rename = fd_rename,
     .unlink = fd_unlink,
+    .own_space = fd_own_space,
     .list = fd_list,
     .free_bytes = fd_free_bytes,
     .is_foreign = fd_is_foreign,

@@ -300,6 +300,12 @@ static int overlay_size(struct io_file *file, uint64_t *size)
     return 0;
 }
 
+static int overlay_disk_bytes(struct io_file *file, uint64_t *bytes)
+{
+    struct io_file *real = real_file(file);
+    return real && real->ops->disk_bytes ? real->ops->disk_bytes(real, bytes) : -EOPNOTSUPP;
+}
+
 static int overlay_drop_cache(struct io_file *base, uint64_t offset, uint64_t length)
 {
     struct io_file *real = real_file(base), *below = real ? real : file_of(base)->below;
@@ -465,6 +471,13 @@ static int overlay_unlink(struct io *io, const char *text)
     return rc;
 }
 
+static void overlay_own_space(struct io *io, const char *text)
+{
+    struct io *below = of(io)->below;
+    if (is_thawed(io) && below->ops->own_space)
+        below->ops->own_space(below, text);
+}
+
 struct listing {
     const struct overlay *overlay;
     void (*visit)(const char *name, void *context);
@@ -550,10 +563,12 @@ static const struct io_ops overlay_ops = {
     .unreserve = overlay_unreserve,
     .next_data = overlay_next_data,
     .size = overlay_size,
+    .disk_bytes = overlay_disk_bytes,
     .truncate = overlay_truncate,
     .drop_cache = overlay_drop_cache,
     .rename = overlay_rename,
     .unlink = overlay_unlink,
+    .own_space = overlay_own_space,
     .list = overlay_list,
     .free_bytes = overlay_free_bytes,
     .sync_directory = overlay_sync_directory,

@@ -23,6 +23,7 @@ test('interrupted repairs, some', interrupted, args: ['--logs', '8', '--seed', '
 if real_disk_programs.length() > 0
   test('disk errors', python, args: [files('disk_errors.py'), '--seed', '1'], kwargs: real_disk_test)
   test('quota', python, args: [files('quota.py'), '--seed', '1'], kwargs: real_disk_test)
+  test('copied log on a full disk', python, args: [files('copied_log.py'), '--way', 'posix'], kwargs: real_disk_test)
   foreach mistake, rig : {
       'read_error_is_end': [files('disk_errors.py'), '--fs', 'ext4', '--trial', 'reads'],
       'sync_error_ignored': [files('disk_errors.py'), '--fs', 'ext4', '--trial', 'writes'],

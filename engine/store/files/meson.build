@@ -2,6 +2,8 @@ store_sources += files(
   'catalog.c',
   'cursor_file.c',
   'file_names.c',
+  'filled_holes.c',
+  'idle_space.c',
   'journal.c',
   'notes.c',
   'position_file.c',

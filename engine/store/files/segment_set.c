@@ -14,6 +14,8 @@
 #include "format/file_header.h"
 
 #define RESERVE_AHEAD_MAX ((uint64_t)64 << 20)
+#define IDLE_NS UINT64_C(10000000000)
+#define IDLE_BYTES_MIN 65536u /* less reserved space is not worth starting the janitor's thread */
 
 void segment_set_init(struct segment_set *set, struct io *io, uint64_t segment_bytes, struct sync_figures *figures,
                       struct journal *journal)
@@ -22,6 +24,7 @@ void segment_set_init(struct segment_set *set, struct io *io, uint64_t segment_b
     set->io = io;
     set->segment_bytes = segment_bytes;
     set->reserve_ahead_bytes = RESERVE_AHEAD_MAX;
+    set->idle_ns = IDLE_NS;
     set->figures = figures;
     set->journal = journal;
     set->next_id = 1;
@@ -33,6 +36,7 @@ static void free_segment(struct segment *segment)
     if (segment->file)
         segment->file->ops->close(segment->file);
     journal_home_destroy(segment->sync.home);
+    free(segment->found.holes);
     free(segment);
 }
 
@@ -311,17 +315,24 @@ static enum walrus_code find_room_locked(struct segment_set *set, unsigned lane,
     }
 }
 
+bool segment_has_leftovers(const struct segment *segment)
+{
+    return segment->unclean_end && !segment->closed && atomic_load(&segment->sync.written) > 0;
+}
+
 /* Behind the last block nothing counts, whatever a crash makes of this: it needs no sync, and the mark no new size.
  * What an earlier crash left there goes, too, where blocks to come would clear it. */
-static void unreserve_locked(struct segment_set *set, struct segment *segment)
+void segment_unreserve_locked(struct segment_set *set, struct segment *segment)
 {
     uint64_t size = 0;
     bool reserved = segment->reserved_end > segment->used_end;
-    bool leftovers = segment->unclean_end && !segment->closed && atomic_load(&segment->sync.written) > 0;
+    bool leftovers = segment_has_leftovers(segment);
     if (segment->holds_damage || (!reserved && !leftovers) || segment->file->ops->size(segment->file, &size) < 0 ||
         size <= segment->used_end)
         return;
-    (void)segment->file->ops->unreserve(segment->file, segment->used_end, size - segment->used_end);
+    /* Without holes the space stays reserved, and reserving it again would write all its zeros again. */
+    if (segment->file->ops->unreserve(segment->file, segment->used_end, size - segment->used_end) == -EOPNOTSUPP)
+        return;
     if (reserved)
         atomic_fetch_sub(&set->reserved_bytes, segment->reserved_end - segment->used_end);
     segment->reserved_end = segment->used_end;
@@ -332,7 +343,7 @@ static bool give_reserved_back_locked(struct segment_set *set)
 {
     uint64_t before = atomic_load(&set->reserved_bytes);
     for (size_t i = 0; before > 0 && i < set->count; i++)
-        unreserve_locked(set, set->segments[i]);
+        segment_unreserve_locked(set, set->segments[i]);
     return atomic_load(&set->reserved_bytes) < before;
 }
 
@@ -355,6 +366,10 @@ enum walrus_code segment_set_allocate(struct segment_set *set, unsigned lane, ui
         chosen->used_end += bytes;
         atomic_fetch_sub(&set->reserved_bytes, bytes);
         chosen->live_blocks++;
+        chosen->live_bytes += bytes;
+        chosen->idle_at_ns = clock_monotonic_ns() + set->idle_ns;
+        if (set->files.reserved && atomic_load(&set->reserved_bytes) >= IDLE_BYTES_MIN)
+            set->files.reserved(set->files.context);
         /* Whatever comes of it, the file is not as it was. */
         sync_point_note_write(&chosen->sync);
         if (set->files.grown)
@@ -381,6 +396,7 @@ bool segment_set_release_run(struct segment_set *set, struct segment *segment, u
     pthread_mutex_lock(&set->lock);
     segment->keeps_space = segment->keeps_space || rc == IO_KEEPS_SPACE;
     segment->live_blocks -= block_count;
+    segment->live_bytes -= bytes;
     tell_if_spent_locked(set, segment);
     pthread_mutex_unlock(&set->lock);
     return true;
@@ -535,7 +551,7 @@ void segment_set_unreserve(struct segment_set *set)
 {
     pthread_mutex_lock(&set->lock);
     for (size_t i = 0; i < set->count; i++)
-        unreserve_locked(set, set->segments[i]);
+        segment_unreserve_locked(set, set->segments[i]);
     pthread_mutex_unlock(&set->lock);
 }
 

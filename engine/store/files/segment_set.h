@@ -23,6 +23,18 @@
 #define SEGMENT_LANES 13u
 #define SEGMENT_LANE_SYNCED 0u
 
+struct segment_range {
+    uint64_t from, end;
+};
+
+/* What recovery saw of a file's space; see filled_holes.h. */
+struct found_space {
+    struct segment_range *holes; /* between its blocks */
+    size_t hole_count;
+    size_t hole_capacity;
+    uint64_t end; /* of its last block */
+};
+
 struct segment {
     uint64_t id;
     struct io_file *file;
@@ -31,6 +43,9 @@ struct segment {
     uint64_t used_end;     /* blocks fill the file up to here */
     uint64_t reserved_end; /* disk space is reserved up to here */
     uint64_t live_blocks;
+    uint64_t live_bytes;
+    uint64_t idle_at_ns; /* monotonic: when its reserved space goes, unless a block comes; 0: never */
+    struct found_space found;
     bool closed;         /* takes no more blocks */
     bool shared_batches; /* fixed: its header says that parts of batches over several topics may be in it */
     bool unclean_end;    /* found at open: whatever lies beyond used_end is to be cleared before it is used */
@@ -52,6 +67,8 @@ struct segment_register {
     void (*emptied)(void *context);
     /* A block was made. Called with the set's lock held. */
     void (*grown)(void *context, uint64_t bytes);
+    /* The set has reserved enough to be worth idle_space_give_back(). Called with the set's lock held. */
+    void (*reserved)(void *context);
     void *context;
 };
 
@@ -62,6 +79,7 @@ struct segment_set {
     struct segment_register files;
     uint64_t log_id;
     uint64_t reserve_ahead_bytes; /* at most */
+    uint64_t idle_ns;             /* a file that gets no block for so long gives that space back */
     uint64_t segment_bytes;
     struct sync_figures *figures; /* of the log */
     struct journal *journal;      /* of the log; NULL: none */
@@ -137,6 +155,12 @@ void segment_set_write_back_all(struct segment_set *set);
 
 /* Gives back the disk space that is reserved for blocks to come; the files keep their sizes. For the end of a log. */
 void segment_set_unreserve(struct segment_set *set);
+
+/* The same for one file. */
+void segment_unreserve_locked(struct segment_set *set, struct segment *segment);
+
+/* Whether a crash has left space after the file's last block, which goes together with reserved space. */
+bool segment_has_leftovers(const struct segment *segment);
 
 /* Makes durable all that was written to any segment before the call. */
 enum walrus_code segment_set_sync(struct segment_set *set, struct walrus_error *error);

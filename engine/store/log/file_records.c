@@ -35,6 +35,13 @@ static void segment_grown(void *log, uint64_t bytes)
     marker_note_growth(&((struct walrus_log *)log)->marker, bytes + MARKER_BLOCK_BYTES);
 }
 
+static void segment_reserved(void *context)
+{
+    struct walrus_log *log = context;
+
+    janitor_note_reserved(&log->janitor, log->segments.idle_ns);
+}
+
 static enum walrus_code cursors_created(void *log, struct walrus_error *error)
 {
     return record_file(log, CATALOG_CURSORS_CREATED, 0, false, error);
@@ -47,8 +54,8 @@ static enum walrus_code journal_created(void *log, struct walrus_error *error)
 
 void log_keep_record(struct walrus_log *log)
 {
-    log->segments.files =
-        (struct segment_register){segment_created, segment_removed, segment_emptied, segment_grown, log};
+    log->segments.files = (struct segment_register){segment_created, segment_removed,  segment_emptied,
+                                                    segment_grown,   segment_reserved, log};
     log->cursors.created = cursors_created;
     log->cursors.context = log;
     log->journal.created = journal_created;

@@ -17,6 +17,8 @@
 #include "store/consume/cursor_worker.h"
 #include "store/consume/group_table.h"
 #include "store/consume/read_ahead.h"
+#include "store/files/filled_holes.h"
+#include "store/files/idle_space.h"
 #include "store/files/rollback.h"
 #include "store/log/history.h"
 #include "store/log/recovery.h"
@@ -200,23 +202,42 @@ static void note_growth(struct walrus_log *log, uint64_t bytes)
         queue_file_note_log_growth(&log_groups(log)->queue, bytes);
 }
 
-static bool add_used_bytes(struct segment *segment, void *sum)
+/* `bytes` is the disk space of the log's blocks. */
+static bool needs_queue_room(struct walrus_log *log, uint64_t bytes)
 {
-    *(uint64_t *)sum += segment->used_end;
-    return true;
+    return bytes >= QUEUE_ROOM_LOG_BYTES || groups_have_jobs(log_groups(log)) ||
+           catalog_has(&log->catalog, FORMAT_METADATA);
 }
 
-/* Not part of recovery, because a thaw would then need this space in order to succeed. */
 static void keep_queue_room(struct walrus_log *log)
 {
     struct queue_file *queue = &log_groups(log)->queue;
-    uint64_t bytes = 0;
-    if (appends_may_fill_disk(log))
-        segment_set_each(&log->segments, add_used_bytes, &bytes);
+    uint64_t bytes = appends_may_fill_disk(log) ? atomic_load(&log->block_bytes) : 0;
     atomic_store(&queue->log_bytes, bytes);
-    if (bytes >= QUEUE_ROOM_LOG_BYTES || groups_have_jobs(log_groups(log)) ||
-        catalog_has(&log->catalog, FORMAT_METADATA))
+    if (needs_queue_room(log, bytes))
         queue_file_keep_room(queue);
+}
+
+/*
+ * Consumers and trims overwrite these files, and must be able to on a full disk. The most needed come first. The
+ * journal and the file of positions are empty or gone after an open, and a log can do without them.
+ */
+static void own_overwritten_files(struct io *io)
+{
+    static const char *const names[] = {CURSOR_FILE_NAME,    CATALOG_NAME, QUEUE_FILE_NAME,
+                                        QUEUE_FILE_NEW_NAME, NOTES_NAME,   MARK_NAME};
+    for (size_t i = 0; io->ops->own_space && i < sizeof(names) / sizeof(names[0]); i++)
+        io->ops->own_space(io, names[i]);
+}
+
+/* Not part of recovery, because a reader must not pay for it, and a thaw would then need space in order to succeed. */
+static void settle_space(struct walrus_log *log)
+{
+    filled_holes_free(&log->segments);
+    own_overwritten_files(log->io);
+    keep_queue_room(log);
+    if (idle_space_note_leftovers(&log->segments))
+        janitor_note_reserved(&log->janitor, log->segments.idle_ns);
 }
 
 static void start_writing(struct walrus_log *log)
@@ -231,7 +252,7 @@ static void make_writable(struct walrus_log *log)
     if (log->awaits_change) {
         int rc = io_overlay_thaw(log->io);
         if (rc == 0)
-            keep_queue_room(log);
+            settle_space(log);
         log->read_only_errno = -rc;
         log->awaits_change = false;
         if (rc == 0)
@@ -311,7 +332,7 @@ static enum walrus_code open_on(struct io *io, const struct walrus_options *opti
         io_overlay_freeze(io);
         made->read_only_errno = EROFS;
     } else {
-        keep_queue_room(made);
+        settle_space(made);
         start_writing(made);
     }
     *log = made;
@@ -395,6 +416,8 @@ static enum walrus_code leave_clean(struct walrus_log *log, struct walrus_error 
         code = error_pass(error, noted, &second);
     if (code == WALRUS_OK)
         code = journal_clear(&log->journal, error);
+    if (code == WALRUS_OK && !needs_queue_room(log, atomic_load(&log->block_bytes)))
+        queue_file_drop_room(&log_groups(log)->queue);
     if (code == WALRUS_OK && noted == WALRUS_OK) {
         segment_set_unreserve(&log->segments);
         clean_mark_close(log);

@@ -17,6 +17,7 @@
 #include "format/file_header.h"
 #include "format/name.h"
 #include "format/record_header.h"
+#include "store/files/filled_holes.h"
 #include "store/log/journal_replay.h"
 #include "store/log/recovery.h"
 
@@ -80,6 +81,7 @@ enum walrus_code recovery_add_block(struct found_node *node, const struct found_
     if (block->lost)
         return WALRUS_OK;
     block->segment->live_blocks++;
+    filled_holes_note_block(block->segment, block->segment_offset, block->bytes);
     block->segment->used_end = max_u64(block->segment->used_end, block->segment_offset + block->bytes);
     return WALRUS_OK;
 }

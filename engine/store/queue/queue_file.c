@@ -198,6 +198,12 @@ void queue_file_keep_room(struct queue_file *file)
     pthread_rwlock_unlock(&file->replace_lock);
 }
 
+void queue_file_drop_room(struct queue_file *file)
+{
+    if (!file->is_replica && !file->file)
+        (void)file->io->ops->unlink(file->io, QUEUE_FILE_NEW_NAME);
+}
+
 void queue_file_note_log_growth(struct queue_file *file, uint64_t bytes)
 {
     if (!needs_room(file))

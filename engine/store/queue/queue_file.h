@@ -63,6 +63,9 @@ void queue_file_fini(struct queue_file *file);
 /* Sets space aside for the first records, if the disk has some. Call it when a log shows that it is used as a queue. */
 void queue_file_keep_room(struct queue_file *file);
 
+/* Frees the space that was set aside. For the close of a log that no longer needs it. */
+void queue_file_drop_room(struct queue_file *file);
+
 /*
  * Call it before the log takes `bytes` more, so that a producer cannot fill the disk before the first worker comes. It
  * sets the space aside once, without a sync. The next queue_file_keep_room() makes it durable.

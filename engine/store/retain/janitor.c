@@ -9,6 +9,7 @@
 #include "base/array.h"
 #include "base/bytes.h"
 #include "base/clock.h"
+#include "store/files/idle_space.h"
 #include "store/retain/head.h"
 #include "store/consume/group_cursor.h"
 #include "store/state/log_state.h"
@@ -98,6 +99,23 @@ static bool clear(struct janitor *janitor)
 {
     bool all = clear_blocks(janitor);
     return remove_files(janitor) && all;
+}
+
+/* The date is dropped first, so that a block which is made during the look sets a new one. */
+static void give_back_idle_space(struct janitor *janitor)
+{
+    uint64_t now_ns = clock_monotonic_ns();
+    pthread_mutex_lock(&janitor->worker.lock);
+    bool due = janitor->idle_at_ns <= now_ns;
+    if (due)
+        janitor->idle_at_ns = UINT64_MAX;
+    pthread_mutex_unlock(&janitor->worker.lock);
+    if (!due)
+        return;
+    uint64_t next_ns = idle_space_give_back(&janitor->log->segments, now_ns);
+    pthread_mutex_lock(&janitor->worker.lock);
+    janitor->idle_at_ns = min_u64(janitor->idle_at_ns, next_ns);
+    pthread_mutex_unlock(&janitor->worker.lock);
 }
 
 /* ---- lingering entries ---- */
@@ -387,7 +405,12 @@ void janitor_look(struct janitor *janitor, uint64_t now_ns)
 static bool is_due_locked(const struct janitor *janitor)
 {
     return janitor->blocks || janitor->files_due || janitor->all_due || janitor->topics || janitor->undo_due ||
-           janitor->room_wanted > 0;
+           janitor->room_wanted > 0 || janitor->idle_at_ns <= clock_monotonic_ns();
+}
+
+static bool has_dates_locked(const struct janitor *janitor)
+{
+    return janitor->date_count > 0 || janitor->idle_at_ns != UINT64_MAX;
 }
 
 static void sleep_locked(struct janitor *janitor, uint64_t sleep_ns)
@@ -399,15 +422,17 @@ static void wait_for_work_locked(struct janitor *janitor)
 {
     while (!janitor->worker.ending && (janitor->paused || !is_due_locked(janitor))) {
         if (janitor->paused || janitor->date_count == 0) {
-            worker_thread_sleep_locked(&janitor->worker, UINT64_MAX);
+            worker_thread_sleep_locked(&janitor->worker, janitor->paused ? UINT64_MAX : janitor->idle_at_ns);
             continue;
         }
         /* Where the clock was set back, the dates are another one's: all topics get new ones. */
         uint64_t now_ns = clock_realtime_ns();
         queue_due_locked(janitor, now_ns < janitor->slept_ns ? UINT64_MAX : now_ns);
         janitor->slept_ns = now_ns;
-        if (!janitor->topics && janitor->date_count > 0)
-            sleep_locked(janitor, min_u64(janitor->earliest_ns - now_ns, SLEEP_MAX_NS));
+        if (!janitor->topics && janitor->date_count > 0) {
+            uint64_t until_ns = clock_monotonic_ns() + min_u64(janitor->earliest_ns - now_ns, SLEEP_MAX_NS);
+            worker_thread_sleep_locked(&janitor->worker, min_u64(until_ns, janitor->idle_at_ns));
+        }
     }
 }
 
@@ -418,6 +443,7 @@ static bool work(struct janitor *janitor)
     queue_all_if_due(janitor);
     (void)look_at_topics(janitor, clock_realtime_ns(), 0);
     release_undo(janitor, clock_realtime_ns(), wanted_by_disk(janitor->log, kept), false);
+    give_back_idle_space(janitor);
     return clear(janitor);
 }
 
@@ -481,6 +507,7 @@ void janitor_init(struct janitor *janitor, struct walrus_log *log)
 {
     *janitor = (struct janitor){
         .log = log, .run = log->io->no_threads ? NULL : run, .clear_now = clear, .blocks_end = &janitor->blocks};
+    janitor->idle_at_ns = UINT64_MAX;
     pthread_mutex_init(&janitor->round_lock, NULL);
     worker_thread_init(&janitor->worker, "walrus-janitor");
 }
@@ -489,7 +516,7 @@ void janitor_start(struct janitor *janitor)
 {
     pthread_mutex_lock(&janitor->worker.lock);
     janitor->started = true;
-    if (is_due_locked(janitor) || janitor->date_count > 0)
+    if (is_due_locked(janitor) || has_dates_locked(janitor))
         janitor_wake_locked(janitor);
     pthread_mutex_unlock(&janitor->worker.lock);
 }
@@ -499,7 +526,7 @@ void janitor_pause(struct janitor *janitor, bool paused)
     pthread_mutex_lock(&janitor->round_lock);
     pthread_mutex_lock(&janitor->worker.lock);
     janitor->paused = paused;
-    if (!paused && (is_due_locked(janitor) || janitor->date_count > 0))
+    if (!paused && (is_due_locked(janitor) || has_dates_locked(janitor)))
         janitor_wake_locked(janitor);
     pthread_mutex_unlock(&janitor->worker.lock);
     pthread_mutex_unlock(&janitor->round_lock);

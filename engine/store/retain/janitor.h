@@ -6,6 +6,8 @@
  * that have no block left. What fails is tried again a second later; blocks and files by the next open at the latest,
  * since a block leaves its topic only after something durable says that it counts no more.
  *
+ * It also gives back the space that idle segment files have reserved (files/idle_space.h).
+ *
  * After a round that freed much, the thread rests for a moment if the disk has plenty of room.
  *
  * The thread is made with its first work. Where it cannot be, the next work tries again, and closing clears.

@@ -2,6 +2,8 @@
 
 #include <utlist.h>
 
+#include "base/clock.h"
+
 void janitor_add_block_locked(struct janitor *janitor, struct block *block)
 {
     block->next_gone = NULL;
@@ -49,6 +51,17 @@ void janitor_note_files(struct janitor *janitor)
     pthread_mutex_lock(&janitor->worker.lock);
     janitor->files_due = true;
     janitor_wake_locked(janitor);
+    pthread_mutex_unlock(&janitor->worker.lock);
+}
+
+/* A date that is set already is earlier, so a busy log wakes the thread only once in `idle_ns`. */
+void janitor_note_reserved(struct janitor *janitor, uint64_t idle_ns)
+{
+    pthread_mutex_lock(&janitor->worker.lock);
+    if (janitor->idle_at_ns == UINT64_MAX) {
+        janitor->idle_at_ns = clock_monotonic_ns() + idle_ns;
+        janitor_wake_locked(janitor);
+    }
     pthread_mutex_unlock(&janitor->worker.lock);
 }
 

@@ -36,12 +36,15 @@ struct janitor {
     size_t date_capacity;
     uint64_t earliest_ns; /* at or before the earliest date */
     uint64_t slept_ns;    /* the clock when the thread last went to sleep with dates ahead */
+    uint64_t idle_at_ns;  /* monotonic: when to look for idle files (files/idle_space.h); UINT64_MAX: never */
 };
 
 /* Takes over a block that nobody else knows any more. Takes no lock but its own. */
 void janitor_take_block(struct janitor *janitor, struct block *block);
 /* A segment file may be without blocks. */
 void janitor_note_files(struct janitor *janitor);
+/* A segment file has reserved space, and may be idle after `idle_ns`. */
+void janitor_note_reserved(struct janitor *janitor, uint64_t idle_ns);
 /* The topic may have blocks that nothing keeps. Takes no lock but its own. */
 void janitor_note_topic(struct janitor *janitor, struct walrus_topic *topic);
 /* Any topic may. */

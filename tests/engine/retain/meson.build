@@ -3,6 +3,7 @@ on_backends += {
   'partition_hold': [files('test_partition_hold.c'), ['unit', 'threads']],
   'retention': [files('test_retention.c'), ['unit', 'threads']],
   'retention_age': [files('test_retention_age.c'), ['unit', 'threads']],
+  'space': [files('test_space.c'), ['unit', 'threads']],
   'trim': [files('test_trim.c'), ['unit']],
   'undo': [files('test_undo.c'), ['unit', 'threads']],
 }

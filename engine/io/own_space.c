@@ -1,0 +1,50 @@
+#include "io/own_space.h"
+
+#include <fcntl.h>
+#include <linux/falloc.h>
+#include <linux/fiemap.h>
+#include <linux/fs.h>
+#include <stdbool.h>
+#include <stdint.h>
+#include <sys/ioctl.h>
+#include <sys/stat.h>
+
+#define EXTENTS_AT_ONCE 32U
+
+/* False also if the file system does not tell. */
+static bool shares_blocks(int fd)
+{
+    union {
+        struct fiemap map;
+        uint8_t bytes[sizeof(struct fiemap) + EXTENTS_AT_ONCE * sizeof(struct fiemap_extent)];
+    } request = {.bytes = {0}};
+    struct fiemap *map = &request.map;
+
+    for (;;) {
+        map->fm_length = FIEMAP_MAX_OFFSET - map->fm_start;
+        map->fm_extent_count = EXTENTS_AT_ONCE;
+        if (ioctl(fd, FS_IOC_FIEMAP, map) < 0)
+            return false;
+        for (uint32_t i = 0; i < map->fm_mapped_extents; i++) {
+            if (map->fm_extents[i].fe_flags & FIEMAP_EXTENT_SHARED)
+                return true;
+        }
+        if (map->fm_mapped_extents < EXTENTS_AT_ONCE)
+            return false;
+        const struct fiemap_extent *last = &map->fm_extents[EXTENTS_AT_ONCE - 1];
+        map->fm_start = last->fe_logical + last->fe_length;
+    }
+}
+
+/* It looks first, because fallocate(2) changes the file's time and writes to the file system's journal. */
+void own_space_take(int fd)
+{
+    struct stat file;
+
+    if (fstat(fd, &file) < 0 || file.st_size == 0)
+        return;
+    if (file.st_blocks * S_BLKSIZE < file.st_size)
+        (void)fallocate(fd, FALLOC_FL_KEEP_SIZE, 0, file.st_size);
+    if (shares_blocks(fd))
+        (void)fallocate(fd, FALLOC_FL_UNSHARE_RANGE | FALLOC_FL_KEEP_SIZE, 0, file.st_size);
+}

@@ -1,0 +1,13 @@
+/*
+ * own_space.h - gives a file disk space of its own, so that overwriting it needs none.
+ *
+ * A copy can take that away in two ways. On XFS, cp shares the blocks between both files, and the first write to each
+ * then needs a new one. A sparse copy turns the zeros that were written as a reserve into holes.
+ */
+#ifndef WALRUS_IO_OWN_SPACE_H
+#define WALRUS_IO_OWN_SPACE_H
+
+/* As io_ops.own_space, for a file that is open for writing. */
+void own_space_take(int fd);
+
+#endif
