@@ -261,7 +261,7 @@ struct walrus_log_info {
     uint64_t segment_count;
     uint64_t block_count;
     uint64_t block_bytes;    /* file space that belongs to topics */
-    uint64_t reserved_bytes; /* space reserved for future blocks, until the log is closed or the disk is full */
+    uint64_t reserved_bytes; /* space reserved for future blocks, until the log is idle or closed, or the disk full */
     struct walrus_sync_policy sync;
     struct walrus_consistency consistency;
     struct walrus_retention retention;
