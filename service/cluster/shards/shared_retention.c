@@ -229,12 +229,33 @@ static int add_user(const struct walrus_cursor_info *cursor, void *context)
     return 0;
 }
 
+/* WALRUS_E_NOT_FOUND only if current reads of the directory and of the partition's shard confirm that. */
+static enum walrus_code open_partition(const struct partitions *partitions, struct users *users,
+                                       struct service_topic **topic, struct walrus_error *error)
+{
+    char name[WALRUS_NAME_MAX + 1];
+    struct walrus_node node;
+    enum walrus_code code = partitions_open(partitions, users->index, 0, topic, error);
+    if (code != WALRUS_E_NOT_FOUND)
+        return code;
+
+    if (!users->is_current[DIRECTORY_SHARD]) {
+        code = service_lookup_current(partitions->service, "", &node, error);
+        if (code != WALRUS_OK)
+            return code;
+        users->is_current[DIRECTORY_SHARD] = true;
+    }
+
+    code = service_lookup_current(partitions->service, partitions_name(partitions, users->index, name), &node, error);
+    return code == WALRUS_OK ? partitions_open(partitions, users->index, 0, topic, error) : code;
+}
+
 /* A node without a majority would answer from a copy that may lack a cursor, so each shard gets a current read. */
 static enum walrus_code read_users(const struct partitions *partitions, struct users *users, struct walrus_error *error)
 {
     struct service_topic *topic = NULL;
     struct walrus_topic_info info;
-    enum walrus_code code = partitions_open(partitions, users->index, 0, &topic, error);
+    enum walrus_code code = open_partition(partitions, users, &topic, error);
     if (code != WALRUS_OK)
         return code == WALRUS_E_NOT_FOUND ? WALRUS_OK : code;
     if (!users->is_current[service_topic_shard(topic)])
