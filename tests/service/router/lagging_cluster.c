@@ -17,10 +17,13 @@
 
 #define CHANGES_MAX 512
 #define TIMEOUT_MS 1000
+#define DAY_MS 86400000
 
 struct lagging_node *near;
 struct lagging_node *far;
 uint64_t lagging_age_ns;
+unsigned lagging_old_shard_count;
+struct neighbors lagging_neighbors;
 
 static char folder[64];
 
@@ -193,14 +196,21 @@ static enum submit_outcome submit(struct service *own, struct mutation *mutation
 STAND_IN(void, node_neighbors, struct cluster_node *node, struct neighbors *neighbors)
 {
     (void)node;
-    neighbors->roster.count = 0;
+    *neighbors = lagging_neighbors;
 }
 
 STAND_IN(enum walrus_code, layout_read, struct service *directory, enum read_mode mode, struct layout *layout,
          struct walrus_error *cause)
 {
-    (void)directory, (void)mode, (void)cause;
+    (void)cause;
+    if (directory->backend->submit != submit) { /* a part of a backup */
+        *layout = (struct layout){0};
+        return WALRUS_OK;
+    }
+
     *layout = near->node.layout;
+    if (mode != READ_FRESH && lagging_old_shard_count != 0)
+        layout->shard_count = lagging_old_shard_count;
     for (uint64_t shard = FIRST_SHARD; shard <= LAGGING_SHARDS; shard++)
         layout->shards[shard].takes_names = true;
     return WALRUS_OK;
@@ -210,6 +220,29 @@ void lagging_choose_shard(struct lagging_node *node, uint64_t shard)
 {
     for (uint64_t id = FIRST_SHARD; id <= LAGGING_SHARDS; id++)
         node->node.layout.shards[id].takes_names = id == shard;
+}
+
+static enum walrus_code refuse_client(void *context, uint64_t shard, struct service **client,
+                                      struct walrus_error *cause)
+{
+    (void)context, (void)shard, (void)client;
+    return service_fail(cause, WALRUS_E_IO, ECONNREFUSED, "no node has the shard");
+}
+
+void lagging_hide_shard(struct lagging_node *node, uint64_t shard)
+{
+    router_detach(node->router, shard);
+}
+
+void lagging_show_shard(struct lagging_node *node, uint64_t shard)
+{
+    OK(router_attach(node->router, shard, copy_of(node, shard), &error));
+}
+
+void lagging_make_folder(const char *name, char path[PATH_MAX])
+{
+    (void)snprintf(path, PATH_MAX, "%s/%s", folder, name);
+    assert_int_equal(mkdir(path, 0700), 0);
 }
 
 static void open_copy(struct lagging_copy *copy, uint64_t node_id, uint64_t shard)
@@ -245,7 +278,11 @@ static struct lagging_node *open_node(uint64_t id)
     struct lagging_node *made = calloc(1, sizeof *made);
     assert_non_null(made);
     struct cluster_node *node = &made->node;
-    const struct router_config config = {.is_sharded = node_is_sharded, .context = node, .timeout_ms = TIMEOUT_MS};
+    const struct router_config config = {.connect = refuse_client,
+                                         .is_sharded = node_is_sharded,
+                                         .context = node,
+                                         .timeout_ms = TIMEOUT_MS,
+                                         .idle_ms = DAY_MS};
     node->config.write_timeout_ms = TIMEOUT_MS;
     node->is_marked = true;
     node->is_ready = true;
@@ -283,6 +320,8 @@ int lagging_open(void **state)
         shorten(&histories[shard], 0);
     trial.race = NULL;
     lagging_age_ns = 0;
+    lagging_old_shard_count = 0;
+    lagging_neighbors.roster.count = 0;
     near = open_node(1);
     far = open_node(2);
     return 0;

@@ -37,12 +37,25 @@ extern struct lagging_node *far;
 /* Changes are stamped so much earlier than the present. */
 extern uint64_t lagging_age_ns;
 
+/* Unless it is 0, a read of the layout without a barrier finds only so many shards. */
+extern unsigned lagging_old_shard_count;
+
+/* What each node knows of the others. At first it knows none. */
+extern struct neighbors lagging_neighbors;
+
 /* For cmocka. At first `near` gives new names to shard 1, and `far` to shard 2. */
 int lagging_open(void **state);
 int lagging_close(void **state);
 
 void lagging_choose_shard(struct lagging_node *node, uint64_t shard);
 void lagging_catch_up(struct lagging_node *node);
+
+/* The node's router does not reach a hidden shard, so even its plain reads fail. */
+void lagging_hide_shard(struct lagging_node *node, uint64_t shard);
+void lagging_show_shard(struct lagging_node *node, uint64_t shard);
+
+/* lagging_close() removes the folder. */
+void lagging_make_folder(const char *name, char path[PATH_MAX]);
 
 /* Recovers the shard from the copy of `near`. The copy of `far` is cut off for good. */
 void lagging_set_back(uint64_t shard);

@@ -3,7 +3,11 @@
 #include <string.h>
 
 #include "races.h"
+#include "service/base/clock.h"
+#include "service/cluster/shards/directory.h"
+#include "service/cluster/shards/letter_courier.h"
 #include "service/cluster/shards/letters.h"
+#include "service/core/broker.h"
 
 #define JOBS "abcdefghijk" /* more than twice what a target remembers of a producer */
 #define ROUNDS_MAX 20
@@ -11,7 +15,7 @@
 
 static bool is_set_back;
 
-struct courier {
+struct leader {
     struct lagging_node *node;
     struct letter_line line;
 };
@@ -25,20 +29,19 @@ static enum walrus_code was_set_back(void *context, bool *answer, struct walrus_
 
 static void forward(struct service_topic *transit, const struct walrus_topic_info *info, void *context)
 {
-    struct courier *courier = context;
+    struct leader *leader = context;
     struct walrus_error ignored;
     (void)info;
-    (void)letters_forward(transit, (struct letter_source){was_set_back}, courier->node->router, &courier->line,
-                          &ignored);
+    (void)letters_forward(transit, (struct letter_source){was_set_back}, leader->node->router, &leader->line, &ignored);
 }
 
 /* A new leader has applied all that was committed. */
 static void lead(struct lagging_node *node, unsigned rounds)
 {
-    struct courier courier = {node};
+    struct leader leader = {node};
     (void)service_barrier(copy_of(node, 1), BARRIER_STRICT, NULL);
     for (unsigned round = 0; round < rounds && letters_backlog(copy_of(node, 1)).count > 0; round++)
-        letters_walk(copy_of(node, 1), forward, &courier);
+        letters_walk(copy_of(node, 1), forward, &leader);
 }
 
 static void forward_all(struct lagging_node *node)
@@ -46,13 +49,14 @@ static void forward_all(struct lagging_node *node)
     lead(node, ROUNDS_MAX);
 }
 
-static void fail_jobs(struct lagging_node *node, const char *letters)
+static void fail_jobs_to(struct lagging_node *node, const char *letters, const char *target)
 {
-    const struct walrus_queue_settings queue = {.max_deliveries = 1, .dead_letter = "dead"};
+    struct walrus_queue_settings queue = {.max_deliveries = 1};
     const struct walrus_read_limits limits = {.max_bytes = 1 << 16};
     struct service_topic *jobs = NULL;
     struct service_cursor *cursor = NULL;
     struct walrus_entries taken = {0};
+    (void)snprintf(queue.dead_letter, sizeof queue.dead_letter, "%s", target);
     OK(service_topic_open(node->router, "jobs", WALRUS_CREATE, NULL, &jobs, &error));
     append_letters(jobs, letters);
 
@@ -63,6 +67,11 @@ static void fail_jobs(struct lagging_node *node, const char *letters)
     OK(service_cursor_close(cursor, &error));
     walrus_entries_free(&taken);
     service_topic_close(jobs);
+}
+
+static void fail_jobs(struct lagging_node *node, const char *letters)
+{
+    fail_jobs_to(node, letters, "dead");
 }
 
 static void set_up_letters(void)
@@ -116,6 +125,32 @@ void test_old_letters_arrive_once(void **state)
         (struct race){MISHAP_ANY & ~MISHAP_PAUSE, set_up_old_letters, forward_all, forward_days_later, judge_letters});
 }
 
+/* The first letter has arrived without a trim. The target's clock is then `behind_ns` behind the source's. */
+static void forward_old_letters_again(const char *letters, uint64_t behind_ns)
+{
+    (void)lagging_open(NULL);
+    is_set_back = false;
+    lagging_age_ns = 3 * DAY_NS;
+    fail_jobs(near, (char[]){letters[0], '\0'});
+    lagging_choose_shard(near, 2);
+    near->copies[1].loses_trims = true;
+    lagging_age_ns += behind_ns;
+    lead(near, 1);
+    lagging_age_ns -= behind_ns;
+    fail_jobs(near, letters + 1);
+
+    forward_days_later(far);
+    assert_string_equal(read_letters(far->router, "dead"), letters);
+    assert_int_equal(lagging_close(NULL), 0);
+}
+
+void test_the_search_for_an_old_letter_finds_only_its_copy(void **state)
+{
+    (void)state;
+    forward_old_letters_again("aaa", 0);
+    forward_old_letters_again("abc", DAY_NS / 48);
+}
+
 /* ---- the source gives old numbers to new letters ---- */
 
 /* The target has "a", the `lost` letters, and the `later` entries of a user. It has freed its first entries. */
@@ -158,4 +193,212 @@ void test_letters_outlast_a_recovery_of_their_shard(void **state)
         }
         recover_source(lost, "", 1 + strlen(lost));
     }
+}
+
+/* The recovered source has given the job's sequence to another job too, so only the payloads differ. */
+void test_a_letter_with_the_headers_of_a_lost_one_arrives(void **state)
+{
+    (void)state;
+    lagging_age_ns = 3 * DAY_NS;
+    fail_jobs(near, "a");
+    lagging_choose_shard(near, 2);
+    forward_all(near);
+    fail_jobs(far, "X");
+    forward_all(far);
+
+    lagging_set_back(1);
+    is_set_back = true;
+    fail_jobs(near, "b");
+    forward_all(near);
+    assert_string_equal(read_letters(near->router, "dead"), "aXb");
+}
+
+/* ---- targets ---- */
+
+static void set_mode(const char *name, uint32_t mode)
+{
+    OK(service_change_attributes(far->router, name, 0, &(struct walrus_attributes){mode}, WALRUS_SET_MODE, &error));
+}
+
+static uint32_t mode_of(const char *name)
+{
+    struct walrus_node found;
+    OK(service_lookup(far->router, name, &found, &error));
+    return found.attributes.mode;
+}
+
+static void create_private_jobs(void)
+{
+    struct service_topic *jobs = NULL;
+    OK(service_topic_open(near->router, "jobs", WALRUS_CREATE, NULL, &jobs, &error));
+    service_topic_close(jobs);
+    set_mode("jobs", 0600);
+    lagging_choose_shard(near, 2);
+}
+
+void test_a_letter_gets_no_more_readers_than_its_job(void **state)
+{
+    (void)state;
+    create_private_jobs();
+    fail_jobs(near, "a");
+    forward_all(near);
+    assert_int_equal(mode_of("dead") & 077, 0);
+
+    /* `near` has not heard of the change, and is cut off from it at first. */
+    set_mode("dead", 0644);
+    fail_jobs(near, "b");
+    near->copies[2].is_cut_off = true;
+    lead(near, 1);
+    near->copies[2].is_cut_off = false;
+    lead(near, 1);
+    assert_string_equal(read_letters(far->router, "dead"), "a");
+
+    set_mode("dead", 0600);
+    forward_all(near);
+    assert_string_equal(read_letters(far->router, "dead"), "ab");
+}
+
+void test_a_private_namespace_protects_its_letters(void **state)
+{
+    (void)state;
+    create_private_jobs();
+    assert_true(put_letter(far, "n/dead", '0'));
+    set_mode("n/dead", 0644);
+    set_mode("n", 0700);
+    fail_jobs_to(near, "a", "n/dead");
+    forward_all(near);
+    set_mode("n", 0755);
+    fail_jobs_to(near, "b", "n/dead");
+    lead(near, 1);
+    assert_string_equal(read_letters(far->router, "n/dead"), "0a");
+    assert_int_equal(letters_backlog(copy_of(near, 1)).count, 1);
+}
+
+void test_letters_follow_a_split_and_no_other_partitions(void **state)
+{
+    (void)state;
+    create_private_jobs();
+    fail_jobs(near, "a");
+    forward_all(near);
+    fail_jobs(near, "b");
+    OK(service_topic_split(far->router, "dead", 2, &error));
+    forward_all(near);
+    assert_string_equal(read_letters(far->router, "dead/0"), "ab");
+
+    fail_jobs_to(near, "c", "other");
+    OK(service_partitions_create(far->router, "other", NULL, 2, &error));
+    assert_true(put_letter(far, "other/0", '0'));
+    set_mode("other/0", 0600);
+    lead(near, 1);
+    assert_string_equal(read_letters(far->router, "other/0"), "0");
+    assert_int_equal(letters_backlog(copy_of(near, 1)).count, 1);
+}
+
+void test_a_redriven_job_creates_no_topic(void **state)
+{
+    struct service_topic *dead = NULL;
+    struct service_cursor *cursor = NULL;
+    uint64_t moved = 0;
+    (void)state;
+    create_private_jobs();
+    fail_jobs(near, "a");
+    forward_all(near);
+    OK(service_topic_open(near->router, "dead", 0, NULL, &dead, &error));
+    OK(service_cursor_open(dead, NULL, NULL, &cursor, &error));
+    OK(service_cursor_redrive(cursor, 0, 1, "jobs", &moved, &error));
+    OK(service_cursor_close(cursor, &error));
+    service_topic_close(dead);
+
+    OK(service_topic_delete(near->router, "jobs", &error));
+    letters_walk(copy_of(near, 2), forward, &(struct leader){near});
+    assert_false(has_name(near->router, "jobs"));
+    assert_int_equal(letters_backlog(copy_of(near, 2)).count, 1);
+}
+
+/* ---- the courier's thread ---- */
+
+static struct {
+    bool only_asks; /* the courier asks whether its shard was set back, and then stops leading */
+    bool says_no;
+    atomic_bool has_asked;
+} question;
+
+// NOLINTNEXTLINE(bugprone-reserved-identifier): the linker chooses this name
+__typeof__(letters_forward) __real_letters_forward;
+
+STAND_IN(enum walrus_code, letters_forward, struct service_topic *transit, struct letter_source source,
+         struct service *router, struct letter_line *line, struct walrus_error *cause)
+{
+    bool answer = false;
+    if (!question.only_asks)
+        return __real_letters_forward(transit, source, router, line, cause);
+
+    question.says_no = source.was_set_back(source.context, &answer, cause) == WALRUS_OK && !answer;
+    near->copies[1].replica.leading_term = 0;
+    question.has_asked = true;
+    return WALRUS_OK;
+}
+
+static bool denies_setback(void)
+{
+    struct courier *courier = NULL;
+    question.only_asks = true;
+    question.has_asked = false;
+    near->copies[1].replica.leading_term = 1;
+    courier_send(&near->node, &near->copies[1].replica, &courier);
+    assert_non_null(courier);
+    while (!question.has_asked)
+        sleep_ms(1);
+    courier_end(&courier);
+    question.only_asks = false;
+    return question.says_no;
+}
+
+/* After a wrong "no", a new letter with an old number would be trimmed without having arrived. */
+void test_the_courier_knows_every_kind_of_setback(void **state)
+{
+    struct identity *identity = &near->copies[1].replica.stored_identity;
+    uint64_t *const traces[] = {&identity->generation.id, &identity->former_id, &near->node.layout.shards[1].former_id};
+    (void)state;
+    set_up_letters();
+    for (size_t i = 0; i < sizeof traces / sizeof *traces; i++) {
+        *traces[i] = 7;
+        assert_false(denies_setback());
+        *traces[i] = 0;
+    }
+    OK(directory_set_skipped_ids(copy_of(far, DIRECTORY_SHARD), 2, 100, &error));
+    assert_true(denies_setback());
+
+    OK(directory_set_skipped_ids(copy_of(far, DIRECTORY_SHARD), 1, 100, &error));
+    near->copies[DIRECTORY_SHARD].is_cut_off = true;
+    assert_false(denies_setback());
+    near->copies[DIRECTORY_SHARD].is_cut_off = false;
+    assert_false(denies_setback());
+}
+
+static void note_deletion(const struct mutation *deletion, void *is_deleted)
+{
+    (void)deletion;
+    *(atomic_bool *)is_deleted = true;
+}
+
+/* The next letters are in a new transit topic, whose numbers begin again. */
+void test_letters_arrive_after_their_transit_topic_was_deleted(void **state)
+{
+    static atomic_bool is_deleted;
+    struct courier *courier = NULL;
+    (void)state;
+    set_up_letters();
+    is_deleted = false;
+    OK(service_listen(copy_of(near, 1), MUTATION_BIT(MUTATION_TOPIC_DELETE), note_deletion, &is_deleted, &error));
+    near->copies[1].replica.leading_term = 1;
+    courier_send(&near->node, &near->copies[1].replica, &courier);
+    assert_non_null(courier);
+    while (!is_deleted)
+        sleep_ms(1);
+    courier_end(&courier);
+
+    fail_jobs(near, "z");
+    lead(near, 1);
+    assert_string_equal(read_letters(near->router, "dead"), JOBS "z");
 }

@@ -80,19 +80,13 @@ static unsigned count_listed(const struct lagging_node *node)
     return count;
 }
 
-static bool has(struct service *where, const char *wanted)
-{
-    struct walrus_node found;
-    return service_lookup(where, wanted, &found, NULL) == WALRUS_OK;
-}
-
 static void expect_acknowledged(const struct lagging_node *node)
 {
     const char *letters = read_letters(node->router, name);
     if (strspn(acknowledged, letters) != strlen(acknowledged))
         fail_msg("'%s' has \"%s\", and \"%s\" were acknowledged", name, letters, acknowledged);
     if (acknowledged[0] != '\0') {
-        assert_true(has(node->router, top));
+        assert_true(has_name(node->router, top));
         assert_int_equal(count_listed(node), 1);
     }
 }
@@ -100,8 +94,8 @@ static void expect_acknowledged(const struct lagging_node *node)
 static void judge_entries(void)
 {
     expect_acknowledged(near);
-    assert_false(has(copy_of(far, 1), name) && has(copy_of(far, 2), name));
-    assert_int_equal(has(copy_of(far, 1), name) || has(copy_of(far, 2), name), has(far->router, name));
+    assert_false(has_name(copy_of(far, 1), name) && has_name(copy_of(far, 2), name));
+    assert_int_equal(has_name(copy_of(far, 1), name) || has_name(copy_of(far, 2), name), has_name(far->router, name));
     tidy(far);
     expect_acknowledged(far);
 }
@@ -159,7 +153,7 @@ static void replace_topic(struct lagging_node *node)
 static void judge_replacement(void)
 {
     assert_string_equal(read_letters(near->router, name), "A");
-    assert_false(has(far->router, "a.recovered"));
+    assert_false(has_name(far->router, "a.recovered"));
     judge_entries();
 }
 
@@ -261,12 +255,12 @@ static void judge_removal(void)
     if (!is_removed)
         remove_top(far);
     for (unsigned round = 0; round < 2; round++) {
-        assert_false(has(near->router, top));
+        assert_false(has_name(near->router, top));
         assert_int_equal(count_listed(near), 0);
         tidy_second(far);
         tidy_first(far);
     }
-    assert_false(has(copy_of(far, 2), top));
+    assert_false(has_name(copy_of(far, 2), top));
 }
 
 void test_a_removed_topic_stays_removed(void **state)
@@ -369,7 +363,7 @@ void test_a_new_ticket_keeps_the_shard(void **state)
     (void)state;
     set_up_outdated_ticket();
     write_entry(far);
-    assert_true(has(copy_of(far, 1), name));
+    assert_true(has_name(copy_of(far, 1), name));
 }
 
 static void set_up_plain_namespace(void)

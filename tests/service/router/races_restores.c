@@ -5,6 +5,8 @@
 #include <unistd.h>
 
 #include "races.h"
+#include "service/base/clock.h"
+#include "service/cluster/machine/rename.h"
 #include "service/cluster/shards/backup_points.h"
 #include "service/cluster/shards/directory.h"
 #include "service/cluster/shards/janitor.h"
@@ -39,11 +41,6 @@ static void run_round(struct lagging_node *node)
     uint64_t old_ticket = 0;
     struct walrus_error ignored;
     (void)janitor_run_round(&node->node, &node->copies[1].replica, generation_ids, &old_ticket, &ignored);
-}
-
-static void do_nothing(struct lagging_node *node)
-{
-    (void)node;
 }
 
 /* Open handles and inode numbers still have the lost ids. */
@@ -85,6 +82,11 @@ STAND_IN(enum walrus_code, replicated_command, struct service *own, enum command
 {
     struct lagging_copy *copy = own->own;
     struct session_command command;
+    if (type == COMMAND_RENAME) { /* reaches only this copy */
+        const struct rename_site site = {own, &copy->replica.machine.fence, {.time_ns = realtime_ns()}};
+        return rename_apply(&site, body, size, cause);
+    }
+
     const bool times_out = commands_before_timeout-- == 0;
     assert_int_equal(type, COMMAND_CLIENTS);
     assert_true(session_command_decode(body, size, &command));

@@ -1,6 +1,8 @@
 /* The leader of shard 1 must keep a partition's entries for a group that so far reads only on other shards. */
 #include <string.h>
 
+#include <walrus/walrus_shard.h>
+
 #include "races.h"
 #include "service/base/clock.h"
 #include "service/cluster/monitor/upkeep.h"
@@ -89,6 +91,32 @@ void test_partitions_wait_for_every_group(void **state)
     start_late_group(2, "orders/2", 2); /* the count of partitions is stale */
 }
 
+/* The group's only cursor is in a partition that `near` has not heard of, because one of its copies is cut off. */
+static void start_group_in_unknown_partition(uint64_t cut_off)
+{
+    (void)lagging_open(NULL);
+    OK(service_partitions_create(near->router, "orders", NULL, 2, &error));
+    OK(service_group_create(near->router, "late", NULL, &error));
+    assert_true(put_letter(near, "orders/0", 'x'));
+    consume("orders/0", "default");
+    assert_int_equal(run_round(), CONSUMED); /* a partition that does not exist keeps nothing */
+
+    consume("orders/1", "late");
+    near->copies[cut_off].is_cut_off = true;
+    assert_int_equal(run_round(), 0);
+    near->copies[cut_off].is_cut_off = false;
+    lagging_hide_shard(near, 2);
+    assert_int_equal(run_round(), 0);
+    assert_int_equal(lagging_close(NULL), 0);
+}
+
+void test_partitions_wait_for_one_that_seems_missing(void **state)
+{
+    (void)state;
+    start_group_in_unknown_partition(2);
+    start_group_in_unknown_partition(DIRECTORY_SHARD);
+}
+
 /* ---- a topic that grows during the check ---- */
 
 static uint64_t home_shard;
@@ -165,4 +193,36 @@ void test_a_new_group_is_not_taken_for_used(void **state)
     assert_false(is_reported_as_used("late"));
     near->copies[2].is_cut_off = false;
     assert_false(is_reported_as_used("late"));
+}
+
+static bool is_new_on_first_shard(const char *name)
+{
+    struct walrus_group_info group;
+    OK(service_group_find(copy_of(near, 1), name, &group, &error));
+    return walrus_group_is_unused(copy_of(near, 1)->log, group.id);
+}
+
+/* A new group keeps all entries until it reads somewhere. */
+void test_a_group_stays_new_until_some_shard_has_seen_it(void **state)
+{
+    static const char payload[1 << 16];
+    struct service_topic *large = NULL;
+    (void)state;
+    OK(shared_retention_offer(&near->copies[2].replica, &error));
+    near->node.layout.shards[2].group_id = 2;
+    OK(service_group_create(near->router, "reader", NULL, &error));
+    OK(service_group_create(near->router, "read", NULL, &error));
+    OK(service_topic_open(near->router, "large", WALRUS_CREATE, NULL, &large, &error));
+    while (info_of(large).block_count < 2)
+        OK(service_append(large, payload, sizeof payload, 0, NULL, &error));
+    service_topic_close(large);
+    consume("t", "reader");
+
+    near->copies[2].is_cut_off = true;
+    (void)run_round();
+    assert_true(is_new_on_first_shard("reader"));
+    near->copies[2].is_cut_off = false;
+    (void)run_round();
+    assert_false(is_new_on_first_shard("reader"));
+    assert_true(is_new_on_first_shard("read"));
 }

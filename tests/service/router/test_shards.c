@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "fake_cluster.h"
+#include "moved_jobs.h"
 #include "service/base/clock.h"
 #include "service/base/wait_scope.h"
 #include "service/consumer/consumer.h"
@@ -892,6 +893,11 @@ int main(void)
         SHARDED(test_reads_leave_a_failed_replica_before_its_cursors),
         SHARDED(test_a_move_waits_for_pending_appends),
         SHARDED(test_work_goes_on_during_moves),
+        SHARDED(test_a_forced_move_keeps_every_job_and_its_worker),
+        SHARDED(test_a_forced_move_keeps_the_timeout_of_a_job),
+        SHARDED(test_a_move_without_a_majority_changes_nothing),
+        SHARDED(test_a_dead_cursor_does_not_stop_a_move),
+        SHARDED(test_a_cursor_that_closes_in_an_interrupted_move_frees_its_job),
         SHARDED(test_clients),
     };
     return cmocka_run_group_tests(tests, NULL, NULL) != 0;
