@@ -83,7 +83,7 @@ static void commit(const struct lagging_copy *copy, struct mutation *mutation)
     const uint64_t shard = copy->replica.id;
     struct history *history = &histories[shard];
     mutation_resolve(mutation, realtime_ns() - lagging_age_ns);
-    if (shard > FIRST_SHARD)
+    if (shard > FIRST_SHARD && mutation->stamp.first_id < (shard - 1) << SHARD_ID_BITS)
         mutation->stamp.first_id = (shard - 1) << SHARD_ID_BITS;
 
     void *bytes = malloc(mutation_encoded_size(mutation));

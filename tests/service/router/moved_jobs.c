@@ -55,10 +55,10 @@ void test_a_forced_move_keeps_every_job_and_its_worker(void **state)
     expect_jobs(cursor, NULL, "abcde");
     OK(service_cursor_acknowledge(cursor, 1, 1, &error));
 
-    /* The first move is by an exchange. The next ones have to claim the jobs again. */
-    fake.exchange = EXCHANGE_WORKS;
-    OK(router_hand_over(service, 2, &error));
+    /* The second move is by an exchange. The other two have to claim the jobs again. */
     fake.exchange = EXCHANGE_IS_UNKNOWN;
+    OK(router_hand_over(service, 2, &error));
+    fake.exchange = EXCHANGE_WORKS;
     OK(router_attach(service, 2, fake.shards[2].service, &error));
     expect_for_others("jobs", "");
     fake.exchange = EXCHANGE_IS_LOST;
@@ -154,4 +154,33 @@ void test_a_cursor_that_closes_in_an_interrupted_move_frees_its_job(void **state
     expect_for_others("jobs", "");
     OK(service_cursor_close(cursor, &error));
     expect_for_others("jobs", "a");
+}
+
+void test_a_topic_is_not_taken_for_deleted_in_an_outage(void **state)
+{
+    (void)state;
+    fake.next_shard = 2;
+    struct service_topic *jobs = open_topic("jobs", WALRUS_CREATE);
+    router_detach(service, 2);
+    OK(router_attach(service, 2, fake.shards[2].service, &error));
+    fake.shards[2].is_down = true;
+    FAILS(WALRUS_E_IO, service_append(jobs, "a", 1, 0, NULL, &error));
+    fake.shards[2].is_down = false;
+    append_letters(jobs, "a");
+    service_topic_close(jobs);
+}
+
+void test_a_pending_append_reports_its_failure(void **state)
+{
+    const struct walrus_slice job = {"a", 1};
+    struct walrus_pending pending;
+    (void)state;
+    fake.next_shard = 2;
+    struct service_topic *jobs = open_topic("jobs", WALRUS_CREATE);
+    fake.shards[2].parks = true;
+    OK(service_append_start(jobs, &job, 1, 0, &pending, NULL, &error));
+    OK(service_topic_delete(service, "jobs", &error));
+    fake_complete(&fake.shards[2]);
+    FAILS(WALRUS_E_DELETED, service_append_complete(jobs, &pending, &error));
+    service_topic_close(jobs);
 }

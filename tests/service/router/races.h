@@ -46,6 +46,7 @@ void test_the_janitor_undoes_no_setting(void **state);
 void test_the_janitor_revives_no_group(void **state);
 void test_the_janitor_keeps_a_group_that_is_created(void **state);
 void test_a_late_conversion_undoes_no_setting(void **state);
+void test_a_recovered_shard_gives_the_directory_only_what_it_lacks(void **state);
 void test_the_janitor_copies_each_log_setting(void **state);
 void test_the_janitor_copies_each_group_setting(void **state);
 
@@ -78,6 +79,7 @@ void test_a_change_that_the_directory_lacks_reaches_no_shard(void **state);
 void test_a_group_is_reserved_on_all_shards_or_on_none(void **state);
 void test_a_new_coordinator_shuts_the_old_one_out_of_every_shard(void **state);
 void test_a_list_of_offsets_is_complete_or_fails(void **state);
+void test_reports_and_repairs_admit_an_unavailable_shard(void **state);
 void test_handles_and_watches_outlast_the_absence_of_their_shard(void **state);
 
 /* races_letters.c */
@@ -86,6 +88,7 @@ void test_old_letters_arrive_once(void **state);
 void test_the_search_for_an_old_letter_finds_only_its_copy(void **state);
 void test_letters_outlast_a_recovery_of_their_shard(void **state);
 void test_a_letter_with_the_headers_of_a_lost_one_arrives(void **state);
+void test_letters_go_on_after_a_recovery_of_their_target(void **state);
 void test_a_letter_gets_no_more_readers_than_its_job(void **state);
 void test_a_private_namespace_protects_its_letters(void **state);
 void test_letters_follow_a_split_and_no_other_partitions(void **state);
@@ -102,6 +105,7 @@ void test_a_group_stays_new_until_some_shard_has_seen_it(void **state);
 
 /* races_restores.c */
 void test_a_recovered_shard_gives_no_id_again(void **state);
+void test_a_second_recovery_gives_no_id_again(void **state);
 void test_a_restored_shard_refuses_retired_tickets(void **state);
 void test_restored_revocations_outlast_a_timeout(void **state);
 
@@ -118,6 +122,7 @@ void test_a_point_that_lacks_a_change_is_outdated(void **state);
 void test_each_restored_name_gets_its_place(void **state);
 void test_a_restore_waits_for_an_unavailable_shard(void **state);
 void test_two_lost_shards_do_not_wait_for_each_other(void **state);
+void test_a_restore_keeps_letters_in_transit(void **state);
 void test_an_interrupted_restore_loses_no_topic(void **state);
 void test_a_restore_waits_for_a_recovered_directory(void **state);
 void test_a_restore_refuses_a_foreign_part(void **state);

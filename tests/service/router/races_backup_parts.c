@@ -220,6 +220,21 @@ void test_two_lost_shards_do_not_wait_for_each_other(void **state)
     OK(service_close(part, &error));
 }
 
+/* Every shard has a namespace of this name, whatever the directory says about it. */
+void test_a_restore_keeps_letters_in_transit(void **state)
+{
+    struct service *part = begin_part("part");
+    (void)state;
+    plant_topic(part, WALRUS_TRANSIT_NAMESPACE "/1", 'l');
+    OK(service_close(part, &error));
+    assign_unit(WALRUS_TRANSIT_NAMESPACE, 2);
+    OK(prepare());
+
+    part = open_part();
+    assert_true(has_name(part, WALRUS_TRANSIT_NAMESPACE "/1"));
+    OK(service_close(part, &error));
+}
+
 /* ---- interruptions ---- */
 
 static bool is_replaced;
@@ -354,12 +369,12 @@ static uint64_t give_id(const char *name)
     return made.id;
 }
 
-/* An empty backup is restored three times, and the shard gives out a million ids before each loss. */
 static void set_up_empty_part(void)
 {
     OK(service_close(begin_part("first"), &error));
 }
 
+/* An empty backup is restored three times, and the shard gives out a million ids before each loss. */
 static void judge_ids(void)
 {
     const uint64_t lost_count = 1000000;

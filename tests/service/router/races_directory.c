@@ -47,10 +47,35 @@ static void judge_registered(void)
     assert_string_equal(read_letters(far->router, "a"), "a");
 }
 
+static void delete_topic(struct lagging_node *node)
+{
+    unlink_topic(copy_of(node, 1), "a");
+}
+
+static void set_up_deleted_topic(void)
+{
+    set_up_unassigned_topic();
+    delete_topic(far);
+}
+
+static void restore_topic(struct lagging_node *node)
+{
+    struct mutation restore = {MUTATION_TOPIC_RESTORE, .name = "a", .ticket = TICKET_MAX - 1};
+    OK(service_submit(copy_of(node, 1), &restore, &error));
+}
+
+static void judge_deleted(void)
+{
+    OK(service_topic_restore(far->router, "a", 0, NULL, &error));
+    judge_registered();
+}
+
 void test_a_round_that_succeeds_has_registered_its_names(void **state)
 {
     (void)state;
     race_run((struct race){MISHAP_ANY, set_up_unassigned_topic, register_names, do_nothing, judge_registered});
+    race_run((struct race){MISHAP_PAUSE, set_up_unassigned_topic, register_names, delete_topic, judge_deleted});
+    race_run((struct race){MISHAP_PAUSE, set_up_deleted_topic, register_names, restore_topic, judge_registered});
 }
 
 /* One name for each round, because the janitor registers several with threads. */
@@ -202,6 +227,7 @@ void test_the_directory_assigns_only_valid_units(void **state)
 void test_a_recovered_directory_calls_no_partition_missing(void **state)
 {
     struct walrus_node found;
+    struct assignment assignment;
     (void)state;
     OK(service_partitions_create(near->router, "orders", NULL, 2, &error));
     assert_true(put_letter(near, "moved", '1') && put_letter(near, "plain", '1'));
@@ -213,6 +239,7 @@ void test_a_recovered_directory_calls_no_partition_missing(void **state)
     near->node.layout.shards[2].group_id = 2;
     near->node.config.write_timeout_ms = 0;
 
+    FAILS(WALRUS_E_IO, directory_find(copy_of(near, DIRECTORY_SHARD), "moved", true, &assignment, &error));
     assert_false(put_letter(near, "moved", 'x'));
     FAILS(WALRUS_E_IO, service_lookup(near->router, "moved", &found, &error));
     FAILS(WALRUS_E_IO, service_lookup(near->router, "orders/1", &found, &error));

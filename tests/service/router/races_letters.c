@@ -215,6 +215,23 @@ void test_a_letter_with_the_headers_of_a_lost_one_arrives(void **state)
 
 /* ---- targets ---- */
 
+/* The recovered target lacks "b", so it refuses the number of "c" as a gap. */
+void test_letters_go_on_after_a_recovery_of_their_target(void **state)
+{
+    (void)state;
+    is_set_back = false;
+    fail_jobs(near, "a");
+    lagging_choose_shard(near, 2);
+    forward_all(near);
+    fail_jobs(far, "b");
+    forward_all(far);
+
+    lagging_set_back(2);
+    fail_jobs(near, "cd");
+    forward_all(near);
+    assert_string_equal(read_letters(near->router, "dead"), "acd");
+}
+
 static void set_mode(const char *name, uint32_t mode)
 {
     OK(service_change_attributes(far->router, name, 0, &(struct walrus_attributes){mode}, WALRUS_SET_MODE, &error));

@@ -56,6 +56,24 @@ void test_a_recovered_shard_gives_no_id_again(void **state)
     race_run((struct race){MISHAP_ANY & ~MISHAP_PAUSE, set_up_lost_topics, run_round, do_nothing, judge_ids});
 }
 
+/* The second recovery is from a copy that lacks the first one. */
+void test_a_second_recovery_gives_no_id_again(void **state)
+{
+    struct walrus_node made;
+    (void)state;
+    OK(restored_part_skip_ids(&far->node, &far->copies[2].replica, &error));
+    assert_true(put_letter(far, "lost", 'x'));
+    OK(service_lookup(far->router, "lost", &made, &error));
+    lost_id = made.id;
+    lagging_set_back(2);
+
+    OK(restored_part_skip_ids(&near->node, &near->copies[2].replica, &error));
+    lagging_choose_shard(near, 2);
+    assert_true(put_letter(near, "new", 'x'));
+    OK(service_lookup(near->router, "new", &made, &error));
+    assert_in_range(made.id, lost_id + LOST_TOPICS, ((uint64_t)2 << SHARD_ID_BITS) - 1);
+}
+
 void test_a_restored_shard_refuses_retired_tickets(void **state)
 {
     struct assignment retired;

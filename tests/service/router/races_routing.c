@@ -326,6 +326,20 @@ void test_a_list_of_offsets_is_complete_or_fails(void **state)
     assert_int_equal(count, 1);
 }
 
+void test_reports_and_repairs_admit_an_unavailable_shard(void **state)
+{
+    char *const names[] = {"second", "first"};
+    const struct service_report_reader reader = {0};
+    uint64_t forgotten = 0;
+    (void)state;
+    create_topic_on_each_shard();
+    lagging_hide_shard(near, 2);
+    for (size_t count = 1; count <= 2; count++)
+        assert_int_equal(service_topic_reports(near->router, names, count, &reader, &error), WALRUS_E_IO);
+    assert_int_equal(error.system_errno, SERVICE_INCOMPLETE);
+    FAILS(WALRUS_E_IO, service_cursors_forget_damaged(near->router, &forgotten, &error));
+}
+
 /* ---- handles of a shard that is away for a while ---- */
 
 static void count_wake(void *count)

@@ -136,6 +136,26 @@ void test_a_late_conversion_undoes_no_setting(void **state)
     assert_int_equal(find_changes(DIRECTORY_SHARD), ALL_CHANGES);
 }
 
+void test_a_recovered_shard_gives_the_directory_only_what_it_lacks(void **state)
+{
+    const struct walrus_consistency own = {WALRUS_AT_LEAST_ONCE, 7};
+    struct service *directory = copy_of(far, DIRECTORY_SHARD);
+    struct walrus_group_info group;
+    (void)state;
+    set_up_group();
+    OK(service_group_create(near->router, "lost", &own, &error));
+    OK(service_submit(copy_of(near, 1), &(struct mutation){MUTATION_OFFSETS_COMMIT, .name = "temporary"}, &error));
+    OK(service_group_delete(directory, "lost", &error));
+    far->copies[1].is_cut_off = true;
+    change_settings(far);
+    OK(janitor_copy_missing_groups(copy_of(near, 1), copy_of(near, DIRECTORY_SHARD), &error));
+
+    assert_int_equal(find_changes(DIRECTORY_SHARD), ALL_CHANGES);
+    FAILS(WALRUS_E_NOT_FOUND, service_group_find(directory, "temporary", &group, &error));
+    OK(service_group_find(directory, "lost", &group, &error));
+    assert_true(!group.consistency_inherited && group.consistency.interval_entries == own.interval_entries);
+}
+
 /* ---- a shard that has missed the change of a single value ---- */
 
 static void expect_same_log(struct service *directory, struct service *shard)

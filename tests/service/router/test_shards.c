@@ -898,6 +898,8 @@ int main(void)
         SHARDED(test_a_move_without_a_majority_changes_nothing),
         SHARDED(test_a_dead_cursor_does_not_stop_a_move),
         SHARDED(test_a_cursor_that_closes_in_an_interrupted_move_frees_its_job),
+        SHARDED(test_a_topic_is_not_taken_for_deleted_in_an_outage),
+        SHARDED(test_a_pending_append_reports_its_failure),
         SHARDED(test_clients),
     };
     return cmocka_run_group_tests(tests, NULL, NULL) != 0;
