@@ -1,5 +1,5 @@
-foreach name : ['conformance', 'shards']
-  test('router ' + name, executable('test_' + name, 'test_' + name + '.c', 'fake_cluster.c', link_with: conformance,
+foreach name, more : {'conformance': [], 'shards': ['moved_jobs.c']}
+  test('router ' + name, executable('test_' + name, 'test_' + name + '.c', 'fake_cluster.c', more, link_with: conformance,
     include_directories: test_includes, dependencies: [service_dep, cmocka]), suite: ['unit', 'threads'], timeout: 120)
 endforeach
 
@@ -14,11 +14,12 @@ endif
 # The linker replaces what needs Raft or a network. That does not work across link-time optimization.
 if have_cluster and not get_option('b_lto')
   race_wraps = []
-  foreach name : ['layout_read', 'node_connect_same', 'node_neighbors', 'parallel_run', 'replicated_command',
-      'service_resume', 'upkeep_trim_partitions']
+  foreach name : ['layout_read', 'letters_forward', 'node_connect_same', 'node_neighbors', 'parallel_run',
+      'replicated_command', 'service_resume', 'upkeep_trim_partitions']
     race_wraps += '-Wl,--wrap=' + name
   endforeach
-  test('router races', executable('test_races', 'test_races.c', 'lagging_cluster.c', 'races_backups.c', 'races_letters.c',
-    'races_names.c', 'races_restores.c', 'races_retention.c', 'races_settings.c', link_with: conformance, link_args: race_wraps,
+  test('router races', executable('test_races', 'test_races.c', 'lagging_cluster.c', 'races_backup_parts.c',
+    'races_backups.c', 'races_directory.c', 'races_letters.c', 'races_names.c', 'races_restores.c', 'races_retention.c',
+    'races_routing.c', 'races_settings.c', link_with: conformance, link_args: race_wraps,
     include_directories: test_includes, dependencies: [service_dep, cmocka]), suite: 'unit', timeout: 300)
 endif
