@@ -27,4 +27,5 @@ test('cluster raft check', executable('test_raft_check', 'test_raft_check.c', de
 
 subdir('faults')
 subdir('mount')
+subdir('node')
 subdir('shard_data')
