@@ -1,0 +1,155 @@
+/* A committed append must be applied, so the node that is asked admits only what fits. */
+#include "service/cluster/replica/space.h"
+
+#include <sys/statvfs.h>
+
+#include "rig.h"
+
+#define RESERVE_BYTES (40 * MIB)
+#define BALLAST_BYTES (10 * MIB)
+#define SEGMENT_BYTES (4 * MIB)
+#define LATE_MS (UINT64_MAX / 2)
+
+static _Thread_local uint64_t free_bytes; /* 0: ask the real disk */
+
+// NOLINTNEXTLINE(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp): the linker's names for --wrap
+REPLACE(int, fstatvfs64, int fd, struct statvfs64 *status)
+{
+    if (free_bytes == 0)
+        return REAL(fstatvfs64)(fd, status);
+    *status = (struct statvfs64){
+        .f_frsize = 1, .f_blocks = 100000 * MIB, .f_bfree = free_bytes + 1000 * MIB, .f_bavail = free_bytes};
+    return 0;
+}
+
+static int set_up(void **state)
+{
+    (void)rig_set_up(state);
+    replica->space.segment_bytes = SEGMENT_BYTES;
+    replica->space.reserve_bytes = RESERVE_BYTES;
+    replica->space.ballast_bytes = BALLAST_BYTES;
+    replica->space.has_ballast = true;
+    free_bytes = RESERVE_BYTES + 100 * MIB;
+    set_voters(3);
+    report_of(2)->room_bytes = report_of(3)->room_bytes = 1000 * MIB;
+    return 0;
+}
+
+static int tear_down(void **state)
+{
+    free_bytes = 0;
+    return rig_tear_down(state);
+}
+
+/* A large entry is in the Raft log, in its topic, and perhaps in an image. */
+static void assert_room_mib(uint64_t room)
+{
+    assert_int_equal(space_admit(replica, (room - 1) * MIB / 3, NULL), WALRUS_OK);
+    assert_int_equal(space_admit(replica, (room + 1) * MIB / 3, NULL), WALRUS_E_NO_SPACE);
+}
+
+static void an_append_leaves_all_reserves_alone(void **state)
+{
+    static const _Atomic unsigned replica_count = 3;
+    (void)state;
+    assert_room_mib(100);
+    replica->space.has_ballast = false;
+    assert_room_mib(90);
+    replica->config.order.replica_count = &replica_count;
+    replica->config.raft_log_bytes = 3 * MIB;
+    assert_room_mib(70);
+    (void)buffer_extend(&replica->image->bytes, 2 * MIB);
+    assert_room_mib(66);
+    rig.is_cut_off = true;
+    outbox_add(replica->outbox, proposal_create(COMMAND_BARRIER, 3 * MIB), NULL, false, 0);
+    assert_room_mib(60);
+}
+
+static void an_append_must_fit_on_a_majority(void **state)
+{
+    (void)state;
+    report_of(2)->room_bytes = 10 * MIB;
+    assert_room_mib(100);
+    report_of(3)->room_bytes = 50 * MIB;
+    assert_room_mib(50);
+    report_of(3)->our_free_bytes = free_bytes + 20 * MIB; /* it has stored as much since its report */
+    assert_room_mib(30);
+    report_of(3)->answers = false;
+    assert_room_mib(50);
+    replica->identity.roster.members[2].is_voter = false;
+    assert_room_mib(10);
+    report_of(2)->level = LEVEL_1;
+    assert_room_mib(100);
+}
+
+static void a_disk_that_has_filled_since_the_last_look_is_noticed(void **state)
+{
+    (void)state;
+    assert_room_mib(100);
+    free_bytes = RESERVE_BYTES;
+    FAILS(WALRUS_E_NO_SPACE, space_admit(replica, 1, NULL));
+    replica->id = 0; /* a full cluster needs its directory to move shards away */
+    OK(space_admit(replica, 1, &error));
+}
+
+static void the_ballast_goes_when_the_raft_log_needs_its_space(void **state)
+{
+    (void)state;
+    assert_int_equal(space_step(replica, 2 * SEGMENT_BYTES, LATE_MS), BALLAST_KEEP);
+    assert_true(space_allows_truncation(replica));
+    free_bytes = SEGMENT_BYTES;
+    assert_int_equal(space_step(replica, free_bytes, LATE_MS), BALLAST_RELEASE);
+    assert_false(space_allows_truncation(replica));
+}
+
+static void the_ballast_returns_only_when_nothing_needs_its_space(void **state)
+{
+    enum { SPARE, TIGHT, FULL, LOST, FETCHING, JUST_RELEASED, CASE_COUNT };
+    (void)state;
+    replica->space.has_ballast = false;
+    for (unsigned i = SPARE; i < CASE_COUNT; i++) {
+        replica->is_full = i == FULL;
+        replica->state.copy = i == LOST ? COPY_ABSENT : COPY_SERVING;
+        replica->fetch_total_bytes = i == FETCHING;
+        replica->space.released_ms = i == JUST_RELEASED ? LATE_MS - 1 : 0;
+        assert_int_equal(space_step(replica, i == TIGHT ? RESERVE_BYTES + BALLAST_BYTES : free_bytes, LATE_MS),
+                         i == SPARE ? BALLAST_CREATE : BALLAST_KEEP);
+    }
+}
+
+static void a_node_starves_only_while_the_leader_goes_on_without_it(void **state)
+{
+    enum { STARVES, HAS_BALLAST, HAS_ROOM, LEADER_IS_SILENT, LEADER_IS_IDLE, COMMITS, CASE_COUNT };
+    uint64_t now_ms = 0;
+    (void)state;
+    replica->view.leader = LEADER_ID;
+    for (unsigned i = STARVES; i < CASE_COUNT; i++) {
+        const uint64_t left_bytes = i == HAS_ROOM ? 2 * SEGMENT_BYTES : MIB;
+        replica->space.has_ballast = i == HAS_BALLAST;
+        replica->repair_pending = false;
+        report_of(LEADER_ID)->answers = i != LEADER_IS_SILENT;
+        report_of(LEADER_ID)->last_index = replica->view.commit_index + (i == LEADER_IS_IDLE ? 0 : 100);
+        (void)space_step(replica, free_bytes, now_ms += HOUR_MS);
+        (void)space_step(replica, left_bytes, now_ms + 1);
+        assert_false(replica->space.is_starved);
+        replica->view.commit_index += i == COMMITS;
+        (void)space_step(replica, left_bytes, now_ms += HOUR_MS);
+        assert_int_equal(replica->space.is_starved, i == STARVES);
+        assert_int_equal(replica->repair_pending, i == STARVES);
+    }
+}
+
+#define SPACE_CASE(test) cmocka_unit_test_setup_teardown(test, set_up, tear_down)
+
+int run_space_tests(void)
+{
+    const struct CMUnitTest tests[] = {
+        SPACE_CASE(an_append_leaves_all_reserves_alone),
+        SPACE_CASE(an_append_must_fit_on_a_majority),
+        SPACE_CASE(a_disk_that_has_filled_since_the_last_look_is_noticed),
+        SPACE_CASE(the_ballast_goes_when_the_raft_log_needs_its_space),
+        SPACE_CASE(the_ballast_returns_only_when_nothing_needs_its_space),
+        SPACE_CASE(a_node_starves_only_while_the_leader_goes_on_without_it),
+    };
+    return cmocka_run_group_tests_name("space", tests, NULL, NULL);
+}
