@@ -98,13 +98,27 @@ enum walrus_code access_create_parents(struct service *service, const struct cre
 
 /* ---- operations ---- */
 
-static enum walrus_code check_rights(const struct credential *credential, unsigned number, struct walrus_error *error)
+static enum walrus_code lacks_right(const struct credential *credential, const char *action, struct walrus_error *error)
+{
+    return service_fail(error, WALRUS_E_PERMISSION, EACCES, "the credential '%s' has no right to %s", credential->name,
+                        action);
+}
+
+static enum walrus_code check_rights(const struct credential *credential, unsigned number,
+                                     const struct mutation *arguments, struct walrus_error *error)
 {
     const struct operation_type *operation = operation_of(number);
-    if ((operation->rights & credential->rights) != 0)
-        return WALRUS_OK;
-    return service_fail(error, WALRUS_E_PERMISSION, EACCES, "the credential '%s' has no right to %s", credential->name,
-                        operation->name);
+    if ((operation->rights & credential->rights) == 0)
+        return lacks_right(credential, operation->name, error);
+    /*
+     * A log remembers the highest epoch and refuses all lower ones, so a made-up one would block every Kafka group. A
+     * real one comes from announcing a broker, which needs these rights.
+     */
+    const bool names_epoch =
+        (number == MUTATION_OFFSETS_COMMIT || number == MUTATION_FENCE) && arguments->sequence != 0;
+    if (names_epoch && ((credential->rights & RIGHT_ADMIN) == 0 || is_limited(credential)))
+        return lacks_right(credential, "act as the coordinator of Kafka groups", error);
+    return WALRUS_OK;
 }
 
 /* A change of a name is rare, and a stale copy could lack the name. So its check is always current. */
@@ -132,7 +146,7 @@ static enum walrus_code check_user(struct permission_scope scope, const struct c
 enum walrus_code access_check(struct service *service, const struct credential *credential, unsigned number,
                               struct mutation *arguments, struct walrus_error *error)
 {
-    enum walrus_code code = check_rights(credential, number, error);
+    enum walrus_code code = check_rights(credential, number, arguments, error);
     if (code != WALRUS_OK || !is_limited(credential))
         return code;
     const struct permission_scope scope = {service, service, changes_name(number) ? READ_FRESH : READ_NO_WAIT};
@@ -142,7 +156,7 @@ enum walrus_code access_check(struct service *service, const struct credential *
 enum walrus_code access_check_on_shard(struct permission_scope scope, const struct credential *credential,
                                        unsigned number, struct mutation *arguments, struct walrus_error *error)
 {
-    enum walrus_code code = check_rights(credential, number, error);
+    enum walrus_code code = check_rights(credential, number, arguments, error);
     if (code != WALRUS_OK || !is_limited(credential))
         return code;
     if (!changes_name(number)) {
