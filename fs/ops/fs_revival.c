@@ -348,6 +348,15 @@ static int judge(struct fs *fs, struct pending *request)
     }
 }
 
+static void settle_failed_close(struct fs *fs, const struct pending *request)
+{
+    const struct fuse_flush_in *in = (const struct fuse_flush_in *)(&request->header + 1);
+    struct open_file *file = file_table_find(&fs->files, in->fh);
+    if (file != NULL && file->kind == &file_kind_append) {
+        file_append_fail_close(file, in->lock_owner);
+    }
+}
+
 static void give_verdict(struct fs *fs, struct pending *request)
 {
     int verdict = judge(fs, request);
@@ -359,6 +368,9 @@ static void give_verdict(struct fs *fs, struct pending *request)
     /* An answer that an earlier successor has stored stays; see the top of this file. */
     if (request->verdict == PENDING_REPEAT) {
         request->verdict = verdict;
+    }
+    if (request->header.opcode == FUSE_FLUSH && request->verdict == EIO) {
+        settle_failed_close(fs, request);
     }
 }
 

@@ -291,7 +291,18 @@ void file_append_lose_unknown_write(struct open_file *file)
 
 void file_append_lose_line(struct open_file *file)
 {
-    framing_drop_held(&((struct appending *)file->state)->framing);
+    struct framing *framing = &((struct appending *)file->state)->framing;
+    /* With unfinished=drop the writer may go on with the line, and its rest must not become an entry. */
+    framing->skips = framing->skips || withholds_line(file);
+    framing_drop_held(framing);
+}
+
+void file_append_fail_close(struct open_file *file, uint64_t lock_owner)
+{
+    const struct appending *appending = file->state;
+    if (appending->last_writer == lock_owner && framing_holds_entry(&appending->framing) && !withholds_line(file)) {
+        file_append_lose_line(file);
+    }
 }
 
 /* True if nothing of earlier writes matters to the next one. */

@@ -28,4 +28,7 @@ void file_append_lose_unknown_write(struct open_file *file);
 /* After a crash: drops the unfinished line, which a close or an fsync may have appended. */
 void file_append_lose_line(struct open_file *file);
 
+/* After a crash: this close fails. Its line is dropped, or the last close would append it after later lines. */
+void file_append_fail_close(struct open_file *file, uint64_t lock_owner);
+
 #endif

@@ -16,6 +16,10 @@ if get_option('b_sanitize') == 'none'
   escape = shared_library('escape', 'escape.c', dependencies: meson.get_compiler('c').find_library('dl', required: false))
   test('mount confined', bash, args: files('confined.sh'), env: ['WALRUSFS=' + walrusfs.full_path(), 'ESCAPE_LIBRARY=' + escape.full_path()],
     depends: [walrusfs, escape], suite: 'long', timeout: 120)
+  kill_at_worker = shared_library('kill_at_worker', 'kill_at_worker.c',
+    dependencies: meson.get_compiler('c').find_library('dl', required: false))
+  test('mount revive_close', python, args: ['-B', files('revive_close.py'), kill_at_worker], env: fs_environment,
+    depends: [walrusfs, walrus_tool, kill_at_worker], suite: 'long', timeout: 120)
   foreach transport : ['plain', 'uring'] # nor is a sanitizer's memory that of the daemon
     test('mount memory, ' + transport, bash, args: files('memory.sh'),
       env: ['WALRUSFS=' + walrusfs.full_path(), 'WALRUS_TEST_TRANSPORT=' + transport], depends: walrusfs, suite: 'long', timeout: 120)
