@@ -8,6 +8,7 @@
 #include "service/remote/gateway/intents.h"
 
 #include <errno.h>
+#include <stdio.h>
 
 /* In the place of a mutation's kind. Version 0.2.2 stored the append's own kind, and no place. */
 #define PLACED_APPEND 0U
@@ -39,21 +40,44 @@ static uint64_t id_of(struct service *service, enum mutation_kind kind, const ch
     return service_lookup(service, name, &node, NULL) == WALRUS_OK ? node.id : 0;
 }
 
+struct deleted_topic {
+    uint64_t id;
+    bool is_listed;
+    char name[WALRUS_NAME_MAX + 1];
+};
+
+static int copy_if_wanted(const struct walrus_deleted_topic *topic, void *context)
+{
+    struct deleted_topic *wanted = context;
+    if (topic->id != wanted->id)
+        return 0;
+    wanted->is_listed = true;
+    (void)snprintf(wanted->name, sizeof wanted->name, "%s", topic->name);
+    return 1;
+}
+
+/* False unless the topic with this id can be restored. */
+static bool find_deleted(struct service *service, uint64_t id, struct deleted_topic *topic)
+{
+    *topic = (struct deleted_topic){.id = id};
+    (void)service_deleted_list(service, copy_if_wanted, topic, NULL);
+    return topic->is_listed;
+}
+
 void intent_put_name(struct service *service, const struct mutation *change, struct buffer *to)
 {
-    bool restores_as = change->kind == MUTATION_TOPIC_RESTORE && change->other_name != NULL;
-    const char *name = restores_as ? change->other_name : change->name;
+    struct deleted_topic deleted;
+    const char *name = change->name;
+    if (change->kind == MUTATION_TOPIC_RESTORE && change->other_name != NULL)
+        name = change->other_name;
+    else if (change->kind == MUTATION_TOPIC_RESTORE && name == NULL && find_deleted(service, change->id, &deleted))
+        name = deleted.name;
+
     if ((creates(change->kind) || deletes(change->kind)) && name != NULL) {
         wire_put_number(to, change->kind);
         row_put_text(to, name);
         wire_put_number(to, id_of(service, change->kind, name));
     }
-}
-
-static int clear_if_listed(const struct walrus_deleted_topic *topic, void *id)
-{
-    *(uint64_t *)id = topic->id == *(uint64_t *)id ? 0 : *(uint64_t *)id;
-    return *(uint64_t *)id == 0;
 }
 
 static enum trace find_name(struct service *service, enum mutation_kind kind, struct wire_reader from,
@@ -67,8 +91,8 @@ static enum trace find_name(struct service *service, enum mutation_kind kind, st
     if (kind == MUTATION_TOPIC_CREATE)
         wire_put_number(reply, now);
     if (kind == MUTATION_TOPIC_UNLINK) {
-        (void)service_deleted_list(service, clear_if_listed, &before, NULL);
-        wire_put_number(reply, before == 0);
+        struct deleted_topic deleted;
+        wire_put_number(reply, find_deleted(service, before, &deleted));
     }
     return TRACE_FOUND;
 }

@@ -134,7 +134,9 @@ static int read_file(int directory_fd, const char *name, struct buffer *bytes)
         got = room != NULL ? read(fd, room, step) : 0;
         bytes->length += got > 0 ? (size_t)got : 0;
     } while (got > 0);
-    int status = got < 0 ? errno : bytes->failed ? ENOMEM : 0;
+    int status = got < 0 ? errno : 0;
+    if (status == 0 && bytes->failed)
+        status = ENOMEM;
     close(fd);
     return status;
 }
@@ -393,7 +395,7 @@ static void add_result(struct journal *journal, const struct mutation *change)
 {
     struct buffer reply = {0};
     enum walrus_code code = WALRUS_OK;
-    if (change->kind == MUTATION_CURSOR_TAKE || change->kind == MUTATION_TAKE_JOBS || /* claims end with the process */
+    if (session_change_grants_claims(change->kind) || /* claims end with the process */
         sessions_recall(&journal->sessions, change->session, change->serial, &code, &reply) != RECALL_KEPT)
         return;
     struct buffer record = begin_change_record(RECORD_RESULT, change);
@@ -535,7 +537,7 @@ static enum walrus_code load(struct journal *journal, struct wire_reader file, s
                             "the file '" JOURNAL_NAME "' in the data directory is damaged; delete it, and revoke the "
                             "revoked credentials again");
     if (is_complete && boot_id[0] != '\0' && strcmp(boot_id, journal->boot_id) == 0) {
-        sessions_drop_takes(&journal->sessions);
+        sessions_drop_claims(&journal->sessions);
         replay(journal, table, file);
     } else {
         sessions_drop_all(&journal->sessions);
@@ -566,9 +568,11 @@ enum walrus_code journal_open(struct service *service, int directory_fd, struct 
         memcpy(made->boot_id, bytes.bytes, BOOT_ID_BYTES);
     buffer_clear(&bytes);
     int status = read_file(directory_fd, JOURNAL_NAME, &bytes);
-    enum walrus_code code = status == ENOENT ? WALRUS_OK
-                            : status != 0    ? fail(status, error)
-                                             : load(made, (struct wire_reader){bytes.bytes, bytes.length}, error);
+    enum walrus_code code = WALRUS_OK;
+    if (status == 0)
+        code = load(made, (struct wire_reader){bytes.bytes, bytes.length}, error);
+    else if (status != ENOENT)
+        code = fail(status, error);
     buffer_free(&bytes);
     if (code == WALRUS_OK)
         *journal = made;

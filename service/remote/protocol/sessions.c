@@ -20,7 +20,7 @@
 struct slot {
     uint64_t serial;
     enum walrus_code code;
-    bool is_take;
+    bool grants_claims;
     struct buffer reply;
 };
 
@@ -343,6 +343,12 @@ enum walrus_code sessions_command(struct client_sessions *table, const struct se
 
 /* ---- changes ---- */
 
+bool session_change_grants_claims(enum mutation_kind kind)
+{
+    return kind == MUTATION_CURSOR_TAKE || kind == MUTATION_TAKE_JOBS || kind == MUTATION_CLAIM ||
+           kind == MUTATION_EXTEND;
+}
+
 static bool is_due(struct client_sessions *table, const struct mutation *change)
 {
     pthread_mutex_lock(&table->mutex);
@@ -378,8 +384,7 @@ void sessions_keep(struct client_sessions *table, uint64_t token, uint64_t seria
 enum walrus_code sessions_change(struct client_sessions *table, const struct mutation *change,
                                  const struct session_effects *effects, struct walrus_error *error)
 {
-    struct slot slot = {.serial = change->serial,
-                        .is_take = change->kind == MUTATION_CURSOR_TAKE || change->kind == MUTATION_TAKE_JOBS};
+    struct slot slot = {.serial = change->serial, .grants_claims = session_change_grants_claims(change->kind)};
     if (!is_due(table, change))
         return WALRUS_OK;
     slot.code = results_of_change(change, effects->apply, effects->context, &slot.reply, error);
@@ -401,7 +406,10 @@ enum recollection sessions_recall(struct client_sessions *table, uint64_t token,
     const struct client_session *session = find_token(table, token);
     if (session != NULL) {
         const struct slot *slot = &session->slots[serial % GATEWAY_SLOTS];
-        found = serial > slot->serial ? RECALL_NEW : serial == slot->serial ? RECALL_KEPT : RECALL_CONFIRMED;
+        if (serial > slot->serial)
+            found = RECALL_NEW;
+        else
+            found = serial == slot->serial ? RECALL_KEPT : RECALL_CONFIRMED;
         if (found == RECALL_KEPT && code != NULL)
             *code = slot->code;
         if (found == RECALL_KEPT && reply != NULL && slot->reply.length > 0)
@@ -567,7 +575,7 @@ static void save_session(const struct client_session *session, struct buffer *to
             continue;
         wire_put_number(to, slot->serial);
         wire_put_number(to, slot->code);
-        wire_put_number(to, slot->is_take);
+        wire_put_number(to, slot->grants_claims);
         wire_put_block(to, slot->reply.bytes, slot->reply.length);
     }
     wire_put_number(to, 0);
@@ -596,7 +604,7 @@ static bool load_session(struct client_sessions *table, struct wire_reader *from
     for (uint64_t serial; (serial = wire_number(from)) != 0;) {
         struct slot slot = {.serial = serial};
         slot.code = (enum walrus_code)wire_number(from);
-        slot.is_take = wire_number(from) != 0;
+        slot.grants_claims = wire_number(from) != 0;
         struct walrus_slice reply = wire_block(from);
         if (reply.length > 0)
             buffer_append(&slot.reply, reply.data, reply.length);
@@ -650,13 +658,13 @@ void sessions_drop_all(struct client_sessions *table)
     pthread_mutex_unlock(&table->mutex);
 }
 
-void sessions_drop_takes(struct client_sessions *table)
+void sessions_drop_claims(struct client_sessions *table)
 {
     pthread_mutex_lock(&table->mutex);
     for (struct client_session *session = table->by_id; session != NULL; session = session->hh.next) {
         for (unsigned i = 0; i < GATEWAY_SLOTS; i++) {
             uint64_t serial = session->slots[i].serial;
-            if (session->slots[i].is_take) /* earlier serials must stay refused */
+            if (session->slots[i].grants_claims) /* earlier serials must stay refused */
                 fill(session, i, (struct slot){.serial = serial > GATEWAY_SLOTS ? serial - GATEWAY_SLOTS : 0});
         }
     }

@@ -71,6 +71,9 @@ void sessions_fini(struct client_sessions *table);
 enum walrus_code sessions_command(struct client_sessions *table, const struct session_command *command,
                                   const struct session_effects *effects, struct walrus_error *error);
 
+/* Whether the reply to such a change tells the client that it holds jobs. That is true only while the claims last. */
+bool session_change_grants_claims(enum mutation_kind kind);
+
 /* Applies a change unless it is a repeat or its connection has ended. sessions_recall() then has the outcome. */
 enum walrus_code sessions_change(struct client_sessions *table, const struct mutation *change,
                                  const struct session_effects *effects, struct walrus_error *error);
@@ -138,7 +141,7 @@ bool sessions_load_histories(struct client_sessions *table, struct wire_reader *
 /* Forgets the sessions, and keeps the rest. */
 void sessions_drop_all(struct client_sessions *table);
 
-/* Forgets the results of takes, so that their repeats are applied. For a log that has lost its claims. */
-void sessions_drop_takes(struct client_sessions *table);
+/* Forgets the results that grant claims, so that their repeats are applied. For a log that has lost its claims. */
+void sessions_drop_claims(struct client_sessions *table);
 
 #endif
