@@ -1,0 +1,172 @@
+/* A disk that fails the journal may end sessions. It never makes the server apply a change twice. */
+#include <fcntl.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "tests/service/gateway/single_server.h"
+
+#define APPENDS 3
+#define RETRY_MS 2000 /* the server tries to write a new file within this time */
+
+static enum walrus_code revoke_name(const char *name)
+{
+    return server_command((struct session_command){SESSION_REVOKE, .text = name});
+}
+
+/* A client repeats what has no answer, but only in its old session. Returns whether the fault has struck. */
+static bool append_through_fault(struct disk_fault fault)
+{
+    enum walrus_code codes[APPENDS + 1];
+    disk_fault = fault;
+    codes[1] = server_append(1, "a");
+    while (server_attach(SESSION_RESUME) != WALRUS_OK)
+        assert_true(fault.passes);
+    codes[2] = server_append(2, "a");
+    const bool is_revoked = revoke_name("other") == WALRUS_OK;
+    codes[3] = server_append(3, "a");
+    const bool has_struck = disk_fault.has_struck;
+    disk_fault = (struct disk_fault){0};
+    server_kill();
+    server_start();
+
+    const bool has_session = server_attach(SESSION_RESUME) == WALRUS_OK;
+    assert_true(has_session || fault.number != EIO);
+    assert_true(!is_revoked || sessions_is_revoked(journal_sessions(server.journal), "other"));
+    for (uint64_t serial = 1; serial <= APPENDS; serial++) {
+        assert_true(codes[serial] == WALRUS_OK || fault.number == EIO);
+        assert_int_equal(local_count("a", serial), codes[serial] == WALRUS_OK);
+        if (has_session && server_append(serial, "a") == WALRUS_OK)
+            assert_int_equal(local_count("a", serial), 1);
+    }
+    return has_struck;
+}
+
+static void no_failed_write_makes_an_append_count_twice(void **state)
+{
+    static const struct disk_fault faults[] = {{EIO, .passes = true}, {ENOSPC, .passes = true}, {EDQUOT}};
+    for (size_t i = 0; i < sizeof faults / sizeof faults[0]; i++) {
+        struct disk_fault fault = faults[i];
+        for (bool has_struck = true; has_struck; fault.good_count++) {
+            has_struck = append_through_fault(fault);
+            assert_int_equal(server_tear_down(state), 0);
+            assert_int_equal(server_set_up(state), 0);
+        }
+        assert_true(fault.good_count > 2 * APPENDS);
+    }
+}
+
+static void a_change_of_a_name_waits_for_its_note(void **state)
+{
+    (void)state;
+    disk_fault = (struct disk_fault){EIO, .passes = true};
+    assert_int_equal(server_change(1, NULL, (struct mutation){MUTATION_TOPIC_DELETE, .name = "a"}), WALRUS_E_IO);
+    OK(service_lookup(server.service, "a", &(struct walrus_node){0}, &server.error));
+}
+
+static void a_chmod_does_not_bring_an_incomplete_file_back(void **state)
+{
+    (void)state;
+    OK(revoke_name("other"));
+    disk_fault = (struct disk_fault){ENOSPC, .passes = true};
+    OK(server_append(1, "a"));
+    server_kill();
+    assert_int_equal(fchmodat(server.directory_fd, JOURNAL_NAME, 0600, 0), 0);
+    server_start();
+    assert_true(sessions_is_revoked(journal_sessions(server.journal), "other"));
+    /* On a slow machine, the server may have written a new file already. */
+    if (server_attach(SESSION_RESUME) == WALRUS_OK)
+        OK(server_append(1, "a"));
+    assert_int_equal(local_count("a", 1), 1);
+}
+
+static void a_start_on_a_full_disk_leaves_no_outdated_file(void **state)
+{
+    (void)state;
+    server_kill();
+    disk_fault = (struct disk_fault){ENOSPC};
+    server_return();
+    OK(server_append(1, "a"));
+    server_kill();
+    server_start();
+    assert_int_equal(server_attach(SESSION_RESUME), WALRUS_E_DELETED);
+}
+
+static void a_failed_start_of_the_file_is_made_up_for(void **state)
+{
+    (void)state;
+    server_kill();
+    disk_fault = (struct disk_fault){EIO, .passes = true};
+    server_return();
+    OK(server_append(1, "a"));
+    server_kill();
+    server_return();
+    OK(server_append(1, "a"));
+    assert_int_equal(local_count("a", 1), 1);
+}
+
+static void sessions_are_safe_again_once_the_disk_has_room(void **state)
+{
+    (void)state;
+    disk_fault = (struct disk_fault){ENOSPC};
+    OK(server_append(1, "a"));
+    disk_fault = (struct disk_fault){0};
+    server_skip_ms(RETRY_MS);
+    OK(server_append(2, "a"));
+    OK(server_append(3, "a"));
+    server_kill();
+    server_return();
+    for (uint64_t serial = 1; serial <= APPENDS; serial++) {
+        OK(server_append(serial, "a"));
+        assert_int_equal(local_count("a", serial), 1);
+    }
+}
+
+static void flip_byte(uint64_t at)
+{
+    uint8_t byte = 0;
+    int fd = openat(server.directory_fd, JOURNAL_NAME, O_RDWR | O_CLOEXEC);
+    assert_int_equal(pread(fd, &byte, 1, (off_t)at), 1);
+    byte ^= 1;
+    assert_int_equal(pwrite(fd, &byte, 1, (off_t)at), 1);
+    close(fd);
+}
+
+static void a_damaged_result_is_not_sent(void **state)
+{
+    (void)state;
+    OK(server_append(1, "a"));
+    const uint64_t receipt_end = wire_load64(server.reply.bytes + server.reply.length - sizeof(uint64_t));
+    server_kill();
+    flip_byte(journal_bytes() - 1);
+    server_return();
+    OK(server_append(1, "a"));
+    assert_int_equal(wire_load64(server.reply.bytes + server.reply.length - sizeof(uint64_t)), receipt_end);
+}
+
+static void a_damaged_table_does_not_undo_a_revocation(void **state)
+{
+    (void)state;
+    OK(revoke_name("other"));
+    server_kill();
+    for (uint64_t at = 0; at < journal_bytes(); at++) {
+        flip_byte(at);
+        assert_int_equal(journal_open(server.service, server.directory_fd, &server.journal, &server.error),
+                         WALRUS_E_DAMAGED);
+        flip_byte(at);
+    }
+}
+
+int run_disk_tests(void)
+{
+    const struct CMUnitTest disk[] = {
+        SERVER_TEST(no_failed_write_makes_an_append_count_twice),
+        SERVER_TEST(a_change_of_a_name_waits_for_its_note),
+        SERVER_TEST(a_chmod_does_not_bring_an_incomplete_file_back),
+        SERVER_TEST(a_start_on_a_full_disk_leaves_no_outdated_file),
+        SERVER_TEST(a_failed_start_of_the_file_is_made_up_for),
+        SERVER_TEST(sessions_are_safe_again_once_the_disk_has_room),
+        SERVER_TEST(a_damaged_result_is_not_sent),
+        SERVER_TEST(a_damaged_table_does_not_undo_a_revocation),
+    };
+    return cmocka_run_group_tests(disk, NULL, NULL);
+}

@@ -1,0 +1,7 @@
+/* The parts of a gateway that need only a local log: its journal of sessions, and its checks of access. */
+#include "tests/service/gateway/single_server.h"
+
+int main(void)
+{
+    return run_intent_tests() + run_disk_tests() + run_access_tests();
+}
