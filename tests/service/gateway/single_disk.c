@@ -5,7 +5,7 @@
 
 #include "tests/service/gateway/single_server.h"
 
-#define APPENDS 3
+#define APPENDS 4
 #define RETRY_MS 2000 /* the server tries to write a new file within this time */
 
 static enum walrus_code revoke_name(const char *name)
@@ -24,6 +24,7 @@ static bool append_through_fault(struct disk_fault fault)
     codes[2] = server_append(2, "a");
     const bool is_revoked = revoke_name("other") == WALRUS_OK;
     codes[3] = server_append(3, "a");
+    codes[4] = server_append(4, "a");
     const bool has_struck = disk_fault.has_struck;
     disk_fault = (struct disk_fault){0};
     server_kill();
@@ -111,8 +112,8 @@ static void sessions_are_safe_again_once_the_disk_has_room(void **state)
     OK(server_append(1, "a"));
     disk_fault = (struct disk_fault){0};
     server_skip_ms(RETRY_MS);
-    OK(server_append(2, "a"));
-    OK(server_append(3, "a"));
+    for (uint64_t serial = 2; serial <= APPENDS; serial++)
+        OK(server_append(serial, "a"));
     server_kill();
     server_return();
     for (uint64_t serial = 1; serial <= APPENDS; serial++) {

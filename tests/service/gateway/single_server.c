@@ -154,9 +154,9 @@ void server_return(void)
 
 int server_set_up(void **state)
 {
-    const char *temporary = getenv("TMPDIR");
+    const char *temporary = access("/dev/shm", W_OK) == 0 ? "/dev/shm" : "/tmp";
     (void)state;
-    (void)snprintf(directory, sizeof directory, "%s/walrus-journal-XXXXXX", temporary != NULL ? temporary : "/tmp");
+    (void)snprintf(directory, sizeof directory, "%s/walrus-journal-XXXXXX", temporary);
     assert_non_null(mkdtemp(directory));
     server = (struct single_server){.directory_fd = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC)};
     disk_fault = (struct disk_fault){0};

@@ -245,6 +245,27 @@ static void fail_calls_to_unavailable_shard(void)
     puppet_end(puppet);
 }
 
+static void wait_while_no_node_answers(void)
+{
+    struct caller *network = caller_create();
+    struct puppet *puppet = puppet_create();
+    puppet->config.key = (const struct link_key *)network;
+    puppet->config.shard = 2;
+    puppet->refusal = WALRUS_E_TIMED_OUT;
+    puppet->refusal_flags = GATEWAY_RETRY | GATEWAY_SHARDED;
+    MUST(client_create(&puppet->config, &puppet->client, &caller_error));
+    const struct task *open = act((struct task){act_open, puppet->client, "first"});
+    network->is_offline = true;
+    sim_sleep_ms(UNAVAILABLE_MS + 2000);
+    PROMISE(!open->is_done, "a shard does not count as unavailable while the network is down");
+
+    puppet->refusal = WALRUS_OK;
+    network->is_offline = false;
+    sim_sleep_ms(PUPPET_RETURN_MS);
+    puppet_reply_open(puppet, puppet_next(puppet), &puppet->topics[1]);
+    puppet_end(puppet);
+}
+
 /* The changes of the dead process must be shut out before the new one makes any. */
 static void end_predecessor_first(void)
 {
@@ -282,5 +303,6 @@ void drill_client_links(void)
     refuse_nodes_from_before_recovery();
     leave_with_sibling();
     fail_calls_to_unavailable_shard();
+    wait_while_no_node_answers();
     end_predecessor_first();
 }

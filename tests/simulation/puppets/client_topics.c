@@ -183,7 +183,7 @@ static void fail_calls_of_lost_topic(void)
     replace_first_topic(puppet);
     puppet->queues_watches = true;
     puppet_hang_up(puppet);
-    const struct task *unsent = act(batch);
+    const struct task *unsent = act((struct task){append_to_both, puppet->client, .topic = kept, .other_topic = lost});
     const struct task *innocent = act((struct task){task_append, .topic = kept});
     const struct message *watch = puppet_next(puppet);
     puppet_reply_info(puppet, puppet_next(puppet), &puppet->topics[2]);

@@ -20,6 +20,11 @@
 #define MEMBER 1
 #define FORMER_MEMBER 2
 
+/* These exceed the limits of a connection. */
+#define SLOW_REQUESTS 300
+#define SLOW_REPLY_BYTES 40000
+#define FLOOD_CHANGES 15000
+
 struct fake_replica {
     struct client_sessions sessions;
     enum node_standing standing;
@@ -171,6 +176,7 @@ struct hello {
     uint64_t session; /* to resume; 0: a new one */
     struct gateway_names names;
     struct gateway_generations met;
+    uint64_t wishes;
 };
 
 struct guest {
@@ -203,7 +209,7 @@ static struct guest *greet(struct hello hello)
     wire_put_number(&body, GATEWAY_VERSION);
     wire_put_number(&body, guest->session);
     wire_put_number(&body, hello.session != 0);
-    wire_put_number(&body, GATEWAY_NAMES_LOG | GATEWAY_NAMES_GENERATIONS);
+    wire_put_number(&body, GATEWAY_NAMES_LOG | GATEWAY_NAMES_GENERATIONS | hello.wishes);
     wire_put_number(&body, hello.shard);
     wire_put_number(&body, hello.names.log);
     wire_put_number(&body, hello.names.cluster);
@@ -360,6 +366,82 @@ static void refuse_changes(void)
     read_only = false;
 }
 
+static bool holds_requests;
+
+static enum walrus_code answer_slowly(const struct walrus_slice *argument, struct service_reply *reply, void *context,
+                                      struct walrus_error *error)
+{
+    (void)argument, (void)context, (void)error;
+    while (holds_requests)
+        (void)sim_wait(&holds_requests, SIM_NEVER);
+    *reply = (struct service_reply){.data = sim_allocate(SLOW_REPLY_BYTES), .length = SLOW_REPLY_BYTES};
+    return WALRUS_OK;
+}
+
+/* The gateway stops reading, so it does not get the client's pings. */
+static void keep_busy_client(void)
+{
+    struct session_command end;
+    struct guest *guest = enter(1);
+    MUST(service_offer(machine->service, &(struct service_offer){"slow", .handle = answer_slowly}, &caller_error));
+    holds_requests = true;
+    for (uint32_t number = 1; number <= SLOW_REQUESTS; number++) {
+        struct buffer body = {0};
+        row_put_text(&body, "slow");
+        message_send(&guest->link, (struct gateway_header){.kind = GATEWAY_REQUEST, .number = number}, &body);
+    }
+    first->standing = NODE_LEADING;
+    sim_sleep_ms(2 * CLAIM_MS);
+    first->standing = NODE_FOLLOWING;
+    PROMISE(!sessions_end_if_silent(&first->sessions, guest->session | CLIENT_SESSION_BIT, 0, &end),
+            "a client keeps its jobs while the gateway does not read from it");
+
+    holds_requests = false;
+    sim_wake(&holds_requests);
+    for (unsigned count = 0; count < SLOW_REQUESTS; count++) {
+        struct message *reply = message_receive(&guest->link, monotonic_ms() + NOTICE_MS);
+        PROMISE(reply != NULL && reply->header.number != 0, "a client that sends too much gets all its replies");
+        buffer_free(&reply->body);
+    }
+    link_close(&guest->link);
+}
+
+static void append_to_topics(struct sim_node *node, void *argument)
+{
+    struct service_topic one = {.id = 1, .name = "a"};
+    struct service_topic other = {.id = 2, .name = "b"};
+    const struct service_batch_entry batch[] = {{&one}, {&one}, {&other}};
+    (void)argument;
+    service_tell_applied(node->service, &(struct mutation){MUTATION_APPEND_TOPICS, .batch = batch, .count = 3});
+}
+
+static void create_many_names(struct sim_node *node, void *argument)
+{
+    (void)argument;
+    for (unsigned i = 0; i < FLOOD_CHANGES; i++)
+        service_tell_applied(node->service, &(struct mutation){MUTATION_TOPIC_CREATE, .name = "name"});
+}
+
+static bool hears_of(struct guest *guest, enum mutation_kind kind, uint64_t topic_id)
+{
+    const struct message *push = message_receive(&guest->link, monotonic_ms() + NOTICE_MS);
+    return push != NULL && push->header.kind == GATEWAY_PUSH_CHANGE && wire_load64(push->body.bytes) == kind &&
+           wire_load64(push->body.bytes + 4 * sizeof(uint64_t)) == topic_id;
+}
+
+static void tell_of_every_change(void)
+{
+    struct guest *guest = greet((struct hello){1, .wishes = GATEWAY_HEAR_CHANGES | GATEWAY_HEAR_APPENDS});
+    struct guest *of_directory = greet((struct hello){0, .wishes = GATEWAY_HEAR_CHANGES});
+    (void)node_run(machine, append_to_topics, NULL);
+    PROMISE(hears_of(guest, MUTATION_APPEND, 1) && hears_of(guest, MUTATION_APPEND, 2),
+            "a client hears of each topic of a batch");
+    (void)node_run(machine, create_many_names, NULL);
+    PROMISE(hears_of(guest, MUTATION_RELOADED, 0), "a client that falls behind hears that it has missed changes");
+    PROMISE(ask(of_directory, GATEWAY_PING, &(struct buffer){0})->header.number == 1,
+            "no client hears of the names in the directory");
+}
+
 static void revoke_in_directory(void)
 {
     MUST(execute(directory, &(struct session_command){SESSION_REVOKE, .text = credential.name}, &caller_error));
@@ -415,5 +497,7 @@ void drill_gateway(void)
     end_stalled_connections();
     name_only_members();
     refuse_changes();
+    keep_busy_client();
+    tell_of_every_change();
     honour_revocations();
 }
