@@ -263,7 +263,10 @@ class Single(Case):
             client.connect(server.start())
             for kind, request, expected in done:
                 reply = client.call(OPERATE, request)
-                if kind not in ("CURSOR_TAKE", "TAKE_JOBS"):  # their claims are gone, so they run again
+                if kind in ("CURSOR_TAKE", "TAKE_JOBS", "CLAIM", "EXTEND"):
+                    # Their claims are gone, so they run again, and find their cursor closed.
+                    self.assertEqual(reply.code, "DELETED", kind)
+                else:
                     self.assertEqual(results(kind, reply), expected, kind)
             self.assertEqual(contents(server), before)
             self.assertIsNone(client.take(cursor))
