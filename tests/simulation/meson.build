@@ -17,6 +17,14 @@ simulation_sources = files(
   'old_chunks.c',
   'plain_status.c',
   'power.c',
+  'puppets/client_calls.c',
+  'puppets/client_cursors.c',
+  'puppets/client_links.c',
+  'puppets/client_reading.c',
+  'puppets/client_topics.c',
+  'puppets/gateway.c',
+  'puppets/puppet.c',
+  'puppets/scenario_puppets.c',
   'raft_disk.c',
   'raft_links.c',
   'readers.c',
@@ -83,6 +91,8 @@ endforeach
 test('cluster simulation of situations', simulate, args: ['--scenario', 'situations', '--seed', '1', '--seeds', '2'],
   suite: 'long', timeout: 600)
 test('cluster simulation of remote clients', simulate, args: ['--scenario', 'remote', '--seed', '1', '--seeds', '8'],
+  suite: 'long', timeout: 600)
+test('cluster simulation of puppets', simulate, args: ['--scenario', 'puppets', '--seed', '1', '--seeds', '2'],
   suite: 'long', timeout: 600)
 test('cluster simulation of a slow copy', simulate, args: ['--scenario', 'slow-copy', '--seed', '1', '--seeds', '4'],
   suite: 'long', timeout: 600)

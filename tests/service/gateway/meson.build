@@ -10,4 +10,15 @@ foreach name, arguments : {
     depends: [walrusfs, walrus_tool, walrus_cli] + node_libraries, suite: 'tools', timeout: 300)
 endforeach
 
+# The linker makes the journal's writes fail. That does not work across link-time optimization.
+if not get_option('b_lto')
+  journal_wraps = []
+  foreach name : ['clock_gettime', 'fdatasync', 'fsync', 'pwrite64', 'renameat']
+    journal_wraps += '-Wl,--wrap=' + name
+  endforeach
+  test('gateway single server', executable('test_single_server', 'test_single_server.c', 'single_server.c',
+    'single_access.c', 'single_disk.c', 'single_intents.c', link_args: journal_wraps, dependencies: [service_dep, cmocka]),
+    suite: 'unit', timeout: 300)
+endif
+
 test('gateway sessions', executable('test_sessions', 'test_sessions.c', dependencies: [service_dep, cmocka]), suite: 'unit')
