@@ -210,6 +210,52 @@ static void test_a_removed_candidate_leaves_whatever_its_term(void **state)
     assert_true(rig.has_left);
 }
 
+/* Node 2 shows the roster, and says that these nodes answer it. Returns the node that the monitor then asks, or 0. */
+static uint64_t inquiry_after(const struct roster *roster, uint64_t heard, uint64_t also_heard)
+{
+    struct report report = usual_report();
+    report.heard_count = 2;
+    report.heard[0] = heard;
+    report.heard[1] = also_heard;
+    answer(0, report, roster);
+    wake_after(ELECTION_MS);
+    return rig.actions.inquiry.id;
+}
+
+static void test_a_removed_node_finds_a_leader_that_it_does_not_know(void **state)
+{
+    const struct roster roster = {
+        .index = MEMBERS_INDEX + 1,
+        .count = 4,
+        .members = {{2, true, "node2"}, {4, true, "node4"}, {5, true, "node5"}, {3, true, "elsewhere"}}};
+    uint64_t asked = 0;
+    (void)state;
+    for (unsigned i = 0; i < roster.count; i++)
+        asked |= 1U << inquiry_after(&roster, 4, 5);
+    assert_int_equal(asked, 1U << 4 | 1U << 5);
+    assert_int_equal(inquiry_after(&roster, 3, 0), 3);
+    assert_string_equal(rig.actions.inquiry.address, "elsewhere");
+    struct report proof = usual_report();
+    proof.is_leader = proof.is_settled = true;
+    monitor_check_membership(&rig.replica, &proof, &roster);
+    assert_true(rig.has_left);
+}
+
+static void test_only_a_later_roster_after_the_join_leads_to_an_inquiry(void **state)
+{
+    struct roster roster = {.index = MEMBERS_INDEX, .count = 2, .members = {{2, true, "node2"}, {4, true, "node4"}}};
+    (void)state;
+    assert_int_equal(inquiry_after(&roster, 4, 0), 0);
+    roster.index++;
+    rig.replica.identity.joined = false;
+    assert_int_equal(inquiry_after(&roster, 4, 0), 4); /* this answer was asked for as a member */
+    rig.replica.identity.joined = true;
+    assert_int_equal(inquiry_after(&roster, 4, 0), 0);
+    assert_int_equal(inquiry_after(&roster, 4, 0), 4);
+    wake_after(ELECTION_MS);
+    assert_int_equal(rig.actions.inquiry.id, 0);
+}
+
 static void test_a_survivor_stores_a_generation_before_it_counts_the_peer(void **state)
 {
     struct report report = usual_report();
@@ -359,6 +405,8 @@ int main(void)
         TEST(test_a_suspend_a_repair_and_a_full_disk_are_no_stall),
         TEST(test_only_a_current_leaders_committed_roster_removes_the_node),
         TEST(test_a_removed_candidate_leaves_whatever_its_term),
+        TEST(test_a_removed_node_finds_a_leader_that_it_does_not_know),
+        TEST(test_only_a_later_roster_after_the_join_leads_to_an_inquiry),
         TEST(test_a_survivor_stores_a_generation_before_it_counts_the_peer),
         TEST(test_a_digest_counts_only_after_its_chunk),
         cmocka_unit_test(test_answers_may_arrive_byte_by_byte),

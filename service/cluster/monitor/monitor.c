@@ -55,6 +55,37 @@ void monitor_check_membership(struct replica *replica, const struct report *repo
         check_membership(replica, report, roster);
 }
 
+/* A peer before level 3 does not say which members answer it. */
+static bool may_answer(const struct report *report, uint64_t id)
+{
+    bool is_heard = report->level < LEVEL_3;
+    for (unsigned i = 0; i < report->heard_count; i++)
+        is_heard |= report->heard[i] == id;
+    return is_heard;
+}
+
+/*
+ * No leader calls a node that was removed, and the leader may have joined after the node's last Raft entry. Only that
+ * leader can confirm the removal, so the members that this node does not know are asked in turn.
+ */
+static void note_unlisted_member(struct monitor *monitor, const struct report *report, const struct roster *roster)
+{
+    struct replica *replica = monitor->replica;
+    const struct roster *own = &replica->identity.roster;
+    pthread_mutex_lock(&replica->mutex);
+    for (unsigned i = 0; roster->index > own->index && i < roster->count; i++) {
+        const struct roster_member *member = &roster->members[(monitor->inquiry_count + i) % roster->count];
+        const struct roster_member *known = roster_find(own, member->id);
+        const bool is_watched = known != NULL && strcmp(known->address, member->address) == 0;
+        if (is_watched || member->id == replica->config.node_id || !may_answer(report, member->id))
+            continue;
+        monitor->unlisted.id = member->id;
+        memcpy(monitor->unlisted.address, member->address, ADDRESS_MAX);
+        break;
+    }
+    pthread_mutex_unlock(&replica->mutex);
+}
+
 /* The peer knows a run of this node that the directory does not, so the directory is a restored copy. */
 static void check_epoch(struct replica *replica, const struct report *report)
 {
@@ -132,8 +163,10 @@ static void take_answer(struct monitor *monitor, const struct monitor_event *eve
     }
     check_epoch(replica, report);
     /* An answer from before the join would look like a removal. */
-    if (peer->had_joined)
+    if (peer->had_joined) {
         check_membership(replica, report, event->roster);
+        note_unlisted_member(monitor, report, event->roster);
+    }
     /* After the doubt and the roster, because the report can let a vote pass. */
     bool is_kept = keep_report(monitor, event->slot, report, now);
     if (is_kept && report->is_leader && report->level == LEVEL_1 && replica_in_doubt(replica) && !monitor->has_unseated)
@@ -211,21 +244,27 @@ static void begin_probes(struct monitor *monitor, struct clock_pair now, struct 
 }
 
 /*
- * A node in doubt takes no Raft message until the voters have told it the term, so its log cannot tell it who they are.
- * An answer from before the join would look like a removal.
+ * Asks a node that the roster lacks. A leader that calls comes first: a node in doubt takes no Raft message until the
+ * voters have told it the term, so its log cannot tell it who they are. An answer from before the join would look like
+ * a removal.
  */
 static void begin_inquiry(struct monitor *monitor, uint64_t now_ms, struct monitor_actions *actions)
 {
     struct replica *replica = monitor->replica;
-    if (!replica_in_doubt(replica) || now_ms < monitor->inquire_at_ms)
+    if (now_ms < monitor->inquire_at_ms)
         return;
+    actions->inquiry = monitor->unlisted;
+    monitor->unlisted.id = 0;
     pthread_mutex_lock(&replica->mutex);
-    if (replica->identity.joined && replica_has_unlisted_leader_locked(replica, now_ms)) {
+    if (replica_in_doubt(replica) && replica->identity.joined && replica_has_unlisted_leader_locked(replica, now_ms)) {
         actions->inquiry.id = replica->calling_leader.id;
         memcpy(actions->inquiry.address, replica->calling_leader.address, ADDRESS_MAX);
-        monitor->inquire_at_ms = now_ms + replica->config.election_timeout_ms;
     }
     pthread_mutex_unlock(&replica->mutex);
+    if (actions->inquiry.id == 0)
+        return;
+    monitor->inquire_at_ms = now_ms + replica->config.election_timeout_ms;
+    monitor->inquiry_count++;
 }
 
 uint64_t monitor_deadline_ms_locked(const struct monitor *monitor, struct clock_pair now)

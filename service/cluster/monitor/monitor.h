@@ -37,6 +37,8 @@ struct monitor {
     uint64_t looked_ms;     /* of the last MONITOR_WAKE */
     uint64_t members_index; /* of the view at that time */
     uint64_t inquire_at_ms; /* the earliest time for the next inquiry */
+    struct probe unlisted;  /* a node that only a peer's later roster has, for the next inquiry; its id may be 0 */
+    unsigned inquiry_count;
     bool has_unseated;
     struct stalls stalls;
 };
