@@ -74,6 +74,21 @@ static struct upkeep_action request_digest(struct upkeep *upkeep, struct clock_p
     return is_due ? send_command(upkeep, UPKEEP_STAGE_DIGEST, COMMAND_DIGEST) : apply_retention(upkeep, now);
 }
 
+/* The record of a member of the view. A new member gets the place of a node that has left. */
+static struct upkeep_member *recall_member(struct upkeep *upkeep, const struct replica_view *view, uint64_t id)
+{
+    struct upkeep_member *unused = NULL;
+    for (struct upkeep_member *known = upkeep->members; known < upkeep->members + MEMBERS_MAX; known++) {
+        if (known->id == id)
+            return known;
+        if (view_member(view, known->id) == NULL)
+            unused = known;
+    }
+    INVARIANT(unused != NULL);
+    *unused = (struct upkeep_member){.id = id};
+    return unused;
+}
+
 /*
  * Only a committed change of the members shows that a node was removed. The first command of a node that returns can
  * arrive before its first Raft message, so a session that has become active again gets the whole timeout anew.
@@ -85,12 +100,11 @@ static bool must_end(struct upkeep *upkeep, const struct replica_view *view, con
     const struct member *member = view_member(view, session->origin.node);
     if (member == NULL)
         return view->membership_settled && session->state != SESSION_FORGOTTEN;
-    uint64_t *spared_until_ms = &upkeep->spared_until_ms[member - view->members];
-    if (session->state != SESSION_ACTIVE) {
-        *spared_until_ms = now_ms + timeout_ms;
-        return false;
-    }
-    return member->silent_ms >= timeout_ms && now_ms >= *spared_until_ms;
+    struct upkeep_member *known = recall_member(upkeep, view, member->id);
+    if (known->was_released)
+        known->spared_until_ms = now_ms + timeout_ms;
+    known->was_released = session->state != SESSION_ACTIVE;
+    return session->state == SESSION_ACTIVE && member->silent_ms >= timeout_ms && now_ms >= known->spared_until_ms;
 }
 
 /* Ends one session whose node is silent or has been removed. */
@@ -112,6 +126,9 @@ static struct upkeep_action end_session(struct upkeep *upkeep, struct clock_pair
     bool is_member = view_member(&view, origin.node) != NULL;
     /* A leader is never silent to itself. Its consumers would lose the jobs that they are working on. */
     INVARIANT(!is_member || origin.node != replica->config.node_id);
+    /* The node may return before the next round has seen the release. */
+    if (is_member)
+        recall_member(upkeep, &view, origin.node)->was_released = true;
     say(SAY_INFO, "node %" PRIu64 " %s; giving back the entries that its consumers hold", origin.node,
         is_member ? "is silent" : "was removed");
     struct upkeep_action action =

@@ -46,6 +46,13 @@ enum upkeep_stage {
     UPKEEP_STAGE_TRIMMING
 };
 
+/* What the leader remembers of a member's session between rounds. */
+struct upkeep_member {
+    uint64_t id;
+    bool was_released;        /* at the last look, or by a command since then */
+    uint64_t spared_until_ms; /* the session does not end before */
+};
+
 struct upkeep {
     struct replica *replica;
     enum upkeep_stage stage;
@@ -54,7 +61,7 @@ struct upkeep {
     bool lease_ends_soon;
     uint64_t digest_ms; /* when each was last due */
     uint64_t retention_ms;
-    uint64_t spared_until_ms[MEMBERS_MAX]; /* for each member of the view: its session does not end before */
+    struct upkeep_member members[MEMBERS_MAX]; /* in any order */
 };
 
 void upkeep_init(struct upkeep *upkeep, struct replica *replica, uint64_t now_ms);

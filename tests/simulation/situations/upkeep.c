@@ -86,7 +86,59 @@ static void judge_seeking(struct upkeep *upkeep)
     }
 }
 
-void situations_of_upkeep(void)
+/* Runs a round `later_ms` from now. Returns the session that it releases, or 0. */
+static uint64_t find_release(struct upkeep *upkeep, uint64_t later_ms)
+{
+    struct upkeep_event event = {.done = UPKEEP_WAIT, .lease_end_ns = UINT64_MAX};
+    struct clock_pair now = clocks_own();
+    uint64_t released = 0;
+    now.monotonic_ns += (int64_t)(later_ms * MS_NS);
+    do {
+        const struct upkeep_action action = upkeep_step(upkeep, &event, now);
+        if (action.kind == UPKEEP_SEND && action.command == COMMAND_RELEASE)
+            released = action.session;
+        event.done = action.kind;
+    } while (event.done != UPKEEP_WAIT);
+    return released;
+}
+
+/* The first command of a node that returns makes its session active, while Raft may still take it for silent. */
+static void judge_return(void)
+{
+    struct replica *replica = situation_replica();
+    struct replica_view *view = &replica->view;
+    struct member *last = &view->members[view->member_count - 1];
+    struct session *session = &sessions[0];
+    struct upkeep upkeep;
+    if (last->id == view->id)
+        return;
+    replica->config.claim_timeout_ms = CLAIM_MS;
+    replica->config.retention_interval_ms = SIM_LONG_MS;
+    replica->leading_term = SITUATION_TERM;
+    view->role = ROLE_LEADER;
+    last->silent_ms = CLAIM_MS;
+    *session = (struct session){.origin = {last->id, 1, SESSION_BASE + last->id}, .state = SESSION_ACTIVE};
+    replica->machine.sessions = session;
+    replica->machine.session_count = 1;
+    upkeep_init(&upkeep, replica, clocks_ms(clocks_own()));
+    judge_seeking(&upkeep);
+    RULE(find_release(&upkeep, 0) == session->origin.session, "the jobs of a silent node come back");
+    /* The next round may see the release or come after the return, and it may be late. */
+    if (sim_percent(50)) {
+        session->state = SESSION_RELEASED;
+        RULE(find_release(&upkeep, 0) == 0, "a session is released once");
+        session->state = SESSION_ACTIVE;
+    }
+    if (view->members[0].id != view->id && sim_percent(50))
+        view->members[0] = view->members[--view->member_count];
+    const uint64_t return_ms = sim_below(3 * (uint64_t)CLAIM_MS);
+    RULE(find_release(&upkeep, return_ms) == 0 && find_release(&upkeep, return_ms + CLAIM_MS - 1) == 0,
+         "a node that returns keeps the jobs that it takes");
+    RULE(find_release(&upkeep, return_ms + CLAIM_MS) == session->origin.session,
+         "a node that stays silent after one command loses its jobs again");
+}
+
+static void judge_rounds(void)
 {
     struct replica *replica = make_leader();
     const bool may_decide = replica_leads(replica) && replica->state.copy == COPY_SERVING;
@@ -97,15 +149,12 @@ void situations_of_upkeep(void)
         run_round(replica, &upkeep, may_decide);
     for (unsigned i = 0; may_decide && replica->view.role == ROLE_LEADER && i < SITUATION_NODES_MAX; i++)
         RULE(sessions[i].state == due_state(replica, &sessions[i]), "the jobs of a silent or removed node come back");
-    /* The first command of a node that returns makes its session active, while Raft may still take it for silent. */
-    run_round(replica, &upkeep, may_decide);
-    for (unsigned i = 0; i < SITUATION_NODES_MAX; i++) {
-        if (sessions[i].state != SESSION_RELEASED)
-            continue;
-        sessions[i].state = SESSION_ACTIVE;
-        run_round(replica, &upkeep, may_decide);
-        RULE(sessions[i].state != SESSION_RELEASED, "a node that returns keeps the jobs that it takes");
-    }
     outbox_stall(replica->outbox);
     judge_seeking(&upkeep);
+}
+
+void situations_of_upkeep(void)
+{
+    judge_rounds();
+    judge_return();
 }
