@@ -1,9 +1,15 @@
 """Follows a dead letter that one log refuses because its target is too open, and that shards keep in transit."""
+import collections
 import os
+import re
 
 import rules
 import views
 from rules import demand
+
+# For each side, the number of dead letters of some topics. And how often a courier has refused a target.
+Tally = collections.namedtuple("Tally", "letters complaints")
+COMPLAINT = re.compile(r"cannot forward dead letters to .*admits users who may not read")
 
 
 class Parted(Exception):
@@ -20,21 +26,25 @@ def private_source(pair, step, file):
             os.path.isfile(f"{pair.reference.mount}/{topic}") and not rules.is_public(pair.reference, topic)]
 
 
+def count_complaints(pair):
+    return sum(len(COMPLAINT.findall(node.messages())) for node in pair.tested.nodes)
+
+
 def moved_from(pair, topics):
-    """The number of their dead letters on each side."""
-    return [sum(int(value) for topic in topics for key, value in views.figures(side, topic).items()
-                if key.endswith(".dead_letters")) for side in pair.sides]
+    letters = [sum(int(value) for topic in topics for key, value in views.figures(side, topic).items()
+                   if key.endswith(".dead_letters")) for side in pair.sides]
+    return Tally(letters, count_complaints(pair) if topics else 0)
 
 
-def check(pair, source, moved_before):
+def check(pair, source, before):
     """If only the shards have moved a letter, it must stay out of its target until that is closed, and then arrive."""
     def surplus():
         return sum(pair.letter_counts(pair.tested).values()) - sum(pair.letter_counts(pair.reference).values())
 
     def has_complained():
-        return any("admits users who may not read" in node.messages() for node in pair.tested.nodes)
+        return count_complaints(pair) > before.complaints
 
-    gains = [after - before for before, after in zip(moved_before, moved_from(pair, source))]
+    gains = [now - then for then, now in zip(before.letters, moved_from(pair, source).letters)]
     if gains[1] <= gains[0] or not pair.letters:
         return
     pair.accept("waiting letter")

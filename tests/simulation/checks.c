@@ -7,6 +7,7 @@
 
 #include "service/base/crc.h"
 #include "service/cluster/raft/leader.h"
+#include "service/cluster/replica/space.h"
 #include "tests/simulation/groups.h"
 #include "tests/simulation/raft_io.h"
 
@@ -137,6 +138,43 @@ static void check_doubt(struct sim_replica *own, struct group *group)
               "node %" PRIu64 " votes in shard %" PRIu64 " again, but has not stored entry %" PRIu64, own->node->id,
               own->replica->id, *doubted_at - 1);
     *doubted_at = 0;
+}
+
+/* What the file keeper has done in one run of a replica. */
+struct keeper_record {
+    uint64_t run;
+    unsigned doubtful_rounds; /* in a row that began with a doubt which was not stored */
+    bool has_failed_to_store;
+};
+
+static struct keeper_record *keeper_record_of(const struct replica *replica)
+{
+    static struct keeper_record records[SIM_NODES_MAX + 1][SIM_SHARDS_MAX + 1];
+    struct keeper_record *record = &records[replica->config.node_id][replica->id];
+    if (record->run != outbox_origin(replica->outbox)->session)
+        *record = (struct keeper_record){.run = outbox_origin(replica->outbox)->session};
+    return record;
+}
+
+REPLACE(enum walrus_code, replica_store_identity, struct replica *replica, struct walrus_error *error)
+{
+    enum walrus_code code = REAL(replica_store_identity)(replica, error);
+    if (code != WALRUS_OK && replica->outbox != NULL)
+        keeper_record_of(replica)->has_failed_to_store = true;
+    return code;
+}
+
+/* check_doubt() excuses a doubt until it is stored, so that must happen in the file keeper's next round. */
+REPLACE(void, space_check, struct replica *replica)
+{
+    if (replica_is_running(replica)) {
+        struct keeper_record *record = keeper_record_of(replica);
+        const bool is_unstored = replica_in_doubt(replica) && !replica->stored_identity.in_doubt;
+        record->doubtful_rounds = is_unstored ? record->doubtful_rounds + 1 : 0;
+        SIM_CHECK(record->doubtful_rounds <= 1 || record->has_failed_to_store,
+                  "node %" PRIu64 " does not store its doubt in shard %" PRIu64, replica->config.node_id, replica->id);
+    }
+    REAL(space_check)(replica);
 }
 
 /*
