@@ -451,32 +451,28 @@ static void commits_with_a_text_go_on_when_the_disk_is_full(void **state)
     temp_log_close(temp);
 }
 
-static void a_full_disk_never_brings_back_a_replaced_offset(void **state)
+/* Returns the topic "t", whose offset -1 is only in the notes. Commits on the topic "u" have used up their space. */
+static struct walrus_topic *open_with_full_notes(struct temp_log *temp)
 {
-    static char text[1000];
-    struct temp_log *temp = *state;
-    struct memory_disk_knobs *knobs = memory_disk_knobs(temp->disk);
+    char text[1000] = {0};
+    memset(text, 'x', sizeof(text) - 1);
     temp_log_open(temp);
     struct walrus_topic *topic = filled_topic(temp, "t", ENTRIES);
     struct walrus_topic *other = filled_topic(temp, "u", ENTRIES);
     OK(commit(topic, "g", -1, ""));
-    memset(text, 'x', sizeof(text) - 1);
     OK(commit(other, "g", 0, ""));
-    knobs->capacity_bytes = 1;
-    for (int i = 0; i < 30; i++) /* uses up the space that the file of notes has */
+    memory_disk_knobs(temp->disk)->capacity_bytes = 1;
+    for (int i = 0; i < 30; i++)
         OK(commit(other, "g", 0, text));
-
-    for (int retry = 1; retry <= 4; retry++) {
-        const struct walrus_commit commits[] = {{topic, 0, {text, retry > 2}}, {other, retry}};
-        FAILS(WALRUS_E_NO_SPACE, walrus_offsets_commit(temp->log, "g", 0, commits, 2, NULL, &failure));
-        expect_offset(topic, -1, "");
-        expect_offset(other, retry, "");
-    }
-    OK(commit(topic, "g", -1, "the same offset"));
-
-    knobs->capacity_bytes = 0;
-    OK(commit(topic, "g", 0, ""));
     walrus_topic_close(other);
+    return topic;
+}
+
+/* Closes the topic and the log. */
+static void expect_commit_once_there_is_room(struct temp_log *temp, struct walrus_topic *topic)
+{
+    memory_disk_knobs(temp->disk)->capacity_bytes = 0;
+    OK(commit(topic, "g", 0, ""));
     walrus_topic_close(topic);
     reopen(temp);
     topic = line_topic(temp, "t");
@@ -485,20 +481,28 @@ static void a_full_disk_never_brings_back_a_replaced_offset(void **state)
     temp_log_close(temp);
 }
 
+static void a_full_disk_never_brings_back_a_replaced_offset(void **state)
+{
+    struct temp_log *temp = *state;
+    struct walrus_topic *topic = open_with_full_notes(temp);
+    struct walrus_topic *other = line_topic(temp, "u");
+
+    for (int retry = 1; retry <= 4; retry++) {
+        const struct walrus_commit commits[] = {{topic, 0, {"x", retry > 2}}, {other, retry}};
+        FAILS(WALRUS_E_NO_SPACE, walrus_offsets_commit(temp->log, "g", 0, commits, 2, NULL, &failure));
+        expect_offset(topic, -1, "");
+        expect_offset(other, retry, "");
+    }
+    OK(commit(topic, "g", -1, "the same offset"));
+    walrus_topic_close(other);
+
+    expect_commit_once_there_is_room(temp, topic);
+}
+
 static void a_cursor_does_not_return_to_an_offset_that_only_the_file_has(void **state)
 {
-    static char text[1000];
     struct temp_log *temp = *state;
-    struct memory_disk_knobs *knobs = memory_disk_knobs(temp->disk);
-    temp_log_open(temp);
-    struct walrus_topic *topic = filled_topic(temp, "t", ENTRIES);
-    struct walrus_topic *other = filled_topic(temp, "u", ENTRIES);
-    OK(commit(topic, "g", -1, ""));
-    memset(text, 'x', sizeof(text) - 1);
-    OK(commit(other, "g", 0, ""));
-    knobs->capacity_bytes = 1;
-    for (int i = 0; i < 30; i++) /* uses up the space that the file of notes has */
-        OK(commit(other, "g", 0, text));
+    struct walrus_topic *topic = open_with_full_notes(temp);
 
     OK(commit(topic, "g", 5, ""));
     FAILS(WALRUS_E_NO_SPACE, commit(topic, "g", 0, ""));
@@ -508,15 +512,7 @@ static void a_cursor_does_not_return_to_an_offset_that_only_the_file_has(void **
     FAILS(WALRUS_E_NO_SPACE, commit(topic, "g", 0, "zero"));
     expect_offset(topic, 3, "three");
 
-    knobs->capacity_bytes = 0;
-    OK(commit(topic, "g", 0, ""));
-    walrus_topic_close(other);
-    walrus_topic_close(topic);
-    reopen(temp);
-    topic = line_topic(temp, "t");
-    expect_offset(topic, 0, "");
-    walrus_topic_close(topic);
-    temp_log_close(temp);
+    expect_commit_once_there_is_room(temp, topic);
 }
 
 static void damaged_notes_never_move_a_cursor(void **state)
