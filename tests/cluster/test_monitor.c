@@ -256,6 +256,32 @@ static void test_only_a_later_roster_after_the_join_leads_to_an_inquiry(void **s
     assert_int_equal(rig.actions.inquiry.id, 0);
 }
 
+static void test_a_node_stops_but_keeps_its_copy_if_it_is_expected_elsewhere(void **state)
+{
+    struct roster roster = rig.replica.identity.roster;
+    struct report proof = usual_report();
+    (void)state;
+    proof.is_leader = proof.is_settled = true;
+    (void)snprintf(roster.members[0].address, ADDRESS_MAX, "elsewhere");
+    answer(0, proof, &roster);
+    assert_true(replica_has_failed(&rig.replica) && !rig.has_left);
+}
+
+/* Such a leader would never send again what the node has lost. */
+static void test_a_node_in_doubt_unseats_a_leader_of_level_1_once(void **state)
+{
+    const struct report leader = {.answers = true, .level = LEVEL_1, .is_leader = true, .term = TERM};
+    const uint64_t successors[] = {0, 3, 0};
+    (void)state;
+    answer(1, usual_report(), &rig.replica.identity.roster);
+    for (size_t i = 0; i < sizeof successors / sizeof successors[0]; i++) {
+        answer(0, leader, &(struct roster){0});
+        wake_after(HEARTBEAT_MS);
+        assert_int_equal(rig.monitor.peers[0].probe.transfer_id, successors[i]);
+        rig.replica.state.vote = VOTE_IN_DOUBT;
+    }
+}
+
 static void test_a_survivor_stores_a_generation_before_it_counts_the_peer(void **state)
 {
     struct report report = usual_report();
@@ -358,6 +384,50 @@ static void test_a_digest_counts_only_after_its_chunk(void **state)
     assert_int_equal(status.report.digests[0].index, 20);
 }
 
+/* This node has the sum 1 at the index, and its peers have these. The node `copy` has taken a peer's state. */
+static void compare_sums(uint64_t index, uint64_t second, uint64_t third, uint64_t copy)
+{
+    const uint64_t sums[] = {second, third};
+    rig.replica.machine.applied_index = index;
+    rig.replica.machine.digests[0] = (struct digest){index, 1};
+    for (unsigned slot = 0; slot < 2; slot++) {
+        struct report report = usual_report();
+        report.digests[0] = (struct digest){sums[slot] != 0 ? index : 0, sums[slot]};
+        report.copied_index = slot + 2 == copy ? MEMBERS_INDEX : 0;
+        answer(slot, report, &rig.replica.identity.roster);
+    }
+    wake_after(HEARTBEAT_MS);
+}
+
+static void test_a_copy_of_a_peers_state_gives_nobody_a_majority(void **state)
+{
+    const struct repair_state *repair = &rig.replica.repair;
+    (void)state;
+    compare_sums(20, 2, 2, 3);
+    assert_true(repair->is_disputed && !repair->has_diverged);
+    compare_sums(21, 2, 1, 3);
+    assert_true(repair->is_disputed);
+    compare_sums(22, 2, 1, 0);
+    assert_false(repair->is_disputed);
+    compare_sums(23, 2, 2, 0);
+    assert_true(repair->has_diverged);
+}
+
+static void test_a_copy_is_confirmed_by_a_later_digest_that_the_others_share(void **state)
+{
+    struct status status;
+    (void)state;
+    rig.replica.identity.copied_index = 20;
+    compare_sums(20, 1, 1, 0);
+    compare_sums(21, 1, 0, 0);
+    compare_sums(22, 1, 2, 0);
+    assert_true(rig.replica.repair.is_disputed);
+    status_gather(&rig.replica, 2, 0, &status);
+    assert_int_equal(status.report.copied_index, 20);
+    compare_sums(23, 1, 1, 3);
+    assert_int_equal(rig.replica.identity.copied_index, 0);
+}
+
 /* The monitor's one thread must not wait for the rest of an answer. */
 static void test_answers_may_arrive_byte_by_byte(void **state)
 {
@@ -407,8 +477,12 @@ int main(void)
         TEST(test_a_removed_candidate_leaves_whatever_its_term),
         TEST(test_a_removed_node_finds_a_leader_that_it_does_not_know),
         TEST(test_only_a_later_roster_after_the_join_leads_to_an_inquiry),
+        TEST(test_a_node_stops_but_keeps_its_copy_if_it_is_expected_elsewhere),
+        TEST(test_a_node_in_doubt_unseats_a_leader_of_level_1_once),
         TEST(test_a_survivor_stores_a_generation_before_it_counts_the_peer),
         TEST(test_a_digest_counts_only_after_its_chunk),
+        TEST(test_a_copy_of_a_peers_state_gives_nobody_a_majority),
+        TEST(test_a_copy_is_confirmed_by_a_later_digest_that_the_others_share),
         cmocka_unit_test(test_answers_may_arrive_byte_by_byte),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

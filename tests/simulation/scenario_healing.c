@@ -148,7 +148,7 @@ static void configure_damage(void)
 static void check_only_victim_is_harmed(void)
 {
     for (const struct sim_replica *own = sim.replicas; own != NULL; own = own->next) {
-        SIM_CHECK(own->node == victim || !own->replica->repair.has_diverged,
+        SIM_CHECK(own->node == victim || own->node->may_differ || !own->replica->repair.has_diverged,
                   "node %" PRIu64 " gives up its state, although the majority has it", own->node->id);
         SIM_CHECK(own->node == victim || !suspects_exist(&own->replica->repair.suspects) ||
                       !replica_is_loaded(own->replica),
@@ -180,6 +180,9 @@ const struct scenario damage_scenario = {.name = "damage",
 /* ---- a replica that differs ---- */
 
 static bool falsifies; /* the victim's next entry of the topic */
+static uint64_t falsified_index;
+static bool has_spread;     /* another node has copied from one that may differ */
+static bool has_sound_node; /* that the operator can keep */
 
 /* As bad memory would, it changes an entry between Raft and the state machine. Every checksum then fits. */
 REPLACE(void, applier_apply, struct applier *applier, uint64_t index, const void *bytes, size_t size)
@@ -194,6 +197,7 @@ REPLACE(void, applier_apply, struct applier *applier, uint64_t index, const void
     memcpy(copy, bytes, size);
     memcpy(copy + (text - (const char *)bytes), WRONG_TEXT, sizeof WRONG_TEXT);
     falsifies = false;
+    falsified_index = index;
     victim->may_differ = true;
     sim_note("entry %" PRIu64 " is falsified", index);
     sim_count("entries falsified");
@@ -205,6 +209,16 @@ static void falsify(void)
 {
     falsifies = true;
     append_more();
+}
+
+/* Another node falls behind the Raft log meanwhile, so it may copy the victim's state before any digest. */
+static void falsify_beside_laggard(void)
+{
+    network_divide(NODE_BIT(drill_next(victim)), false);
+    falsifies = true;
+    for (unsigned i = 0; i < 24 && !sim.is_calm; i++)
+        (void)drill_append(victim, TOPIC, SOUND_TEXT);
+    network_heal();
 }
 
 static uint64_t free_bytes; /* of the victim, while its disk is full; otherwise 0 */
@@ -229,6 +243,15 @@ static void fill_disk(void)
     empty_disk();
 }
 
+static void note_donor(const char *address)
+{
+    FOR_EACH_NODE(donor)
+    {
+        if (donor->may_differ && sim_own_node() != victim && strcmp(donor->config.address, address) == 0)
+            sim_own_node()->may_differ = has_spread = true;
+    }
+}
+
 /*
  * A copy of a large log takes minutes. Meanwhile the disk may get room, and late reports may outvote the node. If they
  * do not, it takes the peer's state before any digest has shown the difference.
@@ -247,6 +270,8 @@ REPLACE(enum walrus_code, fetch_image, struct replica *replica, const struct fet
     enum walrus_code code = REAL(fetch_image)(replica, order, image, error);
     if (code == WALRUS_OK)
         stored_note_fetch(replica, order, *image);
+    if (code == WALRUS_OK && order->address != NULL)
+        note_donor(order->address);
     if (code == WALRUS_OK && sim_own_node()->copy_ms > 0)
         sim_sleep_ms(sim_own_node()->copy_ms);
     return code;
@@ -264,35 +289,85 @@ static void compare_digests(void)
         (void)node_request(node, CLUSTER_DIGEST_REQUEST, NULL, NULL, NULL);
 }
 
-/* A node that copied the victim's state would give it a majority, so no node may fall behind the Raft log. */
 static void configure_difference(void)
 {
     configure_damage();
     sim.settings.tolerates = is_lack_of_space;
     sim.settings.large_per_mille = 0;
-    sim.settings.config.raft_log_bytes = 16 << 20;
+}
+
+/* Whether each node has a state and copies none, and the victim has passed the falsified entry. */
+static bool is_at_rest(void)
+{
+    FOR_EACH_NODE(node)
+    {
+        const struct replica *replica = drill_replica(node);
+        if (node->state != NODE_RUNNING || replica->state.copy != COPY_SERVING || replica->repair.offered_index > 0 ||
+            replica->identity.keeps_nothing || replica->space.is_starved)
+            return false;
+    }
+    return drill_replica(victim)->machine.applied_index >= falsified_index;
 }
 
 static bool has_same_input(void)
 {
-    const struct replica *own = drill_replica(victim);
-    const struct replica *other = drill_replica(drill_next(victim));
-    return own != NULL && other != NULL && replica_is_loaded(own) && own->machine.input_sum == other->machine.input_sum;
+    bool is_same = true;
+    FOR_EACH_NODE(node)
+    is_same &= drill_replica(node)->machine.input_sum == drill_replica(victim)->machine.input_sum;
+    return is_same;
+}
+
+/* With a wrong node and a copy among three voters, no majority can show which state is right. */
+static bool needs_operator(void)
+{
+    bool has_copy = false;
+    bool is_disputed = false;
+    FOR_EACH_NODE(node)
+    {
+        has_copy |= node != victim && drill_replica(node)->identity.copied_index != 0;
+        is_disputed |= drill_replica(node)->repair.is_disputed;
+    }
+    return has_spread || (has_copy && is_disputed);
+}
+
+/* This stands for a recovery from the node that the operator chooses. It runs as an observation, so nothing interrupts
+ * it. */
+static const char *keep_one_state(void)
+{
+    const struct sim_node *kept = drill_next(victim);
+    if (kept->may_differ)
+        kept = drill_next(kept);
+    has_sound_node &= !kept->may_differ;
+    FOR_EACH_NODE(node)
+    {
+        if (node != kept && node->may_differ)
+            health_report_divergence(drill_replica(node), drill_replica(node)->machine.applied_index);
+    }
+    sim_count(has_sound_node ? "differences left to an operator" : "differences that all nodes may have copied");
+    return NULL;
 }
 
 /* Mostly an operator compares the nodes, because the wait for the leader's own digest takes most of a run's time. */
 static void await_agreement(void)
 {
     bool is_verified = sim_percent(80);
+    bool has_chosen = false;
     uint64_t end_ms = sim_now_ms() + DIGEST_WAIT_MS;
     falsifies = false;
-    while (!has_same_input()) {
+    has_sound_node = true;
+    while (!is_at_rest() || !has_same_input() || (has_spread && !has_chosen)) {
         SIM_CHECK(sim_now_ms() < end_ms, "node %" PRIu64 " goes on with a state that differs", victim->id);
+        if (!has_chosen && is_at_rest() && needs_operator()) {
+            (void)fiber_observe(keep_one_state);
+            has_chosen = true;
+            end_ms = sim_now_ms() + DIGEST_WAIT_MS;
+        }
         if (is_verified)
             compare_digests();
         sim_sleep_ms(2 * sim_election_ms());
     }
-    victim->may_differ = false;
+    FOR_EACH_NODE(node)
+    node->may_differ = !has_sound_node;
 }
 
 static bool has_checked_entries(void)
@@ -379,7 +454,8 @@ static void fail_read_of_entries(void)
 static void finish_difference(void)
 {
     DRILL_AWAIT(has_checked_entries(), DIGEST_WAIT_MS, "node %" PRIu64 " does not compare its entries", victim->id);
-    read_everywhere();
+    if (has_sound_node)
+        read_everywhere();
     if (drill_info(victim, TOPIC).next_sequence == 0)
         return;
     if (sim_percent(15))
@@ -395,6 +471,7 @@ const struct scenario difference_scenario = {.name = "difference",
                                              .faults = (const struct fault[]){{"falsified entry", 12, falsify},
                                                                               {"digest", 12, compare_digests},
                                                                               {"full disk", 6, fill_disk},
+                                                                              {"laggard", 4, falsify_beside_laggard},
                                                                               {0}},
                                              .check = check_only_victim_is_harmed,
                                              .calm = await_agreement,

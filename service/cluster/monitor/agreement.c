@@ -22,17 +22,44 @@ static const struct digest *find_digest(const struct digest digests[DIGESTS_KEPT
     return NULL;
 }
 
-/* How many other voters have this digest. */
+static bool has_digest(const struct report *report, struct digest digest)
+{
+    const struct digest *theirs = find_digest(report->digests, digest.index);
+    return theirs != NULL && theirs->sum == digest.sum;
+}
+
+/* How many other voters have this digest, apart from unconfirmed copies. */
 static unsigned count_digest_locked(struct replica *replica, struct digest digest)
 {
     const struct roster *roster = &replica->identity.roster;
     unsigned count = 0;
     for (unsigned i = 0; i < roster->count; i++) {
-        const struct digest *theirs =
-            find_digest(replica_report_locked(replica, roster->members[i].id)->digests, digest.index);
-        count += roster->members[i].is_voter && theirs != NULL && theirs->sum == digest.sum;
+        const struct report *report = replica_report_locked(replica, roster->members[i].id);
+        count += roster->members[i].is_voter && report->copied_index == 0 && has_digest(report, digest);
     }
     return count;
+}
+
+static bool is_unanimous_locked(struct replica *replica, struct digest digest)
+{
+    const struct roster *roster = &replica->identity.roster;
+    for (const struct roster_member *member = roster->members; member < roster->members + roster->count; member++) {
+        if (member->is_voter && member->id != replica->config.node_id &&
+            !has_digest(replica_report_locked(replica, member->id), digest))
+            return false;
+    }
+    return true;
+}
+
+static void confirm_copy_locked(struct replica *replica, const struct digest own[DIGESTS_KEPT])
+{
+    struct identity *identity = &replica->identity;
+    for (unsigned i = 0; identity->copied_index != 0 && i < DIGESTS_KEPT && own[i].index > identity->copied_index;
+         i++) {
+        if (2 * count_digest_locked(replica, own[i]) > roster_voters(&identity->roster) ||
+            is_unanimous_locked(replica, own[i]))
+            identity->copied_index = 0;
+    }
 }
 
 /* The index of a digest in which a majority differs from this node, or 0. */
@@ -71,7 +98,10 @@ static struct difference find_difference_locked(struct replica *replica, const s
         uint64_t index = report->answers ? compare(own, report) : 0;
         if (index != 0)
             found = (struct difference){.peer = member->id, .index = index};
-        agreeing += member->is_voter && index == 0 && (report->answers || member->id == replica->config.node_id);
+        if (member->id == replica->config.node_id)
+            agreeing += member->is_voter && replica->identity.copied_index == 0;
+        else
+            agreeing += member->is_voter && index == 0 && report->answers && report->copied_index == 0;
     }
     found.is_disputed = found.peer != 0 && 2 * agreeing <= roster_voters(roster);
     return found;
@@ -86,6 +116,7 @@ void agreement_check(struct replica *replica)
     for (unsigned i = 1; i < DIGESTS_KEPT; i++)
         INVARIANT(own[i].index <= own[i - 1].index);
     pthread_mutex_lock(&replica->mutex);
+    confirm_copy_locked(replica, own);
     uint64_t outvoted_index = find_outvoted_locked(replica, own);
     if (outvoted_index != 0) {
         /* The node gives up all its blocks now. Two majorities with different digests cannot exist. */

@@ -18,6 +18,10 @@ static void report_machine(struct replica *replica, uint64_t asker, struct statu
             report->our_epoch = machine->sessions[i].origin.epoch;
     }
     pthread_mutex_unlock(&machine->mutex);
+    /* After the digests, so that none of a copied state goes out without this mark. */
+    pthread_mutex_lock(&replica->mutex);
+    report->copied_index = replica->identity.copied_index;
+    pthread_mutex_unlock(&replica->mutex);
     report->is_loaded = replica_is_loaded(replica);
     report->state_index = report->is_loaded ? machine->applied_index : 0;
 }

@@ -287,6 +287,7 @@ static const struct status_field peer_fields[] = {
     {"run", NUMBER(report.run)},
     {"your_epoch", NUMBER(report.our_epoch), .omits_zero = true},
     {"digests", print_digests, read_digests, AT(report.digests)},
+    {"copied_index", NUMBER(report.copied_index), .omits_zero = true},
     {"generation", NUMBER(report.generation.number)},
     {"generation_id", NUMBER(report.generation.id)},
     {"generation_term", NUMBER(report.generation.term)},

@@ -150,8 +150,25 @@ static struct upkeep_action end_leases(struct upkeep *upkeep, uint64_t end_ns, s
     return end_session(upkeep, now);
 }
 
+/* A copy of a peer's state counts in no majority until a digest has confirmed it, so it does not wait for the leader's.
+ */
+static bool has_new_copy(struct upkeep *upkeep)
+{
+    struct replica *replica = upkeep->replica;
+    pthread_mutex_lock(&replica->mutex);
+    const uint64_t copied_index = replica->identity.copied_index;
+    pthread_mutex_unlock(&replica->mutex);
+    if (copied_index == 0 || copied_index == upkeep->copied_index || replica->state.copy != COPY_SERVING ||
+        replica->machine.applied_index < copied_index || replica->machine.level < LEVEL_2)
+        return false;
+    upkeep->copied_index = copied_index;
+    return true;
+}
+
 static struct upkeep_action begin_round(struct upkeep *upkeep)
 {
+    if (has_new_copy(upkeep))
+        return send_command(upkeep, UPKEEP_STAGE_CONFIRMING, COMMAND_DIGEST);
     if (!upkeep_may_decide(upkeep->replica))
         return rest(upkeep);
     return enter(upkeep, UPKEEP_STAGE_READING, (struct upkeep_action){.kind = UPKEEP_READ_LEASES});
@@ -196,6 +213,8 @@ struct upkeep_action upkeep_step(struct upkeep *upkeep, const struct upkeep_even
         return seek_majority(upkeep);
     case UPKEEP_STAGE_SEEKING:
         return event->code == WALRUS_OK ? note_majority(upkeep) : pause_seeking(upkeep);
+    case UPKEEP_STAGE_CONFIRMING:
+        return rest(upkeep);
     case UPKEEP_STAGE_RESTING:
         return outbox_is_stalled(upkeep->replica->outbox) ? seek_majority(upkeep) : begin_round(upkeep);
     case UPKEEP_STAGE_READING:

@@ -35,8 +35,9 @@ struct upkeep_event {
 
 /* What the last action was for. A leader's round goes through the stages after UPKEEP_STAGE_RESTING in order. */
 enum upkeep_stage {
-    UPKEEP_STAGE_ALONE,   /* no barrier has got through yet, or the last one has failed */
-    UPKEEP_STAGE_SEEKING, /* a majority */
+    UPKEEP_STAGE_ALONE,      /* no barrier has got through yet, or the last one has failed */
+    UPKEEP_STAGE_SEEKING,    /* a majority */
+    UPKEEP_STAGE_CONFIRMING, /* a copy of a peer's state */
     UPKEEP_STAGE_RESTING,
     UPKEEP_STAGE_READING,
     UPKEEP_STAGE_LEASES,
@@ -61,6 +62,7 @@ struct upkeep {
     bool lease_ends_soon;
     uint64_t digest_ms; /* when each was last due */
     uint64_t retention_ms;
+    uint64_t copied_index; /* of the last copy of a peer's state for which this node has asked for a digest */
     struct upkeep_member members[MEMBERS_MAX]; /* in any order */
 };
 

@@ -29,7 +29,7 @@ struct pass {
 };
 
 struct judges {
-    struct roster present; /* the other voters that answer and know the call */
+    struct roster present; /* the other voters that answer, know the call, and are no unconfirmed copy */
     unsigned voter_count;
     unsigned other_count; /* the voters apart from this node, which may be a standby */
 };
@@ -69,7 +69,7 @@ static void find_judges(struct replica *replica, struct judges *judges)
         if (!member->is_voter || member->id == replica->config.node_id)
             continue;
         judges->other_count++;
-        if (report->answers && report->level >= LEVEL_4)
+        if (report->answers && report->level >= LEVEL_4 && report->copied_index == 0)
             judges->present.members[judges->present.count++] = *member;
     }
     judges->voter_count = roster_voters(roster);

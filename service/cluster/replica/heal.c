@@ -234,6 +234,19 @@ static struct fetch_order order_replacement(struct healer *healer, uint64_t inde
     return order;
 }
 
+/* The mark is stored before the state, so that a restart does not forget it. agreement.h says what it is for. */
+static void mark_as_copy(struct replica *replica, uint64_t index)
+{
+    pthread_mutex_lock(&replica->mutex);
+    const struct roster_member *self = roster_find(&replica->identity.roster, replica->config.node_id);
+    const bool is_voter = self != NULL && self->is_voter;
+    if (is_voter)
+        replica->identity.copied_index = index;
+    pthread_mutex_unlock(&replica->mutex);
+    if (is_voter)
+        (void)replica_store_identity(replica, NULL);
+}
+
 static bool replace(struct healer *healer, uint64_t index)
 {
     const struct fetch_order order = order_replacement(healer, index);
@@ -249,6 +262,8 @@ static bool replace(struct healer *healer, uint64_t index)
     /* The peer's state takes the place of the sums that would have shown a wrong block. A new node has no blocks. */
     if (image != NULL && !order.keeps_nothing && node_files_have_log(&healer->replica->files))
         cross_check_owe(&healer->cross_check);
+    if (image != NULL)
+        mark_as_copy(healer->replica, image->index);
     return install(healer, image, LOAD_ALL, &order);
 }
 

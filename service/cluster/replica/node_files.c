@@ -190,6 +190,7 @@ static enum walrus_code read_identity(const struct node_files *files, const char
         identity->promised = wire_number(&from);
         identity->given_up_by = wire_number(&from);
         identity->replaced_id = wire_number(&from);
+        identity->copied_index = wire_number(&from);
     }
     buffer_free(&bytes);
     return code;
@@ -237,6 +238,7 @@ enum walrus_code node_files_write_identity(const struct node_files *files, const
     wire_put_number(&bytes, identity->promised);
     wire_put_number(&bytes, identity->given_up_by);
     wire_put_number(&bytes, identity->replaced_id);
+    wire_put_number(&bytes, identity->copied_index);
     enum walrus_code code = write_file(files, "identity.copy", &bytes, error);
     if (code == WALRUS_OK)
         code = write_file(files, "identity", &bytes, error);

@@ -264,7 +264,8 @@ bool replica_identity_is_stored(struct replica *replica)
     pthread_mutex_lock(&replica->mutex);
     bool same = stored->epoch == now->epoch && stored->in_doubt == replica_in_doubt(replica) &&
                 stored->keeps_nothing == now->keeps_nothing && stored->promised == now->promised &&
-                stored->generation.id == now->generation.id && roster_equals(&stored->roster, &now->roster);
+                stored->copied_index == now->copied_index && stored->generation.id == now->generation.id &&
+                roster_equals(&stored->roster, &now->roster);
     pthread_mutex_unlock(&replica->mutex);
     pthread_mutex_unlock(&replica->identity_mutex);
     return same;

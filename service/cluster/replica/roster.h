@@ -58,6 +58,7 @@ struct report {
     uint64_t wall_ns;   /* its clock */
     uint64_t room_bytes;
     struct digest digests[DIGESTS_KEPT];
+    uint64_t copied_index; /* see struct identity; 0 before level 4 */
     /* The monitor adds these three. */
     struct clock_pair asked_at;
     int64_t clock_ns;        /* its wall clock, less our monotonic clock */

@@ -127,15 +127,17 @@ static bool plan_search(const struct turn *turn)
     return false;
 }
 
-/* While this node was down, the shard may have moved to nodes that it does not know as members. */
+/*
+ * While this node was down, the shard may have moved to nodes that it does not know as members. The leader need not be
+ * a wanted node: it stays until all of those have their copies, which may include this one.
+ */
 static bool search_leader(const struct turn *turn)
 {
-    const struct layout_shard *place = &turn->facts->place;
     const struct neighbors *neighbors = &turn->facts->neighbors;
-    while (turn->duties->searches && turn->duties->next_member < place->wanted_count) {
-        uint64_t id = place->wanted[turn->duties->next_member++];
-        int index = neighbors_find(neighbors, id);
-        if (index < 0 || !neighbors->answers[index] || id == turn->config->node_id)
+    while (turn->duties->searches && turn->duties->next_member < neighbors->roster.count) {
+        const unsigned index = turn->duties->next_member++;
+        const uint64_t id = neighbors->roster.members[index].id;
+        if (!neighbors->answers[index] || id == turn->config->node_id)
             continue;
         *turn->action = (struct steward_action){STEWARD_ASK_MEMBER, .node_id = id};
         memcpy(turn->action->call.address, neighbors->roster.members[index].address, ADDRESS_MAX);

@@ -139,6 +139,14 @@ static void test_a_standby_and_an_older_version_are_no_judges(void **state)
     assert_int_equal(compare(), OPEN);
 }
 
+static void test_an_unconfirmed_copy_is_no_judge(void **state)
+{
+    (void)state;
+    begin("122");
+    rig.replica.reports[3].copied_index = 1;
+    assert_int_equal(compare(), OPEN);
+}
+
 static void let_reads_succeed_later(void)
 {
     if (rig_waited_ms() >= LATER_MS)
@@ -205,6 +213,7 @@ int run_comparisons(void)
     const struct CMUnitTest tests[] = {
         WATCH_TEST(test_only_a_majority_of_the_voters_outvotes_entries),
         WATCH_TEST(test_a_standby_and_an_older_version_are_no_judges),
+        WATCH_TEST(test_an_unconfirmed_copy_is_no_judge),
         WATCH_TEST(test_entries_that_cannot_be_read_are_compared_later),
         WATCH_TEST(test_a_verdict_on_entries_that_were_replaced_meanwhile_does_not_count),
         WATCH_TEST(test_a_dispute_ends_with_an_agreement_or_a_recovery),

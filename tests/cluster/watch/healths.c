@@ -68,6 +68,9 @@ static void test_a_stalled_leader_that_was_deposed_says_so(void **state)
     replica->reports[2].term = 4;
     replica->reports[3].term = 6;
     assert_true(report_of_node(NULL).is_leader);
+    struct replica_view view = replica->view;
+    health_correct_leader(replica, &view);
+    assert_int_equal(view.leader, 1);
     replica->reports[2].term = 6;
     assert_false(report_of_node(NULL).is_leader);
 }
@@ -94,9 +97,11 @@ static void test_a_report_shows_the_latest_roster_and_who_answers(void **state)
     replica->reports[2].answers = false;
     replica->view.members_index = MEMBERS_INDEX - 1;
     replica->config.recover_from = GROUP_ID;
+    replica->identity.copied_index = 20;
     const struct report report = report_of_node(&roster);
     assert_true(roster_equals(&roster, &replica->identity.roster));
     assert_true(report.answers && report.refounds && !report.is_empty);
+    assert_int_equal(report.copied_index, 20);
     assert_int_equal(report.heard_count, 1);
     assert_int_equal(report.heard[0], 3);
     replica->state.phase = PHASE_STOPPING;

@@ -60,6 +60,18 @@ static void test_a_digest_follows_changes_if_all_nodes_know_that_command(void **
     assert_string_equal(round_after(DIGEST_MS), "");
 }
 
+static void test_a_follower_asks_for_one_digest_after_it_has_loaded_a_copy(void **state)
+{
+    (void)state;
+    begin();
+    rig.replica.leading_term = 0;
+    rig.replica.identity.copied_index = 20;
+    assert_string_equal(round_after(0), "");
+    rig.replica.machine.applied_index = 20;
+    assert_string_equal(round_after(0), "d");
+    assert_string_equal(round_after(0), "");
+}
+
 static void test_expiries_are_applied_before_the_next_listing_and_hurry_on_a_full_disk(void **state)
 {
     (void)state;
@@ -89,6 +101,7 @@ int run_rounds(void)
 {
     const struct CMUnitTest tests[] = {
         WATCH_TEST(test_a_digest_follows_changes_if_all_nodes_know_that_command),
+        WATCH_TEST(test_a_follower_asks_for_one_digest_after_it_has_loaded_a_copy),
         WATCH_TEST(test_expiries_are_applied_before_the_next_listing_and_hurry_on_a_full_disk),
         WATCH_TEST(test_a_lease_ends_on_time_and_learns_that_the_clocks_were_set_back),
     };

@@ -60,6 +60,7 @@ static struct model {
     bool has_image;
     uint64_t image_serial;
     bool stored_keeps_nothing;
+    uint64_t stored_copied_index;
     bool is_unchecked;
 } model;
 
@@ -183,6 +184,8 @@ enum walrus_code saver_write(struct replica *own, const struct image *image, str
     RULE(!model.is_in_chunk, "no image from within a chunk is stored");
     RULE(contents.is_own_state || contents.keeps_nothing || model.is_unchecked,
          "a start from a peer's state knows that it must compare the entries that it has kept");
+    RULE(contents.is_own_state || model.stored_copied_index == image->index,
+         "a start from a peer's state knows that it is a copy");
     if (percent(20))
         return service_fail(error, WALRUS_E_IO, EIO, "the image cannot be stored");
     model.has_image = true;
@@ -208,6 +211,7 @@ enum walrus_code replica_store_identity(struct replica *own, struct walrus_error
 {
     (void)error;
     model.stored_keeps_nothing = own->identity.keeps_nothing;
+    model.stored_copied_index = own->identity.copied_index;
     return WALRUS_OK;
 }
 
@@ -370,7 +374,7 @@ static void start(void)
     service.log = NULL;
     replica = (struct replica){.service = &service, .wake_pending = true, .mutex = PTHREAD_MUTEX_INITIALIZER};
     replica.config = (struct cluster_config){.node_id = 1, .election_timeout_ms = 100, .write_timeout_ms = 400};
-    replica.identity = (struct identity){.joined = true, .roster = {.count = 3, .members = {{1}, {2}, {3}}}};
+    replica.identity = (struct identity){.joined = true, .roster = {.count = 3, .members = {{1, true}, {2}, {3}}}};
     if (percent(10))
         replica.identity.keeps_nothing = model.stored_keeps_nothing = model.is_outvoted = model.knew_outvoted = true;
     assert_int_equal(heal_begin(&healer, &replica, &error), WALRUS_OK);

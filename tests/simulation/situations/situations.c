@@ -113,7 +113,7 @@ void situation_begin_run(struct replica *replica)
 static void change_identity(struct replica *replica)
 {
     struct identity *identity = &replica->identity;
-    switch (sim_below(6)) {
+    switch (sim_below(7)) {
     case 0:
         identity->epoch++;
         break;
@@ -128,6 +128,9 @@ static void change_identity(struct replica *replica)
         break;
     case 4:
         identity->generation = (struct generation){1, identity->generation.id + 1, 3, 1, {4}, {5}};
+        break;
+    case 5:
+        identity->copied_index++;
         break;
     default:
         identity->roster.members[0].is_voter = !identity->roster.members[0].is_voter;
@@ -159,8 +162,9 @@ static void judge_identity(void)
     RULE(is_damaged && read.group_id == stored->group_id && read.epoch == stored->epoch && read.joined &&
              read.is_founder == stored->is_founder && read.has_witness && read.in_doubt == stored->in_doubt &&
              read.keeps_nothing == stored->keeps_nothing && read.former_id == stored->former_id &&
-             read.promised == stored->promised && read.given_up_by == stored->given_up_by &&
-             read.generation.id == stored->generation.id && read.generation.term == stored->generation.term &&
+             read.copied_index == stored->copied_index && read.promised == stored->promised &&
+             read.given_up_by == stored->given_up_by && read.generation.id == stored->generation.id &&
+             read.generation.term == stored->generation.term &&
              read.generation.ancestors[0] == stored->generation.ancestors[0] &&
              generation_lists(&read.generation, 4) == generation_lists(&stored->generation, 4) &&
              roster_equals(&read.roster, &stored->roster),

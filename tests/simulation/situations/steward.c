@@ -276,13 +276,14 @@ static void judge_search(void)
     if (other == config.node_id)
         return;
     facts->has_place = true;
-    facts->place = (struct layout_shard){.group_id = SITUATION_GROUP, .wanted_count = 1, .wanted = {other}};
+    facts->place = (struct layout_shard){.group_id = SITUATION_GROUP, .wanted_count = 1};
+    facts->place.wanted[0] = sim_percent(50) ? other : config.node_id;
     facts->replica.view.role = ROLE_CANDIDATE;
     facts->replica.view.leader = 0;
     for (const struct steward_action *action; (action = steward_step(&state, &event, now_ms))->node_id != other;) {
         now_ms = action->verb == STEWARD_WAIT ? action->until_ms : now_ms + 1;
         RULE(now_ms < sim_now_ms() + 20 * SITUATION_ELECTION_MS,
-             "a copy without a leader asks the wanted nodes whether it is still a member");
+             "a copy without a leader asks every node whether it is still a member");
     }
 }
 
