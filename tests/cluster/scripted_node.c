@@ -38,6 +38,7 @@ uint64_t __wrap_applier_backlog_bytes(struct applier *applier);
 void __wrap_applier_save(struct applier *applier, uint64_t index)
 {
     (void)applier;
+    script.save_count++;
     if (!script.holds_image && index > script.replica.stored_index)
         script.replica.stored_index = index;
 }
