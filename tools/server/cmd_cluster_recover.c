@@ -111,7 +111,8 @@ static int run_recover(struct cli *cli, int argc, char **argv)
     if (is_needed && agrees)
         status = carry_out(cli, plan);
     if (status == CLI_OK && cli->json) {
-        (void)json_object_del(plan, "may_be_incomplete");
+        /* An older node does not send it. */
+        (void)json_object_set_new(plan, "may_be_incomplete", json_boolean(flag_of(plan, "may_be_incomplete")));
         (void)json_object_set_new(plan, "recovered", json_boolean(is_needed && agrees));
         out_json(&std_out, json_incref(plan));
     } else if (status == CLI_OK && is_needed && !agrees) {
@@ -139,6 +140,6 @@ const struct command cmd_cluster_recover = {
         "join again only with empty data directories. After an interruption, run the command again, on any "
         "survivor.\n\n"
         "DIR is a node's data directory, as with -D.\n"
-        "--json: one object: needed, recovered, sharded, given_up, groups, lost_shards.",
+        "--json: one object: needed, recovered, sharded, given_up, groups, lost_shards, may_be_incomplete.",
     .run = run_recover,
 };

@@ -217,6 +217,7 @@ class Sharded(Case):
             self.assertIn("walrus cluster recover", first.walrus("cluster", "status"))
             plan = recover(second, "--yes")
             self.assertEqual((plan["given_up"], set(plan["lost_shards"])), ([node.id for node in lost], gone))
+            self.assertIsInstance(plan["may_be_incomplete"], bool)
             self.assertEqual(shard_in(first.status(), 2)["health"], "missing")
             self.assertEqual(first.status()["directory"], status["directory"])
             everything = self.topics
