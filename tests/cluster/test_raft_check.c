@@ -169,6 +169,7 @@ static const struct example examples[] = {
     {"an older snapshot with a higher term",
      {C(1, 20), S(15), S(10, .term = 9)},
      STOPPED,
+     .needs_whole_repair = true,
      .witnessed = 20,
      .limit = 15,
      .is_loss = true},

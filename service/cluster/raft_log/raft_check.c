@@ -262,6 +262,17 @@ static bool is_open(const char *name)
     return strncmp(name, "open-", 5) == 0;
 }
 
+/* Durably removes the open segments from this place in the listing on. */
+static void drop_open_from(struct check *check, int place)
+{
+    for (int i = place; i < check->listing.count; i++) {
+        if (is_open(check->listing.entries[i]->d_name))
+            drop(check, check->listing.entries[i]->d_name);
+    }
+    if (may_change(check) && fsync(check->fd) != 0)
+        check->status = errno;
+}
+
 /* Terms never go back, and a leader's stamps only when it sets the time back. */
 static bool is_older(const struct check *check, const struct segment_prefix *prefix)
 {
@@ -314,6 +325,9 @@ static bool check_open(struct check *check, bool usable)
         } else if (!usable && prefix.entries > 0) {
             note(verdict->loss, "entries before '%s' are missing", name);
         }
+        /* The later segments go before the repair hides the fault, or a crash would let them continue the log. */
+        if (usable && !is_clean)
+            drop_open_from(check, i + 1);
         if (usable && prefix.entries > 0) {
             accept_entries(check, &prefix);
             shorten(check, name, prefix.bytes, name);
@@ -406,10 +420,8 @@ static bool check_segments(struct check *check, bool trusts_open)
     const struct span span = check->is_replaced ? (struct span){0, 0} : find_span(check);
     verdict->last_index = check->snapshot_index;
     /* The open segments go first, so that a crash cannot leave them after other entries. */
-    for (int i = 0; !trusts_open && i < check->listing.count; i++) {
-        if (is_open(check->listing.entries[i]->d_name))
-            drop(check, check->listing.entries[i]->d_name);
-    }
+    if (!trusts_open)
+        drop_open_from(check, 0);
     if (span.most != UINT64_MAX && may_change(check))
         check->status = raft_files_remove_from(check->path, span.most + 1);
     if (span.least > 1)
