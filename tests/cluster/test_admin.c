@@ -28,8 +28,8 @@ bool __wrap_replica_wait(struct replica *replica, uint64_t ms)
 }
 /* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 
-/* Node 2 has reported after the request. `script` must end the removal with a refusal. */
-static void remove_third(void (*script)(unsigned count))
+/* Node 2 has reported after the request. `script` must end the change with a refusal. */
+static void change_third(enum peer_operation operation, void (*script)(unsigned count))
 {
     struct buffer reply = {0};
     struct walrus_error error;
@@ -43,7 +43,7 @@ static void remove_third(void (*script)(unsigned count))
     *second = (struct report){.id = 2, .answers = true, .asked_at.monotonic_ns = INT64_MAX};
     on_wait = script;
     wait_count = 0;
-    const struct peer_call call = {.operation = CALL_REMOVE, .arguments = {3}};
+    const struct peer_call call = {.operation = operation, .arguments = {3}, .address = "node-9:1"};
     assert_int_equal(admin_change(&leader, &(struct greeting){0}, &call, &reply, &error), WALRUS_E_WOULD_BLOCK);
     outbox_destroy(leader.outbox);
 }
@@ -58,7 +58,7 @@ static void fall_into_doubt(unsigned count)
 static void a_refused_removal_is_withdrawn(void **state)
 {
     (void)state;
-    remove_third(fall_into_doubt);
+    change_third(CALL_REMOVE, fall_into_doubt);
     assert_int_equal(leader.leader_requests.remove_id, 0);
 }
 
@@ -71,7 +71,7 @@ static void return_without_files(unsigned count)
 static void a_removal_is_withdrawn_while_a_needed_voter_does_not_answer(void **state)
 {
     (void)state;
-    remove_third(return_without_files);
+    change_third(CALL_REMOVE, return_without_files);
     assert_int_equal(wait_count, 2);
 }
 
@@ -86,7 +86,21 @@ static void a_removal_asks_for_new_reports(void **state)
 {
     (void)state;
     began_ms = monotonic_ms();
-    remove_third(report_when_asked);
+    change_third(CALL_REMOVE, report_when_asked);
+}
+
+static void let_leader_doubt(unsigned count)
+{
+    assert_int_equal(count, 1);
+    assert_int_equal(leader.leader_requests.add_id, 3);
+    leader.state.vote = VOTE_IN_DOUBT;
+}
+
+static void a_move_is_withdrawn_if_the_leader_itself_falls_into_doubt(void **state)
+{
+    (void)state;
+    change_third(CALL_MOVE, let_leader_doubt);
+    assert_int_equal(leader.leader_requests.add_id, 0);
 }
 
 int main(void)
@@ -95,6 +109,7 @@ int main(void)
         cmocka_unit_test(a_refused_removal_is_withdrawn),
         cmocka_unit_test(a_removal_is_withdrawn_while_a_needed_voter_does_not_answer),
         cmocka_unit_test(a_removal_asks_for_new_reports),
+        cmocka_unit_test(a_move_is_withdrawn_if_the_leader_itself_falls_into_doubt),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

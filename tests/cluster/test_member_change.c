@@ -155,6 +155,57 @@ static void a_leader_hands_over_for_its_own_removal(void **state)
     assert_string_equal(action.leader_address, "node-2:1");
 }
 
+static void no_two_members_get_one_address(void **state)
+{
+    (void)state;
+    begin(CALL_JOIN, 0, 0);
+    change.address = "node-2:1";
+    assert_reply(look(0), WALRUS_E_EXISTS);
+    begin(CALL_MOVE, 3, 0);
+    change.address = "node-2:1";
+    assert_reply(look(0), WALRUS_E_EXISTS);
+}
+
+static void a_full_cluster_takes_no_member(void **state)
+{
+    (void)state;
+    begin(CALL_JOIN, 0, 0);
+    while (view.member_count < MEMBERS_MAX)
+        add_member(10 + view.member_count);
+    assert_reply(look(0), WALRUS_E_TOO_MANY);
+}
+
+static void a_move_needs_the_other_voters_and_ends_once_it_is_committed(void **state)
+{
+    const struct change_event unreported = {.view = &view, .words[1] = WORD_AWAITED};
+    (void)state;
+    begin(CALL_MOVE, 3, 0);
+    change.address = "node-9:1";
+    assert_int_equal(member_change_step(&change, &unreported, 0, &error).kind, CHANGE_WAIT);
+    assert_int_equal(look(0).kind, CHANGE_ASK_LEADER);
+    (void)snprintf(view.members[2].address, ADDRESS_MAX, "%s", change.address);
+    view.membership_settled = false;
+    assert_int_not_equal(look(1).kind, CHANGE_REPLY);
+    view.membership_settled = true;
+    view.role = ROLE_CANDIDATE;
+    view.leader = 0;
+    assert_int_equal(look(2).kind, CHANGE_WAIT);
+    view.role = ROLE_LEADER;
+    assert_reply(look(3), WALRUS_OK);
+}
+
+static void a_transfer_ends_only_once_its_node_leads(void **state)
+{
+    (void)state;
+    begin(CALL_TRANSFER, 3, 0);
+    view.role = ROLE_FOLLOWER;
+    view.leader = 0;
+    assert_int_equal(look(0).kind, CHANGE_WAIT);
+    view.role = ROLE_LEADER;
+    view.leader = 1;
+    assert_int_equal(look(1).kind, CHANGE_ASK_LEADER);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -167,6 +218,10 @@ int main(void)
         cmocka_unit_test(a_copy_that_a_removal_keeps_has_reported_no_doubt),
         cmocka_unit_test(a_standby_is_not_a_copy_that_a_removal_keeps),
         cmocka_unit_test(a_leader_hands_over_for_its_own_removal),
+        cmocka_unit_test(no_two_members_get_one_address),
+        cmocka_unit_test(a_full_cluster_takes_no_member),
+        cmocka_unit_test(a_move_needs_the_other_voters_and_ends_once_it_is_committed),
+        cmocka_unit_test(a_transfer_ends_only_once_its_node_leads),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

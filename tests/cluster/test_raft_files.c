@@ -25,6 +25,9 @@ static const struct example examples[] = {
     {5, {{1, 9}, {10, 19}, {20, 29}}, 3},           /* not begun */
     {5, {{1, 9}, {10, 14}, {15, 22}, {23, 29}}, 4}, /* completed, and the log has grown again */
     {25, {{23, 29}, {30, 39}}, 2},                  /* completed, and compacted since */
+    {15, {{16, 22}, {23, 29}}, 2},                  /* the same, right up to the index */
+    {5, {{1, 9}, {10, 14}, {10, 15}}, 2},           /* the original ends at the index */
+    {5, {{1, 9}, {10, 14}, {15, 15}, {16, 29}}, 4}, /* one entry has replaced the others */
     {5, {{1, 9}, {10, 14}, {15, 22}, {30, 39}}, 4}, /* a gap elsewhere is damage */
 };
 

@@ -171,6 +171,64 @@ static void the_log_corrects_a_snapshot_with_later_members(void **state)
     assert_members("12");
 }
 
+static int fail_to_truncate(struct raft_io *io, raft_index index)
+{
+    (void)io, (void)index;
+    return RAFT_IOERR;
+}
+
+static void a_truncation_that_cannot_begin_stops_the_node(void **state)
+{
+    (void)state;
+    begin("123");
+    node->unguarded.truncate = fail_to_truncate;
+    assert_int_not_equal(node->io.truncate(&node->io, 2), 0);
+    assert_true(replica_has_failed(replica));
+}
+
+static void a_stopping_node_neither_answers_nor_stands(void **state)
+{
+    (void)state;
+    begin("123");
+    const unsigned sent_count = script.sent_count;
+    (void)replica_note(replica, PHASE_STOP_BEGAN);
+    APPEND(.term = 2, .after = 1, .after_term = 1, .entries = "-");
+    script_tick(2 * SCRIPT_ELECTION_MS);
+    assert_int_equal(script.sent_count, sent_count);
+    assert_int_equal(raft_current_term(raft), 1);
+}
+
+/* The applier's thread fetches the state, and the loop goes on meanwhile. */
+static void a_snapshot_waits_for_its_state(void **state)
+{
+    (void)state;
+    begin("123");
+    for (raft_index index = 9; index <= 10; index++) {
+        const struct raft_message offer = script_snapshot(1, index, "123", 1);
+        replica->stored_index = 0;
+        script_receive(offer);
+        assert_true(node->catch_up.running && replica->repair_pending);
+        assert_int_equal(replica->repair.offered_index, 9);
+        assert_int_equal(raft_last_index(raft), 1);
+    }
+    replica->stored_index = 9;
+    replica->repair.offered_index = 0;
+    script_settle();
+    assert_int_equal(raft_last_index(raft), 9);
+}
+
+/* The sender repeats it to the next leader. A chunk that stayed could be proposed long after its timeout. */
+static void a_follower_keeps_no_forwarded_chunk(void **state)
+{
+    struct buffer chunk = {0};
+    (void)state;
+    begin("123");
+    buffer_append(&chunk, "chunk", strlen("chunk"));
+    replica_receive_chunk(replica, &chunk);
+    work_as_leader();
+    assert_int_equal(replica->inbox_count, 0);
+}
+
 int test_following(void)
 {
     const struct CMUnitTest tests[] = {
@@ -183,6 +241,10 @@ int test_following(void)
         RIG_TEST(a_vote_that_cannot_be_stored_stops_the_node),
         RIG_TEST(a_winner_keeps_its_entries_and_only_the_survivors_that_it_knows),
         RIG_TEST(the_log_corrects_a_snapshot_with_later_members),
+        RIG_TEST(a_truncation_that_cannot_begin_stops_the_node),
+        RIG_TEST(a_stopping_node_neither_answers_nor_stands),
+        RIG_TEST(a_snapshot_waits_for_its_state),
+        RIG_TEST(a_follower_keeps_no_forwarded_chunk),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
