@@ -28,5 +28,6 @@ test('cluster raft check', executable('test_raft_check', 'test_raft_check.c', de
 subdir('faults')
 subdir('mount')
 subdir('node')
+subdir('promises')
 subdir('shard_data')
 subdir('watch')
