@@ -297,12 +297,23 @@ void file_append_lose_line(struct open_file *file)
     framing_drop_held(framing);
 }
 
+static bool is_within_line(const struct framing *framing)
+{
+    return framing_holds_entry(framing) || framing->skips ||
+           (framing->refusal.status != 0 && !framing->refusal.ends_line);
+}
+
 void file_append_fail_close(struct open_file *file, uint64_t lock_owner)
 {
-    const struct appending *appending = file->state;
-    if (appending->last_writer == lock_owner && framing_holds_entry(&appending->framing) && !withholds_line(file)) {
+    struct appending *appending = file->state;
+    if (appending->last_writer != lock_owner) {
+        return;
+    }
+    if (framing_holds_entry(&appending->framing) && !withholds_line(file)) {
         file_append_lose_line(file);
     }
+    /* As after any close, another writer's first line must not count as the rest of this one. */
+    appending->was_left = is_within_line(&appending->framing);
 }
 
 /* True if nothing of earlier writes matters to the next one. */
@@ -377,8 +388,7 @@ static int end_line(const struct request *request, struct open_file *file, bool 
         framing_drop_held(&appending->framing);
         status = fs_errno(request->fs, &error);
     }
-    appending->was_left = framing_holds_entry(&appending->framing) || appending->framing.skips ||
-                          (appending->framing.refusal.status != 0 && !appending->framing.refusal.ends_line);
+    appending->was_left = is_within_line(&appending->framing);
     return status;
 }
 
