@@ -125,6 +125,9 @@ for name in one two three four; do
     head -c 300k "$WORK/much" >>"$MNT/$name" 2>/dev/null || fail "no room for $name"
 done
 fill
+# A refused append frees what the files have reserved. Otherwise the idle log would free it in the middle of a check.
+cat "$WORK/much" >>"$MNT/one" 2>/dev/null
+fill
 for ((i = 0; i < 2000; i++)); do
     mkdir "$MNT/name-$i" 2>"$WORK/message" || break
 done
