@@ -49,8 +49,14 @@ enum walrus_code own_copies_begin(const char *dir, struct walrus_error *error)
     uint8_t list[LIST_BYTES] = {0};
     struct own_copy first;
     enum walrus_code code = own_copies_read(dir, FIRST_SHARD, &first, error);
-    if (code != WALRUS_OK || first.has_list)
+    if (code != WALRUS_OK)
         return code;
+    /*
+     * An earlier sync may have failed, and a second one stores only a page that was written again. The stewards may be
+     * changing their slots, so this writes the one that no shard uses.
+     */
+    if (first.has_list)
+        return store(dir, list, SLOT_BYTES, DIRECTORY_SHARD * SLOT_BYTES, error);
     for (uint64_t shard = FIRST_SHARD; shard <= SHARDS_MAX; shard++) {
         struct replica_files files;
         replica_files_examine(dir, shard, &files);
@@ -64,8 +70,9 @@ enum walrus_code own_copies_note(const char *dir, uint64_t shard, uint64_t group
     uint8_t slot[SLOT_BYTES];
     struct own_copy copy;
     enum walrus_code code = own_copies_read(dir, shard, &copy, error);
-    if (code != WALRUS_OK || !copy.has_list || copy.group_id == group_id)
+    if (code != WALRUS_OK || !copy.has_list)
         return code;
+    /* The slot may have this id only in the page cache, after a sync that has failed. */
     wire_store64(slot, group_id);
     return store(dir, slot, sizeof slot, shard * SLOT_BYTES, error);
 }

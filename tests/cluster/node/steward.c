@@ -473,6 +473,25 @@ static void a_silent_member_gets_the_address_that_the_directory_has(void **state
     }
 }
 
+/* ---- the list of own copies ---- */
+
+static void the_list_counts_as_stored_only_after_a_sync(void **state)
+{
+    (void)state;
+    mock_begin_sharded();
+    mock_make_member(SHARD, OTHER_GROUP);
+    mock_fail("fsync");
+    for (unsigned attempt = 0; attempt < 2; attempt++)
+        FAILS(own_copies_begin(mock.dir, NULL));
+    for (unsigned attempt = 0; attempt < 2; attempt++)
+        FAILS(own_copies_note(mock.dir, SHARD, GROUP_OF(SHARD), NULL));
+
+    mock_fail(NULL);
+    OK(own_copies_note(mock.dir, SHARD, GROUP_OF(SHARD), NULL));
+    OK(own_copies_begin(mock.dir, NULL));
+    assert_int_equal(listed_group(), GROUP_OF(SHARD));
+}
+
 int run_steward_tests(void)
 {
     const struct CMUnitTest tests[] = {
@@ -497,6 +516,7 @@ int run_steward_tests(void)
         cmocka_unit_test(no_shard_follows_a_stalled_or_unfinished_directory),
         cmocka_unit_test(the_directory_asks_its_nodes_before_it_follows_a_shard_to_a_level),
         cmocka_unit_test(a_silent_member_gets_the_address_that_the_directory_has),
+        cmocka_unit_test(the_list_counts_as_stored_only_after_a_sync),
     };
     return cmocka_run_group_tests_name("steward", tests, NULL, mock_end);
 }
