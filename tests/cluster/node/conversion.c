@@ -369,6 +369,20 @@ static void a_change_of_members_waits_for_the_directory_that_counts(void **state
     }
 }
 
+/* ---- a start with shards ---- */
+
+static void a_start_recovers_only_the_directory_that_the_operator_has_named(void **state)
+{
+    (void)state;
+    for (int is_named = 0; is_named <= 1; is_named++) {
+        mock_begin();
+        mock_make_member(DIRECTORY_SHARD, DIRECTORY_ID);
+        mock.node->config.recover_from = is_named ? DIRECTORY_ID : OTHER_GROUP;
+        OK(conversion_resume(mock.node, &mock.error));
+        assert_int_equal(directory->config.recover_from, is_named ? DIRECTORY_ID : 0);
+    }
+}
+
 int run_conversion_tests(void)
 {
     const struct CMUnitTest tests[] = {
@@ -391,6 +405,7 @@ int run_conversion_tests(void)
         cmocka_unit_test(a_second_request_changes_a_conversion_until_it_has_ended),
         cmocka_unit_test(a_second_request_replaces_a_silent_directory_until_the_fence_closes),
         cmocka_unit_test(a_change_of_members_waits_for_the_directory_that_counts),
+        cmocka_unit_test(a_start_recovers_only_the_directory_that_the_operator_has_named),
     };
     return cmocka_run_group_tests_name("conversion", tests, NULL, mock_end);
 }

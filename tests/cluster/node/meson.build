@@ -1,8 +1,8 @@
 # The linker replaces all that surrounds a node. That does not work across link-time optimization.
 if not get_option('b_lto')
   node_wraps = []
-  foreach name : ['applier_save', 'backup_points_offer', 'backup_points_revoke_again', 'client_create',
-      'clock_gettime', 'courier_end', 'courier_send', 'directory_find', 'directory_offer', 'fsync',
+  foreach name : ['applier_save', 'backup_part_check', 'backup_points_offer', 'backup_points_revoke_again',
+      'client_create', 'clock_gettime', 'courier_end', 'courier_send', 'directory_find', 'directory_offer', 'fsync',
       'gateway_add_shard', 'gateway_remove_shard', 'gateway_start', 'janitor_check_names',
       'janitor_copy_missing_groups', 'janitor_copy_revocations', 'janitor_copy_settings', 'layout_read',
       'layout_update', 'nanosleep', 'outbox_has_begun', 'outbox_is_stalled', 'outbox_stall', 'outbox_stop',

@@ -70,6 +70,7 @@ extern struct mock {
     struct client_config client; /* the last one that the node has made */
     struct walrus_error error;   /* for any call of a test */
     bool is_converted;           /* the directory answers lookups */
+    bool has_sound_backup;       /* the check of a part passes without a real log */
     bool lacks_notes;            /* this node's copy of the directory has not applied them yet */
 } mock;
 

@@ -2,7 +2,9 @@
 #include "service/cluster/placement/placement.h"
 
 #include "service/cluster/node/shards_status.h"
+#include "service/cluster/shards/node_calls.h"
 #include "service/cluster/steward/balancer.h"
+#include "service/core/rows.h"
 #include "tests/cluster/node/mock_node.h"
 
 #define WAITS_PER_SECOND 4
@@ -168,6 +170,37 @@ static void the_status_does_not_wait_for_a_directory_without_a_majority(void **s
     }
 }
 
+/* ---- where clients go ---- */
+
+/* The address of each node is one letter. */
+static const char *locate(uint64_t shard)
+{
+    static char letters[MOCK_NODES + 1];
+    struct buffer addresses = {0};
+    size_t count = 0;
+    node_locate(mock.node, shard, &addresses);
+    for (struct wire_reader from = {.at = addresses.bytes, .left = addresses.length}; from.left > 0;)
+        letters[count++] = row_get_text(&from)[0];
+    letters[count] = '\0';
+    buffer_free(&addresses);
+    return letters;
+}
+
+static void clients_are_spread_over_the_nodes_of_their_shard(void **state)
+{
+    (void)state;
+    begin_balanced();
+    for (unsigned i = 0; i < MOCK_NODES; i++)
+        mock.layout.nodes[i].client_address[0] = (char)('a' + i);
+    mock_want(1, "53"); /* node 5 has left */
+    mock_publish_layout();
+    assert_string_equal(locate(2), "bd");
+    assert_string_equal(locate(2), "db");
+    assert_string_equal(locate(1), "c");
+    assert_string_equal(locate(DIRECTORY_SHARD), "abcd");
+    assert_string_equal(locate(UINT64_MAX), "abcd");
+}
+
 int run_placement_tests(void)
 {
     const struct CMUnitTest tests[] = {
@@ -178,6 +211,7 @@ int run_placement_tests(void)
         cmocka_unit_test(a_cluster_is_balanced_only_when_nothing_is_left_to_do),
         cmocka_unit_test(a_shard_is_ok_only_with_all_its_copies_sound),
         cmocka_unit_test(the_status_does_not_wait_for_a_directory_without_a_majority),
+        cmocka_unit_test(clients_are_spread_over_the_nodes_of_their_shard),
     };
     return cmocka_run_group_tests_name("placement", tests, NULL, mock_end);
 }

@@ -350,6 +350,12 @@ STAND_IN(enum walrus_code, janitor_check_names, struct cluster_node *node, struc
     return mock_step(error, converts ? "convert names" : "check names");
 }
 
+STAND_IN(enum walrus_code, backup_part_check, const char *folder, uint64_t shard, struct backup_part *part,
+         struct walrus_error *error)
+{
+    return mock_is_running() && mock.has_sound_backup ? WALRUS_OK : REAL(backup_part_check)(folder, shard, part, error);
+}
+
 STAND_IN(enum walrus_code, restored_part_check, struct cluster_node *node, const struct cluster_config *config,
          const struct layout_shard *place, struct backup_part *part, struct walrus_error *error)
 {

@@ -210,6 +210,11 @@ static void only_a_backup_of_the_directory_founds_one(void **state)
     assert_int_equal(start_and_stop(), WALRUS_E_DAMAGED);
     assert_non_null(strstr(mock.error.message, "holds the part of shard 1"));
     assert_int_equal(mock_count("open 0"), 0);
+
+    mock.has_sound_backup = true;
+    mock.node->config.segment_entries = 50;
+    OK(start_and_stop());
+    assert_true(directory->config.order.founds && directory->config.segment_entries == 50);
 }
 
 int run_start_tests(void)

@@ -103,11 +103,65 @@ static void a_label_names_the_last_group_only_for_its_own_backup(void **state)
     }
 }
 
+static void a_label_of_another_shard_refuses_a_part(void **state)
+{
+    char dir[] = "/tmp/walrus-mock-node.XXXXXX";
+    char path[64];
+    struct backup_part part;
+    (void)state;
+    (void)mock_end(NULL);
+    assert_non_null(mkdtemp(dir));
+    (void)snprintf(path, sizeof path, "%s/" PART_LABEL_FILE, dir);
+    FILE *label = fopen(path, "we");
+    assert_non_null(label);
+    assert_true(fputs("ab cd 3 0\n", label) >= 0 && fclose(label) == 0);
+    assert_int_equal(backup_part_check(dir, 2, &part, &mock.error), WALRUS_E_DAMAGED);
+    assert_non_null(strstr(mock.error.message, "of shard 3"));
+    assert_true(remove(path) == 0 && remove(dir) == 0);
+}
+
+static void fill_log(const char *dir, bool has_topic)
+{
+    struct walrus_options options;
+    struct service *log = NULL;
+    struct service_topic *topic = NULL;
+    OK(walrus_options_init(&options, NULL));
+    options.data_dir = dir;
+    OK(service_open_local(&options, &log, NULL));
+    OK(service_undo_configure(log, &(struct walrus_undo_settings){86400000, 1 << 30}, NULL));
+    OK(service_topic_open(log, "a", WALRUS_CREATE, NULL, &topic, NULL));
+    OK(service_append(topic, "x", 1, 0, NULL, NULL));
+    service_topic_close(topic);
+    if (!has_topic)
+        OK(service_topic_delete(log, "a", NULL));
+    OK(service_close(log, NULL));
+}
+
+/* A log that was made by hand has the ids of the first shard. Its deleted topics prove nothing. */
+static void a_part_without_a_label_is_judged_by_its_ids(void **state)
+{
+    char dir[] = "/tmp/walrus-mock-node.XXXXXX";
+    char command[64];
+    struct backup_part part;
+    (void)state;
+    (void)mock_end(NULL);
+    assert_non_null(mkdtemp(dir));
+    fill_log(dir, false);
+    OK(backup_part_check(dir, 2, &part, &mock.error));
+    fill_log(dir, true);
+    OK(backup_part_check(dir, FIRST_SHARD, &part, &mock.error));
+    assert_int_equal(backup_part_check(dir, 2, &part, &mock.error), WALRUS_E_DAMAGED);
+    (void)snprintf(command, sizeof command, "rm -r %s", dir);
+    assert_int_equal(system(command), 0); /* NOLINT(cert-env33-c) */
+}
+
 int run_stored_tests(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(every_field_of_a_layout_is_stored_and_marks_the_log_as_a_directory),
         cmocka_unit_test(a_label_names_the_last_group_only_for_its_own_backup),
+        cmocka_unit_test(a_label_of_another_shard_refuses_a_part),
+        cmocka_unit_test(a_part_without_a_label_is_judged_by_its_ids),
     };
     return cmocka_run_group_tests_name("stored", tests, NULL, mock_end);
 }

@@ -204,7 +204,7 @@ bool rig_has_file(const char *folder, const char *name)
 
 int main(int argc, char **argv)
 {
-    int (*const files[])(void) = {test_calls,     test_enrolling, test_following, test_leading,
+    int (*const files[])(void) = {test_calls,     test_enrolling, test_following, test_leading,  test_recovering,
                                   test_scrubbing, test_serving,   test_starting,  test_surveying};
     int failure_count = 0;
     if (argc > 1)

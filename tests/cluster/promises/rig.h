@@ -75,6 +75,7 @@ int test_calls(void);
 int test_enrolling(void);
 int test_following(void);
 int test_leading(void);
+int test_recovering(void);
 int test_scrubbing(void);
 int test_serving(void);
 int test_starting(void);

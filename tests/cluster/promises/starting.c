@@ -1,9 +1,11 @@
 /* A start of Raft on files that are incomplete, mixed or new. The scripted node writes the files. */
 #include "tests/cluster/promises/rig.h"
 
+#include <sys/eventfd.h>
 #include <unistd.h>
 
 #include "service/cluster/raft/raft_hooks.h"
+#include "service/cluster/raft/raft_loop.h"
 #include "service/cluster/raft/raft_start.h"
 #include "service/cluster/raft_log/raft_check.h"
 #include "tests/cluster/scripted_peers.h"
@@ -263,6 +265,57 @@ static void only_an_unused_founder_begins_a_raft_log(void **state)
     }
 }
 
+/* ---- the loop ---- */
+
+STAND_IN(enum walrus_code, replica_start_thread, pthread_t *thread, const char *name, void *(*run)(void *),
+         void *argument, struct walrus_error *error)
+{
+    (void)thread, (void)run, (void)argument;
+    return service_fail(error, WALRUS_E_NO_MEMORY, EAGAIN, "cannot start %s", name);
+}
+
+/* The loop publishes its first view, and gets no thread. Returns the term in which the replica has led, or 0. */
+static uint64_t start_and_close_loop(void)
+{
+    struct raft_loop *loop = NULL;
+    replica->wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+    assert_int_equal(raft_loop_create(replica, &loop, &rig.error), WALRUS_OK);
+    raft_loop_transport(loop)->uv.connect = refuse_to_dial;
+    assert_int_equal(raft_loop_start(loop, &rig.error), WALRUS_E_NO_MEMORY);
+    const uint64_t leading_term = replica->leading_term;
+    replica_begin_stop(replica);
+    raft_loop_join(loop);
+    raft_loop_free(loop);
+    close(replica->wake_fd);
+    replica->wake_fd = -1;
+    return leading_term;
+}
+
+static void the_first_view_has_the_members_of_the_raft_log(void **state)
+{
+    const struct replica_view *view = &replica->view;
+    (void)state;
+    put_log("123s", exact);
+    replica->view.members[1].address[0] = 'x';
+    replica->view.members[2].is_voter = true;
+    replica->is_quiet = true;
+    assert_int_equal(start_and_close_loop(), 0);
+    assert_true(view->role == ROLE_FOLLOWER && view->leader == 0 && view->last_index == LAST_INDEX);
+    assert_true(view->members[1].address[0] != 'x' && view->members[1].is_voter && !view->members[2].is_voter);
+    assert_true(view->members_index > 0 && replica->members_index == view->members_index);
+    assert_true(replica->forward_due && !replica->is_quiet);
+}
+
+/* A leader answers current reads, which a closed one must not do. */
+static void a_closed_loop_does_not_lead(void **state)
+{
+    (void)state;
+    put_log("1", exact);
+    assert_int_not_equal(start_and_close_loop(), 0);
+    assert_true(replica->view.role == ROLE_LEADER && replica->view.leader == 1);
+    assert_false(replica_leads(replica));
+}
+
 int test_starting(void)
 {
     const struct CMUnitTest tests[] = {
@@ -277,6 +330,8 @@ int test_starting(void)
         RIG_TEST(only_the_only_node_takes_a_new_address_by_itself),
         RIG_TEST(a_crash_in_a_truncation_is_no_loss),
         RIG_TEST(only_an_unused_founder_begins_a_raft_log),
+        RIG_TEST(the_first_view_has_the_members_of_the_raft_log),
+        RIG_TEST(a_closed_loop_does_not_lead),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

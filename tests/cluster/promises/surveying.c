@@ -157,6 +157,11 @@ static void a_recovery_reaches_only_the_running_copy_that_it_has_surveyed(void *
     assert_int_equal(freeze(1, RIG_GROUP), WALRUS_OK);
     assert_int_equal(freeze(1, RIG_GROUP + 1), WALRUS_E_WOULD_BLOCK);
     assert_int_equal(freeze(2, RIG_GROUP), WALRUS_E_WOULD_BLOCK);
+
+    const struct peer_call unknown = {CALL_RECOVERY, {RECOVERY_FOLLOW + 1, 1, RIG_GROUP}};
+    assert_int_equal(recovery_answer(&host, &unknown, NULL, &rig.error), WALRUS_E_VERSION);
+    rig.replica.state.phase = PHASE_STOPPING;
+    assert_int_equal(freeze(1, RIG_GROUP), WALRUS_E_WOULD_BLOCK);
 }
 
 static size_t count_stored(void)

@@ -177,5 +177,7 @@ int rig_tear_down(void **state)
 
 int main(void)
 {
-    return run_starts() + run_comparisons() + run_copies() + run_healths() + run_rounds() + run_witnesses() > 0;
+    int failure_count = run_starts() + run_comparisons() + run_copies() + run_healths() + run_rounds();
+    failure_count += run_witnesses() + run_forwarding() + run_lives();
+    return failure_count > 0;
 }

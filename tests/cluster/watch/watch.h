@@ -68,7 +68,9 @@ void rig_fail(uint64_t id, enum walrus_code code, int system_errno);
 /* Each returns the number of its tests that have failed. */
 int run_comparisons(void);
 int run_copies(void);
+int run_forwarding(void);
 int run_healths(void);
+int run_lives(void);
 int run_rounds(void);
 int run_starts(void);
 int run_witnesses(void);

@@ -17,7 +17,8 @@ if not get_option('b_lto')
     journal_wraps += '-Wl,--wrap=' + name
   endforeach
   test('gateway single server', executable('test_single_server', 'test_single_server.c', 'single_server.c',
-    'single_access.c', 'single_disk.c', 'single_intents.c', link_args: journal_wraps, dependencies: [service_dep, cmocka]),
+    'single_access.c', 'single_disk.c', 'single_intents.c', 'single_replies.c', link_args: journal_wraps,
+    dependencies: [service_dep, cmocka]),
     suite: 'unit', timeout: 300)
 endif
 

@@ -157,6 +157,30 @@ static void a_damaged_table_does_not_undo_a_revocation(void **state)
     }
 }
 
+/* Long records bring the file quickly to the size at which a change renews it. */
+static void the_renewal_of_a_long_file_keeps_its_results(void **state)
+{
+    const uint64_t limit_bytes = 16 << 20;
+    char address[250] = "";
+    uint64_t serial = 0;
+    (void)state;
+    memset(address, 'a', sizeof address - 1);
+    while (journal_bytes() < limit_bytes - 4096)
+        OK(server_command((struct session_command){SESSION_ADDRESS, 1, .text = address}));
+    while (journal_bytes() > limit_bytes / 2) {
+        assert_true(journal_bytes() < limit_bytes + 4096);
+        OK(server_append(++serial, "a"));
+    }
+    OK(server_append(serial + 1, "a"));
+
+    server_kill();
+    server_return();
+    for (uint64_t repeated = serial - 1; repeated <= serial + 1; repeated++) {
+        OK(server_append(repeated, "a"));
+        assert_int_equal(local_count("a", repeated), 1);
+    }
+}
+
 int run_disk_tests(void)
 {
     const struct CMUnitTest disk[] = {
@@ -168,6 +192,7 @@ int run_disk_tests(void)
         SERVER_TEST(sessions_are_safe_again_once_the_disk_has_room),
         SERVER_TEST(a_damaged_result_is_not_sent),
         SERVER_TEST(a_damaged_table_does_not_undo_a_revocation),
+        SERVER_TEST(the_renewal_of_a_long_file_keeps_its_results),
     };
     return cmocka_run_group_tests(disk, NULL, NULL);
 }

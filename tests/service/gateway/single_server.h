@@ -73,5 +73,6 @@ unsigned local_count(const char *topic, uint64_t number);
 int run_access_tests(void);
 int run_disk_tests(void);
 int run_intent_tests(void);
+int run_reply_tests(void);
 
 #endif

@@ -3,5 +3,5 @@
 
 int main(void)
 {
-    return run_intent_tests() + run_disk_tests() + run_access_tests();
+    return run_intent_tests() + run_reply_tests() + run_disk_tests() + run_access_tests();
 }

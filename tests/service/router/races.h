@@ -81,6 +81,7 @@ void test_a_new_coordinator_shuts_the_old_one_out_of_every_shard(void **state);
 void test_a_list_of_offsets_is_complete_or_fails(void **state);
 void test_reports_and_repairs_admit_an_unavailable_shard(void **state);
 void test_handles_and_watches_outlast_the_absence_of_their_shard(void **state);
+void test_a_position_loses_its_hints_when_its_shard_moves(void **state);
 
 /* races_letters.c */
 void test_each_letter_arrives_once(void **state);
@@ -90,6 +91,7 @@ void test_letters_outlast_a_recovery_of_their_shard(void **state);
 void test_a_letter_with_the_headers_of_a_lost_one_arrives(void **state);
 void test_letters_go_on_after_a_recovery_of_their_target(void **state);
 void test_a_letter_gets_no_more_readers_than_its_job(void **state);
+void test_an_old_mode_of_the_target_admits_no_letter(void **state);
 void test_a_private_namespace_protects_its_letters(void **state);
 void test_letters_follow_a_split_and_no_other_partitions(void **state);
 void test_a_redriven_job_creates_no_topic(void **state);

@@ -275,6 +275,39 @@ void test_a_letter_gets_no_more_readers_than_its_job(void **state)
     assert_string_equal(read_letters(far->router, "dead"), "ab");
 }
 
+static void set_up_opened_target(void)
+{
+    create_private_jobs();
+    fail_jobs(near, "a");
+    forward_all(near);
+    fail_jobs(near, "b");
+    set_mode("dead", 0644);
+    near->copies[2].is_cut_off = true;
+}
+
+static void forward_twice(struct lagging_node *node)
+{
+    lead(node, 2);
+}
+
+static void reconnect_target(struct lagging_node *node)
+{
+    (void)node;
+    near->copies[2].is_cut_off = false;
+}
+
+static void judge_opened_target(void)
+{
+    assert_string_equal(read_letters(far->router, "dead"), "a");
+}
+
+/* The target's shard is back in time for the append, but not for the check of its mode. */
+void test_an_old_mode_of_the_target_admits_no_letter(void **state)
+{
+    (void)state;
+    race_run((struct race){MISHAP_PAUSE, set_up_opened_target, forward_twice, reconnect_target, judge_opened_target});
+}
+
 void test_a_private_namespace_protects_its_letters(void **state)
 {
     (void)state;

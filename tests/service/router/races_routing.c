@@ -384,3 +384,26 @@ void test_handles_and_watches_outlast_the_absence_of_their_shard(void **state)
     service_watch_destroy(watch);
     service_topic_close(first);
 }
+
+/* Another replica has other blocks, so the place of one entry may be that of the next one there. */
+void test_a_position_loses_its_hints_when_its_shard_moves(void **state)
+{
+    struct service_topic *moving = NULL;
+    struct walrus_entries entries = {0};
+    struct walrus_position position;
+    struct walrus_position next;
+    (void)state;
+    OK(service_topic_open(near->router, "moving", WALRUS_CREATE, NULL, &moving, &error));
+    append_letters(moving, "abc");
+    OK(service_seek_sequence(moving, 1, &position, &error));
+    OK(service_seek_sequence(moving, 2, &next, &error));
+    assert_int_not_equal(position.hint_place, next.hint_place);
+    position.hint_place = next.hint_place;
+
+    lagging_hide_shard(near, 1);
+    lagging_show_shard(near, 1);
+    OK(service_read_entries(moving, &position, &(struct walrus_read_limits){.max_bytes = 100}, &entries, &error));
+    expect_entries(&entries, "bc");
+    walrus_entries_free(&entries);
+    service_topic_close(moving);
+}

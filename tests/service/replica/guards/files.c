@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include "rig.h"
+#include "service/cluster/raft_log/raft_files.h"
 #include "service/cluster/replica/generation.h"
 #include "service/cluster/replica/replica_files.h"
 #include "service/cluster/replica/space.h"
@@ -367,6 +368,39 @@ static void an_interrupted_removal_leaves_all_of_a_replica_or_nothing(void **sta
     assert_string_equal(disk.steps, "rdrdrdrd");
 }
 
+/* ---- closed segments of the Raft log ---- */
+
+/* Segment n has the entries 10 n to 10 n + 9. */
+static const char *segment_name(unsigned number)
+{
+    static char name[64];
+    (void)snprintf(name, sizeof name, ".shard-1/raft/%016u-%016u", 10 * number, 10 * number + 9);
+    return name;
+}
+
+static void an_interrupted_removal_of_segments_leaves_no_gap(void **state)
+{
+    static const struct {
+        bool removes_end;
+        unsigned failing_sync;
+        const char *left;
+    } cases[] = {{true, 1, "123-"},  {true, 2, "12--"},  {true, 0, "1---"},
+                 {false, 1, "-234"}, {false, 2, "--34"}, {false, 0, "---4"}};
+    (void)state;
+    for (size_t i = 0; i < COUNT_OF(cases); i++) {
+        for (unsigned number = 1; number <= 4; number++) {
+            FILE *segment = fopen(path_of(segment_name(number)), "we");
+            assert_true(segment != NULL && fclose(segment) == 0);
+        }
+        disk = (struct disk){.failing_step = cases[i].failing_sync, .failure = EIO};
+        const int status = cases[i].removes_end ? raft_files_remove_from(replica->files.raft_path, 29)
+                                                : raft_files_remove_until(replica->files.raft_path, 39);
+        assert_int_equal(status, cases[i].failing_sync != 0 ? EIO : 0);
+        for (unsigned number = 1; number <= 4; number++)
+            assert_int_equal(exists(segment_name(number)), cases[i].left[number - 1] != '-');
+    }
+}
+
 int run_file_tests(void)
 {
     const struct CMUnitTest tests[] = {
@@ -385,6 +419,7 @@ int run_file_tests(void)
         CASE(a_folder_that_cannot_be_read_does_not_pass_for_empty),
         CASE(the_first_shard_finds_its_log_after_a_conversion),
         CASE(an_interrupted_removal_leaves_all_of_a_replica_or_nothing),
+        CASE(an_interrupted_removal_of_segments_leaves_no_gap),
     };
     return cmocka_run_group_tests_name("files", tests, NULL, NULL);
 }

@@ -170,8 +170,10 @@ static void a_node_passes_the_epoch_of_an_earlier_run_for_good(void **state)
 REPLACE(enum walrus_code, peer_dial, struct replica *own, const char *address, uint64_t id, enum peer_purpose purpose,
         struct peer *peer, struct walrus_error *failure)
 {
-    (void)own, (void)address, (void)id, (void)purpose, (void)failure;
+    (void)own, (void)address, (void)id, (void)purpose;
     *peer = (struct peer){.link.fd = -1};
+    if (rig.dial_errno != 0)
+        return service_fail(failure, WALRUS_E_IO, rig.dial_errno, "a planted failure");
     return WALRUS_OK;
 }
 

@@ -54,6 +54,7 @@ struct rig {
     unsigned late_commands;          /* so many of its next commands are committed only with a later one */
     enum walrus_code apply_code;     /* of the replica's last own chunk */
     unsigned failure_count;          /* calls of cluster_config.failed */
+    int dial_errno;                  /* of each call of a peer; 0: it succeeds */
     struct service_topic topic;      /* names "a" in a mutation */
 
     /* The results of the last change(). */
@@ -138,10 +139,13 @@ extern _Thread_local struct disk disk;
 
 /* The tests of each file. They return the number of failures. */
 int run_applier_tests(void);
+int run_backup_tests(void);
 int run_command_tests(void);
 int run_failure_tests(void);
 int run_file_tests(void);
+int run_healing_tests(void);
 int run_image_tests(void);
+int run_monitoring_tests(void);
 int run_peer_tests(void);
 int run_read_tests(void);
 int run_space_tests(void);

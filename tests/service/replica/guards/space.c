@@ -1,7 +1,9 @@
 /* A committed append must be applied, so the node that is asked admits only what fits. */
 #include "service/cluster/replica/space.h"
 
+#include <sys/stat.h>
 #include <sys/statvfs.h>
+#include <unistd.h>
 
 #include "rig.h"
 
@@ -11,6 +13,7 @@
 #define LATE_MS (UINT64_MAX / 2)
 
 static _Thread_local uint64_t free_bytes; /* 0: ask the real disk */
+static _Thread_local uint64_t disk_bytes;
 
 // NOLINTNEXTLINE(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp): the linker's names for --wrap
 REPLACE(int, fstatvfs64, int fd, struct statvfs64 *status)
@@ -18,7 +21,7 @@ REPLACE(int, fstatvfs64, int fd, struct statvfs64 *status)
     if (free_bytes == 0)
         return REAL(fstatvfs64)(fd, status);
     *status = (struct statvfs64){
-        .f_frsize = 1, .f_blocks = 100000 * MIB, .f_bfree = free_bytes + 1000 * MIB, .f_bavail = free_bytes};
+        .f_frsize = 1, .f_blocks = disk_bytes, .f_bfree = free_bytes + 1000 * MIB, .f_bavail = free_bytes};
     return 0;
 }
 
@@ -29,6 +32,7 @@ static int set_up(void **state)
     replica->space.reserve_bytes = RESERVE_BYTES;
     replica->space.ballast_bytes = BALLAST_BYTES;
     replica->space.has_ballast = true;
+    disk_bytes = 100000 * MIB;
     free_bytes = RESERVE_BYTES + 100 * MIB;
     set_voters(3);
     report_of(2)->room_bytes = report_of(3)->room_bytes = 1000 * MIB;
@@ -139,6 +143,45 @@ static void a_node_starves_only_while_the_leader_goes_on_without_it(void **state
     }
 }
 
+static void the_reserve_holds_the_raft_log_and_leaves_most_of_a_small_disk(void **state)
+{
+    const struct space *space = &replica->space;
+    (void)state;
+    for (unsigned i = 0; i < 8; i++) {
+        disk_bytes = (128 * MIB) << (3 * (i / 2));
+        replica->config.order.is_placed = i % 2;
+        replica->config.raft_log_bytes = 256 * MIB;
+        space_init(replica);
+        assert_true(space->reserve_bytes >= 2 * (replica->config.raft_log_bytes + space->segment_bytes));
+        assert_true(space->reserve_bytes <= disk_bytes / 8);
+        assert_true(space->segment_bytes == 4 * MIB || space->segment_bytes == 16 * MIB);
+        if (replica->config.order.is_placed)
+            assert_true(space->ballast_bytes == 0 && 16 * replica->config.raft_log_bytes <= disk_bytes / 32);
+        else
+            assert_in_range(space->ballast_bytes, 2 * space->segment_bytes, 64 * MIB);
+    }
+}
+
+/* A copied data directory may have a ballast without blocks. */
+static void a_start_renews_the_ballast_only_if_raft_has_room_besides(void **state)
+{
+    static const uint64_t free_mibs[] = {2, 14, 100};
+    (void)state;
+    disk_bytes = 512 * MIB;
+    for (size_t i = 0; i < COUNT_OF(free_mibs); i++) {
+        struct stat file = {0};
+        FILE *old = fopen(path_of(".shard-1/ballast"), "we");
+        assert_true(old != NULL && ftruncate(fileno(old), 9 * MIB) == 0 && fclose(old) == 0);
+        replica->space.has_ballast = false;
+        replica->config.raft_log_bytes = MIB;
+        free_bytes = free_mibs[i] * MIB;
+        space_init(replica);
+        assert_int_equal(stat(path_of(".shard-1/ballast"), &file) == 0, free_mibs[i] == 100);
+        assert_int_equal(replica->space.has_ballast, free_mibs[i] == 100);
+        assert_int_equal((uint64_t)file.st_blocks * 512 >= replica->space.ballast_bytes, free_mibs[i] == 100);
+    }
+}
+
 #define SPACE_CASE(test) cmocka_unit_test_setup_teardown(test, set_up, tear_down)
 
 int run_space_tests(void)
@@ -150,6 +193,8 @@ int run_space_tests(void)
         SPACE_CASE(the_ballast_goes_when_the_raft_log_needs_its_space),
         SPACE_CASE(the_ballast_returns_only_when_nothing_needs_its_space),
         SPACE_CASE(a_node_starves_only_while_the_leader_goes_on_without_it),
+        SPACE_CASE(the_reserve_holds_the_raft_log_and_leaves_most_of_a_small_disk),
+        SPACE_CASE(a_start_renews_the_ballast_only_if_raft_has_room_besides),
     };
     return cmocka_run_group_tests_name("space", tests, NULL, NULL);
 }

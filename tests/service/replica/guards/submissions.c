@@ -238,6 +238,66 @@ static void a_round_of_retention_waits_for_its_trims(void **state)
     assert_int_equal(outbox_pending_bytes(replica->outbox), 0);
 }
 
+enum trim_case { SHARED, HELD_BACK, HELD_BY_ALL, RULES_CHANGE, FOLLOWS, NO_SHARDS, NO_PARTITION, BY_SIZE, TRIM_CASES };
+
+static void begin_trims(enum trim_case which)
+{
+    const struct walrus_topic_settings settings = {.retention.mode =
+                                                       which == BY_SIZE ? WALRUS_RETAIN_BYTES : WALRUS_RETAIN_CONSUMED,
+                                                   .retention.limit = which == BY_SIZE ? MIB : 0};
+    rig_found(LEVEL_NEWEST);
+    OK(change((struct mutation){MUTATION_NAMESPACE_CREATE, .name = "n", .partitions = which == NO_PARTITION ? 0 : 2}));
+    OK(change((struct mutation){MUTATION_TOPIC_CREATE, .name = "n/0", .flags = WALRUS_CREATE, .has_settings = true,
+                                .settings = settings}));
+    rig.topic = (struct service_topic){.id = id_of("n/0"), .name = "n/0"};
+    OK(change(append_of(3)));
+    set_voters(1);
+    replica->leading_term = which != FOLLOWS;
+    machine->fence.floor = which != NO_SHARDS;
+}
+
+static uint64_t ask_other_shards(const char *partition, uint64_t sequence, void *context)
+{
+    const enum trim_case which = *(enum trim_case *)context;
+    (void)partition;
+    machine->policy_version += which == RULES_CHANGE;
+    if (which == HELD_BY_ALL)
+        return 0;
+    return which == HELD_BACK ? 1 : sequence;
+}
+
+static void a_shared_trim_goes_only_as_far_as_the_other_shards_allow(void **state)
+{
+    const uint64_t firsts[TRIM_CASES] = {[SHARED] = 2, [HELD_BACK] = 1};
+    (void)state;
+    for (enum trim_case which = SHARED; which < TRIM_CASES; which++) {
+        begin_trims(which);
+        upkeep_trim_partitions(replica, ask_other_shards, &which);
+        assert_int_equal(info_of("n/0").first_sequence, firsts[which]);
+    }
+}
+
+/* The thread sends its expiries once, and ends. */
+// NOLINTNEXTLINE(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp): the linker's names for --wrap
+REPLACE(struct upkeep_action, upkeep_step, struct upkeep *upkeep, const struct upkeep_event *event,
+        struct clock_pair now)
+{
+    (void)upkeep, (void)event, (void)now;
+    replica_begin_stop(replica);
+    return (struct upkeep_action){.kind = UPKEEP_SEND_EXPIRIES, .time_ns = rig.time_ns};
+}
+
+static void a_shard_trims_alone_only_what_no_other_shard_holds_back(void **state)
+{
+    const enum trim_case cases[] = {SHARED, NO_SHARDS, NO_PARTITION, BY_SIZE};
+    (void)state;
+    for (size_t i = 0; i < COUNT_OF(cases); i++) {
+        begin_trims(cases[i]);
+        (void)upkeep_run(replica);
+        assert_int_equal(info_of("n/0").first_sequence, cases[i] == SHARED ? 0 : 2);
+    }
+}
+
 /* ---- epochs ---- */
 
 /* The log would remember a made-up epoch, and refuse the real coordinator's commits from then on. */
@@ -281,6 +341,8 @@ int run_submission_tests(void)
         CASE(a_close_arrives_however_late),
         CASE(a_change_waits_for_the_hold_of_a_backup),
         CASE(a_round_of_retention_waits_for_its_trims),
+        CASE(a_shared_trim_goes_only_as_far_as_the_other_shards_allow),
+        CASE(a_shard_trims_alone_only_what_no_other_shard_holds_back),
         CASE(only_a_client_that_can_be_a_coordinator_names_an_epoch),
     };
     return cmocka_run_group_tests_name("submissions", tests, NULL, NULL);
