@@ -42,9 +42,11 @@ static struct {
 static void check_round(void)
 {
     const struct round *round = &rounds[course.begun_count - 1];
-    if ((rig.dialed_id != 0) != round->dials || course.write_count != round->write_count)
-        fail_msg("round %zu has dialed %d and written %u chunks", course.begun_count, (int)rig.dialed_id,
-                 course.write_count);
+    if ((rig.dialed_id != 0) == round->dials && course.write_count == round->write_count)
+        return;
+    course.is_running = false;
+    fail_msg("round %zu has dialed %d and written %u chunks", course.begun_count, (int)rig.dialed_id,
+             course.write_count);
 }
 
 /* The forwarder begins each round with this call. */

@@ -1,4 +1,4 @@
-/* A client ends a connection on which it can no longer tell the messages apart. */
+/* No reply is taken for that of another request, and no read goes on from the position of another one. */
 #include <errno.h>
 #include <fcntl.h>
 #include <sys/eventfd.h>
@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "service/remote/client/client_state.h"
+#include "service/remote/gateway/positions.h"
 #include "tests/service/gateway/single_server.h"
 
 #define HOUR_MS 3600000
@@ -77,10 +78,41 @@ static void a_reply_that_does_not_fit_its_request_ends_the_connection(void **sta
         check_dialog(&dialogs[i]);
 }
 
+/* Returns the sequence that the read was given. Unless it fails, it ends at the sequence `start + 10`. */
+static uint64_t read_ten(struct positions *positions, uint64_t topic_id, uint64_t start, bool fails)
+{
+    struct walrus_position position;
+    struct kept_position *own = positions_begin(positions, topic_id, start, 10, &position);
+    positions_end(positions, own, fails ? NULL : &(struct walrus_position){.sequence = start + 10});
+    return position.sequence;
+}
+
+static void a_read_goes_on_only_from_a_whole_read_of_its_topic(void **state)
+{
+    struct positions positions = POSITIONS_INITIALIZER;
+    struct walrus_position position;
+    (void)state;
+    assert_int_equal(read_ten(&positions, 1, 0, false), 0);
+    assert_int_equal(read_ten(&positions, 2, 10, false), 0);
+    assert_int_equal(read_ten(&positions, 1, 11, false), 0);
+    assert_int_equal(read_ten(&positions, 1, 10, true), 10);
+    assert_int_equal(read_ten(&positions, 1, 20, false), 0);
+    assert_int_equal(read_ten(&positions, 3, UINT64_MAX - 4, false), 0);
+    assert_int_equal(read_ten(&positions, 3, 5, false), 0);
+
+    /* A slow read keeps its place, or it would leave its position under the name of a later one. */
+    struct kept_position *slow = positions_begin(&positions, 4, 0, 10, &position);
+    for (uint64_t i = 0; i < 2 * (uint64_t)POSITIONS_KEPT; i++)
+        (void)read_ten(&positions, 5, 10 * i, false);
+    positions_end(&positions, slow, &(struct walrus_position){.sequence = 7});
+    assert_int_equal(read_ten(&positions, 4, 10, false), 7);
+}
+
 int run_reply_tests(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_reply_that_does_not_fit_its_request_ends_the_connection),
+        cmocka_unit_test(a_read_goes_on_only_from_a_whole_read_of_its_topic),
     };
     return cmocka_run_group_tests_name("replies", tests, NULL, NULL);
 }
