@@ -74,6 +74,30 @@ static void free_slots_of_abandoned_changes(void)
     puppet_end(puppet);
 }
 
+/* The last changes wait for a slot. The end of the connection frees one, so the first of them could overtake. */
+static void keep_order_of_sent_and_queued_changes(void)
+{
+    struct puppet *puppet = puppet_start();
+    struct service_topic *topic = puppet_open(puppet, 1);
+    struct wait_scope scope = {.began_ms = monotonic_ms(), .gives_up = interrupt};
+    const struct task *appends[GATEWAY_SLOTS + 1];
+    const size_t count = sizeof appends / sizeof appends[0];
+    const struct task *abandoned = act_in(&scope, (struct task){task_append, .topic = topic});
+    for (size_t i = 0; i < count; i++)
+        appends[i] = act((struct task){task_append, .topic = topic});
+    sim_sleep_ms(2 * (uint64_t)WAIT_LOOK_MS);
+    for (unsigned i = 0; i < GATEWAY_SLOTS; i++)
+        (void)puppet_expect(puppet, MUTATION_APPEND);
+    PROMISE(abandoned->is_done && puppet->queue == NULL, "a change without a slot waits in the client");
+
+    puppet_hang_up(puppet);
+    for (size_t i = 0; i < count; i++) {
+        puppet_reply_append(puppet, puppet_expect(puppet, MUTATION_APPEND), &puppet->topics[1]);
+        PROMISE(act_has_succeeded(appends[i]), "sent and queued changes keep their order on the next connection");
+    }
+    puppet_end(puppet);
+}
+
 static int start_over(struct wait_scope *scope, uint64_t silent_ms)
 {
     (void)scope, (void)silent_ms;
@@ -220,6 +244,7 @@ void drill_client_calls(void)
     repeat_when_node_cannot_answer();
     time_out_sent_change();
     free_slots_of_abandoned_changes();
+    keep_order_of_sent_and_queued_changes();
     start_over_only_without_change();
     share_timeout_of_request();
     survive_malformed_replies();
