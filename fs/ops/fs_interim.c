@@ -1,7 +1,8 @@
 /*
  * fs_interim.c - a failed write changes its file, which must not join the rest of a line to an earlier start. The same
- * holds for whatever the dead daemon had started. Such requests stay in the ledger as abandoned, and the revival
- * applies their failure. Others are forgotten with their answer.
+ * holds for a failed close, whose line must not appear later, and for whatever the dead daemon had started. Such
+ * requests stay in the ledger as abandoned, and the revival applies their failure. Others are forgotten with their
+ * answer.
  */
 #include "fs/ops/fs_interim.h"
 
@@ -83,6 +84,16 @@ static struct queued_call queued_call_of(const struct waiter *waiter)
                                 .lookup_hash = header->opcode == FUSE_LOOKUP ? header->len : 0};
 }
 
+/* Nobody hears that the close of an exiting process has failed, so its line stays for the last close. */
+static bool failure_changes_file(const struct waiter *waiter)
+{
+    const struct fuse_in_header *header = &waiter->request->header;
+    if (waiter->is_inherited || header->opcode == FUSE_WRITE) {
+        return true;
+    }
+    return header->opcode == FUSE_FLUSH && !requester_is_exiting((pid_t)header->pid);
+}
+
 static void fail_those_who_give_up(struct interim *interim, uint64_t now_ms)
 {
     for (size_t i = interim->count; i-- > 0;) {
@@ -93,8 +104,9 @@ static void fail_those_who_give_up(struct interim *interim, uint64_t now_ms)
         }
         const struct queued_call call = queued_call_of(waiter);
         queued_calls_note_failure(&call, waiter->since_ms);
+        bool stays = failure_changes_file(waiter); /* before the answer lets the caller go on */
         pending_abandon(interim->device_fd, waiter->request, status);
-        if (!waiter->is_inherited && waiter->request->header.opcode != FUSE_WRITE) {
+        if (!stays) {
             pending_forget(waiter->request);
             interim->received_count--;
         }

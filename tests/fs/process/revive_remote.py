@@ -241,6 +241,27 @@ assert all(isinstance(call.exception(), TimeoutError) for call in calls)"""
         self.assertEqual(follower.stdout.readline(), b"again\n")
         self.assertEqual((self.mnt / "t").read_text(), "again\n")
 
+    def test_a_close_that_times_out_while_the_new_daemon_waits_drops_its_line(self):
+        self.start("remote_timeout=1s")
+        script = r"import os; os.write(1, b'kept'); os.write(2, b'\n'); os.read(0, 1)"
+        with open(self.mnt / "t", "ab", buffering=0) as file, open(self.mnt / "u", "ab", buffering=0) as shared:
+            file.write(b"failed")
+            exiting = self.spawn(sys.executable, "-c", script, stdin=subprocess.PIPE, stdout=shared,
+                                 stderr=subprocess.PIPE)
+            shared.close()  # a later child may get the lock owner of this one, and its close would count as the same
+            exiting.stderr.readline()
+            self.crash_without_server()
+            exiting.stdin.close()
+            self.fails(errno.ETIMEDOUT, os.close, os.dup(file.fileno()))
+            exiting.wait(90)
+            self.server.start()
+            self.await_message("has revived")
+            with open(self.mnt / "t", "ab") as other:
+                other.write(b"later\n")
+        # Nobody hears of the failed close of a process that exits, so its line stays.
+        wait_until(lambda: (self.mnt / "u").read_text() == "kept\n", "the last close appends the line")
+        self.assertEqual((self.mnt / "t").read_text(), "later\n")
+
     def test_each_way_to_end_the_mount_works_while_no_node_answers(self):
         for command in [None, [WALRUS, "umount", "--force", self.mnt], ["fusermount3", "-u", self.mnt]]:
             with self.subTest(command):
