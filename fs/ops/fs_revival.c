@@ -25,6 +25,7 @@
 #include "fs/revive/pending.h"
 #include "fs/state/open_files.h"
 #include "fs/state/replay.h"
+#include "fs/transport/requester.h"
 #include "fs/views/consuming.h"
 #include "fs/views/file_append.h"
 #include "fs/views/file_batch.h"
@@ -305,7 +306,10 @@ static int judge_on_file(struct fs *fs, struct pending *request)
         if (file->kind == &file_kind_append && block->marks.is_busy) {
             file_append_lose_line(file);
         }
-        return EIO;
+        /* An exiting process would not hear of a failure. A line that the file still has was not stored. */
+        bool is_unheard = file->kind == &file_kind_append && header->opcode == FUSE_FLUSH &&
+                          requester_is_exiting((pid_t)header->pid);
+        return is_unheard ? PENDING_REPEAT : EIO;
     }
     if (header->opcode == FUSE_READ) {
         bool consumes = takes_entries(file->kind) && !holds_jobs(file->kind);

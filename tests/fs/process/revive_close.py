@@ -12,6 +12,19 @@ KILL_AT_WORKER = os.path.abspath(sys.argv.pop(1))
 
 
 class InterruptedClose(MountTest):
+    def test_the_line_of_an_exiting_process_is_stored(self):
+        armed, topic = self.log / ".armed", self.mnt / "t"
+        self.mount("-o", "revive", env=os.environ | {"LD_PRELOAD": KILL_AT_WORKER, "WALRUS_TEST_ARMED": str(armed)})
+        if (child := os.fork()) == 0:
+            try:
+                os.write(os.open(topic, os.O_WRONLY | os.O_APPEND | os.O_CREAT), b"last words")
+                armed.touch()
+            finally:
+                os._exit(0)
+        os.waitpid(child, 0)
+        self.assertFalse(armed.exists(), "the daemon was not killed")
+        self.assertEqual(topic.read_text(), "last words\n")
+
     def test_the_line_of_a_failed_close_does_not_appear_at_the_last_close(self):
         armed, topic = self.log / ".armed", self.mnt / "t"
         self.mount("-o", "revive", env=os.environ | {"LD_PRELOAD": KILL_AT_WORKER, "WALRUS_TEST_ARMED": str(armed)})
