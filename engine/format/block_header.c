@@ -4,6 +4,7 @@
 
 #include "base/bytes.h"
 #include "base/checksum.h"
+#include "format/record_header.h"
 
 enum {
     AT_MAGIC = 0,
@@ -23,6 +24,10 @@ enum {
     AT_SALT = BLOCK_HEADER_SALT,
     AT_LOG_ID = 96,
     AT_PREVIOUS_INDEX = 104,
+    AT_PLAIN_BYTES = 112,
+    AT_FRAME_COUNT = 116,
+    AT_ENTRY_COUNT = 120,
+    AT_STREAM_BYTES = 124,
     AT_NAME = BLOCK_HEADER_FIXED,
 };
 
@@ -48,9 +53,21 @@ uint32_t block_header_encode(const struct block_header *header, uint8_t bytes[BL
     store_le64(bytes + AT_SALT, header->salt);
     store_le64(bytes + AT_LOG_ID, header->log_id);
     store_le64(bytes + AT_PREVIOUS_INDEX, header->previous_index);
+    store_le32(bytes + AT_PLAIN_BYTES, header->pack.plain_bytes);
+    store_le32(bytes + AT_FRAME_COUNT, header->pack.frame_count);
+    store_le32(bytes + AT_ENTRY_COUNT, header->pack.entry_count);
+    store_le32(bytes + AT_STREAM_BYTES, header->pack.stream_bytes);
     memcpy(bytes + AT_NAME, header->name, header->name_bytes);
     store_le32(bytes + AT_CRC, crc32c(0, bytes + AT_HEADER_BYTES, size - AT_HEADER_BYTES));
     return size;
+}
+
+static bool pack_summary_is_valid(const struct block_header *header)
+{
+    const struct pack_summary *pack = &header->pack;
+    return pack->plain_bytes % BLOCK_ALIGNMENT == 0 && pack->plain_bytes <= BLOCK_BYTES_MAX && pack->frame_count > 0 &&
+           pack->frame_count <= PACK_FRAMES_MAX && pack->entry_count > 0 &&
+           pack->entry_count <= pack->plain_bytes / RECORD_HEADER_BYTES && pack->stream_bytes <= pack->plain_bytes;
 }
 
 bool block_header_decode(const uint8_t *bytes, size_t size, struct block_header *header)
@@ -75,6 +92,12 @@ bool block_header_decode(const uint8_t *bytes, size_t size, struct block_header 
     header->log_id = load_le64(bytes + AT_LOG_ID);
     header->previous_index = load_le64(bytes + AT_PREVIOUS_INDEX);
     header->framing = bytes[AT_FRAMING];
+    header->pack = (struct pack_summary){0};
+    if (load_le32(bytes + AT_PLAIN_BYTES) != 0)
+        header->pack = (struct pack_summary){.plain_bytes = load_le32(bytes + AT_PLAIN_BYTES),
+                                             .frame_count = load_le32(bytes + AT_FRAME_COUNT),
+                                             .entry_count = load_le32(bytes + AT_ENTRY_COUNT),
+                                             .stream_bytes = load_le32(bytes + AT_STREAM_BYTES)};
     header->name_bytes = name_bytes;
     memcpy(header->name, bytes + AT_NAME, name_bytes);
     header->name[name_bytes] = '\0';
@@ -83,7 +106,7 @@ bool block_header_decode(const uint8_t *bytes, size_t size, struct block_header 
            header->segment_offset % BLOCK_ALIGNMENT == 0 && header->topic_id != 0 && header->framing <= 2 &&
            header->first_sequence < (UINT64_C(1) << 62) && header->first_offset < (UINT64_C(1) << 62) &&
            header->previous_index <= header->block_index && header->durable_sequence <= header->first_sequence &&
-           strlen(header->name) == name_bytes;
+           strlen(header->name) == name_bytes && (!block_header_is_pack(header) || pack_summary_is_valid(header));
 }
 
 /* Few bits apart: damage within a field, not another value. */

@@ -15,6 +15,15 @@
 #define BLOCK_NAME_MAX 1023u
 #define BLOCK_HEADER_MAX (BLOCK_HEADER_FIXED + 1024u)
 #define BLOCK_BYTES_MAX ((uint64_t)2 << 30)
+#define PACK_FRAMES_MAX 16384u
+
+/* What the header of a pack says about the plain block that it replaces. All zero in any other header. */
+struct pack_summary {
+    uint32_t plain_bytes; /* a multiple of BLOCK_ALIGNMENT */
+    uint32_t frame_count;
+    uint32_t entry_count;
+    uint32_t stream_bytes;
+};
 
 struct block_header {
     uint64_t log_id;
@@ -31,9 +40,15 @@ struct block_header {
     uint64_t created_ns;
     uint64_t salt;   /* seeds the checksums of the entry headers: no other block's bytes can pass for them */
     uint8_t framing; /* enum walrus_framing: the delimiter is part of the stream's offsets */
+    struct pack_summary pack;
     uint16_t name_bytes;
     char name[BLOCK_NAME_MAX + 1]; /* the topic's, NUL-terminated here: data can be told without the catalogue */
 };
+
+static inline bool block_header_is_pack(const struct block_header *header)
+{
+    return header->pack.plain_bytes != 0;
+}
 
 /* Bytes from the start of the block to its first entry. */
 static inline uint32_t block_header_bytes(size_t name_bytes)

@@ -16,8 +16,9 @@
 #define FORMAT_UNLINKED 0x4u /* incompatible: a catalog with this may have records of unlinked and restored topics */
 #define FORMAT_METADATA 0x8u /* incompatible: the log of a catalog with this may have entries with metadata */
 #define FORMAT_PARTITIONS 0x10u /* incompatible: a catalog with this may have namespaces with partitions */
+#define FORMAT_PACKS 0x20u /* incompatible: the log of a catalog with this may have packs, in segment files with this */
 #define FORMAT_INCOMPATIBLE (FORMAT_SHARED_BATCHES | FORMAT_JOURNAL) /* what every new file has */
-#define FORMAT_KNOWN (FORMAT_INCOMPATIBLE | FORMAT_UNLINKED | FORMAT_METADATA | FORMAT_PARTITIONS)
+#define FORMAT_KNOWN (FORMAT_INCOMPATIBLE | FORMAT_UNLINKED | FORMAT_METADATA | FORMAT_PARTITIONS | FORMAT_PACKS)
 
 enum file_kind {
     FILE_CATALOG = 1, FILE_SEGMENT, FILE_CURSORS, FILE_MARK, FILE_JOURNAL, FILE_ACKNOWLEDGED, FILE_QUEUE, FILE_NOTES

@@ -183,6 +183,10 @@ bool mark_topic_decode(const uint8_t *bytes, uint64_t size, uint64_t log_id, str
            topic->end_offset < SEQUENCE_MAX && topic->end_place <= BLOCK_BYTES_MAX;
 }
 
+/* One field has the header bytes below this bit, and a pack's plain size above it. */
+#define STAYS_PLAIN_BIT 0x800u
+_Static_assert(BLOCK_HEADER_MAX < STAYS_PLAIN_BIT && STAYS_PLAIN_BIT < BLOCK_ALIGNMENT, "the three do not overlap");
+
 void mark_block_encode(const struct mark_block *block, uint8_t bytes[MARK_BLOCK_BYTES])
 {
     store_le64(bytes + BLOCK_AT_SEGMENT_ID, block->segment_id);
@@ -193,7 +197,8 @@ void mark_block_encode(const struct mark_block *block, uint8_t bytes[MARK_BLOCK_
     store_le64(bytes + BLOCK_AT_FIRST_SEQUENCE, block->first_sequence);
     store_le64(bytes + BLOCK_AT_FIRST_OFFSET, block->first_offset);
     store_le32(bytes + BLOCK_AT_SEED, block->seed);
-    store_le32(bytes + BLOCK_AT_FIRST_PLACE, block->first_place);
+    store_le32(bytes + BLOCK_AT_FIRST_PLACE,
+               block->first_place | (block->stays_plain ? STAYS_PLAIN_BIT : 0) | block->plain_bytes);
     store_le64(bytes + BLOCK_AT_CREATED_NS, block->created_ns);
 }
 
@@ -207,14 +212,17 @@ bool mark_block_decode(const uint8_t bytes[MARK_BLOCK_BYTES], struct mark_block 
     block->first_sequence = load_le64(bytes + BLOCK_AT_FIRST_SEQUENCE);
     block->first_offset = load_le64(bytes + BLOCK_AT_FIRST_OFFSET);
     block->seed = load_le32(bytes + BLOCK_AT_SEED);
-    block->first_place = load_le32(bytes + BLOCK_AT_FIRST_PLACE);
+    uint32_t sizes = load_le32(bytes + BLOCK_AT_FIRST_PLACE);
+    block->first_place = sizes % STAYS_PLAIN_BIT;
+    block->stays_plain = (sizes & STAYS_PLAIN_BIT) != 0;
+    block->plain_bytes = sizes / BLOCK_ALIGNMENT * BLOCK_ALIGNMENT;
     block->created_ns = load_le64(bytes + BLOCK_AT_CREATED_NS);
     return block->segment_offset >= SEGMENT_FIRST_BLOCK && block->segment_offset % BLOCK_ALIGNMENT == 0 &&
            block->segment_offset < SEGMENT_BYTES_MAX && block->bytes >= BLOCK_ALIGNMENT &&
            block->bytes <= BLOCK_BYTES_MAX && block->bytes % BLOCK_ALIGNMENT == 0 &&
            block->previous_index <= block->index && block->first_sequence < SEQUENCE_MAX &&
            block->first_offset < SEQUENCE_MAX && block->first_place >= block_header_bytes(1) &&
-           block->first_place <= block_header_bytes(BLOCK_NAME_MAX);
+           block->first_place <= block_header_bytes(BLOCK_NAME_MAX) && block->plain_bytes <= BLOCK_BYTES_MAX;
 }
 
 void mark_segment_encode(const struct mark_segment *segment, uint64_t log_id, uint8_t bytes[MARK_SEGMENT_BYTES])

@@ -70,6 +70,8 @@ struct mark_block {
     uint32_t seed;
     uint32_t first_place;
     uint64_t created_ns;
+    uint32_t plain_bytes; /* of a pack; 0: the block is plain */
+    bool stays_plain;     /* packing would not save enough space */
 };
 
 struct mark_segment {

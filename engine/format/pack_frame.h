@@ -1,0 +1,62 @@
+/* pack_frame.h - a frame: a part of a plain block, compressed. docs/internals/format-pack.md, "Frames". */
+#ifndef WALRUS_FORMAT_PACK_FRAME_H
+#define WALRUS_FORMAT_PACK_FRAME_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#define FRAME_PLAIN_MAX (512U << 10)
+#define FRAME_STORED_MAX (FRAME_PLAIN_MAX + 64U)
+
+/* What the pack's index says about a frame. */
+struct pack_frame {
+    uint32_t place; /* of its first byte in the plain block */
+    uint32_t plain_bytes;
+    uint32_t position; /* of its stored bytes in the pack */
+    uint32_t stored_bytes;
+    /* These three are those of the record in which the frame begins. */
+    uint32_t index;
+    uint32_t stream_offset;
+    uint64_t time_ns;
+    bool starts_entry; /* its first byte is the first of an entry's record */
+    uint32_t stored_crc;
+    uint32_t plain_crc;
+};
+
+/* What the frames of a block have in common. */
+struct frame_origin {
+    uint32_t seed; /* record_seed() of the block's salt */
+    uint8_t framing;
+    uint64_t first_sequence;
+};
+
+/* The memory that encoding or decoding needs, allocated at the first use. One thread at a time may use it. */
+struct frame_coder;
+
+/* NULL when out of memory. */
+struct frame_coder *frame_coder_create(void);
+void frame_coder_destroy(struct frame_coder *coder);
+
+/*
+ * Compresses frame->plain_bytes, from 1 to FRAME_PLAIN_MAX, with zstd's `level`. Any bytes can be encoded; whole valid
+ * records shrink best. Sets stored_bytes and both checksums of the frame. The same input gives the same output.
+ * Returns 0 or -ENOMEM.
+ */
+int frame_encode(struct frame_coder *coder, const struct frame_origin *origin, struct pack_frame *frame,
+                 const uint8_t *plain, int level, uint8_t stored[FRAME_STORED_MAX]);
+
+enum frame_verdict {
+    FRAME_SOUND = 1,
+    FRAME_MENDED, /* one stored bit was wrong; it is now corrected in `stored`, and `plain` is right */
+    FRAME_BAD,
+};
+
+/*
+ * Rebuilds frame->plain_bytes in `plain`, and trusts nothing in `stored`. Returns a verdict or -ENOMEM. After
+ * FRAME_MENDED, *wrong_byte is the offset of the corrected byte in `stored`.
+ */
+int frame_decode(struct frame_coder *coder, const struct frame_origin *origin, const struct pack_frame *frame,
+                 uint8_t *stored, uint8_t *plain, size_t *wrong_byte);
+
+#endif
