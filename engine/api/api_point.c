@@ -80,7 +80,7 @@ static void add_blocks_locked(struct capture *capture, struct walrus_topic *topi
         capture->manifest.ranges[capture->manifest.range_count++] = (struct manifest_range){
             .segment = block->segment->id,
             .offset = block->segment_offset,
-            .length = last ? max_u64(end, block->first_place) : block->bytes,
+            .length = last && !block->pack ? max_u64(end, block->first_place) : block->disk_bytes,
             .block = identity(block),
             .successor = last ? 0 : identity(topic->blocks.items[i + 1]),
         };

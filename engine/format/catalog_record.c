@@ -48,6 +48,7 @@ enum {
     FIELD_ANNOTATION = 41,
     FIELD_NAMESPACE_ID = 42,
     FIELD_SPLIT_NS = 43,
+    FIELD_COMPRESSION = 44,
 };
 
 static uint32_t checksum(const uint8_t *bytes, size_t size, uint64_t log_id)
@@ -136,6 +137,8 @@ size_t catalog_record_encode(const struct catalog_record *record, uint64_t log_i
         p = put_u64(p, FIELD_GAP_NEXT_SEQUENCE, record->gap.next_sequence);
         p = put_u64(p, FIELD_GAP_NEXT_OFFSET, record->gap.next_offset);
     }
+    if (record->compression != 0)
+        p = put(p, FIELD_COMPRESSION, &record->compression, 1);
     if (record->has_undo) {
         p = put_u64(p, FIELD_UNDO_MS, record->undo_ms);
         p = put_u64(p, FIELD_UNDO_BYTES, record->undo_bytes);
@@ -208,6 +211,7 @@ static const struct tagged_member members[] = {
     [FIELD_ANNOTATION] = {TEXT(annotation)},
     [FIELD_NAMESPACE_ID] = {NUMBER(namespace_id)},
     [FIELD_SPLIT_NS] = {NUMBER(split_ns)},
+    [FIELD_COMPRESSION] = {NUMBER(compression)},
 };
 
 static void take_number(void *member, const uint8_t *value, size_t size)

@@ -75,6 +75,7 @@ struct catalog_record {
     bool has_undo;     /* log changed: false leaves the undo settings as they are */
     uint64_t undo_ms;
     uint64_t undo_bytes;
+    uint8_t compression; /* log changed: enum walrus_compression; 0 leaves the setting as it is */
     struct entry_gap gap;
     char name[1024]; /* created: the whole name, or the group's; group changed: its dead-letter topic */
     char annotation[CATALOG_ANNOTATION_MAX + 1]; /* topics */

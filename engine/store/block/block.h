@@ -6,7 +6,11 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "format/block_header.h"
 #include "store/files/segment_set.h"
+
+struct frame_cache;
+struct pack_view;
 
 /*
  * One block. What is not atomic is fixed when it is made.
@@ -17,7 +21,9 @@
 struct block {
     struct segment *segment;
     uint64_t segment_offset;
-    uint64_t bytes;
+    uint64_t bytes;         /* of the plain block, in which places count */
+    uint64_t disk_bytes;    /* the same, unless it is a pack */
+    struct pack_view *pack; /* NULL: the block is plain */
     uint64_t index;
     uint64_t previous_index; /* of the block it follows; its own if there is none */
     uint64_t first_sequence;
@@ -32,7 +38,27 @@ struct block {
     _Atomic uint32_t references;
     _Atomic uint64_t end_place; /* no visible record ends behind this place */
     _Atomic bool closed;        /* takes no more entries, though it may have room: it is to grow old (retention.h) */
+    bool stays_plain;           /* topic's lock: the packer has found it damaged, or that it does not shrink */
+    bool is_twin;               /* it has left the topic for a twin, or lost against one; no entry goes with it */
     struct block *next_gone;    /* of those that have left the topic */
 };
+
+/* A pack with these fields. free() frees its view too. NULL when out of memory. */
+struct block *block_create_pack(const struct block *fields, struct frame_cache *cache, uint64_t log_id);
+
+/* The file that has the block's records, at segment_offset plus their places. */
+struct io_file *block_file(const struct block *block);
+
+/* The offset in the segment file to name in a message about a place. In a pack, no one byte belongs to a record. */
+static inline uint64_t block_disk_offset(const struct block *block, uint64_t place)
+{
+    return block->segment_offset + (block->pack ? 0 : place);
+}
+
+/* Needs the topic's lock. No pack is smaller than one page. */
+static inline bool block_waits_for_packing(const struct block *block)
+{
+    return !block->pack && !block->stays_plain && block->disk_bytes > BLOCK_ALIGNMENT;
+}
 
 #endif

@@ -1,6 +1,7 @@
 #include "store/block/block_narrow.h"
 
 #include "base/bytes.h"
+#include "store/block/pack_view.h"
 
 #define LINEAR_BYTES (16u << 10) /* so much is walked rather than narrowed */
 #define PROBE_BYTES (64u << 10)  /* as far as a probe looks for a record */
@@ -47,14 +48,42 @@ static int probe(struct block_scan *scan, uint64_t place, uint64_t end, uint64_t
     return 0;
 }
 
+/* Moves both bounds to the frame that has the target, so that the search decodes no other. */
+static int narrow_to_frame(const struct block *block, const struct block_target *target, uint64_t *low, uint64_t *high)
+{
+    struct cached_part *part;
+    const struct pack_contents *contents;
+    int rc = pack_view_contents(block->pack, &part, &contents);
+    if (rc < 0)
+        return rc;
+    for (uint32_t i = 0; i < contents->frame_count && contents->frames[i].place < *high; i++) {
+        const struct pack_frame *frame = &contents->frames[i];
+        const struct record_header first = {.kind = RECORD_ENTRY,
+                                            .index = frame->index,
+                                            .stream_offset = frame->stream_offset,
+                                            .time_ns = frame->time_ns};
+        if (!frame->starts_entry || frame->place <= *low)
+            continue;
+        if (block_is_behind(block, &first, target))
+            *high = frame->place;
+        else
+            *low = frame->place;
+    }
+    frame_cache_release(block->pack->cache, part);
+    return 0;
+}
+
 int block_narrow(struct block_scan *scan, const struct block *block, const struct block_target *target, uint64_t end,
                  uint64_t *place)
 {
     struct record_header low_header, header;
     uint64_t low = *place, high = end, found;
+    int rc = block->pack ? narrow_to_frame(block, target, &low, &high) : 0;
+    if (rc < 0)
+        return rc;
     size_t read_bytes = scan->read_bytes;
     scan->read_bytes = PROBE_READ_BYTES;
-    int rc = high > low + LINEAR_BYTES ? block_scan_header(scan, low, &low_header) : 0;
+    rc = high > low + LINEAR_BYTES ? block_scan_header(scan, low, &low_header) : 0;
     while (rc > 0 && high > low + LINEAR_BYTES) {
         uint64_t middle = low + (high - low) / 2;
         uint64_t limit = min_u64(high, middle + PROBE_BYTES);

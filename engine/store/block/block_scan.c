@@ -214,7 +214,7 @@ int block_scan_find_index(const struct block *block, uint32_t index, uint64_t *p
         return -ENOMEM;
     struct block_scan scan;
     struct record_header header;
-    block_scan_init(&scan, block->segment->file, block->segment_offset, block->bytes, block->seed, &window);
+    block_scan_init(&scan, block_file(block), block->segment_offset, block->bytes, block->seed, &window);
     uint64_t at = block->first_place;
     int rc;
     for (;;) {

@@ -593,6 +593,7 @@ enum walrus_code inspection_begin(struct inspection *inspection, struct io *io, 
     segment_set_init(&log->segments, io, UINT64_MAX, &log->syncs, NULL);
     enum walrus_code code = group_table_init(log_groups(log), error);
     if (code == WALRUS_OK) {
+        frame_cache_init(&log->frames);
         inspection->log = log;
         return WALRUS_OK;
     }
@@ -610,6 +611,7 @@ void inspection_end(struct inspection *inspection)
     if (inspection->log) {
         group_table_fini(log_groups(inspection->log));
         segment_set_fini(&inspection->log->segments);
+        frame_cache_fini(&inspection->log->frames);
     }
     free(inspection->payload);
     recovery_fini(&inspection->recovery);

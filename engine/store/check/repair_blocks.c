@@ -153,7 +153,7 @@ static enum walrus_code restore(struct repair *repair, const struct marked_block
         block.segment_offset + block.first_place > size)
         return WALRUS_OK; /* the file was cut off before it */
     plan_header(repair, node, &block);
-    return recovery_add_block(node, &block, error);
+    return recovery_add_block(recovery, node, &block, error);
 }
 
 /* ---- headers with one wrong bit ---- */

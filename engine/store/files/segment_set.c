@@ -147,8 +147,8 @@ static void tell_if_spent_locked(struct segment_set *set, struct segment *segmen
 }
 
 /* The file and its name are durable before any block is in it: no entry can outlive the way to it. */
-static enum walrus_code create_locked(struct segment_set *set, uint64_t spare_bytes, struct segment **segment,
-                                      struct walrus_error *error)
+static enum walrus_code create_locked(struct segment_set *set, bool for_packs, uint64_t spare_bytes,
+                                      struct segment **segment, struct walrus_error *error)
 {
     char name[SEGMENT_NAME_BYTES];
     uint64_t id = set->next_id;
@@ -164,7 +164,7 @@ static enum walrus_code create_locked(struct segment_set *set, uint64_t spare_by
     uint8_t header[FILE_HEADER_BYTES];
     file_header_encode(&(struct file_header){.kind = FILE_SEGMENT,
                                              .compatible = FORMAT_COMPATIBLE,
-                                             .incompatible = FORMAT_INCOMPATIBLE,
+                                             .incompatible = FORMAT_INCOMPATIBLE | (for_packs ? FORMAT_PACKS : 0),
                                              .log_id = set->log_id,
                                              .file_id = id,
                                              .created_ns = clock_realtime_ns()},
@@ -188,6 +188,7 @@ static enum walrus_code create_locked(struct segment_set *set, uint64_t spare_by
         return code;
     }
     made->shared_batches = true;
+    made->holds_packs = for_packs;
     segment_set_use_journal(set, made);
     code = set->files.created(set->files.context, id, error);
     if (code != WALRUS_OK) {
@@ -235,6 +236,7 @@ static enum walrus_code choose_locked(struct segment_set *set, unsigned lane, ui
                                       struct segment **segment, struct walrus_error *error)
 {
     struct segment *old = set->active[lane];
+    bool for_packs = lane == SEGMENT_LANE_PACKS;
     if (old && has_room_locked(set, old, bytes)) {
         *segment = old;
         return WALRUS_OK;
@@ -245,14 +247,15 @@ static enum walrus_code choose_locked(struct segment_set *set, unsigned lane, ui
         bool taken = false;
         for (unsigned other = 0; other < SEGMENT_LANES; other++)
             taken = taken || set->active[other] == candidate;
-        if (!taken && candidate != old && has_room_locked(set, candidate, bytes)) {
+        if (!taken && candidate != old && candidate->holds_packs == for_packs &&
+            has_room_locked(set, candidate, bytes)) {
             set->active[lane] = *segment = candidate;
             break;
         }
     }
     enum walrus_code code = WALRUS_OK;
     if (!set->active[lane]) {
-        code = create_locked(set, spare_bytes, segment, error);
+        code = create_locked(set, for_packs, spare_bytes, segment, error);
         if (code == WALRUS_OK) {
             set->active[lane] = *segment;
             if (old)
@@ -271,6 +274,8 @@ static int reserve_locked(struct segment_set *set, struct segment *segment, uint
     if (end <= segment->reserved_end)
         return 0;
     uint64_t ahead = round_up(min_u64(segment->used_end / 4, set->reserve_ahead_bytes), BLOCK_ALIGNMENT);
+    if (segment->holds_packs) /* no append waits for these */
+        ahead = 0;
     uint64_t from = max_u64(segment->reserved_end, segment->used_end);
     int rc = check_spare(set, end + ahead - from, spare_bytes);
     if (rc == 0)
@@ -393,6 +398,8 @@ bool segment_set_release_run(struct segment_set *set, struct segment *segment, u
     if (rc < 0)
         return false;
     sync_point_note_write(&segment->sync);
+    if (rc == IO_KEEPS_SPACE)
+        atomic_store(&set->cannot_punch, true);
     pthread_mutex_lock(&set->lock);
     segment->keeps_space = segment->keeps_space || rc == IO_KEEPS_SPACE;
     segment->live_blocks -= block_count;

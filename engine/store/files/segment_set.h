@@ -20,8 +20,11 @@
 #define SEGMENT_NAME_BYTES 32u
 /* Blocks of topics that sync each append share one file, so that one sync serves all; the others spread over the rest,
  * because the kernel lets one writer at a time into a file. */
-#define SEGMENT_LANES 13u
+#define SEGMENT_PLAIN_LANES 13u
 #define SEGMENT_LANE_SYNCED 0u
+/* Packs live long and plain blocks do not, so they have files of their own. */
+#define SEGMENT_LANE_PACKS SEGMENT_PLAIN_LANES
+#define SEGMENT_LANES (SEGMENT_PLAIN_LANES + 1)
 
 struct segment_range {
     uint64_t from, end;
@@ -48,6 +51,7 @@ struct segment {
     struct found_space found;
     bool closed;         /* takes no more blocks */
     bool shared_batches; /* fixed: its header says that parts of batches over several topics may be in it */
+    bool holds_packs;    /* fixed: its header says that it is for packs */
     bool unclean_end;    /* found at open: whatever lies beyond used_end is to be cleared before it is used */
     bool holds_damage;   /* found at open: a damaged block header, whose block may be worth keeping: the file stays */
     bool keeps_space;    /* blocks were freed, and the disk has their space until the file goes */
@@ -84,6 +88,7 @@ struct segment_set {
     struct sync_figures *figures; /* of the log */
     struct journal *journal;      /* of the log; NULL: none */
     _Atomic bool keeps_blocks;    /* no block is cleared any more: see walrus_point_preserve() */
+    _Atomic bool cannot_punch;    /* a block was cleared, and the file system has kept its space */
     pthread_mutex_t lock;
     /* lock */
     struct segment **segments;       /* by growing id */

@@ -91,20 +91,6 @@ static void describe_locked(const struct walrus_topic *topic, struct mark_topic 
     }
 }
 
-/* The place of the first block with an index above `index`. */
-static size_t block_above_locked(const struct walrus_topic *topic, uint64_t index)
-{
-    size_t low = 0, high = topic->blocks.count;
-    while (low < high) {
-        size_t middle = low + (high - low) / 2;
-        if (topic->blocks.items[middle]->index <= index)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return low;
-}
-
 /*
  * Adds the blocks that the topic's entries below the end are in, a few at a time. Those that leave the topic meanwhile
  * may be in or not: what a recovery would find of them counts no more. *next: the index to go on behind; UINT64_MAX:
@@ -113,7 +99,7 @@ static size_t block_above_locked(const struct walrus_topic *topic, uint64_t inde
 static bool add_blocks_locked(struct writer *writer, struct walrus_topic *topic, struct mark_topic *record, bool begin,
                               uint64_t *next)
 {
-    size_t i = begin ? 0 : block_above_locked(topic, *next);
+    size_t i = begin ? 0 : topic_blocks_from_index(&topic->blocks, *next + 1);
     size_t end = min_u64(topic->blocks.count, i + BLOCKS_A_TURN);
     for (; i < end && topic->blocks.items[i]->first_sequence <= record->end_sequence; i++) {
         const struct block *block = topic->blocks.items[i];
@@ -122,14 +108,16 @@ static bool add_blocks_locked(struct writer *writer, struct walrus_topic *topic,
             return false;
         mark_block_encode(&(struct mark_block){.segment_id = block->segment->id,
                                                .segment_offset = block->segment_offset,
-                                               .bytes = block->bytes,
+                                               .bytes = block->disk_bytes,
                                                .index = block->index,
                                                .previous_index = block->previous_index,
                                                .first_sequence = block->first_sequence,
                                                .first_offset = block->first_offset,
                                                .seed = block->seed,
                                                .first_place = block->first_place,
-                                               .created_ns = block->created_ns},
+                                               .created_ns = block->created_ns,
+                                               .plain_bytes = block->pack ? (uint32_t)block->bytes : 0,
+                                               .stays_plain = block->stays_plain},
                           bytes);
         record->block_count++;
         *next = block->index;

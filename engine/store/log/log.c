@@ -22,6 +22,7 @@
 #include "store/files/rollback.h"
 #include "store/log/history.h"
 #include "store/log/recovery.h"
+#include "store/retain/packer.h"
 #include "store/topic/sync.h"
 #include "store/topic/watch.h"
 #include "store/write/producers.h"
@@ -48,7 +49,7 @@ int log_look_for_files(struct io *io, bool *has_catalog, bool *has_others)
 }
 
 /* Makes an empty log where there is none. A directory with data but no catalogue is not "none". */
-static enum walrus_code ready_directory(struct io *io, bool create, struct walrus_error *error)
+static enum walrus_code ready_directory(struct io *io, bool create, bool *is_new, struct walrus_error *error)
 {
     bool has_catalog, has_others;
     int rc = log_look_for_files(io, &has_catalog, &has_others);
@@ -63,6 +64,7 @@ static enum walrus_code ready_directory(struct io *io, bool create, struct walru
             CATALOG_NAME);
     if (!create)
         return error_set(error, WALRUS_E_NOT_FOUND, 0, "there is no log in this directory");
+    *is_new = true;
     return catalog_create(io, random_id(), error);
 }
 
@@ -181,6 +183,8 @@ static void release_parts(struct walrus_log *log)
     read_ahead_fini(log_read_ahead(log));
     segment_set_fini(&log->segments);
     journal_fini(&log->journal);
+    packer_fini(&log->packer);
+    frame_cache_fini(&log->frames);
     janitor_fini(&log->janitor);
     marker_fini(&log->marker);
     if (log->catalog.file)
@@ -244,6 +248,7 @@ static void start_writing(struct walrus_log *log)
 {
     janitor_start(&log->janitor);
     marker_start(&log->marker);
+    packer_start(&log->packer);
 }
 
 static void make_writable(struct walrus_log *log)
@@ -288,7 +293,7 @@ static enum walrus_code open_on(struct io *io, const struct walrus_options *opti
     atomic_init(&made->salts, random_id());
     enum walrus_code code = log_lock(io, create, options->lock_wait_ms, error);
     if (code == WALRUS_OK)
-        code = ready_directory(io, create, error);
+        code = ready_directory(io, create, &made->is_new, error);
     if (code == WALRUS_OK && is_replica && !read_only && !(made->small_io = io_mirror_open(io)))
         code = error_set(error, WALRUS_E_NO_MEMORY, 0, "log: out of memory");
     if (code == WALRUS_OK)
@@ -312,6 +317,8 @@ static enum walrus_code open_on(struct io *io, const struct walrus_options *opti
     if (is_replica) /* the Raft log needs the free space too */
         made->segments.reserve_ahead_bytes = REPLICA_RESERVE_AHEAD_BYTES;
     janitor_init(&made->janitor, made);
+    packer_init(&made->packer, made);
+    frame_cache_init(&made->frames);
     marker_init(&made->marker, made, write_mark, options->mark_bytes, io->no_threads);
     uint64_t begin_ns = clock_monotonic_ns();
     struct walrus_error own;
@@ -430,6 +437,7 @@ enum walrus_code log_close(struct walrus_log *log, struct walrus_error *error)
     /* There is nobody to wait for, and nothing that this process may write. What the log takes goes with it. */
     if (log->births != lock_file_births)
         return WALRUS_OK;
+    packer_stop(&log->packer);
     cursor_worker_stop(log_cursor_worker(log));
     read_ahead_stop(log_read_ahead(log));
     marker_stop(&log->marker);

@@ -14,6 +14,7 @@ store_sources += files(
   'recovery_cursors.c',
   'recovery_mark.c',
   'recovery_nodes.c',
+  'recovery_packs.c',
   'recovery_parts.c',
   'recovery_run.c',
   'recovery_topic.c',

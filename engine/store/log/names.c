@@ -398,6 +398,7 @@ static enum walrus_code relink_locked(struct table_node *node, struct topic_name
     topic_raise_catalog_ticket(topic, *ticket);
     atomic_store(&topic->deleted, false);
     retention_note_settings(topic);
+    packer_note_topic(&log->packer, topic);
     return WALRUS_OK;
 }
 

@@ -4,7 +4,8 @@
  * 0. journal: what it holds comes into the segment files, and it is gone before anything else is changed
  * 1. catalogue: which topics and namespaces there are (recovery_catalog.c)
  * 2. segments: which blocks there are: those that the clean mark names (recovery_mark.c), and by walking the block
- *    headers in the space between them and behind (recovery_blocks.c)
+ *    headers in the space between them and behind (recovery_blocks.c); which of a block and its pack counts
+ *    (recovery_packs.c)
  * 3. cursors: what the slots of the cursor file say, kept with the topics they are of (recovery_cursors.c)
  * 4. topics: each one's blocks in order, and where it begins (recovery_begin.c); where it ends by itself
  *    (recovery_topic.c); which batches over several topics are whole, and where the topics end for those that are not
@@ -34,7 +35,11 @@
 struct found_block {
     struct segment *segment;
     uint64_t segment_offset;
-    uint64_t bytes;
+    uint64_t bytes; /* of the plain block */
+    uint64_t disk_bytes;
+    struct io_file *view;  /* of a pack that is not lost; the recovery owns it */
+    uint64_t end_sequence; /* of a pack whose header or trailer was read; otherwise 0 */
+    uint64_t end_offset;   /* likewise */
     uint64_t index;
     uint64_t previous_index;
     uint64_t first_sequence;
@@ -44,12 +49,45 @@ struct found_block {
     uint32_t first_place;
     uint32_t seed;
     uint8_t framing;
+    bool is_pack;
+    bool lacks_header; /* a pack that only its trailer shows */
+    bool had_twin;     /* so it takes no more entries: a crash could bring the twin back */
+    bool stays_plain;
     bool marked;     /* known from the clean mark: its header was not read */
     bool lost;       /* and its file is gone, or was cut off before it */
     bool cut_off;    /* and its file was cut off before its records end */
     bool mended;     /* one bit of its header was wrong */
     bool superseded; /* inspection only: recovery frees them */
     bool trimmed;    /* wholly before the topic's first retained entry; likewise */
+};
+
+/* The file that has the block's records, at segment_offset plus their places. */
+static inline struct io_file *found_block_file(const struct found_block *block)
+{
+    return block->is_pack ? block->view : block->segment->file;
+}
+
+/* As block_disk_offset(). */
+static inline uint64_t found_block_disk_offset(const struct found_block *block, uint64_t place)
+{
+    return block->segment_offset + (block->is_pack ? 0 : place);
+}
+
+/* Bytes of a file for packs that belong to no pack. */
+struct pack_remains {
+    struct segment *segment;
+    uint64_t from;
+    uint64_t to;
+};
+
+struct recovery_packs {
+    struct found_view *views;
+    struct found_block *twins; /* those that do not count */
+    size_t twin_count;
+    size_t twin_capacity;
+    struct pack_remains *remains;
+    size_t remains_count;
+    size_t remains_capacity;
 };
 
 /* A slot of the cursor file that is in use. */
@@ -220,6 +258,7 @@ struct recovery {
     bool journal_on_record;
     struct walrus_retention stored_retention; /* of the log */
     struct recovery_mark mark;
+    struct recovery_packs packs;
     uint64_t unmarked_bytes;  /* of blocks that the clean mark does not name */
     struct found_part *parts; /* of all topics */
     size_t part_count;
@@ -249,8 +288,17 @@ enum walrus_code recovery_take_record(const struct catalog_record *record, void 
 enum walrus_code recovery_find_blocks(struct recovery *recovery, struct walrus_error *error);
 
 /* A block that is there, or that the clean mark vouches for. */
-enum walrus_code recovery_add_block(struct found_node *node, const struct found_block *block,
+enum walrus_code recovery_add_block(struct recovery *recovery, struct found_node *node, const struct found_block *block,
                                     struct walrus_error *error);
+
+/* Gives a pack its view. These two return false when out of memory. */
+bool recovery_add_view(struct recovery *recovery, struct found_block *block);
+bool recovery_note_remains(struct recovery *recovery, struct segment *segment, uint64_t from, uint64_t to);
+/* The end of step 2: leaves each topic one block of each index and salt. */
+enum walrus_code recovery_resolve_twins(struct recovery *recovery, struct walrus_error *error);
+/* After step 5: frees the other twins, and the remains of unfinished packs. */
+void recovery_free_twins(struct recovery *recovery);
+void recovery_free_packs(struct recovery *recovery);
 
 /* A block as the clean mark describes it; the segment is NULL where its file is gone. */
 struct found_block recovery_block_of_mark(struct segment *segment, const struct mark_block *record, uint8_t framing);
@@ -342,6 +390,9 @@ struct scan_window *recovery_window(struct recovery *recovery, const struct segm
 void recovery_forget_windows(struct recovery *recovery);
 /* Begins a scan of the block, through the window of its segment file. */
 void recovery_scan(struct recovery *recovery, struct block_scan *scan, const struct found_block *block);
+
+/* Where the newest pack ends whose header was read; all before that was durable. Zeros if there is none. */
+struct walrus_position recovery_packed_end(const struct found_node *node);
 
 /* Where a walked topic goes on: at its end, or behind what is on record as gone there. */
 struct walrus_position recovery_end(const struct found_node *node);

@@ -14,26 +14,39 @@
 #include "format/record_header.h"
 #include "store/block/block_scan.h"
 
+static struct block *make_block(struct walrus_log *log, const struct found_block *found)
+{
+    const struct block fields = {
+        .segment = found->segment,
+        .segment_offset = found->segment_offset,
+        .bytes = found->bytes,
+        .disk_bytes = found->disk_bytes,
+        .index = found->index,
+        .previous_index = found->previous_index,
+        .first_sequence = found->first_sequence,
+        .first_offset = found->first_offset,
+        .created_ns = found->created_ns,
+        .first_place = found->first_place,
+        .seed = found->seed,
+        .closed = found->is_pack,
+        .stays_plain = found->stays_plain,
+    };
+    if (found->is_pack)
+        return block_create_pack(&fields, &log->frames, log->log_id);
+    struct block *block = malloc(sizeof(*block));
+    if (block)
+        *block = fields;
+    return block;
+}
+
 static enum walrus_code add_blocks(const struct found_node *node, struct walrus_error *error)
 {
     const struct record_place *end = &node->end.at;
     for (size_t i = 0; i <= end->block; i++) {
         const struct found_block *found = &node->blocks[i];
-        struct block *block = calloc(1, sizeof(*block));
+        struct block *block = make_block(node->topic->log, found);
         if (!block)
             return error_set(error, WALRUS_E_NO_MEMORY, 0, "recovery: out of memory");
-        *block = (struct block){
-            .segment = found->segment,
-            .segment_offset = found->segment_offset,
-            .bytes = found->bytes,
-            .index = found->index,
-            .previous_index = found->previous_index,
-            .first_sequence = found->first_sequence,
-            .first_offset = found->first_offset,
-            .created_ns = found->created_ns,
-            .first_place = found->first_place,
-            .seed = found->seed,
-        };
         atomic_init(&block->references, 1);
         atomic_init(&block->end_place, i < end->block ? found->bytes : end->place);
         enum walrus_code code = topic_block_attach(node->topic, block, error);
@@ -49,7 +62,7 @@ static bool is_header_of(const struct block_header *header, const struct recover
                          const struct found_block *block)
 {
     return header->log_id == recovery->log->log_id && header->segment_id == block->segment->id &&
-           header->segment_offset == block->segment_offset && header->block_bytes == block->bytes &&
+           header->segment_offset == block->segment_offset && header->block_bytes == block->disk_bytes &&
            header->block_index == block->index && record_seed(header->salt) == block->seed;
 }
 
@@ -101,7 +114,7 @@ bool recovery_release_block(struct recovery *recovery, const struct found_block 
             !bytes_are_zero(bytes, sizeof(bytes)))
             return false;
     }
-    return segment_set_release(&recovery->log->segments, block->segment, block->segment_offset, block->bytes);
+    return segment_set_release(&recovery->log->segments, block->segment, block->segment_offset, block->disk_bytes);
 }
 
 enum tail {
@@ -136,6 +149,8 @@ static int judge_marked_tail(struct recovery *recovery, struct found_node *node,
 static int judge_tail(struct recovery *recovery, struct found_node *node)
 {
     const struct record_place *end = &node->end.at;
+    if (end->block + 1 == node->block_count && node->blocks[end->block].is_pack)
+        return TAIL_CLOSED;
     if (node->end.from_mark)
         return node->marked->record.tail_open ? TAIL_OPEN : TAIL_CLOSED;
     if (end->block + 1 != node->block_count)
@@ -146,6 +161,8 @@ static int judge_tail(struct recovery *recovery, struct found_node *node)
     int zero = node->end.clear_behind ? 1 : block_scan_is_zero(&scan, end->place);
     if (zero <= 0)
         return zero < 0 ? zero : TAIL_TORN;
+    if (block->had_twin)
+        return TAIL_CLOSED;
     return block->marked ? judge_marked_tail(recovery, node, block) : TAIL_OPEN;
 }
 
@@ -259,6 +276,18 @@ static enum walrus_code attach_blocks(struct recovery *recovery, struct found_no
     return code;
 }
 
+/* The trailer replaces the header, so no entry is lost. */
+static void note_lost_headers(struct recovery *recovery, const struct found_node *node)
+{
+    for (size_t i = 0; i < node->block_count; i++) {
+        const struct found_block *block = &node->blocks[i];
+        if (block->lacks_header && !block->segment->holds_damage)
+            recovery_note(recovery, &recovery->log->findings.damages,
+                          "'%s': the header of a pack is lost at byte %" PRIu64 " of segment %" PRIu64,
+                          node->topic->name, block->segment_offset, block->segment->id);
+    }
+}
+
 enum walrus_code recovery_attach(struct recovery *recovery, struct found_node *node, struct walrus_error *error)
 {
     const struct mark_topic *marked = node->marked ? &node->marked->record : NULL;
@@ -266,6 +295,9 @@ enum walrus_code recovery_attach(struct recovery *recovery, struct found_node *n
     if (code != WALRUS_OK)
         return code;
     take_over_gaps(recovery, node);
+    note_lost_headers(recovery, node);
+    struct walrus_position packed = recovery_packed_end(node);
+    recovery_raise_end(recovery, node, packed.sequence, packed.offset, "its last pack says that it ends at");
     if (marked) {
         struct walrus_topic *topic = node->topic;
         topic->writer.next_block_index = max_u64(topic->writer.next_block_index, marked->next_block_index);

@@ -488,6 +488,8 @@ static enum walrus_code blot(const struct found_node *node, const struct found_b
     uint64_t at = block->segment_offset + place;
     if (place + sizeof(nothing) > block->bytes)
         return WALRUS_OK; /* there is no record */
+    if (block->is_pack)
+        return WALRUS_OK; /* all its batches were durable, and its records have no place in the file */
     int rc = io_full_write_bytes(block->segment->file, nothing, sizeof(nothing), at);
     if (rc < 0)
         return error_system(error, rc, "drop a batch of '%s': write segment %" PRIu64 " at %" PRIu64, node->record.name,

@@ -237,6 +237,9 @@ static void begin_horizon(struct walk *walk)
         if (!marked->record.damaged)
             walk->newest_durable = max_u64(walk->newest_durable, marked->record.end_sequence);
     }
+    uint64_t packed_end = recovery_packed_end(node).sequence;
+    walk->horizon = max_u64(walk->horizon, packed_end);
+    walk->newest_durable = max_u64(walk->newest_durable, packed_end);
     walk->sure = walk->horizon;
     /* A cursor never passes what is durable. */
     const struct found_cursor *farthest = recovery_farthest_cursor(node);

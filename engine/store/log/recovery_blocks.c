@@ -16,6 +16,7 @@
 #include "base/error.h"
 #include "format/file_header.h"
 #include "format/name.h"
+#include "format/pack_index.h"
 #include "format/record_header.h"
 #include "store/files/filled_holes.h"
 #include "store/log/journal_replay.h"
@@ -66,7 +67,7 @@ static enum walrus_code no_memory(struct walrus_error *error)
     return error_set(error, WALRUS_E_NO_MEMORY, 0, "recovery: out of memory");
 }
 
-enum walrus_code recovery_add_block(struct found_node *node, const struct found_block *block,
+enum walrus_code recovery_add_block(struct recovery *recovery, struct found_node *node, const struct found_block *block,
                                     struct walrus_error *error)
 {
     if (node->block_count == node->block_capacity) {
@@ -77,17 +78,22 @@ enum walrus_code recovery_add_block(struct found_node *node, const struct found_
         node->blocks = grown;
         node->block_capacity = capacity;
     }
-    node->blocks[node->block_count++] = *block;
+    node->blocks[node->block_count] = *block;
+    if (block->is_pack && !block->lost && !recovery_add_view(recovery, &node->blocks[node->block_count]))
+        return no_memory(error);
+    node->block_count++;
     if (block->lost)
         return WALRUS_OK;
     block->segment->live_blocks++;
-    filled_holes_note_block(block->segment, block->segment_offset, block->bytes);
-    block->segment->used_end = max_u64(block->segment->used_end, block->segment_offset + block->bytes);
+    filled_holes_note_block(block->segment, block->segment_offset, block->disk_bytes);
+    block->segment->used_end = max_u64(block->segment->used_end, block->segment_offset + block->disk_bytes);
     return WALRUS_OK;
 }
 
+enum header_source { HEADER_VALID, HEADER_MENDED, HEADER_IN_TRAILER };
+
 static enum walrus_code add_block(struct recovery *recovery, struct segment *segment, const struct block_header *header,
-                                  bool mended, struct walrus_error *error)
+                                  enum header_source source, struct walrus_error *error)
 {
     struct found_node *node = recovery_node(recovery, header->topic_id);
     if (!node)
@@ -96,9 +102,11 @@ static enum walrus_code add_block(struct recovery *recovery, struct segment *seg
         .segment = segment,
         .segment_offset = header->segment_offset,
         .bytes = header->block_bytes,
+        .disk_bytes = header->block_bytes,
         .index = header->block_index,
         .previous_index = header->previous_index,
-        .mended = mended,
+        .mended = source == HEADER_MENDED,
+        .lacks_header = source == HEADER_IN_TRAILER,
         .first_sequence = header->first_sequence,
         .first_offset = header->first_offset,
         .durable_sequence = header->durable_sequence,
@@ -107,7 +115,13 @@ static enum walrus_code add_block(struct recovery *recovery, struct segment *seg
         .seed = record_seed(header->salt),
         .framing = header->framing,
     };
-    recovery->unmarked_bytes += block.bytes + MARKER_BLOCK_BYTES;
+    if (block_header_is_pack(header)) {
+        block.is_pack = true;
+        block.bytes = header->pack.plain_bytes;
+        block.end_sequence = header->first_sequence + header->pack.entry_count;
+        block.end_offset = header->first_offset + header->pack.stream_bytes;
+    }
+    recovery->unmarked_bytes += block.disk_bytes + MARKER_BLOCK_BYTES;
     if (!node->has_created && !node->deleted && node->record.name[0] == '\0') {
         node->is_topic = true;
         /* What only a block says of its topic: all but owner and settings. */
@@ -119,7 +133,7 @@ static enum walrus_code add_block(struct recovery *recovery, struct segment *seg
         node->record.uid = node->in_catalog ? node->record.uid : geteuid();
         node->record.gid = node->in_catalog ? node->record.gid : getegid();
     }
-    return recovery_add_block(node, &block, error);
+    return recovery_add_block(recovery, node, &block, error);
 }
 
 static bool belongs(const struct recovery *recovery, const struct segment *segment, uint64_t at,
@@ -149,7 +163,10 @@ struct found_block recovery_block_of_mark(struct segment *segment, const struct 
     return (struct found_block){
         .segment = segment,
         .segment_offset = record->segment_offset,
-        .bytes = record->bytes,
+        .bytes = record->plain_bytes != 0 ? record->plain_bytes : record->bytes,
+        .disk_bytes = record->bytes,
+        .is_pack = record->plain_bytes != 0,
+        .stays_plain = record->stays_plain,
         .index = record->index,
         .previous_index = record->previous_index,
         .created_ns = record->created_ns,
@@ -163,13 +180,13 @@ struct found_block recovery_block_of_mark(struct segment *segment, const struct 
 }
 
 /* `segment` is NULL where the block is lost. */
-static enum walrus_code add_marked(struct found_node *node, struct segment *segment, const struct marked_block *marked,
-                                   bool cut_off, struct walrus_error *error)
+static enum walrus_code add_marked(struct recovery *recovery, struct found_node *node, struct segment *segment,
+                                   const struct marked_block *marked, bool cut_off, struct walrus_error *error)
 {
     struct found_block block = recovery_block_of_mark(segment, &marked->record, marked->framing);
     block.lost = !segment;
     block.cut_off = cut_off;
-    return recovery_add_block(node, &block, error);
+    return recovery_add_block(recovery, node, &block, error);
 }
 
 /* Blocks of a file that is not there any more, though it was not removed. */
@@ -181,7 +198,7 @@ static enum walrus_code add_lost_blocks(struct recovery *recovery, uint64_t segm
     for (size_t i = 0; code == WALRUS_OK && i < count; i++) {
         struct found_node *node = vouched_node(recovery, &marked[i]);
         if (node)
-            code = add_marked(node, NULL, &marked[i], true, error);
+            code = add_marked(recovery, node, NULL, &marked[i], true, error);
     }
     return code;
 }
@@ -193,6 +210,7 @@ struct segment_walk {
     struct segment *segment;
     uint64_t size;
     uint64_t at;
+    uint64_t free_from;                /* where the last block ends */
     uint64_t unknown_at;               /* something that is neither a header nor zero, behind the last block */
     const struct marked_block *marked; /* the mark's blocks from `at` on */
     size_t marked_count;
@@ -203,8 +221,28 @@ struct segment_walk {
 static uint64_t used_end(const struct recovery *recovery, const struct marked_block *block)
 {
     const struct marked_topic *topic = recovery_marked_topic(recovery, block->topic_id);
-    bool last = topic && topic->record.end_block_index == block->record.index;
+    bool last = topic && topic->record.end_block_index == block->record.index && block->record.plain_bytes == 0;
     return block->record.segment_offset + (last ? topic->record.end_place : block->record.bytes);
+}
+
+/* In a file for packs, an unfinished pack may have left bytes or reserved space after the last block. */
+static bool note_remains(struct segment_walk *walk, uint64_t to)
+{
+    if (!walk->segment->holds_packs || walk->recovery->mark.clean || to <= walk->free_from)
+        return true;
+    return recovery_note_remains(walk->recovery, walk->segment, walk->free_from, to);
+}
+
+/* 1, or -1 when out of memory. */
+static int step_over_block(struct segment_walk *walk, uint64_t offset, uint64_t bytes, struct walrus_error *error)
+{
+    if (!note_remains(walk, offset)) {
+        no_memory(error);
+        return -1;
+    }
+    walk->at = walk->free_from = offset + bytes;
+    walk->unknown_at = 0;
+    return 1;
 }
 
 /* Takes over a marked block that stands at the current place, and steps behind it. 0: it must be looked at. */
@@ -218,11 +256,29 @@ static int take_marked(struct segment_walk *walk, struct walrus_error *error)
         return 0;
     bool lost = walk->cut_off && record->segment_offset >= walk->size;
     bool cut_off = walk->cut_off && used_end(walk->recovery, walk->marked - 1) > walk->size;
-    if (add_marked(node, lost ? NULL : walk->segment, walk->marked - 1, cut_off, error) != WALRUS_OK)
+    if (add_marked(walk->recovery, node, lost ? NULL : walk->segment, walk->marked - 1, cut_off, error) != WALRUS_OK)
         return -1;
-    walk->at = record->segment_offset + record->bytes;
-    walk->unknown_at = 0;
-    return 1;
+    return step_over_block(walk, record->segment_offset, record->bytes, error);
+}
+
+/* Takes a pack whose last page is at the current place, though its header was not found. As take_header(). */
+static int take_trailer(struct segment_walk *walk, struct walrus_error *error)
+{
+    struct segment *segment = walk->segment;
+    const uint8_t *page;
+    struct block_header header;
+    int rc = scan_window_look(recovery_window(walk->recovery, segment), segment->file, walk->at, BLOCK_ALIGNMENT,
+                              BLOCK_ALIGNMENT, &page);
+    if (rc < 0) {
+        error_system(error, rc, "read segment %" PRIu64 " at %" PRIu64, segment->id, walk->at);
+        return -1;
+    }
+    if (!pack_trailer_decode(page, &header) || header.segment_offset < walk->free_from ||
+        !belongs(walk->recovery, segment, walk->at + BLOCK_ALIGNMENT - header.block_bytes, &header))
+        return 0;
+    if (add_block(walk->recovery, segment, &header, HEADER_IN_TRAILER, error) != WALRUS_OK)
+        return -1;
+    return step_over_block(walk, header.segment_offset, header.block_bytes, error);
 }
 
 /* Reads what stands at the current place. 1: a block, taken over; 0: none; -1: failed. */
@@ -247,11 +303,9 @@ static int take_header(struct segment_walk *walk, struct walrus_error *error)
             recovery_note(recovery, &recovery->log->findings.damages,
                           "'%s': one bit of a block header was wrong at byte %" PRIu64 " of segment %" PRIu64,
                           header.name, walk->at, segment->id);
-        if (add_block(recovery, segment, &header, mended, error) != WALRUS_OK)
+        if (add_block(recovery, segment, &header, mended ? HEADER_MENDED : HEADER_VALID, error) != WALRUS_OK)
             return -1;
-        walk->at += header.block_bytes;
-        walk->unknown_at = 0;
-        return 1;
+        return step_over_block(walk, walk->at, header.block_bytes, error);
     }
     if (walk->unknown_at == 0 && !bytes_are_zero(bytes, BLOCK_HEADER_FIXED))
         walk->unknown_at = walk->at;
@@ -259,7 +313,7 @@ static int take_header(struct segment_walk *walk, struct walrus_error *error)
         note_bad_place(recovery, segment, walk->at, "a damaged block header");
         segment->holds_damage = true;
     }
-    return 0;
+    return segment->holds_packs ? take_trailer(walk, error) : 0;
 }
 
 /* Steps to where the next block may be: the alignment further, over holes, to what the mark names at the latest. */
@@ -300,7 +354,7 @@ static enum walrus_code walk_segment(struct segment_walk *walk, struct walrus_er
         if (code != WALRUS_OK)
             return code;
     }
-    return WALRUS_OK;
+    return note_remains(walk, walk->size) ? WALRUS_OK : no_memory(error);
 }
 
 /* The blocks of a log that was closed: nothing else is in the file. */
@@ -369,6 +423,7 @@ static enum walrus_code find_in_segment(struct recovery *recovery, const struct 
 {
     struct segment *segment = opened->segment;
     struct segment_walk walk = {.recovery = recovery, .segment = segment, .at = SEGMENT_FIRST_BLOCK};
+    walk.free_from = walk.at;
     const struct marked_segment *said = recovery_marked_segment(recovery, segment->id);
     if (said)
         walk.marked = recovery_marked_blocks(recovery, segment->id, &walk.marked_count);
@@ -430,6 +485,7 @@ static enum walrus_code open_segment(struct recovery *recovery, uint64_t id, str
                          "%s was written by a newer version of walrus; upgrade to use this log", name);
     case FILE_HEADER_OK:
         segment->shared_batches = (header.incompatible & FORMAT_SHARED_BATCHES) != 0;
+        segment->holds_packs = (header.incompatible & FORMAT_PACKS) != 0;
         if (header.incompatible & FORMAT_JOURNAL)
             segment_set_use_journal(&log->segments, segment);
         /* New blocks go where every kind of record may stand. */
@@ -487,5 +543,5 @@ enum walrus_code recovery_find_blocks(struct recovery *recovery, struct walrus_e
     }
     free(opened);
     free(names.ids);
-    return code;
+    return code == WALRUS_OK ? recovery_resolve_twins(recovery, error) : code;
 }

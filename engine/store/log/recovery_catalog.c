@@ -168,6 +168,8 @@ enum walrus_code recovery_take_record(const struct catalog_record *record, void 
         return WALRUS_OK;
     case CATALOG_LOG_CHANGED:
         recovery->stored_retention = (struct walrus_retention){record->retention_mode, record->retention_limit};
+        if (record->compression != 0)
+            log_take_compression(recovery->log, record->compression);
         if (record->has_undo)
             log_take_undo(recovery->log, &(struct walrus_undo_settings){record->undo_ms, record->undo_bytes});
         recovery->dead_records++;

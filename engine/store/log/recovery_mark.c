@@ -97,7 +97,7 @@ static bool decode_topics(struct recovery_mark *mark, const uint8_t *body, uint6
             block->topic_id = topic->record.topic_id;
             block->end_sequence = topic->record.end_sequence;
             block->framing = topic->record.framing;
-            if (block->record.index == topic->record.end_block_index &&
+            if (block->record.index == topic->record.end_block_index && block->record.plain_bytes == 0 &&
                 topic->record.end_place >= block->record.first_place &&
                 topic->record.end_place <= block->record.bytes) {
                 topic->tail_segment = block->record.segment_id;

@@ -259,7 +259,8 @@ static enum walrus_code emit_names(struct catalog *into, void *context, struct w
     }
     if (recovery->log->undo.configured)
         log_record_undo(&of_log, recovery->log->undo.time_ms, recovery->log->undo.bytes_max);
-    if (code == WALRUS_OK && (of_log.retention_mode != WALRUS_RETAIN_INHERIT || of_log.has_undo))
+    of_log.compression = (uint8_t)atomic_load(&recovery->log->packer.setting);
+    if (code == WALRUS_OK && (of_log.retention_mode != WALRUS_RETAIN_INHERIT || of_log.has_undo || of_log.compression))
         code = catalog_append(into, &of_log, &ticket, error);
     if (code == WALRUS_OK)
         code = topic_table_emit(&recovery->log->names, into, highest_id, error);
@@ -393,6 +394,7 @@ static enum walrus_code load_notes(struct recovery *recovery, struct walrus_erro
 void recovery_fini(struct recovery *recovery)
 {
     recovery_free_nodes(recovery);
+    recovery_free_packs(recovery);
     free(recovery->expected_segments);
     free(recovery->bad_places);
     free(recovery->parts);
@@ -419,6 +421,8 @@ enum walrus_code recovery_run(struct walrus_log *log, struct walrus_error *error
     if (code == WALRUS_OK)
         code = make_durable(&recovery, error);
     if (code == WALRUS_OK)
+        recovery_free_twins(&recovery);
+    if (code == WALRUS_OK)
         recovery_write_back_cursors(&recovery);
     /* Only now: it trusts the dead-letter copies that it finds. */
     if (code == WALRUS_OK)
@@ -431,7 +435,7 @@ enum walrus_code recovery_run(struct walrus_log *log, struct walrus_error *error
     if (rewrite) {
         uint32_t features = FORMAT_INCOMPATIBLE | (log->names.unlinked ? FORMAT_UNLINKED : 0) |
                             (recovery.has_partitions ? FORMAT_PARTITIONS : 0) |
-                            (log->catalog.features & FORMAT_METADATA);
+                            (log->catalog.features & (FORMAT_METADATA | FORMAT_PACKS));
         code = catalog_rewrite(&log->catalog, features, emit_names, &recovery, error);
         /* Who wants to free space on a full disk has to open the log. What is not on record is found by its blocks. */
         rewrite = code != WALRUS_E_NO_SPACE;

@@ -43,8 +43,8 @@ enum walrus_code walk_read_error(const struct walk *walk, int rc, struct walrus_
 {
     const struct found_block *block = walk_block(walk, walk->at.block);
     enum walrus_code code = error_system(error, rc, "recover '%s': read segment %" PRIu64 " at %" PRIu64,
-                                         walk->topic->name, block->segment->id, block->segment_offset + walk->at.place);
-    error_place(error, block->segment->id, block->segment_offset + walk->at.place, walk->at.sequence);
+                                         walk->topic->name, block->segment->id, found_block_disk_offset(block, walk->at.place));
+    error_place(error, block->segment->id, found_block_disk_offset(block, walk->at.place), walk->at.sequence);
     return code;
 }
 
@@ -88,7 +88,7 @@ static void note_damage(struct walk *walk, uint64_t next)
     walk->batch_damaged = true;
     recovery_note(walk->recovery, &walk->recovery->log->findings.damages,
                   "'%s': entry %" PRIu64 " is damaged at byte %" PRIu64 " of segment %" PRIu64, walk->topic->name,
-                  walk->at.sequence, block->segment_offset + walk->at.place, block->segment->id);
+                  walk->at.sequence, found_block_disk_offset(block, walk->at.place), block->segment->id);
 }
 
 /* ---- records ---- */

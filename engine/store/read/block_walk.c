@@ -5,6 +5,8 @@
 #include "base/bytes.h"
 #include "store/state/log_state.h"
 
+#define PACK_READ_BYTES (16u << 10) /* a longer read would more often decode the next frame for nothing */
+
 int block_walk_begin(struct block_walk *walk, struct walrus_topic *topic, struct block *block)
 {
     size_t capacity;
@@ -12,7 +14,9 @@ int block_walk_begin(struct block_walk *walk, struct walrus_topic *topic, struct
     walk->window.bytes = log_take_buffer(topic->log, SCAN_WINDOW_BYTES, &capacity);
     if (!walk->window.bytes)
         return -ENOMEM;
-    block_scan_init(&walk->scan, block->segment->file, block->segment_offset, block->bytes, block->seed, &walk->window);
+    block_scan_init(&walk->scan, block_file(block), block->segment_offset, block->bytes, block->seed, &walk->window);
+    if (block->pack)
+        walk->scan.read_bytes = PACK_READ_BYTES;
     walk->scan.delimiter_bytes = topic->delimiter_bytes;
     walk->scan.has_metadata = catalog_has(&topic->log->catalog, FORMAT_METADATA);
     return 0;

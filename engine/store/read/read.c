@@ -24,8 +24,8 @@ enum walrus_code read_damaged(struct walrus_topic *topic, const struct block *bl
     enum walrus_code code =
         error_set(error, WALRUS_E_DAMAGED, 0,
                   "read of '%s': entry %" PRIu64 " is damaged at byte %" PRIu64 " of segment %" PRIu64 ": %s",
-                  topic->name, sequence, block->segment_offset + place, block->segment->id, what);
-    error_place(error, block->segment->id, block->segment_offset + place, sequence);
+                  topic->name, sequence, block_disk_offset(block, place), block->segment->id, what);
+    error_place(error, block->segment->id, block_disk_offset(block, place), sequence);
     return code;
 }
 
@@ -33,8 +33,8 @@ enum walrus_code read_failed(struct walrus_topic *topic, const struct block *blo
                              int rc, struct walrus_error *error)
 {
     enum walrus_code code = error_system(error, rc, "read of '%s': at byte %" PRIu64 " of segment %" PRIu64,
-                                         topic->name, block->segment_offset + place, block->segment->id);
-    error_place(error, block->segment->id, block->segment_offset + place, sequence);
+                                         topic->name, block_disk_offset(block, place), block->segment->id);
+    error_place(error, block->segment->id, block_disk_offset(block, place), sequence);
     return code;
 }
 
@@ -277,14 +277,15 @@ static size_t plan_extents(const struct reading *reading, struct extent *extents
         uint64_t left = left_in_block(&at);
         extents[count++] = (struct extent){at, (size_t)min_u64(wanted, left)};
         planned += left;
-        if (wanted <= left || planned >= EXTENTS_BYTES_MAX || count == EXTENTS_MAX ||
+        /* A submission cannot read a pack. */
+        if (at.block->pack || wanted <= left || planned >= EXTENTS_BYTES_MAX || count == EXTENTS_MAX ||
             at.block_end >= reading->view.end_sequence)
             return count;
         wanted -= left;
         struct entry_place next = {0};
         if (!topic_find_block(reading->topic, at.block_end, &next.block, &next.block_end))
             return count;
-        if (next.block->first_sequence != at.block_end) {
+        if (next.block->pack || next.block->first_sequence != at.block_end) {
             read_leave(reading->topic, &next);
             return count;
         }
@@ -353,7 +354,7 @@ static enum walrus_code read_chunk(struct reading *reading, struct walrus_error 
         }
         if (!entries_reserve(reading->entries, size))
             return error_set(error, WALRUS_E_NO_MEMORY, 0, "read of '%s': out of memory", reading->topic->name);
-        int rc = io_read_padded(block->segment->file, reading->entries->buffer + buffer_offset, size,
+        int rc = io_read_padded(block_file(block), reading->entries->buffer + buffer_offset, size,
                                 block->segment_offset + place);
         if (rc < 0)
             return read_failed(reading->topic, block, place, reading->sequence, rc, error);

@@ -45,8 +45,8 @@ static int read_bytes(const struct streaming *streaming, void *buffer, size_t si
 {
     const struct block *block = streaming->at.block;
     uint64_t offset = block->segment_offset + place;
-    return streaming->cached ? io_read_cached(block->segment->file, buffer, size, offset)
-                             : io_read_padded(block->segment->file, buffer, size, offset);
+    return streaming->cached ? io_read_cached(block_file(block), buffer, size, offset)
+                             : io_read_padded(block_file(block), buffer, size, offset);
 }
 
 static enum walrus_code would_block(struct walrus_topic *topic, struct walrus_error *error)
@@ -87,7 +87,7 @@ static enum walrus_code deliver_large(struct streaming *streaming, const struct 
             return would_block(topic, error); /* it is long work, too */
         struct scan_window window = {.bytes = streaming->chunk};
         struct block_scan scan;
-        block_scan_init(&scan, block->segment->file, block->segment_offset, block->bytes, block->seed, &window);
+        block_scan_init(&scan, block_file(block), block->segment_offset, block->bytes, block->seed, &window);
         int rc = block_scan_payload(&scan, place, header);
         if (rc < 0)
             return read_failed(topic, block, place, sequence, rc, error);
@@ -102,7 +102,7 @@ static enum walrus_code deliver_large(struct streaming *streaming, const struct 
     uint64_t payload = place + RECORD_HEADER_BYTES + (uint64_t)header->extension_words * 8;
     int rc = streaming->cached
                  ? read_bytes(streaming, streaming->out, part, payload + skip)
-                 : io_full_read(block->segment->file, streaming->out, part, block->segment_offset + payload + skip);
+                 : io_full_read(block_file(block), streaming->out, part, block->segment_offset + payload + skip);
     if (rc < 0)
         return failed(streaming, place, rc, error);
     streaming->out += part;

@@ -27,6 +27,7 @@
 #define MOVES_MAX 1024u               /* heads that move together, and share the syncs that it takes */
 
 #define PUNCH_BYTES_MAX ((uint64_t)64 << 20) /* appends to a file wait while a hole is punched in it */
+#define TWIN_PUNCH_BYTES_MAX ((uint64_t)4 << 20) /* packing is to go unnoticed */
 #define REST_NS (SECOND_NS / 4)
 #define REST_AFTER_BYTES ((uint64_t)1 << 20)
 #define REST_FREE_BYTES ((uint64_t)4 << 30) /* far more than appends can fill during a rest */
@@ -37,12 +38,13 @@
 static uint64_t count_adjacent(const struct block *first, uint64_t *bytes)
 {
     uint64_t count = 1;
-    *bytes = first->bytes;
-    for (const struct block *next = first->next_gone; next && next->segment == first->segment &&
-                                                      next->segment_offset == first->segment_offset + *bytes &&
-                                                      *bytes + next->bytes <= PUNCH_BYTES_MAX;
+    uint64_t most = first->is_twin ? TWIN_PUNCH_BYTES_MAX : PUNCH_BYTES_MAX;
+    *bytes = first->disk_bytes;
+    for (const struct block *next = first->next_gone;
+         next && next->segment == first->segment && next->segment_offset == first->segment_offset + *bytes &&
+         next->is_twin == first->is_twin && *bytes + next->disk_bytes <= most;
          next = next->next_gone) {
-        *bytes += next->bytes;
+        *bytes += next->disk_bytes;
         count++;
     }
     return count;
@@ -62,14 +64,16 @@ static bool clear_blocks(struct janitor *janitor)
         uint64_t bytes, count = count_adjacent(blocks, &bytes);
         bool cleared = segment_set_release_run(&log->segments, blocks->segment, blocks->segment_offset, bytes, count);
         all = all && cleared;
-        atomic_fetch_add(&log->freed_blocks, cleared ? count : 0);
-        atomic_fetch_add(&log->freed_bytes, cleared ? bytes : 0);
+        if (cleared && !blocks->is_twin) {
+            atomic_fetch_add(&log->freed_blocks, count);
+            atomic_fetch_add(&log->freed_bytes, bytes);
+        }
         pthread_mutex_lock(&janitor->worker.lock);
         for (; count > 0; count--) {
             struct block *block = blocks;
             blocks = block->next_gone;
             if (cleared && block->freed_ns != 0)
-                atomic_fetch_sub(&log->lingering_bytes, block->bytes);
+                atomic_fetch_sub(&log->lingering_bytes, block->disk_bytes);
             if (cleared)
                 free(block);
             else
@@ -99,6 +103,14 @@ static bool clear(struct janitor *janitor)
 {
     bool all = clear_blocks(janitor);
     return remove_files(janitor) && all;
+}
+
+void janitor_clear(struct janitor *janitor)
+{
+    pthread_mutex_lock(&janitor->round_lock);
+    if (!janitor->paused)
+        (void)clear(janitor);
+    pthread_mutex_unlock(&janitor->round_lock);
 }
 
 /* The date is dropped first, so that a block which is made during the look sets a new one. */

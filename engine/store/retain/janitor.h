@@ -29,6 +29,9 @@ void janitor_pause(struct janitor *janitor, bool paused);
 void janitor_stop(struct janitor *janitor);
 void janitor_fini(struct janitor *janitor);
 
+/* Clears what was handed over, in the calling thread. */
+void janitor_clear(struct janitor *janitor);
+
 /* A call that failed for lack of space, over all its tries. Zero the fields that do not apply. */
 struct room_wanted {
     uint64_t bytes;

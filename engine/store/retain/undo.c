@@ -31,7 +31,7 @@ void undo_mark_locked(struct walrus_topic *topic, size_t count, uint64_t now_ns)
         /* Distinct times let a horizon fall between any two blocks. */
         uint64_t before_ns = i > 0 ? topic->blocks.items[i - 1]->consumed_ns : UNDO_EXPIRED_NS;
         topic->blocks.items[i]->consumed_ns = max_u64(min_u64(now_ns, INT64_MAX), before_ns + 1);
-        atomic_fetch_add(&topic->log->undo.consumed_bytes, topic->blocks.items[i]->bytes);
+        atomic_fetch_add(&topic->log->undo.consumed_bytes, topic->blocks.items[i]->disk_bytes);
     }
     topic->undo.block_count = count;
 }
@@ -47,7 +47,7 @@ size_t undo_expired_locked(const struct walrus_topic *topic, uint64_t horizon_ns
     while (
         count < topic->undo.block_count &&
         (topic->blocks.items[count]->consumed_ns <= max_u64(horizon_ns, UNDO_EXPIRED_NS) || (most > 0 && used > most)))
-        used -= topic->blocks.items[count++]->bytes;
+        used -= topic->blocks.items[count++]->disk_bytes;
     return count;
 }
 
@@ -108,7 +108,7 @@ static enum walrus_code survey_topic(struct walrus_topic *topic, void *context, 
     if (topic->undo.since_ns != 0 && topic->undo.since_ns != UNDO_HELD_NS)
         added = survey_add(survey, topic->undo.since_ns, survey->counts_topics ? 1 : topic->undo.bytes);
     for (size_t i = 0; added && !survey->counts_topics && i < topic->undo.block_count; i++)
-        added = survey_add(survey, topic->blocks.items[i]->consumed_ns, topic->blocks.items[i]->bytes);
+        added = survey_add(survey, topic->blocks.items[i]->consumed_ns, topic->blocks.items[i]->disk_bytes);
     pthread_mutex_unlock(&topic->lock);
     return added ? WALRUS_OK : error_set(error, WALRUS_E_NO_MEMORY, 0, "out of memory");
 }

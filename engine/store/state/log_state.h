@@ -11,6 +11,7 @@
 #include "base/error.h"
 #include "format/mark_record.h"
 #include "io/io.h"
+#include "store/block/frame_cache.h"
 #include "store/files/catalog.h"
 #include "store/files/cursor_file.h"
 #include "store/files/journal.h"
@@ -21,6 +22,7 @@
 #include "store/state/flusher.h"
 #include "store/state/janitor_queue.h"
 #include "store/state/marker.h"
+#include "store/state/packer_queue.h"
 
 #define LOG_SPARE_BUFFERS 8
 
@@ -100,6 +102,7 @@ struct walrus_log {
     _Atomic bool awaits_change;  /* WALRUS_READ_UNTIL_CHANGED, and nothing was changed yet */
     pthread_mutex_t thaw_lock;   /* held to end that; before the janitor's and the marker's lock */
     bool is_replica;             /* constant: opened by walrus_open_replica() */
+    bool is_new;                 /* constant: this open has created the log */
     struct io *small_io;         /* constant: for the catalog, the cursors and the queue file; a mirror in a replica */
     _Atomic uint64_t agreed_ns;  /* of walrus_replica_set_time(); 0: the clock counts */
     /* The check changes what a move does, so all replicas must turn it on at the same point. */
@@ -128,6 +131,8 @@ struct walrus_log {
     struct read_ahead *read_ahead;
     struct flusher flusher;
     struct janitor janitor;
+    struct packer packer;
+    struct frame_cache frames;
     struct batch_order batch_order;
     struct clean_mark mark;
     struct marker marker;
@@ -140,6 +145,9 @@ struct walrus_log {
     _Atomic uint64_t lingering_bytes; /* of blocks that have lingered and are not cleared yet */
     _Atomic uint64_t block_count;     /* of those in the topics' lists */
     _Atomic uint64_t block_bytes;
+    _Atomic uint64_t packed_bytes; /* these three are the sums of struct topic_packing */
+    _Atomic uint64_t packed_plain_bytes;
+    _Atomic uint64_t waiting_bytes;
     struct log_counter appended_entries[LOG_COUNTER_STRIPES]; /* by the topic's id */
     _Atomic(void *) spare_buffers[LOG_SPARE_BUFFERS];         /* staging areas kept from call to call */
 };
@@ -218,13 +226,6 @@ static inline void log_count_entries(struct walrus_log *log, uint64_t topic_id, 
 {
     atomic_fetch_add_explicit(&log->appended_entries[topic_id % LOG_COUNTER_STRIPES].value, entries,
                               memory_order_relaxed);
-}
-
-/* A block came to a topic, or left it. */
-static inline void log_count_block(struct walrus_log *log, uint64_t bytes, bool came)
-{
-    atomic_fetch_add_explicit(&log->block_count, came ? 1 : -UINT64_C(1), memory_order_relaxed);
-    atomic_fetch_add_explicit(&log->block_bytes, came ? bytes : -bytes, memory_order_relaxed);
 }
 
 /* At least `size` bytes (*capacity says); NULL when out of memory. Given back with log_give_buffer(). */

@@ -4,4 +4,5 @@ store_sources += files(
   'janitor_queue.c',
   'log_state.c',
   'marker.c',
+  'packer_queue.c',
 )

@@ -27,6 +27,21 @@ struct janitor_note {
     size_t date;                      /* place in dates + 1; 0: none */
 };
 
+/* What a topic carries for the packer. Its lists hold no reference either. */
+struct topic_packing {
+    bool was_listed;
+    /* lock of the packer */
+    struct walrus_topic **list; /* NULL: it is in none */
+    struct walrus_topic *prev, *next;
+    uint64_t due_ns;
+    /* the topic's lock */
+    uint64_t first_index;   /* no block before this one waits to be packed */
+    uint64_t seen_sequence; /* the topic's end when the packer last looked at its last block */
+    uint64_t packed_bytes;  /* these three as in struct walrus_space */
+    uint64_t plain_bytes;
+    uint64_t waiting_bytes;
+};
+
 /* A segment that holds entries of the topic which are not known durable, or other topics' parts of batches that the
  * topic takes part in; and the ticket of the last write of them. */
 struct dirty_segment {
@@ -108,7 +123,7 @@ struct topic_blocks {
     struct block **items; /* by growing first_sequence */
     size_t count;
     size_t capacity;
-    uint64_t bytes; /* of all of them */
+    uint64_t bytes; /* disk space of all of them */
 };
 
 /* Freed entries that are still readable (topic/linger.h). */
@@ -197,6 +212,7 @@ struct walrus_topic {
 
     struct topic_undo undo;
     struct janitor_note janitor;
+    struct topic_packing packing;
     struct topic_producers producers;
 };
 

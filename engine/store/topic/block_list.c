@@ -1,5 +1,6 @@
 #include "store/topic/block_list.h"
 
+#include <assert.h>
 #include <stdlib.h>
 
 #include "base/array.h"
@@ -23,4 +24,78 @@ void topic_blocks_release(struct walrus_topic *topic, struct block *list)
 bool topic_blocks_reserve(struct topic_blocks *blocks, size_t more)
 {
     return ARRAY_RESERVE(&blocks->items, &blocks->capacity, blocks->count + more);
+}
+
+size_t topic_blocks_from_index(const struct topic_blocks *blocks, uint64_t index)
+{
+    size_t low = 0;
+    size_t high = blocks->count;
+    while (low < high) {
+        size_t middle = low + (high - low) / 2;
+        if (blocks->items[middle]->index < index)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low;
+}
+
+static void add_to_sums(uint64_t *of_topic, _Atomic uint64_t *of_log, uint64_t bytes, bool came)
+{
+    *of_topic += came ? bytes : -bytes;
+    atomic_fetch_add_explicit(of_log, came ? bytes : -bytes, memory_order_relaxed);
+}
+
+void topic_count_block_locked(struct walrus_topic *topic, const struct block *block, bool came)
+{
+    struct walrus_log *log = topic->log;
+    atomic_fetch_add_explicit(&log->block_count, came ? 1 : -UINT64_C(1), memory_order_relaxed);
+    add_to_sums(&topic->blocks.bytes, &log->block_bytes, block->disk_bytes, came);
+    if (block->pack) {
+        add_to_sums(&topic->packing.packed_bytes, &log->packed_bytes, block->disk_bytes, came);
+        add_to_sums(&topic->packing.plain_bytes, &log->packed_plain_bytes, block->bytes, came);
+    } else if (block_waits_for_packing(block)) {
+        add_to_sums(&topic->packing.waiting_bytes, &log->waiting_bytes, block->disk_bytes, came);
+    }
+}
+
+/* NULL if the block has left the list. */
+static struct block **find_locked(struct walrus_topic *topic, const struct block *block)
+{
+    size_t i = topic_blocks_from_index(&topic->blocks, block->index);
+    return i < topic->blocks.count && topic->blocks.items[i] == block ? &topic->blocks.items[i] : NULL;
+}
+
+bool topic_replace_block(struct walrus_topic *topic, struct block *plain, struct block *pack)
+{
+    assert(pack->index == plain->index && pack->seed == plain->seed && pack->first_sequence == plain->first_sequence);
+    pthread_mutex_lock(&topic->lock);
+    /* Undo has counted the size of an unlinked topic. */
+    struct block **item = atomic_load(&topic->deleted) ? NULL : find_locked(topic, plain);
+    if (item) {
+        topic_count_block_locked(topic, pack, true);
+        topic_count_block_locked(topic, plain, false);
+        pack->newest_ns = plain->newest_ns;
+        pack->consumed_ns = plain->consumed_ns;
+        if (plain->consumed_ns != 0)
+            atomic_fetch_sub(&topic->log->undo.consumed_bytes, plain->disk_bytes - pack->disk_bytes);
+        plain->is_twin = true;
+        *item = pack;
+    }
+    pthread_mutex_unlock(&topic->lock);
+    if (item)
+        topic_block_release(topic, plain);
+    return item != NULL;
+}
+
+void topic_leave_plain(struct walrus_topic *topic, struct block *block)
+{
+    pthread_mutex_lock(&topic->lock);
+    if (find_locked(topic, block) && block_waits_for_packing(block)) {
+        add_to_sums(&topic->packing.waiting_bytes, &topic->log->waiting_bytes, block->disk_bytes, false);
+        block->stays_plain = true;
+    }
+    pthread_mutex_unlock(&topic->lock);
+    /* The close then writes a new mark, which spares the next open another try. */
+    sync_point_note_write(&block->segment->sync);
 }

@@ -19,7 +19,7 @@ static struct block *drop_locked(struct walrus_topic *topic, size_t count, struc
     if (count == 0)
         return rest;
     for (size_t i = count; i-- > 0;) {
-        blocks->bytes -= blocks->items[i]->bytes;
+        blocks->bytes -= blocks->items[i]->disk_bytes;
         blocks->items[i]->next_gone = rest;
         rest = blocks->items[i];
     }
@@ -45,7 +45,7 @@ static size_t count_excess_locked(const struct walrus_topic *topic)
     uint64_t most = quota > 0 ? quota - min_u64(quota, topic->blocks.bytes) : UINT64_MAX;
     size_t count = 0;
     for (uint64_t bytes = blocks->bytes; bytes > min_u64(most, WALRUS_LINGER_BYTES); count++)
-        bytes -= blocks->items[count]->bytes;
+        bytes -= blocks->items[count]->disk_bytes;
     return count;
 }
 
@@ -85,8 +85,8 @@ struct block *linger_take_locked(struct walrus_topic *topic, struct block *freed
     for (struct block *block = freed; block; block = block->next_gone) {
         block->freed_ns = linger->freed_ns;
         blocks->items[blocks->count++] = block;
-        blocks->bytes += block->bytes;
-        atomic_fetch_add(&topic->log->lingering_bytes, block->bytes);
+        blocks->bytes += block->disk_bytes;
+        atomic_fetch_add(&topic->log->lingering_bytes, block->disk_bytes);
     }
     janitor_note_topic(&topic->log->janitor, topic);
     return drop_locked(topic, count_excess_locked(topic), NULL);

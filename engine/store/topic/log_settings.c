@@ -126,3 +126,45 @@ enum walrus_code log_configure_undo(struct walrus_log *log, const struct walrus_
     pthread_mutex_unlock(&log->settings.change_lock);
     return code;
 }
+
+void log_take_compression(struct walrus_log *log, uint8_t stored)
+{
+    atomic_store(&log->packer.setting, stored == WALRUS_COMPRESSION_ON ? WALRUS_COMPRESSION_ON : WALRUS_COMPRESSION_OFF);
+}
+
+static enum walrus_code note_for_packer(struct walrus_topic *topic, void *context, struct walrus_error *error)
+{
+    (void)context;
+    (void)error;
+    packer_note_topic(&topic->log->packer, topic);
+    return WALRUS_OK;
+}
+
+/* The feature comes first, so that no older version ever opens a log with a pack. */
+static enum walrus_code change_compression(struct walrus_log *log, enum walrus_compression setting,
+                                           struct walrus_error *error)
+{
+    struct catalog_record record = log_settings_record(&log->settings.retention);
+    uint64_t ticket;
+    record.compression = (uint8_t)setting;
+    enum walrus_code code =
+        setting == WALRUS_COMPRESSION_ON ? catalog_require(&log->catalog, FORMAT_PACKS, error) : WALRUS_OK;
+    if (code == WALRUS_OK)
+        code = catalog_append(&log->catalog, &record, &ticket, error);
+    if (code == WALRUS_OK)
+        code = catalog_wait(&log->catalog, ticket, error);
+    if (code != WALRUS_OK)
+        return error_prefix(error, code, "store the compression setting");
+    log_take_compression(log, record.compression);
+    return topic_table_each(&log->names, note_for_packer, NULL, error);
+}
+
+enum walrus_code log_configure_compression(struct walrus_log *log, enum walrus_compression setting,
+                                           struct walrus_error *error)
+{
+    pthread_mutex_lock(&log->settings.change_lock);
+    enum walrus_code code =
+        atomic_load(&log->packer.setting) == setting ? WALRUS_OK : change_compression(log, setting, error);
+    pthread_mutex_unlock(&log->settings.change_lock);
+    return code;
+}

@@ -24,4 +24,10 @@ void log_take_undo(struct walrus_log *log, const struct walrus_undo_settings *se
 /* Adds undo settings to a record of log_settings_record(). */
 void log_record_undo(struct catalog_record *record, uint64_t time_ms, uint64_t bytes);
 
+/* walrus_compression_set() */
+enum walrus_code log_configure_compression(struct walrus_log *log, enum walrus_compression setting,
+                                           struct walrus_error *error);
+/* Puts a stored setting in force. */
+void log_take_compression(struct walrus_log *log, uint8_t stored);
+
 #endif

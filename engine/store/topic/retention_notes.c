@@ -66,7 +66,7 @@ bool retention_unmark_locked(struct walrus_topic *topic, struct block *block)
         return false;
     block->consumed_ns = 0;
     topic->undo.block_count--;
-    atomic_fetch_sub(&topic->log->undo.consumed_bytes, block->bytes);
+    atomic_fetch_sub(&topic->log->undo.consumed_bytes, block->disk_bytes);
     return true;
 }
 
@@ -76,7 +76,7 @@ bool retention_expire_undo(struct walrus_topic *topic, uint64_t bytes)
     uint64_t found = 0;
     pthread_mutex_lock(&topic->lock);
     while (count < topic->undo.block_count && found < bytes)
-        found += topic->blocks.items[count++]->bytes;
+        found += topic->blocks.items[count++]->disk_bytes;
     if (found >= bytes) {
         while (count > 0)
             topic->blocks.items[--count]->consumed_ns = UNDO_EXPIRED_NS;

@@ -20,6 +20,9 @@
 #define BATCH_BLOCK_MAX ((uint64_t)64 << 20)
 /* Of a topic whose space is limited: what is freed is whole blocks, and the last one stays. */
 #define LIMITED_BLOCKS_MIN 8u
+/* A last block is not packed while it is being filled, so a compressed topic that grows slowly gets smaller ones. */
+#define SLOW_FILL_NS (60 * UINT64_C(1000000000))
+#define SLOW_BLOCK_BYTES ((uint64_t)1 << 20)
 
 struct topic_name *topic_name_create(const char *text)
 {
@@ -86,6 +89,7 @@ void topic_release(struct walrus_topic *topic)
     if (atomic_fetch_sub(&topic->references, 1) != 1)
         return;
     janitor_forget_topic(&topic->log->janitor, topic);
+    packer_forget_topic(&topic->log->packer, topic);
     if (topic->log->hooks.detach_topic)
         topic->log->hooks.detach_topic(topic);
     linger_expire(topic, true);
@@ -94,7 +98,7 @@ void topic_release(struct walrus_topic *topic)
     if (deleted && topic->head.has_slot)
         cursor_file_free_slot(&topic->log->cursors, topic->head.slot, topic->head.generation);
     for (size_t i = 0; i < topic->blocks.count; i++) {
-        log_count_block(topic->log, topic->blocks.items[i]->bytes, false);
+        topic_count_block_locked(topic, topic->blocks.items[i], false);
         (void)retention_unmark_locked(topic, topic->blocks.items[i]); /* nobody else knows the topic */
         if (deleted)
             topic_block_release(topic, topic->blocks.items[i]);
@@ -149,6 +153,8 @@ static struct predecessor block_before(struct walrus_topic *topic, uint64_t sequ
         const struct block *last = topic->blocks.items[i - 1];
         uint64_t needed = atomic_load(&last->end_place) / BLOCK_GROWTH;
         before = (struct predecessor){true, last->index, atomic_load(&last->closed) ? needed : last->bytes};
+        if (packer_is_on(&topic->log->packer) && topic->writer.append_ns > last->created_ns + SLOW_FILL_NS)
+            before.bytes = min_u64(before.bytes, SLOW_BLOCK_BYTES / BLOCK_GROWTH);
     }
     pthread_mutex_unlock(&topic->lock);
     return before;
@@ -166,9 +172,9 @@ static uint64_t room_for_append(struct walrus_topic *topic, bool from_tail)
     uint64_t used = topic->blocks.bytes;
     size_t i = topic->blocks.count;
     while (!from_tail && i > 0 && topic->blocks.items[i - 1]->first_sequence >= topic->writer.next_sequence)
-        used -= topic->blocks.items[--i]->bytes;
+        used -= topic->blocks.items[--i]->disk_bytes;
     if (!from_tail && i > 0 && retention_wants_none_locked(topic))
-        used -= topic->blocks.items[i - 1]->bytes;
+        used -= topic->blocks.items[i - 1]->disk_bytes;
     pthread_mutex_unlock(&topic->lock);
     return used < most ? most - used : 0;
 }
@@ -219,7 +225,7 @@ static enum walrus_code find_space(struct walrus_topic *topic, uint64_t least, u
 {
     struct segment_set *segments = &topic->log->segments;
     bool synced = topic_sync_policy(topic).mode == WALRUS_SYNC_EACH;
-    unsigned lane = synced ? SEGMENT_LANE_SYNCED : 1 + (unsigned)(topic->id % (SEGMENT_LANES - 1));
+    unsigned lane = synced ? SEGMENT_LANE_SYNCED : 1 + (unsigned)(topic->id % (SEGMENT_PLAIN_LANES - 1));
     bool may_wait = !topic->writer.must_not_wait;
     if (topic->log->before_growth)
         topic->log->before_growth(topic->log, made->bytes);
@@ -258,6 +264,7 @@ static void give_identity(struct walrus_topic *topic, struct block *made, const 
     };
     topic->writer.next_block_index++;
     memcpy(header.name, name, name_bytes + 1);
+    made->disk_bytes = made->bytes;
     made->index = header.block_index;
     made->previous_index = header.previous_index;
     made->first_sequence = sequence;
@@ -382,14 +389,14 @@ enum walrus_code topic_block_attach(struct walrus_topic *topic, struct block *bl
     }
     while (superseded_count < 8 && supersedes_last_locked(topic, block->first_sequence)) {
         struct block *last = topic->blocks.items[--topic->blocks.count];
-        topic->blocks.bytes -= last->bytes;
-        log_count_block(topic->log, last->bytes, false);
+        topic_count_block_locked(topic, last, false);
         (void)retention_unmark_locked(topic, last);
         superseded[superseded_count++] = last;
     }
     topic->blocks.items[topic->blocks.count++] = block;
-    topic->blocks.bytes += block->bytes;
-    log_count_block(topic->log, block->bytes, true);
+    topic_count_block_locked(topic, block, true);
+    if (topic->packing.waiting_bytes > 0)
+        packer_note_topic(&topic->log->packer, topic);
     retention_note_growth_locked(topic);
     pthread_mutex_unlock(&topic->lock);
     while (superseded_count > 0)
@@ -404,8 +411,7 @@ void topic_begin_at(struct walrus_topic *topic, uint64_t sequence, uint64_t offs
     pthread_mutex_lock(&topic->lock);
     while (count + 1 < topic->blocks.count && topic->blocks.items[count + 1]->first_sequence <= sequence) {
         struct block *block = topic->blocks.items[count++];
-        topic->blocks.bytes -= block->bytes;
-        log_count_block(topic->log, block->bytes, false);
+        topic_count_block_locked(topic, block, false);
         if (retention_unmark_locked(topic, block))
             atomic_fetch_add(&topic->log->undo.releases, 1);
         block->next_gone = NULL;

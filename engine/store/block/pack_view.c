@@ -1,0 +1,266 @@
+#include "store/block/pack_view.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/bytes.h"
+#include "format/record_header.h"
+
+static struct frame_key key_of(const struct pack_view *view, uint32_t part)
+{
+    return (struct frame_key){view->place.segment_id, view->place.segment_offset, view->place.seed, part};
+}
+
+/* ---- the header and the index ---- */
+
+static bool is_header_of(const struct pack_place *place, const struct block_header *header)
+{
+    return header->segment_offset == place->segment_offset && header->block_bytes == place->disk_bytes &&
+           header->pack.plain_bytes == place->plain_bytes && record_seed(header->salt) == place->seed;
+}
+
+/* 1: found; 0: neither copy is valid; below 0: negated errno. */
+static int read_header(const struct pack_place *place, struct block_header *header)
+{
+    uint8_t front[BLOCK_HEADER_MAX];
+    uint8_t last_page[BLOCK_ALIGNMENT];
+    int front_rc = io_read_padded(place->file, front, sizeof(front), place->segment_offset);
+    if (front_rc == 0 && block_header_decode(front, sizeof(front), header) && is_header_of(place, header))
+        return 1;
+    int rc = io_read_padded(place->file, last_page, sizeof(last_page),
+                            place->segment_offset + place->disk_bytes - sizeof(last_page));
+    if (rc == 0 && pack_trailer_decode(last_page, header) && is_header_of(place, header))
+        return 1;
+    if (front_rc < 0)
+        return front_rc;
+    return block_header_mend(front, sizeof(front), place->log_id, header) && is_header_of(place, header) ? 1 : rc;
+}
+
+/* As read_header(). */
+static int read_index(const struct pack_place *place, const struct block_header *header, struct pack_frame *frames)
+{
+    uint32_t header_bytes = block_header_bytes(header->name_bytes);
+    uint32_t size = pack_index_bytes(header->pack.frame_count);
+    uint32_t trailer_bytes = pack_trailer_bytes(header_bytes, header->pack.frame_count);
+    if (trailer_bytes > place->disk_bytes)
+        return 0;
+    uint8_t *bytes = malloc(size);
+    if (!bytes)
+        return -ENOMEM;
+    const uint64_t positions[] = {header_bytes, place->disk_bytes - trailer_bytes};
+    int result = 0;
+    for (size_t i = 0; i < 2 && result != 1; i++) {
+        int rc = io_read_padded(place->file, bytes, size, place->segment_offset + positions[i]);
+        if (rc < 0)
+            result = rc;
+        else if (pack_index_decode(header, bytes, frames))
+            result = 1;
+    }
+    free(bytes);
+    return result;
+}
+
+static int load_contents(struct pack_view *view, struct cached_part **part)
+{
+    struct block_header header;
+    int found = read_header(&view->place, &header);
+    if (found < 0)
+        return found;
+    uint32_t count = found ? header.pack.frame_count : 0;
+    *part = frame_cache_allocate(view->cache, sizeof(struct pack_contents) + count * sizeof(struct pack_frame));
+    if (!*part)
+        return -ENOMEM;
+    struct pack_contents *contents = cached_part_bytes(*part);
+    *contents = (struct pack_contents){0};
+    if (found)
+        found = read_index(&view->place, &header, contents->frames);
+    if (found < 0) {
+        frame_cache_release(view->cache, *part);
+        return found;
+    }
+    if (found) {
+        contents->origin = (struct frame_origin){view->place.seed, header.framing, header.first_sequence};
+        contents->frame_count = count;
+    }
+    return 0;
+}
+
+/* Without `may_wait` it returns -EAGAIN unless the cache has the index. */
+static int find_contents(struct pack_view *view, bool may_wait, struct cached_part **part)
+{
+    const struct frame_key key = key_of(view, FRAME_KEY_INDEX);
+    *part = frame_cache_find(view->cache, &key);
+    if (*part)
+        return 0;
+    int rc = may_wait ? load_contents(view, part) : -EAGAIN;
+    if (rc == 0)
+        frame_cache_add(view->cache, &key, *part);
+    return rc;
+}
+
+int pack_view_contents(struct pack_view *view, struct cached_part **part, const struct pack_contents **contents)
+{
+    int rc = find_contents(view, true, part);
+    if (rc == 0)
+        *contents = cached_part_bytes(*part);
+    return rc;
+}
+
+/* ---- frames ---- */
+
+/* Returns a verdict or a negated errno. With a verdict, *part has the plain bytes and a reference. */
+static int decode(struct pack_view *view, struct frame_decoder *decoder, const struct pack_contents *contents,
+                  uint32_t number, struct cached_part **part)
+{
+    const struct pack_frame *frame = &contents->frames[number];
+    size_t wrong_byte;
+    int rc = io_read_padded(view->place.file, decoder->stored, frame->stored_bytes,
+                            view->place.segment_offset + frame->position);
+    if (rc < 0)
+        return rc;
+    *part = frame_cache_allocate(view->cache, frame->plain_bytes);
+    if (!*part)
+        return -ENOMEM;
+    uint8_t *plain = cached_part_bytes(*part);
+    int verdict = frame_decode(decoder->coder, &contents->origin, frame, decoder->stored, plain, &wrong_byte);
+    atomic_fetch_add(&view->cache->decoded_frames, 1);
+    if (verdict == FRAME_BAD)
+        memset(plain, PACK_BAD_BYTE, frame->plain_bytes);
+    if (verdict < 0)
+        frame_cache_release(view->cache, *part);
+    return verdict;
+}
+
+/* As find_contents(). */
+static int find_frame(struct pack_view *view, const struct pack_contents *contents, uint32_t number, bool may_wait,
+                      struct cached_part **part)
+{
+    const struct frame_key key = key_of(view, number);
+    *part = frame_cache_find(view->cache, &key);
+    if (*part)
+        return 0;
+    if (!may_wait)
+        return -EAGAIN;
+    struct frame_decoder *decoder = frame_cache_take_decoder(view->cache);
+    if (!decoder)
+        return -ENOMEM;
+    int rc = 0;
+    *part = frame_cache_find(view->cache, &key); /* another reader may have decoded it during the wait */
+    if (!*part) {
+        rc = decode(view, decoder, contents, number, part);
+        if (rc > 0)
+            frame_cache_add(view->cache, &key, *part);
+    }
+    frame_cache_give_decoder(view->cache, decoder);
+    return rc < 0 ? rc : 0;
+}
+
+int pack_view_is_whole(struct pack_view *view)
+{
+    struct cached_part *index;
+    int rc = load_contents(view, &index);
+    if (rc < 0)
+        return rc;
+    const struct pack_contents *contents = cached_part_bytes(index);
+    struct frame_decoder *decoder = frame_cache_take_decoder(view->cache);
+    int whole = decoder ? contents->frame_count > 0 : -ENOMEM;
+    for (uint32_t i = 0; whole > 0 && i < contents->frame_count; i++) {
+        struct cached_part *part;
+        int verdict = decode(view, decoder, contents, i, &part);
+        if (verdict > 0)
+            frame_cache_release(view->cache, part);
+        whole = verdict < 0 ? verdict : verdict != FRAME_BAD;
+    }
+    if (decoder)
+        frame_cache_give_decoder(view->cache, decoder);
+    frame_cache_release(view->cache, index);
+    return whole;
+}
+
+/* ---- the file ---- */
+
+/* The first frame that ends after the place, or the number of frames. */
+static uint32_t frame_at(const struct pack_contents *contents, uint64_t place)
+{
+    uint32_t low = 0;
+    uint32_t high = contents->frame_count;
+    while (low < high) {
+        uint32_t middle = low + (high - low) / 2;
+        if (contents->frames[middle].place + contents->frames[middle].plain_bytes <= place)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low;
+}
+
+/* Copies up to the end of a frame, or of the zeros around the frames. Returns the number of bytes or a negated errno. */
+static ssize_t read_piece(struct pack_view *view, const struct pack_contents *contents, uint8_t *buffer, size_t size,
+                          uint64_t place, bool may_wait)
+{
+    uint32_t number = frame_at(contents, place);
+    if (number == contents->frame_count) {
+        memset(buffer, contents->frame_count == 0 ? PACK_BAD_BYTE : 0, size);
+        return (ssize_t)size;
+    }
+    const struct pack_frame *frame = &contents->frames[number];
+    if (place < frame->place) {
+        size = (size_t)min_u64(size, frame->place - place);
+        memset(buffer, 0, size);
+        return (ssize_t)size;
+    }
+    struct cached_part *part;
+    int rc = find_frame(view, contents, number, may_wait, &part);
+    if (rc < 0)
+        return rc;
+    size = (size_t)min_u64(size, frame->place + frame->plain_bytes - place);
+    memcpy(buffer, (const uint8_t *)cached_part_bytes(part) + (place - frame->place), size);
+    frame_cache_release(view->cache, part);
+    return (ssize_t)size;
+}
+
+static ssize_t read_as(struct pack_view *view, uint8_t *buffer, size_t size, uint64_t offset, bool may_wait)
+{
+    struct cached_part *index;
+    if (offset < view->place.segment_offset)
+        return -EINVAL;
+    uint64_t place = offset - view->place.segment_offset;
+    if (place >= view->place.plain_bytes)
+        return 0;
+    size = (size_t)min_u64(size, view->place.plain_bytes - place);
+    ssize_t result = find_contents(view, may_wait, &index);
+    if (result < 0)
+        return result;
+    size_t done = 0;
+    while (result >= 0 && done < size) {
+        result = read_piece(view, cached_part_bytes(index), buffer + done, size - done, place + done, may_wait);
+        done += result > 0 ? (size_t)result : 0;
+    }
+    frame_cache_release(view->cache, index);
+    return done > 0 ? (ssize_t)done : result;
+}
+
+static ssize_t read_view(struct io_file *file, void *buffer, size_t size, uint64_t offset)
+{
+    return read_as((struct pack_view *)file, buffer, size, offset, true);
+}
+
+static ssize_t read_view_cached(struct io_file *file, void *buffer, size_t size, uint64_t offset)
+{
+    return read_as((struct pack_view *)file, buffer, size, offset, false);
+}
+
+static int next_data(struct io_file *file, uint64_t offset, uint64_t *data)
+{
+    const struct pack_place *place = &((struct pack_view *)file)->place;
+    *data = offset;
+    return offset < place->segment_offset + place->plain_bytes ? 0 : -ENXIO;
+}
+
+static const struct io_ops view_ops = {.read = read_view, .read_cached = read_view_cached, .next_data = next_data};
+
+void pack_view_init(struct pack_view *view, struct frame_cache *cache, const struct pack_place *place)
+{
+    *view = (struct pack_view){.file = {&view_ops}, .cache = cache, .place = *place};
+}

@@ -1,0 +1,259 @@
+/*
+ * recovery_packs.c - what a crash leaves of the switch from a plain block to its pack (retain/pack_round.h).
+ *
+ * Blocks and packs of one topic with the same index and salt are twins, and only one of them counts. The others are
+ * freed once the open has made that one durable. So are the remains of packs that were never finished.
+ */
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+
+#include "base/array.h"
+#include "base/bytes.h"
+#include "base/error.h"
+#include "store/block/pack_view.h"
+#include "store/log/recovery.h"
+
+struct found_view {
+    struct pack_view view;
+    struct found_view *next;
+};
+
+bool recovery_add_view(struct recovery *recovery, struct found_block *block)
+{
+    struct found_view *made = malloc(sizeof(*made));
+    if (!made)
+        return false;
+    const struct pack_place place = {.file = block->segment->file,
+                                     .log_id = recovery->log->log_id,
+                                     .segment_id = block->segment->id,
+                                     .segment_offset = block->segment_offset,
+                                     .disk_bytes = block->disk_bytes,
+                                     .plain_bytes = block->bytes,
+                                     .seed = block->seed};
+    pack_view_init(&made->view, &recovery->log->frames, &place);
+    made->next = recovery->packs.views;
+    recovery->packs.views = made;
+    block->view = &made->view.file;
+    return true;
+}
+
+void recovery_free_packs(struct recovery *recovery)
+{
+    while (recovery->packs.views) {
+        struct found_view *view = recovery->packs.views;
+        recovery->packs.views = view->next;
+        free(view);
+    }
+    free(recovery->packs.twins);
+    free(recovery->packs.remains);
+}
+
+/* ---- twins ---- */
+
+/* A higher rank wins. A pack that only its trailer shows may never have been finished. */
+static int rank_of(const struct found_block *block)
+{
+    if (block->lost)
+        return 0;
+    if (block->lacks_header)
+        return 1;
+    return block->is_pack ? 3 : 2;
+}
+
+static int compare(uint64_t x, uint64_t y)
+{
+    return (x > y) - (x < y);
+}
+
+/* Twins become neighbours, with the best one first. The place only makes the order the same at every open. */
+static int best_twin_first(const void *a, const void *b)
+{
+    const struct found_block *x = a;
+    const struct found_block *y = b;
+    if (x->index != y->index)
+        return compare(x->index, y->index);
+    if (x->seed != y->seed)
+        return compare(x->seed, y->seed);
+    if (rank_of(x) != rank_of(y))
+        return rank_of(y) - rank_of(x);
+    if (x->end_sequence != y->end_sequence)
+        return compare(y->end_sequence, x->end_sequence);
+    if (x->segment != y->segment)
+        return compare(y->segment->id, x->segment->id);
+    return compare(y->segment_offset, x->segment_offset);
+}
+
+/* The sequence after the valid entries with which the block begins. 0 or a negated errno. */
+static int find_valid_end(struct recovery *recovery, const struct found_block *block, uint64_t *end)
+{
+    struct block_scan scan;
+    struct record_header header;
+    struct expected_record next = {.place = block->first_place};
+    int rc;
+    recovery_scan(recovery, &scan, block);
+    while ((rc = block_scan_header(&scan, next.place, &header)) > 0 && header.index == next.index &&
+           (rc = block_scan_payload(&scan, next.place, &header)) > 0)
+        next = block_scan_behind(&scan, next.place, &header);
+    *end = block->first_sequence + next.index;
+    return rc < 0 ? rc : 0;
+}
+
+/* 1: the block has all its entries; 0: it lacks some; below 0: negated errno. */
+static int is_whole(struct recovery *recovery, const struct found_block *block, uint64_t end_sequence)
+{
+    uint64_t end;
+    if (block->lost)
+        return 0;
+    if (block->is_pack)
+        return pack_view_is_whole((struct pack_view *)block->view);
+    int rc = block->marked ? recovery_block_is_there(recovery, block) : 1;
+    if (rc <= 0)
+        return rc;
+    rc = find_valid_end(recovery, block, &end);
+    return rc < 0 ? rc : end >= end_sequence;
+}
+
+/* 1: another twin still has its header, and may serve instead of the best one; 0: none; below 0: negated errno. */
+static int has_rival(struct recovery *recovery, const struct found_block *twins, size_t count)
+{
+    int rc = 0;
+    for (size_t i = 1; rc == 0 && i < count; i++) {
+        if (!twins[i].lost)
+            rc = twins[i].marked ? recovery_block_is_there(recovery, &twins[i]) : 1;
+    }
+    return rc;
+}
+
+/* Where the twins' entries end. The mark does not say that of a pack. `next` is the block after them, or NULL. */
+static uint64_t end_of_twins(const struct recovery *recovery, const struct found_node *node,
+                             const struct found_block *twins, size_t count, const struct found_block *next)
+{
+    const struct marked_topic *marked = recovery_marked_topic(recovery, node->id);
+    uint64_t end = 0;
+    for (size_t i = 0; i < count; i++)
+        end = max_u64(end, twins[i].end_sequence);
+    if (end != 0)
+        return end;
+    if (next)
+        return next->first_sequence;
+    return marked ? marked->record.end_sequence : UINT64_MAX;
+}
+
+/*
+ * Returns the number of the twin that counts, or a negated errno. That is the best one, unless it is damaged and another
+ * is whole. A plain block is never given up for an unfinished pack, because it may have taken more entries since.
+ */
+static int choose_twin(struct recovery *recovery, const struct found_block *twins, size_t count, uint64_t end_sequence)
+{
+    bool may_be_freed = !twins[0].is_pack && twins[0].marked && !twins[0].lost;
+    if (may_be_freed) { /* then the pack was finished, and has lost its header since */
+        int failed;
+        enum block_state state = recovery_look_at_block(recovery, &twins[0], &failed);
+        if (failed < 0)
+            return failed;
+        return state == BLOCK_GONE && !twins[1].lost ? 1 : 0;
+    }
+    int rc = twins[0].is_pack ? has_rival(recovery, twins, count) : 0;
+    if (rc <= 0)
+        return rc;
+    for (size_t i = 0; i < count; i++) {
+        rc = is_whole(recovery, &twins[i], end_sequence);
+        if (rc > 0)
+            return (int)i;
+        if (rc < 0 && rc != -EIO)
+            return rc;
+    }
+    return 0;
+}
+
+static bool set_twin_aside(struct recovery *recovery, const struct found_block *block)
+{
+    struct recovery_packs *packs = &recovery->packs;
+    if (!ARRAY_RESERVE(&packs->twins, &packs->twin_capacity, packs->twin_count + 1))
+        return false;
+    packs->twins[packs->twin_count++] = *block;
+    return true;
+}
+
+static int resolve_twins(struct recovery *recovery, struct found_node *node)
+{
+    struct found_block *blocks = node->blocks;
+    size_t kept = 0;
+    qsort(blocks, node->block_count, sizeof(*blocks), best_twin_first);
+    for (size_t first = 0, end; first < node->block_count; first = end) {
+        end = first + 1;
+        while (end < node->block_count && blocks[end].index == blocks[first].index &&
+               blocks[end].seed == blocks[first].seed)
+            end++;
+        size_t count = end - first;
+        const struct found_block *next = end < node->block_count ? &blocks[end] : NULL;
+        int chosen = 0;
+        if (count > 1)
+            chosen = choose_twin(recovery, blocks + first, count, end_of_twins(recovery, node, blocks + first, count, next));
+        if (chosen < 0)
+            return chosen;
+        for (size_t i = 0; i < count; i++) {
+            if (i != (size_t)chosen && !set_twin_aside(recovery, &blocks[first + i]))
+                return -ENOMEM;
+        }
+        blocks[kept] = blocks[first + (size_t)chosen];
+        blocks[kept++].had_twin = count > 1;
+    }
+    node->block_count = kept;
+    return 0;
+}
+
+static bool has_packs(const struct found_node *node)
+{
+    for (size_t i = 0; i < node->block_count; i++) {
+        if (node->blocks[i].is_pack)
+            return true;
+    }
+    return false;
+}
+
+enum walrus_code recovery_resolve_twins(struct recovery *recovery, struct walrus_error *error)
+{
+    for (struct found_node *node = recovery->nodes.first; node; node = node->next) {
+        int rc = !node->deleted && has_packs(node) ? resolve_twins(recovery, node) : 0;
+        if (rc < 0)
+            return error_system(error, rc, "recover '%s': read a pack", node->record.name);
+    }
+    return WALRUS_OK;
+}
+
+struct walrus_position recovery_packed_end(const struct found_node *node)
+{
+    for (size_t i = node->block_count; i-- > 0;) {
+        if (node->blocks[i].end_sequence != 0)
+            return (struct walrus_position){.sequence = node->blocks[i].end_sequence,
+                                            .offset = node->blocks[i].end_offset};
+    }
+    return (struct walrus_position){0};
+}
+
+/* ---- freeing ---- */
+
+bool recovery_note_remains(struct recovery *recovery, struct segment *segment, uint64_t from, uint64_t to)
+{
+    struct recovery_packs *packs = &recovery->packs;
+    if (!ARRAY_RESERVE(&packs->remains, &packs->remains_capacity, packs->remains_count + 1))
+        return false;
+    packs->remains[packs->remains_count++] = (struct pack_remains){segment, from, to};
+    return true;
+}
+
+void recovery_free_twins(struct recovery *recovery)
+{
+    const struct recovery_packs *packs = &recovery->packs;
+    for (size_t i = 0; i < packs->twin_count; i++)
+        (void)recovery_release_block(recovery, &packs->twins[i]);
+    /* After damage, the remains may be all that is left of some entries. */
+    for (size_t i = 0; i < packs->remains_count && recovery->log->findings.damages == 0; i++) {
+        const struct pack_remains *remains = &packs->remains[i];
+        struct io_file *file = remains->segment->file;
+        if (file && file->ops->punch(file, remains->from, remains->to - remains->from) >= 0)
+            sync_point_note_write(&remains->segment->sync);
+    }
+}

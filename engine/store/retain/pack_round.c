@@ -1,0 +1,219 @@
+#include "store/retain/pack_round.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <stdlib.h>
+
+#include "base/array.h"
+#include "base/bytes.h"
+#include "store/retain/pack_encoder.h"
+#include "store/topic/sync.h"
+
+#define ROUND_BYTES ((uint64_t)64 << 20)
+#define ROUND_BLOCKS 1024U
+#define FAST_ABOVE_BYTES ((uint64_t)1 << 30) /* while this much waits, the thread trades size for speed */
+/* With less free space than this, each pack frees its block before the next one is written. */
+#define SHORT_OF_SPACE_BYTES ((uint64_t)256 << 20)
+
+/* Holds a reference to the topic and to the plain block, and owns the pack until the topic has it. */
+struct pack_switch {
+    struct walrus_topic *topic;
+    struct block *plain;
+    struct block *pack;
+    uint8_t header[BLOCK_HEADER_MAX];
+};
+
+enum walrus_code pack_round_check_log(struct walrus_log *log, struct walrus_error *error)
+{
+    if (!catalog_has(&log->catalog, FORMAT_PACKS)) /* a repair may have written a catalog without it */
+        return catalog_require(&log->catalog, FORMAT_PACKS, error);
+    if (atomic_load(&log->syncs.any_failed))
+        return error_set(error, WALRUS_E_REFUSED, 0, "an earlier sync failed; check the disk, then reopen the log");
+    if (atomic_load(&log->segments.cannot_punch))
+        return error_set(error, WALRUS_E_IO, EOPNOTSUPP,
+                         "the file system cannot punch holes, so packing would free no space");
+    return WALRUS_OK;
+}
+
+bool pack_round_is_full(const struct pack_round *round)
+{
+    return round->done_bytes >= ROUND_BYTES || round->count >= ROUND_BLOCKS ||
+           (round->is_short_of_space && round->count > 0);
+}
+
+static uint64_t usable_bytes(const struct walrus_log *log)
+{
+    uint64_t free_bytes = 0;
+    if (log->io->ops->free_bytes(log->io, &free_bytes) < 0)
+        return UINT64_MAX;
+    return free_bytes - min_u64(free_bytes, log->options.free_bytes_min);
+}
+
+bool pack_round_has_room(const struct walrus_log *log, const struct block *block)
+{
+    return usable_bytes(log) >= min_u64(block->disk_bytes, atomic_load(&block->end_place) + 2 * (uint64_t)BLOCK_ALIGNMENT);
+}
+
+/* ---- steps 1 and 2 ---- */
+
+/* A pack proves its entries durable, and a batch in it complete in every topic. */
+static enum walrus_code make_durable(struct walrus_topic *topic, uint64_t end_sequence, struct walrus_error *error)
+{
+    pthread_mutex_lock(&topic->lock);
+    bool is_durable = topic_durable_sequence_locked(topic) >= end_sequence;
+    pthread_mutex_unlock(&topic->lock);
+    return is_durable ? WALRUS_OK : topic_sync_all(topic, error);
+}
+
+static int encode(struct pack_round *round, const struct block *block, uint64_t end_sequence)
+{
+    struct packer *packer = &round->log->packer;
+    bool hurries = round->in_background && atomic_load(&round->log->waiting_bytes) > FAST_ABOVE_BYTES;
+    const struct pack_source source = {.file = block->segment->file,
+                                       .segment_offset = block->segment_offset,
+                                       .seed = block->seed,
+                                       .end_sequence = end_sequence,
+                                       .used_bytes = atomic_load(&block->end_place),
+                                       .level = hurries ? PACK_LEVEL_FAST : PACK_LEVEL,
+                                       .stops = round->in_background ? &packer->stops : NULL};
+    if (!packer->encoder)
+        packer->encoder = pack_encoder_create();
+    return packer->encoder ? pack_encoder_run(packer->encoder, &source, round->in_background) : -ENOMEM;
+}
+
+/* The pack of `plain`, without its place. */
+static struct block describe_pack(const struct block *plain, const struct block_header *header)
+{
+    return (struct block){.bytes = header->pack.plain_bytes,
+                          .disk_bytes = header->block_bytes,
+                          .index = plain->index,
+                          .previous_index = plain->previous_index,
+                          .first_sequence = plain->first_sequence,
+                          .first_offset = plain->first_offset,
+                          .created_ns = plain->created_ns,
+                          .first_place = plain->first_place,
+                          .seed = plain->seed,
+                          .references = 1,
+                          .end_place = min_u64(atomic_load(&plain->end_place), header->pack.plain_bytes),
+                          .closed = true};
+}
+
+/* Gives up a pack that no topic has. Its plain block takes no more entries, so a crash may safely bring it back. */
+static void withdraw(struct walrus_topic *topic, struct block *pack)
+{
+    pack->is_twin = true;
+    topic_block_release(topic, pack);
+}
+
+static enum walrus_code write_body(struct pack_round *round, struct pack_switch *made, struct walrus_error *error)
+{
+    struct walrus_log *log = round->log;
+    struct pack_builder *builder = pack_encoder_builder(log->packer.encoder);
+    struct block fields = describe_pack(made->plain, pack_builder_header(builder));
+    enum walrus_code code =
+        segment_set_allocate(&log->segments, SEGMENT_LANE_PACKS, fields.disk_bytes, log->options.free_bytes_min, true,
+                             &fields.segment, &fields.segment_offset, error);
+    if (code != WALRUS_OK)
+        return code;
+    made->pack = block_create_pack(&fields, &log->frames, log->log_id);
+    if (!made->pack) {
+        (void)segment_set_release(&log->segments, fields.segment, fields.segment_offset, fields.disk_bytes);
+        return error_system(error, -ENOMEM, "write a pack");
+    }
+    int rc = pack_builder_write(builder, fields.segment->file, fields.segment->id, fields.segment_offset);
+    sync_point_note_write(&fields.segment->sync);
+    if (rc < 0) {
+        withdraw(made->topic, made->pack);
+        return error_system(error, rc, "write a pack");
+    }
+    (void)block_header_encode(pack_builder_header(builder), made->header);
+    return WALRUS_OK;
+}
+
+enum walrus_code pack_round_add(struct pack_round *round, struct walrus_topic *topic, struct block *block,
+                                uint64_t end_sequence, struct walrus_error *error)
+{
+    assert(!block->pack && catalog_has(&round->log->catalog, FORMAT_PACKS));
+    round->is_short_of_space = usable_bytes(round->log) < SHORT_OF_SPACE_BYTES;
+    /* The list and the caller have a reference each. Any other may be a point's, which would keep the space in use. */
+    if (round->is_short_of_space && round->in_background && atomic_load(&block->references) > 2)
+        return error_set(error, WALRUS_E_WOULD_BLOCK, 0, "a reader or a backup holds the block");
+    if (!ARRAY_RESERVE(&round->switches, &round->capacity, round->count + 1))
+        return error_system(error, -ENOMEM, "pack a block");
+    enum walrus_code code = make_durable(topic, end_sequence, error);
+    if (code != WALRUS_OK)
+        return code;
+    int outcome = encode(round, block, end_sequence);
+    if (outcome == -ECANCELED)
+        return error_set(error, WALRUS_E_WOULD_BLOCK, 0, "the round was cut short");
+    if (outcome == -ENOMEM)
+        return error_system(error, outcome, "pack a block");
+    /* A block that cannot be read is left to the readers and to a check, which report that. */
+    if (outcome != PACK_READY) {
+        topic_leave_plain(topic, block);
+        round->done_bytes += block->disk_bytes;
+        return WALRUS_OK;
+    }
+    struct pack_switch *made = &round->switches[round->count];
+    made->topic = topic;
+    made->plain = block;
+    code = write_body(round, made, error);
+    if (code != WALRUS_OK)
+        return code;
+    topic_acquire(topic);
+    atomic_fetch_add(&block->references, 1);
+    round->count++;
+    round->done_bytes += block->disk_bytes;
+    return WALRUS_OK;
+}
+
+/* ---- steps 3 to 5 ---- */
+
+static int sync_packs(const struct pack_round *round)
+{
+    int rc = 0;
+    for (size_t i = 0; rc == 0 && i < round->count; i++)
+        rc = sync_point_wait_all(&round->switches[i].pack->segment->sync);
+    return rc;
+}
+
+static int write_headers(const struct pack_round *round)
+{
+    int rc = 0;
+    for (size_t i = 0; rc == 0 && i < round->count; i++) {
+        const struct block *pack = round->switches[i].pack;
+        rc = io_full_write_bytes(pack->segment->file, round->switches[i].header, pack->first_place, pack->segment_offset);
+        sync_point_note_write(&pack->segment->sync);
+    }
+    return rc;
+}
+
+static int commit(const struct pack_round *round)
+{
+    /* The record of a new segment file must be durable too, or its loss would go unnoticed. */
+    int rc = round->count > 0 ? sync_point_wait_all(&round->log->catalog.sync) : 0;
+    if (rc == 0)
+        rc = sync_packs(round);
+    if (rc == 0)
+        rc = write_headers(round);
+    return rc == 0 ? sync_packs(round) : rc;
+}
+
+enum walrus_code pack_round_finish(struct pack_round *round, struct walrus_error *error)
+{
+    int rc = commit(round);
+    for (size_t i = 0; i < round->count; i++) {
+        struct pack_switch *made = &round->switches[i];
+        uint64_t saved_bytes = made->plain->disk_bytes - made->pack->disk_bytes;
+        if (rc == 0 && topic_replace_block(made->topic, made->plain, made->pack))
+            round->saved_bytes += saved_bytes;
+        else
+            withdraw(made->topic, made->pack);
+        topic_block_release(made->topic, made->plain);
+        topic_release(made->topic);
+    }
+    free(round->switches);
+    round->switches = NULL;
+    round->count = round->capacity = 0;
+    return rc < 0 ? error_system(error, rc, "write a pack") : WALRUS_OK;
+}

@@ -1,0 +1,412 @@
+#include "store/retain/packer.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+#include "base/array.h"
+#include "base/bytes.h"
+#include "base/clock.h"
+#include "store/retain/janitor.h"
+#include "store/retain/pack_encoder.h"
+#include "store/retain/pack_round.h"
+#include "store/topic/sync.h"
+#include "store/topic/topic_table.h"
+
+#define MS_NS UINT64_C(1000000)
+#define IDLE_DELAYS 6U /* a last block is sealed after so many times the delay */
+#define TICK_MIN_NS (10 * MS_NS)
+#define TICK_MAX_NS (1000 * MS_NS)
+#define RETRY_TICKS 10U
+#define SLEEP_MAX_NS (60000 * MS_NS) /* with dates ahead: the clock may be set */
+
+/* Rounds are at least this far apart unless they are full, so that each has several blocks to share its syncs. */
+static uint64_t tick_ns(const struct packer *packer)
+{
+    return min_u64(max_u64(atomic_load(&packer->delay_ns) / 10, TICK_MIN_NS), TICK_MAX_NS);
+}
+
+/* ---- choosing blocks ---- */
+
+/* One look at a topic. */
+struct look {
+    struct walrus_topic *topic;
+    uint64_t now_ns;        /* UINT64_MAX: every block is due */
+    uint64_t end_sequence;  /* blocks that begin here or later are left alone */
+    uint64_t next_index;    /* the blocks before this one have been dealt with */
+    uint64_t again_ns;      /* when the topic needs another look; UINT64_MAX: when it gets a block */
+};
+
+/* When the topic's last block is due. A fixed time would cut a trickle of entries into packs of one entry each. */
+static uint64_t last_block_due_locked(const struct walrus_topic *topic, uint64_t delay_ns)
+{
+    const struct topic_blocks *blocks = &topic->blocks;
+    uint64_t since_ns = blocks->items[blocks->count - min_u64(blocks->count, 2)]->created_ns;
+    uint64_t newest_ns = max_u64(topic->visible.time_ns, since_ns);
+    return delay_ns == 0 ? 0 : newest_ns + max_u64(IDLE_DELAYS * delay_ns, newest_ns - since_ns);
+}
+
+static uint64_t due_locked(const struct look *look, size_t i)
+{
+    struct walrus_topic *topic = look->topic;
+    const struct packer *packer = &topic->log->packer;
+    uint64_t delay_ns = atomic_load(&packer->delay_ns);
+    if (look->now_ns == UINT64_MAX)
+        return 0;
+    if (i + 1 < topic->blocks.count) {
+        uint64_t finished_ns = topic->blocks.items[i + 1]->created_ns;
+        bool clock_was_set_back = finished_ns > look->now_ns + SLEEP_MAX_NS;
+        return clock_was_set_back ? 0 : finished_ns + delay_ns;
+    }
+    /* The times of entries are old while a replica catches up, so the topic must also have stood still for a tick. */
+    bool has_grown = topic->visible.sequence != max_u64(topic->packing.seen_sequence, topic->recovered_sequence);
+    topic->packing.seen_sequence = topic->visible.sequence;
+    return max_u64(last_block_due_locked(topic, delay_ns), has_grown && delay_ns > 0 ? look->now_ns + tick_ns(packer) : 0);
+}
+
+/* The next block that is due, with a reference. NULL: there is none, and look->again_ns says when there will be. */
+static struct block *next_due(struct look *look)
+{
+    struct walrus_topic *topic = look->topic;
+    const struct topic_blocks *blocks = &topic->blocks;
+    struct block *block = NULL;
+    pthread_mutex_lock(&topic->lock);
+    size_t i = topic_blocks_from_index(blocks, topic->packing.first_index);
+    while (i < blocks->count && !block_waits_for_packing(blocks->items[i]))
+        topic->packing.first_index = blocks->items[i++]->index + 1;
+    i = max_u64(i, topic_blocks_from_index(blocks, look->next_index));
+    while (i < blocks->count && !block_waits_for_packing(blocks->items[i]))
+        i++;
+    look->again_ns = UINT64_MAX;
+    if (i < blocks->count && blocks->items[i]->first_sequence < look->end_sequence && !atomic_load(&topic->deleted)) {
+        look->again_ns = due_locked(look, i);
+        if (look->again_ns <= look->now_ns) {
+            block = blocks->items[i];
+            atomic_fetch_add(&block->references, 1);
+        }
+    }
+    pthread_mutex_unlock(&topic->lock);
+    return block;
+}
+
+/*
+ * Makes sure that the block takes no more entries, and finds where its entries end. False if that is not known yet,
+ * because an append may still fail and be taken back.
+ */
+static bool seal(struct walrus_topic *topic, struct block *block, uint64_t *end_sequence)
+{
+    pthread_mutex_lock(&topic->append_lock);
+    pthread_mutex_lock(&topic->lock);
+    size_t next = topic_blocks_from_index(&topic->blocks, block->index + 1);
+    *end_sequence = next < topic->blocks.count ? topic->blocks.items[next]->first_sequence : topic->writer.next_sequence;
+    if (topic->writer.tail == block && *end_sequence > block->first_sequence) {
+        atomic_store(&block->closed, true);
+        topic->writer.tail = NULL;
+    }
+    bool is_known = topic->writer.tail != block && *end_sequence <= topic->visible.sequence;
+    pthread_mutex_unlock(&topic->lock);
+    pthread_mutex_unlock(&topic->append_lock);
+    return is_known;
+}
+
+static bool is_last(struct walrus_topic *topic, const struct block *block)
+{
+    pthread_mutex_lock(&topic->lock);
+    bool found = topic_blocks_from_index(&topic->blocks, block->index + 1) == topic->blocks.count;
+    pthread_mutex_unlock(&topic->lock);
+    return found;
+}
+
+static enum walrus_code pack_block(struct pack_round *round, struct walrus_topic *topic, struct block *block,
+                                   struct walrus_error *error)
+{
+    uint64_t end_sequence;
+    /* On a full disk, the room that is left in a last block may be all that appends have. */
+    if (is_last(topic, block) && !pack_round_has_room(round->log, block))
+        return error_system(error, -ENOSPC, "write a pack");
+    if (!seal(topic, block, &end_sequence))
+        return error_set(error, WALRUS_E_WOULD_BLOCK, 0, "an append is under way");
+    return pack_round_add(round, topic, block, end_sequence, error);
+}
+
+/* Adds the topic's due blocks to the round. If the round fills first, look->again_ns is 0. */
+static enum walrus_code pack_topic(struct pack_round *round, struct look *look, struct walrus_error *error)
+{
+    enum walrus_code code = WALRUS_OK;
+    while (code == WALRUS_OK) {
+        struct block *block = next_due(look);
+        if (!block)
+            break;
+        look->again_ns = 0;
+        look->next_index = block->index + 1;
+        bool is_full = pack_round_is_full(round);
+        if (!is_full)
+            code = pack_block(round, look->topic, block, error);
+        topic_block_release(look->topic, block);
+        if (is_full)
+            break;
+    }
+    return code;
+}
+
+/* ---- rounds for what is due ---- */
+
+static struct walrus_topic *next_topic(struct packer *packer)
+{
+    pthread_mutex_lock(&packer->worker.lock);
+    struct walrus_topic *topic = packer_next_locked(packer, topic_try_acquire);
+    pthread_mutex_unlock(&packer->worker.lock);
+    return topic;
+}
+
+/* Returns whether the topic still has work that is due. */
+static bool look_at_topic(struct pack_round *round, struct walrus_topic *topic, uint64_t now_ns)
+{
+    struct packer *packer = &round->log->packer;
+    struct look look = {.topic = topic, .now_ns = now_ns, .end_sequence = UINT64_MAX};
+    pthread_mutex_lock(&topic->lock);
+    look.end_sequence = topic->visible.sequence + 1; /* a writer that is faster must not keep the round to itself */
+    pthread_mutex_unlock(&topic->lock);
+    enum walrus_code code = pack_topic(round, &look, NULL);
+    if (code != WALRUS_OK)
+        look.again_ns = now_ns + RETRY_TICKS * tick_ns(packer);
+    else if (look.again_ns == UINT64_MAX && look.next_index > 0) /* the round may yet fail */
+        look.again_ns = now_ns + RETRY_TICKS * tick_ns(packer);
+    if (look.again_ns == 0)
+        packer_note_topic(packer, topic);
+    else if (look.again_ns != UINT64_MAX)
+        packer_note_date(packer, topic, look.again_ns);
+    return look.again_ns == 0;
+}
+
+static size_t count_due_locked(const struct packer *packer)
+{
+    size_t count = 0;
+    for (const struct walrus_topic *topic = packer->due; topic; topic = topic->packing.next)
+        count++;
+    return count;
+}
+
+/* Needs round_lock. Returns whether the round was full, so that the next one should follow at once. */
+static bool go_round(struct packer *packer, uint64_t now_ns, bool in_background)
+{
+    struct pack_round round = {.log = packer->log, .in_background = in_background};
+    bool may_pack = packer_is_on(packer) && pack_round_check_log(packer->log, NULL) == WALRUS_OK;
+    bool has_more = false;
+    pthread_mutex_lock(&packer->worker.lock);
+    packer_queue_due_locked(packer, may_pack ? now_ns : UINT64_MAX);
+    size_t count = count_due_locked(packer);
+    pthread_mutex_unlock(&packer->worker.lock);
+    /* A topic that is noted again goes to the end of the list, so no round meets it twice. */
+    for (; count > 0 && !has_more; count--) {
+        struct walrus_topic *topic = next_topic(packer);
+        if (!topic)
+            break;
+        if (may_pack)
+            has_more = look_at_topic(&round, topic, now_ns) || (in_background && atomic_load(&packer->stops) != 0);
+        topic_release(topic);
+    }
+    bool has_worked = round.done_bytes > 0;
+    bool has_failed = pack_round_finish(&round, NULL) != WALRUS_OK;
+    if (round.is_short_of_space)
+        janitor_clear(&packer->log->janitor);
+    if (!has_worked && atomic_load(&packer->stops) == 0) {
+        pack_encoder_destroy(packer->encoder);
+        packer->encoder = NULL;
+    }
+    return has_more && !has_failed;
+}
+
+/* Takes round_lock without waiting for the rest of a round that runs at the lowest priority. */
+static void lock_ahead_of_thread(struct packer *packer)
+{
+    atomic_fetch_add(&packer->stops, 1);
+    pthread_mutex_lock(&packer->round_lock);
+    atomic_fetch_sub(&packer->stops, 1);
+}
+
+bool packer_look(struct packer *packer, uint64_t now_ns)
+{
+    lock_ahead_of_thread(packer);
+    bool has_more = go_round(packer, now_ns, false);
+    pthread_mutex_unlock(&packer->round_lock);
+    return has_more;
+}
+
+/* ---- packing at once ---- */
+
+struct waiting_topics {
+    uint64_t least_id;
+    struct walrus_topic **items; /* each with a reference */
+    size_t count;
+    size_t capacity;
+};
+
+static enum walrus_code collect(struct walrus_topic *topic, void *context, struct walrus_error *error)
+{
+    struct waiting_topics *topics = context;
+    pthread_mutex_lock(&topic->lock);
+    bool waits = topic->packing.waiting_bytes > 0;
+    pthread_mutex_unlock(&topic->lock);
+    if (!waits || topic->id < topics->least_id)
+        return WALRUS_OK;
+    if (!array_reserve(&topics->items, &topics->capacity, topics->count + 1, sizeof(struct walrus_topic *)))
+        return error_system(error, -ENOMEM, "compress the log");
+    topic_acquire(topic);
+    topics->items[topics->count++] = topic;
+    return WALRUS_OK;
+}
+
+static int by_id(const void *a, const void *b)
+{
+    uint64_t x = (*(struct walrus_topic *const *)a)->id;
+    uint64_t y = (*(struct walrus_topic *const *)b)->id;
+    return (x > y) - (x < y);
+}
+
+/* Packs what the topic had when the caller first came to it. *is_done: nothing of that is left. */
+static enum walrus_code step_in_topic(struct pack_round *round, struct walrus_topic *topic,
+                                      struct walrus_packing *packing, bool *is_done, struct walrus_error *error)
+{
+    struct walrus_error own;
+    if (packing->topic_id != topic->id) {
+        struct topic_view view;
+        topic_view(topic, &view);
+        packing->topic_id = topic->id;
+        packing->end_sequence = view.end_sequence;
+    }
+    struct look look = {.topic = topic, .now_ns = UINT64_MAX, .end_sequence = packing->end_sequence};
+    enum walrus_code code = pack_topic(round, &look, &own);
+    *is_done = code == WALRUS_OK && look.again_ns == UINT64_MAX;
+    /* The sync lets the append that was under way end. The packs of this round may make room for the next one. */
+    if (code == WALRUS_E_WOULD_BLOCK)
+        return topic_sync_all(topic, error);
+    if (code == WALRUS_OK || (code == WALRUS_E_NO_SPACE && round->done_bytes > 0))
+        return WALRUS_OK;
+    return error_prefix(error, error_pass(error, code, &own), "compress '%s'", topic->name);
+}
+
+static enum walrus_code step_in_topics(struct packer *packer, const struct waiting_topics *topics,
+                                       struct walrus_packing *packing, struct walrus_error *error)
+{
+    struct pack_round round = {.log = packer->log};
+    bool is_done = true;
+    lock_ahead_of_thread(packer);
+    enum walrus_code code = pack_round_check_log(packer->log, error);
+    for (size_t i = 0; code == WALRUS_OK && is_done && i < topics->count; i++)
+        code = step_in_topic(&round, topics->items[i], packing, &is_done, error);
+    enum walrus_code finished = pack_round_finish(&round, code == WALRUS_OK ? error : NULL);
+    code = code == WALRUS_OK ? finished : code;
+    packing->done_bytes += round.done_bytes;
+    packing->saved_bytes += round.saved_bytes;
+    packing->complete = code == WALRUS_OK && is_done;
+    if (packing->complete || code != WALRUS_OK) {
+        pack_encoder_destroy(packer->encoder);
+        packer->encoder = NULL;
+    }
+    pthread_mutex_unlock(&packer->round_lock);
+    return code;
+}
+
+enum walrus_code packer_step(struct packer *packer, struct walrus_topic *only, struct walrus_packing *packing,
+                             struct walrus_error *error)
+{
+    struct walrus_log *log = packer->log;
+    struct waiting_topics topics = {.least_id = only ? 0 : packing->topic_id};
+    enum walrus_code code = only ? collect(only, &topics, error) : topic_table_each(&log->names, collect, &topics, error);
+    if (topics.count > 1)
+        qsort((void *)topics.items, topics.count, sizeof(struct walrus_topic *), by_id);
+    if (code == WALRUS_OK)
+        code = step_in_topics(packer, &topics, packing, error);
+    for (size_t i = 0; i < topics.count; i++)
+        topic_release(topics.items[i]);
+    free((void *)topics.items);
+    janitor_clear(&log->janitor);
+    if (packing->complete)
+        segment_set_unreserve(&log->segments);
+    return code;
+}
+
+/* ---- the thread ---- */
+
+static void wait_for_work_locked(struct packer *packer)
+{
+    struct worker_thread *worker = &packer->worker;
+    uint64_t slept_ns = 0;
+    while (!worker->ending && !packer->due) {
+        uint64_t now_ns = clock_realtime_ns();
+        packer_queue_due_locked(packer, now_ns < slept_ns ? UINT64_MAX : now_ns);
+        slept_ns = now_ns;
+        if (packer->due)
+            return;
+        uint64_t sleep_ns = min_u64(packer->earliest_ns - now_ns, SLEEP_MAX_NS);
+        worker_thread_sleep_locked(worker, packer->dated ? clock_monotonic_ns() + sleep_ns : UINT64_MAX);
+    }
+}
+
+static void rest_locked(struct packer *packer)
+{
+    uint64_t since_ns = clock_monotonic_ns();
+    while (!packer->worker.ending && clock_monotonic_ns() < since_ns + tick_ns(packer))
+        worker_thread_sleep_locked(&packer->worker, since_ns + tick_ns(packer));
+}
+
+static void *run(void *argument)
+{
+    struct packer *packer = argument;
+    bool has_more = false;
+    pthread_mutex_lock(&packer->worker.lock);
+    while (!packer->worker.ending) {
+        wait_for_work_locked(packer);
+        if (!has_more || atomic_load(&packer->stops) != 0)
+            rest_locked(packer);
+        if (packer->worker.ending)
+            break;
+        pthread_mutex_unlock(&packer->worker.lock);
+        pthread_mutex_lock(&packer->round_lock);
+        has_more = go_round(packer, clock_realtime_ns(), true);
+        pthread_mutex_unlock(&packer->round_lock);
+        pthread_mutex_lock(&packer->worker.lock);
+    }
+    pthread_mutex_unlock(&packer->worker.lock);
+    return NULL;
+}
+
+void packer_init(struct packer *packer, struct walrus_log *log)
+{
+    *packer = (struct packer){
+        .log = log, .run = log->io->no_threads ? NULL : run, .delay_ns = WALRUS_COMPRESSION_DELAY_MS_DEFAULT * MS_NS};
+    pthread_mutex_init(&packer->round_lock, NULL);
+    worker_thread_init(&packer->worker, "walrus-packer");
+}
+
+void packer_start(struct packer *packer)
+{
+    pthread_mutex_lock(&packer->worker.lock);
+    packer->started = true;
+    if (packer->due)
+        packer_wake_locked(packer);
+    pthread_mutex_unlock(&packer->worker.lock);
+}
+
+void packer_set_delay(struct packer *packer, uint64_t delay_ns)
+{
+    pthread_mutex_lock(&packer->worker.lock);
+    atomic_store(&packer->delay_ns, delay_ns);
+    packer_queue_due_locked(packer, UINT64_MAX);
+    if (packer->due)
+        packer_wake_locked(packer);
+    pthread_mutex_unlock(&packer->worker.lock);
+}
+
+void packer_stop(struct packer *packer)
+{
+    atomic_fetch_add(&packer->stops, 1);
+    worker_thread_end(&packer->worker);
+}
+
+void packer_fini(struct packer *packer)
+{
+    pack_encoder_destroy(packer->encoder);
+    pthread_mutex_destroy(&packer->round_lock);
+    worker_thread_fini(&packer->worker);
+}
