@@ -18,6 +18,7 @@ endif
 threads = dependency('threads')
 uring = dependency('liburing', version: '>=2.3')
 isal = dependency('libisal', version: '>=2.30')
+zstd = dependency('libzstd', version: '>=1.4')
 
 # Optional libraries of the two programs. A build of the library alone does not look for them.
 with_programs = get_option('mount') or get_option('tools')
@@ -72,7 +73,7 @@ project_root = include_directories('.')
 with_tests = get_option('tests') and not meson.is_subproject()
 
 subdir('engine')
-meson.override_dependency('walrus', declare_dependency(include_directories: engine_public, dependencies: [threads, uring, isal],
+meson.override_dependency('walrus', declare_dependency(include_directories: engine_public, dependencies: static_dependencies,
   link_with: get_option('default_library') == 'shared' ? walrus_shared : walrus_static))
 if with_programs or with_tests
   subdir('service')

@@ -13,8 +13,8 @@ base = static_library('walrus-base', 'base/checksum.c', 'base/checksum_fold.c', 
   'base/stamp.c', 'base/value_text.c',
   include_directories: [engine_private, engine_public], gnu_symbol_visibility: 'hidden', dependencies: [isal, threads])
 format = static_library('walrus-format', 'format/acknowledged_record.c', 'format/block_header.c', 'format/catalog_record.c', 'format/cursor_slot.c',
-  'format/file_header.c', 'format/journal_frame.c', 'format/manifest.c', 'format/mark_record.c', 'format/metadata.c', 'format/name.c', 'format/not_before.c', 'format/note_record.c', 'format/pack_frame.c', 'format/pack_index.c', 'format/position_record.c', 'format/queue_record.c', 'format/record_header.c', 'format/record_run.c',
-  include_directories: [engine_private, engine_public], gnu_symbol_visibility: 'hidden', link_with: base)
+  'format/file_header.c', 'format/journal_frame.c', 'format/manifest.c', 'format/mark_record.c', 'format/metadata.c', 'format/name.c', 'format/not_before.c', 'format/note_record.c', 'format/pack_frame.c', 'format/pack_index.c', 'format/pack_sections.c', 'format/position_record.c', 'format/queue_record.c', 'format/record_header.c', 'format/record_run.c',
+  include_directories: [engine_private, engine_public], gnu_symbol_visibility: 'hidden', dependencies: zstd, link_with: base)
 io = static_library('walrus-io', 'io/cache_id.c', 'io/hard_links.c', 'io/io.c', 'io/io_changes.c', 'io/io_fd.c', 'io/io_mirror.c', 'io/io_mmap.c', 'io/io_overlay.c', 'io/io_sigbus.c', 'io/io_uring.c', 'io/lock_file.c',
   'io/own_space.c', 'io/populator.c', 'io/zero_fill.c',
   include_directories: [engine_private, engine_public], gnu_symbol_visibility: 'hidden', dependencies: [uring, threads], link_with: base)
@@ -61,21 +61,29 @@ api_sources = files(
 
 # For the daemon, the command line and the tests, which reach below the API.
 walrus_whole = static_library('walrus-whole', api_sources,
-  include_directories: [engine_private, engine_public], dependencies: [threads, uring, isal],
+  include_directories: [engine_private, engine_public], dependencies: [threads, uring, isal, zstd],
   link_whole: [base, format, io, store])
 walrus_dep = declare_dependency(link_with: walrus_whole, include_directories: engine_public,
-  dependencies: [threads, uring, isal])
+  dependencies: [threads, uring, isal, zstd])
 
 # What is installed: both libraries show the names of the public headers and no other (tests/library/test_symbols.py).
 symbol_map = files('walrus.map')
 walrus_shared = shared_library('walrus', link_whole: walrus_whole, version: meson.project_version(), soversion: '0',
   link_args: '-Wl,--version-script=' + meson.current_source_dir() / 'walrus.map', link_depends: symbol_map,
-  dependencies: [threads, uring, isal], install: true)
+  dependencies: [threads, uring, isal, zstd], install: true)
 # Else programs do not find it in /usr/local. Whoever is not root installs where the loader does not look anyway.
 meson.add_install_script('sh', '-c', 'PATH=$PATH:/sbin:/usr/sbin; ldconfig 2>/dev/null || true', skip_if_destdir: true)
 compiler = meson.get_compiler('c')
+
+# Programs link the static library with -luring -lisal -pthread alone, so it contains zstd. That takes an archive of zstd
+# that can also become part of a shared object.
+zstd_archive = zstd.get_variable(pkgconfig: 'libdir', default_value: '') / 'libzstd.a'
+contains_zstd = compiler.links('int main(void) { return 0; }', name: 'libzstd.a can be part of libwalrus.a',
+  args: ['-shared', '-fPIC', '-Wl,--whole-archive', zstd_archive, '-Wl,--no-whole-archive'])
+static_dependencies = [uring, isal, threads] + (contains_zstd ? [] : [zstd])
 walrus_static = custom_target('libwalrus.a', input: ['localize.sh', walrus_whole], output: 'libwalrus.a',
-  command: [find_program('sh'), '@INPUT0@', '@OUTPUT@', '@INPUT1@', find_program('ar'), find_program('objcopy'),
+  command: [find_program('sh'), '@INPUT0@', '@OUTPUT@', '@INPUT1@', contains_zstd ? zstd_archive : '-',
+    find_program('ar'), find_program('objcopy'),
     compiler.cmd_array(), get_option('b_lto') and compiler.get_id() == 'gcc' ? ['-flinker-output=nolto-rel'] : []],
   install: true, install_dir: get_option('libdir'), build_by_default: true)
 
@@ -96,4 +104,4 @@ public_headers = files(
 )
 install_headers(public_headers, subdir: 'walrus')
 import('pkgconfig').generate(walrus_shared, name: 'walrus', description: 'message log engine: topics, batches, cursors',
-  libraries_private: [uring, isal, threads])
+  libraries_private: static_dependencies)

@@ -1,0 +1,226 @@
+#include "format/pack_frame.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include <zstd.h>
+#include <zstd_errors.h>
+
+#include "base/bytes.h"
+#include "base/checksum.h"
+#include "format/pack_sections.h"
+
+/* The first stored byte. */
+enum { METHOD_BYTES = 1, METHOD_RECORDS = 2 };
+
+/* The head of a frame of records. */
+enum {
+    AT_METHOD = 0,
+    AT_RECORD_COUNT = 4,
+    AT_TIMES_BYTES = 8,
+    AT_STREAM_CRC = 12,
+    AT_INDEX = 16,
+    AT_STREAM_OFFSET = 20,
+    AT_TIME_NS = 24,
+    AT_SIZES = 32, /* 4 bytes for each section */
+    AT_STORED_SIZES = AT_SIZES + 4 * SECTION_COUNT,
+    HEAD_BYTES = AT_STORED_SIZES + 4 * SECTION_COUNT,
+};
+
+_Static_assert(FRAME_PLAIN_MAX + HEAD_BYTES <= FRAME_STORED_MAX, "sections that do not shrink still fit");
+
+struct frame_coder {
+    ZSTD_CCtx *compressor;
+    void *scratch; /* for sections_split() */
+    ZSTD_DCtx *decompressor;
+    uint8_t *sections; /* FRAME_PLAIN_MAX bytes, for all three */
+};
+
+struct frame_coder *frame_coder_create(void)
+{
+    return calloc(1, sizeof(struct frame_coder));
+}
+
+void frame_coder_destroy(struct frame_coder *coder)
+{
+    if (!coder)
+        return;
+    ZSTD_freeCCtx(coder->compressor);
+    free(coder->scratch);
+    ZSTD_freeDCtx(coder->decompressor);
+    free(coder->sections);
+    free(coder);
+}
+
+/* The salt and the place keep a frame from passing for another one. */
+static uint32_t stored_crc(const struct frame_origin *origin, const struct pack_frame *frame, const uint8_t *stored)
+{
+    return crc32c(crc32c_4(origin->seed, frame->place), stored, frame->stored_bytes);
+}
+
+/* Encoding */
+
+static bool prepare_to_encode(struct frame_coder *coder)
+{
+    if (!coder->compressor)
+        coder->compressor = ZSTD_createCCtx();
+    if (!coder->scratch)
+        coder->scratch = malloc(sections_scratch_bytes());
+    return coder->compressor && coder->scratch;
+}
+
+/* Writes at most `size` bytes: data that does not shrink is copied. Returns their number, or -ENOMEM. */
+static int store_section(struct frame_coder *coder, const uint8_t *data, uint32_t size, int level, uint8_t *to)
+{
+    if (size == 0)
+        return 0;
+    size_t result = ZSTD_compressCCtx(coder->compressor, to, size - 1, data, size, level);
+    if (!ZSTD_isError(result))
+        return (int)result;
+    if (ZSTD_getErrorCode(result) == ZSTD_error_memory_allocation)
+        return -ENOMEM;
+    memcpy(to, data, size);
+    return (int)size;
+}
+
+/* These two return the number of stored bytes, or -ENOMEM. */
+static int store_bytes(struct frame_coder *coder, const uint8_t *plain, uint32_t size, int level, uint8_t *stored)
+{
+    stored[AT_METHOD] = METHOD_BYTES;
+    int result = store_section(coder, plain, size, level, stored + 1);
+    return result < 0 ? result : result + 1;
+}
+
+static int store_records(struct frame_coder *coder, const struct frame_sections *sections, int level, uint8_t *stored)
+{
+    store_le32(stored + AT_METHOD, METHOD_RECORDS);
+    store_le32(stored + AT_RECORD_COUNT, sections->record_count);
+    store_le32(stored + AT_TIMES_BYTES, sections->times_bytes);
+    store_le32(stored + AT_STREAM_CRC, crc32c(0, sections->data[SECTION_STREAM], sections->bytes[SECTION_STREAM]));
+    store_le32(stored + AT_INDEX, sections->index);
+    store_le32(stored + AT_STREAM_OFFSET, sections->stream_offset);
+    store_le64(stored + AT_TIME_NS, sections->time_ns);
+    int end = HEAD_BYTES;
+    for (size_t i = 0; i < SECTION_COUNT; i++) {
+        int result = store_section(coder, sections->data[i], sections->bytes[i], level, stored + end);
+        if (result < 0)
+            return result;
+        store_le32(stored + AT_SIZES + 4 * i, sections->bytes[i]);
+        store_le32(stored + AT_STORED_SIZES + 4 * i, (uint32_t)result);
+        end += result;
+    }
+    return end;
+}
+
+int frame_encode(struct frame_coder *coder, const struct frame_origin *origin, struct pack_frame *frame,
+                 const uint8_t *plain, int level, uint8_t stored[FRAME_STORED_MAX])
+{
+    if (!prepare_to_encode(coder))
+        return -ENOMEM;
+    struct frame_sections sections;
+    int result = 0;
+    if (sections_split(origin, plain, frame->plain_bytes, coder->scratch, &sections))
+        result = store_records(coder, &sections, level, stored);
+    else
+        result = store_bytes(coder, plain, frame->plain_bytes, level, stored);
+    if (result < 0)
+        return result;
+    frame->stored_bytes = (uint32_t)result;
+    frame->stored_crc = stored_crc(origin, frame, stored);
+    frame->plain_crc = crc32c(0, plain, frame->plain_bytes);
+    return 0;
+}
+
+/* Decoding */
+
+static bool prepare_to_decode(struct frame_coder *coder)
+{
+    if (!coder->decompressor)
+        coder->decompressor = ZSTD_createDCtx();
+    if (!coder->sections)
+        coder->sections = malloc(FRAME_PLAIN_MAX);
+    return coder->decompressor && coder->sections;
+}
+
+/*
+ * Fills exactly `size` bytes. In a single call, zstd uses `to` as its window and allocates nothing, whatever window the
+ * input asks for. Its decoders for formats before 1.0 do allocate, so only one frame of today's format gets that far.
+ */
+static bool load_section(struct frame_coder *coder, const uint8_t *stored, size_t stored_bytes, uint8_t *to,
+                         size_t size)
+{
+    if (stored_bytes == size) {
+        memcpy(to, stored, size);
+        return true;
+    }
+    return stored_bytes < size && stored_bytes >= sizeof(uint32_t) && load_le32(stored) == ZSTD_MAGICNUMBER &&
+           ZSTD_findFrameCompressedSize(stored, stored_bytes) == stored_bytes &&
+           ZSTD_decompressDCtx(coder->decompressor, to, size, stored, stored_bytes) == size;
+}
+
+static bool load_records(struct frame_coder *coder, const struct frame_origin *origin, const struct pack_frame *frame,
+                         const uint8_t *stored, uint8_t *plain)
+{
+    if (frame->stored_bytes < HEAD_BYTES)
+        return false;
+    struct frame_sections sections = {.record_count = load_le32(stored + AT_RECORD_COUNT),
+                                      .times_bytes = load_le32(stored + AT_TIMES_BYTES),
+                                      .index = load_le32(stored + AT_INDEX),
+                                      .stream_offset = load_le32(stored + AT_STREAM_OFFSET),
+                                      .time_ns = load_le64(stored + AT_TIME_NS)};
+    size_t taken = HEAD_BYTES;
+    size_t filled = 0;
+    for (size_t i = 0; i < SECTION_COUNT; i++) {
+        uint32_t size = load_le32(stored + AT_SIZES + 4 * i);
+        uint32_t stored_bytes = load_le32(stored + AT_STORED_SIZES + 4 * i);
+        if (size > frame->plain_bytes - filled || stored_bytes > frame->stored_bytes - taken ||
+            !load_section(coder, stored + taken, stored_bytes, coder->sections + filled, size))
+            return false;
+        sections.data[i] = coder->sections + filled;
+        sections.bytes[i] = size;
+        taken += stored_bytes;
+        filled += size;
+    }
+    return taken == frame->stored_bytes &&
+           crc32c(0, sections.data[SECTION_STREAM], sections.bytes[SECTION_STREAM]) ==
+               load_le32(stored + AT_STREAM_CRC) &&
+           sections_join(origin, &sections, plain, frame->plain_bytes);
+}
+
+static bool load_frame(struct frame_coder *coder, const struct frame_origin *origin, const struct pack_frame *frame,
+                       const uint8_t *stored, uint8_t *plain)
+{
+    bool is_loaded = false;
+    if (stored[AT_METHOD] == METHOD_BYTES)
+        is_loaded = load_section(coder, stored + 1, frame->stored_bytes - 1, plain, frame->plain_bytes);
+    else if (stored[AT_METHOD] == METHOD_RECORDS)
+        is_loaded = load_records(coder, origin, frame, stored, plain);
+    return is_loaded && crc32c(0, plain, frame->plain_bytes) == frame->plain_crc;
+}
+
+int frame_decode(struct frame_coder *coder, const struct frame_origin *origin, const struct pack_frame *frame,
+                 uint8_t *stored, uint8_t *plain, size_t *wrong_byte)
+{
+    if (frame->plain_bytes == 0 || frame->plain_bytes > FRAME_PLAIN_MAX || frame->stored_bytes == 0 ||
+        frame->stored_bytes > FRAME_STORED_MAX)
+        return FRAME_BAD;
+    if (!prepare_to_decode(coder))
+        return -ENOMEM;
+    uint32_t difference = stored_crc(origin, frame, stored) ^ frame->stored_crc;
+    if (difference == 0)
+        return load_frame(coder, origin, frame, stored, plain) ? FRAME_SOUND : FRAME_BAD;
+
+    /* Larger damage can look like one wrong bit, so the correction stands only if the plain bytes confirm it. */
+    size_t bit = crc32c_wrong_bit(difference, frame->stored_bytes);
+    if (bit / 8 == frame->stored_bytes)
+        return FRAME_BAD;
+    const uint8_t mask = (uint8_t)(1U << bit % 8);
+    stored[bit / 8] ^= mask;
+    if (!load_frame(coder, origin, frame, stored, plain)) {
+        stored[bit / 8] ^= mask;
+        return FRAME_BAD;
+    }
+    *wrong_byte = bit / 8;
+    return FRAME_MENDED;
+}

@@ -1,0 +1,37 @@
+/*
+ * pack_sections.h - whole records, taken apart into three sections that compress well, and put together again.
+ * docs/internals/format-pack.md, "Sections".
+ */
+#ifndef WALRUS_FORMAT_PACK_SECTIONS_H
+#define WALRUS_FORMAT_PACK_SECTIONS_H
+
+#include "format/pack_frame.h"
+
+enum section_name { SECTION_STREAM, SECTION_COLUMNS, SECTION_METADATA, SECTION_COUNT };
+
+struct frame_sections {
+    const uint8_t *data[SECTION_COUNT];
+    uint32_t bytes[SECTION_COUNT];
+    uint32_t record_count;
+    uint32_t times_bytes; /* of the column of times */
+    /* These three are those of the first record. */
+    uint32_t index;
+    uint32_t stream_offset;
+    uint64_t time_ns;
+};
+
+/* The memory that sections_split() needs. */
+size_t sections_scratch_bytes(void);
+
+/*
+ * Takes up to FRAME_PLAIN_MAX bytes apart. The sections then point into `scratch`, and together have at most `size`
+ * bytes. False unless sections_join() would give exactly these bytes.
+ */
+bool sections_split(const struct frame_origin *origin, const uint8_t *plain, size_t size, void *scratch,
+                    struct frame_sections *sections);
+
+/* Trusts no content. False unless the records have exactly `size` bytes and use up every section. */
+bool sections_join(const struct frame_origin *origin, const struct frame_sections *sections, uint8_t *plain,
+                   size_t size);
+
+#endif
