@@ -23,6 +23,7 @@
 /* A last block is not packed while it is being filled, so a compressed topic that grows slowly gets smaller ones. */
 #define SLOW_FILL_NS (60 * UINT64_C(1000000000))
 #define SLOW_BLOCK_BYTES ((uint64_t)1 << 20)
+#define AFTER_PAUSE_BLOCK_BYTES ((uint64_t)64 << 10) /* follows a last block that was packed */
 
 struct topic_name *topic_name_create(const char *text)
 {
@@ -153,7 +154,9 @@ static struct predecessor block_before(struct walrus_topic *topic, uint64_t sequ
         const struct block *last = topic->blocks.items[i - 1];
         uint64_t needed = atomic_load(&last->end_place) / BLOCK_GROWTH;
         before = (struct predecessor){true, last->index, atomic_load(&last->closed) ? needed : last->bytes};
-        if (packer_is_on(&topic->log->packer) && topic->writer.append_ns > last->created_ns + SLOW_FILL_NS)
+        if (last->pack)
+            before.bytes = min_u64(before.bytes, AFTER_PAUSE_BLOCK_BYTES / BLOCK_GROWTH);
+        else if (packer_is_on(&topic->log->packer) && topic->writer.append_ns > last->created_ns + SLOW_FILL_NS)
             before.bytes = min_u64(before.bytes, SLOW_BLOCK_BYTES / BLOCK_GROWTH);
     }
     pthread_mutex_unlock(&topic->lock);
