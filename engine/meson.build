@@ -76,15 +76,15 @@ meson.add_install_script('sh', '-c', 'PATH=$PATH:/sbin:/usr/sbin; ldconfig 2>/de
 compiler = meson.get_compiler('c')
 
 # Programs link the static library with -luring -lisal -pthread alone, so it contains zstd. That takes an archive of zstd
-# that can also become part of a shared object.
-zstd_archive = zstd.get_variable(pkgconfig: 'libdir', default_value: '') / 'libzstd.a'
+# that can also become part of a shared object, once its names are hidden.
+zstd_dir = zstd.get_variable(pkgconfig: 'libdir', default_value: '/usr/lib')
 contains_zstd = compiler.links('int main(void) { return 0; }', name: 'libzstd.a can be part of libwalrus.a',
-  args: ['-shared', '-fPIC', '-Wl,--whole-archive', zstd_archive, '-Wl,--no-whole-archive'])
+  args: ['-shared', '-fPIC', '-L' + zstd_dir, '-Wl,-u,ZSTD_compressCCtx,-u,ZSTD_decompressDCtx,-l:libzstd.a,--exclude-libs=ALL'])
 static_dependencies = [uring, isal, threads] + (contains_zstd ? [] : [zstd])
 walrus_static = custom_target('libwalrus.a', input: ['localize.sh', walrus_whole], output: 'libwalrus.a',
-  command: [find_program('sh'), '@INPUT0@', '@OUTPUT@', '@INPUT1@', contains_zstd ? zstd_archive : '-',
-    find_program('ar'), find_program('objcopy'),
-    compiler.cmd_array(), get_option('b_lto') and compiler.get_id() == 'gcc' ? ['-flinker-output=nolto-rel'] : []],
+  command: [find_program('sh'), '@INPUT0@', '@OUTPUT@', '@INPUT1@', contains_zstd ? zstd_dir : '-',
+    find_program('ar'), find_program('objcopy'), compiler.cmd_array(),
+    get_option('b_lto') and compiler.get_id() == 'gcc' ? ['-flinker-output=nolto-rel'] : []],
   install: true, install_dir: get_option('libdir'), build_by_default: true)
 
 public_headers = files(

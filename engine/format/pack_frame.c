@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include <walrus/walrus.h>
 #include <zstd.h>
 #include <zstd_errors.h>
 
@@ -29,6 +30,7 @@ enum {
 };
 
 _Static_assert(FRAME_PLAIN_MAX + HEAD_BYTES <= FRAME_STORED_MAX, "sections that do not shrink still fit");
+_Static_assert(FRAME_PLAIN_MAX < SECTIONS_PLAIN_MAX + 1, "any frame can be taken apart");
 
 struct frame_coder {
     ZSTD_CCtx *compressor;
@@ -57,6 +59,17 @@ void frame_coder_destroy(struct frame_coder *coder)
 static uint32_t stored_crc(const struct frame_origin *origin, const struct pack_frame *frame, const uint8_t *stored)
 {
     return crc32c(crc32c_4(origin->seed, frame->place), stored, frame->stored_bytes);
+}
+
+static struct record_origin origin_of_records(const struct frame_origin *origin)
+{
+    struct record_origin records = {
+        .seed = origin->seed, .delimiter = NO_DELIMITER, .first_sequence = origin->first_sequence};
+    if (origin->framing == WALRUS_FRAMING_LINE)
+        records.delimiter = '\n';
+    else if (origin->framing == WALRUS_FRAMING_NUL)
+        records.delimiter = '\0';
+    return records;
 }
 
 /* Encoding */
@@ -118,9 +131,10 @@ int frame_encode(struct frame_coder *coder, const struct frame_origin *origin, s
 {
     if (!prepare_to_encode(coder))
         return -ENOMEM;
+    const struct record_origin records = origin_of_records(origin);
     struct frame_sections sections;
     int result = 0;
-    if (sections_split(origin, plain, frame->plain_bytes, coder->scratch, &sections))
+    if (sections_split(&records, plain, frame->plain_bytes, coder->scratch, &sections))
         result = store_records(coder, &sections, level, stored);
     else
         result = store_bytes(coder, plain, frame->plain_bytes, level, stored);
@@ -182,10 +196,11 @@ static bool load_records(struct frame_coder *coder, const struct frame_origin *o
         taken += stored_bytes;
         filled += size;
     }
+    const struct record_origin records = origin_of_records(origin);
     return taken == frame->stored_bytes &&
            crc32c(0, sections.data[SECTION_STREAM], sections.bytes[SECTION_STREAM]) ==
                load_le32(stored + AT_STREAM_CRC) &&
-           sections_join(origin, &sections, plain, frame->plain_bytes);
+           sections_join(&records, &sections, plain, frame->plain_bytes);
 }
 
 static bool load_frame(struct frame_coder *coder, const struct frame_origin *origin, const struct pack_frame *frame,

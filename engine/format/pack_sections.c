@@ -2,8 +2,6 @@
 
 #include <string.h>
 
-#include <walrus/walrus.h>
-
 #include "format/record_header.h"
 
 /* A record's shape is one byte. */
@@ -13,9 +11,8 @@
 #define SHAPE_EXPLICIT 0x40U /* an entry's length, or a mark's batch_commit, is stored instead of computed */
 #define SHAPE_RESERVED 0x80U
 
-#define NO_DELIMITER (-1)
 #define VARINT_BYTES_MAX 10U
-#define RECORDS_MAX (FRAME_PLAIN_MAX / RECORD_HEADER_BYTES)
+#define RECORDS_MAX (SECTIONS_PLAIN_MAX / RECORD_HEADER_BYTES)
 #define LENGTHS_BYTES_MAX 5U /* of one record: 13 bits for the extension and 19 for the payload, as varints */
 
 _Static_assert(2 + VARINT_BYTES_MAX + LENGTHS_BYTES_MAX + 1 <= RECORD_HEADER_BYTES,
@@ -28,15 +25,6 @@ struct prediction {
     uint64_t time_ns;
     struct batch_commit batch; /* of the entries that wait for a mark; without first_sequence */
 };
-
-static int delimiter_of(const struct frame_origin *origin)
-{
-    if (origin->framing == WALRUS_FRAMING_LINE)
-        return '\n';
-    if (origin->framing == WALRUS_FRAMING_NUL)
-        return '\0';
-    return NO_DELIMITER;
-}
 
 static inline void predict_after(struct prediction *next, const struct record_header *header, int delimiter)
 {
@@ -54,7 +42,7 @@ static inline void predict_after(struct prediction *next, const struct record_he
     }
 }
 
-static inline void predict_commit(const struct prediction *next, const struct frame_origin *origin,
+static inline void predict_commit(const struct prediction *next, const struct record_origin *origin,
                                   uint8_t bytes[BATCH_COMMIT_BYTES])
 {
     struct batch_commit commit = next->batch;
@@ -65,8 +53,8 @@ static inline void predict_commit(const struct prediction *next, const struct fr
 /* Taking apart */
 
 struct scratch {
-    uint8_t stream[FRAME_PLAIN_MAX];
-    uint8_t metadata[FRAME_PLAIN_MAX];
+    uint8_t stream[SECTIONS_PLAIN_MAX];
+    uint8_t metadata[SECTIONS_PLAIN_MAX];
     /* The shapes come first. The other three columns are appended to them at the end. */
     uint8_t columns[RECORDS_MAX * (2 + VARINT_BYTES_MAX + LENGTHS_BYTES_MAX)];
     uint8_t lags[RECORDS_MAX];
@@ -127,7 +115,7 @@ static bool put_entry(struct outputs *out, const uint8_t *payload, size_t size, 
 
 /* For both kinds of commit mark. Returns whether the batch_commit had to be stored. */
 static bool put_commit(struct outputs *out, const uint8_t *payload, size_t size, const struct prediction *next,
-                       const struct frame_origin *origin)
+                       const struct record_origin *origin)
 {
     uint8_t predicted[BATCH_COMMIT_BYTES];
     predict_commit(next, origin, predicted);
@@ -138,7 +126,7 @@ static bool put_commit(struct outputs *out, const uint8_t *payload, size_t size,
 }
 
 static void put_record(struct outputs *out, const struct record_header *header, const uint8_t *body,
-                       const struct prediction *next, const struct frame_origin *origin)
+                       const struct prediction *next, const struct record_origin *origin)
 {
     unsigned shape = (header->kind - 1U) | (unsigned)header->flags << SHAPE_FLAGS_SHIFT;
     if (header->extension_words > 0) {
@@ -149,7 +137,7 @@ static void put_record(struct outputs *out, const struct record_header *header, 
     const uint8_t *payload = body + record_extension_bytes(header);
     bool is_explicit = false;
     if (header->kind == RECORD_ENTRY)
-        is_explicit = put_entry(out, payload, header->payload_bytes, delimiter_of(origin));
+        is_explicit = put_entry(out, payload, header->payload_bytes, origin->delimiter);
     else if (header->kind != RECORD_DURABLE_MARK)
         is_explicit = put_commit(out, payload, header->payload_bytes, next, origin);
     *out->shapes++ = (uint8_t)(shape | (is_explicit ? SHAPE_EXPLICIT : 0));
@@ -157,7 +145,7 @@ static void put_record(struct outputs *out, const struct record_header *header, 
     put_varint(&out->times, header->time_ns - next->time_ns);
 }
 
-bool sections_split(const struct frame_origin *origin, const uint8_t *plain, size_t size, void *scratch,
+bool sections_split(const struct record_origin *origin, const uint8_t *plain, size_t size, void *scratch,
                     struct frame_sections *sections)
 {
     struct scratch *room = scratch;
@@ -174,7 +162,7 @@ bool sections_split(const struct frame_origin *origin, const uint8_t *plain, siz
             header.stream_offset != next.stream_offset)
             return false;
         put_record(&out, &header, plain + at + RECORD_HEADER_BYTES, &next, origin);
-        predict_after(&next, &header, delimiter_of(origin));
+        predict_after(&next, &header, origin->delimiter);
     }
 
     sections->record_count = (uint32_t)(out.shapes - room->columns);
@@ -282,7 +270,7 @@ static inline bool take_fields(struct inputs *in, unsigned shape, int delimiter,
 
 /* Writes the extension and the payload, and sets their checksum. */
 static inline bool take_body(struct inputs *in, unsigned shape, int delimiter, const struct prediction *next,
-                             const struct frame_origin *origin, struct record_header *header, uint8_t *body)
+                             const struct record_origin *origin, struct record_header *header, uint8_t *body)
 {
     size_t extension_bytes = record_extension_bytes(header);
     uint8_t *payload = body + extension_bytes;
@@ -313,7 +301,7 @@ static struct input whole_section(const struct frame_sections *sections, enum se
     return (struct input){sections->data[name], sections->data[name] + sections->bytes[name]};
 }
 
-bool sections_join(const struct frame_origin *origin, const struct frame_sections *sections, uint8_t *plain,
+bool sections_join(const struct record_origin *origin, const struct frame_sections *sections, uint8_t *plain,
                    size_t size)
 {
     const size_t count = sections->record_count;
@@ -329,7 +317,7 @@ bool sections_join(const struct frame_origin *origin, const struct frame_section
                         .lengths = {lengths, shapes + sections->bytes[SECTION_COLUMNS]}};
     struct prediction next = {
         .index = sections->index, .stream_offset = sections->stream_offset, .time_ns = sections->time_ns};
-    const int delimiter = delimiter_of(origin);
+    const int delimiter = origin->delimiter;
     const uint32_t seed = origin->seed;
 
     for (size_t i = 0; i < count; i++) {

@@ -5,7 +5,19 @@
 #ifndef WALRUS_FORMAT_PACK_SECTIONS_H
 #define WALRUS_FORMAT_PACK_SECTIONS_H
 
-#include "format/pack_frame.h"
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#define SECTIONS_PLAIN_MAX (512U << 10)
+#define NO_DELIMITER (-1)
+
+/* What it takes to compute the parts of a block's records that the sections leave out. */
+struct record_origin {
+    uint32_t seed;
+    int delimiter; /* a byte, or NO_DELIMITER */
+    uint64_t first_sequence;
+};
 
 enum section_name { SECTION_STREAM, SECTION_COLUMNS, SECTION_METADATA, SECTION_COUNT };
 
@@ -24,14 +36,14 @@ struct frame_sections {
 size_t sections_scratch_bytes(void);
 
 /*
- * Takes up to FRAME_PLAIN_MAX bytes apart. The sections then point into `scratch`, and together have at most `size`
+ * Takes up to SECTIONS_PLAIN_MAX bytes apart. The sections then point into `scratch`, and together have at most `size`
  * bytes. False unless sections_join() would give exactly these bytes.
  */
-bool sections_split(const struct frame_origin *origin, const uint8_t *plain, size_t size, void *scratch,
+bool sections_split(const struct record_origin *origin, const uint8_t *plain, size_t size, void *scratch,
                     struct frame_sections *sections);
 
 /* Trusts no content. False unless the records have exactly `size` bytes and use up every section. */
-bool sections_join(const struct frame_origin *origin, const struct frame_sections *sections, uint8_t *plain,
+bool sections_join(const struct record_origin *origin, const struct frame_sections *sections, uint8_t *plain,
                    size_t size);
 
 #endif

@@ -65,6 +65,16 @@ for kind in shared static; do
     try "clash-$kind" "$scratch/clash-$kind"
 done
 
+# Where the static library contains zstd, older link commands still work, and a program may have zstd's names too.
+# On Debian it always does.
+if [ -e /etc/debian_version ] || ! flags --static --libs | grep -q -e -lzstd; then
+    sed 's/^MINE(crc32c)/MINE(ZSTD_compressCCtx) MINE(ZSTD_freeDCtx) &/' "$scratch/clash.c" >"$scratch/own_zstd.c"
+    # shellcheck disable=SC2046
+    "$cc" -I"$source_dir" "$scratch/own_zstd.c" $(flags --cflags) "$libdir/libwalrus.a" -luring -lisal -pthread \
+        -o "$scratch/own-zstd" || fail 'link without zstd'
+    try own-zstd "$scratch/own-zstd"
+fi
+
 # Installed into the system (over which a file system in memory lies here): the loader knows the library from then on.
 in_the_system() {
     mount -t tmpfs none "$1" && mkdir "$1/upper" "$1/work" "$1/all" &&

@@ -67,6 +67,7 @@ for package in walrusfs walrus-tools; do
     dpkg-deb -f "$package"_*.deb Depends | grep libraft && fail "$package needs a libraft that Debian 12 lacks"
     dpkg-deb -f "$package"_*.deb Static-Built-Using | grep -q '^raft (= ' || fail "$package does not name its libraft"
 done
+dpkg-deb -f libwalrus-dev_*.deb Built-Using | grep -q '^libzstd (= ' || fail "libwalrus-dev does not name its libzstd"
 fast_crc() {
     nm -D "$root/usr/$1" | grep -c ' crc32_ieee$'
 }

@@ -17,7 +17,7 @@ features=(--auto-features=disabled)
 export WALRUS=$WORK/build/tools/walrus WALRUSFS=$WORK/build/fs/walrusfs
 if [ $# = 0 ]; then
     expect "optional libraries that the programs need" "" "$(readelf -d "$WALRUS" "$WALRUSFS" |
-        grep -oE 'lib(raft|uv|ssl|crypto|microhttpd|seccomp|ncursesw|edit|z|lz4|zstd|snappy)\.so' | xargs)"
+        grep -oE 'lib(raft|uv|ssl|crypto|microhttpd|seccomp|ncursesw|edit|z|lz4|snappy)\.so' | xargs)"
     refused "built without libmicrohttpd" "$WALRUSFS" "$DATA" "$MNT" -o metrics=127.0.0.1:0
 fi
 python3 "$top/tests/docs/pages.py" "$top/README.md" 3 --first || fail "the README's first example"
