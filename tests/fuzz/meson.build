@@ -19,6 +19,7 @@ fuzzers = {
   'gateway': [files('fuzz_gateway.c', '../fault/corrupt_sample.c', '../fault/sample_standing.c'), []],
   'metadata': [files('fuzz_metadata.c'), []],
   'mutation': [files('fuzz_mutation.c'), []],
+  'pack': [files('fuzz_pack.c'), []],
   'queue': [files('fuzz_queue.c'), []],
   'text': [files('fuzz_text.c'), []],
 }
