@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Reads a log from its files, by docs/internals/format.md alone: shares no code and no knowledge with the engine.
+"""Reads a log from its files, by docs/internals/format*.md alone: shares no code and no knowledge with the engine.
 
 reader.py LOGDIR [--data]            everything in the log, one JSON object per line
 reader.py LOGDIR --topic T --raw     the stream of a topic: each payload and its delimiter
@@ -13,6 +13,9 @@ import re
 import struct
 import sys
 
+import packs
+from checksum import crc, u64
+
 FILE_HEADER, PAGE, SECTOR = 64, 4096, 512
 RUNS_MAX, LONG_RUN = 64, 8192
 BLOCK_HEADER, BLOCK_MAX, NAME_MAX = 128, 1 << 31, 1023
@@ -20,8 +23,8 @@ RECORD_HEADER, PAYLOAD_MAX, RESERVE = 32, 1 << 30, 32
 KINDS = ENTRY, COMMIT_MARK, DURABLE_MARK, SHARED_MARK = 1, 2, 3, 4
 IN_BATCH, IN_SHARED_BATCH, HAS_METADATA, LAG_UNKNOWN = 1, 2, 4, 255
 EXTENSION_MAX = 65528
-SHARED_BATCHES, JOURNAL, UNLINKED, METADATA, PARTITIONS = 1, 2, 4, 8, 16  # incompatible features
-KNOWN_FEATURES = SHARED_BATCHES | JOURNAL | UNLINKED | METADATA | PARTITIONS
+SHARED_BATCHES, JOURNAL, UNLINKED, METADATA, PARTITIONS, PACKS = 1, 2, 4, 8, 16, 32  # incompatible features
+KNOWN_FEATURES = SHARED_BATCHES | JOURNAL | UNLINKED | METADATA | PARTITIONS | PACKS
 NAMESPACE_CREATED, NAMESPACE_REMOVED, NODE_CHANGED, FIELD_PARTITIONS, FIELD_TEMPORARY = 3, 4, 5, 24, 25
 FIELD_ORDERED = 26
 FIELD_PAUSED = 27
@@ -45,38 +48,6 @@ NOT_ZERO = re.compile(rb"[^\0]")
 
 class Refused(Exception):
     """The log cannot be read at all."""
-
-
-def crc_tables():
-    first = list(range(256))
-    for _ in range(8):
-        first = [value >> 1 ^ (0x82F63B78 if value & 1 else 0) for value in first]
-    tables = [first]
-    for _ in range(7):
-        tables.append([value >> 8 ^ first[value & 255] for value in tables[-1]])
-    return tables
-
-
-TABLES = crc_tables()
-
-
-def crc(*parts):
-    """CRC32C of the concatenation of parts, 8 bytes at a time."""
-    data = b"".join(parts)
-    t0, t1, t2, t3, t4, t5, t6, t7 = TABLES
-    value = 0xFFFFFFFF
-    whole = len(data) & ~7
-    for low, high in struct.iter_unpack("<II", memoryview(data)[:whole]):
-        low ^= value
-        value = (t7[low & 255] ^ t6[low >> 8 & 255] ^ t5[low >> 16 & 255] ^ t4[low >> 24]
-                 ^ t3[high & 255] ^ t2[high >> 8 & 255] ^ t1[high >> 16 & 255] ^ t0[high >> 24])
-    for byte in data[whole:]:
-        value = value >> 8 ^ t0[(value ^ byte) & 255]
-    return value ^ 0xFFFFFFFF
-
-
-def u64(value):
-    return struct.pack("<Q", value)
 
 
 def up8(value):
@@ -175,14 +146,15 @@ class Record:
 
 class Block:
     @staticmethod
-    def at(file, place, log_id):
-        """The block whose header stands at place, or None."""
-        head = file.data[place:place + BLOCK_HEADER]
+    def at(file, place, log_id, copy_at=None):
+        """The block whose header stands at place, or None. copy_at: where a trailer has a copy to use instead."""
+        source = place if copy_at is None else copy_at
+        head = file.data[source:source + BLOCK_HEADER]
         if len(head) < BLOCK_HEADER or head[:4] != b"WBLK":
             return None
         (stored, size, name_bytes, framing, block_bytes, topic_id, index, first_sequence, first_offset, durable, time,
          segment_id, segment_offset, salt, log, previous) = struct.unpack_from("<4xIHHB3xQQQQQQQQQQQQ", head)
-        head = file.data[place:place + size]
+        head = file.data[source:source + size]
         if (name_bytes > NAME_MAX or size != BLOCK_HEADER + up8(name_bytes) or stored != crc(head[8:])
                 or framing not in DELIMITERS or block_bytes % PAGE or not 0 < block_bytes <= BLOCK_MAX
                 or durable > first_sequence or previous > index or (segment_id, segment_offset, log) != (file.id, place, log_id)):
@@ -194,7 +166,36 @@ class Block:
         block.time = time
         block.name = head[BLOCK_HEADER:BLOCK_HEADER + name_bytes].decode(errors="surrogateescape")
         block.data = file.data[place:place + block_bytes].ljust(block_bytes, b"\0")
+        block.disk_bytes, block.pack = block_bytes, None
+        if packs.is_pack(head):
+            if not packs.summary_is_valid(head):
+                return None
+            block.pack = packs.Pack(head, block.data, DELIMITERS[framing], by_trailer=copy_at is not None)
+            block.data, block.size = block.pack.plain, len(block.pack.plain)
         return block
+
+    @staticmethod
+    def by_trailer(file, end, least, log_id):
+        """The pack that starts at or after `least` and whose trailer ends at `end`, or None."""
+        found = packs.find_header_copy(file.data, end)
+        if not found or found[1] < least:
+            return None
+        block = Block.at(file, found[1], log_id, copy_at=found[0])
+        return block if block and block.pack else None
+
+    def identity(self):
+        """What twins have in common, as the clean mark has it."""
+        return self.index, self.first_sequence, self.first_offset, crc(u64(self.salt))
+
+    def is_whole(self, end):
+        """Whether its records are valid and expected up to that sequence."""
+        place, sequence = self.header_bytes, self.first_sequence
+        while sequence < end:
+            record = self.header_at(place)
+            if not record or not record.holds or record.sequence != sequence:
+                return False
+            place, sequence, _ = record.behind()
+        return True
 
     def header_at(self, place):
         """The record at place if its header holds, or None."""
@@ -276,6 +277,8 @@ class Topic:
         self.head, self.head_known, self.head_torn = 0, False, False
         self.horizon = 0  # all entries below it were durable
         self.marked_end = 0  # and below this, by the clean mark
+        self.packed_end = 0  # and below this, by a pack
+        self.packed = set()  # the identities of the blocks that have a pack
         self.steps = []  # what the walk has met: records, and (first, next) sequences of damaged places
         self.damaged_pending = False  # a damaged place is among or behind the entries that wait for a mark
         self.ended = False
@@ -303,8 +306,8 @@ class Topic:
         return next((gap[1] for gap in self.gaps if gap[0] <= sequence <= gap[1]), None)
 
     def sure(self):
-        """Every entry below was durable, by the clean mark or since a later one is on record as gone."""
-        return max([self.marked_end] + [gap[1] for gap in self.gaps])
+        """Every entry below was durable, by the clean mark, by a pack, or since a later one is on record as gone."""
+        return max([self.marked_end, self.packed_end] + [gap[1] for gap in self.gaps])
 
     def waits_durably(self):
         """Whether an entry that waits for a mark was durable, and so its whole batch."""
@@ -338,10 +341,19 @@ class Topic:
         self.next_sequence = max(at, last)
 
     def find(self, verdict, block, place, sequence):
-        self.log.find(verdict, block.file.name, block.place + place, self.name, sequence)
+        position = block.pack.position_of(place) if block.pack else place
+        self.log.find(verdict, block.file.name, block.place + position, self.name, sequence)
+
+    def resolve_twins(self):
+        twins = {}
+        for block in self.blocks:
+            twins.setdefault((block.index, block.salt), []).append(block)
+        self.blocks = [block for same in twins.values() for block in packs.twins_that_count(same)]
+        self.packed = {block.identity() for same in twins.values() for block in same if block.pack}
 
     def walk(self):
         """Finds the entries that count, and where the topic ends."""
+        self.resolve_twins()
         self.blocks.sort(key=lambda block: block.index)
         live = []
         for block in reversed(self.blocks):
@@ -354,6 +366,10 @@ class Topic:
             self.find("trimmed", live[0], 0, live[0].first_sequence)
             live.pop(0)
         self.blocks = live
+        for block in (block for block in live if block.pack):
+            self.packed_end = block.pack.end
+            for position in block.pack.faults:
+                self.log.find("damaged", block.file.name, block.place + position, self.name, block.first_sequence)
         if self.on_record and not self.head_known:
             self.log.find("damaged", "cursors", 0, self.name, live[0].first_sequence if live else 0)
             self.head = live[0].first_sequence if live else 0
@@ -378,7 +394,7 @@ class Topic:
                 self.find("uncommitted", entry.block, entry.place, entry.sequence)
             self.next_sequence = self.pending[0].sequence
         self.end_by_record()
-        self.next_sequence = max(self.next_sequence, self.head)
+        self.next_sequence = max(self.next_sequence, self.head, self.packed_end)
         for entry in [entry for entry in self.entries if (self.gap_at(entry.sequence) or 0) > entry.sequence]:
             self.find("gone", entry.block, entry.place, entry.sequence)
             self.entries.remove(entry)
@@ -417,6 +433,8 @@ class Topic:
         limit = self.blocks[i + 1].first_sequence if i + 1 < len(self.blocks) else None
         later_blocks = max((later.proof for later in self.blocks[i + 1:]),
                            default=max(self.head, self.sure(), self.proven))
+        if limit is None and block.pack:
+            limit = block.pack.end
         place, offset = block.header_bytes, block.first_offset
         broken = None  # the first record behind a broken place, and the one that is to come next
         for j, record in enumerate(block.records):
@@ -464,9 +482,12 @@ class Topic:
                 self.pass_gone(block, place, limit)
             else:
                 self.next_sequence = max(self.next_sequence, gone or 0)
-                if not self.go_on_behind(block, place, later_blocks, limit, self.blocks[i + 1].time):
+                next_time = self.blocks[i + 1].time if i + 1 < len(self.blocks) else None
+                if not self.go_on_behind(block, place, later_blocks, limit, next_time):
                     return False
             self.next_sequence = limit
+        elif block.pack and NOT_ZERO.search(block.data, place) and self.head < limit:  # a bad frame had only marks
+            self.find("damaged" if self.gap_at(limit) is None else "gone", block, place, limit)
         return True
 
     def pass_gone(self, block, place, following):
@@ -681,12 +702,12 @@ class CleanMark:
                 continue
             if topic.next_sequence < end or clean and topic.next_sequence > end:
                 self.log.find("damaged", "mark", place, topic.name, min(topic.next_sequence, end))
-            there = {(block.file.id, block.place, block.size, block.index, block.first_sequence, block.first_offset,
+            there = {(block.file.id, block.place, block.disk_bytes, block.index, block.first_sequence, block.first_offset,
                       crc(u64(block.salt))) for block in topic.blocks}
             follow = [block[5] for _, block in blocks[1:]] + [end]
             for (at, block), following in zip(blocks, follow):
                 gone = following <= topic.head or block[5] >= end  # may have been freed since
-                if not gone and block[:4] + block[5:8] not in there:
+                if not gone and block[:4] + block[5:8] not in there and block[3:4] + block[5:8] not in topic.packed:
                     where = ("mark", at) if block[:2] in self.log.headers else ("segment-%016x" % block[0], block[1])
                     self.log.find("damaged", *where, topic.name, block[5])
 
@@ -710,6 +731,7 @@ class Log:
             raise Refused("catalog: no valid file header")
         self.log_id = catalog.log_id
         self.has_metadata = bool(catalog.features & METADATA)
+        self.has_packs = bool(catalog.features & PACKS)
         self.read_catalog(catalog)
         self.segments = 0
         self.headers = set()  # (segment, place) of every block header
@@ -965,15 +987,19 @@ class Log:
         if not file.valid or file.log_id != self.log_id:
             self.find("damaged", name, 0)
         self.segments += 1
-        place = PAGE
+        has_packs = file.features & PACKS if file.valid else self.has_packs
+        place = found_end = PAGE
         while place < len(file.data):
             block = Block.at(file, place, self.log_id)
+            if not block and has_packs:
+                block = Block.by_trailer(file, place + PAGE, found_end, self.log_id)
             if block:
+                place, found_end = block.place, block.place + block.disk_bytes
                 self.headers.add((file.id, place))
             if block and block.topic_id not in self.deleted:
                 topic = self.topics.setdefault(block.topic_id, Topic(self, block.topic_id, block.name))
                 topic.blocks.append(block)
-            place += block.size if block else PAGE
+            place += block.disk_bytes if block else PAGE
 
     @staticmethod
     def is_unfinished(first, second):
