@@ -66,13 +66,29 @@ static void take_for_log(struct service *log, struct walrus_options *options, co
     }
 }
 
-bool reload_undo(struct service *service, const struct fs_options *options)
+static bool stores_settings(struct service *service, const struct fs_options *options)
 {
     struct walrus_log_info log;
+    return !options->read_only && !options->is_remote && service_log_info(service, &log, NULL) == WALRUS_OK &&
+           !log.read_only;
+}
+
+bool reload_compression(struct service *service, const struct fs_options *options)
+{
+    struct walrus_error error;
+    bool changed = false;
+    if (stores_settings(service, options) &&
+        service_compression_apply(service, &options->compression, &changed, &error) != WALRUS_OK) {
+        report("cannot change compress: %s", error.message);
+    }
+    return changed;
+}
+
+bool reload_undo(struct service *service, const struct fs_options *options)
+{
     struct walrus_undo_info stored;
     struct walrus_error error;
-    if (options->read_only || options->is_remote || service_log_info(service, &log, NULL) != WALRUS_OK ||
-        log.read_only || service_undo_info(service, &stored, NULL) != WALRUS_OK) {
+    if (!stores_settings(service, options) || service_undo_info(service, &stored, NULL) != WALRUS_OK) {
         return false;
     }
     struct walrus_undo_settings settings = {WALRUS_UNDO_TIME_MS_DEFAULT, WALRUS_UNDO_BYTES_DEFAULT};
@@ -99,6 +115,10 @@ static void compare(const struct fs_options *options, const struct fs_options *f
     if (log->consistency.mode != fresh_log->consistency.mode ||
         log->consistency.interval_entries != fresh_log->consistency.interval_entries) {
         add(changes->waiting, "consistency");
+    }
+    if (options->compression.has_delay != fresh->compression.has_delay ||
+        options->compression.delay_ms != fresh->compression.delay_ms) {
+        add(changes->waiting, "compress_delay");
     }
     if (options->transport != fresh->transport) {
         add(changes->waiting, "transport");
@@ -182,6 +202,10 @@ void reload_options(struct service *log, struct fs_options *options, char *error
         }
         options->undo_ms = fresh.undo_ms;
         options->undo_bytes = fresh.undo_bytes;
+        options->compression.setting = fresh.compression.setting;
+        if (reload_compression(log, options)) {
+            add(changes.taken, "compress");
+        }
         take(options, &fresh, &changes);
         compare(options, &fresh, &changes);
         report_changes(&fresh, &changes);

@@ -187,7 +187,7 @@ static enum walrus_code open_service(struct server *server, struct service **ser
     return cluster_node_open(cluster, &gateway, service, &network.node, error);
 }
 
-/* Retention and undo are stored in the replicated log, so the options take effect once there is a majority. */
+/* The replicated log stores retention, undo and compression, so these options take effect once there is a majority. */
 static void *configure_log(void *argument)
 {
     struct server *server = argument;
@@ -201,6 +201,7 @@ static void *configure_log(void *argument)
             service_log_configure(server->service, NULL, retention, NULL) == WALRUS_E_TIMED_OUT)
             continue;
         (void)reload_undo(server->service, server->options);
+        (void)reload_compression(server->service, server->options);
         break;
     }
     return NULL;

@@ -82,6 +82,11 @@ static void note_ignored_options(const struct fs_options *options)
          options->undo_ms.given || options->undo_bytes.given)) {
         report_note("a remote mount ignores sync, consistency, retention and undo; set them on the server");
     }
+    struct compression_options inherited;
+    if (compression_read_environment(&inherited, NULL) == WALRUS_OK &&
+        (options->compression.setting != inherited.setting || options->compression.delay_ms != inherited.delay_ms)) {
+        report_note("a remote mount ignores compress and compress_delay; set them on the server");
+    }
 }
 
 static int prepare(struct server *server, struct sandbox_rules *rules)

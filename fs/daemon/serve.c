@@ -32,6 +32,7 @@ struct daemon {
     const struct extension *unprepared; /* the first extension that was not prepared; NULL: all were */
     struct handover *restoring;         /* the state to continue from; NULL at a first start, and once it is used */
     struct handover *saved;             /* the state for a successor */
+    bool is_local;                      /* the log is neither remote nor replicated */
     bool serving;                       /* the mount's open files are this process's to close */
 };
 
@@ -76,6 +77,7 @@ static void on_hangup(void *context)
     notify_reloading();
     log_file_reopen();
     reload_options(daemon->server.service, daemon->server.options, errors, sizeof errors);
+    server_note_format(&daemon->server);
     if (errors[0] != '\0') {
         note_error(daemon, EINVAL, errors);
     }
@@ -271,7 +273,8 @@ static enum walrus_code open_service(struct daemon *daemon, struct walrus_error 
          extension = extension_next(server->options, extension)) {
         code = extension->open_service != NULL ? extension->open_service(server, &server->service, error) : WALRUS_OK;
     }
-    if (code == WALRUS_OK && server->service == NULL) {
+    daemon->is_local = code == WALRUS_OK && server->service == NULL;
+    if (daemon->is_local) {
         code = service_open_local(&server->options->log, &server->service, error);
         if (code == WALRUS_OK) {
             reload_undo(server->service, server->options);
@@ -319,6 +322,17 @@ static int open_log(struct daemon *daemon)
     return 0;
 }
 
+/* The user of a new log needs no warning that older versions refuse it. */
+static void start_compression(struct server *server, bool had_log)
+{
+    (void)reload_compression(server->service, server->options);
+    if (had_log) {
+        server_note_format(server);
+    } else {
+        server_watch_format(server);
+    }
+}
+
 static int serve_log(struct daemon *daemon)
 {
     struct server *server = &daemon->server;
@@ -326,12 +340,16 @@ static int serve_log(struct daemon *daemon)
     if (daemon->restoring != NULL) {
         restart_adopt(&daemon->restart, daemon->restoring);
     }
+    bool had_log = data_dir_has_log(&server->options->log);
     int code = open_log(daemon);
     restart_drop_locks(&daemon->restart);
     if (code != 0) {
         return code;
     }
     server_watch_format(server);
+    if (daemon->is_local) {
+        start_compression(server, had_log);
+    }
     code = serve_extensions(daemon, extension_next(server->options, NULL));
     server_note_format(server);
     if (server->directory_fd >= 0) {

@@ -156,6 +156,8 @@ static enum walrus_code read_cluster(const struct fs_options *options, uint64_t 
     address_join(advertised, (unsigned)port, cluster->address);
     cluster->log = options->log;
     cluster->log.instance_key = NULL;
+    cluster->compression = options->compression;
+    cluster->compresses_new_log = options->compression.setting != WALRUS_COMPRESSION_OFF;
     if (cluster->node_id != 0 && key != NULL && key[0] != '\0')
         return service_fail(error, WALRUS_E_INVALID, EINVAL,
                             "a cluster node cannot have an instance key; give the log's directory as --data-dir");

@@ -79,8 +79,10 @@ void server_note_format(struct server *server)
     if (before == 0) {
         return;
     }
-    const char *change = log_features_change(before, log_features_read(server->directory_fd, "catalog"));
-    if (change != NULL && atomic_exchange(&server->watched_features, 0) != 0) {
+    uint32_t after = log_features_read(server->directory_fd, "catalog");
+    const char *change = log_features_change(before, after);
+    uint32_t watched = log_features_may_change(after) ? after : 0;
+    if (change != NULL && atomic_compare_exchange_strong(&server->watched_features, &before, watched)) {
         report_note("%s", change);
     }
 }

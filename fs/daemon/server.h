@@ -27,7 +27,7 @@ struct server {
     bool log_read_only; /* it could not be opened for writing */
     int directory_fd;   /* of the log: the data directory, or the key's directory in it; -1 if it is remote */
     uint64_t started_ns;
-    _Atomic uint32_t watched_features; /* of the log when it was opened; 0: nothing is left to announce */
+    _Atomic uint32_t watched_features; /* of the log at its open or at the last note; 0: nothing is left to announce */
     struct control_server control;
 
     pthread_mutex_t mutex; /* guards the rest */

@@ -57,7 +57,10 @@ void options_print_help(void)
           "    -o undo=TIME            keep consumed entries and deleted topics this long\n"
           "                            (default 24h; 0 turns it off)\n"
           "    -o undo_bytes=SIZE      keep at most this much for undo (default 1G)\n"
-          "                            The log stores retention, undo and undo_bytes for later mounts.\n"
+          "    -o compress=on|off      pack finished blocks in the background (a new log: on).\n"
+          "                            Versions before 0.2.4 cannot open a log once this was on.\n"
+          "                            The log stores retention, undo, undo_bytes and compress for later mounts.\n"
+          "    -o compress_delay=TIME  leave a finished block plain for this long (default 10s)\n"
           "    -o key=NAME             use the separate log in DATADIR/NAME\n"
           "\n"
           "Mount:\n"
@@ -415,7 +418,8 @@ static bool keep_absolute_config(struct fs_options *options)
 static bool take_defaults(struct fs_options *options)
 {
     struct walrus_error error;
-    if (walrus_options_init(&options->log, &error) != WALRUS_OK) {
+    if (walrus_options_init(&options->log, &error) != WALRUS_OK ||
+        compression_read_environment(&options->compression, &error) != WALRUS_OK) {
         report("%s", error.message);
         return false;
     }

@@ -93,6 +93,16 @@ static bool parse_undo_bytes(const char *text, void *field, struct walrus_error 
     return bytes->given;
 }
 
+static bool parse_compress(const char *text, void *field, struct walrus_error *error)
+{
+    return compression_parse_setting(text, field, error) == WALRUS_OK;
+}
+
+static bool parse_compress_delay(const char *text, void *field, struct walrus_error *error)
+{
+    return compression_parse_delay(text, field, error) == WALRUS_OK;
+}
+
 static bool parse_sync(const char *text, void *field, struct walrus_error *error)
 {
     return walrus_sync_policy_parse(text, field, error) == WALRUS_OK;
@@ -177,6 +187,8 @@ static const struct option_rule {
     {"retention", parse_retention, AT(log.retention)},
     {"undo", parse_time_ms, AT(undo_ms)},
     {"undo_bytes", parse_undo_bytes, AT(undo_bytes)},
+    {"compress", parse_compress, AT(compression)},
+    {"compress_delay", parse_compress_delay, AT(compression)},
     {"key", parse_key, 0},
     {"nonblock", parse_nonblock, AT(nonblock)},
     {"backend", parse_backend, AT(log.backend)},
@@ -274,7 +286,7 @@ enum option_outcome option_set(struct fs_options *options, const char *name, con
     const char *text = value != NULL ? value : "yes";
     bool valid;
     if (rule != NULL && value == NULL && rule->parse != parse_flag && rule->parse != parse_atomic_flag &&
-        rule->parse != parse_revive &&
+        rule->parse != parse_revive && rule->parse != parse_compress &&
         rule->parse != parse_opposite_flag) {
         snprintf(error.message, sizeof error.message, "a value is required (see walrusfs --help)");
         valid = false;

@@ -14,6 +14,7 @@
 #include <walrus/walrus.h>
 
 #include "fs/process/sandbox.h"
+#include "service/core/compression.h"
 
 #define CONFIG_DEFAULT_PATH "/etc/walrus/walrusfs.conf"
 
@@ -63,6 +64,7 @@ struct fs_options {
     enum sandbox_choice sandbox;
     struct optional_number undo_ms; /* left out: what the log has stored, else the default */
     struct optional_number undo_bytes;
+    struct compression_options compression;
     bool guard_mountpoint; /* the bare mount point stays unwritable between mounts */
     bool revive;
     bool revive_is_optional; /* revive=auto: `revive` is cleared where it cannot work */

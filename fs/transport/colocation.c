@@ -32,6 +32,27 @@ static bool set_policy(pid_t thread_id, int policy)
     return sched_setscheduler(thread_id, policy, &(struct sched_param){0}) == 0;
 }
 
+/* Empty if it cannot be read. */
+static void read_text(const char *path, char *text, size_t size)
+{
+    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    ssize_t length = fd >= 0 ? read(fd, text, size - 1) : 0;
+    text[length > 0 ? length : 0] = '\0';
+    if (fd >= 0) {
+        close(fd);
+    }
+}
+
+/* The engine's thread that compresses has chosen the idle policy, and must keep it. */
+static bool is_encoder(pid_t process, pid_t thread_id)
+{
+    char path[64];
+    char name[32];
+    snprintf(path, sizeof path, "/proc/%d/task/%d/comm", (int)process, (int)thread_id);
+    read_text(path, name, sizeof name);
+    return strcmp(name, "walrus-encoder\n") == 0;
+}
+
 /* Without opendir(): a server that starves may hold the lock of malloc(). */
 static void each_idle_thread(pid_t process, void (*visit)(pid_t thread_id, void *context), void *context)
 {
@@ -46,7 +67,7 @@ static void each_idle_thread(pid_t process, void (*visit)(pid_t thread_id, void 
         for (const char *at = entries; at < entries + length;) {
             const struct dirent64 *entry = (const void *)at;
             pid_t thread_id = (pid_t)strtol(entry->d_name, NULL, 10);
-            if (thread_id > 0 && sched_getscheduler(thread_id) == SCHED_IDLE) {
+            if (thread_id > 0 && sched_getscheduler(thread_id) == SCHED_IDLE && !is_encoder(process, thread_id)) {
                 visit(thread_id, context);
             }
             at += entry->d_reclen;
@@ -70,17 +91,6 @@ static nlink_t count_threads(void)
 {
     struct stat st;
     return stat("/proc/self/task", &st) == 0 ? st.st_nlink : 0;
-}
-
-/* Empty if it cannot be read. */
-static void read_text(const char *path, char *text, size_t size)
-{
-    int fd = open(path, O_RDONLY | O_CLOEXEC);
-    ssize_t length = fd >= 0 ? read(fd, text, size - 1) : 0;
-    text[length > 0 ? length : 0] = '\0';
-    if (fd >= 0) {
-        close(fd);
-    }
 }
 
 /* Where it ran last: field 39 of its stat (proc(5)). -1: not known. */

@@ -55,6 +55,7 @@ static int add_log_options(struct fs *fs, struct buffer *text)
     buffer_printf(text, "retention=%s\n", walrus_retention_text(&info.retention, words));
     buffer_printf(text, "undo=%s\n", undo_time_text(undo.settings.time_ms, words));
     buffer_printf(text, "undo_bytes=%llu\n", (unsigned long long)undo.settings.bytes);
+    buffer_printf(text, "compress=%s\n", space.compression == WALRUS_COMPRESSION_ON ? "on" : "off");
     buffer_printf(text, "backend=%s\n", info.backend == WALRUS_BACKEND_MMAP ? "mmap" : "fd");
     buffer_printf(text, "backend_reason=%s\n", info.backend_reason);
     buffer_printf(text, "io_uring=%s\n",

@@ -356,6 +356,8 @@ static enum walrus_code execute(struct service *service, struct mutation *mutati
         return walrus_topic_delete(log, mutation->name, error);
     case MUTATION_UNDO_CONFIGURE:
         return walrus_undo_configure(log, &mutation->undo, error);
+    case MUTATION_COMPRESSION_SET:
+        return walrus_compression_set(log, mutation->flags != 0, error);
     case MUTATION_TOPIC_UNLINK:
         return unlink_topic(log, mutation);
     case MUTATION_TOPIC_RESTORE:

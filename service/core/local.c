@@ -14,6 +14,7 @@
 #include <walrus/walrus_broker.h>
 #include <walrus/walrus_metadata.h>
 
+#include "service/core/compression.h"
 #include "service/core/holders.h"
 #include "service/core/last_consumers.h"
 
@@ -186,7 +187,10 @@ static int pass_broker(uint64_t node, const char *address, uint64_t epoch, void 
 static enum walrus_code get_space(struct service *service, struct service_space *space, struct walrus_error *error)
 {
     struct statvfs disk;
-    *space = (struct service_space){0};
+    struct walrus_compression_info compression;
+    walrus_compression_info(service->log, &compression);
+    *space = (struct service_space){
+        .compression = compression.setting, .may_have_packs = compression.may_have_packs, .blocks = compression.space};
     if (service->directory_fd >= 0 && fstatvfs(service->directory_fd, &disk) == 0) {
         space->free_bytes = (uint64_t)disk.f_bavail * disk.f_frsize;
         space->total_bytes = (uint64_t)disk.f_blocks * disk.f_frsize;
@@ -420,14 +424,15 @@ static enum walrus_code topic_reports(struct service *service, char *const *name
     struct report_walk walk = {.service = service, .query = &query, .error = error};
     enum walrus_code code = WALRUS_OK;
     for (size_t i = 0; i < count && code == WALRUS_OK; i++) {
-        struct walrus_topic_info info;
+        struct service_topic_report report;
         struct walrus_topic *topic;
         code = open_if_topic(service, names[i], &topic, error);
         if (topic == NULL)
             continue;
-        code = walrus_topic_info(topic, &info, error);
+        code = walrus_topic_info(topic, &report.info, error);
         if (code == WALRUS_OK) {
-            reader->topic(names[i], &info, reader->context);
+            walrus_topic_space(topic, &report.space);
+            reader->topic(names[i], &report, reader->context);
             code = report_cursors(&walk, topic);
         }
         walrus_topic_close(topic);
@@ -542,6 +547,9 @@ static enum walrus_code local_query(struct service *service, struct query *query
         return walrus_topic_info(topic, query->row, error);
     case QUERY_TOPIC_EXTRAS:
         return walrus_topic_get_extras(topic, query->row, error);
+    case QUERY_TOPIC_SPACE:
+        walrus_topic_space(topic, query->row);
+        return WALRUS_OK;
     case QUERY_TOPIC_WAIT:
         return walrus_topic_wait(topic, query->start, query->timeout_ms, error);
     case QUERY_SEEK_SEQUENCE:
@@ -578,6 +586,12 @@ void local_set_directory(struct service *service, const char *directory)
     service->directory_fd = open(directory, O_PATH | O_DIRECTORY | O_CLOEXEC);
 }
 
+static enum walrus_code on_compress_step(const struct walrus_slice *argument, struct service_reply *reply,
+                                         void *service, struct walrus_error *error)
+{
+    return compress_answer(service, compress_step_here, argument, reply, error);
+}
+
 enum walrus_code service_open_local(const struct walrus_options *options, struct service **service,
                                     struct walrus_error *error)
 {
@@ -594,10 +608,19 @@ enum walrus_code service_open_local(const struct walrus_options *options, struct
     enum walrus_code code = walrus_open(options, &log, error);
     if (code != WALRUS_OK)
         return code;
-    code = service_create(&local_backend, NULL, log, LOCAL_SESSION, service, error);
-    if (code == WALRUS_OK)
-        local_set_directory(*service, options->data_dir);
-    else
+    struct service *made;
+    code = service_create(&local_backend, NULL, log, LOCAL_SESSION, &made, error);
+    if (code != WALRUS_OK) {
         (void)walrus_close(log, NULL);
+        return code;
+    }
+    local_set_directory(made, options->data_dir);
+    const struct service_offer packing = {COMPRESS_STEP_REQUEST, .changes = true, .handle = on_compress_step,
+                                          .context = made};
+    code = service_offer(made, &packing, error);
+    if (code == WALRUS_OK)
+        *service = made;
+    else
+        (void)service_close(made, NULL);
     return code;
 }

@@ -2,6 +2,7 @@ service_sources += files(
   'apply.c',
   'apply_cursor.c',
   'backup.c',
+  'compression.c',
   'handover.c',
   'holders.c',
   'last_consumers.c',

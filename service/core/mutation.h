@@ -72,6 +72,7 @@ enum mutation_kind {
     MUTATION_JOBS_CANCEL = 56,     /* slices: one, see JOB_RUN_BYTES; number: jobs cancelled */
     MUTATION_JOBS_RESCHEDULE = 57, /* likewise; sequence: the due time */
     MUTATION_REDRIVE = 58,         /* other_name: the target; number: dead letters moved */
+    MUTATION_COMPRESSION_SET = 59, /* flags: 1 turns it on, and 0 off */
     MUTATION_KIND_END
 };
 

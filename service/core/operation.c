@@ -130,6 +130,8 @@ static const struct operation_type operations[READ_OPERATION(QUERY_KIND_END)] = 
     CHANGE(SNOOZE) = {"snooze jobs", RIGHT_WRITE, RUN | FIELD_DELAY, RULES(CONSUME, HANDLE, 4, KEEPS_NO_MORE)},
     CHANGE(REDRIVE) = {"redrive dead letters", RIGHT_WRITE, RUN | FIELD_OTHER_NAME, RESULT_NUMBER,
                        RULES(CONSUME, HANDLE, 4, KEEPS_NO_MORE)},
+    CHANGE(COMPRESSION_SET) = {"turn compression on or off", RIGHT_ADMIN, FIELD_FLAGS | FIELD_TICKET, 0, FIELD_TICKET,
+                               RULES(ROOT, SETTING, 4, KEEPS_NO_MORE)},
 
     READ(LOOKUP) = {"look a name up", RIGHT_ANY, FIELD_NAME, RESULT_ROW, .barrier = BARRIER_NAMES, &row_node,
                     READ_RULES(REACH, NAME)},
@@ -206,6 +208,8 @@ static const struct operation_type operations[READ_OPERATION(QUERY_KIND_END)] = 
                         .barrier = BARRIER_NAMES, &row_number, READ_RULES(ANYONE, SETTING)},
     READ(JOBS) = {"list jobs", RIGHT_READ, FIELD_TOPIC | FIELD_NAME | FIELD_FLAGS | FIELD_START | FIELD_COUNT,
                   RESULT_ROWS, .barrier = BARRIER_NAMES, &row_job, READ_RULES(READ, HANDLE)},
+    READ(TOPIC_SPACE) = {"report on a topic's space", RIGHT_ANY, FIELD_TOPIC, RESULT_ROW, .row = &row_blocks,
+                         READ_RULES(REACH, HANDLE)},
 };
 
 /* Static, so that the compiler may inline it in position-independent code. Each append looks up its row often. */

@@ -24,9 +24,10 @@ struct row_field {
  * If a struct grows, append the new field to its list and correct the size. tests/structure/test_control_fields.py
  * finds a new field that fits in the padding.
  */
-#define TABLE(name, size)                                                                                              \
+#define TABLE(name, size, ...)                                                                                         \
     _Static_assert(sizeof(STRUCT) == (size), "a field of this struct is not sent");                                    \
-    const struct row_type row_##name = {name##_fields, sizeof name##_fields / sizeof name##_fields[0], sizeof(STRUCT)}
+    const struct row_type row_##name = {name##_fields, sizeof name##_fields / sizeof name##_fields[0], sizeof(STRUCT), \
+                                        __VA_ARGS__}
 
 static const struct row_field number_field = {.bytes = sizeof(uint64_t), .form = FORM_NUMBER};
 const struct row_type row_number = {&number_field, 1, sizeof(uint64_t)};
@@ -118,6 +119,29 @@ static const struct row_field topic_info_fields[] = {
     FLAG(has_annotation),
 };
 TABLE(topic_info, 368);
+#undef STRUCT
+
+/* Versions before 0.2.4 send and read only the info. */
+#define STRUCT struct service_topic_report
+static const struct row_field topic_report_fields[] = {
+    NUMBER(space.disk_bytes),
+    NUMBER(space.packed_bytes),
+    NUMBER(space.plain_bytes),
+    NUMBER(space.waiting_bytes),
+};
+TABLE(topic_report, 400, .base = &row_topic_info);
+#undef STRUCT
+
+#define STRUCT struct walrus_space
+static const struct row_field blocks_fields[] = {NUMBER(disk_bytes), NUMBER(packed_bytes), NUMBER(plain_bytes),
+                                                 NUMBER(waiting_bytes)};
+TABLE(blocks, 32);
+#undef STRUCT
+
+#define STRUCT struct walrus_packing
+static const struct row_field packing_fields[] = {NUMBER(topic_id), NUMBER(end_sequence), NUMBER(done_bytes),
+                                                  NUMBER(saved_bytes), FLAG(complete)};
+TABLE(packing, 40);
 #undef STRUCT
 
 #define STRUCT struct walrus_topic_settings
@@ -243,8 +267,10 @@ static const struct row_field space_fields[] = {
     NUMBER(free_bytes),          NUMBER(total_bytes),        NUMBER(undo.settings.time_ms),
     NUMBER(undo.settings.bytes), FLAG(undo.configured),      FLAG(undo.default_retention),
     NUMBER(undo.consumed_bytes), NUMBER(undo.deleted_bytes), NUMBER(undo.deleted_topics),
+    NUMBER(compression),         FLAG(may_have_packs),       NUMBER(blocks.disk_bytes),
+    NUMBER(blocks.packed_bytes), NUMBER(blocks.plain_bytes), NUMBER(blocks.waiting_bytes),
 };
-TABLE(space, 64);
+TABLE(space, 104);
 #undef STRUCT
 
 #define STRUCT struct walrus_deleted_topic
@@ -321,10 +347,8 @@ bool row_store_number(void *place, size_t bytes, uint64_t number)
     return row_load_number(place, bytes) == number;
 }
 
-void row_put(struct buffer *wire, const struct row_type *type, const void *row)
+static void put_fields(struct buffer *wire, const struct row_type *type, const void *row)
 {
-    size_t start = wire->length;
-    wire_put_number(wire, 0);
     for (const struct row_field *field = type->fields; field < type->fields + type->field_count; field++) {
         const void *place = (const char *)row + field->offset;
         if (field->form == FORM_CHARACTERS)
@@ -337,8 +361,34 @@ void row_put(struct buffer *wire, const struct row_type *type, const void *row)
         else
             wire_put_number(wire, row_load_number(place, field->bytes));
     }
+}
+
+void row_put(struct buffer *wire, const struct row_type *type, const void *row)
+{
+    size_t start = wire->length;
+    wire_put_number(wire, 0);
+    if (type->base != NULL)
+        put_fields(wire, type->base, row);
+    put_fields(wire, type, row);
     if (!wire->failed)
         wire_store64(wire->bytes + start, wire->length - start - sizeof(uint64_t));
+}
+
+static void get_fields(struct wire_reader *fields, const struct row_type *type, void *row)
+{
+    for (const struct row_field *field = type->fields; field < type->fields + type->field_count; field++) {
+        void *place = (char *)row + field->offset;
+        if (field->form == FORM_POINTER) {
+            *(const char **)place = fields->left > 0 ? row_get_text(fields) : "";
+        } else if (fields->left > 0 && field->form == FORM_CHARACTERS) {
+            const char *text = row_get_text(fields);
+            memcpy(place, text, strnlen(text, field->bytes - 1U));
+        } else if (fields->left > 0 && field->form == FORM_SLICE) {
+            *(struct walrus_slice *)place = wire_block(fields);
+        } else if (fields->left > 0) {
+            (void)row_store_number(place, field->bytes, wire_number(fields));
+        }
+    }
 }
 
 void row_get(struct wire_reader *reader, const struct row_type *type, void *row)
@@ -346,18 +396,8 @@ void row_get(struct wire_reader *reader, const struct row_type *type, void *row)
     struct walrus_slice block = wire_block(reader);
     struct wire_reader fields = {.at = block.data, .left = block.length};
     memset(row, 0, type->bytes);
-    for (const struct row_field *field = type->fields; field < type->fields + type->field_count; field++) {
-        void *place = (char *)row + field->offset;
-        if (field->form == FORM_POINTER) {
-            *(const char **)place = fields.left > 0 ? row_get_text(&fields) : "";
-        } else if (fields.left > 0 && field->form == FORM_CHARACTERS) {
-            const char *text = row_get_text(&fields);
-            memcpy(place, text, strnlen(text, field->bytes - 1U));
-        } else if (fields.left > 0 && field->form == FORM_SLICE) {
-            *(struct walrus_slice *)place = wire_block(&fields);
-        } else if (fields.left > 0) {
-            (void)row_store_number(place, field->bytes, wire_number(&fields));
-        }
-    }
+    if (type->base != NULL)
+        get_fields(&fields, type->base, row);
+    get_fields(&fields, type, row);
     reader->failed |= fields.failed;
 }

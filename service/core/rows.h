@@ -14,11 +14,13 @@ struct row_type {
     const struct row_field *fields;
     size_t field_count;
     size_t bytes; /* of the struct */
+    /* The type of the struct's first member, whose fields come before `fields`. NULL: there is none. */
+    const struct row_type *base;
 };
 
-extern const struct row_type row_broker, row_consistency, row_cursor, row_deleted, row_error, row_group, row_job,
-    row_limits, row_log_info, row_node, row_number, row_offset, row_queue, row_receipt, row_report, row_run,
-    row_settings, row_extras, row_space, row_topic_info, row_undo;
+extern const struct row_type row_blocks, row_broker, row_consistency, row_cursor, row_deleted, row_error, row_group,
+    row_job, row_limits, row_log_info, row_node, row_number, row_offset, row_packing, row_queue, row_receipt,
+    row_report, row_run, row_settings, row_extras, row_space, row_topic_info, row_topic_report, row_undo;
 
 /* Room for the result of any query. */
 union any_row {
@@ -32,6 +34,7 @@ union any_row {
     struct walrus_group_info group;
     struct walrus_queue_settings queue;
     struct service_space space;
+    struct walrus_space blocks;
     struct service_offset offset;
     struct service_broker broker;
     struct service_cursor_report report;

@@ -17,6 +17,7 @@
 #include <stdint.h>
 
 #include <walrus/walrus.h>
+#include <walrus/walrus_compress.h>
 #include <walrus/walrus_jobs.h>
 #include <walrus/walrus_undo.h>
 
@@ -200,6 +201,10 @@ struct service_space {
     uint64_t free_bytes; /* of the log's file system, for users other than root; both are 0 if unknown */
     uint64_t total_bytes;
     struct walrus_undo_info undo;
+    /* The rest is 0 from a daemon before 0.2.4. */
+    enum walrus_compression compression;
+    bool may_have_packs;
+    struct walrus_space blocks;
 };
 
 enum walrus_code service_space_info(struct service *service, struct service_space *space, struct walrus_error *error);
@@ -520,8 +525,13 @@ enum walrus_code service_cursor_redrive(struct service_cursor *cursor, uint64_t 
 
 typedef int service_report_visitor(const struct service_cursor_report *report, void *context);
 
+struct service_topic_report {
+    struct walrus_topic_info info;
+    struct walrus_space space; /* all 0 from a daemon before 0.2.4 */
+};
+
 struct service_report_reader {
-    void (*topic)(const char *name, const struct walrus_topic_info *info, void *context);
+    void (*topic)(const char *name, const struct service_topic_report *report, void *context);
     service_cursor_visitor *cursor;
     void *context;
     service_report_visitor *report; /* if not NULL, called instead of `cursor` */

@@ -9,6 +9,7 @@
 #define FEATURES_OFFSET 16
 #define FEATURE_METADATA 0x8U
 #define FEATURE_PARTITIONS 0x10U
+#define FEATURE_PACKS 0x20U
 #define LOCKED_OUT "; versions before 0.2.2 cannot open it"
 
 uint32_t log_features_read(int directory_fd, const char *path)
@@ -24,12 +25,16 @@ uint32_t log_features_read(int directory_fd, const char *path)
 
 bool log_features_may_change(uint32_t features)
 {
-    return features != 0 && (features & (FEATURE_METADATA | FEATURE_PARTITIONS)) == 0;
+    return features != 0 && (features & FEATURE_PACKS) == 0;
 }
 
 const char *log_features_change(uint32_t before, uint32_t after)
 {
     if (!log_features_may_change(before))
+        return NULL;
+    if ((after & FEATURE_PACKS) != 0)
+        return LOG_FEATURES_COMPRESSED;
+    if ((before & (FEATURE_METADATA | FEATURE_PARTITIONS)) != 0)
         return NULL;
     if ((after & FEATURE_METADATA) != 0)
         return "the log now has keys, headers or dead letters" LOCKED_OUT;

@@ -5,6 +5,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#define LOG_FEATURES_COMPRESSED "the log is now compressed; versions before 0.2.4 cannot open it any more"
+
 /* The incompatible features in the header of the catalog at `path`, as for openat(). 0 if it cannot be read. */
 uint32_t log_features_read(int directory_fd, const char *path);
 

@@ -14,6 +14,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "service/core/compression.h"
 #include "service/request/connection_calls.h"
 #include "service/mounted/mounted_files.h"
 
@@ -255,14 +256,16 @@ static int pass_report(const void *report, void *context)
 static void report_topic(struct reporting *reporting, const char *name)
 {
     struct service_topic *topic = NULL;
-    struct walrus_topic_info info;
+    struct service_topic_report report;
     enum walrus_code code = open_topic(reporting->service, name, &topic, reporting->error);
     if (topic != NULL && (fcntl((int)topic->number, F_GETFL) & O_ACCMODE) == O_WRONLY)
         code = WALRUS_E_PERMISSION;
     if (code == WALRUS_OK && reporting->reader->topic != NULL)
-        code = service_topic_info(topic, &info, reporting->error);
+        code = service_topic_info(topic, &report.info, reporting->error);
     if (code == WALRUS_OK && reporting->reader->topic != NULL)
-        reporting->reader->topic(name, &info, reporting->reader->context);
+        code = service_topic_space(topic, &report.space, reporting->error);
+    if (code == WALRUS_OK && reporting->reader->topic != NULL)
+        reporting->reader->topic(name, &report, reporting->reader->context);
     struct query cursors = {
         .kind = QUERY_CURSOR_REPORTS, .topic = topic, .name = reporting->group, .visit = pass_report};
     cursors.context = reporting;

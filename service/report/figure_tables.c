@@ -31,6 +31,11 @@ static void add_rows(struct figures *figures, const struct figure *rows, size_t 
     figures->count += count;
 }
 
+uint64_t figures_saved_bytes(const struct walrus_space *space)
+{
+    return space->plain_bytes > space->packed_bytes ? space->plain_bytes - space->packed_bytes : 0;
+}
+
 void figures_from_log(struct figures *figures, const struct walrus_log_info *info, const struct service_space *space)
 {
     struct walrus_retention retention = info->retention;
@@ -97,6 +102,13 @@ void figures_from_log(struct figures *figures, const struct walrus_log_info *inf
                METRIC("undo_bytes", "Disk space kept for undo. It is freed before an append would fail.")),
         NUMBER("deleted_topics", JSON, undo->deleted_topics,
                METRIC("deleted_topics", "Deleted topics that can be restored.")),
+        FLAG("compress", JSON, space->compression == WALRUS_COMPRESSION_ON,
+             METRIC("compress", "1 if compression is on.")),
+        NUMBER("packed_bytes", JSON, space->blocks.packed_bytes, METRIC("packed_bytes", "Disk space used by packs.")),
+        NUMBER("pack_saved_bytes", JSON, figures_saved_bytes(&space->blocks),
+               METRIC("pack_saved_bytes", "Disk space that the packs would take in addition as plain blocks.")),
+        NUMBER("pack_waiting_bytes", JSON, space->blocks.waiting_bytes,
+               METRIC("pack_waiting_bytes", "Disk space of the blocks that wait to be packed.")),
     };
     FITS(rows, sizeof space_rows);
     ADD_ROWS(figures, space_rows);
@@ -126,7 +138,8 @@ static void add_topic_rules(struct figures *figures, const struct topic_rules *r
  * Prometheus wants the name of a counter to end in _total. The older names that do not are therefore gauges, and rows
  * without a key offer the same value as a counter.
  */
-void figures_from_topic(struct figures *figures, const struct walrus_topic_info *info, const struct topic_rules *rules)
+void figures_from_topic(struct figures *figures, const struct walrus_topic_info *info, const struct walrus_space *space,
+                        const struct topic_rules *rules)
 {
     const struct walrus_topic_settings *settings = &info->settings;
     (void)snprintf(figures->words[2], sizeof figures->words[2], "%04o", (unsigned)settings->attributes.mode);
@@ -159,6 +172,10 @@ void figures_from_topic(struct figures *figures, const struct walrus_topic_info 
                METRIC("topic_damages", "Damaged places found so far.")),
         FLAG("refuses_appends", BOTH, info->refuses_appends, .label = "refuses appends",
              METRIC("topic_refuses_appends", "1 if appends are refused after a failed sync.")),
+        NUMBER("packed_bytes", BOTH, space->packed_bytes, .label = "bytes in packs"),
+        NUMBER("pack_saved_bytes", BOTH, figures_saved_bytes(space), .label = "bytes saved"),
+        NUMBER("pack_waiting_bytes", BOTH, space->waiting_bytes, .label = "bytes to pack",
+               METRIC("topic_pack_waiting_bytes", "Disk space of the blocks that wait to be packed.")),
     };
     FITS(rows, sizeof(struct figure) * 2 * TOPIC_RULE_COUNT + sizeof after_rules);
     figures->count = 0;

@@ -7,8 +7,10 @@
 
 #include "service/base/escape.h"
 #include "service/base/buffer.h"
+#include "service/core/compression.h"
 #include "service/parse/topic_config.h"
 
+#define PACK_PREFIX "pack" /* of every key that comes from struct walrus_space */
 #define GROUP_PREFIX "group."
 
 static void add_value(struct buffer *text, const struct figure *figure)
@@ -59,26 +61,29 @@ static int add_cursor(const struct service_cursor_report *report, void *context)
     return 0;
 }
 
-static bool read_topic(struct service *log, struct service_topic *topic, struct figures *figures,
+/* Without `with_space` the figures about packs are 0, which spares a remote mount one round trip. */
+static bool read_topic(struct service *log, struct service_topic *topic, bool with_space, struct figures *figures,
                        struct walrus_error *error)
 {
     struct walrus_topic_info info;
+    struct walrus_space space = {0};
     struct topic_rules rules;
-    if (service_topic_info(topic, &info, error) != WALRUS_OK) {
+    if (service_topic_info(topic, &info, error) != WALRUS_OK ||
+        (with_space && service_topic_space(topic, &space, error) != WALRUS_OK)) {
         return false;
     }
     topic_config_name_default(&info, topic_config_log_is_default(log));
     if (service_topic_get_rules(topic, &info, &rules, error) != WALRUS_OK) {
         return false;
     }
-    figures_from_topic(figures, &info, &rules);
+    figures_from_topic(figures, &info, &space, &rules);
     return true;
 }
 
 int figures_of_topic(struct service *log, struct service_topic *topic, struct buffer *text, struct walrus_error *error)
 {
     struct figures figures;
-    if (!read_topic(log, topic, &figures, error)) {
+    if (!read_topic(log, topic, true, &figures, error)) {
         return error->system_errno;
     }
     add_lines(text, NULL, &figures);
@@ -121,7 +126,8 @@ int figures_value(struct service *log, struct service_topic *topic, const char *
 {
     struct figures figures;
     if (strncmp(key, GROUP_PREFIX, strlen(GROUP_PREFIX)) != 0) {
-        return read_topic(log, topic, &figures, error) ? add_value_of_key(value, &figures, key) : error->system_errno;
+        bool with_space = strncmp(key, PACK_PREFIX, strlen(PACK_PREFIX)) == 0;
+        return read_topic(log, topic, with_space, &figures, error) ? add_value_of_key(value, &figures, key) : error->system_errno;
     }
     char group[WALRUS_NAME_COMPONENT_MAX + 1];
     struct service_cursor_report report;

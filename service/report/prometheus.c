@@ -142,13 +142,14 @@ static void add_samples(struct buffer lines[FIGURES_MAX], const struct figures *
     buffer_free(&labels);
 }
 
-static void add_topic(const char *name, const struct walrus_topic_info *info, void *context)
+static void add_topic(const char *name, const struct service_topic_report *report, void *context)
 {
+    const struct walrus_topic_info *info = &report->info;
     struct page *page = context;
     struct figures figures;
     struct topic_rules rules;
     topic_rules_from_info(&rules, info, NULL); /* no setting is a metric, so the extras are not needed */
-    figures_from_topic(&figures, info, &rules);
+    figures_from_topic(&figures, info, &report->space, &rules);
     page->topic = name;
     add_samples(page->of_topics, &figures, name, NULL);
     holds_add_topic(page->holds, name, info);

@@ -133,14 +133,14 @@ static bool next_row(struct wire_reader *reply, const struct row_type *type, voi
 static void get_reports(struct wire_reader *reply, const struct query *query, bool is_brief)
 {
     const struct service_report_reader *reader = query->reader;
-    struct walrus_topic_info info;
+    struct service_topic_report topic;
     for (size_t i = 0; i < query->count; i++) {
-        if (wire_number(reply) == 0 || !next_row(reply, &row_topic_info, &info))
+        if (wire_number(reply) == 0 || !next_row(reply, &row_topic_report, &topic))
             continue;
-        struct service_cursor_report report = {.topic = query->names[i], .next_sequence = info.next_sequence};
+        struct service_cursor_report report = {.topic = query->names[i], .next_sequence = topic.info.next_sequence};
         bool wants_more = true;
         if (reader->topic != NULL)
-            reader->topic(query->names[i], &info, reader->context);
+            reader->topic(query->names[i], &topic, reader->context);
         while (wire_number(reply) != 0 &&
                (is_brief ? next_row(reply, &row_cursor, &report.cursor) : next_row(reply, &row_report, &report))) {
             if (is_brief)

@@ -87,12 +87,12 @@ struct reporting {
     size_t index;
 };
 
-static void report_topic(const char *name, const struct walrus_topic_info *info, void *context)
+static void report_topic(const char *name, const struct service_topic_report *report, void *context)
 {
     struct reporting *reporting = context;
     while (reporting->names[reporting->index] != name)
         reporting->index++;
-    reporting->sinks->visit_topic(reporting->index, info, reporting->sinks->context);
+    reporting->sinks->visit_topic(reporting->index, report, reporting->sinks->context);
 }
 
 static int report_cursor(const struct service_cursor_report *report, void *context)

@@ -32,7 +32,7 @@ struct result_sinks {
     struct buffer *bytes;                             /* RESULT_BYTES are appended */
     int (*visit_row)(const void *row, void *context); /* RESULT_ROWS */
     /* RESULT_REPORTS: each topic that exists, with its place among the request's names, and then its cursors. */
-    void (*visit_topic)(size_t index, const struct walrus_topic_info *info, void *context);
+    void (*visit_topic)(size_t index, const struct service_topic_report *report, void *context);
     int (*visit_cursor)(const struct service_cursor_report *report, void *context);
     void *context;
 };

@@ -54,12 +54,12 @@ static void end_reports(struct reply *reply, size_t count)
         wire_put_number(reply->bytes, 0);
 }
 
-static void put_topic(size_t index, const struct walrus_topic_info *info, void *context)
+static void put_topic(size_t index, const struct service_topic_report *report, void *context)
 {
     struct reply *reply = context;
     end_reports(reply, index);
     wire_put_number(reply->bytes, 1);
-    (void)put_typed_row(reply, &row_topic_info, info);
+    (void)put_typed_row(reply, &row_topic_report, report);
 }
 
 static int put_cursor(const struct service_cursor_report *report, void *context)

@@ -13,7 +13,9 @@ NESTED = {"sync": "sync.mode", "consistency": "consistency.mode", "retention": "
           "settings": "settings.framing", "attributes": "attributes.mode", "undo": "undo.configured",
           "cursor": "cursor.group", "queue": "queue.in_flight", "last_consumer": "last_consumer.pid",
           "backlog": "backlog.lag_ns", "schedule": "schedule.due_later", "worker": "worker.pid",
-          "held_worker": "held_worker.pid"}
+          "held_worker": "held_worker.pid", "blocks": "blocks.disk_bytes", "space": "space.disk_bytes"}
+# Fields that are sent by the table of their own type, which the row names as its base.
+BASES = {("service_topic_report", "info")}
 
 
 def fields_of(headers, struct):
@@ -33,7 +35,7 @@ def missing(headers, source):
     for struct, table in re.findall(r"#define STRUCT struct (\w+)\n.*?\{(.*?)\};\nTABLE", source, re.S):
         sent = set(re.findall(r"(?:NUMBER|FLAG|CHARACTERS|POINTER|SLICE)\(([\w.]+)\)", table))
         found += [f"struct {struct}: {name} is not sent" for name in fields_of(headers, struct)
-                  if NESTED.get(name, name) not in sent and name not in sent]
+                  if NESTED.get(name, name) not in sent and name not in sent and (struct, name) not in BASES]
     return found
 
 

@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "service/base/buffer.h"
+#include "service/core/compression.h"
 #include "service/mounted/mounted.h"
 #include "service/parse/words.h"
 #include "service/base/escape.h"
@@ -17,6 +18,12 @@
 #include "tools/cli/remote_log.h"
 
 static struct location location; /* a process uses one log */
+
+/* While a command that adds entries has the log open in its own process. */
+static struct {
+    bool is_open;
+    uint64_t waiting_bytes; /* to be packed, at the open */
+} writer;
 
 /* ---- paths ---- */
 
@@ -202,6 +209,26 @@ int cli_options_or_url(const struct cli *cli, struct walrus_options *options)
     return status;
 }
 
+/* Only a command that may create the log stores WALRUS_COMPRESS. It goes on if that fails, as on a full disk. */
+static enum walrus_code open_here_or_served(const struct walrus_options *options, struct service **log,
+                                            struct walrus_error *error)
+{
+    struct compression_options compression;
+    struct service *opened;
+    enum walrus_code code = compression_read_environment(&compression, error);
+
+    if (code == WALRUS_OK)
+        code = service_open(options, &opened, error);
+    if (code != WALRUS_OK)
+        return code;
+    if (!options->create)
+        compression.setting = WALRUS_COMPRESSION_UNSET;
+    if (!service_is_remote(opened) && service_compression_apply(opened, &compression, NULL, error) != WALRUS_OK)
+        (void)fprintf(stderr, "walrus: %s\n", error->message);
+    *log = opened;
+    return WALRUS_OK;
+}
+
 enum walrus_code cli_connect(const struct walrus_options *options, bool only_served, struct service **log,
                              struct walrus_error *error)
 {
@@ -214,7 +241,7 @@ enum walrus_code cli_connect(const struct walrus_options *options, bool only_ser
     if (client_is_url(options->data_dir))
         return remote_log_open(options, cli_stop_signal, log, error);
     log_watch_format(options);
-    return only_served ? service_open_served(options, log, error) : service_open(options, log, error);
+    return only_served ? service_open_served(options, log, error) : open_here_or_served(options, log, error);
 }
 
 bool cli_goes_through_mount(void)
@@ -309,6 +336,22 @@ static int fail_to_open(const struct cli *cli, const struct walrus_options *opti
     return status;
 }
 
+static uint64_t bytes_to_pack(struct service *log)
+{
+    struct service_space space;
+
+    return service_space_info(log, &space, NULL) == WALRUS_OK ? space.blocks.waiting_bytes : 0;
+}
+
+/* The engine's thread has no time in a short command, so a log that only such commands write would stay plain. */
+static void pack_what_is_due(struct service *log)
+{
+    uint64_t waiting_bytes = bytes_to_pack(log);
+
+    if (waiting_bytes > 0 && cli_stop_signal() == 0)
+        service_compress_due(log, waiting_bytes > writer.waiting_bytes ? waiting_bytes - writer.waiting_bytes : 0);
+}
+
 /* holder: as cli_try_log(); NULL: waits a while if another process has it, and says so. */
 static int open_log(const struct cli *cli, bool create, pid_t *holder, struct service **log)
 {
@@ -326,6 +369,8 @@ static int open_log(const struct cli *cli, bool create, pid_t *holder, struct se
     if (cli_connect(&options, false, log, &error) == WALRUS_OK) {
         if (!options.quiet && !service_is_remote(*log))
             note_opened(cli, &options, *log, is_new, is_second);
+        writer.is_open = create && !service_is_remote(*log);
+        writer.waiting_bytes = writer.is_open ? bytes_to_pack(*log) : 0;
         return CLI_OK;
     }
     if (holder != NULL && error.code == WALRUS_E_BUSY) {
@@ -351,6 +396,9 @@ int cli_close_log(const struct cli *cli, struct service *log, int status)
 {
     struct walrus_error error = {0};
 
+    if (log != NULL && writer.is_open && status == CLI_OK)
+        pack_what_is_due(log);
+    writer.is_open = false;
     if (service_close(log, &error) == WALRUS_OK)
         return status;
     cli_fail(cli, &error, NULL);

@@ -34,6 +34,11 @@ void log_watch_format(const struct walrus_options *options)
     (void)atexit(note_format);
 }
 
+void log_unwatch_format(void)
+{
+    watched.features = 0;
+}
+
 bool log_wants_notes(void)
 {
     struct walrus_options options;

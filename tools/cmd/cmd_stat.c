@@ -18,13 +18,14 @@ struct stat_command {
     uint64_t interval_ns; /* 0: once */
     bool bare_watch;      /* --watch without a time */
     uint64_t rounds;
+    bool shows_space;
     bool clears; /* the terminal, before each round */
     bool served; /* by a daemon, at this look */
     struct snapshot before;
     struct snapshot now;
 };
 
-enum { KEY_WATCH = CLI_KEY_PRIVATE };
+enum { KEY_WATCH = CLI_KEY_PRIVATE, KEY_SPACE };
 
 /* What was meant by it. */
 static void refuse_argument(const struct stat_command *stat, const char *argument, struct argp_state *state)
@@ -49,6 +50,9 @@ static error_t parse(int key, char *argument, struct argp_state *state)
             stat->interval_ns = cli_duration_option(state, "--watch", argument, WATCH_LEAST_NS, UINT64_MAX,
                                                     "a duration of at least 50ms, such as 500ms, 30s or 2m");
         return 0;
+    case KEY_SPACE:
+        stat->shows_space = true;
+        return 0;
     case 'n':
         if (!cli_parse_u64(argument, &stat->rounds) || stat->rounds == 0)
             argp_error(state, "invalid value '%s' for -n: expected a whole number of at least 1", argument);
@@ -67,9 +71,9 @@ static const char *io_uring_text(const struct walrus_log_info *info)
 {
     if (!info->io_uring_active)
         return "no";
-    return info->io_uring_writes && info->io_uring_reads ? "writes and reads"
-           : info->io_uring_reads                        ? "reads"
-                                                         : "writes";
+    if (!info->io_uring_reads)
+        return "writes";
+    return info->io_uring_writes ? "writes and reads" : "reads";
 }
 
 static void set_rate(json_t *object, const char *name, bool known, double rate)
@@ -95,6 +99,15 @@ static void print_log_json(const struct stat_command *stat)
     out_json(&std_out, object);
 }
 
+static void print_compression(const struct service_space *space)
+{
+    out_printf(&std_out, "compress       %s", space->compression == WALRUS_COMPRESSION_ON ? "on" : "off");
+    if (space->may_have_packs)
+        out_printf(&std_out, "; %" PRIu64 " bytes in packs, %" PRIu64 " saved, %" PRIu64 " wait to be packed",
+                   space->blocks.packed_bytes, figures_saved_bytes(&space->blocks), space->blocks.waiting_bytes);
+    out_text(&std_out, "\n");
+}
+
 static void print_space(const struct service_space *space)
 {
     const struct walrus_undo_info *undo = &space->undo;
@@ -102,6 +115,7 @@ static void print_space(const struct service_space *space)
     char text[NUMBER_TEXT_MAX];
 
     out_printf(&std_out, "disk free      %" PRIu64 " of %" PRIu64 " bytes\n", space->free_bytes, space->total_bytes);
+    print_compression(space);
     if (undo->configured)
         out_printf(&std_out,
                    "kept for undo  %" PRIu64 " bytes of consumed entries, %" PRIu64 " bytes of %" PRIu64
@@ -242,6 +256,19 @@ static void print_head(const struct stat_command *stat)
     out_printf(&std_out, "%10s %10s %10s %-12s %s\n", "NEXT", "DURABLE", "LAG", "GROUP", "TOPIC");
 }
 
+static void print_space_table(const struct snapshot *snapshot)
+{
+    out_printf(&std_out, "\n%14s %14s %14s %14s %14s %s\n", "BYTES", "DISK", "PACKED", "SAVED", "WAITING", "TOPIC");
+    for (size_t i = 0; i < snapshot->topic_count && std_out.error == 0; i++) {
+        const struct topic_report *report = &snapshot->topics[i].report;
+
+        out_printf(&std_out, "%14" PRIu64 " %14" PRIu64 " %14" PRIu64 " %14" PRIu64 " %14" PRIu64 " %s\n",
+                   report->info.next_offset - report->info.first_offset, report->info.block_bytes,
+                   report->space.packed_bytes, figures_saved_bytes(&report->space), report->space.waiting_bytes,
+                   snapshot->topics[i].name);
+    }
+}
+
 static void print_all(const struct stat_command *stat)
 {
     bool json = stat->cli->json;
@@ -252,6 +279,10 @@ static void print_all(const struct stat_command *stat)
         print_log_rates(stat);
     else
         print_log(&stat->now);
+    if (!json && stat->shows_space) {
+        print_space_table(&stat->now);
+        return;
+    }
     if (!json)
         print_head(stat);
     for (size_t i = 0; i < stat->now.topic_count && std_out.error == 0; i++) {
@@ -394,6 +425,7 @@ static int run_stat(struct cli *cli, int argc, char **argv)
 static const struct argp_option stat_options[] = {
     {"watch", KEY_WATCH, "TIME", OPTION_ARG_OPTIONAL, "repeat every TIME (default: 2s) and print rates", 0},
     COUNT_OPTION("with --watch, exit after N reports"),
+    {"space", KEY_SPACE, NULL, 0, "show each topic's space on disk, and what waits to be packed", 0},
     {0},
 };
 

@@ -100,7 +100,7 @@ static void draw_head(const struct top *top)
 static void draw_help(void)
 {
     static const char *const lines[] = {
-        "n i b o l u d   sort by a column; press again to reverse",
+        "n i b o l u d w sort by a column; press again to reverse",
         "/               filter by name; Enter keeps, Esc clears",
         "g               show a row for each group",
         "+ -             double or halve the refresh interval",
@@ -114,6 +114,7 @@ static void draw_help(void)
         "AGE             age of the oldest entry that some group has not consumed",
         "UNSYNCED        entries that a power cut could lose",
         "DISK            disk space used",
+        "WAITING         the part of it that waits to be packed",
     };
 
     for (size_t i = 0; i < sizeof(lines) / sizeof(lines[0]) && FIRST_ROW + (int)i < LINES - 1; i++)
@@ -139,7 +140,7 @@ static void draw(struct top *top)
         if (top->row_count == 0 && top->now.taken_ns != 0)
             top_line(FIRST_ROW, " %s", top->order.filter[0] != '\0' ? "no topic matches the filter" : "no topics yet");
     }
-    top_line(LINES - 1, "%s", "q quit  ? help  / filter  n i b o l u d sort  g groups  p pause  + - interval");
+    top_line(LINES - 1, "%s", "q quit  ? help  / filter  n i b o l u d w sort  g groups  p pause  + - interval");
     refresh();
 }
 
@@ -306,8 +307,8 @@ static error_t parse(int key, char *argument, struct argp_state *state)
         return 0;
     case 's':
         if (!top_column_parse(argument, &top->order.column))
-            argp_error(state, "invalid value '%s' for --sort: expected name, in, bytes, out, lag, age, unsynced or "
-                              "disk",
+            argp_error(state, "invalid value '%s' for --sort: expected name, in, bytes, out, lag, age, unsynced, "
+                              "disk or waiting",
                        argument);
         return 0;
     case 'g':
@@ -360,7 +361,7 @@ static int run_top(struct cli *cli, int argc, char **argv)
 
 static const struct argp_option top_options[] = {
     {"interval", 'i', "TIME", 0, "refresh every TIME (default: 2s)", 0},
-    {"sort", 's', "name|in|bytes|out|lag|age|unsynced|disk", 0, "sort by this column (default: name)", 0},
+    {"sort", 's', "name|in|bytes|out|lag|age|unsynced|disk|waiting", 0, "sort by this column (default: name)", 0},
     {"groups", 'g', NULL, 0, "show a row for each group of a topic", 0},
     {0},
 };

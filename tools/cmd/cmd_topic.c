@@ -319,7 +319,7 @@ static void print_info(const char *name, const struct topic_report *report)
     out_printf(&std_out, "topic             %s\n", name);
     if (report->partitions > 0)
         out_printf(&std_out, "partitions        %" PRIu32 " (sequences and offsets are sums)\n", report->partitions);
-    figures_from_topic(&figures, info, &report->rules);
+    figures_from_topic(&figures, info, &report->space, &report->rules);
     for (const struct figure *figure = figures.items; figure < figures.items + figures.count; figure++) {
         const char *value = figure->words;
 

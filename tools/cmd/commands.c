@@ -33,6 +33,7 @@ const struct command *const commands[] = {
     &cmd_cursor_rm,
     &cmd_batch,
     &cmd_trim,
+    &cmd_compress,
     &cmd_import,
     &cmd_backup,
     &cmd_check,

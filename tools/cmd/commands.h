@@ -33,6 +33,7 @@ extern const struct command cmd_job_run;
 extern const struct command cmd_job_redrive;
 extern const struct command cmd_batch;
 extern const struct command cmd_trim;
+extern const struct command cmd_compress;
 extern const struct command cmd_import;
 extern const struct command cmd_check;
 extern const struct command cmd_dump;

@@ -3,6 +3,7 @@ tool_sources += files(
   'cmd_cat.c',
   'cmd_check.c',
   'cmd_completion.c',
+  'cmd_compress.c',
   'cmd_dump.c',
   'cmd_metrics.c',
   'cmd_mount.c',

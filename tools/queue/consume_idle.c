@@ -12,7 +12,7 @@ struct survey {
     struct consume_lane *lane; /* whose cursors are being reported; NULL: they do not matter */
 };
 
-static void note_topic(const char *name, const struct walrus_topic_info *info, void *context)
+static void note_topic(const char *name, const struct service_topic_report *report, void *context)
 {
     struct survey *survey = context;
     struct consume *consume = survey->consume;
@@ -24,10 +24,10 @@ static void note_topic(const char *name, const struct walrus_topic_info *info, v
         return;
     struct consume_lane *lane = &consume->lanes[index];
     lane->is_quiet = false;
-    if (lane->consumer == NULL || info->id != lane->topic_id)
+    if (lane->consumer == NULL || report->info.id != lane->topic_id)
         return;
     if (consume->peek)
-        lane->is_quiet = lane->place.position.sequence == info->next_sequence;
+        lane->is_quiet = lane->place.position.sequence == report->info.next_sequence;
     else
         survey->lane = lane;
 }

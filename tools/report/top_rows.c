@@ -5,7 +5,7 @@
 
 const char *const top_column_names[TOP_COLUMNS] = {
     [TOP_NAME] = "name",         [TOP_IN] = "in",     [TOP_BYTES] = "bytes", [TOP_OUT] = "out", [TOP_LAG] = "lag",
-    [TOP_UNSYNCED] = "unsynced", [TOP_DISK] = "disk", [TOP_AGE] = "age",
+    [TOP_UNSYNCED] = "unsynced", [TOP_DISK] = "disk", [TOP_AGE] = "age", [TOP_WAITING] = "waiting",
 };
 
 bool top_column_parse(const char *text, enum top_column *column)
@@ -71,6 +71,8 @@ static double value_of(const struct top_row *row, enum top_column column)
         return (double)row->unsynced;
     case TOP_DISK:
         return (double)row->topic->report.info.block_bytes;
+    case TOP_WAITING:
+        return (double)row->topic->report.space.waiting_bytes;
     case TOP_NAME:
     case TOP_COLUMNS:
         break;

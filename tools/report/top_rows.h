@@ -4,7 +4,7 @@
 
 #include "tools/report/snapshot.h"
 
-enum top_column { TOP_NAME, TOP_IN, TOP_BYTES, TOP_OUT, TOP_LAG, TOP_AGE, TOP_UNSYNCED, TOP_DISK, TOP_COLUMNS };
+enum top_column { TOP_NAME, TOP_IN, TOP_BYTES, TOP_OUT, TOP_LAG, TOP_AGE, TOP_UNSYNCED, TOP_DISK, TOP_WAITING, TOP_COLUMNS };
 
 /* The word for a column, in --sort and as its heading; the first letter is its key. */
 extern const char *const top_column_names[TOP_COLUMNS];

@@ -47,11 +47,11 @@ void top_line(int y, const char *format, ...)
 /* The width of each column, with the space after it. 0: left out. The slot of TOP_NAME is for the group. */
 static void lay_out(enum top_column sorted, int widths[TOP_COLUMNS])
 {
-    static const enum top_column dropped_first[] = {TOP_UNSYNCED, TOP_BYTES, TOP_DISK, TOP_AGE,
-                                                    TOP_NAME,     TOP_OUT,   TOP_IN};
+    static const enum top_column dropped_first[] = {TOP_WAITING, TOP_UNSYNCED, TOP_BYTES, TOP_DISK,
+                                                    TOP_AGE,     TOP_NAME,     TOP_OUT,   TOP_IN};
     int used = 0;
     for (int i = 0; i < TOP_COLUMNS; i++) {
-        widths[i] = (COLS >= WIDE_COLUMNS && i != TOP_AGE) || i == TOP_UNSYNCED ? 10 : 7;
+        widths[i] = (COLS >= WIDE_COLUMNS && i != TOP_AGE) || i == TOP_UNSYNCED || i == TOP_WAITING ? 10 : 7;
         if (i == TOP_NAME) {
             widths[i] = COLS >= WIDE_COLUMNS ? 15 : 11;
         }
@@ -89,8 +89,9 @@ static void draw_cells(int y, const char *const cells[TOP_COLUMNS], const char *
 void top_draw_heading(int y, enum top_column sorted)
 {
     static const char *const marked[TOP_COLUMNS] = {
-        [TOP_NAME] = "*TOPIC", [TOP_IN] = "*IN/s",           [TOP_BYTES] = "*B/s", [TOP_OUT] = "*OUT/s",
-        [TOP_LAG] = "*LAG",    [TOP_UNSYNCED] = "*UNSYNCED", [TOP_DISK] = "*DISK", [TOP_AGE] = "*AGE",
+        [TOP_NAME] = "*TOPIC", [TOP_IN] = "*IN/s", [TOP_BYTES] = "*B/s",
+        [TOP_OUT] = "*OUT/s",  [TOP_LAG] = "*LAG", [TOP_UNSYNCED] = "*UNSYNCED",
+        [TOP_DISK] = "*DISK",  [TOP_AGE] = "*AGE", [TOP_WAITING] = "*WAITING",
     };
     const char *cells[TOP_COLUMNS];
     for (unsigned i = 0; i < TOP_COLUMNS; i++) {
@@ -110,7 +111,7 @@ void top_draw_row(int y, const struct top_row *row, enum top_column sorted)
     bool broken = info->damages > 0 || info->refuses_appends || (row->group != NULL && row->group->cursor.damaged);
     char texts[TOP_COLUMNS][NUMBER_TEXT_MAX];
     char name[LINE_BYTES];
-    const char *cells[TOP_COLUMNS] = {"", "", "", "", "", "", "", ""};
+    const char *cells[TOP_COLUMNS] = {"", "", "", "", "", "", "", "", ""};
     cells[TOP_NAME] = row->lag_group != NULL ? row->lag_group : "-";
     cells[TOP_OUT] = number_text(row->rates.consumed, texts[TOP_OUT]);
     cells[TOP_LAG] = row->lag_group != NULL ? number_text((double)row->lag, texts[TOP_LAG]) : "-";
@@ -125,6 +126,7 @@ void top_draw_row(int y, const struct top_row *row, enum top_column sorted)
         cells[TOP_BYTES] = bytes_text(row->rates.bytes, texts[TOP_BYTES]);
         cells[TOP_UNSYNCED] = number_text((double)row->unsynced, texts[TOP_UNSYNCED]);
         cells[TOP_DISK] = bytes_text((double)info->block_bytes, texts[TOP_DISK]);
+        cells[TOP_WAITING] = bytes_text((double)row->topic->report.space.waiting_bytes, texts[TOP_WAITING]);
         (void)snprintf(name, sizeof name, "%s%s%s", row->topic->name, info->damages > 0 ? " (damaged)" : "",
                        info->refuses_appends ? " (refuses appends)" : "");
     }

@@ -10,6 +10,7 @@
 
 #include "service/base/array.h"
 #include "service/consumer/partitions.h"
+#include "service/core/compression.h"
 #include "service/parse/topic_config.h"
 
 #define REPORTS_AT_ONCE 500u /* topics that a daemon is asked for in one request */
@@ -242,6 +243,14 @@ static void add_info(struct walrus_topic_info *sum, const struct walrus_topic_in
     }
 }
 
+static void add_space(struct walrus_space *sum, const struct walrus_space *space)
+{
+    sum->disk_bytes += space->disk_bytes;
+    sum->packed_bytes += space->packed_bytes;
+    sum->plain_bytes += space->plain_bytes;
+    sum->waiting_bytes += space->waiting_bytes;
+}
+
 static void add_group(struct group_report *sum, const struct group_report *group)
 {
     sum->cursor.sequence += group->cursor.sequence;
@@ -283,6 +292,7 @@ static void topic_sum_add(struct topic_report *sum, const struct topic_report *p
     } else {
         add_info(&sum->info, &partition->info);
     }
+    add_space(&sum->space, &partition->space);
     for (size_t i = 0; i < partition->group_count; i++) {
         const struct group_report *group = &partition->groups[i];
         const struct service_cursor_report empty = {
@@ -325,12 +335,12 @@ struct portion {
     size_t count;
 };
 
-static void take_topic(const char *name, const struct walrus_topic_info *info, void *context)
+static void take_topic(const char *name, const struct service_topic_report *report, void *context)
 {
     struct portion *portion = context;
 
     portion->items[portion->count].name = name;
-    portion->items[portion->count++].report = (struct topic_report){.info = *info};
+    portion->items[portion->count++].report = (struct topic_report){.info = report->info, .space = report->space};
 }
 
 static int take_cursor(const struct service_cursor_report *cursor, void *context)
@@ -469,6 +479,8 @@ enum walrus_code topic_report_read(struct service *log, const char *name, struct
     if (code == WALRUS_OK)
         code = service_topic_get_rules(topic, &report->info, &report->rules, error);
     if (code == WALRUS_OK)
+        code = service_topic_space(topic, &report->space, error);
+    if (code == WALRUS_OK)
         code = service_topic_cursor_reports(topic, take_group, report, error);
     if (code == WALRUS_OK)
         code = finish_report(report, error);
@@ -526,7 +538,7 @@ json_t *topic_report_json(const char *name, const struct topic_report *report)
         last_error =
             json_pack("{s:s, s:i, s:o, s:o}", "code", walrus_code_name(info->last_error), "errno", info->last_errno,
                       "time_ns", json_u64(info->last_error_ns), "message", json_name(info->last_error_message));
-    figures_from_topic(&figures, info, &report->rules);
+    figures_from_topic(&figures, info, &report->space, &report->rules);
     object = json_with_figures(json_pack("{s:o}", "topic", json_name(name)), &figures);
     rest = json_pack("{s:o, s:o, s:o}", "last_error", last_error, "lag",
                      last != NULL ? json_u64(last->cursor.lag_entries) : json_null(), "groups", groups);

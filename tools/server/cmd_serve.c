@@ -60,6 +60,7 @@ static const struct argp_option serve_options[] = {
     {NULL, 0, NULL, 0, "Daemon:", 5},
     {"background", KEY_BACKGROUND, NULL, 0, "return once the server is ready, and print its process id", 0},
     {"log-file", KEY_LOG_FILE, "FILE", 0, "append messages to FILE instead of standard error; SIGHUP reopens it", 0},
+    {"compress", KEY_PASSED + 40, "on|off", 0, "pack finished blocks in the background (default for a new log: on)", 0},
     {"options", 'o', "OPTION[,OPTION...]", 0, "options of the daemon; `walrusfs --help` lists them", 0},
     {0},
 };

@@ -123,6 +123,7 @@ static enum walrus_code create_service(struct replica_parts *parts, struct walru
                                                  .check_space = space_admit,
                                                  .report_damage = health_await_repair,
                                                  .context = parts,
+                                                 .compression = config->compression,
                                                  .reserve_bytes = replica->space.reserve_bytes,
                                                  .level = &replica->machine.level};
     return replicated_create(&replicated, &replica->service, error);

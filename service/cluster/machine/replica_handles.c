@@ -221,11 +221,11 @@ static enum walrus_code ask_at_position(struct service *service, struct query *q
 
 /* ---- the other reads: what is applied is durable in the Raft log ---- */
 
-static void report_as_durable(const char *name, const struct walrus_topic_info *info, void *context)
+static void report_as_durable(const char *name, const struct service_topic_report *report, void *context)
 {
     const struct service_report_reader *reader = context;
-    struct walrus_topic_info durable = *info;
-    durable.durable_sequence = durable.next_sequence;
+    struct service_topic_report durable = *report;
+    durable.info.durable_sequence = durable.info.next_sequence;
     reader->topic(name, &durable, reader->context);
 }
 

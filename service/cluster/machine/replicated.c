@@ -335,6 +335,7 @@ enum walrus_code replica_load(struct service *service, struct walrus_slice manif
     close_log(service);
     enum walrus_code code = reopen(service, manifest, rules, error);
     if (code == WALRUS_OK) {
+        compression_use_delay(service->log, &config_of(service)->compression);
         replica_handles_attach(service);
         code = loaded(context, error);
     }

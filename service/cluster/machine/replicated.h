@@ -8,6 +8,7 @@
 
 #include "service/cluster/machine/outbox.h"
 #include "service/core/backend.h"
+#include "service/core/compression.h"
 
 /* A directory with this file refuses every open for writing except that of a replica. */
 #define REPLICA_MARKER "replica"
@@ -26,8 +27,9 @@ struct replicated_config {
     /* A read has met damage, or no log. With `waits`, returns true once the read is worth repeating. */
     bool (*report_damage)(void *context, const struct walrus_error *error, bool waits);
     void *context;
-    const _Atomic uint64_t *level; /* of the cluster, as far as it is applied here; NULL: the newest */
-    uint64_t reserve_bytes;        /* undo gives its space back before less than this is free */
+    struct compression_options compression; /* only its delay counts */
+    const _Atomic uint64_t *level;          /* of the cluster, as far as it is applied here; NULL: the newest */
+    uint64_t reserve_bytes;                 /* undo gives its space back before less than this is free */
 };
 
 /* Makes a service that has no log until replica_load(). */

@@ -72,6 +72,21 @@ static enum walrus_code check_undamaged(struct replica *replica, struct walrus_e
     return code;
 }
 
+/* A new shard gets the setting from the directory, and an existing log keeps its own. */
+static enum walrus_code settle_compression(struct replica *replica, uint64_t level, struct walrus_error *error)
+{
+    const struct cluster_config *config = &replica->config;
+    struct walrus_compression_info info;
+    walrus_compression_info(replica->service->log, &info);
+    if (level < LEVEL_4 && info.may_have_packs)
+        return service_fail(error, WALRUS_E_VERSION, EOPNOTSUPP,
+                            "cannot use the compressed log in '%s' before cluster level 4, because older nodes could "
+                            "not read it",
+                            config->log.data_dir);
+    bool compresses = config->compresses_new_log && info.is_new_log && !config->order.is_placed && level >= LEVEL_4;
+    return compresses ? walrus_compression_set(replica->service->log, true, error) : WALRUS_OK;
+}
+
 static void stand_alone_locked(struct replica *replica)
 {
     struct identity *identity = &replica->identity;
@@ -96,6 +111,8 @@ static enum walrus_code found(struct replica *replica, struct walrus_error *erro
     enum walrus_code code = machine_found(&replica->machine, &rules, segment_entries, level, error);
     if (code == WALRUS_OK)
         code = check_undamaged(replica, error);
+    if (code == WALRUS_OK)
+        code = settle_compression(replica, level, error);
     if (code == WALRUS_OK)
         code = machine_save(&replica->machine, 0, &image, error);
     if (code == WALRUS_OK)

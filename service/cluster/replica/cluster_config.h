@@ -2,6 +2,7 @@
 #ifndef WALRUS_REPLICA_CLUSTER_CONFIG_H
 #define WALRUS_REPLICA_CLUSTER_CONFIG_H
 
+#include "service/core/compression.h"
 #include "service/net/address.h"
 #include "service/net/link.h"
 
@@ -39,7 +40,8 @@ struct replica_order {
 
 /* What the pointers refer to must outlive the service. */
 struct cluster_config {
-    struct walrus_options log; /* data_dir is an absolute path, and there is no instance key */
+    struct walrus_options log;              /* data_dir is an absolute path, and there is no instance key */
+    struct compression_options compression; /* the replicas use only the delay */
     uint64_t node_id;
     struct replica_order order;
     char zone[ZONE_MAX];
@@ -58,6 +60,7 @@ struct cluster_config {
     uint64_t recover_from;
     uint64_t segment_entries; /* counts only when the cluster is founded; 0: the default */
     uint64_t level;           /* likewise; 0: the newest */
+    bool compresses_new_log;  /* likewise, and only if there was no log before */
     uint64_t election_timeout_ms;
     uint64_t write_timeout_ms;
     uint64_t claim_timeout_ms; /* the entries of a silent node's consumers are given back after this */

@@ -35,20 +35,34 @@ struct log_settings {
     struct walrus_node root;
     struct walrus_retention retention;
     struct walrus_undo_info undo;
+    enum walrus_compression compression;
 };
 
 /* Only the first read has a barrier. */
 static enum walrus_code read_log(struct service *service, struct log_settings *settings, struct walrus_error *error)
 {
     struct walrus_log_info info;
+    struct service_space space = {0};
     enum walrus_code code = service_lookup(service, "", &settings->root, error);
     if (code == WALRUS_OK)
-        code = service_undo_info(service, &settings->undo, error);
+        code = service_space_info(service, &space, error);
+    settings->undo = space.undo;
+    settings->compression = space.compression;
     if (code == WALRUS_OK && (code = service_log_info(service, &info, error)) == WALRUS_OK)
         settings->retention = settings->undo.default_retention
                                   ? (struct walrus_retention){.mode = WALRUS_RETAIN_DEFAULT}
                                   : info.retention;
     return code;
+}
+
+/* A shard that has not reached level 4 yet gets the setting in a later round. It needs the others meanwhile. */
+static enum walrus_code copy_compression(struct copy *copy, enum walrus_compression has, enum walrus_compression wanted)
+{
+    bool is_wanted = wanted == WALRUS_COMPRESSION_ON;
+    if ((has == WALRUS_COMPRESSION_ON) == is_wanted)
+        return WALRUS_OK;
+    enum walrus_code code = change(copy, (struct mutation){MUTATION_COMPRESSION_SET, .flags = is_wanted});
+    return code == WALRUS_E_VERSION ? WALRUS_OK : code;
 }
 
 static enum walrus_code copy_log(struct copy *copy)
@@ -64,6 +78,8 @@ static enum walrus_code copy_log(struct copy *copy)
     if (code == WALRUS_OK && wanted.undo.configured &&
         (!has.undo.configured || memcmp(&has.undo.settings, &wanted.undo.settings, sizeof has.undo.settings) != 0))
         code = change(copy, (struct mutation){MUTATION_UNDO_CONFIGURE, .undo = wanted.undo.settings});
+    if (code == WALRUS_OK)
+        code = copy_compression(copy, has.compression, wanted.compression);
     if (code == WALRUS_OK && memcmp(&has.root.attributes, &wanted.root.attributes, sizeof has.root.attributes) != 0)
         code = change(copy, (struct mutation){MUTATION_SET_ATTRIBUTES, .name = "", .has_settings = true,
                                               .flags = WALRUS_SET_MODE | WALRUS_SET_UID | WALRUS_SET_GID,

@@ -86,11 +86,11 @@ static int guard_row(const void *row, void *context)
     return lets_pass(guard) ? guard->query->visit(row, guard->query->context) : 1;
 }
 
-static void guard_topic(const char *name, const struct walrus_topic_info *info, void *context)
+static void guard_topic(const char *name, const struct service_topic_report *report, void *context)
 {
     struct guard *guard = context;
     if (lets_pass(guard) && guard->query->reader->topic != NULL)
-        guard->query->reader->topic(name, info, guard->query->reader->context);
+        guard->query->reader->topic(name, report, guard->query->reader->context);
 }
 
 static int guard_report(const struct service_cursor_report *report, void *context)

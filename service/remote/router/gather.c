@@ -20,12 +20,12 @@ static int keep_row(const void *row, void *context)
     return answer->rows.failed;
 }
 
-static void keep_topic(const char *name, const struct walrus_topic_info *info, void *context)
+static void keep_topic(const char *name, const struct service_topic_report *report, void *context)
 {
     struct shard_answer *answer = context;
     wire_put_number(&answer->rows, REPORT_TOPIC);
     row_put_text(&answer->rows, name);
-    row_put(&answer->rows, &row_topic_info, info);
+    row_put(&answer->rows, &row_topic_report, report);
 }
 
 static int keep_report(const struct service_cursor_report *report, void *context)

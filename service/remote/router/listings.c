@@ -188,14 +188,14 @@ enum walrus_code listings_of_all(struct router *router, const struct query *quer
 static bool give_reports(struct wire_reader *from, const char *name, const struct service_report_reader *reader)
 {
     struct wire_reader ahead = *from;
-    struct walrus_topic_info info;
+    struct service_topic_report topic;
     struct service_cursor_report report;
     bool wants_more = true;
     if (wire_number(&ahead) != REPORT_TOPIC || strcmp(row_get_text(&ahead), name) != 0)
         return false;
-    row_get(&ahead, &row_topic_info, &info);
+    row_get(&ahead, &row_topic_report, &topic);
     if (reader->topic != NULL)
-        reader->topic(name, &info, reader->context);
+        reader->topic(name, &topic, reader->context);
     for (*from = ahead; wire_number(&ahead) == REPORT_CURSOR; *from = ahead) {
         row_get(&ahead, &row_report, &report);
         report.topic = name;
@@ -253,9 +253,9 @@ struct figure {
     {                                                                                                                  \
         offsetof(union any_row, log.field), true                                                                       \
     }
-#define UNDO_SUM(field)                                                                                                \
+#define SPACE_SUM(field)                                                                                               \
     {                                                                                                                  \
-        offsetof(union any_row, space.undo.field), false                                                               \
+        offsetof(union any_row, space.field), false                                                                    \
     }
 
 static const struct figure log_figures[] = {LOG_SUM(topic_count),
@@ -282,8 +282,10 @@ static const struct figure log_figures[] = {LOG_SUM(topic_count),
                                             LOG_SUM(recovered_batches_dropped),
                                             LOG_SUM(recovered_damages),
                                             LOG_SUM(recovered_adopted)};
-static const struct figure undo_figures[] = {UNDO_SUM(consumed_bytes), UNDO_SUM(deleted_bytes),
-                                             UNDO_SUM(deleted_topics)};
+static const struct figure space_figures[] = {SPACE_SUM(undo.consumed_bytes), SPACE_SUM(undo.deleted_bytes),
+                                              SPACE_SUM(undo.deleted_topics), SPACE_SUM(blocks.disk_bytes),
+                                              SPACE_SUM(blocks.packed_bytes), SPACE_SUM(blocks.plain_bytes),
+                                              SPACE_SUM(blocks.waiting_bytes)};
 
 static void combine(union any_row *total, struct figure figure, const struct gathering *shards)
 {
@@ -315,9 +317,9 @@ enum walrus_code listings_sum(struct router *router, const struct query *query, 
         code = shard_ask(router, DIRECTORY_SHARD, &(struct query){query->kind, .row = &total}, BARRIER_NONE, error);
     if (code == WALRUS_OK)
         code = gather(&shards, error);
-    size_t figure_count = (is_log ? sizeof log_figures : sizeof undo_figures) / sizeof(struct figure);
+    size_t figure_count = (is_log ? sizeof log_figures : sizeof space_figures) / sizeof(struct figure);
     for (size_t i = 0; code == WALRUS_OK && i < figure_count; i++)
-        combine(&total, is_log ? log_figures[i] : undo_figures[i], &shards);
+        combine(&total, is_log ? log_figures[i] : space_figures[i], &shards);
     if (code == WALRUS_OK)
         memcpy(query->row, &total, is_log ? sizeof total.log : sizeof total.space);
     gather_free(&shards);

@@ -5,6 +5,7 @@ service_sources += files(
   'gather.c',
   'listings.c',
   'names.c',
+  'packing.c',
   'remote_router.c',
   'routed_cursors.c',
   'routed_topics.c',

@@ -251,6 +251,8 @@ enum walrus_code router_open(const struct router_config *config, struct service 
         code = offer_backup(made, error);
     else if (made->face.fd < 0)
         code = service_fail(error, WALRUS_E_IO, errno, "cannot set up the client: %s", strerror(errno));
+    if (code == WALRUS_OK && !config->is_remote)
+        code = packing_offer(made, error);
     const struct service_offer together = {TOGETHER_REQUEST, true, on_keep_together, made};
     if (code == WALRUS_OK)
         code = service_offer(made->service, &together, error);

@@ -331,6 +331,11 @@ enum walrus_code listings_of_reports(struct router *router, const struct query *
 enum walrus_code listings_sum(struct router *router, const struct query *query, enum barrier_reason reason,
                               struct walrus_error *error);
 
+/* ---- packing.c ---- */
+
+/* Lets a node's router answer COMPRESS_STEP_REQUEST. */
+enum walrus_code packing_offer(struct router *router, struct walrus_error *error);
+
 /* ---- settings.c: groups and the settings of the whole log ---- */
 
 enum walrus_code settings_ask_group(struct router *router, const struct query *query, enum barrier_reason reason,

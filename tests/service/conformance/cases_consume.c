@@ -223,9 +223,10 @@ struct tally {
     uint32_t pids;
 };
 
-static void tally_topic(const char *name, const struct walrus_topic_info *info, void *context)
+static void tally_topic(const char *name, const struct service_topic_report *report, void *context)
 {
-    assert_int_equal(info->next_sequence, strcmp(name, "t") == 0 ? 3 : 2);
+    assert_int_equal(report->info.next_sequence, strcmp(name, "t") == 0 ? 3 : 2);
+    assert_int_equal(report->space.disk_bytes, report->info.block_bytes);
     ((struct tally *)context)->topics++;
 }
 

@@ -255,6 +255,8 @@ static void choose_for_log(struct mutation *mutation)
     } else if (mutation->kind == MUTATION_LOG_CONFIGURE) {
         choose_settings(mutation);
         mutation->flags = WALRUS_SET_RETENTION;
+    } else if (mutation->kind == MUTATION_COMPRESSION_SET) {
+        mutation->flags = below(2) != 0;
     } else if (mutation->kind == MUTATION_END_SESSION) {
         mutation->holder.session = 1 + below(3);
     }
@@ -333,6 +335,7 @@ static const struct {
     {MUTATION_FORGET_DAMAGED, 1, choose_for_log},
     {MUTATION_END_SESSION, 1, choose_for_log},
     {MUTATION_UNDO_CONFIGURE, 4, choose_for_log},
+    {MUTATION_COMPRESSION_SET, 1, choose_for_log},
     {MUTATION_TOPIC_UNLINK, 4, choose_for_name},
     {MUTATION_TOPIC_RESTORE, 6, choose_for_name},
     {MUTATION_TOPIC_PURGE, 2, choose_for_name},

@@ -130,7 +130,7 @@ def cursor_figures(cursor):
 # The rows of these reads also have figures that change by themselves. Each function returns the steady ones.
 STEADY_FIGURES = {
     "LOG_INFO": lambda info: info[5 * 8:11 * 8],  # the defaults for sync, consistency and retention
-    "SPACE": lambda space: space[2 * 8:4 * 8],  # the settings of undo
+    "SPACE": lambda space: (space[2 * 8:4 * 8], space[9 * 8:10 * 8]),  # the settings of undo and compression
     "TOPIC_INFO": lambda info: info[:17 * 8],  # the settings, and the range of the entries
     "CURSOR_LIST": cursor_figures,  # the group, the position and the number of handles
     "JOBS": lambda job: job[:3 * 8],  # the sequence, the state and the number of deliveries
@@ -271,6 +271,9 @@ class Scene:
             self.set_attributes(name, mode({Need.READ: 4, Need.WRITE: 2, Need.SEARCH: 1}), uid)
         for name in self.target_names:
             self.set_attributes(name, mode({Need.READ: 4, Need.WRITE_TARGET: 2}), uid)
+
+    def is_compressed(self):
+        return self.owner.succeed("SPACE").number(1 + 9) == 1  # after the row's length
 
     def state(self):
         """What reads show of the scene and of the log's settings."""

@@ -117,9 +117,9 @@ static int see_deleted(const struct walrus_deleted_topic *deleted, void *context
     return see(deleted->name);
 }
 
-static void see_topic(const char *name, const struct walrus_topic_info *info, void *context)
+static void see_topic(const char *name, const struct service_topic_report *report, void *context)
 {
-    (void)info, (void)context;
+    (void)report, (void)context;
     (void)see(name);
 }
 
