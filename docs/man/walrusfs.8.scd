@@ -56,6 +56,13 @@ A _SIZE_ is like 64K or 1.5GiB, and a _TIME_ like 500ms or 7d. Put a value that 
 	Keep at most this much for undo (default 1G). Stored in the log. At most 16,384 deleted topics are kept, or one for
 	each 64K of _SIZE_ if that is more.
 
+*-o compress*=on|off
+	Pack finished blocks in the background. Stored in the log. Without this option, a new log is compressed and an existing
+	one keeps its setting. Versions before 0.2.4 cannot open a log in which it has ever been on.
+
+*-o compress\_delay*=_TIME_
+	Leave a finished block uncompressed for this long (default 10s). A topic's last block waits at least six times as long.
+
 *-o key*=_NAME_
 	Use the separate log in _DATADIR_/_NAME_. The names of a log's own files, such as catalog, are not allowed.
 

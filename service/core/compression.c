@@ -85,11 +85,13 @@ enum walrus_code service_compression_apply(struct service *service, const struct
         return WALRUS_OK;
     bool is_wanted = options->setting != WALRUS_COMPRESSION_OFF;
     enum walrus_code code = service_space_info(service, &space, error);
-    if (code != WALRUS_OK || (space.compression == WALRUS_COMPRESSION_ON) == is_wanted)
+    /* Older versions and cluster levels know no setting, and are off without one. */
+    if (code != WALRUS_OK || (!is_wanted && space.compression == WALRUS_COMPRESSION_UNSET))
         return code;
+    /* A node's copy of the setting can be out of date, so the mutation is also sent if it seems to change nothing. */
     code = service_compression_set(service, is_wanted, error);
     if (changed != NULL)
-        *changed = code == WALRUS_OK;
+        *changed = code == WALRUS_OK && (space.compression == WALRUS_COMPRESSION_ON) != is_wanted;
     return code;
 }
 

@@ -34,7 +34,7 @@ enum walrus_code service_compression_set(struct service *service, bool is_on, st
 
 /*
  * Puts the options into force. Without a setting in them, a log that this process has just created becomes compressed,
- * and any other log stays as it is. Writes nothing if the log already behaves as asked. `changed` may be NULL.
+ * and any other log stays as it is. `changed` may be NULL.
  */
 enum walrus_code service_compression_apply(struct service *service, const struct compression_options *options,
                                            bool *changed, struct walrus_error *error);

@@ -35,7 +35,7 @@ STEPS = {
         "consume": changes("END_SESSION"),
         "leave_job": changes("GIVE_BACK RELEASE"),
         "fail_job": changes("DEAD_LETTER") + reads("DELIVERIES GROUP_BACKOFF"),
-        "describe": reads("CURSOR_REPORTS TOPIC_REPORTS GROUP_ORDERED"),
+        "describe": reads("CURSOR_REPORTS TOPIC_REPORTS TOPIC_SPACE GROUP_ORDERED"),
         "group_config": changes("GROUP_CONFIGURE GROUP_SET_QUEUE GROUP_SET_BACKOFF GROUP_SET_ORDERED"),
         "job_list": reads("JOBS GROUP_RULE"),
         "job_cancel": changes("JOBS_CANCEL"),
@@ -45,7 +45,7 @@ STEPS = {
         "cursor_command": changes("CURSOR_DELETE FORGET_DAMAGED"),
         "topic_rm": changes("TOPIC_DELETE"),
         "undo": changes("TOPIC_RESTORE TOPIC_PURGE") + reads("DELETED"),
-        "log_setting": changes("LOG_CONFIGURE UNDO_CONFIGURE"),
+        "log_setting": changes("LOG_CONFIGURE UNDO_CONFIGURE COMPRESSION_SET"),
         "restart_mount": changes("CLAIM"),
     },
     "cluster": {

@@ -34,7 +34,7 @@ GROUP_SETTINGS = {"consistency": ["strict", "at-least-once:3", "log"], "job-time
                   "max-deliveries": ["1", "2", "none"], "dead-letter": LETTER_TOPICS + [""], "backoff": ["1h", "none"],
                   "ordered": ["yes", "yes", "no"], "unordered": ["yes", "no"], "paused": ["no"], "resumed": ["yes"]}
 LOG_SETTINGS = {"retention": ["default", "all", "age:30d"], "undo": ["1d", "2d"],
-                "undo_bytes": ["1073741824", "2147483648"]}
+                "undo_bytes": ["1073741824", "2147483648"], "compress": ["on", "off"]}
 LATER = f"{time.gmtime().tm_year + 5}-01-01T00:00:00Z"
 DUE_TIMES = [LATER, "@1000", "soon"]
 

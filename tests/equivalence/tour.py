@@ -86,6 +86,7 @@ def settings():
     yield step("group_create", "rmdir", ".consume/@k")
     for name, values in LOG_SETTINGS.items():
         yield step("log_setting", "log_setting", f"{name}={values[-1]}")
+    yield step("log_setting", "log_setting", "compress=on")
 
 
 def streams():

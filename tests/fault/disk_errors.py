@@ -21,6 +21,8 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / "support
 import real_disk
 from real_disk import Daemon, append, expect, lines, read_until_error
 
+os.environ["WALRUS_COMPRESS"] = "off"  # these tests damage plain blocks
+
 
 class Rig:
     def __init__(self, work, kind, way, random, preload):

@@ -20,6 +20,8 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / "support
 import real_disk
 from real_disk import Daemon, append, expect, lines, run
 
+os.environ["WALRUS_COMPRESS"] = "off"  # packing would free space on a disk that must stay full
+
 ENDS = ("stays", "closed", "killed")
 LIMIT_BYTES_MAX = 12 << 20
 

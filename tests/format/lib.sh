@@ -2,6 +2,7 @@
 # docs/internals/format.md alone, finds in a log with what the walrus command says.
 # shellcheck shell=bash
 export LC_ALL=C
+export WALRUS_COMPRESS=off # the tests damage plain blocks, unless they ask for packs
 
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 skip() { echo "skipped: $*"; exit 77; }

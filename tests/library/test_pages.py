@@ -24,6 +24,7 @@ INCLUDES = """
 #include <walrus/walrus_backup.h>
 #include <walrus/walrus_inspect.h>
 #include <walrus/walrus_broker.h>
+#include <walrus/walrus_compress.h>
 #include <walrus/walrus_shard.h>
 #include <walrus/walrus_jobs.h>
 #include <walrus/walrus_metadata.h>

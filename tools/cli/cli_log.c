@@ -38,7 +38,8 @@ static unsigned count_names(const struct cli *cli)
 
     if (arguments_begin(command, "TOPIC...") || arguments_begin(command, "NAME"))
         return cli->argument_count;
-    return cli->argument_count > 0 && (arguments_begin(command, "TOPIC") || arguments_begin(command, "[NAMESPACE"));
+    return cli->argument_count > 0 && (arguments_begin(command, "TOPIC") || arguments_begin(command, "[TOPIC]") ||
+                                       arguments_begin(command, "[NAMESPACE"));
 }
 
 static enum walrus_code find_name(const char *path, const char *root, char name[PATH_MAX], struct walrus_error *error)
@@ -97,7 +98,7 @@ enum walrus_code cli_resolve_paths(struct cli *cli, struct walrus_error *error)
         return code;
     for (size_t i = 0, at = 0; i < count; at += strlen(cli->arguments[i++]) + 1)
         cli->arguments[i] = names.chars + at;
-    if (names.chars[0] == '\0' && arguments_begin(cli->command, "[NAMESPACE"))
+    if (names.chars[0] == '\0' && arguments_begin(cli->command, "["))
         cli->argument_count = 0;
     return WALRUS_OK;
 }

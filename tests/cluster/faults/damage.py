@@ -7,6 +7,8 @@ import re
 from support.checks import expect, wait_until
 from support.programs import run
 
+os.environ["WALRUS_COMPRESS"] = "off"  # these tests damage plain blocks
+
 PAGE = 4096
 # The first pattern that matches decides, so a file that a later version adds counts as metadata.
 KINDS = {

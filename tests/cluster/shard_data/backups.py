@@ -16,6 +16,8 @@ from support.checks import wait_until
 from support.nodes import Client, Cluster
 from support.programs import WALRUS, numbered, run, run_tests
 
+os.environ["WALRUS_COMPRESS"] = "off"  # these tests damage plain blocks
+
 EXIT_DAMAGED = 65
 
 

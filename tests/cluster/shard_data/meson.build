@@ -5,6 +5,7 @@ shard_data_environment = python_environment + {
   'WALRUS_TEST_BUILD': meson.project_build_root()}
 # libfaketime does not work with the sanitizers, so the test that needs it is in the suite 'long'.
 foreach each : [
+  ['compress.py', 'and compression', ['Compress'], 'cluster'],
   ['letters.py', 'dead letters', ['ThreeCopies'], 'cluster'],
   ['letters.py', 'dead letters with one copy', ['OneCopy'], 'long'],
   ['letters.py', 'dead letters after days', ['LongOutage'], 'long'],

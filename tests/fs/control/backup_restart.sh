@@ -3,6 +3,7 @@
 # shellcheck disable=SC2119,SC2153,SC2317 # lib.sh sets WALRUS and calls functions by name
 # shellcheck source=tests/fs/lib.sh
 . "$(dirname "$0")/../lib.sh"
+export WALRUS_COMPRESS=off # it damages plain blocks
 command -v jq >/dev/null || skip "no jq"
 setup
 start -o transport=plain

@@ -23,6 +23,8 @@ from support.checks import wait_until
 from support.plain_mount import MountTest, run_mount_tests
 from support.programs import WALRUS, is_running
 
+os.environ["WALRUS_COMPRESS"] = "off"  # packing would free space on a disk that must stay full
+
 SEED = int(os.environ.get("WALRUS_TEST_SEED", random.randrange(1 << 32)))
 LINE_BYTES = 100
 BUFFER_BYTES = 128 << 10

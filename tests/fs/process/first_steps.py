@@ -15,6 +15,8 @@ from support.checks import wait_until
 from support.plain_mount import MountTest, run_mount_tests
 from support.programs import WALRUS, is_running, reserve_port
 
+os.environ["WALRUS_COMPRESS"] = "off"  # in a compressed log, keys and partitions lock out no further version
+
 SERVE = ("serve", "--background", "-o", "config=none", "--port=0")
 EVENT = r"\d{4}-\d\d-\d\dT[\d:.]+Z (ERROR|WARN|INFO) "
 BOM = b"\xef\xbb\xbf"

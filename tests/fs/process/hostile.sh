@@ -2,6 +2,7 @@
 # What hostile people try: files planted in the data directory, names, another user's process, descriptors that run out,
 # a hundred thousand opens; and what the daemon has given up before it serves them.
 . "$(dirname "$0")/../lib.sh"
+export WALRUS_COMPRESS=off # it damages plain blocks
 setup
 : "${WALRUS:?set WALRUS to the path of the walrus command}"
 

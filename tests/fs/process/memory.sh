@@ -1,6 +1,7 @@
 #!/bin/bash
 # What a busy moment took is given back: a mount at rest is as small as before, and its reclaiming thread sleeps.
 . "$(dirname "$0")/../lib.sh"
+export WALRUS_COMPRESS=off # it counts threads and memory, and packing would begin at any time
 setup
 
 status_of() { awk -v key="$1:" '$1 == key { print $2 }' "${2:-/proc/$DAEMON}/status"; }

@@ -53,6 +53,8 @@ foreach name : ['log_file', 'refusals', 'settings', 'successor_names']
   test('mount ' + name, python, args: ['-B', files(name + '.py')], env: fs_environment, depends: [walrusfs, walrus_tool],
     suite: 'asan', timeout: 180)
 endforeach
+test('mount compress', python, args: ['-B', files('compress.py')], env: fs_environment, depends: [walrusfs, walrus_tool],
+  suite: 'fs', timeout: 180)
 if have_cluster and have_kafka
   test('mount first_steps', python, args: ['-B', files('first_steps.py'), 'Server', 'Addresses', 'Files'], env: fs_environment,
     depends: [walrusfs, walrus_tool], suite: 'fs', timeout: 180)

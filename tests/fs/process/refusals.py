@@ -8,6 +8,8 @@ import subprocess
 
 from support.plain_mount import MountTest, run_mount_tests
 
+os.environ["WALRUS_COMPRESS"] = "off"  # these tests measure plain blocks
+
 LIBC = ctypes.CDLL(None, use_errno=True)
 APPEND = os.O_WRONLY | os.O_APPEND
 KEEP_SIZE, PUNCH = 1, 3

@@ -1,6 +1,7 @@
 #!/bin/bash
 # Starting, refusing to start, ending.
 . "$(dirname "$0")/../lib.sh"
+export WALRUS_COMPRESS=off # packing would free space on a disk that must stay full
 setup
 
 # refused CODE MESSAGE ARGUMENT...: walrusfs ends with the code and one line that holds the message.

@@ -2,6 +2,7 @@
 # A fast strict reader of single entries shares its syncs. A kill of the daemon neither loses nor repeats an entry.
 # shellcheck source=tests/fs/lib.sh
 . "$(dirname "$0")/../lib.sh"
+export WALRUS_COMPRESS=off # packing would free space on a disk that must stay full
 : "${WALRUS:?}"
 setup
 settings="retention=all,transport=${WALRUS_TEST_TRANSPORT:-plain}"

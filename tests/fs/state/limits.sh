@@ -2,6 +2,7 @@
 # What one user can make the daemon keep is bounded, says so where it ends, and leaves room for others: lines without their end,
 # batches, listings, open files.
 . "$(dirname "$0")/../lib.sh"
+export WALRUS_COMPRESS=off # it measures plain blocks
 setup
 : "${WALRUS:?set WALRUS to the path of the walrus command}"
 options=()

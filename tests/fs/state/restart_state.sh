@@ -2,6 +2,7 @@
 # Every kind of open file that uses no cursor goes on across `walrus restart`, as do locks, polls and watches.
 # shellcheck source=tests/fs/lib.sh
 . "$(dirname "$0")/../lib.sh"
+export WALRUS_COMPRESS=off # it measures plain blocks
 : "${WALRUS:=walrus}"
 setup
 start -o transport=plain,sync=none,topic_bytes_max=16M

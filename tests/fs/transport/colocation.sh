@@ -37,8 +37,9 @@ daemon, topic = sys.argv[1:]
 def idle_threads():
     def is_idle(thread):
         try:
-            return os.sched_getscheduler(int(thread)) == os.SCHED_IDLE
-        except ProcessLookupError:
+            with open(f'/proc/{daemon}/task/{thread}/comm') as name:  # the thread that compresses is always idle
+                return os.sched_getscheduler(int(thread)) == os.SCHED_IDLE and name.read() != 'walrus-encoder\n'
+        except (ProcessLookupError, FileNotFoundError):
             return False
     return sum(map(is_idle, os.listdir(f'/proc/{daemon}/task')))
 

@@ -288,6 +288,36 @@ static void without_a_way_back_nothing_is_lent(void **state)
     assert_int_equal(server.not_before_ns, 0);
 }
 
+static pid_t encoder_id;
+
+/* Waits once until its id is known, and once for the end of the test. */
+static void *stay_idle(void *barrier)
+{
+    encoder_id = gettid();
+    pthread_barrier_wait(barrier);
+    pthread_barrier_wait(barrier);
+    return NULL;
+}
+
+static void the_thread_that_compresses_keeps_its_policy(void **state)
+{
+    pthread_barrier_t end;
+    pthread_t encoder;
+    (void)state;
+    start();
+    pthread_barrier_init(&end, NULL, 2);
+    assert_int_equal(pthread_create(&encoder, NULL, stay_idle, &end), 0);
+    pthread_barrier_wait(&end);
+    assert_int_equal(pthread_setname_np(encoder, "walrus-encoder"), 0);
+    assert_int_equal(pthread_setschedparam(encoder, SCHED_IDLE, &(struct sched_param){0}), 0);
+    colocation_restore(getpid());
+    int policy = sched_getscheduler(encoder_id);
+    pthread_barrier_wait(&end);
+    pthread_join(encoder, NULL);
+    pthread_barrier_destroy(&end);
+    assert_int_equal(policy, SCHED_IDLE);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -301,6 +331,7 @@ int main(void)
                                         tear_down),
         cmocka_unit_test_setup_teardown(a_server_that_was_given_another_priority_gets_none, prepare, tear_down),
         cmocka_unit_test_setup_teardown(a_way_back_that_fails_is_noticed, prepare, tear_down),
+        cmocka_unit_test_setup_teardown(the_thread_that_compresses_keeps_its_policy, prepare, tear_down),
         cmocka_unit_test_setup_teardown(the_end_takes_it_back, prepare, tear_down),
         cmocka_unit_test_setup_teardown(none_begins_once_the_restorer_is_gone, prepare, tear_down),
     };

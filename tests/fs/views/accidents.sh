@@ -2,6 +2,7 @@
 # Ordinary use loses nothing: refused writes, typed batches, changed framing, and programs that consume by accident.
 # shellcheck source=tests/fs/lib.sh
 . "$(dirname "$0")/../lib.sh"
+export WALRUS_COMPRESS=off # it measures plain blocks
 : "${WALRUS:=walrus}"
 setup
 start -o topic_bytes_max=256K,batch_bytes=1K

@@ -1,6 +1,7 @@
 #!/bin/bash
 # A damaged entry: what is before it is read, then the read fails and says where; nothing wrong is ever handed out.
 . "$(dirname "$0")/../lib.sh"
+export WALRUS_COMPRESS=off # it damages plain blocks
 export WALRUS_RETENTION=all
 setup
 start

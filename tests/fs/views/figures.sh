@@ -2,6 +2,7 @@
 # What the mount tells: figures of a topic as extended attributes, of the log as df. They are right, can only be read, and asking for
 # other attributes, as the kernel does, costs no requests for each write.
 . "$(dirname "$0")/../lib.sh"
+export WALRUS_COMPRESS=off # it measures plain blocks
 : "${WALRUS:=walrus}"
 export WALRUS_RETENTION=all
 setup

@@ -2,6 +2,7 @@
 # A full disk: the writer is told, each write is all or nothing, everything acknowledged stays readable, appends resume. And space can be
 # given back on it: by trimming, consuming, another retention and rm.
 . "$(dirname "$0")/../lib.sh"
+export WALRUS_COMPRESS=off # packing would free space on a disk that must stay full
 [ "$(id -u)" -eq 0 ] || skip "needs root, for a small tmpfs"
 setup
 mkdir "$DATA"

@@ -21,6 +21,8 @@ from support.checks import wait_until
 from support.plain_mount import MountTest, run_mount_tests
 from support.programs import is_running
 
+os.environ["WALRUS_COMPRESS"] = "off"  # these tests damage plain blocks
+
 SEED = int(os.environ.get("WALRUS_TEST_SEED") or random.getrandbits(48))
 EPISODES = int(os.environ.get("WALRUS_TEST_EPISODES", "4"))
 STEPS = 150

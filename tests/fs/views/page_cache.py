@@ -11,6 +11,8 @@ from support.checks import wait_until
 from support.plain_mount import MountTest, run_mount_tests
 from support.programs import WALRUS
 
+os.environ["WALRUS_COMPRESS"] = "off"  # these tests damage plain blocks
+
 
 def lines(first, end):
     return b"".join(b"%099d\n" % number for number in range(first, end))

@@ -11,6 +11,8 @@ from support.programs import WALRUS, can_unshare, numbered, run, run_tests
 from support.remote_mount import RemoteMount, credential, url_of
 from test_remote import APPEND, Case
 
+os.environ["WALRUS_COMPRESS"] = "off"  # packing would free space on a disk that must stay full
+
 try:
     import confluent_kafka.admin
 except ImportError:

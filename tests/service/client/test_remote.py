@@ -12,6 +12,7 @@ import signal
 import subprocess
 import sys
 import unittest
+import unittest.mock
 
 from proxy import Proxy
 from released import require_release
@@ -334,6 +335,7 @@ class Replaced(Replacing):
 class Released(Replacing):
     def setUp(self):
         self.old = require_release("0.2.2")
+        self.enterContext(unittest.mock.patch.dict(os.environ, WALRUS_COMPRESS="off"))  # both versions open the log
         super().setUp()
 
     def test_a_restore_of_a_server_that_names_no_history(self):

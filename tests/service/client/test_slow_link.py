@@ -20,6 +20,8 @@ from support.programs import WALRUS, numbered, run, run_tests
 from support.remote_mount import RemoteMount, credential, url_of
 from test_remote import APPEND, Case, Replacing
 
+os.environ["WALRUS_COMPRESS"] = "off"  # these tests damage plain blocks, and give the log to a released server
+
 LINES = b"".join(b"%d\n" % number for number in range(160_000))  # 1 MB
 BLOCK = (b"x" * 9_999 + b"\n") * 100  # likewise
 AHEAD_BYTES_MAX = 32 << 20

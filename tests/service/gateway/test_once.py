@@ -8,6 +8,8 @@ import unittest
 from remote_rig import BYE, CHANGES, OPERATE, PING, PUSH_END, RETRY, Case, numbers, operation, row, text
 from support.checks import wait_until
 
+os.environ["WALRUS_COMPRESS"] = "off"  # these tests measure plain blocks
+
 CREATE_EXCLUSIVE = 3
 KEPT_BYTES = 4 << 20
 ONE = row(0, 1)
@@ -25,6 +27,7 @@ def every_change(client):
     yield "TOPIC_SYNC", dict(topic=topic)
     yield "LOG_CONFIGURE", dict(flags=0, defaults=SETTINGS)
     yield "UNDO_CONFIGURE", dict(undo=row(3600000, 1 << 30))
+    yield "COMPRESSION_SET", dict(flags=0)
     yield "NAMESPACE_CREATE", dict(name="n")
     yield "SET_ATTRIBUTES", dict(name="n", id=0, flags=1, settings=SETTINGS)
     yield "PARTITIONS_GROW", dict(name="n", partitions=2)

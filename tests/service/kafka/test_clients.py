@@ -15,6 +15,8 @@ from kafka_wire import batch, fetch_request, gzip_batch, produce_request, record
 from support.checks import PATIENCE_SECONDS, wait_until
 from support.programs import WALRUS
 
+os.environ["WALRUS_COMPRESS"] = "off"  # packing would free space on a disk that must stay full
+
 try:
     import confluent_kafka
     import confluent_kafka.admin

@@ -16,6 +16,8 @@ from kafka_wire import (SCHEMAS, Reader, batch, fetch_request, framed, gzip_batc
 from support.checks import wait_until
 from support.programs import WALRUS
 
+os.environ["WALRUS_COMPRESS"] = "off"  # these tests damage plain blocks
+
 OUT_OF_RANGE, CORRUPT, UNKNOWN_TOPIC, INVALID_TOPIC, TOO_LARGE, INVALID_RECORD = 1, 2, 3, 17, 18, 87
 RETRY = 19
 SEED = int(os.environ.get("WALRUS_TEST_SEED", random.getrandbits(32)))

@@ -1,6 +1,7 @@
 #!/bin/bash
 # What is only for a terminal: how far long work has come. None of it elsewhere.
 . "$(dirname "$0")/../lib.sh"
+export WALRUS_COMPRESS=off # it damages plain blocks
 . "$(dirname "$0")/../../support/screen.sh"
 screens=$tmp
 trap 'screen_kill; rm -rf "$tmp"' EXIT

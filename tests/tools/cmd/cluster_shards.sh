@@ -3,6 +3,7 @@
 # shellcheck disable=SC2317 # `eventually` calls the functions
 # shellcheck source=tests/cluster/lib.sh
 . "$(dirname "$0")/../../cluster/lib.sh"
+export WALRUS_COMPRESS=off # it damages plain blocks
 docs=$(realpath "$(dirname "$0")/../../../docs")
 setup
 cd "$WORK" || exit 99

@@ -193,6 +193,8 @@ def run_all(runner):
     run("cursor rm", "t")
     run("cursor rm", "--damaged")
     run("trim", "t", "1")
+    run("compress", "t")
+    run("compress", "--off")  # a later step damages a plain block
     run("topic create", "split", "--partitions", "2")
     run("topic grow", "split", "--partitions", "3")
     run("produce", "split", stdin=b"one\ntwo\n")

@@ -1,6 +1,7 @@
 #!/bin/bash
 # walrus check --repair: whole afterwards, the second one changes nothing, and what was dropped is kept beside the log.
 . "$(dirname "$0")/../lib.sh"
+export WALRUS_COMPRESS=off # it damages plain blocks
 export WALRUS_RETENTION=all
 
 # item FILTER: file, offset and length of the first item of dump for which the Python expression over `i` is true.

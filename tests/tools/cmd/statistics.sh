@@ -2,6 +2,7 @@
 # The mount and the command line report the same statistics and metrics, with names escaped in the same way.
 # shellcheck source=tests/fs/lib.sh
 . "$(dirname "$0")/../../fs/lib.sh"
+export WALRUS_COMPRESS=off # it measures plain blocks
 : "${WALRUS:=walrus}"
 setup
 walrus() { "$WALRUS" -D "$DATA" "$@"; }

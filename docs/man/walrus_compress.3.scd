@@ -1,0 +1,36 @@
+walrus_compress(3)
+
+# NAME
+
+walrus\_compression\_set, walrus\_compression\_set\_delay, walrus\_compression\_info, walrus\_topic\_space, walrus\_compress\_step, walrus\_compress\_due - compressed storage
+
+# SYNOPSIS
+
+@synopsis walrus_compression_set walrus_compression_set_delay walrus_compression_info walrus_topic_space walrus_compress_step walrus_compress_due@
+# DESCRIPTION
+
+With compression on, a background thread rewrites each finished block as a pack, and frees the block. Appends work as
+before. Entries keep their contents, sequences, offsets and times, and only take less space on disk. In the library,
+compression is off until walrus\_compression\_set() turns it on.
+
+@functions walrus_compression_set walrus_compression_set_delay walrus_compression_info walrus_topic_space walrus_compress_step walrus_compress_due@
+# TYPES
+
+@types walrus_compression walrus_space walrus_compression_info walrus_packing@
+# RETURN VALUE
+
+Calls that return an *enum walrus\_code* return WALRUS\_OK on success. On failure they fill *error*, which may be NULL.
+Calls are thread-safe unless noted. See *walrus\_error*(3).
+
+# EXAMPLES
+
+```
+struct walrus_packing packing = {0};
+enum walrus_code code = walrus_compression_set(log, true, &error);
+while (code == WALRUS_OK && !packing.complete)
+	code = walrus_compress_step(log, NULL, &packing, &error);
+```
+
+# SEE ALSO
+
+*libwalrus*(3), *walrus-compress*(1)
