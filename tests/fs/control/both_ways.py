@@ -12,6 +12,7 @@ T = tempfile.mkdtemp(prefix='walrus-both.')
 os.mkdir(T + '/mnt')
 env = dict(os.environ, LC_ALL='C.UTF-8', TZ='America/New_York')
 [env.pop(k, None) for k in list(env) if k.startswith('WALRUS')]
+env['WALRUS_COMPRESS_DELAY'] = '1d'  # the two logs would be packed at different times
 
 def run(data, args, stdin=b''):
     p = subprocess.run(['timeout', '20', W, *args], input=stdin, capture_output=True, env=dict(env, WALRUS_DATA_DIR=data))

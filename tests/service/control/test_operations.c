@@ -11,6 +11,7 @@
 #include "service/control/control_session.h"
 #include "service/control/socket_backend.h"
 #include "service/request/connection_calls.h"
+#include "service/core/compression.h"
 #include "service/core/mutation_codec.h"
 #include "service/released/released_calls.h"
 #include "tests/service/sample_settings.h"
@@ -165,6 +166,7 @@ static void test_requests_keep_every_argument(void **state)
     (void)service_cursor_open_for(&topic, "g", NULL, &(struct service_worker){7, "host"},
                                   &(struct service_cursor *){NULL}, NULL);
     (void)service_cursors_forget_damaged(service, NULL, NULL);
+    (void)service_compression_set(service, true, NULL);
     (void)service_submit(service, &(struct mutation){.kind = MUTATION_EXPIRE}, NULL);
     change_cursors(service);
     change_broker_state(service);

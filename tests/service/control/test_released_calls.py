@@ -234,7 +234,8 @@ def record(walrus, directory):
     with Cluster(has_mounts=False, program=walrus) as cluster:
         server = cluster.prepare_single()
         server.data = directory
-        server.launch(umask=0o22, env={"PATH": os.environ["PATH"], "WALRUS_RETENTION": "all"})
+        server.launch(umask=0o22, env={"PATH": os.environ["PATH"], "WALRUS_RETENTION": "all",
+                                       "WALRUS_COMPRESS": "off"})
         server.await_start()
         wait_until(lambda: is_listening(path), "the control socket listens")
         client = Client(path)
