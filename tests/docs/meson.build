@@ -3,6 +3,7 @@ example_pages = {
   'README': 7,
   'docs/backup': 2,
   'docs/command-line': 4,
+  'docs/compression': 1,
   'docs/consuming': 4,
   'docs/cookbook': 11,
   'docs/credentials': 2,
