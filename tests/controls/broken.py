@@ -223,8 +223,8 @@ BROKEN = [
     {
         "name": "a repair leaves damaged blocks",
         "file": "engine/store/check/repair_blocks.c",
-        "old": "code == WALRUS_OK && i < recovery->bad_place_count;",
-        "new": "code == WALRUS_OK && i + 1 < recovery->bad_place_count;",
+        "old": "i < recovery->bad_place_count; i++)\n        plan_bad_place(",
+        "new": "i + 1 < recovery->bad_place_count; i++)\n        plan_bad_place(",
         "fuzzer": "recovery",
     },
     {

@@ -5,12 +5,16 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include <walrus/walrus_compress.h>
+
 #include "store/log/log.h"
 #include "support/payload.h"
 #include "support/random.h"
 
 static const enum walrus_framing framings[SAMPLE_TOPICS] = {
     WALRUS_FRAMING_LINE, WALRUS_FRAMING_WRITE, WALRUS_FRAMING_NUL, WALRUS_FRAMING_LINE, WALRUS_FRAMING_WRITE};
+
+#define PACK_DELAY_MS 86400000u /* so that nothing is packed in the background */
 
 struct walrus_options sample_options(void)
 {
@@ -26,7 +30,10 @@ struct walrus_options sample_options(void)
 enum walrus_code sample_open(struct memory_disk *disk, struct walrus_log **log, struct walrus_error *error)
 {
     struct walrus_options options = sample_options();
-    return log_open_on(memory_disk_open(disk), &options, log, error);
+    enum walrus_code code = log_open_on(memory_disk_open(disk), &options, log, error);
+    if (code == WALRUS_OK)
+        walrus_compression_set_delay(*log, PACK_DELAY_MS);
+    return code;
 }
 
 /* What entry `sequence` of the topic has in it. */
@@ -35,9 +42,11 @@ static size_t fill_payload(const struct sample *sample, size_t topic, uint64_t s
     static const unsigned lengths[] = {0, 1, 20, 100, 400, 1500};
     struct random_source random = {random_mix(sample->seed + topic, sequence)};
     size_t length = random_below(&random, lengths[random_below(&random, 6)] + 1);
-    if (random_percent(&random, 1))
+    if (random_percent(&random, sample->has_packs ? 10 : 1))
         length = SAMPLE_PAYLOAD_MAX - random_below(&random, 2000); /* more than a block */
     payload_fill(bytes, length, random_next(&random));
+    for (size_t i = 0; sample->has_packs && i < length; i++)
+        bytes[i] &= 0x4b; /* so that it shrinks to about half, and still has delimiters */
     return length;
 }
 
@@ -212,7 +221,14 @@ static void open_log(struct making *making, uint64_t journal_bytes)
     if (!making->has_settings || making->sample->seed % 2) /* stored in the log */
         options.retention.mode = WALRUS_RETAIN_ALL;
     options.journal_bytes = journal_bytes;
+    if (making->sample->has_packs) {
+        options.block_bytes_max = 32768;
+        options.segment_bytes = 131072;
+    }
     must(log_open_on(memory_disk_open(making->sample->disk), &options, &making->log, &error), &error);
+    walrus_compression_set_delay(making->log, PACK_DELAY_MS);
+    if (making->sample->has_packs)
+        must(walrus_compression_set(making->log, true, &error), &error);
     for (size_t i = 0; i < SAMPLE_TOPICS; i++) {
         struct walrus_topic_settings settings = {.attributes = {.mode = 0644}, .framing = framings[i]};
         if (making->has_settings)
@@ -252,6 +268,49 @@ static void do_something(struct making *making)
         close_log(making);
         open_log(making, 0);
     }
+}
+
+/* ---- packs ---- */
+
+/* topic: NULL for all. */
+static void pack(struct making *making, struct walrus_topic *topic)
+{
+    struct walrus_packing packing = {0};
+    struct walrus_error error;
+    while (!packing.complete)
+        must(walrus_compress_step(making->log, topic, &packing, &error), &error);
+}
+
+struct interruption {
+    struct random_source random;
+    uint64_t operations;
+    struct memory_disk *left;
+};
+
+/* Each operation is as likely as any other to be the one before which the power goes. */
+static void consider_cut(struct memory_disk *disk, enum memory_disk_kind kind, void *context)
+{
+    struct interruption *interruption = context;
+    (void)kind;
+    if (random_below(&interruption->random, ++interruption->operations) != 0)
+        return;
+    if (interruption->left)
+        memory_disk_destroy(interruption->left);
+    interruption->left = memory_disk_crash(disk, random_next(&interruption->random));
+}
+
+/* Leaves twins, packs without a header, and the remains of both. */
+static struct memory_disk *cut_packing(struct making *making)
+{
+    struct memory_disk *disk = making->sample->disk;
+    struct interruption interruption = {.random = {random_mix(making->sample->seed, 3)}};
+    close_log(making);
+    open_log(making, 0);
+    memory_disk_knobs(disk)->on_operation_context = &interruption;
+    memory_disk_knobs(disk)->on_operation = consider_cut;
+    pack(making, NULL);
+    memory_disk_knobs(disk)->on_operation = NULL;
+    return interruption.left ? interruption.left : memory_disk_clone(disk);
 }
 
 /* ---- what a power cut leaves to the journal ---- */
@@ -310,7 +369,11 @@ static void end_log(struct making *making)
     struct memory_disk *left = NULL;
     bool cut = random_mix(sample->seed, 1) % 4 == 0;
     uint64_t end = cut ? 1 : random_below(&making->random, 3);
-    if (end == 1)
+    if (sample->has_packs && !cut && random_percent(&making->settings, 50))
+        pack(making, making->topics[random_below(&making->settings, SAMPLE_TOPICS)]);
+    if (end == 1 && sample->has_packs && random_percent(&making->settings, 70))
+        left = cut_packing(making);
+    else if (end == 1)
         left = cut ? cut_power(making) : memory_disk_clone(sample->disk);
     if (end == 1 && making->closed && making->has_settings)
         look_at_standing(sample, making->closed, &sample->closed);
@@ -329,11 +392,11 @@ static void end_log(struct making *making)
         look_at_standing(sample, sample->disk, &sample->standing);
 }
 
-void sample_make(struct sample *sample, uint64_t seed, bool has_settings)
+static void make(struct sample *sample, uint64_t seed, bool has_settings, bool has_packs)
 {
     struct making *making = calloc(1, sizeof(*making));
     struct walrus_error error;
-    *sample = (struct sample){.seed = seed, .disk = memory_disk_create()};
+    *sample = (struct sample){.seed = seed, .has_packs = has_packs, .disk = memory_disk_create()};
     making->sample = sample;
     making->random = (struct random_source){seed};
     making->settings = (struct random_source){random_mix(seed, 2)};
@@ -351,10 +414,22 @@ void sample_make(struct sample *sample, uint64_t seed, bool has_settings)
         if (has_settings && random_percent(&making->settings, 10))
             change_settings(making);
         do_something(making);
+        if (has_packs && random_percent(&making->settings, 5))
+            pack(making, making->topics[random_below(&making->settings, SAMPLE_TOPICS)]);
     }
     end_log(making);
     memory_disk_destroy(making->closed);
     free(making);
+}
+
+void sample_make(struct sample *sample, uint64_t seed, bool has_settings)
+{
+    make(sample, seed, has_settings, false);
+}
+
+void sample_make_packed(struct sample *sample, uint64_t seed)
+{
+    make(sample, seed, true, true);
 }
 
 void sample_free(struct sample *sample)

@@ -27,6 +27,7 @@ struct sample_topic {
 
 struct sample {
     uint64_t seed;
+    bool has_packs;
     bool has_mark; /* the log was closed, and its clean mark is there */
     struct memory_disk *disk;
     struct memory_disk *older; /* the same log at a moment before */
@@ -44,6 +45,8 @@ enum walrus_code sample_open(struct memory_disk *disk, struct walrus_log **log, 
 /* has_settings: with four groups, retention of topics' own, and a standing. Without, it is the log that the kept inputs
  * of the fuzzers change, and has to stay what it is. */
 void sample_make(struct sample *sample, uint64_t seed, bool has_settings);
+/* One with settings, whose blocks are packed now and then. A crash may leave it in the middle of packing. */
+void sample_make_packed(struct sample *sample, uint64_t seed);
 void sample_free(struct sample *sample);
 
 #define SAMPLE_PAYLOAD_MAX 9000u

@@ -7,6 +7,7 @@
  *
  * It ends with the first finding, or the Nth. --killed-too: a group, topic or cursor that was there when a log was
  * closed is asked for after it was opened again and killed, too. The format of today does not keep all of that.
+ * --packs: the logs have packs, and some of them lost power while they were being packed.
  *
  * For each case a copy of a small log is damaged. Then
  *  - the log is opened and all of it read, past what is damaged: no entry is ever another than the one that was
@@ -239,6 +240,18 @@ static void open_with_error(struct run *run, const struct memory_disk *damaged, 
     memory_disk_destroy(disk);
 }
 
+/* Whatever a crash left of it, a sample is clean and has nothing to repair. */
+static void judge_undamaged(struct run *run)
+{
+    struct memory_disk *disk = memory_disk_clone(run->sample->disk);
+    struct walrus_repair_summary summary = {0};
+    struct walrus_error error = {0};
+    snprintf(run->damage, sizeof(run->damage), "none");
+    if (repair(disk, NULL, &summary, &error) != WALRUS_OK || summary.steps > 0 || !is_clean(&summary.after))
+        run_complain(run, "the repair of a sound log takes %" PRIu64 " steps: %s", summary.steps, error.message);
+    memory_disk_destroy(disk);
+}
+
 /* keep: where the damaged log goes, for a look with `walrus`, or NULL. */
 static void run_case(struct run *run, const char *keep)
 {
@@ -310,12 +323,14 @@ int main(int argc, char **argv)
                                             {"keep", required_argument, NULL, 'k'},
                                             {"findings", required_argument, NULL, 'f'},
                                             {"killed-too", no_argument, NULL, 'l'},
+                                            {"packs", no_argument, NULL, 'p'},
                                             {NULL, 0, NULL, 0}};
     uint64_t count = 10000, only = UINT64_MAX, findings = 0, findings_max = 1, i;
     struct run run = {.seed = (uint64_t)time(NULL)};
     static struct sample samples[SAMPLE_COUNT];
     const char *broken = NULL, *keep = NULL;
     double seconds = 1e9, start = now_s();
+    bool has_packs = false;
     int option;
     keep_freed_memory();
     while ((option = getopt_long(argc, argv, "", options, NULL)) != -1) {
@@ -333,6 +348,8 @@ int main(int argc, char **argv)
             keep = optarg;
         else if (option == 'l')
             run.killed_too = true;
+        else if (option == 'p')
+            has_packs = true;
         else if (option == 'f')
             findings_max = number(optarg);
         else
@@ -351,10 +368,15 @@ int main(int argc, char **argv)
          findings < findings_max && (i < count || i == only) && now_s() - start < seconds; i++) {
         struct sample *sample = &samples[i % SAMPLE_COUNT];
         uint64_t sample_seed = random_mix(run.seed + i / CASES_PER_SAMPLES, i % SAMPLE_COUNT);
+        bool is_new = false;
         if (!sample->disk || sample->seed != sample_seed) {
             if (sample->disk)
                 sample_free(sample);
-            sample_make(sample, sample_seed, true);
+            if (has_packs)
+                sample_make_packed(sample, sample_seed);
+            else
+                sample_make(sample, sample_seed, true);
+            is_new = true;
         }
         run.sample = sample;
         run.number = case_now = i;
@@ -364,11 +386,15 @@ int main(int argc, char **argv)
         }
         alarm(60);
         run.found = false;
-        run_case(&run, keep);
+        if (is_new)
+            judge_undamaged(&run);
+        if (!run.found)
+            run_case(&run, keep);
         if (run.found) {
             findings++;
-            printf("FINDING: %s\n  damage: %s\n  repeat: --seed %" PRIu64 " --case %" PRIu64 "%s%s%s\n", run.finding,
-                   run.damage, run.seed, run.number, run.killed_too ? " --killed-too" : "", broken ? " --break " : "",
+            printf("FINDING: %s\n  damage: %s\n  repeat: --seed %" PRIu64 " --case %" PRIu64 "%s%s%s%s\n", run.finding,
+                   run.damage, run.seed, run.number, has_packs ? " --packs" : "",
+                   run.killed_too ? " --killed-too" : "", broken ? " --break " : "",
                    broken ? broken : "");
         }
         if (i == only)

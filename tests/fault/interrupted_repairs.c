@@ -2,7 +2,7 @@
  * interrupted_repairs.c - repairs of damaged logs that fail or are cut off at each of their disk operations: the next
  * one comes to what an undisturbed one comes to.
  *
- *   interrupted_repairs [--logs N] [--seed S] [--sites N]     N of --sites: of each log's operations, about so many
+ *   interrupted_repairs [--logs N] [--seed S] [--sites N] [--packs]     N of --sites: of each log's operations, about so many
  *
  * A repair of each log
  *  - has each disk operation fail, once and from there on, with EIO and with ENOSPC;
@@ -223,9 +223,11 @@ int main(int argc, char **argv)
     static const struct option options[] = {{"logs", required_argument, NULL, 'n'},
                                             {"seed", required_argument, NULL, 's'},
                                             {"sites", required_argument, NULL, 'i'},
+                                            {"packs", no_argument, NULL, 'p'},
                                             {NULL, 0, NULL, 0}};
     uint64_t logs = 10, sites = UINT64_MAX, tried = 0;
     struct run run = {.seed = 1};
+    bool has_packs = false;
     int option;
     keep_freed_memory();
     while ((option = getopt_long(argc, argv, "", options, NULL)) != -1) {
@@ -233,6 +235,8 @@ int main(int argc, char **argv)
             logs = number(optarg);
         else if (option == 's')
             run.seed = number(optarg);
+        else if (option == 'p')
+            has_packs = true;
         else if (option == 'i')
             sites = number(optarg);
         else
@@ -240,7 +244,10 @@ int main(int argc, char **argv)
     }
     for (; tried < logs && !run.found; run.number++) {
         struct sample sample = {0};
-        sample_make(&sample, random_mix(run.seed, run.number), true);
+        if (has_packs)
+            sample_make_packed(&sample, random_mix(run.seed, run.number));
+        else
+            sample_make(&sample, random_mix(run.seed, run.number), true);
         run.sample = &sample;
         tried += try_log(&run, sites);
         sample_free(&sample);

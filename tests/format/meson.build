@@ -9,6 +9,9 @@ if get_option('tools')
   unlinked_log = executable('unlinked_log', 'unlinked_log.c', dependencies: [walrus_dep])
   test('unlinked', bash, args: files('test_unlinked.sh'), suite: 'format', depends: [walrus_tool, unlinked_log],
     timeout: 120, env: {'WALRUS': walrus_tool.full_path(), 'UNLINKED_LOG': unlinked_log.full_path()})
+  packed_log = executable('packed_log', 'packed_log.c', dependencies: [walrus_dep])
+  test('packs', bash, args: files('test_packs.sh'), suite: 'format', depends: [walrus_tool, packed_log],
+    timeout: 120, env: {'WALRUS': walrus_tool.full_path(), 'PACKED_LOG': packed_log.full_path()})
   broker_log = executable('broker_log', 'broker_log.c', dependencies: [walrus_dep])
   test('broker', bash, args: files('test_broker.sh'), suite: 'format', depends: [walrus_tool, broker_log],
     timeout: 120, env: {'WALRUS': walrus_tool.full_path(), 'BROKER_LOG': broker_log.full_path()})

@@ -111,6 +111,7 @@ class Pack:
         self.plain_size, self.frame_count, entries = struct.unpack_from("<III", header, 112)
         self.end = self.first_sequence + entries
         self.faults = [0] if by_trailer else []  # positions in the pack; the walk reports bad frames
+        self.lost_indexes = []  # the positions of both, if neither is valid
         self.has_bad_frame = False
         self.positions = []  # the place and the position of each frame
         self.plain = (header + self.read_frames(data)).ljust(self.plain_size, b"\0")
@@ -133,6 +134,7 @@ class Pack:
             items = items or found
         place, parts = len(self.header), []
         if not items:
+            self.lost_indexes = [len(self.header), trailer_at]
             self.has_bad_frame = True
             self.positions.append((place, position))
             return BAD_BYTE * (self.plain_size - place)

@@ -348,7 +348,10 @@ class Topic:
         twins = {}
         for block in self.blocks:
             twins.setdefault((block.index, block.salt), []).append(block)
-        self.blocks = [block for same in twins.values() for block in packs.twins_that_count(same)]
+        counted = [block for same in twins.values() for block in packs.twins_that_count(same)]
+        for block in (block for block in self.blocks if block not in counted):
+            self.find("superseded", block, 0, block.first_sequence)
+        self.blocks = counted
         self.packed = {block.identity() for same in twins.values() for block in same if block.pack}
 
     def walk(self):
@@ -368,8 +371,10 @@ class Topic:
         self.blocks = live
         for block in (block for block in live if block.pack):
             self.packed_end = block.pack.end
-            for position in block.pack.faults:
-                self.log.find("damaged", block.file.name, block.place + position, self.name, block.first_sequence)
+            is_given_up = (self.gap_at(max(block.first_sequence, self.head)) or 0) >= block.pack.end
+            for position in block.pack.faults if self.head < block.pack.end else []:
+                verdict = "gone" if is_given_up and position in block.pack.lost_indexes else "damaged"
+                self.log.find(verdict, block.file.name, block.place + position, self.name, block.first_sequence)
         if self.on_record and not self.head_known:
             self.log.find("damaged", "cursors", 0, self.name, live[0].first_sequence if live else 0)
             self.head = live[0].first_sequence if live else 0

@@ -136,7 +136,9 @@ const struct command cmd_dump = {
     .summary = "print the on-disk structure of a log",
     .parse = parse,
     .doc = "Prints one line for each item in the log's files: kind, verdict, file:offset, size, and NAME=VALUE "
-           "details. It takes no lock, so the newest items of a log in use may look torn.\v--json prints one object "
+           "details. It takes no lock, so the newest items of a log in use may look torn, and a block that is being "
+           "freed may look damaged.\vIn a pack, the offset and size of an entry are those of the compressed frames "
+           "that hold it.\n\n--json prints one object "
            "per item: " ITEM_JSON_HELP ".",
     .options = dump_options,
     .run = run_dump,

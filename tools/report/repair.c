@@ -10,6 +10,7 @@ struct repairing {
     const struct cli *cli;
     struct out *out;
     bool dry_run;
+    bool restores_blocks; /* a step changes a block or a pack */
 };
 
 static const char *kind_name(enum walrus_repair_kind kind)
@@ -35,6 +36,8 @@ static const char *kind_name(enum walrus_repair_kind kind)
         return "catalog";
     case WALRUS_REPAIR_CURSOR:
         return "cursor";
+    case WALRUS_REPAIR_PACK:
+        return "pack";
     case WALRUS_REPAIR_MARK:
         return "mark";
     }
@@ -43,9 +46,11 @@ static const char *kind_name(enum walrus_repair_kind kind)
 
 static int print_step(const struct walrus_repair_step *step, void *context)
 {
-    const struct repairing *repairing = context;
+    struct repairing *repairing = context;
     struct out *out = repairing->out;
 
+    repairing->restores_blocks |= step->kind == WALRUS_REPAIR_PACK || step->kind == WALRUS_REPAIR_BLOCK_HEADER ||
+                                  step->kind == WALRUS_REPAIR_BLOCK_DROPPED;
     if (repairing->cli->json) {
         out_json(out, json_pack("{s:s, s:s, s:o, s:o, s:o, s:o, s:o, s:o, s:o}", "type", "repair", "kind",
                                 kind_name(step->kind), "file", json_name(step->file), "file_offset",
@@ -83,7 +88,9 @@ static void print_summary(const struct repairing *repairing, const struct walrus
     if (summary->report[0] != '\0')
         out_printf(out, "dropped %" PRIu64 " bytes; see %s in the data directory\n", summary->dropped_bytes,
                    summary->report);
-    if (summary->looked_on)
+    if (summary->looked_on && repairing->restores_blocks)
+        out_text(out, "some blocks must be restored first; the real repair may then find more to do\n");
+    else if (summary->looked_on)
         out_text(out, "some files must be renamed first; the real repair may then find more to do\n");
 }
 

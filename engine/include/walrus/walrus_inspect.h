@@ -17,7 +17,7 @@ enum walrus_item_kind {
     WALRUS_ITEM_CATALOG = 1, /* one record of the catalog */
     WALRUS_ITEM_CURSOR,      /* one cursor slot in use */
     WALRUS_ITEM_SEGMENT,     /* header of a segment file */
-    WALRUS_ITEM_BLOCK,       /* header of a block */
+    WALRUS_ITEM_BLOCK,       /* header of a block or pack */
     WALRUS_ITEM_ENTRY,       /* one entry */
     WALRUS_ITEM_MARK,        /* a batch commit mark or a durable mark */
     WALRUS_ITEM_GAP,         /* invalid bytes where one of these was expected */
@@ -28,7 +28,7 @@ enum walrus_verdict {
     WALRUS_VERDICT_OK = 0,
     WALRUS_VERDICT_TORN,        /* an unfinished write that recovery drops; nothing in it was called durable */
     WALRUS_VERDICT_UNCOMMITTED, /* entry of a batch without its commit mark: dropped by recovery */
-    WALRUS_VERDICT_SUPERSEDED,  /* a failed entry whose sequence a later block reused; never visible */
+    WALRUS_VERDICT_SUPERSEDED,  /* never visible: a failed entry whose sequence was reused, or a replaced block */
     WALRUS_VERDICT_DAMAGED,     /* bytes changed after they were written; an entry is lost or unreadable */
     WALRUS_VERDICT_MISSING,     /* missing, although later data proves that it existed */
     WALRUS_VERDICT_UNKNOWN,     /* a version or kind that this library does not know */
@@ -41,7 +41,7 @@ struct walrus_item {
     enum walrus_verdict verdict;
     const char *file; /* name inside the log's directory */
     uint64_t file_offset;
-    uint64_t file_bytes;    /* extent of the item in the file */
+    uint64_t file_bytes;    /* extent of the item in the file; in a pack, that of the frames that hold it */
     uint64_t segment;       /* WALRUS_NOWHERE outside segments */
     uint64_t topic_id;      /* 0 if none or unknown */
     const char *topic_name; /* NULL if unknown */

@@ -24,7 +24,8 @@ enum walrus_repair_kind {
     WALRUS_REPAIR_CURSOR,         /* a cursor slot is rewritten, or its loss is recorded */
     WALRUS_REPAIR_MARK,           /* the clean mark is removed, so the next open scans the log */
     WALRUS_REPAIR_TAIL_CLEARED,   /* damage in an uncommitted batch at a topic's end is cleared */
-    WALRUS_REPAIR_FILE_LENGTHENED /* a truncated or missing segment file is extended for the journal's data */
+    WALRUS_REPAIR_FILE_LENGTHENED, /* a truncated or missing segment file is extended for the journal's data */
+    WALRUS_REPAIR_PACK             /* damage is corrected from a pack's checksums or copies, which loses no entry */
 };
 
 /* One step of a repair. */
@@ -42,7 +43,7 @@ struct walrus_repair_summary {
     uint64_t steps;
     uint64_t dropped_bytes; /* saved with the report */
     uint64_t gone_entries;
-    bool looked_on;                      /* dry run: files must be renamed first, so more steps may follow */
+    bool looked_on;                      /* dry run: some steps must be taken first, so more steps may follow */
     char report[64];                     /* name of the report in the log's directory; empty: nothing was dropped */
     struct walrus_inspect_summary after; /* what an inspection finds afterwards (dry run: now) */
 };

@@ -15,19 +15,8 @@
 
 #include "base/bytes.h"
 #include "base/error.h"
-#include "format/metadata.h"
 #include "store/consume/acknowledged_file.h"
-#include "store/block/block_scan.h"
 #include "store/check/inspection.h"
-
-/* One block with what its topic says about it. */
-struct placed_block {
-    const struct found_block *block;
-    struct found_node *node;
-    uint64_t limit; /* sequence at which the topic's next block goes on */
-    bool first;
-    uint64_t end; /* entries from here on are not part of the topic */
-};
 
 void inspection_show(struct inspection *inspection, const struct walrus_item *item)
 {
@@ -70,277 +59,6 @@ void inspection_show_missing(struct inspection *inspection, const char *file, ui
         .kind = WALRUS_ITEM_GAP, .verdict = WALRUS_VERDICT_MISSING, .file = file, .segment = segment};
     inspection_note(&item, "the file is missing");
     inspection_show(inspection, &item);
-}
-
-/* ---- blocks and records ---- */
-
-static void show_gap(struct inspection *inspection, const struct placed_block *placed, const char *file, uint64_t place,
-                     uint64_t bytes, uint64_t sequence, enum walrus_verdict verdict, const char *note)
-{
-    const struct found_block *block = placed->block;
-    struct walrus_item item = {.kind = WALRUS_ITEM_GAP,
-                               .verdict = verdict,
-                               .file = file,
-                               .file_offset = block->segment_offset + place,
-                               .file_bytes = bytes,
-                               .segment = block->segment->id,
-                               .topic_id = placed->node->id,
-                               .topic_name = placed->node->record.name,
-                               .block_index = block->index,
-                               .sequence = sequence};
-    inspection_note(&item, "%s", note);
-    inspection_show(inspection, &item);
-}
-
-/* Entries from `sequence` on and before `upto` (the same: a mark) are not there. */
-static void show_damaged(struct inspection *inspection, const struct placed_block *placed, const char *file,
-                         uint64_t place, uint64_t bytes, uint64_t sequence, uint64_t upto)
-{
-    char note[120];
-    if (sequence < placed->node->begin.sequence && upto > placed->node->begin.sequence)
-        sequence = placed->node->begin.sequence;
-    const struct entry_gap *gap = gaps_at(&placed->node->gaps, sequence);
-    enum walrus_verdict verdict = WALRUS_VERDICT_DAMAGED;
-    if (gap && gap->next_sequence >= upto)
-        verdict = WALRUS_VERDICT_GONE;
-    else if (gap)
-        sequence = gap->next_sequence;
-    if (upto > sequence && upto <= placed->node->begin.sequence)
-        verdict = WALRUS_VERDICT_TRIMMED;
-    const char *state = verdict == WALRUS_VERDICT_GONE ? "gone" : "damaged";
-    if (upto > sequence)
-        snprintf(note, sizeof(note), "entries %" PRIu64 " to %" PRIu64 " are %s", sequence, upto - 1, state);
-    else
-        snprintf(note, sizeof(note), "a commit mark or durable mark is %s", state);
-    show_gap(inspection, placed, file, place, bytes, sequence, verdict, note);
-}
-
-/* Where a topic comes to the next block, and that does not follow this one, another one was between them. */
-static void show_lost_between(struct inspection *inspection, const struct placed_block *placed, const char *file,
-                              uint64_t place, uint64_t sequence)
-{
-    const struct found_node *node = placed->node;
-    size_t i = (size_t)(placed->block - node->blocks);
-    if (sequence != placed->limit || i >= node->end.walked.block || node->end.empty ||
-        placed->block[1].previous_index == placed->block->index)
-        return;
-    show_gap(inspection, placed, file, place, 0, sequence,
-             gaps_at(&node->gaps, sequence) ? WALRUS_VERDICT_GONE : WALRUS_VERDICT_DAMAGED,
-             "the block after this one is lost");
-}
-
-static enum walrus_verdict verdict_of_entry(const struct placed_block *placed, uint64_t sequence)
-{
-    if (placed->block->superseded || sequence >= placed->limit)
-        return WALRUS_VERDICT_SUPERSEDED;
-    if (sequence < placed->node->begin.sequence)
-        return WALRUS_VERDICT_TRIMMED;
-    const struct entry_gap *gap = gaps_at(&placed->node->gaps, sequence);
-    if (gap && gap->next_sequence > sequence)
-        return WALRUS_VERDICT_GONE;
-    if (sequence < placed->end)
-        return WALRUS_VERDICT_OK;
-    return placed->node->end.batch_uncommitted && sequence < placed->node->end.uncommitted_end
-               ? WALRUS_VERDICT_UNCOMMITTED
-               : WALRUS_VERDICT_TORN;
-}
-
-/* Gives the item its payload, with its metadata before it as a read has it. */
-static int load_payload(struct inspection *inspection, struct block_scan *scan, uint64_t place,
-                        const struct record_header *header, struct walrus_item *item)
-{
-    size_t extension = record_extension_bytes(header);
-    size_t needed = METADATA_LENGTH_BYTES + extension + header->payload_bytes;
-    if (inspection->payload_capacity < needed) {
-        uint8_t *grown = realloc(inspection->payload, needed);
-        if (!grown)
-            return -ENOMEM;
-        inspection->payload = grown;
-        inspection->payload_capacity = needed;
-    }
-    uint8_t *payload = (uint8_t *)inspection->payload + METADATA_LENGTH_BYTES + extension;
-    int rc = block_scan_copy(scan, place + RECORD_HEADER_BYTES, payload - extension, extension + header->payload_bytes);
-    if (rc < 0)
-        return rc;
-    (void)metadata_unpack(payload, (header->flags & RECORD_HAS_METADATA) ? extension : 0);
-    struct walrus_producer producer;
-    uint32_t entry_count = 0;
-    if (item->note[0] == '\0' && metadata_producer(metadata_before(payload), &producer, &entry_count))
-        inspection_note(item, "producer %" PRIu64 ", epoch %" PRIu32 ", number %" PRIu32 ", batch of %" PRIu32,
-                        producer.id, producer.epoch, producer.first_number, entry_count);
-    (void)metadata_hide_producer(payload);
-    item->payload = payload;
-    return 0;
-}
-
-static void describe_mark(struct walrus_item *item, struct block_scan *scan, uint64_t place,
-                          const struct record_header *header)
-{
-    uint8_t bytes[SHARED_COMMIT_BYTES];
-    struct shared_commit shared;
-    if (header->kind == RECORD_DURABLE_MARK) {
-        inspection_note(item, "durable up to here");
-    } else if (header->kind == RECORD_SHARED_COMMIT &&
-               block_scan_copy(scan, place + RECORD_HEADER_BYTES, bytes, sizeof(bytes)) == 0) {
-        shared_commit_decode(bytes, &shared);
-        inspection_note(item, "batch commit, part %" PRIu32 " of %" PRIu32 " of batch %016" PRIx64, shared.part + 1,
-                        shared.part_count, shared.batch_id);
-    } else {
-        inspection_note(item, "batch commit");
-    }
-}
-
-static int show_record(struct inspection *inspection, const struct placed_block *placed, const char *file,
-                       struct block_scan *scan, uint64_t place, const struct record_header *header)
-{
-    const struct found_block *block = placed->block;
-    bool is_entry = header->kind == RECORD_ENTRY;
-    uint64_t sequence = block->first_sequence + header->index;
-    struct walrus_item item = {
-        .kind = is_entry ? WALRUS_ITEM_ENTRY : WALRUS_ITEM_MARK,
-        .file = file,
-        .file_offset = block->segment_offset + place,
-        .file_bytes = record_total_bytes(header),
-        .segment = block->segment->id,
-        .topic_id = placed->node->id,
-        .topic_name = placed->node->record.name,
-        .block_index = block->index,
-        .sequence = sequence,
-        .offset = block->first_offset + header->stream_offset,
-        .time_ns = header->time_ns,
-        .payload_bytes = is_entry ? header->payload_bytes : 0,
-        .in_batch = is_entry && (header->flags & RECORD_IN_BATCH),
-    };
-    item.verdict = is_entry ? verdict_of_entry(placed, sequence) : WALRUS_VERDICT_OK;
-    if (!is_entry)
-        describe_mark(&item, scan, place, header);
-    else if (item.verdict == WALRUS_VERDICT_SUPERSEDED)
-        inspection_note(&item, "failed append; a later block reuses this sequence");
-    else if (item.verdict == WALRUS_VERDICT_UNCOMMITTED)
-        inspection_note(&item, "%s",
-                        placed->node->cut_sequence == UINT64_MAX ? "batch without its commit mark"
-                                                                 : "incomplete batch over several topics");
-    else if (item.verdict == WALRUS_VERDICT_TORN)
-        inspection_note(&item, "after a torn tail");
-    if (is_entry && inspection->visit) {
-        int rc = load_payload(inspection, scan, place, header, &item);
-        if (rc < 0)
-            return rc;
-    }
-    inspection_show(inspection, &item);
-    return 0;
-}
-
-/* Bytes where a record should begin. Returns 1 with the place to go on at, 0 at the end of what is in the block, or an
- * errno. */
-static int inspect_gap(struct inspection *inspection, const struct placed_block *placed, const char *file,
-                       struct block_scan *scan, const struct expected_record *expected, uint64_t *place)
-{
-    struct record_header header;
-    uint64_t next = 0, from = expected->place;
-    const struct found_block *block = placed->block;
-    uint64_t sequence = block->first_sequence + expected->index;
-    const struct entry_gap *gap = gaps_at(&placed->node->gaps, max_u64(sequence, placed->node->begin.sequence));
-    uint64_t least = max_u64(sequence, gap ? gap->next_sequence : 0) - block->first_sequence;
-    int found = block_scan_search_behind(scan, expected, (uint32_t)min_u64(least, UINT32_MAX), &next, &header);
-    if (found < 0)
-        return found;
-    uint64_t to = found > 0 ? next : scan->bytes;
-    const struct record_place *walked = &placed->node->end.walked;
-    uint64_t last_index = placed->node->blocks[walked->block].index;
-    bool inside =
-        !placed->node->end.empty && (block->index < last_index || (block->index == last_index && from < walked->place));
-    if (!block->superseded && sequence < placed->limit && inside) {
-        uint64_t upto = found > 0 ? block->first_sequence + header.index : min_u64(placed->limit, placed->end);
-        show_damaged(inspection, placed, file, from, to - from, sequence, upto);
-    } else if (!block->superseded && sequence < placed->limit) {
-        /* At the very end zeros are just room; before a later block they are entries that a power cut took. */
-        int room = found == 0 && placed->limit == UINT64_MAX ? block_scan_is_zero(scan, from) : 0;
-        if (room < 0)
-            return room;
-        if (!room)
-            show_gap(inspection, placed, file, from, to - from, sequence, WALRUS_VERDICT_TORN,
-                     "no valid record: an unfinished write");
-    }
-    *place = next;
-    return found > 0;
-}
-
-static int inspect_records(struct inspection *inspection, const struct placed_block *placed, const char *file)
-{
-    const struct found_block *block = placed->block;
-    struct block_scan scan;
-    struct record_header header;
-    struct expected_record expected = {.place = block->first_place};
-    block_scan_init(&scan, block->segment->file, block->segment_offset, block->bytes, block->seed, &inspection->window);
-    scan.delimiter_bytes = block->framing == WALRUS_FRAMING_WRITE ? 0 : 1;
-    scan.has_metadata = catalog_has(&inspection->log->catalog, FORMAT_METADATA);
-    while (!inspection->stopped) {
-        uint64_t place = expected.place;
-        int rc = block_scan_header(&scan, place, &header);
-        if (rc > 0)
-            rc = block_scan_payload(&scan, place, &header);
-        if (rc > 0 && header.index != expected.index)
-            rc = 0;
-        if (rc < 0)
-            return rc;
-        if (rc == 0) {
-            show_lost_between(inspection, placed, file, place, block->first_sequence + expected.index);
-            rc = inspect_gap(inspection, placed, file, &scan, &expected, &place);
-            if (rc <= 0)
-                return rc;
-            rc = block_scan_header(&scan, place, &header);
-            if (rc < 0)
-                return rc;
-        }
-        rc = show_record(inspection, placed, file, &scan, place, &header);
-        if (rc < 0)
-            return rc;
-        expected = block_scan_behind(&scan, place, &header);
-    }
-    return 0;
-}
-
-static enum walrus_code inspect_block(struct inspection *inspection, const struct placed_block *placed,
-                                      const char *file, struct walrus_error *error)
-{
-    const struct found_block *block = placed->block;
-    struct walrus_item item = {.kind = WALRUS_ITEM_BLOCK,
-                               .file = file,
-                               .file_offset = block->segment_offset,
-                               .file_bytes = block->bytes,
-                               .segment = block->segment->id,
-                               .topic_id = placed->node->id,
-                               .topic_name = placed->node->record.name,
-                               .block_index = block->index,
-                               .sequence = block->first_sequence,
-                               .offset = block->first_offset};
-    bool deleted = placed->node->deleted;
-    item.verdict = deleted || block->superseded ? WALRUS_VERDICT_SUPERSEDED : WALRUS_VERDICT_OK;
-    if (block->trimmed)
-        item.verdict = WALRUS_VERDICT_TRIMMED;
-    inspection_note(&item, "%s",
-                    deleted             ? "belongs to a deleted topic, not freed yet"
-                    : block->superseded ? "replaced by a later block"
-                    : block->trimmed    ? "before the first retained entry, not freed yet"
-                                        : "");
-    if (block->mended && item.verdict == WALRUS_VERDICT_OK) {
-        item.verdict = WALRUS_VERDICT_DAMAGED;
-        inspection_note(&item, "one bit of its header is wrong and was corrected for reading");
-    }
-    inspection_show(inspection, &item);
-    if (deleted || block->trimmed)
-        return WALRUS_OK;
-    uint64_t begin = placed->node->begin.sequence, offset;
-    bool gone = gaps_pass(&placed->node->gaps, &begin, &offset);
-    if (placed->first && block->first_sequence > begin && !placed->node->end.empty)
-        show_gap(inspection, placed, file, 0, 0, begin, WALRUS_VERDICT_MISSING,
-                 "the blocks before this one are missing");
-    else if (placed->first && gone && block->first_sequence > placed->node->begin.sequence)
-        show_gap(inspection, placed, file, 0, 0, placed->node->begin.sequence, WALRUS_VERDICT_GONE,
-                 "the blocks before this one are gone");
-    int rc = inspect_records(inspection, placed, file);
-    return rc < 0 ? error_system(error, rc, "read %s", file) : WALRUS_OK;
 }
 
 static int by_place(const void *a, const void *b)
@@ -441,6 +159,26 @@ enum walrus_code inspection_find_ends(struct inspection *inspection, struct walr
     return code == WALRUS_OK ? recovery_settle_batches(&inspection->recovery, error) : code;
 }
 
+uint64_t inspection_end_sequence(const struct found_node *node)
+{
+    return max_u64(recovery_end(node).sequence, recovery_packed_end(node).sequence);
+}
+
+const struct found_block *inspection_counted_twin(const struct inspection *inspection, const struct found_block *twin,
+                                                  struct found_node **owner)
+{
+    for (struct found_node *node = inspection->recovery.nodes.first; node; node = node->next) {
+        for (size_t i = 0; i < node->block_count + node->aside_count; i++) {
+            const struct found_block *block = &node->blocks[i];
+            if (block->had_twin && block->index == twin->index && block->seed == twin->seed) {
+                *owner = node;
+                return block;
+            }
+        }
+    }
+    return NULL;
+}
+
 /* Lists all blocks with what their topics' ends mean for them. */
 static void place_blocks(struct inspection *inspection, struct placed_block *placed, size_t *count)
 {
@@ -451,7 +189,7 @@ static void place_blocks(struct inspection *inspection, struct placed_block *pla
         if (node->begin.lost)
             show_lost_begin(inspection, node);
         if (!node->deleted)
-            check_end(inspection, node, end);
+            check_end(inspection, node, node->topic ? inspection_end_sequence(node) : 0);
         for (size_t i = 0; i < node->block_count + node->aside_count; i++)
             placed[(*count)++] = (struct placed_block){
                 .block = &node->blocks[i],
@@ -461,13 +199,31 @@ static void place_blocks(struct inspection *inspection, struct placed_block *pla
                 .end = end,
             };
     }
+    for (size_t i = 0; i < inspection->recovery.packs.twin_count; i++) {
+        struct placed_block twin = {.block = &inspection->recovery.packs.twins[i], .is_twin = true};
+        if (inspection_counted_twin(inspection, twin.block, &twin.node))
+            placed[(*count)++] = twin;
+    }
+}
+
+/* Whether the damaged header is that of a pack, which reports it as its own fault. */
+static bool is_header_of_pack(const struct recovery *recovery, const struct bad_place *bad)
+{
+    for (const struct found_node *node = recovery->nodes.first; node; node = node->next) {
+        for (size_t i = 0; i < node->block_count && !node->deleted; i++) {
+            const struct found_block *block = &node->blocks[i];
+            if (block->segment->id == bad->segment_id && block->segment_offset == bad->segment_offset)
+                return block->lacks_header && !pack_is_spent(node, block);
+        }
+    }
+    return false;
 }
 
 static void show_bad_places(struct inspection *inspection, const struct segment *segment, const char *file)
 {
     for (size_t i = 0; i < inspection->recovery.bad_place_count; i++) {
         const struct bad_place *bad = &inspection->recovery.bad_places[i];
-        if (bad->segment_id != segment->id)
+        if (bad->segment_id != segment->id || is_header_of_pack(&inspection->recovery, bad))
             continue;
         struct walrus_item item = {.kind = WALRUS_ITEM_GAP,
                                    .verdict = WALRUS_VERDICT_DAMAGED,
@@ -484,7 +240,7 @@ static void show_bad_places(struct inspection *inspection, const struct segment 
 static enum walrus_code inspect_segments(struct inspection *inspection, struct walrus_error *error)
 {
     struct segment_set *segments = &inspection->log->segments;
-    size_t total = 0, count = 0;
+    size_t total = inspection->recovery.packs.twin_count, count = 0;
     enum walrus_code code = inspection_find_ends(inspection, error);
     if (code != WALRUS_OK)
         return code;

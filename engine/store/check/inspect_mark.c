@@ -119,15 +119,25 @@ static void inspect_body(struct mark_walk *walk)
 
 /* ---- whether it agrees with the log ---- */
 
-static bool is_there(const struct found_node *node, const struct mark_block *said)
+static bool is_same_block(const struct mark_walk *walk, const struct found_block *block, const struct mark_block *said)
+{
+    if (block->first_sequence != said->first_sequence || block->first_offset != said->first_offset ||
+        block->seed != said->seed)
+        return false;
+    /* The mark may list a twin that has been freed since. But after a clean mark, an open looks for no other twin. */
+    if (!walk->clean && (block->is_pack || said->plain_bytes != 0))
+        return true;
+    return block->segment->id == said->segment_id && block->segment_offset == said->segment_offset &&
+           block->disk_bytes == said->bytes;
+}
+
+static bool is_there(const struct mark_walk *walk, const struct found_node *node, const struct mark_block *said)
 {
     for (size_t i = 0, low = 0, high = node->block_count; low < high;) {
         i = low + (high - low) / 2;
         const struct found_block *block = &node->blocks[i];
         if (block->index == said->index)
-            return block->segment->id == said->segment_id && block->segment_offset == said->segment_offset &&
-                   block->bytes == said->bytes && block->first_sequence == said->first_sequence &&
-                   block->first_offset == said->first_offset && block->seed == said->seed;
+            return is_same_block(walk, block, said);
         if (block->index < said->index)
             low = i + 1;
         else
@@ -195,6 +205,8 @@ static bool lost_its_header(struct mark_walk *walk, const struct mark_topic *top
     if (!segment)
         return false;
     struct found_block block = recovery_block_of_mark(segment, said, topic->framing);
+    if (block.is_pack)
+        return false; /* it took no more entries */
     int failed;
     bool broken = recovery_look_at_block(&walk->inspection->recovery, &block, &failed) == BLOCK_BROKEN;
     walk->failed = failed < 0 ? failed : walk->failed;
@@ -214,7 +226,7 @@ static void compare_blocks(struct mark_walk *walk, const struct found_node *node
         bool trimmed = next.first_sequence <= node->begin.sequence;
         if ((trimmed && b + 1 < topic->block_count) || said.first_sequence >= topic->end_sequence)
             continue;
-        if (!is_there(node, &said) && !is_told(&walk->inspection->recovery, &said) &&
+        if (!is_there(walk, node, &said) && !is_told(&walk->inspection->recovery, &said) &&
             (!trimmed || lost_its_header(walk, topic, &said)))
             show_lost_block(walk, node, &said, at);
     }
@@ -224,7 +236,7 @@ static void compare_end(struct mark_walk *walk, const struct found_node *node, c
                         uint64_t at)
 {
     char note[160];
-    uint64_t end = max_u64(recovery_end(node).sequence, node->begin.sequence);
+    uint64_t end = max_u64(inspection_end_sequence(node), node->begin.sequence);
     if (end < topic->end_sequence) {
         snprintf(note, sizeof(note),
                  "entries %" PRIu64 " to %" PRIu64 " are missing; the clean mark says they were durable", end,

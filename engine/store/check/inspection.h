@@ -1,12 +1,13 @@
 /*
- * inspection.h - one walk of walrus_inspect(), shared by inspect.c (blocks), inspect_meta.c (catalogue, cursors)
- * and inspect_mark.c (the clean mark).
+ * inspection.h - one walk of walrus_inspect(), shared by inspect.c (files, topics), inspect_blocks.c,
+ * inspect_meta.c (catalogue, cursors) and inspect_mark.c (the clean mark).
  */
 #ifndef WALRUS_STORE_INSPECTION_H
 #define WALRUS_STORE_INSPECTION_H
 
 #include <walrus/walrus_inspect.h>
 
+#include "store/check/block_map.h"
 #include "store/consume/group_table.h"
 #include "store/log/log.h"
 #include "store/log/recovery.h"
@@ -28,8 +29,19 @@ struct inspection {
     bool cursors_older;       /* with none by itself, and yet they are not those that the log was closed with */
     bool mark_clean;          /* the clean mark, if one holds, says that nothing was written after it */
     struct scan_window window;
+    struct block_map map; /* of the block whose items are being shown */
     uint8_t *payload;
     size_t payload_capacity;
+};
+
+/* One block with what its topic says about it. */
+struct placed_block {
+    const struct found_block *block;
+    struct found_node *node;
+    uint64_t limit; /* sequence at which the topic's next block goes on */
+    bool first;
+    bool is_twin; /* another twin counts instead */
+    uint64_t end; /* entries from here on are not part of the topic */
 };
 
 /* The directory's lock, waited for a second. It goes with the io. */
@@ -47,6 +59,17 @@ enum walrus_code inspection_gather(struct inspection *inspection, struct walrus_
 
 /* Walks the topics: where each begins and ends. */
 enum walrus_code inspection_find_ends(struct inspection *inspection, struct walrus_error *error);
+
+/* Where a walked topic goes on. Unlike recovery_end(), it is never before the end of a pack. */
+uint64_t inspection_end_sequence(const struct found_node *node);
+
+/* The block that counts instead of this twin, and its topic. NULL: there is none. */
+const struct found_block *inspection_counted_twin(const struct inspection *inspection, const struct found_block *twin,
+                                                  struct found_node **owner);
+
+/* Shows a block and what is in it. */
+enum walrus_code inspect_block(struct inspection *inspection, const struct placed_block *placed, const char *file,
+                               struct walrus_error *error);
 
 /* Counts the item and hands it to the visitor, unless he has stopped the walk. */
 void inspection_show(struct inspection *inspection, const struct walrus_item *item);

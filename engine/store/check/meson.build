@@ -1,5 +1,7 @@
 store_sources += files(
+  'block_map.c',
   'inspect.c',
+  'inspect_blocks.c',
   'inspect_mark.c',
   'inspect_meta.c',
   'inspect_names.c',
@@ -9,6 +11,7 @@ store_sources += files(
   'repair_gaps.c',
   'repair_journal.c',
   'repair_meta.c',
+  'repair_packs.c',
   'repair_report.c',
   'which_log.c',
 )

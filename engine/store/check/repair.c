@@ -95,19 +95,39 @@ static void forget_steps(struct repair *repair)
 
 /* ---- a round ---- */
 
-static enum walrus_code plan(struct repair *repair, struct walrus_error *error)
+static bool uses_packs(const struct walrus_log *log)
+{
+    for (size_t i = 0; i < log->segments.count; i++) {
+        if (log->segments.segments[i]->holds_packs)
+            return true;
+    }
+    return atomic_load(&log->packer.setting) == WALRUS_COMPRESSION_ON;
+}
+
+/* *twins_only: the steps restore a twin, and the rest of the log is left to the next round. */
+static enum walrus_code plan(struct repair *repair, bool *twins_only, struct walrus_error *error)
 {
     struct inspection *inspection = repair->inspection;
     enum walrus_code code = inspection_gather(inspection, error);
     if (code == WALRUS_OK && inspection->summary.unknown > 0)
         code = error_set(error, WALRUS_E_VERSION, 0,
                          "part of it was written by a newer version of walrus; nothing was changed");
-    if (code == WALRUS_OK)
-        code = repair_plan_blocks(repair, error);
+    if (code != WALRUS_OK)
+        return code;
+    repair->uses_packs = uses_packs(inspection->log);
+    repair_plan_twin_headers(repair);
+    repair_plan_twins(repair);
+    *twins_only = repair->step_count > 0;
+    if (*twins_only)
+        return WALRUS_OK;
+    code = repair_plan_blocks(repair, error);
     if (code == WALRUS_OK)
         code = inspection_find_ends(inspection, error);
-    if (code == WALRUS_OK)
-        code = repair_plan_catalog(repair, error);
+    if (code != WALRUS_OK)
+        return code;
+    repair_plan_packs(repair);
+    repair_plan_bad_places(repair);
+    code = repair_plan_catalog(repair, error);
     if (code == WALRUS_OK)
         code = repair_plan_gaps(repair, error);
     if (code == WALRUS_OK)
@@ -212,7 +232,7 @@ static enum walrus_code go_round(struct repair *repair, bool *again, struct walr
 {
     struct inspection inspection;
     struct journal_damage damage = {0};
-    bool there;
+    bool there, twins_only = false;
     *again = false;
     enum walrus_code code = inspection_begin(&inspection, repair->io, error);
     repair->inspection = &inspection;
@@ -225,7 +245,7 @@ static enum walrus_code go_round(struct repair *repair, bool *again, struct walr
     if (code == WALRUS_OK && !files && !repair->dry_run)
         code = journal_replay(repair->io, &damage, &there, error);
     if (code == WALRUS_OK && !files)
-        code = plan(repair, error);
+        code = plan(repair, &twins_only, error);
     if (repair->dry_run)
         damage = inspection.recovery.journal.damage;
     if (code == WALRUS_OK && !files)
@@ -239,7 +259,7 @@ static enum walrus_code go_round(struct repair *repair, bool *again, struct walr
         code = carry_out(repair, error);
         *again = code == WALRUS_OK;
     }
-    repair->summary.looked_on = repair->dry_run && files;
+    repair->summary.looked_on = repair->dry_run && (files || twins_only);
     forget_steps(repair);
     inspection_end(&inspection);
     repair->inspection = NULL;
@@ -256,8 +276,8 @@ static int find_metadata(const struct walrus_item *item, void *context)
     return *needed;
 }
 
-/* A new header of the catalog has all features. Without FORMAT_METADATA, older versions can open the log again. */
-static enum walrus_code drop_unused_metadata_feature(struct repair *repair, struct walrus_error *error)
+/* A new header of the catalog has all features. Without those that are unused, older versions can open the log. */
+static enum walrus_code drop_unused_features(struct repair *repair, struct walrus_error *error)
 {
     uint8_t bytes[FILE_HEADER_BYTES];
     struct repair_step step = {.file = CATALOG_NAME, .bytes = bytes, .size = sizeof(bytes)};
@@ -265,7 +285,8 @@ static enum walrus_code drop_unused_metadata_feature(struct repair *repair, stru
     struct io_file *file = NULL;
     bool needed = false;
     enum walrus_code code = inspect_on(repair->io, INSPECT_LOCK_HELD, find_metadata, &needed, NULL, error);
-    if (code != WALRUS_OK || needed)
+    uint32_t unused = (needed ? 0 : FORMAT_METADATA) | (repair->uses_packs ? 0 : FORMAT_PACKS);
+    if (code != WALRUS_OK || unused == 0)
         return code;
     int rc = repair->io->ops->open(repair->io, CATALOG_NAME, 0, &file);
     if (rc == 0) {
@@ -276,7 +297,7 @@ static enum walrus_code drop_unused_metadata_feature(struct repair *repair, stru
         rc = -EIO;
     if (rc != 0)
         return error_system(error, rc, "read %s", CATALOG_NAME);
-    header.incompatible &= ~FORMAT_METADATA;
+    header.incompatible &= ~unused;
     file_header_encode(&header, bytes);
     return write_step(repair, &step, error);
 }
@@ -295,7 +316,7 @@ enum walrus_code repair_on(struct io *io, unsigned flags, int (*visit)(const str
     if (code == WALRUS_OK && again)
         code = error_set(error, WALRUS_E_DAMAGED, 0, "damage remains after %u rounds of repair", ROUNDS_MAX);
     if (code == WALRUS_OK && repair.guesses_features && repair.changed)
-        code = drop_unused_metadata_feature(&repair, error);
+        code = drop_unused_features(&repair, error);
     if (code == WALRUS_OK && !repair.summary.looked_on)
         code = inspect_on(io, INSPECT_LOCK_HELD, NULL, NULL, &repair.summary.after, error);
     if (repair.changed)

@@ -5,8 +5,9 @@
  * report, durably, and only then carries them out, in an order in which a crash at any point leaves a log that the next
  * repair understands:
  *   1. files get their names, and then room for what the journal has of them; nothing else happens in such a round
+ *      (likewise, a plain block first gets back what its twin has, so that no later round gives those entries up)
  *   2. the clean mark says no longer that nothing was written since
- *   3. headers and cursors, each a small overwrite of what does not hold
+ *   3. headers, cursors and parts of packs, each a small overwrite of what does not hold
  *   4. the catalogue, replaced as a whole, with what is gone
  *   5. the clean mark goes: until now it was a witness of what was durable
  * It is done when a round plans nothing.
@@ -68,6 +69,7 @@ struct repair {
     bool names_lost; /* records of the catalogue that may have said what to keep */
     bool removes_mark;
     bool guesses_features; /* the catalog gets a new header, which has every feature */
+    bool uses_packs;       /* the log has a file for packs, or compression is on */
 };
 
 /* A step that is filled in by the caller: all zero but kind and file. NULL when out of memory, which repair->failed
@@ -94,15 +96,32 @@ enum walrus_code repair_forget_cached(struct repair *repair, struct walrus_error
 /* Files under wrong names, and a catalogue that cannot be opened (repair_files.c). */
 enum walrus_code repair_plan_files(struct repair *repair, struct walrus_error *error);
 
+/* The incompatible features for a new header of a segment file. */
+uint32_t repair_segment_features(struct repair *repair, uint64_t log_id, uint64_t segment_id);
+
 /* Segment files that are too short for what the journal has of them, or missing (repair_journal.c). */
 enum walrus_code repair_plan_room(struct repair *repair, struct walrus_error *error);
 /* A journal that is damaged, or gone. Opens put it aside themselves; the end of a topic may have been in it, where
  * nothing else tells of a loss. */
 void repair_plan_journal(struct repair *repair, const struct journal_damage *damage);
 
-/* Blocks that only the clean mark knows come back; headers in segment files (repair_blocks.c). Blocks are found, and
+/* What a twin has and the block that counts lacks (repair_packs.c), and the header of such a twin (repair_blocks.c).
+ * Blocks are found, and topics not walked yet. */
+void repair_plan_twins(struct repair *repair);
+void repair_plan_twin_headers(struct repair *repair);
+bool repair_pack_is_whole(struct repair *repair, const struct found_block *pack);
+/* The valid entries of a block below that sequence. */
+uint64_t repair_count_entries(struct repair *repair, const struct found_block *block, uint64_t end_sequence);
+
+/* Blocks that only the clean mark knows come back; headers with one wrong bit (repair_blocks.c). Blocks are found, and
  * topics not walked yet. */
 enum walrus_code repair_plan_blocks(struct repair *repair, struct walrus_error *error);
+
+/* The faults of packs that a copy or a checksum corrects (repair_packs.c). Topics are walked. */
+void repair_plan_packs(struct repair *repair);
+
+/* Damaged headers that no earlier step restores (repair_blocks.c). */
+void repair_plan_bad_places(struct repair *repair);
 
 /* Entries that are gone (repair_gaps.c). Topics are walked. */
 enum walrus_code repair_plan_gaps(struct repair *repair, struct walrus_error *error);

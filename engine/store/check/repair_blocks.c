@@ -39,6 +39,10 @@ static bool is_taken(const struct recovery *recovery, const struct mark_block *r
                 return true;
         }
     }
+    for (size_t i = 0; i < recovery->packs.twin_count; i++) {
+        if (overlaps(&recovery->packs.twins[i], record))
+            return true;
+    }
     return false;
 }
 
@@ -100,6 +104,15 @@ static bool was_trimmed(const struct recovery *recovery, const struct found_node
     return end <= max_u64(head ? head->record.sequence : 0, topic ? topic->record.first_sequence : 0);
 }
 
+static const struct found_block *block_with_index(const struct found_node *node, uint64_t index)
+{
+    for (size_t i = 0; i < node->block_count; i++) {
+        if (node->blocks[i].index == index)
+            return &node->blocks[i];
+    }
+    return NULL;
+}
+
 /* The topic, if the block that the mark names may be there. */
 static struct found_node *owner_of(const struct recovery *recovery, const struct marked_block *marked)
 {
@@ -109,10 +122,6 @@ static struct found_node *owner_of(const struct recovery *recovery, const struct
         marked->record.first_place <= BLOCK_HEADER_FIXED || marked->record.first_place > BLOCK_HEADER_MAX ||
         marked->record.first_place % 8 != 0)
         return NULL;
-    for (size_t i = 0; i < node->block_count; i++) {
-        if (node->blocks[i].index == marked->record.index)
-            return NULL; /* it is */
-    }
     return node;
 }
 
@@ -128,16 +137,43 @@ static const struct marked_block *block_behind(const struct recovery_mark *mark,
     return next;
 }
 
+/* The mark has too little to rebuild a pack's header and index. The next open may free the rest, so the report saves it. */
+static void plan_lost_pack(struct repair *repair, const struct found_node *node, const struct mark_block *record)
+{
+    char file[SEGMENT_NAME_BYTES];
+    segment_name(record->segment_id, file);
+    for (size_t i = 0; i < repair->inspection->recovery.bad_place_count; i++) {
+        const struct bad_place *bad = &repair->inspection->recovery.bad_places[i];
+        if (bad->segment_id == record->segment_id && bad->segment_offset == record->segment_offset)
+            return; /* plan_bad_place() saves it */
+    }
+    struct repair_step *step = repair_plan(repair, WALRUS_REPAIR_BLOCK_DROPPED, file);
+    if (!step)
+        return;
+    step->shown.file_offset = record->segment_offset;
+    step->shown.file_bytes = record->bytes;
+    repair_set_topic(repair, step, node->record.name);
+    repair_note(step, "the pack of block %" PRIu64 " has lost its header and its trailer: saved with the report",
+                record->index);
+}
+
 static enum walrus_code restore(struct repair *repair, const struct marked_block *marked, struct walrus_error *error)
 {
     struct recovery *recovery = &repair->inspection->recovery;
     struct segment *segment = segment_set_find(&repair->inspection->log->segments, marked->record.segment_id);
     struct found_node *node = owner_of(recovery, marked);
+    if (node && block_with_index(node, marked->record.index))
+        return WALRUS_OK;
     const struct marked_block *next = block_behind(&recovery->mark, marked);
     bool mark_clean = repair->inspection->mark_clean;
     bool trimmed = node && was_trimmed(recovery, node, marked, next);
     if (!segment || !node || (trimmed && (next || mark_clean)) || is_taken(recovery, &marked->record))
         return WALRUS_OK;
+    if (marked->record.plain_bytes != 0) {
+        if (!trimmed)
+            plan_lost_pack(repair, node, &marked->record);
+        return WALRUS_OK;
+    }
     struct found_block block = recovery_block_of_mark(segment, &marked->record, marked->framing);
     block.marked = false;                          /* its header will stand there */
     block.durable_sequence = block.first_sequence; /* the mark's topic ends behind it, and all of that was durable */
@@ -154,6 +190,26 @@ static enum walrus_code restore(struct repair *repair, const struct marked_block
         return WALRUS_OK; /* the file was cut off before it */
     plan_header(repair, node, &block);
     return recovery_add_block(recovery, node, &block, error);
+}
+
+void repair_plan_twin_headers(struct repair *repair)
+{
+    const struct recovery *recovery = &repair->inspection->recovery;
+    for (size_t i = 0; repair->uses_packs && i < recovery->mark.block_count; i++) {
+        const struct marked_block *marked = &recovery->mark.blocks[i];
+        struct segment *segment = segment_set_find(&repair->inspection->log->segments, marked->record.segment_id);
+        const struct found_node *node = marked->record.plain_bytes == 0 ? owner_of(recovery, marked) : NULL;
+        const struct found_block *pack = node && segment ? block_with_index(node, marked->record.index) : NULL;
+        if (!pack || !pack->is_pack || pack->seed != marked->record.seed || is_taken(recovery, &marked->record))
+            continue;
+        const struct found_cursor *head = recovery_cursor_of(node, CURSOR_GROUP_RETAINED);
+        struct found_block plain = recovery_block_of_mark(segment, &marked->record, marked->framing);
+        plain.durable_sequence = plain.first_sequence;
+        if ((!head || head->record.sequence < pack->end_sequence) &&
+            (pack->lacks_header || !repair_pack_is_whole(repair, pack)) &&
+            repair_count_entries(repair, &plain, UINT64_MAX) > 0)
+            plan_header(repair, node, &plain);
+    }
 }
 
 /* ---- headers with one wrong bit ---- */
@@ -214,9 +270,10 @@ static bool is_restored(const struct repair *repair, const char *file, uint64_t 
 static void plan_file_header(struct repair *repair, const char *file, uint64_t segment_id)
 {
     uint8_t bytes[FILE_HEADER_BYTES];
+    uint32_t features = repair_segment_features(repair, repair->inspection->log->log_id, segment_id);
     file_header_encode(&(struct file_header){.kind = FILE_SEGMENT,
                                              .compatible = FORMAT_COMPATIBLE,
-                                             .incompatible = FORMAT_INCOMPATIBLE,
+                                             .incompatible = features,
                                              .log_id = repair->inspection->log->log_id,
                                              .file_id = segment_id,
                                              .created_ns = clock_realtime_ns()},
@@ -264,7 +321,12 @@ enum walrus_code repair_plan_blocks(struct repair *repair, struct walrus_error *
     }
     for (size_t i = 0; code == WALRUS_OK && i < recovery->mark.block_count; i++)
         code = restore(repair, &recovery->mark.blocks[i], error);
-    for (size_t i = 0; code == WALRUS_OK && i < recovery->bad_place_count; i++)
-        plan_bad_place(repair, &recovery->bad_places[i]);
     return code;
+}
+
+void repair_plan_bad_places(struct repair *repair)
+{
+    const struct recovery *recovery = &repair->inspection->recovery;
+    for (size_t i = 0; i < recovery->bad_place_count; i++)
+        plan_bad_place(repair, &recovery->bad_places[i]);
 }

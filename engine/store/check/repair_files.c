@@ -100,7 +100,6 @@ static bool header_of(struct repair *repair, const char *name, struct file_heade
 /* The log id in the first valid block header of a segment file. 0: there is none near its start. */
 static uint64_t log_id_by_blocks(struct repair *repair, const char *name)
 {
-    uint8_t bytes[BLOCK_HEADER_MAX];
     struct block_header block;
     struct io_file *file = NULL;
     uint64_t id, log_id = 0;
@@ -108,9 +107,10 @@ static uint64_t log_id_by_blocks(struct repair *repair, const char *name)
         !repair_could(repair, repair->io->ops->open(repair->io, name, IO_READ_ONLY, &file), name))
         return 0;
     for (uint64_t i = 0, at = SEGMENT_FIRST_BLOCK; log_id == 0 && i < FIRST_BLOCKS; i++, at += BLOCK_ALIGNMENT) {
-        if (!repair_could(repair, io_read_padded(file, bytes, sizeof(bytes), at), name))
+        int found = which_log_block_at(file, at, &block);
+        if (!repair_could(repair, found, name))
             break;
-        if (block_header_decode(bytes, sizeof(bytes), &block) && block.segment_offset == at)
+        if (found)
             log_id = block.log_id;
     }
     file->ops->close(file);
@@ -138,14 +138,24 @@ static uint64_t find_log_id(struct repair *repair, const struct listed *listed)
     return which_log_of_most(ids, count);
 }
 
+uint32_t repair_segment_features(struct repair *repair, uint64_t log_id, uint64_t segment_id)
+{
+    char name[SEGMENT_NAME_BYTES];
+    segment_name(segment_id, name);
+    int has_packs = which_log_has_packs(repair->io, name, log_id);
+    return FORMAT_INCOMPATIBLE | (repair_could(repair, has_packs, name) && has_packs ? FORMAT_PACKS : 0);
+}
+
 /* A catalogue keeps its date where the clean mark knows it: so the mark still tells what was in it. */
 static void encode_header(struct repair *repair, enum file_kind kind, uint64_t log_id, uint64_t file_id,
                           uint8_t bytes[FILE_HEADER_BYTES])
 {
     struct mark_summary said;
     bool known = kind == FILE_CATALOG && recovery_peek_mark(repair->io, &said) && said.catalog_created_ns > 0;
-    /* What the log needs is not known yet. The repair's end may drop FORMAT_METADATA, and an open the others. */
+    /* What the log needs is not known yet. The repair's end, or an open, drops the features that it does not use. */
     uint32_t features = kind == FILE_CATALOG ? FORMAT_KNOWN : FORMAT_INCOMPATIBLE;
+    if (kind == FILE_SEGMENT)
+        features = repair_segment_features(repair, log_id, file_id);
     repair->guesses_features |= kind == FILE_CATALOG;
     file_header_encode(&(struct file_header){.kind = kind,
                                              .compatible = FORMAT_COMPATIBLE,
@@ -225,19 +235,17 @@ static int number_by_blocks(struct io_file *file, uint64_t size, uint64_t places
 {
     int rc = 0;
     *number = 0;
-    uint8_t bytes[BLOCK_HEADER_MAX];
     struct block_header block;
-    for (uint64_t i = 0, at = SEGMENT_FIRST_BLOCK; rc == 0 && i < places && at < size;
+    for (uint64_t i = 0, at = SEGMENT_FIRST_BLOCK; rc >= 0 && i < places && at < size;
          i++, at += BLOCK_ALIGNMENT) {
-        rc = io_read_padded(file, bytes, sizeof(bytes), at);
-        if (rc == 0 && block_header_decode(bytes, sizeof(bytes), &block) && block.log_id == log_id &&
-            block.segment_offset == at) {
+        rc = which_log_block_at(file, at, &block);
+        if (rc > 0 && block.log_id == log_id) {
             *number = block.segment_id;
             if (*number == id)
                 break;
         }
     }
-    return rc;
+    return rc < 0 ? rc : 0;
 }
 
 static bool has_records(const uint8_t *bytes, uint64_t size, uint64_t log_id)
@@ -333,11 +341,8 @@ static void plan_wrong_header(struct repair *repair, const char *name, uint64_t 
     if (header.log_id == log_id && strcmp(said, name) == 0)
         return;
     struct repair_step *step = repair_plan(repair, WALRUS_REPAIR_FILE_HEADER, name);
-    encode_header(repair,
-                  is_segment                        ? FILE_SEGMENT
-                  : strcmp(name, CATALOG_NAME) == 0 ? FILE_CATALOG
-                                                    : FILE_CURSORS,
-                  log_id, id, bytes);
+    enum file_kind kind = strcmp(name, CATALOG_NAME) == 0 ? FILE_CATALOG : FILE_CURSORS;
+    encode_header(repair, is_segment ? FILE_SEGMENT : kind, log_id, id, bytes);
     if (!step)
         return;
     step->shown.file_bytes = sizeof(bytes);

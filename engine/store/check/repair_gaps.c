@@ -18,6 +18,7 @@ struct gap_walk {
     struct block_scan scan;
     char file[SEGMENT_NAME_BYTES];
     const struct found_block *block;
+    struct block_map map; /* of that block */
     uint64_t sequence; /* of the entry that is expected */
     uint64_t offset;
     uint64_t lost_part_offset; /* behind the last entry before node->lost_part_end that the walk has met */
@@ -46,8 +47,11 @@ static void plan_gap(struct gap_walk *walk, uint64_t place, uint64_t bytes, uint
     struct repair_step *step = repair_plan(walk->repair, WALRUS_REPAIR_ENTRIES_GONE, walk->file);
     if (!step)
         return;
-    step->shown.file_offset = walk->block ? walk->block->segment_offset + place : 0;
-    step->shown.file_bytes = bytes;
+    if (walk->block) {
+        struct file_extent extent = block_map_extent(&walk->map, place, bytes);
+        step->shown.file_offset = extent.offset;
+        step->shown.file_bytes = extent.bytes;
+    }
     step->shown.first_sequence = gap.first_sequence;
     step->shown.next_sequence = gap.next_sequence;
     repair_set_topic(walk->repair, step, node->record.name);
@@ -126,6 +130,34 @@ static int step_over(struct gap_walk *walk, size_t i, uint64_t limit, uint64_t *
     return found;
 }
 
+/*
+ * No valid record stands at this place of a pack. 1: a frame is bad, and *place is after it; 0: the pack's records end
+ * here; below 0: negated errno.
+ */
+static int step_over_frames(struct gap_walk *walk, uint64_t *place)
+{
+    const struct found_block *block = walk->block;
+    const struct expected_record expected = {*place, (uint32_t)(walk->sequence - block->first_sequence),
+                                             walk->offset - block->first_offset};
+    struct record_header header;
+    uint64_t next = 0;
+    int rc = block_scan_is_zero(&walk->scan, *place);
+    if (rc != 0)
+        return rc < 0 ? rc : 0;
+    int found = block_scan_search_behind(&walk->scan, &expected, expected.index, &next, &header);
+    if (found < 0)
+        return found;
+    next = found ? next : block->bytes;
+    uint64_t sequence = found ? block->first_sequence + header.index : max_u64(block->end_sequence, walk->sequence);
+    uint64_t offset = found ? block->first_offset + header.stream_offset : block->end_offset;
+    if (!pack_is_spent(walk->node, block))
+        plan_gap(walk, *place, next - *place, sequence, offset, "in a damaged part of a pack");
+    walk->sequence = sequence;
+    walk->offset = offset;
+    *place = next;
+    return 1;
+}
+
 static int walk_block(struct gap_walk *walk, size_t i)
 {
     const struct found_node *node = walk->node;
@@ -135,6 +167,10 @@ static int walk_block(struct gap_walk *walk, size_t i)
     struct record_header header;
     walk->block = block;
     segment_name(block->segment->id, walk->file);
+    block_map_free(&walk->map);
+    int loaded = block_map_load(&walk->map, block, walk->repair->inspection->log->log_id);
+    if (loaded < 0)
+        return loaded;
     if (block->first_sequence > walk->sequence)
         plan_gap(walk, 0, 0, block->first_sequence, block->first_offset, "their block is lost");
     walk->sequence = block->first_sequence;
@@ -148,6 +184,11 @@ static int walk_block(struct gap_walk *walk, size_t i)
             return rc;
         if (rc > 0 && block->first_sequence + header.index != walk->sequence)
             rc = 0;
+        int stepped = rc == 0 && block->is_pack ? step_over_frames(walk, &place) : 0;
+        if (stepped < 0)
+            return stepped;
+        if (stepped)
+            continue;
         if (rc > 0 && header.kind == RECORD_ENTRY && walk->sequence >= limit)
             rc = 0;
         if (rc == 0 && walk->sequence >= limit) {
@@ -162,7 +203,7 @@ static int walk_block(struct gap_walk *walk, size_t i)
                 plan_gap(walk, place, 0, walk->sequence, walk->offset, "the last batch is kept without it");
             return 0;
         }
-        if (rc == 0 && is_behind_end(walk, i, place) && walk->sequence >= node->horizon) {
+        if (rc == 0 && !block->is_pack && is_behind_end(walk, i, place) && walk->sequence >= node->horizon) {
             plan_clear(walk, place);
             return 0;
         }
@@ -188,6 +229,9 @@ static void plan_lost_end(struct gap_walk *walk)
     const struct found_node *node = walk->node;
     const struct found_cursor *farthest = recovery_farthest_cursor(node);
     struct walrus_position end = recovery_end(node);
+    struct walrus_position packed = recovery_packed_end(node);
+    if (packed.sequence > end.sequence && walk->sequence >= packed.sequence)
+        end = packed; /* step_over_frames() has given up the end of the last pack */
     walk->sequence = end.sequence;
     walk->offset = end.offset;
     uint64_t to = end.sequence, to_offset = end.offset;
@@ -196,6 +240,11 @@ static void plan_lost_end(struct gap_walk *walk)
         to = node->gaps.items[node->gaps.count - 1].next_sequence;
         to_offset = node->gaps.items[node->gaps.count - 1].next_offset;
         why = "missing, and later entries are gone too";
+    }
+    if (packed.sequence > to) {
+        to = packed.sequence;
+        to_offset = max_u64(to_offset, packed.offset);
+        why = "missing, although a pack had them";
     }
     if (farthest && farthest->record.sequence > to) {
         to = farthest->record.sequence;
@@ -224,6 +273,7 @@ static enum walrus_code plan_for(struct repair *repair, struct found_node *node,
     bool has_blocks = node->topic && !node->end.empty;
     for (size_t i = 0; rc == 0 && !walk.done && has_blocks && i <= node->end.walked.block; i++)
         rc = walk_block(&walk, i);
+    block_map_free(&walk.map);
     if (rc < 0)
         return error_system(error, rc, "read %s", walk.file);
     walk.block = NULL;

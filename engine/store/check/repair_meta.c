@@ -58,6 +58,33 @@ static void plan_retention(struct repair *repair)
     }
 }
 
+static bool has_packs(const struct recovery *recovery)
+{
+    for (const struct found_node *node = recovery->nodes.first; node; node = node->next) {
+        for (size_t i = 0; i < node->block_count + node->aside_count; i++) {
+            if (node->blocks[i].is_pack)
+                return true;
+        }
+    }
+    return false;
+}
+
+/* Only a log that had compression on has packs. */
+static void plan_compression(struct repair *repair)
+{
+    const struct recovery *recovery = &repair->inspection->recovery;
+    if (atomic_load(&recovery->log->packer.setting) != WALRUS_COMPRESSION_UNSET || !has_packs(recovery))
+        return;
+    struct repair_step *step = repair_plan(repair, WALRUS_REPAIR_CATALOG, CATALOG_NAME);
+    if (step)
+        repair_note(step, "the compression setting is lost: turned on, because the log has packs");
+    repair_add_record(repair, &(struct catalog_record){.type = CATALOG_LOG_CHANGED,
+                                                       .retention_mode = (uint8_t)recovery->stored_retention.mode,
+                                                       .retention_limit = recovery->stored_retention.limit,
+                                                       .compression = WALRUS_COMPRESSION_ON,
+                                                       .time_ns = clock_realtime_ns()});
+}
+
 static void plan_catalog_gap(struct repair *repair, uint64_t from, uint64_t to, const char *why)
 {
     struct repair_step *step = repair_plan(repair, WALRUS_REPAIR_CATALOG, CATALOG_NAME);
@@ -126,7 +153,10 @@ enum walrus_code repair_plan_catalog(struct repair *repair, struct walrus_error 
             retention_lost = true;
         }
         last = taken > 0 ? max_u64(last, record.number) : last;
-        gap = taken > 0 ? 0 : gap ? gap : at;
+        if (taken > 0)
+            gap = 0;
+        else if (gap == 0)
+            gap = at;
         at += taken > 0 ? taken : 8;
     }
     free(bytes);
@@ -136,6 +166,8 @@ enum walrus_code repair_plan_catalog(struct repair *repair, struct walrus_error 
                          "the catalog does not match the clean mark, so settings may be lost" KEEPS_ALL);
         retention_lost = true;
     }
+    if ((retention_lost || repair->guesses_features) && code == WALRUS_OK)
+        plan_compression(repair);
     if (retention_lost && code == WALRUS_OK)
         plan_retention(repair);
     if (code == WALRUS_OK)
@@ -190,10 +222,11 @@ static uint8_t *gather_records(struct repair *repair, const uint8_t *old, uint64
     struct file_header before = {0};
     if (old_size >= FILE_HEADER_BYTES)
         (void)file_header_decode(old, FILE_CATALOG, &before);
-    uint32_t unlinked = repair->inspection->recovery.has_unlinks ? FORMAT_UNLINKED : 0;
+    const struct recovery *recovery = &repair->inspection->recovery;
+    uint32_t needed = (recovery->has_unlinks ? FORMAT_UNLINKED : 0) | (has_packs(recovery) ? FORMAT_PACKS : 0);
     file_header_encode(&(struct file_header){.kind = FILE_CATALOG,
                                              .compatible = FORMAT_COMPATIBLE,
-                                             .incompatible = FORMAT_INCOMPATIBLE | before.incompatible | unlinked,
+                                             .incompatible = FORMAT_INCOMPATIBLE | before.incompatible | needed,
                                              .log_id = log_id,
                                              .created_ns = clock_realtime_ns()},
                        bytes);

@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "format/pack_index.h"
 #include "store/files/cursor_file.h"
 #include "store/files/segment_set.h"
 
@@ -19,6 +20,36 @@ int which_log_header(struct io *io, const char *name, struct file_header *header
     for (enum file_kind kind = FILE_CATALOG; rc == 0 && !*known && kind <= FILE_MARK; kind++)
         *known = file_header_decode(bytes, kind, header) != FILE_HEADER_INVALID;
     return rc;
+}
+
+int which_log_block_at(struct io_file *file, uint64_t at, struct block_header *header)
+{
+    uint8_t page[BLOCK_ALIGNMENT];
+    int rc = io_read_padded(file, page, sizeof(page), at);
+    if (rc < 0)
+        return rc;
+    if (block_header_decode(page, sizeof(page), header) && header->segment_offset == at)
+        return 1;
+    return pack_trailer_decode(page, header) && header->segment_offset + header->block_bytes == at + sizeof(page);
+}
+
+int which_log_has_packs(struct io *io, const char *name, uint64_t log_id)
+{
+    struct io_file *file = NULL;
+    struct block_header header;
+    uint64_t size = 0, id = 0;
+    int rc = io->ops->open(io, name, IO_READ_ONLY, &file);
+    if (rc < 0)
+        return rc;
+    (void)segment_name_parse(name, &id);
+    rc = file->ops->size(file, &size);
+    for (uint64_t at = SEGMENT_FIRST_BLOCK; rc == 0 && at < size; at += BLOCK_ALIGNMENT) {
+        rc = which_log_block_at(file, at, &header);
+        if (rc > 0 && (header.log_id != log_id || header.segment_id != id))
+            rc = 0;
+    }
+    file->ops->close(file);
+    return rc > 0 ? block_header_is_pack(&header) : rc;
 }
 
 uint64_t which_log_of_most(const uint64_t *ids, size_t count)

@@ -6,6 +6,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "format/block_header.h"
 #include "format/file_header.h"
 #include "io/io.h"
 
@@ -13,6 +14,12 @@
 
 /* What the file's header says, whatever kind it is of; *known: whether it has one. Or a negated errno. */
 int which_log_header(struct io *io, const char *name, struct file_header *header, bool *known);
+
+/* Whether the page at `at` begins a block or ends a pack, by a header that names that place: 1, 0 or a negated errno. */
+int which_log_block_at(struct io_file *file, uint64_t at, struct block_header *header);
+
+/* Whether the first block of the log in a segment file is a pack, as all its blocks then are: 1, 0 or a negated errno. */
+int which_log_has_packs(struct io *io, const char *name, uint64_t log_id);
 
 /* The id that most have; 0: there is none. */
 uint64_t which_log_of_most(const uint64_t *ids, size_t count);

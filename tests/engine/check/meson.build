@@ -1,4 +1,5 @@
 on_memory += {
   'check_places': files('test_check_places.c'),
   'repair': files('test_repair.c'),
+  'repair_packs': files('test_repair_packs.c'),
 }
