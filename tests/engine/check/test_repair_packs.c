@@ -391,6 +391,56 @@ static void a_pack_that_is_lost_keeps_its_sequences(void **state)
     assert_lost(first, ENTRIES);
 }
 
+static uint64_t count_readable(struct temp_log *temp, const char *name)
+{
+    bool there[2];
+    struct walrus_topic *topic = open_topic(temp, name, WALRUS_FRAMING_WRITE, WALRUS_SYNC_INHERIT);
+    assert_int_equal(info_of(topic).next_sequence, 1);
+    read_keyed(topic, there, 2);
+    walrus_topic_close(topic);
+    return there[0];
+}
+
+/* After a large entry, the mark has a frame of its own. The pack proves the batch without it. */
+static void a_batch_over_two_topics_needs_no_mark_in_a_pack(void **state)
+{
+    struct temp_log *temp = *state;
+    struct walrus_packing packing = {0};
+    uint8_t small[100];
+    sample = (struct sample){.temp = temp};
+    temp_log_open(temp);
+    walrus_compression_set_delay(temp->log, NEVER_MS);
+    OK(walrus_compression_set(temp->log, true, &failure));
+    memset(large_payload, 0, LARGE_BYTES);
+    payload_fill(small, sizeof(small), 0);
+    const struct walrus_batch_entry batch[] = {
+        {open_topic(temp, "t", WALRUS_FRAMING_WRITE, WALRUS_SYNC_INHERIT), large_payload, LARGE_BYTES},
+        {open_topic(temp, "other", WALRUS_FRAMING_WRITE, WALRUS_SYNC_INHERIT), small, sizeof(small)}};
+    OK(walrus_append_batch_topics(temp->log, batch, 2, 0, NULL, &failure));
+    while (!packing.complete)
+        OK(walrus_compress_step(temp->log, batch[0].topic, &packing, &failure));
+    walrus_topic_close(batch[0].topic);
+    walrus_topic_close(batch[1].topic);
+    temp_log_close(temp);
+    file_remove(temp, "mark");
+
+    check_log(temp, &checked);
+    size_t i = checked.count - 1; /* the file for packs is the newest */
+    assert_int_equal(checked.items[i].kind, WALRUS_ITEM_MARK);
+    const struct walrus_item mark = checked.items[i];
+    snprintf(sample.file, sizeof(sample.file), "%s", mark.file);
+    wipe(sample.file, mark.file_offset, 16);
+    assert_int_equal(only_damage().file_offset, mark.file_offset);
+    assert_int_equal(checked.summary.entries, 2);
+    (void)repair_log(temp);
+    assert_int_equal(count_damage(), 0);
+    assert_int_equal(checked.summary.entries, 2);
+    temp_log_open(temp);
+    assert_int_equal(log_info_of(temp).recovered_damages, 0);
+    assert_int_equal(count_readable(temp, "other"), 1);
+    temp_log_close(temp);
+}
+
 /* ---- twins ---- */
 
 static void spoil_plain_entry(uint32_t frame)
@@ -433,10 +483,15 @@ static void twins_complete_each_other(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        PACK_TEST(entries_are_shown_at_their_frames),       PACK_TEST(what_a_crash_leaves_is_clean),
-        PACK_TEST(a_flipped_bit_is_found_and_written_back), PACK_TEST(each_end_of_a_pack_restores_the_other),
-        PACK_TEST(a_new_catalog_keeps_compression),         PACK_TEST(a_bad_frame_costs_exactly_its_entries),
-        PACK_TEST(a_pack_that_is_lost_keeps_its_sequences), PACK_TEST(twins_complete_each_other),
+        PACK_TEST(entries_are_shown_at_their_frames),
+        PACK_TEST(what_a_crash_leaves_is_clean),
+        PACK_TEST(a_flipped_bit_is_found_and_written_back),
+        PACK_TEST(each_end_of_a_pack_restores_the_other),
+        PACK_TEST(a_new_catalog_keeps_compression),
+        PACK_TEST(a_bad_frame_costs_exactly_its_entries),
+        PACK_TEST(a_pack_that_is_lost_keeps_its_sequences),
+        PACK_TEST(a_batch_over_two_topics_needs_no_mark_in_a_pack),
+        PACK_TEST(twins_complete_each_other),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
