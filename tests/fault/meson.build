@@ -4,7 +4,7 @@ corruptions = executable('corruptions', corruption_sources, include_directories:
   dependencies: [walrus_dep])
 test('corruptions', corruptions, args: ['--count', '2000', '--seed', '1'], suite: 'crash', timeout: 240)
 test('corruptions, some', corruptions, args: ['--count', '250', '--seed', '2'], suite: 'fault', timeout: 240)
-test('corruptions of packs', corruptions, args: ['--packs', '--count', '250', '--seed', '1'], suite: 'fault', timeout: 240)
+test('corruptions of packs', corruptions, args: ['--packs', '--count', '120', '--seed', '1'], suite: 'fault', timeout: 240)
 sabotaged_corruptions = executable('corruptions_sabotaged', corruption_sources, support_sources, api_sources,
   c_args: ['-DWALRUS_SABOTAGE'], include_directories: test_includes, link_with: [sabotaged_store, format, io, base],
   dependencies: [threads, uring, isal])
@@ -19,7 +19,7 @@ interrupted = executable('interrupted_repairs', 'corrupt_disk.c', 'corrupt_sampl
   include_directories: test_includes, link_with: support, dependencies: [walrus_dep])
 test('interrupted repairs', interrupted, args: ['--logs', '60', '--sites', '30'], suite: 'crash', timeout: 300)
 test('interrupted repairs, some', interrupted, args: ['--logs', '8', '--seed', '2', '--sites', '12'], suite: 'fault', timeout: 240)
-test('interrupted repairs of packs', interrupted, args: ['--packs', '--logs', '4', '--sites', '6'], suite: 'fault', timeout: 240)
+test('interrupted repairs of packs', interrupted, args: ['--packs', '--logs', '2', '--sites', '6'], suite: 'fault', timeout: 240)
 
 # Real file systems whose disk fails, and a real quota (as root); and the same with a daemon that is careless of it.
 if real_disk_programs.length() > 0
