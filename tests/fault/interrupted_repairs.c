@@ -2,7 +2,9 @@
  * interrupted_repairs.c - repairs of damaged logs that fail or are cut off at each of their disk operations: the next
  * one comes to what an undisturbed one comes to.
  *
- *   interrupted_repairs [--logs N] [--seed S] [--sites N] [--packs]     N of --sites: of each log's operations, about so many
+ *   interrupted_repairs [--logs N] [--seed S] [--sites N] [--packs]
+ *
+ * --sites: about so many of each log's operations are tried. --packs: the logs have packs.
  *
  * A repair of each log
  *  - has each disk operation fail, once and from there on, with EIO and with ENOSPC;

@@ -202,8 +202,9 @@ const struct command cmd_check = {
     .parse = parse,
     .doc = "Verifies the checksum of every header, record and entry. The log must not be mounted or in use. Nothing is "
            "changed without --repair. The exit code is 0 if the log is clean and 65 if it is damaged.\vEach finding is "
-           "one line: the problem, the kind of item, its file and byte offset, and its topic and sequence. In a compressed "
-           "log, one wrong bit or a damaged header of a pack is reported too, but loses no entry.\n\n--repair "
+           "one line: the problem, the kind of item, its file and byte offset, and its topic and sequence. In a "
+           "compressed log, one wrong bit or a damaged header of a pack is reported too, but loses no "
+           "entry.\n\n--repair "
            "prints one line per step and then checks the result. Lost entries keep their sequence numbers, and readers "
            "skip them. The files repair-N.report and repair-N.bytes in the data directory hold what was "
            "dropped.\n--json prints one object of type item per finding and one of type summary. With --repair, "

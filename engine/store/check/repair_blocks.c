@@ -137,7 +137,7 @@ static const struct marked_block *block_behind(const struct recovery_mark *mark,
     return next;
 }
 
-/* The mark has too little to rebuild a pack's header and index. The next open may free the rest, so the report saves it. */
+/* The mark cannot rebuild a pack's header. The next open may free the rest of the pack, so the report saves it. */
 static void plan_lost_pack(struct repair *repair, const struct found_node *node, const struct mark_block *record)
 {
     char file[SEGMENT_NAME_BYTES];

@@ -18,7 +18,7 @@ int which_log_header(struct io *io, const char *name, struct file_header *header
 /* Whether the page at `at` begins a block or ends a pack, by a header that names that place: 1, 0 or a negated errno. */
 int which_log_block_at(struct io_file *file, uint64_t at, struct block_header *header);
 
-/* Whether the first block of the log in a segment file is a pack, as all its blocks then are: 1, 0 or a negated errno. */
+/* Whether a segment file has packs, judged by its first block of this log: 1, 0 or a negated errno. */
 int which_log_has_packs(struct io *io, const char *name, uint64_t log_id);
 
 /* The id that most have; 0: there is none. */
