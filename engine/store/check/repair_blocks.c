@@ -27,7 +27,7 @@ static enum walrus_code no_memory(struct walrus_error *error)
 static bool overlaps(const struct found_block *block, const struct mark_block *record)
 {
     return block->segment->id == record->segment_id && block->segment_offset < record->segment_offset + record->bytes &&
-           record->segment_offset < block->segment_offset + block->bytes;
+           record->segment_offset < block->segment_offset + block->disk_bytes;
 }
 
 /* Whether the place is taken by a block that was found. */
