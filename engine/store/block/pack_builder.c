@@ -64,6 +64,7 @@ struct cutter {
     uint32_t entry_count;
     struct expected_record next; /* the first record that was not verified yet */
     struct pack_frame frame;     /* the last one that was cut */
+    bool is_in_batch;            /* the last verified record is an entry that waits for its mark */
 };
 
 static void begin_cutting(struct pack_builder *builder, struct cutter *cutter)
@@ -108,6 +109,7 @@ static int take_records(struct cutter *cutter, uint32_t most)
             frame->time_ns = header.time_ns;
             frame->starts_entry = header.kind == RECORD_ENTRY;
         }
+        cutter->is_in_batch = header.kind == RECORD_ENTRY && (header.flags & RECORD_IN_BATCH) != 0;
         cutter->next = block_scan_behind(&cutter->scan, cutter->next.place, &header);
     }
     return rc < 0 ? rc : 0;
@@ -215,6 +217,12 @@ static int describe_pack(struct pack_builder *builder, const struct cutter *cutt
     return PACK_READY;
 }
 
+/* 1: the last batch has its mark, or goes on in the next block; 0: the mark is damaged; below 0: negated errno. */
+static int ends_soundly(struct cutter *cutter)
+{
+    return cutter->is_in_batch ? block_scan_is_zero(&cutter->scan, cutter->next.place) : 1;
+}
+
 static int encode_frames(struct pack_builder *builder)
 {
     struct cutter cutter;
@@ -226,9 +234,11 @@ static int encode_frames(struct pack_builder *builder)
         if (rc < 0)
             break;
     }
+    if (rc == 0 && cutter.next.index == cutter.entry_count)
+        rc = ends_soundly(&cutter);
     if (rc < 0)
         return rc;
-    return cutter.next.index == cutter.entry_count ? describe_pack(builder, &cutter, count) : PACK_UNSOUND;
+    return rc > 0 ? describe_pack(builder, &cutter, count) : PACK_UNSOUND;
 }
 
 int pack_builder_encode(struct pack_builder *builder, const struct pack_source *source)

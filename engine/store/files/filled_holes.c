@@ -31,6 +31,25 @@ void filled_holes_note_block(struct segment *segment, uint64_t segment_offset, u
     segment->live_bytes += bytes;
 }
 
+bool filled_holes_has_no_block_at(const struct segment *segment, uint64_t offset)
+{
+    const struct found_space *found = &segment->found;
+    size_t low = 0;
+    size_t high = found->hole_count;
+
+    while (low < high) {
+        size_t middle = low + (high - low) / 2;
+
+        if (found->holes[middle].end <= offset)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    if (low < found->hole_count)
+        return found->holes[low].from <= offset;
+    return offset >= max_u64(found->end, SEGMENT_FIRST_BLOCK);
+}
+
 static int punch(struct io_file *file, uint64_t from, uint64_t end)
 {
     return from < end ? file->ops->unreserve(file, from, end - from) : 0;

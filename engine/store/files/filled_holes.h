@@ -13,6 +13,9 @@
 /* For recovery, which finds the blocks of a file from front to back. */
 void filled_holes_note_block(struct segment *segment, uint64_t segment_offset, uint64_t bytes);
 
+/* For recovery, once it has found all blocks. */
+bool filled_holes_has_no_block_at(const struct segment *segment, uint64_t offset);
+
 /* Call it once, after recovery and before any other thread may change the log. The next open repeats what fails. */
 void filled_holes_free(struct segment_set *set);
 

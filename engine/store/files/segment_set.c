@@ -409,6 +409,21 @@ bool segment_set_release_run(struct segment_set *set, struct segment *segment, u
     return true;
 }
 
+/* Punches past the end of the file, which the lock keeps from getting a block meanwhile. */
+void segment_set_try_punching(struct segment_set *set, struct segment *segment)
+{
+    struct io_file *file = segment->file;
+    uint64_t size = 0;
+    pthread_mutex_lock(&set->lock);
+    if (!set->has_tried_punching && file->ops->size(file, &size) == 0) {
+        uint64_t end = round_up(max_u64(size, max_u64(segment->used_end, segment->reserved_end)), BLOCK_ALIGNMENT);
+        if (file->ops->unreserve(file, end, BLOCK_ALIGNMENT) == -EOPNOTSUPP)
+            atomic_store(&set->cannot_punch, true);
+        set->has_tried_punching = true;
+    }
+    pthread_mutex_unlock(&set->lock);
+}
+
 /* The first segment with an id above `id`; NULL: none. By id and not by place: segments leave the list meanwhile. */
 static struct segment *next_segment_locked(const struct segment_set *set, uint64_t id)
 {

@@ -88,7 +88,7 @@ struct segment_set {
     struct sync_figures *figures; /* of the log */
     struct journal *journal;      /* of the log; NULL: none */
     _Atomic bool keeps_blocks;    /* no block is cleared any more: see walrus_point_preserve() */
-    _Atomic bool cannot_punch;    /* a block was cleared, and the file system has kept its space */
+    _Atomic bool cannot_punch;    /* the file system keeps the space of a block that is cleared */
     pthread_mutex_t lock;
     /* lock */
     struct segment **segments;       /* by growing id */
@@ -98,6 +98,7 @@ struct segment_set {
     size_t capacity;
     uint64_t next_id;
     uint64_t created; /* files, since the open */
+    bool has_tried_punching;
     struct segment *active[SEGMENT_LANES];
 };
 
@@ -135,6 +136,9 @@ bool segment_set_release(struct segment_set *set, struct segment *segment, uint6
 /* The same for adjacent blocks of `bytes` in all. */
 bool segment_set_release_run(struct segment_set *set, struct segment *segment, uint64_t segment_offset, uint64_t bytes,
                              uint64_t block_count);
+
+/* Sets cannot_punch without clearing a block. It asks the file system once. The caller holds a block of the segment. */
+void segment_set_try_punching(struct segment_set *set, struct segment *segment);
 
 /* Removes the files that have no block left and that no lane fills. Waits for syncs, but holds no lock meanwhile. One
  * caller at a time. False when a file could not be removed: to be tried again. */

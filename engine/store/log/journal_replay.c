@@ -5,8 +5,10 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "base/bytes.h"
 #include "base/error.h"
+#include "format/block_header.h"
 #include "store/files/journal.h"
 #include "store/files/sabotage.h"
 #include "store/files/segment_set.h"
@@ -25,6 +27,7 @@ struct replay {
     const struct journal_contents *contents;
     struct home *homes;
     size_t home_count;
+    struct replayed_pages *pages; /* may be NULL */
 };
 
 static int open_home(const struct replay *replay, struct home *home)
@@ -62,6 +65,21 @@ static int find_home(struct replay *replay, uint64_t segment_id, struct home **h
     return open_home(replay, *home);
 }
 
+static int note_zero_pages(struct replayed_pages *pages, struct io_file *file, const struct kept_range *range)
+{
+    uint8_t bytes[BLOCK_ALIGNMENT];
+    for (uint64_t at = range->offset / sizeof(bytes) * sizeof(bytes); at < range->offset + range->length;
+         at += sizeof(bytes)) {
+        /* The replay may mend a page that cannot be read. */
+        if (io_read_padded(file, bytes, sizeof(bytes), at) < 0 || !bytes_are_zero(bytes, sizeof(bytes)))
+            continue;
+        if (!ARRAY_RESERVE(&pages->items, &pages->capacity, pages->count + 1))
+            return -ENOMEM;
+        pages->items[pages->count++] = (struct replayed_page){range->segment_id, at};
+    }
+    return 0;
+}
+
 /* Also what the file seems to have: the cache may show what the disk does not have (after a failed sync). */
 static int put_range(struct replay *replay, const struct kept_range *range)
 {
@@ -73,6 +91,8 @@ static int put_range(struct replay *replay, const struct kept_range *range)
     rc = kept_range_applies(range, home->file, home->size);
     if (rc <= 0)
         return rc;
+    if (replay->pages && (rc = note_zero_pages(replay->pages, home->file, range)) < 0)
+        return rc;
     rc = io_full_write_bytes(home->file, range->bytes, range->length, range->offset);
     /* Only a block that was freed has no space. So a full disk can be opened. */
     if (io_lacks_room(rc) && (home->file->ops->next_data(home->file, range->offset, &data) == -ENXIO ||
@@ -81,9 +101,9 @@ static int put_range(struct replay *replay, const struct kept_range *range)
     return rc;
 }
 
-static int put_all(struct io *io, const struct journal_contents *contents)
+static int put_all(struct io *io, const struct journal_contents *contents, struct replayed_pages *pages)
 {
-    struct replay replay = {.io = io, .contents = contents};
+    struct replay replay = {.io = io, .contents = contents, .pages = pages};
     int rc = 0;
     for (size_t i = 0; rc == 0 && i < contents->range_count; i++)
         rc = put_range(&replay, &contents->ranges[i]);
@@ -139,13 +159,19 @@ static int take_away(struct io *io, bool damaged)
 
 enum walrus_code journal_replay(struct io *io, struct journal_damage *damage, bool *there, struct walrus_error *error)
 {
+    return journal_replay_noting(io, damage, there, NULL, error);
+}
+
+enum walrus_code journal_replay_noting(struct io *io, struct journal_damage *damage, bool *there,
+                                       struct replayed_pages *pages, struct walrus_error *error)
+{
     struct journal_contents contents = {0};
     int rc = journal_contents_read(io, &contents);
     bool holds_something = contents.byte_count > 0;
     *there = contents.there;
     *damage = contents.damage;
     if (rc == 0)
-        rc = put_all(io, &contents);
+        rc = put_all(io, &contents, pages);
     journal_contents_free(&contents);
     if (rc == 0 && holds_something && !SABOTAGED(journal_kept))
         rc = take_away(io, damage->what != NULL);

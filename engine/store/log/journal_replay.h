@@ -16,6 +16,22 @@
  */
 enum walrus_code journal_replay(struct io *io, struct journal_damage *damage, bool *there, struct walrus_error *error);
 
+struct replayed_page {
+    uint64_t segment_id;
+    uint64_t offset;
+};
+
+/* Pages that were zero before the replay wrote to them. The caller frees `items`. */
+struct replayed_pages {
+    struct replayed_page *items;
+    size_t count;
+    size_t capacity;
+};
+
+/* The same, and adds to `pages`. Those that turn out to be in no block belong to one that was freed. */
+enum walrus_code journal_replay_noting(struct io *io, struct journal_damage *damage, bool *there,
+                                       struct replayed_pages *pages, struct walrus_error *error);
+
 /* Has the file of this segment read as if that had been done. *file is replaced by one that closes it, too; on failure
  * (a negated errno) it is as it was. The contents must live as long. */
 int journal_overlay(const struct journal_contents *contents, uint64_t segment_id, struct io_file **file);

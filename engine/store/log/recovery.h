@@ -26,9 +26,9 @@
 #include "format/cursor_slot.h"
 #include "format/record_header.h"
 #include "store/block/block_scan.h"
-#include "store/log/journal_contents.h"
 #include "store/log/clean_mark.h"
 #include "store/log/found_mark.h"
+#include "store/log/journal_replay.h"
 #include "store/topic/topic_table.h"
 
 /* A block found on disk. */
@@ -259,6 +259,7 @@ struct recovery {
     struct walrus_retention stored_retention; /* of the log */
     struct recovery_mark mark;
     struct recovery_packs packs;
+    struct replayed_pages replayed;
     uint64_t unmarked_bytes;  /* of blocks that the clean mark does not name */
     struct found_part *parts; /* of all topics */
     size_t part_count;

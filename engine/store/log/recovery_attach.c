@@ -281,7 +281,8 @@ static void note_lost_headers(struct recovery *recovery, const struct found_node
 {
     for (size_t i = 0; i < node->block_count; i++) {
         const struct found_block *block = &node->blocks[i];
-        if (block->lacks_header && !block->segment->holds_damage)
+        bool is_retained = block->end_sequence > node->begin.sequence; /* else it may have been freed in part */
+        if (block->lacks_header && is_retained && !block->segment->holds_damage)
             recovery_note(recovery, &recovery->log->findings.damages,
                           "'%s': the header of a pack is lost at byte %" PRIu64 " of segment %" PRIu64,
                           node->topic->name, block->segment_offset, block->segment->id);

@@ -354,7 +354,7 @@ static enum walrus_code walk_segment(struct segment_walk *walk, struct walrus_er
         if (code != WALRUS_OK)
             return code;
     }
-    return note_remains(walk, walk->size) ? WALRUS_OK : no_memory(error);
+    return note_remains(walk, round_up(walk->size, BLOCK_ALIGNMENT)) ? WALRUS_OK : no_memory(error);
 }
 
 /* The blocks of a log that was closed: nothing else is in the file. */
@@ -500,6 +500,7 @@ static enum walrus_code open_segment(struct recovery *recovery, uint64_t id, str
         /* The blocks prove by themselves that they belong here. A file that a crash cut off at its birth has none, and
          * is not on record; nor must it come there. */
         segment->off_record = !opened->on_record && size <= SEGMENT_FIRST_BLOCK && file_header_is_torn(bytes);
+        segment->holds_packs = catalog_has(&log->catalog, FORMAT_PACKS);
         if (!segment->off_record)
             note_bad_place(recovery, segment, 0, "a damaged file header");
         else if (!recovery->read_only)

@@ -12,6 +12,8 @@
 #include "base/bytes.h"
 #include "base/error.h"
 #include "store/block/pack_view.h"
+#include "store/files/filled_holes.h"
+#include "store/files/sabotage.h"
 #include "store/log/recovery.h"
 
 struct found_view {
@@ -47,6 +49,7 @@ void recovery_free_packs(struct recovery *recovery)
     }
     free(recovery->packs.twins);
     free(recovery->packs.remains);
+    free(recovery->replayed.items);
 }
 
 /* ---- twins ---- */
@@ -141,8 +144,9 @@ static uint64_t end_of_twins(const struct recovery *recovery, const struct found
 }
 
 /*
- * Returns the number of the twin that counts, or a negated errno. That is the best one, unless it is damaged and another
- * is whole. A plain block is never given up for an unfinished pack, because it may have taken more entries since.
+ * Returns the number of the twin that counts, or a negated errno. That is the best one, unless it is damaged and
+ * another is whole. A plain block is never given up for an unfinished pack, because it may have taken more entries
+ * since.
  */
 static int choose_twin(struct recovery *recovery, const struct found_block *twins, size_t count, uint64_t end_sequence)
 {
@@ -190,7 +194,8 @@ static int resolve_twins(struct recovery *recovery, struct found_node *node)
         const struct found_block *next = end < node->block_count ? &blocks[end] : NULL;
         int chosen = 0;
         if (count > 1)
-            chosen = choose_twin(recovery, blocks + first, count, end_of_twins(recovery, node, blocks + first, count, next));
+            chosen =
+                choose_twin(recovery, blocks + first, count, end_of_twins(recovery, node, blocks + first, count, next));
         if (chosen < 0)
             return chosen;
         for (size_t i = 0; i < count; i++) {
@@ -244,16 +249,46 @@ bool recovery_note_remains(struct recovery *recovery, struct segment *segment, u
     return true;
 }
 
+/* Remains after a file's last block have closed the file. It counts as used then, so that it goes with its last block.
+ */
+static void free_remains(struct walrus_log *log, const struct pack_remains *remains)
+{
+    struct segment *segment = remains->segment;
+    if (!segment->file)
+        return;
+    if (segment->file->ops->punch(segment->file, remains->from, remains->to - remains->from) < 0) {
+        segment
+            ->live_blocks++; /* as for a block that cannot be cleared, no clean mark keeps the next open from trying */
+        return;
+    }
+    sync_point_note_write(&segment->sync);
+    if (segment->closed && segment->live_blocks == 0) {
+        segment->used_end = segment->reserved_end = max_u64(segment->used_end, SEGMENT_FIRST_BLOCK + BLOCK_ALIGNMENT);
+        janitor_note_files(&log->janitor);
+    }
+}
+
+/* The journal also holds bytes of blocks that were packed or trimmed since, and has just written them into holes. */
+static void free_replayed(struct recovery *recovery)
+{
+    for (size_t i = 0; i < recovery->replayed.count; i++) {
+        const struct replayed_page *page = &recovery->replayed.items[i];
+        struct segment *segment = segment_set_find(&recovery->log->segments, page->segment_id);
+        if (segment && filled_holes_has_no_block_at(segment, page->offset))
+            free_remains(recovery->log, &(struct pack_remains){segment, page->offset, page->offset + BLOCK_ALIGNMENT});
+    }
+}
+
 void recovery_free_twins(struct recovery *recovery)
 {
     const struct recovery_packs *packs = &recovery->packs;
+    if (SABOTAGED(twins_kept))
+        return;
     for (size_t i = 0; i < packs->twin_count; i++)
         (void)recovery_release_block(recovery, &packs->twins[i]);
-    /* After damage, the remains may be all that is left of some entries. */
-    for (size_t i = 0; i < packs->remains_count && recovery->log->findings.damages == 0; i++) {
-        const struct pack_remains *remains = &packs->remains[i];
-        struct io_file *file = remains->segment->file;
-        if (file && file->ops->punch(file, remains->from, remains->to - remains->from) >= 0)
-            sync_point_note_write(&remains->segment->sync);
-    }
+    if (recovery->log->findings.damages > 0)
+        return; /* the remains may be all that is left of some entries */
+    for (size_t i = 0; i < packs->remains_count; i++)
+        free_remains(recovery->log, &packs->remains[i]);
+    free_replayed(recovery);
 }

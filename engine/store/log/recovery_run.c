@@ -44,7 +44,7 @@ void recovery_note(struct recovery *recovery, uint64_t *counter, const char *for
 static enum walrus_code replay_journal(struct recovery *recovery, struct walrus_error *error)
 {
     struct journal_damage damage;
-    enum walrus_code code = journal_replay(recovery->log->io, &damage, &recovery->journal.there, error);
+    enum walrus_code code = journal_replay_noting(recovery->log->io, &damage, &recovery->journal.there, &recovery->replayed, error);
     if (damage.what)
         recovery_note(recovery, &recovery->log->findings.damages, "%s: damaged at %" PRIu64 ": %s", JOURNAL_NAME,
                       damage.at, damage.what);

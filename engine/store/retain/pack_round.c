@@ -6,6 +6,7 @@
 
 #include "base/array.h"
 #include "base/bytes.h"
+#include "store/files/sabotage.h"
 #include "store/retain/pack_encoder.h"
 #include "store/topic/sync.h"
 
@@ -25,14 +26,25 @@ struct pack_switch {
 
 enum walrus_code pack_round_check_log(struct walrus_log *log, struct walrus_error *error)
 {
-    if (!catalog_has(&log->catalog, FORMAT_PACKS)) /* a repair may have written a catalog without it */
-        return catalog_require(&log->catalog, FORMAT_PACKS, error);
     if (atomic_load(&log->syncs.any_failed))
         return error_set(error, WALRUS_E_REFUSED, 0, "an earlier sync failed; check the disk, then reopen the log");
     if (atomic_load(&log->segments.cannot_punch))
         return error_set(error, WALRUS_E_IO, EOPNOTSUPP,
                          "the file system cannot punch holes, so packing would free no space");
     return WALRUS_OK;
+}
+
+enum walrus_code pack_round_prepare(struct pack_round *round, const struct block *block, struct walrus_error *error)
+{
+    struct walrus_log *log = round->log;
+    if (round->is_prepared)
+        return WALRUS_OK;
+    segment_set_try_punching(&log->segments, block->segment);
+    enum walrus_code code = pack_round_check_log(log, error);
+    if (code == WALRUS_OK && !catalog_has(&log->catalog, FORMAT_PACKS)) /* a repair may have dropped the feature */
+        code = catalog_require(&log->catalog, FORMAT_PACKS, error);
+    round->is_prepared = code == WALRUS_OK;
+    return code;
 }
 
 bool pack_round_is_full(const struct pack_round *round)
@@ -51,7 +63,8 @@ static uint64_t usable_bytes(const struct walrus_log *log)
 
 bool pack_round_has_room(const struct walrus_log *log, const struct block *block)
 {
-    return usable_bytes(log) >= min_u64(block->disk_bytes, atomic_load(&block->end_place) + 2 * (uint64_t)BLOCK_ALIGNMENT);
+    return usable_bytes(log) >=
+           min_u64(block->disk_bytes, atomic_load(&block->end_place) + 2 * (uint64_t)BLOCK_ALIGNMENT);
 }
 
 /* ---- steps 1 and 2 ---- */
@@ -62,7 +75,7 @@ static enum walrus_code make_durable(struct walrus_topic *topic, uint64_t end_se
     pthread_mutex_lock(&topic->lock);
     bool is_durable = topic_durable_sequence_locked(topic) >= end_sequence;
     pthread_mutex_unlock(&topic->lock);
-    return is_durable ? WALRUS_OK : topic_sync_all(topic, error);
+    return is_durable || SABOTAGED(pack_before_data) ? WALRUS_OK : topic_sync_all(topic, error);
 }
 
 static int encode(struct pack_round *round, const struct block *block, uint64_t end_sequence)
@@ -182,7 +195,8 @@ static int write_headers(const struct pack_round *round)
     int rc = 0;
     for (size_t i = 0; rc == 0 && i < round->count; i++) {
         const struct block *pack = round->switches[i].pack;
-        rc = io_full_write_bytes(pack->segment->file, round->switches[i].header, pack->first_place, pack->segment_offset);
+        rc = io_full_write_bytes(pack->segment->file, round->switches[i].header, pack->first_place,
+                                 pack->segment_offset);
         sync_point_note_write(&pack->segment->sync);
     }
     return rc;
@@ -192,11 +206,13 @@ static int commit(const struct pack_round *round)
 {
     /* The record of a new segment file must be durable too, or its loss would go unnoticed. */
     int rc = round->count > 0 ? sync_point_wait_all(&round->log->catalog.sync) : 0;
-    if (rc == 0)
+    if (rc == 0 && !SABOTAGED(pack_header_early))
         rc = sync_packs(round);
     if (rc == 0)
         rc = write_headers(round);
-    return rc == 0 ? sync_packs(round) : rc;
+    if (rc == 0 && !SABOTAGED(pack_unsynced))
+        rc = sync_packs(round);
+    return rc;
 }
 
 enum walrus_code pack_round_finish(struct pack_round *round, struct walrus_error *error)

@@ -27,11 +27,15 @@ struct pack_round {
     struct pack_switch *switches;
     size_t count;
     size_t capacity;
+    bool is_prepared;
     bool is_short_of_space;
 };
 
 /* Whether packing can free space here at all. After a failed sync, the cache may show what the disk does not have. */
 enum walrus_code pack_round_check_log(struct walrus_log *log, struct walrus_error *error);
+
+/* Call it before the block is sealed. It finds out whether the file system can free the block. */
+enum walrus_code pack_round_prepare(struct pack_round *round, const struct block *block, struct walrus_error *error);
 
 bool pack_round_is_full(const struct pack_round *round);
 

@@ -30,10 +30,11 @@ static uint64_t tick_ns(const struct packer *packer)
 /* One look at a topic. */
 struct look {
     struct walrus_topic *topic;
-    uint64_t now_ns;        /* UINT64_MAX: every block is due */
-    uint64_t end_sequence;  /* blocks that begin here or later are left alone */
-    uint64_t next_index;    /* the blocks before this one have been dealt with */
-    uint64_t again_ns;      /* when the topic needs another look; UINT64_MAX: when it gets a block */
+    uint64_t now_ns;       /* UINT64_MAX: every block is due */
+    uint64_t end_sequence; /* blocks that begin here or later are left alone */
+    uint64_t next_index;   /* the blocks before this one have been dealt with */
+    uint64_t again_ns;     /* when the topic needs another look; UINT64_MAX: when it gets a block */
+    bool has_later_block;  /* end_sequence has kept the look from a block that waits */
 };
 
 /* When the topic's last block is due. A fixed time would cut a trickle of entries into packs of one entry each. */
@@ -60,7 +61,8 @@ static uint64_t due_locked(const struct look *look, size_t i)
     /* The times of entries are old while a replica catches up, so the topic must also have stood still for a tick. */
     bool has_grown = topic->visible.sequence != max_u64(topic->packing.seen_sequence, topic->recovered_sequence);
     topic->packing.seen_sequence = topic->visible.sequence;
-    return max_u64(last_block_due_locked(topic, delay_ns), has_grown && delay_ns > 0 ? look->now_ns + tick_ns(packer) : 0);
+    uint64_t still_ns = has_grown && delay_ns > 0 ? look->now_ns + tick_ns(packer) : 0;
+    return max_u64(last_block_due_locked(topic, delay_ns), still_ns);
 }
 
 /* The next block that is due, with a reference. NULL: there is none, and look->again_ns says when there will be. */
@@ -77,7 +79,9 @@ static struct block *next_due(struct look *look)
     while (i < blocks->count && !block_waits_for_packing(blocks->items[i]))
         i++;
     look->again_ns = UINT64_MAX;
-    if (i < blocks->count && blocks->items[i]->first_sequence < look->end_sequence && !atomic_load(&topic->deleted)) {
+    bool waits = i < blocks->count && !atomic_load(&topic->deleted);
+    look->has_later_block = waits && blocks->items[i]->first_sequence >= look->end_sequence;
+    if (waits && !look->has_later_block) {
         look->again_ns = due_locked(look, i);
         if (look->again_ns <= look->now_ns) {
             block = blocks->items[i];
@@ -97,7 +101,8 @@ static bool seal(struct walrus_topic *topic, struct block *block, uint64_t *end_
     pthread_mutex_lock(&topic->append_lock);
     pthread_mutex_lock(&topic->lock);
     size_t next = topic_blocks_from_index(&topic->blocks, block->index + 1);
-    *end_sequence = next < topic->blocks.count ? topic->blocks.items[next]->first_sequence : topic->writer.next_sequence;
+    *end_sequence =
+        next < topic->blocks.count ? topic->blocks.items[next]->first_sequence : topic->writer.next_sequence;
     if (topic->writer.tail == block && *end_sequence > block->first_sequence) {
         atomic_store(&block->closed, true);
         topic->writer.tail = NULL;
@@ -120,6 +125,9 @@ static enum walrus_code pack_block(struct pack_round *round, struct walrus_topic
                                    struct walrus_error *error)
 {
     uint64_t end_sequence;
+    enum walrus_code code = pack_round_prepare(round, block, error);
+    if (code != WALRUS_OK)
+        return code;
     /* On a full disk, the room that is left in a last block may be all that appends have. */
     if (is_last(topic, block) && !pack_round_has_room(round->log, block))
         return error_system(error, -ENOSPC, "write a pack");
@@ -158,61 +166,66 @@ static struct walrus_topic *next_topic(struct packer *packer)
     return topic;
 }
 
-/* Returns whether the topic still has work that is due. */
+static bool is_cut_short(const struct pack_round *round)
+{
+    return round->in_background && atomic_load(&round->log->packer.stops) != 0;
+}
+
+/* Lists the topic again if it has blocks that wait. Returns whether one of them is due. */
 static bool look_at_topic(struct pack_round *round, struct walrus_topic *topic, uint64_t now_ns)
 {
     struct packer *packer = &round->log->packer;
-    struct look look = {.topic = topic, .now_ns = now_ns, .end_sequence = UINT64_MAX};
+    struct look look = {.topic = topic, .now_ns = now_ns};
+    /* Turning compression on lists every topic again, and the other reasons last until the log is closed. */
+    if (!packer_is_on(packer) || pack_round_check_log(round->log, NULL) != WALRUS_OK)
+        return false;
     pthread_mutex_lock(&topic->lock);
     look.end_sequence = topic->visible.sequence + 1; /* a writer that is faster must not keep the round to itself */
     pthread_mutex_unlock(&topic->lock);
     enum walrus_code code = pack_topic(round, &look, NULL);
-    if (code != WALRUS_OK)
-        look.again_ns = now_ns + RETRY_TICKS * tick_ns(packer);
-    else if (look.again_ns == UINT64_MAX && look.next_index > 0) /* the round may yet fail */
-        look.again_ns = now_ns + RETRY_TICKS * tick_ns(packer);
-    if (look.again_ns == 0)
+    if (is_cut_short(round) || (code == WALRUS_OK && look.again_ns == 0)) {
         packer_note_topic(packer, topic);
-    else if (look.again_ns != UINT64_MAX)
+        return true;
+    }
+    /* The round may still fail, and nothing tells the packer when the entries of a later block become visible. */
+    uint64_t retry_ns = min_u64(now_ns, INT64_MAX) + RETRY_TICKS * tick_ns(packer);
+    if (code != WALRUS_OK)
+        look.again_ns = retry_ns;
+    else if (look.next_index > 0 || look.has_later_block)
+        look.again_ns = min_u64(look.again_ns, retry_ns);
+    if (look.again_ns != UINT64_MAX)
         packer_note_date(packer, topic, look.again_ns);
-    return look.again_ns == 0;
+    return false;
 }
 
-static size_t count_due_locked(const struct packer *packer)
+static void free_encoder(struct packer *packer)
 {
-    size_t count = 0;
-    for (const struct walrus_topic *topic = packer->due; topic; topic = topic->packing.next)
-        count++;
-    return count;
+    pack_encoder_destroy(packer->encoder);
+    packer->encoder = NULL;
 }
 
-/* Needs round_lock. Returns whether the round was full, so that the next one should follow at once. */
+/* Needs round_lock. Returns whether the round was full or cut short, so that the next one should follow at once. */
 static bool go_round(struct packer *packer, uint64_t now_ns, bool in_background)
 {
     struct pack_round round = {.log = packer->log, .in_background = in_background};
-    bool may_pack = packer_is_on(packer) && pack_round_check_log(packer->log, NULL) == WALRUS_OK;
     bool has_more = false;
     pthread_mutex_lock(&packer->worker.lock);
-    packer_queue_due_locked(packer, may_pack ? now_ns : UINT64_MAX);
-    size_t count = count_due_locked(packer);
+    packer_queue_due_locked(packer, now_ns);
+    size_t count = packer->due_count;
     pthread_mutex_unlock(&packer->worker.lock);
     /* A topic that is noted again goes to the end of the list, so no round meets it twice. */
     for (; count > 0 && !has_more; count--) {
         struct walrus_topic *topic = next_topic(packer);
         if (!topic)
             break;
-        if (may_pack)
-            has_more = look_at_topic(&round, topic, now_ns) || (in_background && atomic_load(&packer->stops) != 0);
+        has_more = look_at_topic(&round, topic, now_ns);
         topic_release(topic);
     }
-    bool has_worked = round.done_bytes > 0;
     bool has_failed = pack_round_finish(&round, NULL) != WALRUS_OK;
     if (round.is_short_of_space)
         janitor_clear(&packer->log->janitor);
-    if (!has_worked && atomic_load(&packer->stops) == 0) {
-        pack_encoder_destroy(packer->encoder);
-        packer->encoder = NULL;
-    }
+    if (round.done_bytes == 0)
+        free_encoder(packer);
     return has_more && !has_failed;
 }
 
@@ -295,14 +308,14 @@ static enum walrus_code step_in_topics(struct packer *packer, const struct waiti
     for (size_t i = 0; code == WALRUS_OK && is_done && i < topics->count; i++)
         code = step_in_topic(&round, topics->items[i], packing, &is_done, error);
     enum walrus_code finished = pack_round_finish(&round, code == WALRUS_OK ? error : NULL);
-    code = code == WALRUS_OK ? finished : code;
-    packing->done_bytes += round.done_bytes;
+    if (code == WALRUS_OK)
+        code = finished;
+    if (finished == WALRUS_OK)
+        packing->done_bytes += round.done_bytes;
     packing->saved_bytes += round.saved_bytes;
     packing->complete = code == WALRUS_OK && is_done;
-    if (packing->complete || code != WALRUS_OK) {
-        pack_encoder_destroy(packer->encoder);
-        packer->encoder = NULL;
-    }
+    if (packing->complete || code != WALRUS_OK)
+        free_encoder(packer);
     pthread_mutex_unlock(&packer->round_lock);
     return code;
 }
@@ -312,7 +325,8 @@ enum walrus_code packer_step(struct packer *packer, struct walrus_topic *only, s
 {
     struct walrus_log *log = packer->log;
     struct waiting_topics topics = {.least_id = only ? 0 : packing->topic_id};
-    enum walrus_code code = only ? collect(only, &topics, error) : topic_table_each(&log->names, collect, &topics, error);
+    enum walrus_code code =
+        only ? collect(only, &topics, error) : topic_table_each(&log->names, collect, &topics, error);
     if (topics.count > 1)
         qsort((void *)topics.items, topics.count, sizeof(struct walrus_topic *), by_id);
     if (code == WALRUS_OK)

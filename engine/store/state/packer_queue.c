@@ -4,20 +4,23 @@
 
 #include "base/bytes.h"
 
-static void unlist_locked(struct walrus_topic *topic)
+static void unlist_locked(struct packer *packer, struct walrus_topic *topic)
 {
     struct walrus_topic **list = topic->packing.list;
+    if (list == &packer->due)
+        packer->due_count--;
     if (list)
         DL_DELETE2(*list, topic, packing.prev, packing.next);
     topic->packing.list = NULL;
 }
 
-static void move_locked(struct walrus_topic *topic, struct walrus_topic **list)
+static void move_locked(struct packer *packer, struct walrus_topic *topic, struct walrus_topic **list)
 {
-    unlist_locked(topic);
+    unlist_locked(packer, topic);
     DL_APPEND2(*list, topic, packing.prev, packing.next);
     topic->packing.list = list;
-    topic->packing.was_listed = true;
+    if (list == &packer->due)
+        packer->due_count++;
 }
 
 void packer_wake_locked(struct packer *packer)
@@ -34,7 +37,7 @@ void packer_note_topic(struct packer *packer, struct walrus_topic *topic)
     if (!packer->due || !packer->worker.running)
         packer_wake_locked(packer);
     if (topic->packing.list != &packer->due)
-        move_locked(topic, &packer->due);
+        move_locked(packer, topic, &packer->due);
     pthread_mutex_unlock(&packer->worker.lock);
 }
 
@@ -47,17 +50,15 @@ void packer_note_date(struct packer *packer, struct walrus_topic *topic, uint64_
             packer_wake_locked(packer);
         }
         topic->packing.due_ns = due_ns;
-        move_locked(topic, &packer->dated);
+        move_locked(packer, topic, &packer->dated);
     }
     pthread_mutex_unlock(&packer->worker.lock);
 }
 
 void packer_forget_topic(struct packer *packer, struct walrus_topic *topic)
 {
-    if (!topic->packing.was_listed)
-        return;
     pthread_mutex_lock(&packer->worker.lock);
-    unlist_locked(topic);
+    unlist_locked(packer, topic);
     pthread_mutex_unlock(&packer->worker.lock);
 }
 
@@ -71,7 +72,7 @@ void packer_queue_due_locked(struct packer *packer, uint64_t now_ns)
     DL_FOREACH_SAFE2(packer->dated, topic, next, packing.next)
     {
         if (topic->packing.due_ns <= now_ns)
-            move_locked(topic, &packer->due);
+            move_locked(packer, topic, &packer->due);
         else
             packer->earliest_ns = min_u64(packer->earliest_ns, topic->packing.due_ns);
     }
@@ -81,7 +82,7 @@ struct walrus_topic *packer_next_locked(struct packer *packer, bool (*try_acquir
 {
     while (packer->due) {
         struct walrus_topic *topic = packer->due;
-        unlist_locked(topic);
+        unlist_locked(packer, topic);
         if (try_acquire(topic))
             return topic;
     }

@@ -18,13 +18,14 @@ struct packer {
     void *(*run)(void *packer); /* the body of the thread; NULL: the log has no threads */
     _Atomic(enum walrus_compression) setting;
     _Atomic uint64_t delay_ns;
-    _Atomic unsigned stops;     /* callers that wait for the thread to cut its round short */
-    pthread_mutex_t round_lock; /* held over a round, by the thread or by a caller */
+    _Atomic unsigned stops;       /* callers that wait for the thread to cut its round short */
+    pthread_mutex_t round_lock;   /* held over a round, by the thread or by a caller */
     struct pack_encoder *encoder; /* round_lock; NULL while there is nothing to pack */
     struct worker_thread worker;
     /* its lock */
     bool started;
-    struct walrus_topic *due;   /* to be looked at now */
+    struct walrus_topic *due; /* to be looked at now */
+    size_t due_count;
     struct walrus_topic *dated; /* to be looked at when their packing.due_ns has come */
     uint64_t earliest_ns;       /* at or before all those dates */
 };

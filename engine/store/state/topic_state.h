@@ -29,7 +29,6 @@ struct janitor_note {
 
 /* What a topic carries for the packer. Its lists hold no reference either. */
 struct topic_packing {
-    bool was_listed;
     /* lock of the packer */
     struct walrus_topic **list; /* NULL: it is in none */
     struct walrus_topic *prev, *next;
