@@ -6,6 +6,7 @@
 #include "sample_metadata.h"
 
 #include "store/log/log.h"
+#include "support/packing.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -72,6 +73,26 @@ bool script_close_log(struct script *script)
         model_all_durable(&script->model, true);
     script->model.in_flight = "nothing";
     return !script->over;
+}
+
+/*
+ * The model need not know: packing changes no entry, and only makes more of them durable. While appends wait for
+ * their sync, only the work of the log's thread is done, because packing at once would wait for them.
+ */
+static void pack_sometimes(struct script *script, bool appends_wait)
+{
+    struct walrus_error error = {0};
+    if (!packing_is_forced || script->over || !random_percent(&script->packing, 30))
+        return;
+    struct model_topic *topic = &script->model.topics[random_below(&script->packing, MODEL_TOPICS)];
+    script_note(script, "pack", "the log");
+    enum walrus_code code = packing_turn_on(script->log, &error);
+    if (code == WALRUS_OK && (appends_wait || random_percent(&script->packing, 40)))
+        (void)walrus_compress_due(script->log);
+    else if (code == WALRUS_OK)
+        code = packing_finish(script->log, topic->handle, &error);
+    if (code != WALRUS_OK && !script->may_fail)
+        script_unexpected(script, &error);
 }
 
 static void reopen(struct script *script)
@@ -227,6 +248,7 @@ static void append_together(struct script *script)
         free(topic->entries[topic->count + topic->doubtful_count + --topic->pending_count].bytes);
         break;
     }
+    pack_sometimes(script, true);
     while (count > 0)
         complete_one(script, waiting, &count);
 }
@@ -555,6 +577,7 @@ void script_call(struct script *script)
                  {2, script_give_back},
                  {2, script_close_cursor}};
     script->calls++;
+    pack_sometimes(script, false);
     if (script->plan->reserve && random_percent(&script->random, 55)) {
         reserve_call(script);
         return;

@@ -5,13 +5,15 @@
  *   crash_explorer [--states N] [--seconds T] [--seed S] [--crashes N] [--faults PERCENT] [--atomic-sectors] [--queue]
  *   crash_explorer --break sync|sync-first|sync-retry|dirsync|reorder|commit-mark|sync-order|cursor-before-data|
  *                          shared-ring|shared-sync|clean-state-kept|mark-before-sync|blocks-before-head|group|taken|
- *                          journal-sync|journal-reused|journal-kept|read-errors|gaps|move|counts|keys [...]
+ *                          journal-sync|journal-reused|journal-kept|read-errors|gaps|move|counts|keys|
+ *                          pack-data|pack-header|pack-sync|twins-kept [...]
  *   crash_explorer --script S [--operation K] [--crash C] [--kill]     one script, as a finding names it
  *
  * With --queue most calls take, acknowledge and move jobs. With --metadata half of the entries have a key and headers.
  * With --reserve many calls are strict reads that store the cursor ahead of themselves.
+ * With --packs compression is on, and blocks are packed after every few calls.
  * With --jobs the jobs have keys and due times, and the group is mostly ordered; the disk does not fail then.
- * To repeat a finding add the --break, --faults, --queue, --reserve, --metadata and --atomic-sectors of its run.
+ * To repeat a finding add the --break, --faults, --queue, --reserve, --metadata, --packs and --atomic-sectors of its run.
  * --keep DIR puts the log of the state
  * that --crash names into an empty directory, for a look with `walrus`.
  *
@@ -20,6 +22,7 @@
 #include "crash_script.h"
 #include "cut_break.h"
 #include "support/keep_memory.h"
+#include "support/packing.h"
 #include "sample_metadata.h"
 
 #include <getopt.h>
@@ -70,6 +73,10 @@ static bool break_something(struct script_plan *plan, const char *what)
         {"positions-trusted", &store_sabotage.positions_outlive_cache},
         {"reserve-size", &store_sabotage.reserves_too_much},
         {"reserve-jobs", &store_sabotage.reserves_jobs},
+        {"pack-data", &store_sabotage.pack_before_data},
+        {"pack-header", &store_sabotage.pack_header_early},
+        {"pack-sync", &store_sabotage.pack_unsynced},
+        {"twins-kept", &store_sabotage.twins_kept},
 #endif
     };
     for (size_t i = 0; i < sizeof ways / sizeof ways[0]; i++) {
@@ -105,7 +112,8 @@ int main(int argc, char **argv)
         {"kill", no_argument, NULL, 'k'},         {"atomic-sectors", no_argument, NULL, 'a'},
         {"keep", required_argument, NULL, 'K'},   {"queue", no_argument, NULL, 'q'},
         {"metadata", no_argument, NULL, 'm'},     {"jobs", no_argument, NULL, 'j'},
-        {"reserve", no_argument, NULL, 'r'},      {NULL, 0, NULL, 0},
+        {"reserve", no_argument, NULL, 'r'},      {"packs", no_argument, NULL, 'p'},
+        {NULL, 0, NULL, 0},
     };
     struct script_plan plan = {.crashes_per_operation = 4, .fault_percent = 15, .states_max = 100000};
     struct crash_visits visits = {0};
@@ -157,6 +165,9 @@ int main(int argc, char **argv)
         case 'm':
             sample_metadata_is_on = true;
             break;
+        case 'p':
+            packing_force();
+            break;
         case 'q':
             plan.queue = true;
             break;
@@ -198,6 +209,8 @@ int main(int argc, char **argv)
            " entries compared\n",
            scripts, calls, operations, visits.first_cuts, visits.second_cuts, visits.append_cuts, visits.recovery_cuts,
            visits.close_cuts, visits.kills, visits.looks, visits.failed_opens, visits.entries_compared);
+    if (packing_is_forced)
+        printf("%" PRIu64 " first cuts left packs\n", visits.packed_states);
     printf("%" PRIu64 " states in %.1f s (%.0f/s), %s\n", visits.states, elapsed, (double)visits.states / elapsed,
            visits.finding.found ? "1 finding" : "no finding");
     if (broken && !visits.finding.found)

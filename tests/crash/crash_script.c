@@ -1,5 +1,7 @@
 #include "crash_script.h"
 
+#include "support/packing.h"
+
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
@@ -94,6 +96,8 @@ static void choose_options(struct script *script)
     options->batch_entries_max = WALRUS_BATCH_ENTRIES_MAX;
     options->segment_bytes = (64u << 10) << random_below(random, 3);
     options->block_bytes_max = block_bytes[random_below(random, 4)];
+    if (packing_is_forced && options->block_bytes_max == 4 << 10) /* such blocks are never packed */
+        options->block_bytes_max = 32 << 10;
     /* In half of the scripts, from the first chance on, and so small that it begins anew every few syncs. */
     options->journal_bytes =
         random_percent(&script->together, 50) ? random_between(&script->together, 2, 20) * 4096 : 0;
@@ -131,6 +135,7 @@ void script_run(const struct script_plan *plan, struct crash_visits *visits, uin
     struct script script = {.plan = plan, .visits = visits, .thread = pthread_self()};
     script.random.state = random_mix(plan->seed, 5);
     script.together.state = random_mix(plan->seed, 11);
+    script.packing.state = random_mix(plan->seed, 13);
     model_init(&script.model, plan->seed);
     script.disk = memory_disk_create();
     struct memory_disk_knobs *knobs = memory_disk_knobs(script.disk);
@@ -147,7 +152,7 @@ void script_run(const struct script_plan *plan, struct crash_visits *visits, uin
 
     if (script_open_log(&script)) {
         if (with_fault)
-            arm_fault(&script, call_count);
+            arm_fault(&script, packing_is_forced ? 2 * call_count : call_count);
         for (size_t i = random_below(&script.random, 4); i > 0 && !script.over; i--)
             script_change_group(&script);
         while (script.calls < call_count && !script.over && !script_is_done(&script))

@@ -37,6 +37,7 @@ struct script {
     struct walrus_log *log;
     struct random_source random;
     struct random_source together; /* whether, and how, several appends wait for one sync */
+    struct random_source packing;  /* when blocks are packed */
     pthread_t thread;              /* the one whose operations are explored */
     uint64_t operation;            /* disk operations so far */
     uint64_t crash_seed;           /* of the last visit */

@@ -13,6 +13,7 @@
 #include "store/check/inspect.h"
 #include "store/files/journal.h"
 #include "store/log/log.h"
+#include "support/packing.h"
 
 enum walrus_code open_disk(struct memory_disk *disk, const struct walrus_options *options, struct walrus_log **log,
                            struct walrus_error *error)
@@ -98,6 +99,24 @@ static void compare_look(struct crash_visits *visits, struct walrus_log *log, co
     if ((damages > 0) != (info.recovered_damages > 0))
         finding_set(&visits->finding, "look after the cut: %llu damaged places, and the open found %llu (%s)",
                     (unsigned long long)damages, (unsigned long long)info.recovered_damages, info.recovery_note);
+}
+
+/* The files for packs take the space of their headers and of the packs that count, and no more. */
+static void check_pack_space(struct crash_visits *visits, struct memory_disk *disk, struct walrus_log *log)
+{
+    uint64_t packed_bytes = packing_space(log).packed_bytes;
+    uint64_t used_bytes = 0;
+    for (size_t i = 0; i < log->segments.count; i++) {
+        char name[SEGMENT_NAME_BYTES];
+        segment_name(log->segments.segments[i]->id, name);
+        uint64_t bytes = memory_disk_file_bytes(disk, name);
+        if (log->segments.segments[i]->holds_packs && bytes > SEGMENT_FIRST_BLOCK)
+            used_bytes += bytes - SEGMENT_FIRST_BLOCK;
+    }
+    visits->packed_states += packed_bytes > 0;
+    if (used_bytes > packed_bytes && log->findings.damages == 0)
+        finding_set(&visits->finding, "LEAK: the files for packs take %llu bytes, and the packs %llu",
+                    (unsigned long long)used_bytes, (unsigned long long)packed_bytes);
 }
 
 static bool close_recovered(struct crash_visits *visits, struct walrus_log *log, const char *which)
@@ -327,6 +346,15 @@ static void keep_seen_shared(struct continuation *more)
     more->expected.shared = more->shared;
 }
 
+/* A last block may have the remains of a cut after its entries, which its pack drops. */
+static void pack_recovered(struct crash_visits *visits, struct walrus_log *log, struct random_source *random)
+{
+    struct walrus_error error = {0};
+    if (packing_is_forced && random_percent(random, 50) &&
+        (packing_turn_on(log, &error) != WALRUS_OK || packing_finish(log, NULL, &error) != WALRUS_OK))
+        finding_set(&visits->finding, "after recovery: pack: %s", error.message);
+}
+
 static void go_on(struct crash_visits *visits, struct memory_disk *disk, struct walrus_log *log,
                   const struct expected_log *recovered, struct random_source *random)
 {
@@ -334,6 +362,7 @@ static void go_on(struct crash_visits *visits, struct memory_disk *disk, struct 
     struct finding finding = {0};
     struct seen_log seen;
     keep_seen_shared(&more);
+    pack_recovered(visits, log, random);
     size_t first = random_below(random, MODEL_TOPICS);
     bool good = random_percent(random, 35) ? append_more_shared(&more, first) : append_more(&more, first);
     size_t second = random_below(random, MODEL_TOPICS);
@@ -341,6 +370,7 @@ static void go_on(struct crash_visits *visits, struct memory_disk *disk, struct 
         good = append_more(&more, second);
     for (size_t i = 0; i < MODEL_TOPICS; i++)
         walrus_topic_close(more.handles[i]);
+    pack_recovered(visits, log, random);
     if (good && !verify_log(log, &more.expected, false, &seen, &finding)) {
         finding_set(&visits->finding, "reading after recovery and append: %s", finding.text);
         good = false;
@@ -397,6 +427,8 @@ void visit_crash(struct crash_visits *visits, struct memory_disk *disk, const st
     if (!looks || look(visits, after, &looked))
         log = recover(visits, after, expected, with_stream, "first cut", &seen);
     memory_disk_knobs(after)->on_operation = NULL;
+    if (log && packing_is_forced)
+        check_pack_space(visits, after, log);
     if (log && looks)
         compare_look(visits, log, &seen, &looked);
     if (log) {

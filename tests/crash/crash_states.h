@@ -19,6 +19,7 @@ struct crash_visits {
     uint64_t looks;                /* without changing anything, before a recovery */
     uint64_t failed_opens;         /* that met an error of the disk, before a recovery */
     uint64_t kills;                /* of the process alone, each with a power cut after recovery */
+    uint64_t packed_states;        /* first cuts after which the log had packs */
     uint64_t entries_compared;
     struct finding finding;
     const char *keep; /* directory for what the first cut leaves, when one state alone is visited; or NULL */

@@ -24,6 +24,7 @@ struct cut_setup {
     enum cut_way way;
     bool reserves; /* strict consumers read single entries with WALRUS_RESERVE, as the mount does */
     bool has_fast_reader; /* consumer 0 is strict and has CUT_BACKLOG entries to read, and the cut comes meanwhile */
+    bool packs;           /* blocks are packed without a delay */
     /* broken on purpose: */
     bool flusher_off;  /* `every` syncs as `none` */
     bool lazy_cursors; /* cursors are made durable more seldom than was agreed */

@@ -8,6 +8,7 @@
 
 #include "cut_break.h"
 #include "store/log/log.h"
+#include "support/packing.h"
 
 struct library {
     struct cut_access access;
@@ -202,7 +203,8 @@ static bool open_log(struct library *library, const struct cut_setup *setup, cha
         return false;
     }
     cut_break_io(io);
-    return fine(log_open_on(io, &options, &library->log, &error), &error, why);
+    return fine(log_open_on(io, &options, &library->log, &error), &error, why) &&
+           (!setup->packs || fine(packing_turn_on(library->log, &error), &error, why));
 }
 
 static bool open_cursor(struct library *library, unsigned consumer, uint32_t margin, char why[200])

@@ -322,6 +322,7 @@ static bool live_and_die(struct cut_run *run, struct cut_case *one, bool last)
                                     .way = one->way,
                                     .reserves = one->mount || has_fast_reader || run->life % 2 == 0,
                                     .has_fast_reader = has_fast_reader,
+                                    .packs = run->packs && run->life % 3 == 1,
                                     .reserves_unagreed = run->reserves_unagreed,
                                     .flusher_off = run->flusher_off && one->sync == WALRUS_SYNC_EVERY,
                                     .lazy_cursors = run->lazy_cursors};

@@ -30,6 +30,7 @@ struct cut_run {
     bool flusher_off, lazy_cursors; /* as in cut_setup */
     bool reserves_unagreed;         /* likewise */
     bool only_fast_readers;         /* otherwise every eighth life has one; see cut_setup */
+    bool packs;                     /* every third life then packs blocks without a delay */
     bool loses_positions;           /* the position file is removed after each life */
     bool disk_lies;                 /* a volatile one does not flush */
     unsigned failing_percent;       /* so many lives meet a failing disk, if it is a volatile one */

@@ -1,5 +1,7 @@
 #include "job_model.h"
 
+#include "../support/packing.h"
+
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -505,6 +507,11 @@ void job_model_call(struct job_model *model)
     model->call = calls[i].name;
     calls[i].call(model);
     end_call(model);
+    if (packing_is_forced && model->difference[0] == '\0' && random_percent(&model->random, 10)) {
+        model->call = "pack";
+        if (succeeds(model, packing_turn_on(model->log, &failure)))
+            (void)succeeds(model, packing_finish(model->log, NULL, &failure));
+    }
 }
 
 void job_model_drain(struct job_model *model)
@@ -534,7 +541,7 @@ static bool open_log(struct job_model *model, struct memory_disk *disk)
                                            .retention.mode = WALRUS_RETAIN_ALL,
                                            .batch_entries_max = WALRUS_BATCH_ENTRIES_MAX,
                                            .segment_bytes = 64 << 10,
-                                           .block_bytes_max = 4 << 10};
+                                           .block_bytes_max = packing_is_forced ? 16 << 10 : 4 << 10};
     model->log = NULL;
     model->topic = NULL;
     memset((void *)model->handles, 0, sizeof model->handles);

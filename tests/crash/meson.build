@@ -25,6 +25,9 @@ foreach name, more : {'': [], ' in a work queue': ['--queue']}
   test('crash states of metadata' + name, crash_explorer, args: ['--metadata', '--states', '3000', '--seed', '1'] + more,
     suite: 'crash', timeout: 300)
 endforeach
+foreach name, more : {'': ['--states', '2500', '--faults', '30'], ' and metadata in a work queue': ['--queue', '--metadata', '--states', '1000']}
+  test('crash states of packs' + name, crash_explorer, args: ['--packs', '--crashes', '1', '--seed', '1'] + more, suite: 'crash', timeout: 300)
+endforeach
 # Rare states that the model must know: held entries after a clean close, and a cut during a trim of held entries.
 foreach script : [['11101590402538462470', '4'], ['15720711698008698097', '1']]
   test('crash states of a work queue, script ' + script[0], crash_explorer,
@@ -54,6 +57,10 @@ foreach broken : ['positions-ignored', 'positions-trusted', 'reserve-size', 'res
 endforeach
 foreach broken : ['keys', 'gaps']
   test('crash states of jobs, control, broken ' + broken, sabotaged_explorer, args: ['--jobs', '--break', broken, '--seed', '1'],
+    suite: 'crash', timeout: 120)
+endforeach
+foreach broken : ['pack-data', 'pack-sync', 'twins-kept']
+  test('crash states of packs, control, broken ' + broken, sabotaged_explorer, args: ['--packs', '--break', broken, '--seed', '1'],
     suite: 'crash', timeout: 120)
 endforeach
 # These show in few scripts: by seeds that come to one soon.

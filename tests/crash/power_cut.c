@@ -255,6 +255,7 @@ static int run_plan(struct plan *plan, const char *directory, bool *keep)
                                              : plan->writes_fail || plan->flushes_fail ? 30
                                                                                        : 0};
     size_t case_count = list_cases(plan, disks, disk_count, cases);
+    run.packs = !plan->broken; /* its syncs would hide one that a control leaves out */
     bool fine = case_count == 0 || (run.ledger && run_cases(&run, plan, cases, case_count));
     *keep = !fine && !plan->broken;
     for (size_t i = 0; i < disk_count; i++)

@@ -4,7 +4,7 @@
  * An input is a list of changes to the files of a small log: a byte that says which file and how long (1 to 32 bytes),
  * two bytes of offset, the bytes. Its first byte says which checksums are put right afterwards, so that what lies
  * behind them is reached. FUZZ_FILE says which file the changes are mostly of: 's' segments, 'c' catalogue, 'u'
- * cursors, 'm' clean mark, 'j' journal, of which FUZZ_SAMPLE must have one.
+ * cursors, 'm' clean mark, 'j' journal, of which FUZZ_SAMPLE must have one, 'p' the packs of that log.
  *
  * Whatever the files say: nothing is read beyond them, nothing loops, an open that succeeds can read and append, and a
  * repair that succeeds leaves a log that is clean and in which a second one finds nothing.
@@ -20,6 +20,8 @@
 #include "fuzz_sums.h"
 #include "store/check/inspect.h"
 #include "store/check/repair.h"
+#include "store/state/log_state.h"
+#include "support/packing.h"
 
 /* The same log in each run: what an input changes must be the same. */
 ssize_t getrandom(void *buffer, size_t size, unsigned flags)
@@ -33,11 +35,31 @@ ssize_t getrandom(void *buffer, size_t size, unsigned flags)
     return (ssize_t)size;
 }
 
+static char packs_name[SEGMENT_NAME_BYTES];
+
+/* Leaves no clean mark of its own, so an open has to find the packs, and to prefer them to what the old mark lists. */
+static void pack(struct sample *sample)
+{
+    struct walrus_log *log = NULL;
+    MUST(sample_open(sample->disk, &log, NULL) == WALRUS_OK);
+    MUST(packing_turn_on(log, NULL) == WALRUS_OK && packing_finish(log, NULL, NULL) == WALRUS_OK);
+    MUST(packing_space(log).packed_bytes > 0);
+    segment_name(log->segments.active[SEGMENT_LANE_PACKS]->id, packs_name);
+    struct memory_disk *killed = memory_disk_clone(sample->disk);
+    MUST(walrus_close(log, NULL) == WALRUS_OK);
+    memory_disk_destroy(sample->disk);
+    sample->disk = killed;
+}
+
 static struct sample *base(void)
 {
     static struct sample sample;
     if (!sample.disk) {
+        payload_shrinks = FUZZ_FILE == 'p';
         sample_make(&sample, FUZZ_SAMPLE, false);
+        if (FUZZ_FILE == 'p') {
+            pack(&sample);
+        }
     }
     return &sample;
 }
@@ -49,6 +71,7 @@ static const char *file_name(uint8_t selector)
                                        : FUZZ_FILE == 'u' ? "cursors"
                                        : FUZZ_FILE == 'm' ? "mark"
                                        : FUZZ_FILE == 'j' ? "journal"
+                                       : FUZZ_FILE == 'p' ? packs_name
                                                           : "segment-0000000000000001";
     return selector < 7 ? of_kind : others[selector - 7 < 4 ? selector - 7 : 0];
 }

@@ -8,6 +8,7 @@ fuzzers = {
   'cursors': [fuzz_log_sources, ['-DFUZZ_FILE=\'u\'', '-DFUZZ_SAMPLE=4']],
   'mark': [fuzz_log_sources, ['-DFUZZ_FILE=\'m\'', '-DFUZZ_SAMPLE=4']],
   'journal': [fuzz_log_sources, ['-DFUZZ_FILE=\'j\'', '-DFUZZ_SAMPLE=6']],
+  'packed_log': [fuzz_log_sources, ['-DFUZZ_FILE=\'p\'', '-DFUZZ_SAMPLE=4']],
   'format': [files('fuzz_format.c'), []],
   'batch': [files('fuzz_batch.c'), []],
   'control': [files('fuzz_control.c', '../fault/corrupt_sample.c', '../fault/sample_standing.c'), []],

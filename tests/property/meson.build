@@ -10,6 +10,11 @@ foreach backend : ['fd', 'memory']
   test('model with metadata on ' + backend, model_test, args: ['--metadata', '--ops', '3000', '--backend', backend],
     suite: 'property', timeout: 180)
 endforeach
+foreach backend : ['mmap', 'memory']
+  test('model with packs on ' + backend, model_test, args: ['--packs', '--metadata', '--ops', '2000', '--backend', backend],
+    suite: 'property', timeout: 180)
+endforeach
+test('model of jobs in packs', model_test, args: ['--jobs', '--packs', '--ops', '5000'], suite: 'property', timeout: 180)
 test('model of jobs with keys and due times', model_test, args: ['--jobs', '--ops', '50000'], suite: 'property', timeout: 180)
 # A sanitizer wants to be the first library that is loaded.
 if get_option('b_sanitize') == 'none'

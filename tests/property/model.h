@@ -108,7 +108,7 @@ struct model_shared {
 
 struct tally {
     uint64_t appended, batches, shared, compared, consumed, taken, acknowledged, given_back, trims, freed, deletes,
-        groups, closes, kills, cuts, dead_letters;
+        groups, closes, kills, cuts, dead_letters, packed;
 };
 
 enum ending { ENDS_CLOSED, ENDS_KILLED, ENDS_CUT };

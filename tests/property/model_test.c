@@ -3,8 +3,9 @@
  * (on the simulated disk) power cuts in between.
  *
  *   model_test [--ops N] [--seed S] [--backend fd|fd-no-uring|mmap|memory] [--dir PARENT]
- *              [--break gaps|counts|keys|positions] [--metadata] [--jobs]
+ *              [--break gaps|counts|keys|positions] [--metadata] [--jobs] [--packs]
  *
+ * --packs packs blocks after every few calls. On real files the log's thread also packs them without a delay.
  * --jobs runs one queue whose jobs have keys and due times instead, on the simulated disk.
  * Without --backend all are run, each with the same seed. Exit status 1: a difference; the seed is printed. On the
  * simulated disk an even seed repeats a run exactly; an odd one leaves a say to the clock and to a thread that makes
@@ -16,9 +17,20 @@
 #include <string.h>
 
 #include "support/keep_memory.h"
+#include "support/packing.h"
 #include "model.h"
 #include "../crash/sample_metadata.h"
 #include "store/files/sabotage.h"
+
+static void pack(struct run *run)
+{
+    struct walrus_error error = {0};
+    struct walrus_topic *topic = run->topics[random_below(&run->random, TOPICS)].handle;
+    run->call = "pack";
+    must(run, packing_turn_on(run->log, &error), &error, "turn compression on");
+    must(run, packing_finish(run->log, random_percent(&run->random, 50) ? topic : NULL, &error), &error, "pack");
+    run->tally.packed += packing_space(run->log).packed_bytes > 0;
+}
 
 static void one_call(struct run *run)
 {
@@ -49,6 +61,8 @@ static void one_call(struct run *run)
                  {7, delete_topic, "delete_topic"},
                  {8, look_at_retention, "look_at_retention"},
                  {4, check_info, "check_info"}};
+    if (packing_is_forced && random_percent(&run->random, 5))
+        pack(run);
     unsigned drawn = (unsigned)random_below(&run->random, 1000);
     for (size_t i = 0; i < sizeof calls / sizeof *calls; i++) {
         if (drawn < calls[i].share) {
@@ -71,6 +85,8 @@ static void report(const struct run *run)
            run->backend, run->op, run->seed, tally->closes, tally->kills, tally->cuts, tally->appended, tally->batches,
            tally->shared, tally->compared, tally->consumed, tally->taken, tally->acknowledged, tally->given_back,
            tally->dead_letters, tally->freed, tally->trims, tally->deletes, tally->groups);
+    if (packing_is_forced)
+        printf("the log had packs after %" PRIu64 " calls to pack it\n", tally->packed);
 }
 
 static void run_backend(const char *backend, uint64_t seed, uint64_t ops, const char *parent)
@@ -108,6 +124,7 @@ int main(int argc, char **argv)
         {"break", required_argument, NULL, 'B'},
         {"metadata", no_argument, NULL, 'm'},
         {"jobs", no_argument, NULL, 'j'},
+        {"packs", no_argument, NULL, 'p'},
         {NULL, 0, NULL, 0},
     };
     static const char *const backends[] = {"fd", "fd-no-uring", "mmap", "memory"};
@@ -135,6 +152,9 @@ int main(int argc, char **argv)
             break;
         case 'm':
             sample_metadata_is_on = true;
+            break;
+        case 'p':
+            packing_force();
             break;
         case 'j':
             has_jobs = true;

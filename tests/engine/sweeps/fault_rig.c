@@ -10,6 +10,7 @@
 #include <string.h>
 
 #include "support/block_sum.h"
+#include "support/packing.h"
 #include "fault_rig.h"
 #include "store/log/log.h"
 
@@ -245,6 +246,15 @@ enum walrus_code rig_sync(struct rig *rig)
     if (code == WALRUS_OK)
         model_all_durable(&rig->model, false);
     return code;
+}
+
+enum walrus_code rig_pack(struct rig *rig)
+{
+    struct walrus_error error = {0};
+    enum walrus_code code = packing_turn_on(rig->log, &error);
+    if (code == WALRUS_OK)
+        code = packing_finish(rig->log, NULL, &error);
+    return rig_checked(rig, code, &error);
 }
 
 static struct model_namespace *namespace_of(struct rig *rig, const char *name)

@@ -56,6 +56,8 @@ enum walrus_code rig_create(struct rig *rig, enum rig_topic topic, enum walrus_s
 enum walrus_code rig_delete(struct rig *rig, enum rig_topic topic);
 enum walrus_code rig_sync_topic(struct rig *rig, enum rig_topic topic);
 enum walrus_code rig_sync(struct rig *rig);
+/* Turns compression on, and packs all blocks. */
+enum walrus_code rig_pack(struct rig *rig);
 enum walrus_code rig_make_namespace(struct rig *rig, const char *name);
 enum walrus_code rig_remove_namespace(struct rig *rig, const char *name);
 

@@ -3,6 +3,8 @@
 
 #include <walrus/walrus_jobs.h>
 
+#include "support/packing.h"
+
 static const struct walrus_consistency strict = {WALRUS_STRICTLY_AT_ONCE, 0};
 static const struct walrus_consistency every_two = {WALRUS_AT_LEAST_ONCE, 2};
 
@@ -251,6 +253,19 @@ static void retention(struct rig *rig)
     rig_retain(rig, RIG_NONE, 1000);
 }
 
+/* Ends before the freeing of the plain blocks is durable, so that a power cut leaves twins. */
+void packing(struct rig *rig)
+{
+    payload_shrinks = true;
+    rig_shared(rig, 4, 3000, 0);
+    rig_append(rig, RIG_NONE, 20000, 0);
+    rig_pack(rig);
+    rig_trim(rig, RIG_NONE, rig->model.topics[RIG_NONE].count - 1); /* reads a pack, and frees another */
+    rig_append(rig, RIG_EACH, 9000, 0);
+    rig_pack(rig);
+    payload_shrinks = false;
+}
+
 const struct fault_sweep fault_sweeps[] = {
     {"append, sync each", appends_each},
     {"append, sync none", appends_none},
@@ -269,6 +284,7 @@ const struct fault_sweep fault_sweeps[] = {
     {"groups", groups},
     {"trim", trims},
     {"retention", retention},
+    {"pack", packing},
     {"create", creation},
     {"delete", deletion},
     {"delete and create", deletion_and_creation},

@@ -20,5 +20,6 @@ void appends_each(struct rig *rig);
 void appends_together(struct rig *rig);
 void batches_each(struct rig *rig);
 void checkpoints_strict(struct rig *rig);
+void packing(struct rig *rig);
 
 #endif

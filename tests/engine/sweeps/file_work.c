@@ -12,6 +12,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include <walrus/walrus_compress.h>
 #include <walrus/walrus_inspect.h>
 
 #define LONG_BYTES 20000u
@@ -109,6 +110,19 @@ static void read_and_consume(struct file_work *work, struct walrus_topic *topic)
     walrus_entries_free(&entries);
 }
 
+static void pack_and_read(struct file_work *work, struct walrus_log *log, struct walrus_topic *topic)
+{
+    struct walrus_error error;
+    struct walrus_packing packing = {0};
+    struct walrus_entries entries = {0};
+    walrus_compression_set_delay(log, UINT64_MAX); /* the log's thread must not take over any of the work */
+    bool works = fine(work, walrus_compression_set(log, true, &error), &error);
+    while (works && !packing.complete)
+        works = fine(work, walrus_compress_step(log, topic, &packing, &error), &error);
+    fine(work, walrus_read_entries(topic, &(struct walrus_position){0}, &limits, &entries, &error), &error);
+    walrus_entries_free(&entries);
+}
+
 void file_work_run(struct file_work *work)
 {
     struct walrus_error error;
@@ -122,6 +136,7 @@ void file_work_run(struct file_work *work)
         append(work, topic, 1, 20, 0);
         append(work, topic, 3, 500, WALRUS_DURABLE);
         read_and_consume(work, topic);
+        pack_and_read(work, log, topic);
         append(work, topic, 1, LONG_BYTES, 0);
         fine(work, walrus_topic_sync(topic, &error), &error);
         walrus_topic_close(topic);

@@ -174,6 +174,12 @@ static void recovery_from_the_journal(struct rig *rig)
     recover_copy(rig, NULL);
 }
 
+static void recovery_of_packs(struct rig *rig)
+{
+    packing(rig);
+    recover_copy(rig, NULL);
+}
+
 /* A topic is known by its blocks, and the namespace above it by the topic. */
 static void recovery_without_their_records(struct rig *rig)
 {
@@ -189,6 +195,7 @@ static const struct fault_sweep more_sweeps[] = {
     {"closing with many segments", closes_with_many_segments},
     {"recovery after a crash", recovery_after_a_crash},
     {"recovery from the journal", recovery_from_the_journal},
+    {"recovery of packs", recovery_of_packs},
     {"recovery without records of the catalogue", recovery_without_their_records},
 };
 
