@@ -59,9 +59,16 @@ static bool make_room(struct capture *capture, size_t blocks)
            ARRAY_RESERVE(&manifest->topics, &capture->topic_room, manifest->topic_count + 1);
 }
 
-static uint64_t identity(const struct block *block)
+static uint64_t plain_identity(const struct block *block)
 {
     return manifest_block_identity(block->created_ns, block->seed);
+}
+
+static uint64_t identity(const struct block *block)
+{
+    if (block->pack)
+        return manifest_pack_identity(block->created_ns, block->seed, block->disk_bytes);
+    return plain_identity(block);
 }
 
 static void add_blocks_locked(struct capture *capture, struct walrus_topic *topic)
@@ -82,7 +89,7 @@ static void add_blocks_locked(struct capture *capture, struct walrus_topic *topi
             .offset = block->segment_offset,
             .length = last && !block->pack ? max_u64(end, block->first_place) : block->disk_bytes,
             .block = identity(block),
-            .successor = last ? 0 : identity(topic->blocks.items[i + 1]),
+            .successor = last ? 0 : plain_identity(topic->blocks.items[i + 1]),
         };
         capture->point->differs_from_files |=
             io_overlay_hides(block->segment->file, block->segment_offset,
@@ -108,6 +115,16 @@ static enum walrus_code add_topic(struct walrus_topic *topic, void *context, str
     return room ? WALRUS_OK : error_system(error, -ENOMEM, "capture a point");
 }
 
+static bool holds_pack_in(const struct walrus_point *point, const struct segment *segment)
+{
+    for (size_t i = 0; i < point->held_count; i++) {
+        const struct block *block = point->held[i].block;
+        if (block && block->pack && block->segment == segment)
+            return true;
+    }
+    return false;
+}
+
 static bool add_segment(struct segment *segment, void *context)
 {
     struct capture *capture = context;
@@ -118,8 +135,8 @@ static bool add_segment(struct segment *segment, void *context)
     struct manifest_segment *added = &manifest->segments[manifest->segment_count++];
     *added = (struct manifest_segment){.id = segment->id, .size = max_u64(segment->used_end, BLOCK_ALIGNMENT)};
     capture->rc = io_read_padded(segment->file, added->header, FILE_HEADER_BYTES, 0);
-    if (capture->log->is_replica)
-        manifest_mend_header(added, manifest->log_id, clock_realtime_ns());
+    if (capture->log->is_replica && !manifest_header_is_valid(added, manifest->log_id))
+        manifest_make_header(added, manifest->log_id, holds_pack_in(capture->point, segment), clock_realtime_ns());
     return capture->rc == 0;
 }
 

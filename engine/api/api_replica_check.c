@@ -9,6 +9,7 @@
 #include "format/block_header.h"
 #include "io/io_mirror.h"
 #include "store/backup/merge_state.h"
+#include "store/backup/pack_reader.h"
 #include "store/files/rollback.h"
 #include "store/log/log.h"
 #include "store/topic/topic_table.h"
@@ -51,11 +52,16 @@ enum walrus_code walrus_point_check(struct walrus_log *log, struct walrus_slice 
 
 /* ---- the scrub ---- */
 
+/* A pack counts as at least this fraction of its plain size, so that a step does not decode without bound. */
+#define PLAIN_BYTES_PER_STEP_BYTE 32U
+
 struct scrubbing {
     struct walrus_log *log;
     struct walrus_scrub *scrub;
     struct array topics; /* struct walrus_topic *, each with a reference */
     struct scan_window window;
+    struct pack_reader pack;
+    uint64_t step_bytes; /* the work of this step so far */
     struct walrus_error *error;
     enum walrus_code code;
 };
@@ -97,25 +103,46 @@ static enum walrus_code check_files(struct scrubbing *scrubbing)
     return scrubbing->code;
 }
 
-static bool is_sound(struct scrubbing *scrubbing, struct walrus_topic *topic, struct block *block, bool is_last,
-                     struct entry_walk *walk)
+static bool has_entries(struct scrubbing *scrubbing, const struct walrus_topic *topic, const struct block *block,
+                        struct entry_walk *walk)
 {
-    struct io_file *file = block->segment->file;
-    struct block_header header;
-    uint8_t bytes[BLOCK_HEADER_MAX];
+    struct io_file *file = block->pack ? pack_reader_open(&scrubbing->pack, &block->pack->place) : block->segment->file;
     scan_window_forget(&scrubbing->window);
     block_scan_init(&walk->scan, file, block->segment_offset, atomic_load(&block->end_place), block->seed,
                     &scrubbing->window);
     walk->scan.delimiter_bytes = topic->delimiter_bytes;
     entry_walk_begin(walk, block->first_place);
-    /* The scrub reads the disk and not the cache, and leaves the cache to the readers of new entries. */
-    if (!is_last)
-        (void)file->ops->drop_cache(file, block->segment_offset, block->bytes);
-    bool sound = io_full_read(file, bytes, block->first_place, block->segment_offset) == 0 &&
-                 block_header_decode(bytes, block->first_place, &header) && header.block_index == block->index &&
-                 record_seed(header.salt) == block->seed && entry_walk_verify(walk);
-    if (!is_last)
-        (void)file->ops->drop_cache(file, block->segment_offset, block->bytes);
+    return entry_walk_verify(walk);
+}
+
+static bool is_sound_in_file(struct scrubbing *scrubbing, const struct walrus_topic *topic, const struct block *block,
+                             struct entry_walk *walk)
+{
+    struct io_file *file = block->segment->file;
+    struct block_header header;
+    if (!pack_read_header(file, block->segment_offset, &header) || header.block_index != block->index ||
+        record_seed(header.salt) != block->seed)
+        return false;
+    if (!block->pack)
+        return has_entries(scrubbing, topic, block, walk);
+    enum pack_state state = pack_check(file, block->segment_offset, &header);
+    /* The records of an intact pack were verified when it was made. */
+    if (state == PACK_INTACT && header.first_sequence + header.pack.entry_count >= walk->until)
+        return true;
+    return state != PACK_FLAWED && has_entries(scrubbing, topic, block, walk);
+}
+
+/* The scrub reads the disk and not the cache, and leaves the cache to the readers of new entries. */
+static bool is_sound(struct scrubbing *scrubbing, const struct walrus_topic *topic, const struct block *block,
+                     bool is_last, struct entry_walk *walk)
+{
+    struct io_file *file = block->segment->file;
+    bool drops_cache = !is_last || block->pack;
+    if (drops_cache)
+        (void)file->ops->drop_cache(file, block->segment_offset, block->disk_bytes);
+    bool sound = is_sound_in_file(scrubbing, topic, block, walk);
+    if (drops_cache)
+        (void)file->ops->drop_cache(file, block->segment_offset, block->disk_bytes);
     return sound;
 }
 
@@ -136,7 +163,9 @@ static enum walrus_code check_block(struct scrubbing *scrubbing, struct walrus_t
     uint64_t segment = found ? block->segment->id : WALRUS_NOWHERE;
     scrub->topic_id = topic->id + (block_end == UINT64_MAX);
     scrub->sequence = block_end == UINT64_MAX ? 0 : block_end;
-    scrub->done_bytes += found ? block->bytes : BLOCK_ALIGNMENT;
+    uint64_t disk_bytes = found ? block->disk_bytes : BLOCK_ALIGNMENT;
+    scrub->done_bytes += disk_bytes;
+    scrubbing->step_bytes += max_u64(disk_bytes, found ? block->bytes / PLAIN_BYTES_PER_STEP_BYTE : 0);
     if (found) {
         walk.first_sequence = block->first_sequence;
         walk.first_offset = block->first_offset;
@@ -174,7 +203,6 @@ enum walrus_code walrus_scrub_step(struct walrus_log *log, struct walrus_scrub *
                                    struct walrus_error *error)
 {
     struct scrubbing scrubbing = {.log = log, .scrub = scrub, .error = error};
-    uint64_t limit = scrub->done_bytes + bytes;
     if (scrub->topic_id == 0) {
         scrub->topic_id = ROOT_NODE_ID;
         return check_files(&scrubbing);
@@ -184,7 +212,7 @@ enum walrus_code walrus_scrub_step(struct walrus_log *log, struct walrus_scrub *
     size_t count = scrubbing.topics.count, at = 0;
     if (count > 0)
         qsort((void *)topics, count, sizeof(struct walrus_topic *), by_id);
-    while (code == WALRUS_OK && at < count && scrub->done_bytes < limit) {
+    while (code == WALRUS_OK && at < count && scrubbing.step_bytes < bytes) {
         code = check_block(&scrubbing, topics[at]);
         at += scrub->topic_id > topics[at]->id;
     }
@@ -193,5 +221,6 @@ enum walrus_code walrus_scrub_step(struct walrus_log *log, struct walrus_scrub *
         topic_release(topics[i]);
     free((void *)topics);
     free(scrubbing.window.bytes);
+    pack_reader_close(&scrubbing.pack);
     return code;
 }

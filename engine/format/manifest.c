@@ -231,17 +231,20 @@ const struct manifest_range *manifest_ranges_of(const struct manifest *manifest,
     return *count > 0 ? &manifest->ranges[low] : NULL;
 }
 
-void manifest_mend_header(struct manifest_segment *segment, uint64_t log_id, uint64_t now_ns)
+bool manifest_header_is_valid(const struct manifest_segment *segment, uint64_t log_id)
 {
     struct file_header header;
-    if (file_header_decode(segment->header, FILE_SEGMENT, &header) == FILE_HEADER_OK && header.log_id == log_id &&
-        header.file_id == segment->id)
-        return;
-    header = (struct file_header){.kind = FILE_SEGMENT,
-                                  .compatible = FORMAT_COMPATIBLE,
-                                  .incompatible = FORMAT_INCOMPATIBLE,
-                                  .log_id = log_id,
-                                  .file_id = segment->id,
-                                  .created_ns = now_ns};
+    return file_header_decode(segment->header, FILE_SEGMENT, &header) == FILE_HEADER_OK && header.log_id == log_id &&
+           header.file_id == segment->id;
+}
+
+void manifest_make_header(struct manifest_segment *segment, uint64_t log_id, bool holds_packs, uint64_t now_ns)
+{
+    const struct file_header header = {.kind = FILE_SEGMENT,
+                                       .compatible = FORMAT_COMPATIBLE,
+                                       .incompatible = FORMAT_INCOMPATIBLE | (holds_packs ? FORMAT_PACKS : 0),
+                                       .log_id = log_id,
+                                       .file_id = segment->id,
+                                       .created_ns = now_ns};
     file_header_encode(&header, segment->header);
 }

@@ -24,7 +24,7 @@ struct manifest_range {
     uint64_t offset;
     uint64_t length;
     uint64_t block;     /* tells this block from any other at the same place; never 0 */
-    uint64_t successor; /* `block` of the topic's next block; 0 while this one can still grow */
+    uint64_t successor; /* the topic's next block, by its identity as a plain block; 0: there is none yet */
 };
 
 struct manifest_topic {
@@ -59,8 +59,19 @@ static inline uint64_t manifest_block_identity(uint64_t created_ns, uint32_t see
     return (created_ns << 32 | seed) | (uint64_t)1 << 63;
 }
 
-/* Gives the segment a new file header, unless it has a valid one. */
-void manifest_mend_header(struct manifest_segment *segment, uint64_t log_id, uint64_t now_ns);
+/*
+ * The same for a pack. After a rollback, a log can pack a block again at the same place, with another size. A copy must
+ * not take one of these packs for the beginning of the other.
+ */
+static inline uint64_t manifest_pack_identity(uint64_t created_ns, uint32_t seed, uint64_t pack_bytes)
+{
+    return manifest_block_identity(created_ns, seed ^ (uint32_t)pack_bytes);
+}
+
+/* Whether the segment has a valid file header of this log. */
+bool manifest_header_is_valid(const struct manifest_segment *segment, uint64_t log_id);
+
+void manifest_make_header(struct manifest_segment *segment, uint64_t log_id, bool holds_packs, uint64_t now_ns);
 
 /* Sorts the arrays and returns the encoding in memory from malloc(), or NULL. */
 uint8_t *manifest_encode(struct manifest *manifest, size_t *size);

@@ -173,7 +173,10 @@ struct walrus_merge {
 /*
  * Builds a point in the directory of a replica, durably, whatever blocks the two replicas have. It keeps the sound
  * blocks of the destination, and copies and verifies only the other entries. The log there may stay open, but must not
- * change meanwhile. Pass `*manifest`, which comes from malloc(), to walrus_point_restore().
+ * change meanwhile. If it is compressed, also hold a point of it until walrus_point_preserve(), because packing frees
+ * blocks. Pass `*manifest`, which comes from malloc(), to walrus_point_restore().
+ *
+ * New blocks are written as packs if compression is on, or if the source has their entries in packs.
  *
  * WALRUS_E_RANGE if the source lacks an entry, and WALRUS_E_DAMAGED if one is damaged there.
  */

@@ -42,6 +42,40 @@ static bool can_precede(const struct plan *plan, const struct merge_block *block
            block->previous_index >= plan->hole.first_index && plan->hole.topic->gaps.count == 0;
 }
 
+/* A pack cannot be cut, so it is kept only if all of it is good. */
+static bool read_pack(struct io_file *file, const struct merge_block *block, bool linked, struct entry_walk *walk)
+{
+    struct block_header header;
+    if (!pack_read_header(file, block->segment_offset, &header))
+        return false;
+    enum pack_state state = pack_check(file, block->segment_offset, &header);
+    return state != PACK_FLAWED && (entry_walk_verify(walk) || (state == PACK_INTACT && !linked));
+}
+
+/* Reads the block up to the sequence at which `walk` stands. Returns whether it can be kept as far as the walk gets. */
+static bool read_block(struct merge *merge, const struct merge_topic *topic, struct merge_block *block, bool linked,
+                       struct entry_walk *walk)
+{
+    struct io_file *file = merge_own_file(merge, block->segment);
+    if (!file)
+        return false;
+    merge_walk(merge, file, block, topic, topic->first_sequence, walk->sequence, walk);
+    if (merge_block_is_pack(block))
+        return read_pack(file, block, linked, walk);
+    return entry_walk_verify(walk) || !linked;
+}
+
+/* Whether the block must be read even if the next one says that it has all entries below `end`. */
+static bool is_doubtful(const struct merge *merge, const struct merge_block *block, uint64_t end)
+{
+    const struct walrus_merge *request = merge->request;
+    if (merge_block_is_pack(block) && block->first_sequence + block->pack.entry_count < end)
+        return true;
+    /* A twin that has given way to its pack may be partly freed. */
+    return block->superseded || block->length < block->bytes ||
+           (request->distrusts && request->distrusts(request->copy.context, block->segment));
+}
+
 /*
  * A block with a successor is kept whole or replaced, because its index is the only one for its entries. Any other
  * block is read to find its end, and is kept that far.
@@ -49,26 +83,26 @@ static bool can_precede(const struct plan *plan, const struct merge_block *block
 static enum walrus_code consider(struct merge *merge, struct plan *plan, struct merge_block *block,
                                  const struct merge_block *next)
 {
-    const struct walrus_merge *request = merge->request;
     const struct merge_topic *topic = plan->hole.topic;
     bool has_next = next && next->first_sequence < topic->next_sequence;
     bool linked = has_next && next->previous_index == block->index;
     bool follows =
         block->first_sequence <= plan->hole.from && (!plan->last || block->previous_index == plan->last->index);
+    uint64_t start = max_u64(plan->hole.from, block->first_sequence);
     struct entry_walk walk = {.sequence = has_next ? next->first_sequence : topic->next_sequence};
-    if (walk.sequence <= max_u64(plan->hole.from, block->first_sequence) || (!follows && !can_precede(plan, block)))
+    if (walk.sequence <= start || (!follows && !can_precede(plan, block)))
         return WALRUS_OK;
-    if (!linked || block->length < block->bytes ||
-        (request->distrusts && request->distrusts(request->copy.context, block->segment))) {
-        struct io_file *file = merge_own_file(merge, block->segment);
-        if (!file)
-            return WALRUS_OK;
-        merge_walk(merge, file, block, topic, topic->first_sequence, walk.sequence, &walk);
-        bool sound = entry_walk_verify(&walk);
+    /* A topic never ends before the end of a pack. */
+    if (merge_block_is_pack(block) &&
+        (!merge->may_pack || block->first_sequence + block->pack.entry_count > walk.sequence))
+        return WALRUS_OK;
+    if (!linked || is_doubtful(merge, block, walk.sequence)) {
+        bool is_good = read_block(merge, topic, block, linked, &walk);
         enum walrus_code code = merge_report(merge);
-        if (code != WALRUS_OK || (linked && !sound) || walk.sequence <= max_u64(plan->hole.from, block->first_sequence))
+        if (code != WALRUS_OK || !is_good || walk.sequence <= start)
             return code;
-        block->length = walk.place;
+        if (!merge_block_is_pack(block))
+            block->length = walk.place;
     }
     enum walrus_code code = follows ? WALRUS_OK : add_hole(merge, plan, block->first_sequence, block->previous_index);
     block->kept = true;
@@ -81,6 +115,21 @@ static enum walrus_code consider(struct merge *merge, struct plan *plan, struct 
     return code == WALRUS_OK ? merge_add_range(merge, block) : code;
 }
 
+/* Keeps at most one of the block and its twins, which stand before it. */
+static enum walrus_code consider_twins(struct merge *merge, struct plan *plan, struct merge_blocks blocks,
+                                       const struct merge_block *block, const struct merge_block *next)
+{
+    for (size_t i = (size_t)(block - blocks.items) + 1; i-- > 0;) {
+        struct merge_block *twin = &blocks.items[i];
+        if (twin->index != block->index || twin->seed != block->seed)
+            break;
+        enum walrus_code code = consider(merge, plan, twin, next);
+        if (code != WALRUS_OK || twin->kept)
+            return code;
+    }
+    return WALRUS_OK;
+}
+
 static enum walrus_code plan_topic(struct merge *merge, const struct merge_topic *topic)
 {
     struct merge_blocks blocks = merge_blocks_of(&merge->own, topic->id);
@@ -89,7 +138,7 @@ static enum walrus_code plan_topic(struct merge *merge, const struct merge_topic
     struct merge_block *block = merge->request->keeps_nothing ? NULL : merge_next_block(blocks, NULL);
     while (code == WALRUS_OK && block) {
         struct merge_block *next = merge_next_block(blocks, block);
-        code = consider(merge, &plan, block, next);
+        code = consider_twins(merge, &plan, blocks, block, next);
         plan.hole.model = block;
         block = next;
     }
@@ -114,7 +163,8 @@ static enum walrus_code make_room(struct merge *merge)
 {
     const struct walrus_merge *request = merge->request;
     const struct merge_block *own = merge->own.items;
-    uint64_t needed = merge->progress.total_bytes + 3 * request->state.length + SPARE_BYTES;
+    uint64_t needed =
+        merge->progress.total_bytes + merge_working_bytes(merge) + 3 * request->state.length + SPARE_BYTES;
     uint64_t free_bytes = 0, unwanted = 0;
     if (merge->io->ops->free_bytes(merge->io, &free_bytes) < 0 || needed <= free_bytes)
         return WALRUS_OK;
@@ -145,6 +195,28 @@ static int by_place(const void *a, const void *b)
     return (x->segment_offset > y->segment_offset) - (x->segment_offset < y->segment_offset);
 }
 
+/* Leaves an invalid header as it is. */
+static void clear_packs_feature(uint8_t bytes[FILE_HEADER_BYTES], enum file_kind kind)
+{
+    struct file_header header;
+    if (file_header_decode(bytes, kind, &header) != FILE_HEADER_OK)
+        return;
+    header.incompatible &= ~FORMAT_PACKS;
+    file_header_encode(&header, bytes);
+}
+
+/* `block` is a kept block of the segment. Packs and plain blocks never share a file. */
+static void read_segment_header(struct merge *merge, const struct merge_block *block, struct manifest_segment *segment)
+{
+    struct io_file *file = merge_own_file(merge, segment->id);
+    if (file)
+        (void)io_read_padded(file, segment->header, FILE_HEADER_BYTES, 0);
+    if (!manifest_header_is_valid(segment, merge->wanted.log_id))
+        manifest_make_header(segment, merge->wanted.log_id, merge_block_is_pack(block), clock_realtime_ns());
+    if (merge->plain_base)
+        clear_packs_feature(segment->header, FILE_SEGMENT);
+}
+
 /* Reorders the directory's blocks, so this comes after the holes are filled. */
 static enum walrus_code add_kept_segments(struct merge *merge)
 {
@@ -156,46 +228,67 @@ static enum walrus_code add_kept_segments(struct merge *merge)
         if (!own[i].kept)
             continue;
         if (!segment || segment->id != own[i].segment) {
-            struct io_file *file = merge_own_file(merge, own[i].segment);
             segment = array_add(&merge->segments, sizeof(*segment));
             if (!segment)
                 return merge_no_memory(merge);
             segment->id = own[i].segment;
-            if (file)
-                (void)io_read_padded(file, segment->header, FILE_HEADER_BYTES, 0);
-            manifest_mend_header(segment, merge->wanted.log_id, clock_realtime_ns());
+            read_segment_header(merge, &own[i], segment);
         }
         segment->size = own[i].segment_offset + own[i].bytes;
     }
     return WALRUS_OK;
 }
 
+/* Returns whether the result needs the record in another form, which is never longer. */
+static bool adapt_record(const struct merge *merge, struct catalog_record *record)
+{
+    if (record->type == CATALOG_SEGMENT_CREATED) {
+        record->type = CATALOG_SEGMENT_REMOVED;
+        return true;
+    }
+    if (merge->plain_base && record->compression != 0) {
+        record->compression = 0;
+        return true;
+    }
+    return false;
+}
+
 /*
- * The wanted catalog's segment files count as removed, and ours as created. Every other byte before the end of its
- * last record stays in place, so that the open still finds any damage.
+ * The wanted catalog's segment files count as removed, and ours as created. All other bytes before the end of its last
+ * record are copied, so that the open still finds any damage.
  */
 static uint8_t *adapt_catalog(const struct merge *merge, struct manifest_file *file)
 {
     const struct manifest_segment *segments = merge->segments.items;
     struct catalog_record record;
     uint8_t encoded[CATALOG_RECORD_MAX];
-    uint64_t log_id = merge->wanted.log_id, end = min_u64(FILE_HEADER_BYTES, file->size), number = 0;
+    uint64_t log_id = merge->wanted.log_id;
+    uint64_t number = 0;
+    uint64_t written = min_u64(FILE_HEADER_BYTES, file->size);
+    uint64_t end = written; /* of the last record in `bytes` */
     size_t record_size =
         catalog_record_encode(&(struct catalog_record){.type = CATALOG_SEGMENT_CREATED}, log_id, encoded);
     uint8_t *bytes = malloc(file->size + merge->segments.count * record_size + 1);
     if (!bytes)
         return NULL;
-    memcpy(bytes, file->bytes, file->size);
-    for (uint64_t at = end, size = 0; at < file->size; at += max_u64(size, 8)) {
-        size = catalog_record_decode(bytes + at, file->size - at, log_id, &record);
-        if (size == 0)
-            continue;
-        end = at + size;
-        number = record.number;
-        if (record.type != CATALOG_SEGMENT_CREATED || size != record_size)
-            continue;
-        record.type = CATALOG_SEGMENT_REMOVED;
-        memcpy(bytes + at, encoded, catalog_record_encode(&record, log_id, encoded));
+    memcpy(bytes, file->bytes, written);
+    if (merge->plain_base && written == FILE_HEADER_BYTES)
+        clear_packs_feature(bytes, FILE_CATALOG);
+    for (uint64_t at = written; at < file->size;) {
+        const uint8_t *piece = file->bytes + at;
+        size_t valid_bytes = catalog_record_decode(piece, file->size - at, log_id, &record);
+        size_t size = valid_bytes > 0 ? valid_bytes : min_u64(8, file->size - at);
+        at += size;
+        if (valid_bytes > 0 && adapt_record(merge, &record)) {
+            size = min_u64(size, catalog_record_encode(&record, log_id, encoded));
+            piece = encoded;
+        }
+        memcpy(bytes + written, piece, size);
+        written += size;
+        if (valid_bytes > 0) {
+            end = written;
+            number = record.number;
+        }
     }
     for (size_t i = 0; i < merge->segments.count; i++, end += record_size) {
         record =
@@ -265,10 +358,11 @@ static enum walrus_code run(struct merge *merge, void **manifest, size_t *size)
     return code == WALRUS_OK ? encode(merge, manifest, size) : code;
 }
 
-enum walrus_code merge_point(struct io *io, const struct walrus_merge *request, void **manifest, size_t *size,
-                             struct walrus_error *error)
+static enum walrus_code merge_into(struct io *io, const struct walrus_merge *request, const struct manifest *plain_base,
+                                   void **manifest, size_t *size, struct walrus_error *error)
 {
-    struct merge merge = {.request = request, .error = error, .io = io, .point_id = random_id()};
+    struct merge merge = {
+        .request = request, .error = error, .io = io, .plain_base = plain_base, .point_id = random_id()};
     (void)rollback_remove_incoming(io, 0);
     enum walrus_code code = run(&merge, manifest, size);
     if (code != WALRUS_OK)
@@ -286,7 +380,20 @@ enum walrus_code merge_point(struct io *io, const struct walrus_merge *request, 
     free(merge.segments.items);
     free(merge.ranges.items);
     free(merge.window.bytes);
+    pack_reader_close(&merge.pack);
     manifest_free(&merge.donor);
     manifest_free(&merge.wanted);
     return code;
+}
+
+enum walrus_code merge_point(struct io *io, const struct walrus_merge *request, void **manifest, size_t *size,
+                             struct walrus_error *error)
+{
+    return merge_into(io, request, NULL, manifest, size, error);
+}
+
+enum walrus_code merge_plain_point(struct io *io, const struct walrus_merge *request, const struct manifest *present,
+                                   void **manifest, size_t *size, struct walrus_error *error)
+{
+    return merge_into(io, request, present, manifest, size, error);
 }

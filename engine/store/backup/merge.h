@@ -4,10 +4,18 @@
 
 #include <walrus/walrus_replica.h>
 
+#include "format/manifest.h"
 #include "io/io.h"
 
 /* walrus_point_merge() on an open directory. */
 enum walrus_code merge_point(struct io *io, const struct walrus_merge *request, void **manifest, size_t *size,
                              struct walrus_error *error);
+
+/*
+ * The same for a plain backup: the result has no pack, no FORMAT_PACKS and no compression setting. It keeps only blocks
+ * that `present` lists, because a log that is no replica may have entries on its disk that never counted.
+ */
+enum walrus_code merge_plain_point(struct io *io, const struct walrus_merge *request, const struct manifest *present,
+                                   void **manifest, size_t *size, struct walrus_error *error);
 
 #endif

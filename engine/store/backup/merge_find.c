@@ -2,6 +2,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include <walrus/walrus_compress.h>
+
 #include "base/array.h"
 #include "base/bytes.h"
 #include "base/error.h"
@@ -41,10 +43,16 @@ static struct merge_topic *find_topic(const struct merge *merge, uint64_t id)
 static bool read_catalog(struct merge *merge, const struct manifest_file *file)
 {
     struct catalog_record record;
+    struct file_header header;
+    merge->may_pack = !merge->plain_base && file->size >= FILE_HEADER_BYTES &&
+                      file_header_decode(file->bytes, FILE_CATALOG, &header) == FILE_HEADER_OK &&
+                      (header.incompatible & FORMAT_PACKS) != 0;
     for (uint64_t at = FILE_HEADER_BYTES; at < file->size;) {
         size_t size = catalog_record_decode(file->bytes + at, file->size - at, merge->wanted.log_id, &record);
         struct merge_topic *topic = size > 0 ? find_topic(merge, record.node_id) : NULL;
         at += max_u64(size, 8);
+        if (size > 0 && record.type == CATALOG_LOG_CHANGED && record.compression != 0)
+            merge->compresses = merge->may_pack && record.compression == WALRUS_COMPRESSION_ON;
         if (topic && record.type == CATALOG_ENTRIES_GONE && !gaps_add(&topic->gaps, &record.gap))
             return false;
         if (topic && (record.type == CATALOG_TOPIC_CREATED || record.type == CATALOG_TOPIC_RESTORED)) {
@@ -102,7 +110,11 @@ static int by_topic_and_index(const void *a, const void *b)
     const struct merge_block *x = a, *y = b;
     if (x->topic_id != y->topic_id)
         return x->topic_id < y->topic_id ? -1 : 1;
-    return (x->index > y->index) - (x->index < y->index);
+    if (x->index != y->index)
+        return x->index < y->index ? -1 : 1;
+    if (x->seed != y->seed)
+        return x->seed < y->seed ? -1 : 1;
+    return (x->pack.entry_count > y->pack.entry_count) - (x->pack.entry_count < y->pack.entry_count);
 }
 
 static void put_in_order(struct array *blocks)
@@ -169,6 +181,7 @@ static int take_block(struct merge *merge, struct array *blocks, struct io_file 
                                   .segment_offset = place->offset,
                                   .bytes = header.block_bytes,
                                   .length = min_u64(header.block_bytes, place->length),
+                                  .pack = header.pack,
                                   .first_place = block_header_bytes(header.name_bytes),
                                   .seed = record_seed(header.salt),
                                   .framing = header.framing};
@@ -209,26 +222,53 @@ static void note_segment(const char *name, void *context)
         *added = id;
 }
 
-/* What cannot be synced or read is left out, and so comes from the donor. */
-static enum walrus_code find_in_segment(struct merge *merge, uint64_t segment)
+/* Returns 0 or -ENOMEM. */
+static int search_blocks(struct merge *merge, struct io_file *file, uint64_t segment, uint64_t size)
 {
-    const struct walrus_merge *request = merge->request;
-    struct io_file *file = merge_own_file(merge, segment);
-    uint64_t size = 0;
-    if (!file || file->ops->sync(file) < 0 || file->ops->size(file, &size) < 0)
-        return WALRUS_OK;
-    if (request->distrusts && request->distrusts(request->copy.context, segment))
-        (void)file->ops->drop_cache(file, 0, 0);
     for (uint64_t at = SEGMENT_FIRST_BLOCK, step = 0, data = 0; at < size; at += step) {
         const struct manifest_range place = {.segment = segment, .offset = at, .length = size - at};
         int rc = take_block(merge, &merge->own, file, &place, &step);
         if (rc == -ENOMEM)
-            return merge_no_memory(merge);
+            return rc;
         if (rc <= 0 && file->ops->next_data(file, at + BLOCK_ALIGNMENT, &data) < 0)
             break;
         if (rc <= 0)
             step = data / BLOCK_ALIGNMENT * BLOCK_ALIGNMENT - at;
     }
+    return 0;
+}
+
+/* Returns 0 or -ENOMEM. */
+static int take_listed_blocks(struct merge *merge, struct io_file *file, uint64_t segment, uint64_t size)
+{
+    size_t count = 0;
+    uint64_t bytes = 0;
+    const struct manifest_range *ranges = manifest_ranges_of(merge->plain_base, segment, &count);
+    for (size_t i = 0; i < count && ranges[i].offset + ranges[i].length <= size; i++) {
+        if (take_block(merge, &merge->own, file, &ranges[i], &bytes) == -ENOMEM)
+            return -ENOMEM;
+    }
+    return 0;
+}
+
+/* What cannot be synced or read is left out, and so comes from the donor. */
+static enum walrus_code find_in_segment(struct merge *merge, uint64_t segment)
+{
+    const struct walrus_merge *request = merge->request;
+    struct io_file *file = merge_own_file(merge, segment);
+    size_t earlier_count = merge->own.count;
+    uint64_t size = 0;
+    if (!file || file->ops->sync(file) < 0 || file->ops->size(file, &size) < 0)
+        return WALRUS_OK;
+    if (request->distrusts && request->distrusts(request->copy.context, segment))
+        (void)file->ops->drop_cache(file, 0, 0);
+    int rc =
+        merge->plain_base ? take_listed_blocks(merge, file, segment, size) : search_blocks(merge, file, segment, size);
+    if (rc < 0)
+        return merge_no_memory(merge);
+    /* An open log goes on packing, and may have written a header since the first sync. */
+    if (merge->may_pack && file->ops->sync(file) < 0)
+        merge->own.count = earlier_count;
     return merge_report(merge);
 }
 
@@ -257,6 +297,8 @@ static ssize_t read_donor(struct io_file *base, void *buffer, size_t size, uint6
     struct donor_file *file = (struct donor_file *)base;
     struct merge *merge = file->merge;
     const struct walrus_point_source *source = &merge->request->copy.source;
+    if (merge->source_code != WALRUS_OK) /* a view tries the trailer after a failure, and must not hide it */
+        return -EIO;
     size = offset < file->size ? min_u64(min_u64(size, SCAN_WINDOW_BYTES), file->size - offset) : 0;
     if (size > 0)
         merge->source_code = source->read(source->context, file->segment, offset, buffer, size, merge->error);
@@ -300,6 +342,19 @@ enum walrus_code merge_find_donated(struct merge *merge)
     return code;
 }
 
+static struct io_file *open_pack(struct merge *merge, struct io_file *file, const struct merge_block *block)
+{
+    const struct pack_place place = {.file = file,
+                                     .log_id = merge->wanted.log_id,
+                                     .segment_id = block->segment,
+                                     .segment_offset = block->segment_offset,
+                                     .disk_bytes = block->bytes,
+                                     .plain_bytes = block->pack.plain_bytes,
+                                     .seed = block->seed};
+    scan_window_forget(&merge->window);
+    return pack_reader_open(&merge->pack, &place);
+}
+
 void merge_walk(struct merge *merge, struct io_file *file, const struct merge_block *block,
                 const struct merge_topic *topic, uint64_t from, uint64_t until, struct entry_walk *walk)
 {
@@ -308,8 +363,12 @@ void merge_walk(struct merge *merge, struct io_file *file, const struct merge_bl
                                 .first_offset = block->first_offset,
                                 .from = from,
                                 .until = until};
-    block_scan_init(&walk->scan, file ? file : donor_file(merge, block->segment), block->segment_offset, block->length,
-                    block->seed, &merge->window);
+    if (!file)
+        file = donor_file(merge, block->segment);
+    if (merge_block_is_pack(block))
+        file = open_pack(merge, file, block);
+    block_scan_init(&walk->scan, file, block->segment_offset, merge_block_plain_bytes(block), block->seed,
+                    &merge->window);
     walk->scan.delimiter_bytes = block->framing != WALRUS_FRAMING_WRITE;
     entry_walk_begin(walk, block->first_place);
 }
@@ -323,5 +382,7 @@ enum walrus_code merge_add_range(struct merge *merge, const struct merge_block *
                                      .offset = block->segment_offset,
                                      .length = block->length,
                                      .block = manifest_block_identity(block->created_ns, block->seed)};
+    if (merge_block_is_pack(block))
+        range->block = manifest_pack_identity(block->created_ns, block->seed, block->bytes);
     return WALRUS_OK;
 }

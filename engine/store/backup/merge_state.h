@@ -7,7 +7,7 @@
  *
  * 1. merge_find.c reads the wanted state, and the block headers of the directory and of the donor.
  * 2. merge.c chooses the blocks to keep, which leaves the holes.
- * 3. merge_fill.c verifies the donor's entries and writes them into new blocks, in incoming segment files.
+ * 3. merge_fill.c verifies the donor's entries and writes them into new blocks or packs, in incoming segment files.
  * 4. merge.c writes the manifest. Its catalog is the wanted one, with records for this directory's segment files.
  *
  * No existing byte changes, so a failure or a crash loses nothing. The exception is a full disk, if the caller agrees.
@@ -19,6 +19,7 @@
 
 #include "format/manifest.h"
 #include "store/backup/entry_walk.h"
+#include "store/backup/pack_reader.h"
 
 /* Grows as items are added. */
 struct array {
@@ -40,8 +41,9 @@ struct merge_block {
     uint64_t created_ns;
     uint64_t segment;
     uint64_t segment_offset;
-    uint64_t bytes;
-    uint64_t length; /* the bytes that exist, and later those that are kept */
+    uint64_t bytes;           /* on the disk */
+    uint64_t length;          /* the bytes that exist, and later those that are kept */
+    struct pack_summary pack; /* all zero: the block is plain */
     uint32_t first_place;
     uint32_t seed;
     uint8_t framing;
@@ -49,7 +51,18 @@ struct merge_block {
     bool kept;
 };
 
-/* The blocks of one topic, by index. */
+static inline bool merge_block_is_pack(const struct merge_block *block)
+{
+    return block->pack.plain_bytes != 0;
+}
+
+/* How many bytes a walk through the block may read. */
+static inline uint64_t merge_block_plain_bytes(const struct merge_block *block)
+{
+    return merge_block_is_pack(block) ? block->pack.plain_bytes : block->length;
+}
+
+/* The blocks of one topic, by index. Of twins, the pack comes last and supersedes the others. */
 struct merge_blocks {
     struct merge_block *items;
     size_t count;
@@ -90,6 +103,9 @@ struct merge {
     struct walrus_error *error;
     enum walrus_code source_code; /* of a failed read from the donor, which has filled `error` */
     struct io *io;
+    const struct manifest *plain_base; /* of merge_plain_point(): its `present`; otherwise NULL */
+    bool may_pack;                     /* the result's catalog has FORMAT_PACKS */
+    bool compresses;                   /* and compression is on */
     struct manifest wanted;
     struct manifest donor;
     struct merge_topic *topics; /* as in `wanted` */
@@ -103,6 +119,7 @@ struct merge {
     struct io_file *own_file; /* of the segment that was read last */
     uint64_t own_segment;
     struct donor_file donor_file;
+    struct pack_reader pack;
     struct scan_window window;
     struct walrus_copy_progress progress;
 };
@@ -132,6 +149,9 @@ enum walrus_code merge_add_range(struct merge *merge, const struct merge_block *
 
 /* An estimate of the bytes that the holes need. */
 uint64_t merge_hole_bytes(const struct merge *merge);
+
+/* An estimate of what is needed besides, for the one plain block that is being packed. */
+uint64_t merge_working_bytes(const struct merge *merge);
 
 /* Writes and syncs the new blocks, and adds them to the result. */
 enum walrus_code merge_fill(struct merge *merge);

@@ -3,6 +3,7 @@ store_sources += files(
   'merge.c',
   'merge_fill.c',
   'merge_find.c',
+  'pack_reader.c',
   'point_files.c',
   'succession.c',
   'transfer.c',
