@@ -4,6 +4,8 @@
  * The destination is opened read-only, which locks it and shows its state. Then the point is checked against that state
  * and its bytes are fetched. Only the rollback to the point makes them count. If the source's hold ended meanwhile, the
  * same steps run again for a newer point, and reuse the fetched bytes that are still valid.
+ *
+ * A plain backup fetches with a merge, which builds a point of its own from the source's entries.
  */
 #include <walrus/walrus_backup.h>
 
@@ -11,6 +13,7 @@
 
 #include "api/api_backup.h"
 #include "api/api_check.h"
+#include "store/backup/merge.h"
 #include "store/backup/succession.h"
 #include "store/backup/transfer.h"
 #include "store/backup/verification.h"
@@ -22,6 +25,7 @@ struct run {
     const struct walrus_backup *backup;
     struct walrus_copy copy; /* with the manifest of the newest point */
     bool verifies;
+    bool is_plain;
     struct walrus_options options; /* with which the destination is read */
     struct io *io;
     struct walrus_log *log; /* NULL: the destination has no log that opens */
@@ -29,6 +33,9 @@ struct run {
     uint8_t *received_bytes;
     struct manifest wanted, staged, present, received; /* log_id is 0 in those that do not exist */
     bool has_decided;                                  /* an open would roll back to `present` */
+    struct manifest plain;                             /* what the merge has made of `wanted` */
+    void *plain_bytes;
+    size_t plain_size;
     struct transfer transfer;
     struct walrus_backup_report report;
 };
@@ -121,6 +128,65 @@ static enum walrus_code verify_copy(struct run *run, struct walrus_error *error)
     return code;
 }
 
+/* ---- plain backups ---- */
+
+/* The merge's last report is held back, because the backup may still have to go on with a newer point. */
+static enum walrus_code note_merged(void *context, const struct walrus_copy_progress *progress,
+                                    struct walrus_error *error)
+{
+    const struct run *run = context;
+    if (!run->copy.progress || progress->complete)
+        return WALRUS_OK;
+    const struct walrus_copy_progress shown = {
+        .total_bytes = progress->total_bytes, .done_bytes = progress->done_bytes, .copied_bytes = progress->done_bytes};
+    return run->copy.progress(run->copy.context, &shown, error);
+}
+
+static bool distrusts_all(void *context, uint64_t segment)
+{
+    (void)context;
+    (void)segment;
+    return true;
+}
+
+/* A merge writes only new segment files. */
+static struct walrus_copy_progress count_merged(const struct manifest *plain, const struct manifest *present)
+{
+    struct walrus_copy_progress progress = {0};
+    for (size_t i = 0; i < plain->range_count; i++) {
+        progress.total_bytes += plain->ranges[i].length;
+        if (!manifest_find_segment(present, plain->ranges[i].segment))
+            progress.copied_bytes += plain->ranges[i].length;
+    }
+    progress.done_bytes = progress.total_bytes;
+    return progress;
+}
+
+static enum walrus_code fetch_plain(struct run *run, const struct manifest *present, struct walrus_error *error)
+{
+    /* Without an intact log in the destination, nothing has shown that its entries are the source's. */
+    const struct walrus_merge request = {
+        .state = run->copy.manifest,
+        .copy = {.manifest = run->copy.manifest, .source = run->copy.source, .progress = note_merged, .context = run},
+        .keeps_nothing = !run->log || run->log->findings.damages > 0,
+        .distrusts = run->verifies ? distrusts_all : NULL};
+    struct walrus_error own;
+    manifest_free(&run->plain);
+    free(run->plain_bytes);
+    run->plain_bytes = NULL;
+    enum walrus_code code = merge_plain_point(run->io, &request, present, &run->plain_bytes, &run->plain_size, &own);
+    if (code == WALRUS_E_RANGE || code == WALRUS_E_DAMAGED)
+        return error_set(error, WALRUS_E_DAMAGED, 0, "%s; the copy was not changed; repair the source first",
+                         own.message);
+    if (code != WALRUS_OK)
+        return error_pass(error, code, &own);
+    code = rollback_decode((struct walrus_slice){run->plain_bytes, run->plain_size}, &run->plain, error);
+    run->transfer.progress = count_merged(&run->plain, present);
+    return code;
+}
+
+/* ---- the steps ---- */
+
 static enum walrus_code fetch(struct run *run, struct walrus_error *error)
 {
     const struct manifest *present = run->log ? &run->present : &run->received;
@@ -136,7 +202,7 @@ static enum walrus_code fetch(struct run *run, struct walrus_error *error)
     if (rc < 0)
         return error_system(error, rc, "update a file in '%s'", run->copy.destination);
     /* A rollback to a damaged state may fail, so a copy that may be damaged gets new files instead. */
-    bool in_place = run->log && !run->verifies && run->log->findings.damages == 0;
+    bool in_place = !run->is_plain && run->log && !run->verifies && run->log->findings.damages == 0;
     if (code == WALRUS_OK && !run->has_decided)
         code = rollback_finish(run->io, error);
     /* Until the next decision, an open takes back whatever the transfer has written in place. */
@@ -148,9 +214,10 @@ static enum walrus_code fetch(struct run *run, struct walrus_error *error)
         return code;
     run->transfer.present = present;
     run->transfer.in_place = in_place;
-    code = transfer_fetch(&run->transfer, error);
+    code = run->is_plain ? fetch_plain(run, present, error) : transfer_fetch(&run->transfer, error);
+    const struct manifest *fetched = run->is_plain ? &run->plain : &run->wanted;
     /* The fetch has changed nothing that counts. What the copy is about to lose may be intact only there. */
-    bool is_suspect = (run->backup->flags & WALRUS_BACKUP_SUSPECT) && transfer_drops_blocks(&run->wanted, present);
+    bool is_suspect = (run->backup->flags & WALRUS_BACKUP_SUSPECT) && transfer_drops_blocks(fetched, present);
     if (code == WALRUS_OK && !run->verifies && (run->transfer.replaces || is_suspect))
         code = verify_source(run, error);
     return code;
@@ -185,6 +252,10 @@ static enum walrus_code replace(struct run *run, struct walrus_error *error)
             (void)rollback_finish(run->io, NULL);
         return code;
     }
+    if (run->is_plain) {
+        run->copy.manifest = (struct walrus_slice){run->plain_bytes, run->plain_size};
+        run->transfer.wanted = &run->plain;
+    }
     /* A decision that failed may be visible but not durable, so nothing may act on it now. */
     code = rollback_decide(run->io, run->copy.manifest, error);
     if (code == WALRUS_OK)
@@ -195,13 +266,16 @@ static enum walrus_code replace(struct run *run, struct walrus_error *error)
     return code;
 }
 
-enum walrus_code walrus_backup_run(const struct walrus_backup *backup, struct walrus_backup_report *report,
-                                   struct walrus_error *error)
+static enum walrus_code back_up(const struct walrus_backup *backup, bool is_plain, struct walrus_backup_report *report,
+                                struct walrus_error *error)
 {
     enum walrus_code code = backup_check_copy(backup ? &backup->copy : NULL, error);
     if (!backup || code != WALRUS_OK)
         return code;
-    struct run run = {.backup = backup, .copy = backup->copy, .verifies = (backup->flags & WALRUS_BACKUP_VERIFY) != 0};
+    struct run run = {.backup = backup,
+                      .copy = backup->copy,
+                      .is_plain = is_plain,
+                      .verifies = (backup->flags & WALRUS_BACKUP_VERIFY) != 0};
     code = api_check_flags(backup->flags, WALRUS_BACKUP_VERIFY | WALRUS_BACKUP_SUSPECT, error);
     if (code == WALRUS_OK)
         code = rollback_decode(run.copy.manifest, &run.wanted, error);
@@ -221,8 +295,22 @@ enum walrus_code walrus_backup_run(const struct walrus_backup *backup, struct wa
     manifest_free(&run.staged);
     manifest_free(&run.present);
     manifest_free(&run.received);
+    manifest_free(&run.plain);
     free(run.received_bytes);
+    free(run.plain_bytes);
     return code;
+}
+
+enum walrus_code walrus_backup_run(const struct walrus_backup *backup, struct walrus_backup_report *report,
+                                   struct walrus_error *error)
+{
+    return back_up(backup, false, report, error);
+}
+
+enum walrus_code walrus_backup_plain(const struct walrus_backup *backup, struct walrus_backup_report *report,
+                                     struct walrus_error *error)
+{
+    return back_up(backup, true, report, error);
 }
 
 enum walrus_code walrus_point_copy(const struct walrus_copy *copy, struct walrus_error *error)

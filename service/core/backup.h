@@ -43,6 +43,7 @@ struct service_backup {
     const char *instance_key;
     const char *destination;
     unsigned flags;                      /* enum walrus_backup_flags */
+    bool is_plain;                       /* see walrus_backup_plain() */
     struct walrus_backup_report *report; /* may be NULL */
     /* As in struct walrus_copy. May be NULL. */
     enum walrus_code (*progress)(void *context, const struct walrus_copy_progress *progress,

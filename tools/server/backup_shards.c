@@ -113,6 +113,7 @@ static void *copy_shard(void *argument)
     struct walrus_error error;
     const struct service_backup request = {.destination = folder,
                                            .flags = run->request.flags,
+                                           .is_plain = run->request.is_plain,
                                            .report = &copy->report,
                                            .progress = on_progress,
                                            .context = copy,

@@ -118,6 +118,15 @@ enum walrus_code walrus_backup_run(const struct walrus_backup *backup, struct wa
                                    struct walrus_error *error);
 
 /*
+ * Copies like walrus_backup_run(), but unpacks what is compressed. The copy has no compression setting, and version
+ * 0.2.3 can open it. Plain blocks of an earlier copy are kept. Every entry that is copied is verified, so damage in
+ * those is WALRUS_E_DAMAGED. The progress counts only the missing entries until its last call, and `repaired_bytes`
+ * stays 0.
+ */
+enum walrus_code walrus_backup_plain(const struct walrus_backup *backup, struct walrus_backup_report *report,
+                                     struct walrus_error *error);
+
+/*
  * The first half of replacing a log: fetches the point's bytes into separate files of the destination, durably. The
  * log there may stay open and is not changed. `present` is the manifest of a held point of that log, or empty; its
  * ranges are reused where they match. walrus_point_restore() is the second half.
