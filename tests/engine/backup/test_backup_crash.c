@@ -4,8 +4,9 @@
  * meson.build compiles api_backup*.c into this test with the three calls that open a directory renamed, so that the
  * destination is a simulated disk.
  */
-#include <walrus/walrus_backup.h>
+#include <walrus/walrus_replica.h>
 
+#include "packed.h"
 #include "undoing.h"
 
 #define EARLIER 20
@@ -37,7 +38,11 @@ enum walrus_code simulated_open_log(const struct walrus_options *options, struct
 
 enum state { NO_LOG, EARLIER_BACKUP, LATER_BACKUP };
 
+/* With packs, the earlier point has plain blocks, and the later one has their packs. */
+enum variant { WITHOUT_PACKS, WITH_PACKS, UNPACKING, MERGING };
+
 struct script {
+    enum variant variant;
     struct temp_log *temp;
     struct walrus_point *points[3]; /* by enum state */
     struct walrus_point_source source;
@@ -45,10 +50,26 @@ struct script {
     uint64_t cuts;
 };
 
+static enum walrus_code merge_and_restore(const struct walrus_copy *copy)
+{
+    void *manifest = NULL;
+    size_t size = 0;
+    enum walrus_code code =
+        walrus_point_merge(&(struct walrus_merge){.state = copy->manifest, .copy = *copy}, &manifest, &size, NULL);
+    if (code == WALRUS_OK)
+        code = walrus_point_restore(copy->destination, (struct walrus_slice){manifest, size}, NULL);
+    free(manifest);
+    return code;
+}
+
 static enum walrus_code copy_point(struct script *script, enum state which)
 {
     struct walrus_copy copy = {
         .manifest = walrus_point_manifest(script->points[which]), .source = script->source, .destination = "copy"};
+    if (script->variant == UNPACKING && which == LATER_BACKUP)
+        return walrus_backup_plain(&(struct walrus_backup){.copy = copy}, NULL, NULL);
+    if (script->variant == MERGING && which == LATER_BACKUP)
+        return merge_and_restore(&copy);
     return walrus_point_copy(&copy, NULL);
 }
 
@@ -64,12 +85,12 @@ static enum state state_of(struct script *script, struct memory_disk *disk)
     assert_string_equal(log_info_of(&copy).recovery_note, "");
     struct walrus_node node;
     bool later = walrus_lookup(copy.log, "old", &node, NULL) != WALRUS_OK;
-    struct walrus_topic *topic = line_topic(&copy, "t");
     struct walrus_topic *other = line_topic(&copy, later ? "new" : "old");
-    assert_int_equal(info_of(topic).first_sequence, later ? TRIMMED : 0);
-    assert_keyed(topic, later ? TRIMMED : 0, later ? LATER : EARLIER);
+    assert_compressible(&copy, "t", later ? TRIMMED : 0, later ? LATER : EARLIER);
     assert_keyed(other, 0, 4);
-    walrus_topic_close(topic);
+    bool has_packs = later && (script->variant == WITH_PACKS || script->variant == MERGING);
+    assert_int_equal(compression_of(copy.log).space.packed_bytes > 0, has_packs);
+    assert_int_equal(compression_of(copy.log).may_have_packs, has_packs);
     walrus_topic_close(other);
     temp_log_close(&copy);
     return later ? LATER_BACKUP : EARLIER_BACKUP;
@@ -86,14 +107,23 @@ static void cut_power(struct memory_disk *disk, enum memory_disk_kind kind, void
     }
 }
 
-static struct script prepare(void **state)
+static struct script prepare(void **state, enum variant variant)
 {
     ((struct temp_log *)*state)->options.segment_bytes = 64 << 10;
-    struct script script = {.temp = undo_log(state, 1 << 20)};
-    struct walrus_topic *topic = filled_topic(script.temp, "t", EARLIER);
+    struct script script = {.variant = variant, .temp = undo_log(state, 1 << 20)};
+    if (variant != WITHOUT_PACKS) { /* no pack is smaller than a page */
+        script.temp->options.block_bytes_max = 16384;
+        reopen(script.temp);
+    }
+    struct walrus_topic *topic = line_topic(script.temp, "t");
+    add_compressible(script.temp, "t", EARLIER);
     walrus_topic_close(filled_topic(script.temp, "old", 4));
     OK(walrus_point_create(script.temp->log, &script.points[EARLIER_BACKUP], &failure));
-    append_keyed(topic, ENTRY_BYTES, LATER - EARLIER);
+    add_compressible(script.temp, "t", LATER - EARLIER);
+    if (variant != WITHOUT_PACKS) {
+        turn_compression_on(script.temp->log);
+        pack_all(script.temp->log);
+    }
     OK(walrus_topic_trim(topic, TRIMMED, &failure));
     walrus_topic_close(topic);
     OK(walrus_topic_delete(script.temp->log, "old", &failure));
@@ -113,9 +143,9 @@ static void finish(struct script *script)
     memory_disk_destroy(destination);
 }
 
-static void a_power_cut_leaves_one_whole_backup(void **state)
+static void cut_at_each_operation(void **state, enum variant variant)
 {
-    struct script script = prepare(state);
+    struct script script = prepare(state, variant);
     memory_disk_knobs(destination)->on_operation = cut_power;
     memory_disk_knobs(destination)->on_operation_context = &script;
     for (; script.before < LATER_BACKUP; script.before++)
@@ -125,9 +155,9 @@ static void a_power_cut_leaves_one_whole_backup(void **state)
     finish(&script);
 }
 
-static void an_error_leaves_one_whole_backup_and_the_next_run_succeeds(void **state)
+static void fail_each_operation(void **state, enum variant variant)
 {
-    struct script script = prepare(state);
+    struct script script = prepare(state, variant);
     assert_int_equal(copy_point(&script, EARLIER_BACKUP), WALRUS_OK);
     struct memory_disk *earlier = destination;
     bool hit = true;
@@ -147,9 +177,51 @@ static void an_error_leaves_one_whole_backup_and_the_next_run_succeeds(void **st
     finish(&script);
 }
 
+static void a_power_cut_leaves_one_whole_backup(void **state)
+{
+    cut_at_each_operation(state, WITHOUT_PACKS);
+}
+
+static void a_power_cut_while_packs_replace_blocks(void **state)
+{
+    cut_at_each_operation(state, WITH_PACKS);
+}
+
+static void a_power_cut_in_a_plain_backup(void **state)
+{
+    cut_at_each_operation(state, UNPACKING);
+}
+
+static void a_power_cut_in_a_merge_that_writes_packs(void **state)
+{
+    cut_at_each_operation(state, MERGING);
+}
+
+static void an_error_leaves_one_whole_backup_and_the_next_run_succeeds(void **state)
+{
+    fail_each_operation(state, WITHOUT_PACKS);
+}
+
+static void an_error_while_packs_replace_blocks(void **state)
+{
+    fail_each_operation(state, WITH_PACKS);
+}
+
+static void an_error_in_a_plain_backup(void **state)
+{
+    fail_each_operation(state, UNPACKING);
+}
+
 int main(void)
 {
-    const struct CMUnitTest tests[] = {LOG_TEST(a_power_cut_leaves_one_whole_backup),
-                                       LOG_TEST(an_error_leaves_one_whole_backup_and_the_next_run_succeeds)};
+    const struct CMUnitTest tests[] = {
+        LOG_TEST(a_power_cut_leaves_one_whole_backup),
+        LOG_TEST(a_power_cut_while_packs_replace_blocks),
+        LOG_TEST(a_power_cut_in_a_plain_backup),
+        LOG_TEST(a_power_cut_in_a_merge_that_writes_packs),
+        LOG_TEST(an_error_leaves_one_whole_backup_and_the_next_run_succeeds),
+        LOG_TEST(an_error_while_packs_replace_blocks),
+        LOG_TEST(an_error_in_a_plain_backup),
+    };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -6,30 +6,36 @@
 #include <glob.h>
 #include <walrus/walrus_replica.h>
 
-#include "temp_log.h"
+#include "base/clock.h"
+#include "packed.h"
 
 #define TOPICS 3
 #define ROUNDS 60
+#define ROUNDS_WITH_PACKS 30
 #define BATCH_MAX 12
 #define ENTRY_MAX 20000
 
 static const char *const names[TOPICS] = {"a", "b", "c"};
+static uint64_t first_time_ns; /* the present, because old blocks would be packed in the background */
 
 struct replica {
     char directory[300];
     struct walrus_options options;
     struct walrus_log *log;
+    bool packs;
 };
 
 struct pair {
     struct replica donor, node;
     uint64_t seed;
     uint64_t copied_bytes;
+    struct walrus_point *image; /* of the node, or NULL; it keeps plain blocks beside their packs */
 };
 
 static void open_replica(struct replica *replica)
 {
     OK(walrus_open_replica(&replica->options, &replica->log, &failure));
+    pack_only_on_demand(replica->log);
 }
 
 static void begin_replica(struct temp_log *temp, struct replica *replica, const char *name, uint64_t block_bytes)
@@ -68,7 +74,7 @@ static void apply(struct replica *replica, uint64_t seed, uint64_t step, bool ma
 {
     static uint8_t payload[ENTRY_MAX];
     uint64_t random = seed + step * 7919;
-    const struct walrus_stamp stamp = {.time_ns = 1000 * (step + 1), .first_id = 2};
+    const struct walrus_stamp stamp = {.time_ns = first_time_ns + 1000 * step, .first_id = 2};
     struct walrus_topic *topics[TOPICS];
     struct walrus_slice slices[BATCH_MAX];
     struct walrus_batch_entry shared[BATCH_MAX];
@@ -79,6 +85,8 @@ static void apply(struct replica *replica, uint64_t seed, uint64_t step, bool ma
     uint64_t kind = random_next(&random) % 10;
     size_t count = 1 + random_next(&random) % BATCH_MAX;
     payload_fill(payload, sizeof payload, random);
+    for (size_t i = 0; replica->packs && i < sizeof payload; i++)
+        payload[i] = 'a' + payload[i] % 4;
     for (size_t i = 0; i < count; i++) {
         slices[i] = (struct walrus_slice){payload + i, random_next(&random) % 900};
         shared[i] =
@@ -183,6 +191,8 @@ static enum walrus_code merge(struct pair *pair, bool repairs)
         walrus_point_preserve(pair->node.log);
     walrus_point_release(donated);
     walrus_point_release(own);
+    walrus_point_release(pair->image);
+    pair->image = NULL;
     if (code != WALRUS_OK)
         return code;
     const struct walrus_slice merged = {manifest, size};
@@ -204,30 +214,45 @@ static void damage(const struct replica *replica, uint64_t *random)
     int fd = open(found.gl_pathv[random_next(random) % found.gl_pathc], O_RDWR | O_CLOEXEC);
     uint8_t byte = 0;
     off_t offset = 0;
-    for (unsigned i = 0; byte == 0 && i < 1000; i++) {
+    /* The log may just have removed the file. */
+    for (unsigned i = 0; fd >= 0 && byte == 0 && i < 1000; i++) {
         offset = (off_t)(random_next(random) % (256 << 10));
         assert_true(pread(fd, &byte, 1, offset) >= 0);
     }
     uint8_t changed = byte ^ 4;
     assert_true(byte == 0 || pwrite(fd, &changed, 1, offset) == 1);
-    close(fd);
+    if (fd >= 0)
+        close(fd);
     globfree(&found);
 }
 
-static void a_merged_replica_equals_its_donor(void **state)
+static void pack_by_chance(struct replica *replica, uint64_t *random)
+{
+    if (replica->packs && random_next(random) % 2 == 0)
+        pack_all(replica->log);
+}
+
+static void merge_at_random(void **state, bool packs)
 {
     struct pair pair;
     begin(state, &pair);
+    pair.donor.packs = pair.node.packs = packs;
+    if (packs)
+        turn_compression_on(pair.donor.log);
     uint64_t random = pair.seed, step = 1;
     unsigned damaged_rounds = 0;
     apply(&pair.donor, pair.seed, 0, false);
     OK(merge(&pair, false));
-    for (unsigned round = 0; round < ROUNDS; round++) {
+    for (unsigned round = 0; round < (packs ? ROUNDS_WITH_PACKS : ROUNDS); round++) {
         bool repairs = random_next(&random) % 2 == 0;
         uint64_t common = step + random_next(&random) % 20, ahead = common + random_next(&random) % 20;
         apply_steps(&pair.donor, pair.seed, step, common, true);
         apply_steps(&pair.node, pair.seed, step, common, true);
         apply_steps(&pair.donor, pair.seed, common, ahead, !repairs);
+        pack_by_chance(&pair.donor, &random);
+        if (packs && random_next(&random) % 2 == 0)
+            OK(walrus_point_create(pair.node.log, &pair.image, &failure));
+        pack_by_chance(&pair.node, &random);
         for (uint64_t count = repairs ? random_next(&random) % 8 : 0; count > 0; count--)
             damage(&pair.node, &random);
         damaged_rounds += count_findings(&pair.node) > 0;
@@ -240,6 +265,16 @@ static void a_merged_replica_equals_its_donor(void **state)
     print_message("%u rounds repaired damage\n", damaged_rounds);
     assert_int_not_equal(damaged_rounds, 0);
     end(&pair);
+}
+
+static void a_merged_replica_equals_its_donor(void **state)
+{
+    merge_at_random(state, false);
+}
+
+static void a_merged_replica_equals_its_donor_with_packs(void **state)
+{
+    merge_at_random(state, true);
 }
 
 static void begin_with_entries(void **state, struct pair *pair)
@@ -282,8 +317,10 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         LOG_TEST(a_merged_replica_equals_its_donor),
+        LOG_TEST(a_merged_replica_equals_its_donor_with_packs),
         LOG_TEST(a_merge_copies_only_what_is_missing),
         LOG_TEST(a_scrub_finds_damage_and_a_merge_refuses_to_copy_it),
     };
+    first_time_ns = clock_realtime_ns();
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
