@@ -3,6 +3,8 @@
 #include <errno.h>
 #include <inttypes.h>
 
+#include <walrus/walrus_compress.h>
+
 #include "service/base/clock.h"
 #include "service/base/invariant.h"
 #include "service/base/say.h"
@@ -10,6 +12,7 @@
 #include "service/cluster/replica/fetch.h"
 #include "service/cluster/replica/health.h"
 #include "service/cluster/replica/space.h"
+#include "service/core/points.h"
 
 #define PAUSE_MIN_MS 100
 #define PAUSE_MAX_MS 5000
@@ -43,6 +46,18 @@ static struct fetch_order order_for(struct healer *healer)
     return order;
 }
 
+/* The log goes on packing during a fetch, and must not free a plain block that the new image keeps. */
+static struct held_point *hold_blocks(struct service *service)
+{
+    struct walrus_compression_info info = {0};
+    struct held_point *held = NULL;
+    if (service->log != NULL)
+        walrus_compression_info(service->log, &info);
+    if (info.may_have_packs && points_hold(service->points, service->log, &held, NULL) != WALRUS_OK)
+        walrus_point_preserve(service->log);
+    return held;
+}
+
 /*
  * Tries the peers, beginning with another one each time. For a repair, a peer's stored image comes first, because it
  * still holds what the peer has just trimmed.
@@ -54,6 +69,8 @@ static struct image *fetch_from_any(struct healer *healer, struct fetch_order or
     struct walrus_error error;
     struct image *image = NULL;
     saver_await(&healer->saver);
+    /* A repair's own image already holds the blocks. */
+    struct held_point *held = order.state == NULL ? hold_blocks(replica->service) : NULL;
     replica_peer_addresses(replica, true, &peers);
     for (unsigned i = 0; image == NULL && i < peers.count && !replica_is_stopping(replica); i++) {
         order.address = peers.items[healer->first_peer % peers.count];
@@ -74,6 +91,9 @@ static struct image *fetch_from_any(struct healer *healer, struct fetch_order or
     order.address = NULL;
     if (image == NULL && order.state != NULL)
         (void)fetch_image(replica, &order, &image, &error);
+    if (held != NULL && image != NULL && replica->service->log != NULL)
+        walrus_point_preserve(replica->service->log);
+    held_point_release(held);
     return image;
 }
 
