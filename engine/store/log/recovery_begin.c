@@ -64,6 +64,10 @@ static enum walrus_code drop_cleared_blocks(struct walk *walk, struct walrus_err
             node->blocks[kept++] = *block;
         } else if (failed == 0) {
             block->segment->live_blocks--;
+            /* A cut may have kept the rest of it. Without memory to note that, it stays until the file goes. */
+            if (block->is_pack)
+                (void)recovery_note_remains(walk->recovery, block->segment, block->segment_offset,
+                                            block->segment_offset + block->disk_bytes);
         } else {
             walk->at.block = i;
             return walk_read_error(walk, failed, error);
