@@ -86,11 +86,13 @@ static void pack_sometimes(struct script *script, bool appends_wait)
         return;
     struct model_topic *topic = &script->model.topics[random_below(&script->packing, MODEL_TOPICS)];
     script_note(script, "pack", "the log");
+    script->is_packing = true;
     enum walrus_code code = packing_turn_on(script->log, &error);
     if (code == WALRUS_OK && (appends_wait || random_percent(&script->packing, 40)))
         (void)walrus_compress_due(script->log);
     else if (code == WALRUS_OK)
         code = packing_finish(script->log, topic->handle, &error);
+    script->is_packing = false;
     if (code != WALRUS_OK && !script->may_fail)
         script_unexpected(script, &error);
 }

@@ -46,6 +46,10 @@ static void explore(struct memory_disk *disk, enum memory_disk_kind kind, void *
     script->operation++;
     if ((plan->only_operation && script->operation != plan->only_operation) || script_is_done(script))
         return;
+    /* Runs without packs visit all of the other operations. */
+    if (packing_is_forced && !script->is_packing && !plan->only_operation &&
+        random_mix(plan->seed + 1, script->operation) % 4 != 0)
+        return;
     struct expected_log expected;
     bool killed = false;
     expect_from_model(&expected, &script->model);

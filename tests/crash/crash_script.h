@@ -43,6 +43,7 @@ struct script {
     uint64_t crash_seed;           /* of the last visit */
     bool may_fail;                 /* a fault was armed: calls may fail */
     bool after_cut;                /* the log is not open yet after a power cut: what the system had accepted is gone */
+    bool is_packing;               /* the call in flight packs blocks */
     bool over;                     /* the model no longer knows; explore once more and end */
     uint64_t calls;
 };
