@@ -6,7 +6,7 @@
 #include "sample_metadata.h"
 
 #include "store/log/log.h"
-#include "support/packing.h"
+#include "crash/packing.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -22,7 +22,7 @@
 #include "crash_script.h"
 #include "cut_break.h"
 #include "support/keep_memory.h"
-#include "support/packing.h"
+#include "crash/packing.h"
 #include "sample_metadata.h"
 
 #include <getopt.h>

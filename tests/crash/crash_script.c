@@ -1,6 +1,6 @@
 #include "crash_script.h"
 
-#include "support/packing.h"
+#include "crash/packing.h"
 
 #include <errno.h>
 #include <stdio.h>

@@ -13,7 +13,7 @@
 #include "store/check/inspect.h"
 #include "store/files/journal.h"
 #include "store/log/log.h"
-#include "support/packing.h"
+#include "crash/packing.h"
 
 enum walrus_code open_disk(struct memory_disk *disk, const struct walrus_options *options, struct walrus_log **log,
                            struct walrus_error *error)

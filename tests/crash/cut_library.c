@@ -8,7 +8,7 @@
 
 #include "cut_break.h"
 #include "store/log/log.h"
-#include "support/packing.h"
+#include "crash/packing.h"
 
 struct library {
     struct cut_access access;

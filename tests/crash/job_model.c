@@ -1,6 +1,6 @@
 #include "job_model.h"
 
-#include "../support/packing.h"
+#include "crash/packing.h"
 
 #include <inttypes.h>
 #include <stdarg.h>

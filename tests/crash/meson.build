@@ -59,9 +59,9 @@ foreach broken : ['keys', 'gaps']
   test('crash states of jobs, control, broken ' + broken, sabotaged_explorer, args: ['--jobs', '--break', broken, '--seed', '1'],
     suite: 'crash', timeout: 120)
 endforeach
-foreach broken : ['pack-data', 'pack-sync', 'twins-kept']
-  test('crash states of packs, control, broken ' + broken, sabotaged_explorer, args: ['--packs', '--break', broken, '--seed', '1'],
-    suite: 'crash', timeout: 120)
+foreach broken : [['pack-data', '3'], ['pack-header', '1'], ['pack-sync', '1'], ['twins-kept', '1']]
+  test('crash states of packs, control, broken ' + broken[0], sabotaged_explorer,
+    args: ['--packs', '--crashes', '1', '--break', broken[0], '--seed', broken[1]], suite: 'crash', timeout: 120)
 endforeach
 # These show in few scripts: by seeds that come to one soon.
 foreach broken : [['sync-retry', '4'], ['cursor-before-data', '3'], ['blocks-before-head', '9'], ['journal-sync', '1'], ['journal-reused', '1'], ['journal-kept', '13']]

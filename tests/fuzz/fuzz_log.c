@@ -21,7 +21,7 @@
 #include "store/check/inspect.h"
 #include "store/check/repair.h"
 #include "store/state/log_state.h"
-#include "support/packing.h"
+#include "crash/packing.h"
 
 /* The same log in each run: what an input changes must be the same. */
 ssize_t getrandom(void *buffer, size_t size, unsigned flags)

@@ -17,7 +17,7 @@
 #include <string.h>
 
 #include "support/keep_memory.h"
-#include "support/packing.h"
+#include "crash/packing.h"
 #include "model.h"
 #include "../crash/sample_metadata.h"
 #include "store/files/sabotage.h"

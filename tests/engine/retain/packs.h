@@ -26,6 +26,7 @@ void pack_all(struct temp_log *temp);
 struct walrus_compression_info compression_of(struct temp_log *temp);
 /* A copy of the description of the block that has the entry. */
 struct block block_of(struct walrus_topic *topic, uint64_t sequence);
+bool is_sealed(struct walrus_topic *topic, uint64_t sequence);
 
 int run_reader_tests(void);
 int run_fault_tests(void);

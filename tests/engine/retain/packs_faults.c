@@ -116,6 +116,9 @@ static void the_journal_does_not_fill_a_freed_block_again(void **state)
         for (size_t i = 0; i < 2; i++)
             OK(walrus_append_complete(topics[i], &pending[i], &failure));
     }
+    struct walrus_topic *later = line_topic(temp, "v"); /* so the freed blocks are not at the end of their file */
+    append_texts(later, TEXT_BYTES, 1);
+    walrus_topic_close(later);
     pack_all(temp);
     assert_true(file_size(temp, "journal") > 0);
     struct memory_disk *killed = memory_disk_clone(temp->disk);
@@ -184,7 +187,7 @@ static void without_holes_nothing_is_packed(void **state)
     FAILS(WALRUS_E_IO, try_packing(temp->log, &failure));
     assert_int_equal(failure.system_errno, EOPNOTSUPP);
     assert_int_equal(log_info_of(temp).segment_count, 1);
-    assert_false(block_of(topic, LAST).closed);
+    assert_false(is_sealed(topic, LAST));
     close_compressed(temp, topic);
 }
 

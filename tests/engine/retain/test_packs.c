@@ -120,6 +120,12 @@ struct block block_of(struct walrus_topic *topic, uint64_t sequence)
     return copy;
 }
 
+bool is_sealed(struct walrus_topic *topic, uint64_t sequence)
+{
+    struct block block = block_of(topic, sequence);
+    return atomic_load(&block.closed);
+}
+
 /* ---- when ---- */
 
 static struct walrus_topic *open_with_delay(struct temp_log *temp)
@@ -154,7 +160,7 @@ static void a_block_waits_for_the_delay_and_the_last_one_for_six(void **state)
     assert_null(block_of(topic, 0).pack); /* it has only one page */
     assert_non_null(block_of(topic, 30).pack);
     look_at(temp, start_ns + 6 * DELAY_NS - SECOND_NS);
-    assert_false(block_of(topic, 199).closed);
+    assert_false(is_sealed(topic, 199));
     look_at(temp, start_ns + 6 * DELAY_NS + SECOND_NS);
     assert_non_null(block_of(topic, 199).pack);
     append_texts(topic, TEXT_BYTES, 1);
@@ -176,7 +182,7 @@ static void a_trickle_is_not_cut_into_small_packs(void **state)
     }
     look_at(temp, start_ns + 7 * HOUR_NS);
     look_at(temp, start_ns + 8 * HOUR_NS - SECOND_NS);
-    assert_false(block_of(topic, 33).closed);
+    assert_false(is_sealed(topic, 33));
     look_at(temp, start_ns + 8 * HOUR_NS + SECOND_NS);
     assert_non_null(block_of(topic, 33).pack);
     close_compressed(temp, topic);
@@ -192,7 +198,7 @@ static void a_growing_topic_is_not_sealed(void **state)
     for (unsigned i = 0; i < 3; i++, now_ns += DELAY_NS) {
         append_texts(topic, TEXT_BYTES, 1);
         look_at(temp, now_ns);
-        assert_false(block_of(topic, 30).closed);
+        assert_false(is_sealed(topic, 30));
     }
     look_at(temp, now_ns);
     assert_non_null(block_of(topic, 30).pack);

@@ -10,7 +10,7 @@
 #include <string.h>
 
 #include "support/block_sum.h"
-#include "support/packing.h"
+#include "crash/packing.h"
 #include "fault_rig.h"
 #include "store/log/log.h"
 

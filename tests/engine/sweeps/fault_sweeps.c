@@ -3,7 +3,7 @@
 
 #include <walrus/walrus_jobs.h>
 
-#include "support/packing.h"
+#include "crash/packing.h"
 
 static const struct walrus_consistency strict = {WALRUS_STRICTLY_AT_ONCE, 0};
 static const struct walrus_consistency every_two = {WALRUS_AT_LEAST_ONCE, 2};

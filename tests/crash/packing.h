@@ -4,7 +4,7 @@
 
 #include <walrus/walrus_compress.h>
 
-#include "payload.h"
+#include "../support/payload.h"
 
 /* Weak, so that all files of a program share it. */
 extern bool packing_is_forced;
