@@ -189,10 +189,10 @@ BROKEN = [
     {
         "name": "a bad block ends its file",
         "file": "engine/store/log/recovery_blocks.c",
-        "old": "        walk->at += header.block_bytes;\n",
+        "old": "        return step_over_block(walk, walk->at, header.block_bytes, error);\n",
         "new": "        struct record_header first;\n        walk->at += header.block_bytes;\n"
                "        if (!record_header_decode(bytes + block_header_bytes(header.name_bytes), record_seed(header.salt), &first))\n"
-               "            walk->at = walk->size;\n",
+               "            walk->at = walk->size;\n        return 1;\n",
         "noticed_by": ["reference_bugs.a_bad_first_entry_hides_nothing_behind_it"],
     },
     # ---- retention ----

@@ -14,6 +14,7 @@
 extern "C" {
 #endif
 
+/* The delay of walrus_compression_set_delay() after an open. */
 #define WALRUS_COMPRESSION_DELAY_MS_DEFAULT 10000
 
 enum walrus_compression {
@@ -52,8 +53,10 @@ struct walrus_compression_info {
     uint64_t decoded_frames; /* by readers, since the open */
 };
 
-/* Both are cheap, and wait for no I/O. */
+/* It is cheap, and waits for no I/O. */
 void walrus_compression_info(struct walrus_log *log, struct walrus_compression_info *info);
+
+/* The space of one topic. It waits for no I/O either. */
 void walrus_topic_space(struct walrus_topic *topic, struct walrus_space *space);
 
 /* The progress of packing at once. Zero it to begin. It stays valid when the log is opened again. */
