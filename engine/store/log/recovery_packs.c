@@ -249,6 +249,16 @@ bool recovery_note_remains(struct recovery *recovery, struct segment *segment, u
     return true;
 }
 
+/* They count as a block that could not be cleared. So the close leaves no clean mark, and the next open finds them. */
+static void leave_remains(const struct pack_remains *remains)
+{
+    struct io_file *file = remains->segment->file;
+    uint64_t data = 0;
+    int rc = file ? file->ops->next_data(file, remains->from, &data) : -ENXIO;
+    if (rc != -ENXIO && (rc < 0 || data < remains->to))
+        remains->segment->live_blocks++;
+}
+
 /* Remains after a file's last block have closed the file. It counts as used then, so that it goes with its last block.
  */
 static void free_remains(struct walrus_log *log, const struct pack_remains *remains)
@@ -257,8 +267,7 @@ static void free_remains(struct walrus_log *log, const struct pack_remains *rema
     if (!segment->file)
         return;
     if (segment->file->ops->punch(segment->file, remains->from, remains->to - remains->from) < 0) {
-        segment
-            ->live_blocks++; /* as for a block that cannot be cleared, no clean mark keeps the next open from trying */
+        leave_remains(remains);
         return;
     }
     sync_point_note_write(&segment->sync);
@@ -286,9 +295,13 @@ void recovery_free_twins(struct recovery *recovery)
         return;
     for (size_t i = 0; i < packs->twin_count; i++)
         (void)recovery_release_block(recovery, &packs->twins[i]);
-    if (recovery->log->findings.damages > 0)
-        return; /* the remains may be all that is left of some entries */
-    for (size_t i = 0; i < packs->remains_count; i++)
-        free_remains(recovery->log, &packs->remains[i]);
-    free_replayed(recovery);
+    bool has_damage = recovery->log->findings.damages > 0; /* the remains may be all that is left of some entries */
+    for (size_t i = 0; i < packs->remains_count; i++) {
+        if (has_damage)
+            leave_remains(&packs->remains[i]);
+        else
+            free_remains(recovery->log, &packs->remains[i]);
+    }
+    if (!has_damage)
+        free_replayed(recovery);
 }
