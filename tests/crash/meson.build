@@ -28,9 +28,11 @@ endforeach
 foreach name, more : {'': ['--states', '2500', '--faults', '30'], ' and metadata in a work queue': ['--queue', '--metadata', '--states', '1000']}
   test('crash states of packs' + name, crash_explorer, args: ['--packs', '--crashes', '1', '--seed', '1'] + more, suite: 'crash', timeout: 300)
 endforeach
-# An open that met damage kept the remains of a pack, and its clean mark hid them from the next open.
-test('crash states of packs, script 3682196756397362787', crash_explorer,
-  args: ['--packs', '--crashes', '1', '--faults', '30', '--script', '3682196756397362787'], suite: 'crash', timeout: 60)
+# An open keeps the remains of a pack, after damage or a failed punch. No clean mark may hide them from the next open.
+foreach script : ['3682196756397362787', '6170257911904827544']
+  test('crash states of packs, script ' + script, crash_explorer,
+    args: ['--packs', '--crashes', '1', '--faults', '30', '--script', script], suite: 'crash', timeout: 60)
+endforeach
 # Rare states that the model must know: held entries after a clean close, and a cut during a trim of held entries.
 foreach script : [['11101590402538462470', '4'], ['15720711698008698097', '1']]
   test('crash states of a work queue, script ' + script[0], crash_explorer,

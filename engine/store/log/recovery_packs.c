@@ -252,11 +252,7 @@ bool recovery_note_remains(struct recovery *recovery, struct segment *segment, u
 /* They count as a block that could not be cleared. So the close leaves no clean mark, and the next open finds them. */
 static void leave_remains(const struct pack_remains *remains)
 {
-    struct io_file *file = remains->segment->file;
-    uint64_t data = 0;
-    int rc = file ? file->ops->next_data(file, remains->from, &data) : -ENXIO;
-    if (rc != -ENXIO && (rc < 0 || data < remains->to))
-        remains->segment->live_blocks++;
+    remains->segment->live_blocks++;
 }
 
 /* Remains after a file's last block have closed the file. It counts as used then, so that it goes with its last block.
