@@ -73,15 +73,30 @@ static bool stores_settings(struct service *service, const struct fs_options *op
            !log.read_only;
 }
 
-bool reload_compression(struct service *service, const struct fs_options *options)
+static bool apply_compression(struct service *service, const struct compression_options *compression)
 {
     struct walrus_error error;
     bool changed = false;
-    if (stores_settings(service, options) &&
-        service_compression_apply(service, &options->compression, &changed, &error) != WALRUS_OK) {
+    if (service_compression_apply(service, compression, &changed, &error) != WALRUS_OK) {
         report("cannot change compress: %s", error.message);
     }
     return changed;
+}
+
+void reload_start_compression(struct service *service, const struct fs_options *options, bool is_new_log)
+{
+    struct compression_options compression = options->compression;
+    if (!is_new_log && !stores_settings(service, options)) {
+        compression.setting = WALRUS_COMPRESSION_UNSET;
+    }
+    (void)apply_compression(service, &compression);
+}
+
+/* A log that was created with compress=off stores nothing, so the default for a new log must not apply again. */
+bool reload_compression(struct service *service, const struct fs_options *options)
+{
+    return options->compression.setting != WALRUS_COMPRESSION_UNSET && stores_settings(service, options) &&
+           apply_compression(service, &options->compression);
 }
 
 bool reload_undo(struct service *service, const struct fs_options *options)

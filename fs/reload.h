@@ -12,15 +12,18 @@ struct service;
 
 /*
  * Puts into force what may change at run time (sync and retention of the log, undo, compress, nonblock, showctl,
- * batch_*), and reports what it took and what takes a new mount. A file with an error changes nothing. What fails is reported, and
- * put into `errors`, which is empty if nothing does. One thread at a time.
+ * batch_*), and reports what it took and what takes a new mount. A file with an error changes nothing. What fails is
+ * reported, and put into `errors`, which is empty if nothing does. One thread at a time.
  */
 void reload_options(struct service *log, struct fs_options *options, char *errors, size_t errors_size);
 
 /* Stores the undo options in the log. One that is not given keeps its stored value or default. True if that changed anything. */
 bool reload_undo(struct service *service, const struct fs_options *options);
 
-/* The same for the option compress, and it applies compress_delay. Without the option, a new log becomes compressed. */
+/* The same for the option compress. */
 bool reload_compression(struct service *service, const struct fs_options *options);
+
+/* Applies compress and compress_delay to a local log that was just opened. A new log is compressed by default. */
+void reload_start_compression(struct service *service, const struct fs_options *options, bool is_new_log);
 
 #endif

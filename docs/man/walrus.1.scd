@@ -62,8 +62,8 @@ These options may come before or after the command.
 	consumed, all, bytes:SIZE or age:TIME.
 
 *WALRUS\_COMPRESS*
-	on or off. Daemons, and commands that can create the log, store it. Without it, a new log is compressed and an existing
-	one keeps its setting.
+	on or off. A daemon stores it, and so does a command that can create the log if no daemon runs. Without it, a new log
+	is compressed and an existing one keeps its setting.
 
 *WALRUS\_COMPRESS\_DELAY*
 	How long a finished block stays uncompressed (default 10s).

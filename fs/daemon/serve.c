@@ -325,7 +325,7 @@ static int open_log(struct daemon *daemon)
 /* The user of a new log needs no warning that older versions refuse it. */
 static void start_compression(struct server *server, bool had_log)
 {
-    (void)reload_compression(server->service, server->options);
+    reload_start_compression(server->service, server->options, !had_log);
     if (had_log) {
         server_note_format(server);
     } else {

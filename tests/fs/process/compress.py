@@ -142,6 +142,14 @@ class Compress(MountTest):
         self.assertEqual((self.mnt / "t").read_text(), LINES)
         self.assertEqual(self.messages().count(LOCKED_OUT), 1)
 
+    def test_a_reload_without_the_option_leaves_a_new_log_plain(self):
+        (self.work / "conf").write_text("compress = off\n")
+        self.mount_logged()
+        (self.work / "conf").write_text("")
+        os.kill(self.daemon(), signal.SIGHUP)
+        wait_until(lambda: "was reloaded" in self.messages(), "the daemon reloads")
+        self.assertFalse(self.locks_out_older_versions())
+
     def test_a_read_only_mount_neither_stores_the_option_nor_packs(self):
         self.tool("produce", "t", given=LINES, WALRUS_COMPRESS="off")
         self.mount("-o", "ro,compress=on")
