@@ -88,7 +88,7 @@ class Compress(MountTest):
     def test_a_short_command_packs_what_is_due(self):
         self.tool("produce", "t", given=LINES)
         self.assertEqual(self.report("stat")["packed_bytes"], 0)
-        self.tool("produce", "t", given="more\n", WALRUS_COMPRESS_DELAY="0")
+        self.tool("produce", "other", given="more\n", WALRUS_COMPRESS_DELAY="0")
         self.assertEqual(self.report("stat")["pack_waiting_bytes"], 0)
 
     def test_data_that_does_not_shrink_ends_the_command_too(self):
