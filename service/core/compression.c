@@ -7,7 +7,7 @@
 #include "service/core/points.h"
 
 #define NS_PER_MS 1000000U
-#define ROUND_BYTES ((uint64_t)64 << 20) /* about what walrus_compress_due() packs in one call */
+#define ROUND_BYTES ((uint64_t)4 << 20) /* about what walrus_compress_due() packs in one call */
 
 /* ---- options ---- */
 

@@ -79,7 +79,7 @@ enum walrus_code walrus_compress_step(struct walrus_log *log, struct walrus_topi
                                       struct walrus_error *error);
 
 /*
- * Does one round of the background thread's work in the calling thread, and returns whether more is due. It is for a
+ * Packs about 4 MiB of the blocks that are due, in the calling thread, and returns whether more is due. It is for a
  * program that closes the log before the thread could do much.
  */
 bool walrus_compress_due(struct walrus_log *log);

@@ -11,6 +11,7 @@
 #include "store/topic/sync.h"
 
 #define ROUND_BYTES ((uint64_t)64 << 20)
+#define BRIEF_ROUND_BYTES ((uint64_t)4 << 20)
 #define ROUND_BLOCKS 1024U
 #define FAST_ABOVE_BYTES ((uint64_t)1 << 30) /* while this much waits, the thread trades size for speed */
 /* With less free space than this, each pack frees its block before the next one is written. */
@@ -49,7 +50,8 @@ enum walrus_code pack_round_prepare(struct pack_round *round, const struct block
 
 bool pack_round_is_full(const struct pack_round *round)
 {
-    return round->done_bytes >= ROUND_BYTES || round->count >= ROUND_BLOCKS ||
+    uint64_t bytes_max = round->is_brief ? BRIEF_ROUND_BYTES : ROUND_BYTES;
+    return round->done_bytes >= bytes_max || round->count >= ROUND_BLOCKS ||
            (round->is_short_of_space && round->count > 0);
 }
 

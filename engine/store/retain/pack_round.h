@@ -17,10 +17,11 @@
 
 struct pack_switch;
 
-/* Set the first two fields, and zero the others. */
+/* Set the first three fields, and zero the others. */
 struct pack_round {
     struct walrus_log *log;
     bool in_background;
+    bool is_brief;       /* the caller is about to close the log, and another process may be waiting for it */
     uint64_t done_bytes; /* as in struct walrus_packing */
     uint64_t saved_bytes;
     /* private */

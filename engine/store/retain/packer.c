@@ -207,7 +207,7 @@ static void free_encoder(struct packer *packer)
 /* Needs round_lock. Returns whether the round was full or cut short, so that the next one should follow at once. */
 static bool go_round(struct packer *packer, uint64_t now_ns, bool in_background)
 {
-    struct pack_round round = {.log = packer->log, .in_background = in_background};
+    struct pack_round round = {.log = packer->log, .in_background = in_background, .is_brief = !in_background};
     bool has_more = false;
     pthread_mutex_lock(&packer->worker.lock);
     packer_queue_due_locked(packer, now_ns);

@@ -21,7 +21,7 @@ void packer_fini(struct packer *packer);
 
 void packer_set_delay(struct packer *packer, uint64_t delay_ns);
 
-/* Runs a round for what is due at `now_ns`, in the calling thread. Returns whether more is due. */
+/* Runs a brief round for what is due at `now_ns`, in the calling thread. Returns whether more is due. */
 bool packer_look(struct packer *packer, uint64_t now_ns);
 
 /* walrus_compress_step(), arguments checked. */

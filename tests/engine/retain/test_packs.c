@@ -361,6 +361,18 @@ static void undo_counts_what_the_packs_take(void **state)
     close_compressed(temp, topic);
 }
 
+/* A command that packs before it exits keeps others from the log, and they wait for only a second. */
+static void a_call_for_what_is_due_packs_only_a_part_of_a_backlog(void **state)
+{
+    struct temp_log *temp = *state;
+    struct walrus_topic *topic = open_without_threads(temp);
+    append_texts(topic, 16000, 320);
+    walrus_compression_set_delay(temp->log, 0);
+    assert_true(walrus_compress_due(temp->log));
+    assert_in_range(compression_of(temp).space.plain_bytes, 3U << 20, (4U << 20) + BLOCK_BYTES);
+    close_compressed(temp, topic);
+}
+
 static void an_unlinked_topic_is_packed_once_it_is_restored(void **state)
 {
     struct temp_log *temp = *state;
@@ -510,6 +522,7 @@ int main(void)
         LOG_TEST(an_open_for_reading_packs_nothing),
         LOG_TEST(the_sums_follow_the_blocks),
         LOG_TEST(undo_counts_what_the_packs_take),
+        LOG_TEST(a_call_for_what_is_due_packs_only_a_part_of_a_backlog),
         LOG_TEST(an_unlinked_topic_is_packed_once_it_is_restored),
         LOG_TEST(more_entries_fit_into_a_quota),
         LOG_TEST(the_thread_packs_by_itself),
