@@ -85,6 +85,8 @@ struct recovery_packs {
     struct found_block *twins; /* those that do not count */
     size_t twin_count;
     size_t twin_capacity;
+    struct twin_need *needs; /* one for each twin */
+    size_t need_capacity;
     struct pack_remains *remains;
     size_t remains_count;
     size_t remains_capacity;

@@ -2,7 +2,8 @@
  * recovery_packs.c - what a crash leaves of the switch from a plain block to its pack (retain/pack_round.h).
  *
  * Blocks and packs of one topic with the same index and salt are twins, and only one of them counts. The others are
- * freed once the open has made that one durable. So are the remains of packs that were never finished.
+ * freed once the open has made that one durable, unless it is damaged and a repair may need them. The remains of packs
+ * that were never finished are freed too.
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -19,6 +20,12 @@
 struct found_view {
     struct pack_view view;
     struct found_view *next;
+};
+
+/* Whether a repair may need a twin that does not count. */
+struct twin_need {
+    const struct found_node *node; /* NULL: no */
+    uint64_t end_sequence;         /* the need ends when the topic is trimmed up to here */
 };
 
 bool recovery_add_view(struct recovery *recovery, struct found_block *block)
@@ -48,6 +55,7 @@ void recovery_free_packs(struct recovery *recovery)
         free(view);
     }
     free(recovery->packs.twins);
+    free(recovery->packs.needs);
     free(recovery->packs.remains);
     free(recovery->replayed.items);
 }
@@ -143,22 +151,40 @@ static uint64_t end_of_twins(const struct recovery *recovery, const struct found
     return marked ? marked->record.end_sequence : UINT64_MAX;
 }
 
+/* The plain block counts, unless it was freed. Then the pack was finished, and has lost its header since. */
+static int choose_plain_twin(struct recovery *recovery, const struct found_block *twins)
+{
+    int failed;
+    if (!twins[0].marked || twins[0].lost)
+        return 0;
+    enum block_state state = recovery_look_at_block(recovery, &twins[0], &failed);
+    if (failed < 0)
+        return failed;
+    return state == BLOCK_GONE && !twins[1].lost ? 1 : 0;
+}
+
+/* Whether a repair has given up entries in that range. It has then taken from the twins what it could. */
+static bool was_repaired(const struct found_node *node, uint64_t first_sequence, uint64_t end_sequence)
+{
+    const struct entry_gap *later = gaps_behind(&node->gaps, first_sequence);
+    return gaps_at(&node->gaps, first_sequence) || (later && later->first_sequence <= end_sequence);
+}
+
 /*
  * Returns the number of the twin that counts, or a negated errno. That is the best one, unless it is damaged and
  * another is whole. A plain block is never given up for an unfinished pack, because it may have taken more entries
- * since.
+ * since. *lacks_entries: the chosen twin is not whole, and another one may have what it lacks.
  */
-static int choose_twin(struct recovery *recovery, const struct found_block *twins, size_t count, uint64_t end_sequence)
+static int choose_twin(struct recovery *recovery, const struct found_block *twins, size_t count, uint64_t end_sequence,
+                       bool *lacks_entries)
 {
-    bool may_be_freed = !twins[0].is_pack && twins[0].marked && !twins[0].lost;
-    if (may_be_freed) { /* then the pack was finished, and has lost its header since */
-        int failed;
-        enum block_state state = recovery_look_at_block(recovery, &twins[0], &failed);
-        if (failed < 0)
-            return failed;
-        return state == BLOCK_GONE && !twins[1].lost ? 1 : 0;
+    if (!twins[0].is_pack) {
+        int chosen = choose_plain_twin(recovery, twins);
+        int whole = chosen < 0 ? chosen : is_whole(recovery, &twins[chosen], end_sequence);
+        *lacks_entries = whole <= 0;
+        return chosen < 0 || (whole < 0 && whole != -EIO) ? whole : chosen;
     }
-    int rc = twins[0].is_pack ? has_rival(recovery, twins, count) : 0;
+    int rc = has_rival(recovery, twins, count);
     if (rc <= 0)
         return rc;
     for (size_t i = 0; i < count; i++) {
@@ -168,14 +194,17 @@ static int choose_twin(struct recovery *recovery, const struct found_block *twin
         if (rc < 0 && rc != -EIO)
             return rc;
     }
+    *lacks_entries = true;
     return 0;
 }
 
-static bool set_twin_aside(struct recovery *recovery, const struct found_block *block)
+static bool set_twin_aside(struct recovery *recovery, const struct found_block *block, struct twin_need need)
 {
     struct recovery_packs *packs = &recovery->packs;
-    if (!ARRAY_RESERVE(&packs->twins, &packs->twin_capacity, packs->twin_count + 1))
+    if (!ARRAY_RESERVE(&packs->twins, &packs->twin_capacity, packs->twin_count + 1) ||
+        !ARRAY_RESERVE(&packs->needs, &packs->need_capacity, packs->twin_count + 1))
         return false;
+    packs->needs[packs->twin_count] = need;
     packs->twins[packs->twin_count++] = *block;
     return true;
 }
@@ -192,14 +221,15 @@ static int resolve_twins(struct recovery *recovery, struct found_node *node)
             end++;
         size_t count = end - first;
         const struct found_block *next = end < node->block_count ? &blocks[end] : NULL;
-        int chosen = 0;
-        if (count > 1)
-            chosen =
-                choose_twin(recovery, blocks + first, count, end_of_twins(recovery, node, blocks + first, count, next));
+        uint64_t end_sequence = count > 1 ? end_of_twins(recovery, node, blocks + first, count, next) : 0;
+        bool lacks_entries = false;
+        int chosen = count > 1 ? choose_twin(recovery, blocks + first, count, end_sequence, &lacks_entries) : 0;
         if (chosen < 0)
             return chosen;
+        bool are_needed = lacks_entries && !was_repaired(node, blocks[first].first_sequence, end_sequence);
+        const struct twin_need need = {are_needed ? node : NULL, end_sequence};
         for (size_t i = 0; i < count; i++) {
-            if (i != (size_t)chosen && !set_twin_aside(recovery, &blocks[first + i]))
+            if (i != (size_t)chosen && !set_twin_aside(recovery, &blocks[first + i], need))
                 return -ENOMEM;
         }
         blocks[kept] = blocks[first + (size_t)chosen];
@@ -289,8 +319,11 @@ void recovery_free_twins(struct recovery *recovery)
     const struct recovery_packs *packs = &recovery->packs;
     if (SABOTAGED(twins_kept))
         return;
-    for (size_t i = 0; i < packs->twin_count; i++)
-        (void)recovery_release_block(recovery, &packs->twins[i]);
+    for (size_t i = 0; i < packs->twin_count; i++) {
+        const struct twin_need *need = &packs->needs[i];
+        if (!need->node || need->end_sequence <= need->node->begin.sequence)
+            (void)recovery_release_block(recovery, &packs->twins[i]);
+    }
     bool has_damage = recovery->log->findings.damages > 0; /* the remains may be all that is left of some entries */
     for (size_t i = 0; i < packs->remains_count; i++) {
         if (has_damage)

@@ -448,19 +448,37 @@ static void spoil_plain_entry(uint32_t frame)
     wipe(sample.plain_file, sample.plain_offset + sample.frames[frame].place + 100, 200);
 }
 
-static void twins_complete_each_other(void **state)
+/* A user learns of damage by opening the log, and repairs it later. */
+static void repair_after_opens(unsigned opens)
 {
-    make_sample(*state);
+    for (unsigned i = 0; i < opens; i++) {
+        temp_log_open(sample.temp);
+        walrus_compression_set_delay(sample.temp->log, NEVER_MS);
+        temp_log_close(sample.temp);
+    }
+    (void)repair_log(sample.temp);
+}
+
+static void assert_no_twin_is_left(void)
+{
+    check_log(sample.temp, &checked);
+    for (size_t i = 0; i < checked.count; i++)
+        assert_false(checked.items[i].kind == WALRUS_ITEM_BLOCK &&
+                     checked.items[i].verdict == WALRUS_VERDICT_SUPERSEDED);
+}
+
+static void combine_twins(unsigned opens)
+{
     make_twins();
     spoil_frame(0);
     spoil_plain_entry(1);
-    (void)repair_log(sample.temp);
+    repair_after_opens(opens);
     assert_lost(0, 0);
 
     make_twins();
     wipe(sample.file, sample.offset, header_bytes());
     spoil_plain_entry(1);
-    (void)repair_log(sample.temp);
+    repair_after_opens(opens);
     assert_lost(0, 0);
 
     /* The clean mark gives the plain block its header back. */
@@ -476,8 +494,21 @@ static void twins_complete_each_other(void **state)
     make_twins();
     spoil_frame(last);
     spoil_plain_entry(last);
-    (void)repair_log(sample.temp);
+    repair_after_opens(opens);
     assert_lost(lost_first_of(last), lost_first_of(last) + 1);
+    assert_no_twin_is_left();
+}
+
+static void twins_complete_each_other(void **state)
+{
+    make_sample(*state);
+    combine_twins(0);
+}
+
+static void an_open_keeps_the_twin_of_a_damaged_block(void **state)
+{
+    make_sample(*state);
+    combine_twins(2);
 }
 
 int main(void)
@@ -492,6 +523,7 @@ int main(void)
         PACK_TEST(a_pack_that_is_lost_keeps_its_sequences),
         PACK_TEST(a_batch_over_two_topics_needs_no_mark_in_a_pack),
         PACK_TEST(twins_complete_each_other),
+        PACK_TEST(an_open_keeps_the_twin_of_a_damaged_block),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
