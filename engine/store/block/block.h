@@ -39,6 +39,7 @@ struct block {
     _Atomic uint64_t end_place; /* no visible record ends behind this place */
     _Atomic bool closed;        /* takes no more entries, though it may have room: it is to grow old (retention.h) */
     bool stays_plain;           /* topic's lock: the packer has found it damaged, or that it does not shrink */
+    bool has_failed;            /* topic's lock: the packer could not read or encode it; the next open tries again */
     bool is_twin;               /* it has left the topic for a twin, or lost against one; no entry goes with it */
     struct block *next_gone;    /* of those that have left the topic */
 };
@@ -58,7 +59,7 @@ static inline uint64_t block_disk_offset(const struct block *block, uint64_t pla
 /* Needs the topic's lock. No pack is smaller than one page. */
 static inline bool block_waits_for_packing(const struct block *block)
 {
-    return !block->pack && !block->stays_plain && block->disk_bytes > BLOCK_ALIGNMENT;
+    return !block->pack && !block->stays_plain && !block->has_failed && block->disk_bytes > BLOCK_ALIGNMENT;
 }
 
 #endif

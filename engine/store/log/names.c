@@ -396,7 +396,7 @@ static enum walrus_code relink_locked(struct table_node *node, struct topic_name
     unlinked_remove_locked(topic);
     topic_rename(topic, copy);
     topic_raise_catalog_ticket(topic, *ticket);
-    atomic_store(&topic->deleted, false);
+    topic_set_deleted(topic, false);
     retention_note_settings(topic);
     packer_note_topic(&log->packer, topic);
     return WALRUS_OK;

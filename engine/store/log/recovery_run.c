@@ -126,7 +126,7 @@ static void settle_name(struct recovery *recovery, struct found_node *node)
         recovery->log->names.has_unrecorded = true;
         return;
     } else {
-        atomic_store(&earlier->deleted, true);
+        topic_set_deleted(earlier, true);
         recovery->log->names.has_unrecorded = true;
     }
     recovery_find_node(recovery, earlier->id)->topic = NULL;

@@ -165,7 +165,7 @@ enum walrus_code pack_round_add(struct pack_round *round, struct walrus_topic *t
         return error_system(error, outcome, "pack a block");
     /* A block that cannot be read is left to the readers and to a check, which report that. */
     if (outcome != PACK_READY) {
-        topic_leave_plain(topic, block);
+        topic_leave_plain(topic, block, outcome > 0);
         round->done_bytes += block->disk_bytes;
         return WALRUS_OK;
     }

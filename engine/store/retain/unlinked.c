@@ -16,7 +16,7 @@
 void unlinked_add_locked(struct walrus_topic *topic, bool held)
 {
     struct walrus_log *log = topic->log;
-    atomic_store(&topic->deleted, true);
+    topic_set_deleted(topic, true);
     pthread_mutex_lock(&topic->lock);
     undo_mark_locked(topic, 0, 0);
     topic->undo.since_ns = held ? UNDO_HELD_NS : min_u64(max_u64(topic->undo.deleted_ns, 1), INT64_MAX);

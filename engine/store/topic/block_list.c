@@ -46,6 +46,23 @@ static void add_to_sums(uint64_t *of_topic, _Atomic uint64_t *of_log, uint64_t b
     atomic_fetch_add_explicit(of_log, came ? bytes : -bytes, memory_order_relaxed);
 }
 
+static void count_waiting_locked(struct walrus_topic *topic, uint64_t bytes, bool came)
+{
+    if (atomic_load(&topic->deleted))
+        topic->packing.waiting_bytes += came ? bytes : -bytes;
+    else
+        add_to_sums(&topic->packing.waiting_bytes, &topic->log->waiting_bytes, bytes, came);
+}
+
+void topic_set_deleted(struct walrus_topic *topic, bool is_deleted)
+{
+    pthread_mutex_lock(&topic->lock);
+    uint64_t bytes = topic->packing.waiting_bytes;
+    if (atomic_exchange(&topic->deleted, is_deleted) != is_deleted)
+        atomic_fetch_add_explicit(&topic->log->waiting_bytes, is_deleted ? -bytes : bytes, memory_order_relaxed);
+    pthread_mutex_unlock(&topic->lock);
+}
+
 void topic_count_block_locked(struct walrus_topic *topic, const struct block *block, bool came)
 {
     struct walrus_log *log = topic->log;
@@ -55,7 +72,7 @@ void topic_count_block_locked(struct walrus_topic *topic, const struct block *bl
         add_to_sums(&topic->packing.packed_bytes, &log->packed_bytes, block->disk_bytes, came);
         add_to_sums(&topic->packing.plain_bytes, &log->packed_plain_bytes, block->bytes, came);
     } else if (block_waits_for_packing(block)) {
-        add_to_sums(&topic->packing.waiting_bytes, &log->waiting_bytes, block->disk_bytes, came);
+        count_waiting_locked(topic, block->disk_bytes, came);
     }
 }
 
@@ -88,14 +105,16 @@ bool topic_replace_block(struct walrus_topic *topic, struct block *plain, struct
     return item != NULL;
 }
 
-void topic_leave_plain(struct walrus_topic *topic, struct block *block)
+void topic_leave_plain(struct walrus_topic *topic, struct block *block, bool for_good)
 {
     pthread_mutex_lock(&topic->lock);
     if (find_locked(topic, block) && block_waits_for_packing(block)) {
-        add_to_sums(&topic->packing.waiting_bytes, &topic->log->waiting_bytes, block->disk_bytes, false);
-        block->stays_plain = true;
+        count_waiting_locked(topic, block->disk_bytes, false);
+        block->stays_plain = for_good;
+        block->has_failed = !for_good;
     }
     pthread_mutex_unlock(&topic->lock);
     /* The close then writes a new mark, which spares the next open another try. */
-    sync_point_note_write(&block->segment->sync);
+    if (for_good)
+        sync_point_note_write(&block->segment->sync);
 }

@@ -21,7 +21,10 @@ void topic_count_block_locked(struct walrus_topic *topic, const struct block *bl
 /* Puts a pack in the place of its plain block. False if that has left the list, or the topic is deleted or unlinked. */
 bool topic_replace_block(struct walrus_topic *topic, struct block *plain, struct block *pack);
 
-/* The block is not to be packed. */
-void topic_leave_plain(struct walrus_topic *topic, struct block *block);
+/* The block is not to be packed. Unless that is for good, the next open tries again. */
+void topic_leave_plain(struct walrus_topic *topic, struct block *block, bool for_good);
+
+/* Sets topic->deleted. The log's sum of waiting bytes leaves such topics out, because they are not packed. */
+void topic_set_deleted(struct walrus_topic *topic, bool is_deleted);
 
 #endif

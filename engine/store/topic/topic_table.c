@@ -41,7 +41,7 @@ enum walrus_code topic_table_init(struct topic_table *table, struct walrus_error
 void topic_table_keep_unlinked(struct topic_table *table)
 {
     for (struct walrus_topic *topic = table->unlinked; topic; topic = topic->undo.next)
-        atomic_store(&topic->deleted, false);
+        topic_set_deleted(topic, false);
 }
 
 void topic_table_fini(struct topic_table *table)
@@ -117,7 +117,7 @@ void table_drop(struct topic_table *table, struct table_node *node)
     HASH_DEL(table->nodes, node);
     if (node->topic) {
         table->topic_count--;
-        atomic_store(&node->topic->deleted, true);
+        topic_set_deleted(node->topic, true);
         topic_release(node->topic);
     } else {
         table->namespace_count--;

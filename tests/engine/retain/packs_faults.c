@@ -407,6 +407,22 @@ static void a_damaged_block_stays_plain(void **state)
     close_compressed(temp, topic);
 }
 
+static void a_block_that_could_not_be_read_is_packed_after_the_next_open(void **state)
+{
+    struct temp_log *temp = *state;
+    struct walrus_topic *topic = open_without_threads(temp);
+    append_texts(topic, TEXT_BYTES, 30);
+    memory_disk_fail(temp->disk, MEMORY_DISK_READ, 1, EIO, MEMORY_FAULT_ONCE);
+    pack_all(temp);
+    assert_null(block_of(topic, 29).pack);
+    assert_int_equal(compression_of(temp).space.waiting_bytes, 0);
+    close_compressed(temp, topic);
+    topic = open_without_threads(temp);
+    pack_all(temp);
+    assert_non_null(block_of(topic, 29).pack);
+    close_compressed(temp, topic);
+}
+
 int run_fault_tests(void)
 {
     const struct CMUnitTest tests[] = {
@@ -420,6 +436,7 @@ int run_fault_tests(void)
         LOG_TEST(one_wrong_bit_costs_no_entry),
         LOG_TEST(a_bad_frame_costs_its_entries_and_gives_no_wrong_bytes),
         LOG_TEST(a_damaged_block_stays_plain),
+        LOG_TEST(a_block_that_could_not_be_read_is_packed_after_the_next_open),
     };
     return cmocka_run_group_tests_name("faults", tests, NULL, NULL);
 }

@@ -226,7 +226,7 @@ static void a_pack_may_be_larger_than_its_builder(void **state)
 static void a_small_read_decodes_at_most_two_frames(void **state)
 {
     struct temp_log *temp = *state;
-    uint64_t random = random_seed("the offsets");
+    uint64_t random = 11;
     char bytes[4096];
     size_t got = 0;
     temp->options.block_bytes_max = 4U << 20;

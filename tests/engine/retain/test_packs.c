@@ -380,11 +380,16 @@ static void an_unlinked_topic_is_packed_once_it_is_restored(void **state)
     set_undo(temp, HOUR_MS, 1U << 30);
     append_texts(topic, TEXT_BYTES, 200);
     walrus_topic_close(topic);
+    const uint64_t waiting_bytes = compression_of(temp).space.waiting_bytes;
     assert_true(unlink_topic(temp, "t"));
+    assert_int_equal(compression_of(temp).space.waiting_bytes, 0);
+    reopen(temp);
+    assert_int_equal(compression_of(temp).space.waiting_bytes, 0);
     walrus_compression_set_delay(temp->log, 0);
     assert_false(walrus_compress_due(temp->log));
     assert_int_equal(undo_of(temp).deleted_bytes, log_info_of(temp).block_bytes);
     OK(walrus_topic_restore(temp->log, "t", 0, "renamed", &failure));
+    assert_int_equal(compression_of(temp).space.waiting_bytes, waiting_bytes);
     while (walrus_compress_due(temp->log))
         ;
     assert_int_equal(compression_of(temp).space.waiting_bytes, 0);
