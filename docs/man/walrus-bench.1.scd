@@ -21,6 +21,7 @@ _libexec/walrus/walrus-bench_, which *walrus* runs. Each works in a temporary di
 @command bench mount@
 @command bench cluster@
 @command bench kafka@
+@command bench space@
 @command bench open@
 @command bench topics@
 @command bench scale@

@@ -28,7 +28,7 @@ FOLDERS = {
     "fs": ["process", "revive", "transport", "state", "views", "jobs", "ops", "", "daemon", "main.c"],
     "tools": ["cli", "report", "queue", "server", "cmd", "client", "import",
               "bench/common", "bench/compare", "bench/reference", "bench/limits", "bench/scale",
-              "bench/cluster", "bench/mounts", "bench/kafka", "bench/all", "bench", ""],
+              "bench/cluster", "bench/mounts", "bench/kafka", "bench/space", "bench/all", "bench", ""],
 }
 # What a block may include of the others.
 SEES = {

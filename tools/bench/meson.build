@@ -38,6 +38,13 @@ bench_sources = files(
   'scale/cmd_bench_scale.c',
   'scale/scale_log.c',
   'scale/scale_report.c',
+  'space/cmd_bench_space.c',
+  'space/space_input.c',
+  'space/space_kafka.c',
+  'space/space_load.c',
+  'space/space_logs.c',
+  'space/space_reads.c',
+  'space/space_sizes.c',
 )
 bench_sources += files('cluster/cmd_bench_cluster.c', 'cluster/nats_replicas.c', 'cluster/nodes.c', 'cluster/servers.c',
   'cluster/clients.c', 'cluster/relay.c', 'cluster/remote.c', 'cluster/spread.c', 'cluster/workers.c',

@@ -16,6 +16,7 @@
 #define BENCH_MOUNT_SUMMARY "measure the mount against plain files"
 #define BENCH_CLUSTER_SUMMARY "measure three nodes against bare libraft and NATS"
 #define BENCH_KAFKA_SUMMARY "measure the Kafka port against librdkafka's mock broker"
+#define BENCH_SPACE_SUMMARY "measure compression against gzip, on a file of lines"
 #define BENCH_OPEN_SUMMARY "measure how long a large log takes to open"
 #define BENCH_TOPICS_SUMMARY "measure a log with many topics"
 #define BENCH_SCALE_SUMMARY "measure how costs change as a log grows"
@@ -23,6 +24,7 @@
 
 extern const struct command cmd_bench_cluster;
 extern const struct command cmd_bench_kafka;
+extern const struct command cmd_bench_space;
 
 /* The `run` of each benchmark in walrus. Replaces this process, and returns an exit code only if that fails. */
 int bench_program_run(struct cli *cli, int argc, char **argv);

@@ -72,6 +72,7 @@ const struct command *const commands[] = {
     &cmd_bench_mount,
     &cmd_bench_cluster,
     &cmd_bench_kafka,
+    &cmd_bench_space,
     &cmd_bench_open,
     &cmd_bench_topics,
     &cmd_bench_scale,

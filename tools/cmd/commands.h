@@ -54,6 +54,7 @@ extern const struct command cmd_bench_limits;
 extern const struct command cmd_bench_mount;
 extern const struct command cmd_bench_cluster;
 extern const struct command cmd_bench_kafka;
+extern const struct command cmd_bench_space;
 extern const struct command cmd_bench_open;
 extern const struct command cmd_bench_topics;
 extern const struct command cmd_bench_scale;

@@ -252,7 +252,7 @@ def compare(page, runner):
     for command in re.findall(r"^  (\S+(?: \S+)?)  ", runner.listing, re.M):
         if command not in printed and command not in NOTHING:
             found.append(f"the page has no object from `{command}`")
-        if command in printed and command not in runner.outputs and command not in {"bench mount", "bench peers", "bench kafka"} | UNSEEN:  # which want what may be missing
+        if command in printed and command not in runner.outputs and command not in {"bench mount", "bench peers", "bench kafka", "bench space"} | UNSEEN:  # which want what may be missing
             found.append(f"`{command}` printed nothing")
     for command, things in runner.outputs.items():
         names = printed.get(command, []) + (printed.get("check", []) if command.startswith("check") else [])

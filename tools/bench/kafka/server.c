@@ -22,19 +22,23 @@ static bool is_listening(struct bench *bench, void *unused)
     return is_connected;
 }
 
-int kafka_server_start(struct bench *bench, unsigned connections)
+int kafka_server_launch(struct bench *bench, unsigned connections)
 {
     struct server *server = kafka_server(bench);
     char walrus[PATH_MAX], port[32], kafka_port[32], limit[32];
-    int status = servers_begin(bench);
 
-    if (status != CLI_OK)
-        return status;
     (void)program_find("walrus", "..", BINDIR_FROM_PRIVATE_DIR, walrus);
     snprintf(port, sizeof(port), "--port=%u", server->client_port);
     snprintf(kafka_port, sizeof(kafka_port), "--kafka-port=%u", server->peer_port);
     snprintf(limit, sizeof(limit), "--max-connections=%u", connections + SPARE_CONNECTIONS);
-    status = server_start(bench, server,
+    int status = server_start(bench, server,
                           (const char *[]){walrus, "serve", "-D", server->dir, port, kafka_port, limit, NULL});
     return status == CLI_OK ? servers_await(bench, "the Kafka port", SERVERS_START_S, is_listening, NULL) : status;
+}
+
+int kafka_server_start(struct bench *bench, unsigned connections)
+{
+    int status = servers_begin(bench);
+
+    return status == CLI_OK ? kafka_server_launch(bench, connections) : status;
 }

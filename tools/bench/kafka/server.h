@@ -13,4 +13,7 @@ struct server *kafka_server(const struct bench *bench);
  */
 int kafka_server_start(struct bench *bench, unsigned connections);
 
+/* The same after servers_begin(). */
+int kafka_server_launch(struct bench *bench, unsigned connections);
+
 #endif
