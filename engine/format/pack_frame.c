@@ -239,3 +239,84 @@ int frame_decode(struct frame_coder *coder, const struct frame_origin *origin, c
     *wrong_byte = bit / 8;
     return FRAME_MENDED;
 }
+
+/* Decoding only the stream */
+
+/* The inner loop has a fixed length and a narrow sum, so that the compiler makes vector code of it. */
+static uint32_t count_byte(const uint8_t *bytes, size_t size, uint8_t wanted)
+{
+    enum { RUN_BYTES = 128 };
+    uint32_t count = 0;
+    for (; size >= RUN_BYTES; size -= RUN_BYTES, bytes += RUN_BYTES) {
+        uint8_t in_run = 0;
+        for (size_t i = 0; i < RUN_BYTES; i++)
+            in_run += bytes[i] == wanted;
+        count += in_run;
+    }
+    for (size_t i = 0; i < size; i++)
+        count += bytes[i] == wanted;
+    return count;
+}
+
+uint32_t frame_stream_entries_before(const struct frame_stream *stream, uint32_t size)
+{
+    uint32_t rest = size % FRAME_STREAM_STEP;
+    return stream->entries_before[size / FRAME_STREAM_STEP] +
+           count_byte(stream->bytes + size - rest, rest, stream->delimiter);
+}
+
+/* Fills entries_before, and returns the number of delimiters. */
+static uint32_t count_delimiters(struct frame_stream *stream, uint32_t size)
+{
+    uint32_t count = 0;
+    for (uint32_t at = 0; at <= size; at += FRAME_STREAM_STEP) {
+        stream->entries_before[at / FRAME_STREAM_STEP] = count;
+        count += count_byte(stream->bytes + at, min_u64(size - at, FRAME_STREAM_STEP), stream->delimiter);
+    }
+    return count;
+}
+
+/* Sets `to` to one section of a frame of records, and returns its size. Returns 0 if that fails. */
+static uint32_t load_one_section(struct frame_coder *coder, const struct pack_frame *frame, const uint8_t *stored,
+                                 enum section_name name, uint8_t *to, size_t room)
+{
+    uint64_t start = HEAD_BYTES;
+    for (size_t i = 0; i < name; i++)
+        start += load_le32(stored + AT_STORED_SIZES + 4 * i);
+    uint32_t size = load_le32(stored + AT_SIZES + (size_t)4 * name);
+    uint32_t stored_bytes = load_le32(stored + AT_STORED_SIZES + (size_t)4 * name);
+    if (size > room || start + stored_bytes > frame->stored_bytes)
+        return 0;
+    return load_section(coder, stored + start, stored_bytes, to, size) ? size : 0;
+}
+
+static bool has_sound_records(const struct frame_origin *origin, const struct pack_frame *frame, const uint8_t *stored)
+{
+    return frame->stored_bytes >= HEAD_BYTES && frame->stored_bytes <= FRAME_STORED_MAX &&
+           stored[AT_METHOD] == METHOD_RECORDS && load_le32(stored + AT_INDEX) == frame->index &&
+           load_le32(stored + AT_STREAM_OFFSET) == frame->stream_offset &&
+           stored_crc(origin, frame, stored) == frame->stored_crc;
+}
+
+int frame_decode_stream(struct frame_coder *coder, const struct frame_origin *origin, const struct pack_frame *frame,
+                        const uint8_t *stored, struct frame_stream *stream, size_t capacity)
+{
+    const int delimiter = origin_of_records(origin).delimiter;
+    *stream = (struct frame_stream){.delimiter = (uint8_t)delimiter};
+    if (delimiter == NO_DELIMITER || !has_sound_records(origin, frame, stored))
+        return 0;
+    if (!prepare_to_decode(coder))
+        return -ENOMEM;
+    struct frame_sections sections = {.record_count = load_le32(stored + AT_RECORD_COUNT)};
+    sections.data[SECTION_COLUMNS] = coder->sections;
+    sections.bytes[SECTION_COLUMNS] =
+        load_one_section(coder, frame, stored, SECTION_COLUMNS, coder->sections, FRAME_PLAIN_MAX);
+    stream->entry_count = sections_count_delimited(&sections);
+    if (stream->entry_count == 0)
+        return 0;
+    uint32_t size = load_one_section(coder, frame, stored, SECTION_STREAM, stream->bytes, capacity - sizeof(*stream));
+    if (size > 0 && crc32c(0, stream->bytes, size) == load_le32(stored + AT_STREAM_CRC) &&
+        stream->bytes[size - 1] == delimiter && count_delimiters(stream, size) == stream->entry_count)
+        stream->size = size;
+    return 0;
+}

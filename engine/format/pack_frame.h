@@ -59,4 +59,26 @@ enum frame_verdict {
 int frame_decode(struct frame_coder *coder, const struct frame_origin *origin, const struct pack_frame *frame,
                  uint8_t *stored, uint8_t *plain, size_t *wrong_byte);
 
+#define FRAME_STREAM_STEP 4096U
+
+/* The stream of a frame in which each entry ends at the next delimiter. */
+struct frame_stream {
+    uint32_t size; /* 0: the frame has no such stream */
+    uint32_t entry_count;
+    uint32_t entries_before[FRAME_PLAIN_MAX / FRAME_STREAM_STEP]; /* that end before each multiple of the step */
+    uint8_t delimiter;
+    _Alignas(16) uint8_t bytes[];
+};
+
+/*
+ * Decodes and verifies only the stream, which is much faster than frame_decode(). `stream` has `capacity` bytes in all,
+ * from sizeof(*stream) to FRAME_PLAIN_MAX. It trusts nothing in `stored`, and mends nothing. If stream->size is 0
+ * afterwards, only frame_decode() can read or judge the frame. Returns 0 or -ENOMEM.
+ */
+int frame_decode_stream(struct frame_coder *coder, const struct frame_origin *origin, const struct pack_frame *frame,
+                        const uint8_t *stored, struct frame_stream *stream, size_t capacity);
+
+/* The number of entries that end within the first `size` bytes. */
+uint32_t frame_stream_entries_before(const struct frame_stream *stream, uint32_t size);
+
 #endif

@@ -340,3 +340,17 @@ bool sections_join(const struct record_origin *origin, const struct frame_sectio
     return size == 0 && bytes_left(&in.stream) == 0 && bytes_left(&in.metadata) == 0 && bytes_left(&in.times) == 0 &&
            bytes_left(&in.lengths) == 0;
 }
+
+uint32_t sections_count_delimited(const struct frame_sections *sections)
+{
+    const uint8_t *shapes = sections->data[SECTION_COLUMNS];
+    uint32_t delimited = 0;
+    uint32_t entries = 0;
+    if (sections->record_count > sections->bytes[SECTION_COLUMNS])
+        return 0;
+    for (uint32_t i = 0; i < sections->record_count; i++) {
+        entries += (shapes[i] & SHAPE_KIND_MASK) == RECORD_ENTRY - 1;
+        delimited += (shapes[i] & (SHAPE_KIND_MASK | SHAPE_EXPLICIT)) == RECORD_ENTRY - 1;
+    }
+    return delimited == entries ? entries : 0;
+}

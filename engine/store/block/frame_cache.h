@@ -22,9 +22,10 @@ struct frame_key {
     uint64_t segment_id;
     uint64_t segment_offset;
     uint32_t seed;
-    uint32_t part; /* the number of a frame, or FRAME_KEY_INDEX */
+    uint32_t part; /* the number of a frame, that number with FRAME_KEY_STREAM, or FRAME_KEY_INDEX */
 };
 
+#define FRAME_KEY_STREAM 0x80000000U
 #define FRAME_KEY_INDEX UINT32_MAX
 
 struct cached_part;

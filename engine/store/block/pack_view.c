@@ -86,8 +86,7 @@ static int load_contents(struct pack_view *view, struct cached_part **part)
     return 0;
 }
 
-/* Without `may_wait` it returns -EAGAIN unless the cache has the index. */
-static int find_contents(struct pack_view *view, bool may_wait, struct cached_part **part)
+int pack_view_index(struct pack_view *view, bool may_wait, struct cached_part **part)
 {
     const struct frame_key key = key_of(view, FRAME_KEY_INDEX);
     *part = frame_cache_find(view->cache, &key);
@@ -101,7 +100,7 @@ static int find_contents(struct pack_view *view, bool may_wait, struct cached_pa
 
 int pack_view_contents(struct pack_view *view, struct cached_part **part, const struct pack_contents **contents)
 {
-    int rc = find_contents(view, true, part);
+    int rc = pack_view_index(view, true, part);
     if (rc == 0)
         *contents = cached_part_bytes(*part);
     return rc;
@@ -132,11 +131,39 @@ static int decode(struct pack_view *view, struct frame_decoder *decoder, const s
     return verdict;
 }
 
-/* As find_contents(). */
-static int find_frame(struct pack_view *view, const struct pack_contents *contents, uint32_t number, bool may_wait,
+/* Returns 0 or a negated errno. With 0, *part has a struct frame_stream and a reference. */
+static int decode_stream(struct pack_view *view, struct frame_decoder *decoder, const struct pack_contents *contents,
+                         uint32_t number, struct cached_part **part)
+{
+    const struct pack_frame *frame = &contents->frames[number];
+    const size_t capacity = min_u64(sizeof(struct frame_stream) + frame->plain_bytes, FRAME_PLAIN_MAX);
+    int rc = io_read_padded(view->place.file, decoder->stored, frame->stored_bytes,
+                            view->place.segment_offset + frame->position);
+    if (rc < 0)
+        return rc;
+    *part = frame_cache_allocate(view->cache, capacity);
+    if (!*part)
+        return -ENOMEM;
+    struct frame_stream *stream = cached_part_bytes(*part);
+    rc = frame_decode_stream(decoder->coder, &contents->origin, frame, decoder->stored, stream, capacity);
+    if (stream->size > 0) {
+        atomic_fetch_add(&view->cache->decoded_frames, 1);
+        return 0;
+    }
+    /* A small part remembers that the frame has no stream. */
+    frame_cache_release(view->cache, *part);
+    *part = rc == 0 ? frame_cache_allocate(view->cache, sizeof(*stream)) : NULL;
+    if (!*part)
+        return -ENOMEM;
+    memset(cached_part_bytes(*part), 0, sizeof(*stream));
+    return 0;
+}
+
+/* As pack_view_index(). `name` is the number of a frame, with FRAME_KEY_STREAM for its stream. */
+static int find_frame(struct pack_view *view, const struct pack_contents *contents, uint32_t name, bool may_wait,
                       struct cached_part **part)
 {
-    const struct frame_key key = key_of(view, number);
+    const struct frame_key key = key_of(view, name);
     *part = frame_cache_find(view->cache, &key);
     if (*part)
         return 0;
@@ -148,12 +175,21 @@ static int find_frame(struct pack_view *view, const struct pack_contents *conten
     int rc = 0;
     *part = frame_cache_find(view->cache, &key); /* another reader may have decoded it during the wait */
     if (!*part) {
-        rc = decode(view, decoder, contents, number, part);
-        if (rc > 0)
+        if (name & FRAME_KEY_STREAM)
+            rc = decode_stream(view, decoder, contents, name & ~FRAME_KEY_STREAM, part);
+        else
+            rc = decode(view, decoder, contents, name, part);
+        if (rc >= 0)
             frame_cache_add(view->cache, &key, *part);
     }
     frame_cache_give_decoder(view->cache, decoder);
     return rc < 0 ? rc : 0;
+}
+
+int pack_view_stream(struct pack_view *view, const struct pack_contents *contents, uint32_t number, bool may_wait,
+                     struct cached_part **part)
+{
+    return find_frame(view, contents, number | FRAME_KEY_STREAM, may_wait, part);
 }
 
 int pack_view_is_whole(struct pack_view *view)
@@ -229,7 +265,7 @@ static ssize_t read_as(struct pack_view *view, uint8_t *buffer, size_t size, uin
     if (place >= view->place.plain_bytes)
         return 0;
     size = (size_t)min_u64(size, view->place.plain_bytes - place);
-    ssize_t result = find_contents(view, may_wait, &index);
+    ssize_t result = pack_view_index(view, may_wait, &index);
     if (result < 0)
         return result;
     size_t done = 0;

@@ -3,6 +3,7 @@ store_sources += files(
   'entries.c',
   'entry_window.c',
   'read.c',
+  'read_packed.c',
   'read_stream.c',
   'seek.c',
 )

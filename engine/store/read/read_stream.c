@@ -3,7 +3,7 @@
  *
  * Records are read in chunks, verified, and their payloads copied out, each followed by the delimiter. An entry larger
  * than a chunk is verified once, in a pass of its own, before its first byte is handed out; then its bytes go straight
- * to the caller.
+ * to the caller. Most frames of a pack need none of this (read_packed.h).
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -16,6 +16,7 @@
 #include "store/block/block_scan.h"
 #include "store/state/log_state.h"
 #include "store/read/read.h"
+#include "store/read/read_packed.h"
 #include "store/read/seek.h"
 
 #define CHUNK_BYTES (256u << 10)
@@ -277,11 +278,23 @@ enum walrus_code topic_read_stream(struct walrus_topic *topic, struct walrus_pos
         return WALRUS_OK;
     }
     size_t wanted = streaming.left, capacity;
+    size_t from_packs = read_packed_stream(topic, position, offset, buffer, wanted, !cached);
+    if (from_packs == wanted) {
+        *got = wanted;
+        return WALRUS_OK;
+    }
+    streaming.offset += from_packs;
+    streaming.out += from_packs;
+    streaming.left -= from_packs;
     streaming.chunk = log_take_buffer(topic->log, CHUNK_BYTES, &capacity);
-    if (!streaming.chunk)
+    if (!streaming.chunk) {
+        *position = before;
         return error_set(error, WALRUS_E_NO_MEMORY, 0, "read of '%s': out of memory", topic->name);
+    }
 
     enum walrus_code code = find_start(&streaming, error);
+    if (code != WALRUS_OK)
+        read_leave(topic, &streaming.at); /* its place is no hint */
     while (code == WALRUS_OK && streaming.left > 0) {
         if (position->sequence >= streaming.at.block_end) {
             struct walrus_position next = {.sequence = position->sequence};
