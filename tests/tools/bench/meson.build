@@ -18,6 +18,8 @@ endif
 if have_kafka and get_option('mount')
   test('tools bench kafka', bash, args: files('kafka.sh'), env: tool_environment, depends: [walrus_tool, walrusfs], suite: 'long',
     timeout: 180)
+  test('tools bench space', bash, args: files('space.sh'), env: tool_environment, depends: [walrus_tool, walrusfs], suite: 'long',
+    timeout: 180)
 endif
 if have_cluster and get_option('mount')
   test('tools bench cluster', bash, args: files('cluster.sh'), env: tool_environment, depends: [walrus_tool, walrusfs], suite: 'long',

@@ -32,7 +32,7 @@ int kafka_server_launch(struct bench *bench, unsigned connections)
     snprintf(kafka_port, sizeof(kafka_port), "--kafka-port=%u", server->peer_port);
     snprintf(limit, sizeof(limit), "--max-connections=%u", connections + SPARE_CONNECTIONS);
     int status = server_start(bench, server,
-                          (const char *[]){walrus, "serve", "-D", server->dir, port, kafka_port, limit, NULL});
+                              (const char *[]){walrus, "serve", "-D", server->dir, port, kafka_port, limit, NULL});
     return status == CLI_OK ? servers_await(bench, "the Kafka port", SERVERS_START_S, is_listening, NULL) : status;
 }
 

@@ -46,14 +46,14 @@ static double cpu_seconds(const struct server *server)
 static int time_side(struct space *space, unsigned side, struct cat_times *times, unsigned run)
 {
     struct server *server = &space->servers.list[side];
-    const char *script = side == ZCAT ? "exec gzip -dc \"$2/all.gz\" >/dev/null"
-                                      : "exec cat \"$1/" SPACE_TOPIC "\" >/dev/null";
+    const char *script =
+        side == ZCAT ? "exec gzip -dc \"$2/all.gz\" >/dev/null" : "exec cat \"$1/" SPACE_TOPIC "\" >/dev/null";
     int status = side == ZCAT ? CLI_OK : space_mount(space, server, side == PACKED);
     double before_s = cpu_seconds(server);
 
     if (status == CLI_OK)
-        status = clients_run(&space->bench, script, (const char *[4]){server->mount, server->dir},
-                             &times->elapsed_s[run]);
+        status =
+            clients_run(&space->bench, script, (const char *[4]){server->mount, server->dir}, &times->elapsed_s[run]);
     times->cpu_s[run] = cpu_seconds(server) - before_s;
     return status == CLI_OK && side != ZCAT ? space_stop(space, server) : status;
 }

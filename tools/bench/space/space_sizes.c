@@ -43,7 +43,8 @@ static int measure_gzip(struct space *space)
     struct stat attributes;
 
     (void)snprintf(path, sizeof(path), "%s/input.gz", space->servers.dir);
-    int status = clients_run(&space->bench, "gzip -6 <\"$1\" >\"$2\"", (const char *[4]){space->input_path, path}, NULL);
+    int status =
+        clients_run(&space->bench, "gzip -6 <\"$1\" >\"$2\"", (const char *[4]){space->input_path, path}, NULL);
     if (status != CLI_OK)
         return status;
     if (stat(path, &attributes) != 0)
