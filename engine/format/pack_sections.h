@@ -47,8 +47,8 @@ bool sections_join(const struct record_origin *origin, const struct frame_sectio
                    size_t size);
 
 /*
- * Needs only the columns. Returns the number of entries, or 0 if the length of one is stored, because delimiters then do
- * not tell where the entries end.
+ * Needs only the columns. Returns the number of entries, or 0 if the length of one is stored, because delimiters then
+ * do not tell where the entries end.
  */
 uint32_t sections_count_delimited(const struct frame_sections *sections);
 

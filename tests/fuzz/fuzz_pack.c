@@ -30,6 +30,27 @@ static uint8_t *copy_of(const uint8_t *data, size_t size)
     return memcpy(allocate(size), data, size);
 }
 
+/* If both decoders accept a frame, they agree about its entries. `plain` is NULL for a bad frame. */
+static void decode_stream(struct pack_frame frame, const uint8_t *stored, const uint8_t *plain)
+{
+    const size_t capacity = min_u64(sizeof(struct frame_stream) + frame.plain_bytes, FRAME_PLAIN_MAX);
+    struct frame_stream *stream = (struct frame_stream *)allocate(capacity);
+    if (frame.stored_bytes >= HEAD_BYTES) {
+        frame.index = load_le32(stored + 16);
+        frame.stream_offset = load_le32(stored + 20);
+    }
+    MUST(frame_decode_stream(coder, &origin, &frame, stored, stream, capacity) == 0);
+    MUST(stream->size == 0 || frame_stream_entries_before(stream, stream->size) == stream->entry_count);
+    uint32_t entries = 0;
+    struct record_header header;
+    for (size_t at = 0; plain && stream->size > 0 && at < frame.plain_bytes; at += record_total_bytes(&header)) {
+        MUST(record_header_decode(plain + at, origin.seed, &header));
+        entries += header.kind == RECORD_ENTRY;
+    }
+    MUST(entries == 0 || entries == stream->entry_count);
+    free(stream);
+}
+
 /* The frame comes back, also with one wrong bit. */
 static void round_trip(const uint8_t *plain, size_t size)
 {
@@ -48,6 +69,7 @@ static void round_trip(const uint8_t *plain, size_t size)
          (is_damaged ? FRAME_MENDED : FRAME_SOUND));
     MUST(wrong_byte == flipped && memcmp(stored, encoded, frame.stored_bytes) == 0);
     MUST(memcmp(decoded, plain, size) == 0);
+    decode_stream(frame, stored, plain);
     free(decoded);
     free(stored);
 }
@@ -71,6 +93,7 @@ static void fuzz_stored(const uint8_t *data, size_t size)
     frame.plain_crc = crc32c(0, plain, frame.plain_bytes);
     int verdict = frame_decode(coder, &origin, &frame, stored, plain, &wrong_byte);
     MUST(verdict == FRAME_BAD || (verdict == FRAME_SOUND && crc32c(0, plain, frame.plain_bytes) == frame.plain_crc));
+    decode_stream(frame, stored, NULL);
     free(plain);
     free(stored);
 }

@@ -1,10 +1,13 @@
 #include "store/block/frame_cache.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 #define HASH_NONFATAL_OOM 1
 #include <uthash.h>
 #include <utlist.h>
+
+#include "base/bytes.h"
 
 struct cached_part {
     struct frame_key key;
@@ -20,6 +23,8 @@ void frame_cache_init(struct frame_cache *cache)
     *cache = (struct frame_cache){0};
     pthread_mutex_init(&cache->lock, NULL);
     pthread_cond_init(&cache->decoder_returned, NULL);
+    worker_thread_init(&cache->ahead.worker, "walrus-unpack");
+    pthread_cond_init(&cache->ahead.done, NULL);
 }
 
 static void release_locked(struct frame_cache *cache, struct cached_part *part)
@@ -41,16 +46,26 @@ static void evict_oldest_locked(struct frame_cache *cache)
     release_locked(cache, part);
 }
 
+static void destroy_decoder(struct frame_decoder *decoder)
+{
+    if (decoder)
+        frame_coder_destroy(decoder->coder);
+    free(decoder);
+}
+
 void frame_cache_fini(struct frame_cache *cache)
 {
+    worker_thread_end(&cache->ahead.worker);
+    worker_thread_fini(&cache->ahead.worker);
+    pthread_cond_destroy(&cache->ahead.done);
+    destroy_decoder(cache->ahead.decoder);
     while (cache->by_use && cache->by_key)
         evict_oldest_locked(cache);
     free(cache->spare);
     while (cache->idle_decoders) {
         struct frame_decoder *decoder = cache->idle_decoders;
         cache->idle_decoders = decoder->next_idle;
-        frame_coder_destroy(decoder->coder);
-        free(decoder);
+        destroy_decoder(decoder);
     }
     pthread_cond_destroy(&cache->decoder_returned);
     pthread_mutex_destroy(&cache->lock);
@@ -156,4 +171,99 @@ void frame_cache_give_decoder(struct frame_cache *cache, struct frame_decoder *d
     cache->busy_decoders--;
     pthread_cond_signal(&cache->decoder_returned);
     pthread_mutex_unlock(&cache->lock);
+}
+
+struct cached_part *frame_cache_decode_stream(struct frame_cache *cache, struct frame_decoder *decoder,
+                                              const struct frame_origin *origin, const struct pack_frame *frame)
+{
+    const size_t capacity = min_u64(sizeof(struct frame_stream) + frame->plain_bytes, FRAME_PLAIN_MAX);
+    struct cached_part *part = frame_cache_allocate(cache, capacity);
+    if (!part)
+        return NULL;
+    struct frame_stream *stream = cached_part_bytes(part);
+    int rc = frame_decode_stream(decoder->coder, origin, frame, decoder->stored, stream, capacity);
+    if (stream->size > 0) {
+        atomic_fetch_add(&cache->decoded_frames, 1);
+        return part;
+    }
+    /* A small part remembers that the frame has no stream. */
+    frame_cache_release(cache, part);
+    part = rc == 0 ? frame_cache_allocate(cache, sizeof(*stream)) : NULL;
+    if (part)
+        memset(part->bytes, 0, sizeof(*stream));
+    return part;
+}
+
+/* ---- decoding ahead ---- */
+
+static void *run_ahead(void *argument)
+{
+    struct frame_cache *cache = argument;
+    struct frame_ahead *ahead = &cache->ahead;
+    pthread_mutex_lock(&ahead->worker.lock);
+    while (!ahead->worker.ending) {
+        if (ahead->state != FRAME_AHEAD_ASKED) {
+            worker_thread_sleep_locked(&ahead->worker, UINT64_MAX);
+            continue;
+        }
+        ahead->state = FRAME_AHEAD_UNDER_WAY;
+        pthread_mutex_unlock(&ahead->worker.lock);
+        struct cached_part *part = frame_cache_decode_stream(cache, ahead->decoder, &ahead->origin, &ahead->frame);
+        if (part) {
+            frame_cache_add(cache, &ahead->key, part);
+            frame_cache_release(cache, part);
+        }
+        pthread_mutex_lock(&ahead->worker.lock);
+        ahead->state = FRAME_AHEAD_IDLE;
+        pthread_cond_broadcast(&ahead->done);
+    }
+    pthread_mutex_unlock(&ahead->worker.lock);
+    return NULL;
+}
+
+uint8_t *frame_ahead_reserve(struct frame_cache *cache)
+{
+    struct frame_ahead *ahead = &cache->ahead;
+    uint8_t *stored = NULL;
+    pthread_mutex_lock(&ahead->worker.lock);
+    if (!ahead->decoder)
+        ahead->decoder = create_decoder();
+    if (ahead->state == FRAME_AHEAD_IDLE && ahead->decoder &&
+        worker_thread_ready_locked(&ahead->worker, run_ahead, cache)) {
+        ahead->state = FRAME_AHEAD_RESERVED;
+        stored = ahead->decoder->stored;
+    }
+    pthread_mutex_unlock(&ahead->worker.lock);
+    return stored;
+}
+
+void frame_ahead_ask(struct frame_cache *cache, const struct frame_key *key, const struct frame_origin *origin,
+                     const struct pack_frame *frame)
+{
+    struct frame_ahead *ahead = &cache->ahead;
+    pthread_mutex_lock(&ahead->worker.lock);
+    ahead->key = *key;
+    ahead->origin = *origin;
+    ahead->frame = *frame;
+    ahead->state = FRAME_AHEAD_ASKED;
+    pthread_mutex_unlock(&ahead->worker.lock);
+    pthread_cond_signal(&ahead->worker.wake);
+}
+
+void frame_ahead_cancel(struct frame_cache *cache)
+{
+    pthread_mutex_lock(&cache->ahead.worker.lock);
+    cache->ahead.state = FRAME_AHEAD_IDLE;
+    pthread_mutex_unlock(&cache->ahead.worker.lock);
+}
+
+void frame_ahead_settle(struct frame_cache *cache, const struct frame_key *key)
+{
+    struct frame_ahead *ahead = &cache->ahead;
+    pthread_mutex_lock(&ahead->worker.lock);
+    while (ahead->state == FRAME_AHEAD_UNDER_WAY && memcmp(&ahead->key, key, sizeof(*key)) == 0)
+        pthread_cond_wait(&ahead->done, &ahead->worker.lock);
+    if (ahead->state == FRAME_AHEAD_ASKED && memcmp(&ahead->key, key, sizeof(*key)) == 0)
+        ahead->state = FRAME_AHEAD_IDLE;
+    pthread_mutex_unlock(&ahead->worker.lock);
 }

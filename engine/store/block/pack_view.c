@@ -136,27 +136,12 @@ static int decode_stream(struct pack_view *view, struct frame_decoder *decoder, 
                          uint32_t number, struct cached_part **part)
 {
     const struct pack_frame *frame = &contents->frames[number];
-    const size_t capacity = min_u64(sizeof(struct frame_stream) + frame->plain_bytes, FRAME_PLAIN_MAX);
     int rc = io_read_padded(view->place.file, decoder->stored, frame->stored_bytes,
                             view->place.segment_offset + frame->position);
     if (rc < 0)
         return rc;
-    *part = frame_cache_allocate(view->cache, capacity);
-    if (!*part)
-        return -ENOMEM;
-    struct frame_stream *stream = cached_part_bytes(*part);
-    rc = frame_decode_stream(decoder->coder, &contents->origin, frame, decoder->stored, stream, capacity);
-    if (stream->size > 0) {
-        atomic_fetch_add(&view->cache->decoded_frames, 1);
-        return 0;
-    }
-    /* A small part remembers that the frame has no stream. */
-    frame_cache_release(view->cache, *part);
-    *part = rc == 0 ? frame_cache_allocate(view->cache, sizeof(*stream)) : NULL;
-    if (!*part)
-        return -ENOMEM;
-    memset(cached_part_bytes(*part), 0, sizeof(*stream));
-    return 0;
+    *part = frame_cache_decode_stream(view->cache, decoder, &contents->origin, frame);
+    return *part ? 0 : -ENOMEM;
 }
 
 /* As pack_view_index(). `name` is the number of a frame, with FRAME_KEY_STREAM for its stream. */
@@ -169,11 +154,12 @@ static int find_frame(struct pack_view *view, const struct pack_contents *conten
         return 0;
     if (!may_wait)
         return -EAGAIN;
+    frame_ahead_settle(view->cache, &key);
     struct frame_decoder *decoder = frame_cache_take_decoder(view->cache);
     if (!decoder)
         return -ENOMEM;
     int rc = 0;
-    *part = frame_cache_find(view->cache, &key); /* another reader may have decoded it during the wait */
+    *part = frame_cache_find(view->cache, &key); /* another thread may have decoded it during the waits */
     if (!*part) {
         if (name & FRAME_KEY_STREAM)
             rc = decode_stream(view, decoder, contents, name & ~FRAME_KEY_STREAM, part);
@@ -190,6 +176,28 @@ int pack_view_stream(struct pack_view *view, const struct pack_contents *content
                      struct cached_part **part)
 {
     return find_frame(view, contents, number | FRAME_KEY_STREAM, may_wait, part);
+}
+
+void pack_view_decode_ahead(struct pack_view *view, const struct pack_contents *contents, uint32_t number,
+                            bool may_wait)
+{
+    const struct frame_key key = key_of(view, number | FRAME_KEY_STREAM);
+    const struct pack_frame *frame = &contents->frames[number];
+    const uint64_t offset = view->place.segment_offset + frame->position;
+    struct cached_part *part = frame_cache_find(view->cache, &key);
+    if (part) {
+        frame_cache_release(view->cache, part);
+        return;
+    }
+    uint8_t *stored = frame_ahead_reserve(view->cache);
+    if (!stored)
+        return;
+    int rc = may_wait ? io_read_padded(view->place.file, stored, frame->stored_bytes, offset)
+                      : io_read_cached(view->place.file, stored, frame->stored_bytes, offset);
+    if (rc == 0)
+        frame_ahead_ask(view->cache, &key, &contents->origin, frame);
+    else
+        frame_ahead_cancel(view->cache);
 }
 
 int pack_view_is_whole(struct pack_view *view)
@@ -231,7 +239,8 @@ static uint32_t frame_at(const struct pack_contents *contents, uint64_t place)
     return low;
 }
 
-/* Copies up to the end of a frame, or of the zeros around the frames. Returns the number of bytes or a negated errno. */
+/* Copies up to the end of a frame, or of the zeros around the frames. Returns the number of bytes or a negated errno.
+ */
 static ssize_t read_piece(struct pack_view *view, const struct pack_contents *contents, uint8_t *buffer, size_t size,
                           uint64_t place, bool may_wait)
 {

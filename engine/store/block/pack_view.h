@@ -47,12 +47,17 @@ struct pack_contents {
  */
 int pack_view_contents(struct pack_view *view, struct cached_part **part, const struct pack_contents **contents);
 
-/* The same for a caller that takes the contents from the part. Without `may_wait`, -EAGAIN unless the cache has them. */
+/* The same for a caller that takes the contents from the part. Without `may_wait`, -EAGAIN unless the cache has them.
+ */
 int pack_view_index(struct pack_view *view, bool may_wait, struct cached_part **part);
 
 /* As pack_view_index(), for the struct frame_stream of a frame. */
 int pack_view_stream(struct pack_view *view, const struct pack_contents *contents, uint32_t number, bool may_wait,
                      struct cached_part **part);
+
+/* Has another thread put the stream of a frame into the cache, if that thread is free. */
+void pack_view_decode_ahead(struct pack_view *view, const struct pack_contents *contents, uint32_t number,
+                            bool may_wait);
 
 /* Decodes every frame from the file. 1: none is bad; 0: one is; below 0: negated errno. */
 int pack_view_is_whole(struct pack_view *view);

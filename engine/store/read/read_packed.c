@@ -4,14 +4,27 @@
 
 #include "base/bytes.h"
 #include "store/block/pack_view.h"
+#include "store/state/log_state.h"
+
+#define SEQUENTIAL_BYTES_MIN (16U << 10) /* a smaller read may only finish an entry that a random read has cut */
+
+/* What is left of one call. */
+struct packed_read {
+    struct walrus_topic *topic;
+    struct walrus_position *position;
+    uint64_t offset;
+    uint8_t *out;
+    size_t left;
+    bool may_wait;
+    bool decodes_ahead;
+};
 
 /* The part of one frame that a read takes. */
 struct piece {
     const struct block *block;
     const struct pack_frame *frame;
     const struct frame_stream *stream;
-    uint32_t start; /* in the frame's stream */
-    uint32_t end;
+    uint32_t end; /* in the frame's stream */
 };
 
 /* The last frame that begins at or before the offset, which is relative to the block's. */
@@ -43,9 +56,10 @@ static bool belongs_to_topic(struct walrus_topic *topic, const struct piece *pie
 }
 
 /* The places of records are known only at the ends of a frame, so the hint is one of these. */
-static struct walrus_position position_after(const struct piece *piece, uint8_t delimiter)
+static struct walrus_position position_after(const struct piece *piece)
 {
     const struct frame_stream *stream = piece->stream;
+    const uint8_t delimiter = stream->delimiter;
     const uint64_t first_sequence = piece->block->first_sequence + piece->frame->index;
     const uint64_t first_offset = piece->block->first_offset + piece->frame->stream_offset;
     const uint8_t *before = memrchr(stream->bytes, delimiter, piece->end);
@@ -69,54 +83,63 @@ static struct walrus_position position_after(const struct piece *piece, uint8_t 
     return position;
 }
 
-static size_t read_frame(struct walrus_topic *topic, const struct block *block, const struct pack_contents *contents,
-                         struct walrus_position *position, uint64_t offset, uint8_t *buffer, size_t size, bool may_wait)
+/* Returns whether it has read something. */
+static bool read_frame(struct packed_read *read, const struct block *block, const struct pack_contents *contents)
 {
-    const uint32_t number = frame_of_offset(contents, offset - block->first_offset);
+    const uint32_t number = frame_of_offset(contents, read->offset - block->first_offset);
     struct piece piece = {.block = block, .frame = &contents->frames[number]};
     struct cached_part *part = NULL;
-    if (pack_view_stream(block->pack, contents, number, may_wait, &part) < 0)
-        return 0;
+    if (pack_view_stream(block->pack, contents, number, read->may_wait, &part) < 0)
+        return false;
     piece.stream = cached_part_bytes(part);
-    const uint64_t start = offset - block->first_offset - piece.frame->stream_offset;
-    if (start < piece.stream->size && belongs_to_topic(topic, &piece)) {
-        piece.start = (uint32_t)start;
-        piece.end = (uint32_t)min_u64(piece.stream->size, start + size);
-        memcpy(buffer, piece.stream->bytes + piece.start, piece.end - piece.start);
-        *position = position_after(&piece, piece.stream->delimiter);
+    const uint64_t start = read->offset - block->first_offset - piece.frame->stream_offset;
+    const bool is_readable = start < piece.stream->size && belongs_to_topic(read->topic, &piece);
+    if (is_readable) {
+        const size_t size = min_u64(piece.stream->size - start, read->left);
+        if (read->decodes_ahead && start == 0 && number + 1 < contents->frame_count)
+            pack_view_decode_ahead(block->pack, contents, number + 1, read->may_wait);
+        memcpy(read->out, piece.stream->bytes + start, size);
+        piece.end = (uint32_t)(start + size);
+        *read->position = position_after(&piece);
+        read->offset += size;
+        read->out += size;
+        read->left -= size;
     }
     frame_cache_release(block->pack->cache, part);
-    return piece.end - piece.start;
+    return is_readable;
 }
 
-/* Reads from the one frame that has the offset. */
-static size_t read_piece(struct walrus_topic *topic, struct walrus_position *position, uint64_t offset, uint8_t *buffer,
-                         size_t size, bool may_wait)
+/* Reads from the one frame that has the offset. Returns whether it has read something. */
+static bool read_piece(struct packed_read *read)
 {
     struct block *block = NULL;
     struct cached_part *index = NULL;
-    size_t got = 0;
-    if (!topic_find_block_by_offset(topic, offset, &block))
-        return 0;
-    if (block->pack && pack_view_index(block->pack, may_wait, &index) == 0) {
+    bool has_read = false;
+    if (!topic_find_block_by_offset(read->topic, read->offset, &block))
+        return false;
+    if (block->pack && pack_view_index(block->pack, read->may_wait, &index) == 0) {
         const struct pack_contents *contents = cached_part_bytes(index);
-        if (contents->frame_count > 0)
-            got = read_frame(topic, block, contents, position, offset, buffer, size, may_wait);
+        has_read = contents->frame_count > 0 && read_frame(read, block, contents);
         frame_cache_release(block->pack->cache, index);
     }
-    topic_block_release(topic, block);
-    return got;
+    topic_block_release(read->topic, block);
+    return has_read;
 }
 
-size_t read_packed_stream(struct walrus_topic *topic, struct walrus_position *position, uint64_t offset, uint8_t *buffer,
+size_t read_packed_stream(struct walrus_topic *topic, struct walrus_position *position, uint64_t offset, void *buffer,
                           size_t size, bool may_wait)
 {
-    size_t done = 0;
-    while (topic->delimiter_bytes > 0 && done < size) {
-        size_t got = read_piece(topic, position, offset + done, buffer + done, size - done, may_wait);
-        if (got == 0)
-            break;
-        done += got;
-    }
-    return done;
+    if (topic->delimiter_bytes == 0 || !catalog_has(&topic->log->catalog, FORMAT_PACKS))
+        return 0;
+    const bool is_sequential = offset > 0 && position->hint_offset == offset && size >= SEQUENTIAL_BYTES_MIN;
+    struct packed_read read = {.topic = topic,
+                               .position = position,
+                               .offset = offset,
+                               .out = buffer,
+                               .left = size,
+                               .may_wait = may_wait,
+                               .decodes_ahead = is_sequential && !topic->log->io->no_threads};
+    while (read.left > 0 && read_piece(&read))
+        continue;
+    return size - read.left;
 }

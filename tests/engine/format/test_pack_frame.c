@@ -110,12 +110,40 @@ static void add_random_record(void)
     }
 }
 
+/* What the decoder of the stream accepts is the stream of the plain records. */
+static void check_stream(const uint8_t *copy)
+{
+    struct frame_stream *stream = malloc(FRAME_PLAIN_MAX);
+    struct pack_frame indexed = frame;
+    struct record_header header;
+    uint32_t size = 0;
+    assert_non_null(stream);
+    if (record_header_decode(plain, origin.seed, &header)) {
+        indexed.index = header.index;
+        indexed.stream_offset = header.stream_offset;
+    }
+    assert_int_equal(frame_decode_stream(coder, &origin, &indexed, copy, stream, FRAME_PLAIN_MAX), 0);
+    for (size_t at = 0; stream->size > 0 && at < frame.plain_bytes; at += record_total_bytes(&header)) {
+        assert_true(record_header_decode(plain + at, origin.seed, &header));
+        if (header.kind != RECORD_ENTRY)
+            continue;
+        const uint8_t *payload = plain + at + RECORD_HEADER_BYTES + record_extension_bytes(&header);
+        assert_int_equal(frame_stream_entries_before(stream, size + header.payload_bytes),
+                         header.index - indexed.index);
+        assert_int_equal(memcmp(stream->bytes + size, payload, header.payload_bytes), 0);
+        size += header.payload_bytes + 1;
+    }
+    assert_int_equal(size, stream->size);
+    free(stream);
+}
+
 /* Decodes a copy of exactly the stored size, so that a sanitizer sees a read past it. */
 static int decode(size_t *wrong_byte)
 {
     uint8_t *copy = malloc(frame.stored_bytes);
     assert_non_null(copy);
     memcpy(copy, stored, frame.stored_bytes);
+    check_stream(copy);
     memset(decoded, CANARY, frame.plain_bytes + 1);
     int verdict = frame_decode(coder, &origin, &frame, copy, decoded, wrong_byte);
     memcpy(stored, copy, frame.stored_bytes);

@@ -4,7 +4,9 @@
 #include <walrus/walrus_broker.h>
 #include <walrus/walrus_metadata.h>
 
+#include "base/bytes.h"
 #include "base/checksum.h"
+#include "store/block/pack_view.h"
 
 #define SEEKS 60U
 #define LARGE_BYTES 700000U /* more than a frame */
@@ -244,6 +246,92 @@ static void a_small_read_decodes_at_most_two_frames(void **state)
     close_compressed(temp, topic);
 }
 
+#define STREAM_READS 400U
+
+/* A digest of the bytes and the position after each of many reads. They continue, jump, and end at entries. */
+static uint32_t digest_positions(struct walrus_topic *topic)
+{
+    static uint8_t bytes[100000];
+    const uint64_t end_offset = info_of(topic).next_offset;
+    struct walrus_entries entries = {0};
+    struct walrus_position position = {0};
+    uint64_t random = 5;
+    uint64_t offset = 0;
+    uint32_t digest = 0;
+    for (unsigned i = 0; i < STREAM_READS; i++) {
+        size_t size = 1 + random_next(&random) % (i % 2 == 0 ? sizeof(bytes) : 300);
+        size_t got = 0;
+        if (offset == end_offset || i % 100 == 99)
+            offset = random_next(&random) % end_offset;
+        else if (i % 7 == 0 && position.offset < offset)
+            size = min_u64(position.entry_end - offset, sizeof(bytes));
+        if (walrus_read_stream_cached(topic, &position, offset, bytes, size, &got, NULL) != WALRUS_OK)
+            OK(walrus_read_stream(topic, &position, offset, bytes, size, &got, &failure));
+        assert_int_equal(got, min_u64(size, end_offset - offset));
+        offset += got;
+        digest = add_number(add_number(crc32c(digest, bytes, got), position.sequence), position.offset);
+        if (position.offset < offset)
+            digest = add_number(digest, position.entry_end);
+        if (i % 40 == 0) {
+            struct walrus_position copy = position;
+            OK(walrus_read_entries(topic, &copy, &(struct walrus_read_limits){0}, &entries, &failure));
+            digest = add_entries(digest, &entries);
+        }
+    }
+    walrus_entries_free(&entries);
+    return digest;
+}
+
+/* Most frames have only their stream decoded. Those with a delimiter in an entry, or with a large entry, are rebuilt.
+ */
+static void a_read_of_the_stream_leaves_the_same_position(void **state)
+{
+    struct temp_log *temp = *state;
+    temp->options.block_bytes_max = 2U << 20;
+    struct walrus_topic *topic = open_compressed(temp);
+    append_texts(topic, 900, 4000);
+    OK(walrus_append(topic, "two\nlines", 9, 0, NULL, &failure));
+    append_texts(topic, 900, 1200);
+    append_texts(topic, LARGE_BYTES, 1);
+    append_texts(topic, 0, 50);
+    append_texts(topic, 900, 1200);
+    const uint32_t plain = digest_positions(topic);
+    pack_all(temp);
+    assert_int_equal(digest_positions(topic), plain);
+    close_compressed(temp, topic);
+}
+
+static void a_sequential_reader_has_the_next_frame_decoded(void **state)
+{
+    static uint8_t bytes[600000];
+    struct temp_log *temp = *state;
+    struct walrus_position position;
+    struct block *block = NULL;
+    struct cached_part *index = NULL;
+    const struct pack_contents *contents = NULL;
+    uint64_t block_end = 0;
+    size_t got = 0;
+    NEEDS_FILES(temp, "it needs the log's threads");
+    temp->options.block_bytes_max = 4U << 20;
+    struct walrus_topic *topic = open_compressed(temp);
+    append_texts(topic, 900, 9000);
+    pack_all(temp);
+    assert_true(topic_find_block(topic, 6000, &block, &block_end));
+    assert_int_equal(pack_view_contents(block->pack, &index, &contents), 0);
+    assert_true(contents->frame_count > 2);
+    const uint64_t offset = block->first_offset;
+    const size_t first_frame_bytes = contents->frames[1].stream_offset;
+    frame_cache_release(&temp->log->frames, index);
+    topic_block_release(topic, block);
+
+    position = (struct walrus_position){0};
+    OK(walrus_read_stream(topic, &position, offset, bytes, 1, &got, &failure));
+    assert_int_equal(compression_of(temp).decoded_frames, 1);
+    OK(walrus_read_stream(topic, &position, offset + 1, bytes, first_frame_bytes, &got, &failure));
+    EVENTUALLY(compression_of(temp).decoded_frames == 3);
+    close_compressed(temp, topic);
+}
+
 static struct walrus_numbered_batch produce(struct walrus_topic *topic, uint32_t number, uint64_t *sequence)
 {
     char text[3000];
@@ -292,6 +380,8 @@ int run_reader_tests(void)
         LOG_TEST(entries_without_a_delimiter_read_the_same),
         LOG_TEST(a_pack_may_be_larger_than_its_builder),
         LOG_TEST(a_small_read_decodes_at_most_two_frames),
+        LOG_TEST(a_read_of_the_stream_leaves_the_same_position),
+        LOG_TEST(a_sequential_reader_has_the_next_frame_decoded),
         LOG_TEST(producers_are_replayed_from_packs),
     };
     return cmocka_run_group_tests_name("readers", tests, NULL, NULL);
