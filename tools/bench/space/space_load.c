@@ -210,8 +210,8 @@ static void report_ratio(struct space *space, const char *name, const char *figu
 
 static int compare_work(struct space *space, const struct work *work)
 {
-    struct results on;
-    struct results off;
+    struct results on = {0};
+    struct results off = {0};
     char what[64];
 
     for (unsigned run = 0; run < space->options.runs; run++) {

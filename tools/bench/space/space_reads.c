@@ -88,7 +88,7 @@ static int make_gzip_file(struct space *space, uint64_t members)
 
 int space_row_cat(struct space *space)
 {
-    struct cat_times times[SIDE_COUNT];
+    struct cat_times times[SIDE_COUNT] = {0};
     uint64_t members = space_copies_for(space, CAT_BYTES_PER_S * space_seconds(space)) / space->repeats;
     uint64_t copies = members * space->repeats;
     int status = make_gzip_file(space, members);
