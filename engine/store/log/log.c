@@ -22,6 +22,7 @@
 #include "store/files/rollback.h"
 #include "store/log/history.h"
 #include "store/log/recovery.h"
+#include "store/read/plain_entries.h"
 #include "store/retain/packer.h"
 #include "store/topic/sync.h"
 #include "store/topic/watch.h"
@@ -207,10 +208,12 @@ static void note_growth(struct walrus_log *log, uint64_t bytes)
 }
 
 /* `bytes` is the disk space of the log's blocks. */
-static bool needs_queue_room(struct walrus_log *log, uint64_t bytes)
+static bool needs_queue_room(struct walrus_log *log, uint64_t bytes, bool is_closing)
 {
-    return bytes >= QUEUE_ROOM_LOG_BYTES || groups_have_jobs(log_groups(log)) ||
-           catalog_has(&log->catalog, FORMAT_METADATA);
+    if (bytes >= QUEUE_ROOM_LOG_BYTES || groups_have_jobs(log_groups(log)))
+        return true;
+    /* While the log is open, an entry with a key or a due time may come at any moment. */
+    return catalog_has(&log->catalog, FORMAT_METADATA) && !(is_closing && packed_log_has_only_plain_entries(log));
 }
 
 static void keep_queue_room(struct walrus_log *log)
@@ -218,7 +221,7 @@ static void keep_queue_room(struct walrus_log *log)
     struct queue_file *queue = &log_groups(log)->queue;
     uint64_t bytes = appends_may_fill_disk(log) ? atomic_load(&log->block_bytes) : 0;
     atomic_store(&queue->log_bytes, bytes);
-    if (needs_queue_room(log, bytes))
+    if (needs_queue_room(log, bytes, false))
         queue_file_keep_room(queue);
 }
 
@@ -423,7 +426,7 @@ static enum walrus_code leave_clean(struct walrus_log *log, struct walrus_error 
         code = error_pass(error, noted, &second);
     if (code == WALRUS_OK)
         code = journal_clear(&log->journal, error);
-    if (code == WALRUS_OK && !needs_queue_room(log, atomic_load(&log->block_bytes)))
+    if (code == WALRUS_OK && !needs_queue_room(log, atomic_load(&log->block_bytes), true))
         queue_file_drop_room(&log_groups(log)->queue);
     if (code == WALRUS_OK && noted == WALRUS_OK) {
         segment_set_unreserve(&log->segments);

@@ -5,6 +5,9 @@
 #include <walrus/walrus_consume.h>
 
 #include "base/clock.h"
+#include <walrus/walrus_compress.h>
+#include <walrus/walrus_metadata.h>
+
 #include "store/files/idle_space.h"
 #include "store/queue/queue_file.h"
 #include "store/state/log_state.h"
@@ -216,6 +219,44 @@ static void a_small_log_keeps_the_room_only_for_consumers(void **state)
     }
 }
 
+static bool keeps_room_after_packing(struct temp_log *temp, const struct walrus_field *field)
+{
+    static const char text[20000] = "a line that shrinks";
+    const struct walrus_slice entry = {text, sizeof(text)};
+    uint8_t bytes[64];
+    struct walrus_slice metadata = {bytes, 0};
+    struct walrus_packing packing = {0};
+    struct walrus_topic *topic = open_with_idle_time(temp, HOUR_NS);
+
+    OK(walrus_compression_set(temp->log, true, &failure));
+    OK(walrus_metadata_add(bytes, sizeof(bytes), &metadata.length, field, &failure));
+    OK(walrus_append_topics_with_metadata(temp->log, &(struct walrus_batch_entry){topic, entry.data, entry.length},
+                                          &metadata, 1, 0, NULL, &failure));
+    while (!packing.complete)
+        OK(walrus_compress_step(temp->log, NULL, &packing, &failure));
+    assert_true(file_exists(temp, QUEUE_FILE_NEW_NAME));
+    close_all(temp, topic);
+    return file_exists(temp, QUEUE_FILE_NEW_NAME);
+}
+
+static const struct walrus_field producer_time = {.kind = WALRUS_FIELD_PRODUCER_TIME, .time_ns = 1};
+
+static void a_small_packed_log_keeps_the_room_for_a_key(void **state)
+{
+    assert_false(keeps_room_after_packing(*state, &producer_time));
+    assert_true(keeps_room_after_packing(*state, &(struct walrus_field){.kind = WALRUS_FIELD_KEY, .value = {"k", 1}}));
+    assert_true(keeps_room_after_packing(*state, &producer_time));
+}
+
+static void a_small_packed_log_keeps_the_room_for_a_due_time(void **state)
+{
+    const struct walrus_field due = {.kind = WALRUS_FIELD_HEADER,
+                                     .name = {WALRUS_NOT_BEFORE, strlen(WALRUS_NOT_BEFORE)},
+                                     .value = {"@1769860800", 11}};
+
+    assert_true(keeps_room_after_packing(*state, &due));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -225,6 +266,8 @@ int main(void)
         LOG_TEST(an_open_frees_filled_holes_but_no_remains),
         LOG_TEST(a_reader_frees_filled_holes_only_with_its_first_change),
         LOG_TEST(a_small_log_keeps_the_room_only_for_consumers),
+        LOG_TEST(a_small_packed_log_keeps_the_room_for_a_key),
+        LOG_TEST(a_small_packed_log_keeps_the_room_for_a_due_time),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
