@@ -284,8 +284,7 @@ static enum walrus_code apply_mutation(struct step *step, const uint8_t *body, s
     /* Only a recovered shard asks for more, and version 0.2.2 cannot be its member. */
     if (mutation->stamp.first_id < machine->first_id)
         mutation->stamp.first_id = machine->first_id;
-    if (!is_expiry && !is_routine(mutation))
-        machine->policy_version++;
+    const bool cancels_trims = !is_expiry && !is_routine(mutation);
     if (mutation->session != 0 && machine->level >= LEVEL_2) {
         const struct session_effects effects = effects_of(step);
         code = sessions_change(&machine->clients, mutation, &effects, step->result.error);
@@ -295,6 +294,8 @@ static enum walrus_code apply_mutation(struct step *step, const uint8_t *body, s
             code = apply_decoded(step, mutation);
         } while (mend(step, mutation, code, attempt++));
     }
+    /* Only now, because a leader that reads the new version must also find the change in the log. */
+    machine->policy_version += cancels_trims;
     if (code == WALRUS_OK && mutation->kind == MUTATION_APPEND)
         write_back_early(machine, size);
     machine->mutation_count += !is_expiry && mutation->kind != MUTATION_EXPIRE;
@@ -422,8 +423,8 @@ static enum walrus_code command_rename(struct step *step, const uint8_t *body, s
     struct machine *machine = step->machine;
     const struct rename_site site = {
         machine->service, &machine->fence, {.time_ns = machine->time_ns, .first_id = machine->first_id}};
-    machine->policy_version++;
     enum walrus_code code = rename_apply(&site, body, size, step->result.error);
+    machine->policy_version++;
     /* Only now, so that a backup repeats a point that it took between the unlink and the restore. */
     machine->mutation_count++;
     return code;
