@@ -22,6 +22,7 @@
 #include "store/consume/cursor_table.h"
 #include "store/files/rollback.h"
 #include "store/log/log.h"
+#include "store/retain/packer.h"
 #include "store/write/producers.h"
 
 #define CAPTURE_ATTEMPTS 20
@@ -228,6 +229,9 @@ static enum walrus_code capture_point(struct walrus_log *log, struct walrus_poin
         code = made ? capture_once(log, made, error) : error_system(error, -ENOMEM, "capture a point");
         if (code == WALRUS_OK && catalog_state(log) == before) {
             *point = made;
+            /* Until now, nothing has held the blocks of the point that a replica was opened from. */
+            if (log->is_replica && log->read_only_errno == 0)
+                packer_start(&log->packer);
             return WALRUS_OK;
         }
         walrus_point_release(made);

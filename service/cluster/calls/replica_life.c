@@ -15,6 +15,7 @@
 #include "service/cluster/monitor/discover.h"
 #include "service/cluster/monitor/monitor_thread.h"
 #include "service/cluster/calls/overview.h"
+#include "service/cluster/calls/packing.h"
 #include "service/cluster/raft/scrub.h"
 #include "service/cluster/replica/space.h"
 #include "service/cluster/replica/forwarder.h"
@@ -226,6 +227,8 @@ static enum walrus_code start(struct replica_parts *parts, struct walrus_error *
     enum walrus_code code = admin_offer(replica, error);
     if (code == WALRUS_OK)
         code = overview_offer(replica, error);
+    if (code == WALRUS_OK)
+        code = replica_offer_packing(replica, error);
     if (code == WALRUS_OK)
         code = start_member(parts, error);
     if (code == WALRUS_OK)

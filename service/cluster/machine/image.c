@@ -72,6 +72,13 @@ void image_release(struct image *image)
     free(image);
 }
 
+uint64_t image_packed_bytes(struct walrus_log *log)
+{
+    struct walrus_compression_info info;
+    walrus_compression_info(log, &info);
+    return info.space.plain_bytes;
+}
+
 static enum walrus_code nothing_to_load(void *context, struct walrus_error *error)
 {
     (void)context;
@@ -126,6 +133,7 @@ enum walrus_code machine_save(struct machine *machine, uint64_t index, struct im
     struct held_point *held = NULL;
     struct buffer to = {0};
     INVARIANT(!replica_keeps_files(service)); /* the image would lack the consumers */
+    const uint64_t packed_bytes = image_packed_bytes(service->log);
     enum walrus_code code = points_hold(service->points, service->log, &held, error);
     if (code != WALRUS_OK)
         return code;
@@ -153,11 +161,13 @@ enum walrus_code machine_save(struct machine *machine, uint64_t index, struct im
     if (code == WALRUS_OK)
         code = image_wrap(&to, image, error);
     buffer_free(&to);
-    if (code == WALRUS_OK)
-        (*image)->held = held;
-    else
+    if (code != WALRUS_OK) {
         held_point_release(held);
-    return code;
+        return code;
+    }
+    (*image)->held = held;
+    (*image)->packed_bytes = packed_bytes;
+    return WALRUS_OK;
 }
 
 /* ---- loading ---- */
@@ -221,6 +231,7 @@ static enum walrus_code load_consumers(void *context, struct walrus_error *error
     const struct walrus_stamp *before = walrus_stamp_use(&stamp);
     machine_apply_level(loading->machine);
     walrus_replica_set_time(service->log, loading->machine->time_ns);
+    loading->image->packed_bytes = image_packed_bytes(service->log);
     enum walrus_code code = walrus_point_check(service->log, loading->image->manifest, error);
     if (code == WALRUS_OK)
         code = points_hold(service->points, service->log, &loading->image->held, error);

@@ -16,6 +16,7 @@ struct image {
     uint64_t index;               /* it includes every Raft entry up to here */
     struct walrus_slice manifest; /* within `bytes` */
     struct held_point *held;      /* NULL until the image is that of this node's log */
+    uint64_t packed_bytes;        /* image_packed_bytes() just before that hold began */
 };
 
 /* Takes the bytes over, also on failure. WALRUS_E_DAMAGED or WALRUS_E_VERSION if they are no image. */
@@ -28,6 +29,9 @@ struct image *image_share(struct image *image);
 
 /* NULL is allowed. */
 void image_release(struct image *image);
+
+/* The plain size of the log's packs. It grows with each new one. */
+uint64_t image_packed_bytes(struct walrus_log *log);
 
 /* The next four are for the machine's thread. */
 

@@ -119,6 +119,9 @@ static enum walrus_code found(struct replica *replica, struct walrus_error *erro
         code = walrus_sync(replica->service->log, error);
     if (code == WALRUS_OK)
         code = node_files_write_image(&replica->files, &image->bytes, error);
+    /* Nothing holds the image's blocks until it is loaded, and the log may be packing them. */
+    if (image != NULL)
+        walrus_point_preserve(replica->service->log);
     image_release(image);
     pthread_mutex_lock(&replica->mutex);
     replica->identity.is_founder = true;

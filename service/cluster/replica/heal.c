@@ -46,14 +46,22 @@ static struct fetch_order order_for(struct healer *healer)
     return order;
 }
 
-/* The log goes on packing during a fetch, and must not free a plain block that the new image keeps. */
-static struct held_point *hold_blocks(struct service *service)
+/* The log goes on packing during a fetch, and must not free a block that the new image keeps. */
+static struct held_point *hold_blocks(struct service *service, const struct fetch_order *order)
 {
     struct walrus_compression_info info = {0};
     struct held_point *held = NULL;
     if (service->log != NULL)
         walrus_compression_info(service->log, &info);
-    if (info.may_have_packs && points_hold(service->points, service->log, &held, NULL) != WALRUS_OK)
+    if (!info.may_have_packs)
+        return NULL;
+    /*
+     * This waits for the packer's present round. That round frees its finished packs again if their topic was deleted
+     * meanwhile, and no point can hold those.
+     */
+    (void)walrus_compress_due(service->log);
+    /* A repair's own image already holds the blocks. */
+    if (order->state == NULL && points_hold(service->points, service->log, &held, NULL) != WALRUS_OK)
         walrus_point_preserve(service->log);
     return held;
 }
@@ -69,8 +77,7 @@ static struct image *fetch_from_any(struct healer *healer, struct fetch_order or
     struct walrus_error error;
     struct image *image = NULL;
     saver_await(&healer->saver);
-    /* A repair's own image already holds the blocks. */
-    struct held_point *held = order.state == NULL ? hold_blocks(replica->service) : NULL;
+    struct held_point *held = hold_blocks(replica->service, &order);
     replica_peer_addresses(replica, true, &peers);
     for (unsigned i = 0; image == NULL && i < peers.count && !replica_is_stopping(replica); i++) {
         order.address = peers.items[healer->first_peer % peers.count];
@@ -206,7 +213,8 @@ static bool install(struct healer *healer, struct image *image, enum load_kind k
     /* Only now: after a failure the node may load an older state, and would store that under this index. */
     if (code == WALRUS_OK && !is_stored)
         saver_owe(&healer->saver, image->index);
-    if (code == WALRUS_OK && !healer->saver.is_owed)
+    /* Also if a later image is owed, because only this hold keeps the packer from the stored image's blocks. */
+    if (code == WALRUS_OK && is_stored)
         replica_set_image(replica, image_share(image));
     if (code == WALRUS_OK) {
         note_healed(healer, order);

@@ -6,8 +6,11 @@
 #include "service/base/say.h"
 #include "service/cluster/replica/health.h"
 #include "service/cluster/replica/space.h"
+#include "service/core/points.h"
 
 #define RETRY_MS 500
+#define LOOK_INTERVAL_MS 1000
+#define PACKS_WAIT_MS 10000
 
 enum walrus_code saver_write(struct replica *replica, const struct image *image, struct walrus_error *error)
 {
@@ -75,15 +78,55 @@ void saver_owe(struct saver *saver, uint64_t index)
     saver->owed_index = index > saver->owed_index ? index : saver->owed_index;
 }
 
+struct packed_state saver_packed_state(struct replica *replica)
+{
+    struct service *service = replica->service;
+    struct packed_state state = {0};
+    points_use_log(service->points);
+    const bool has_log = service->log != NULL;
+    const uint64_t in_log = has_log ? image_packed_bytes(service->log) : 0;
+    points_leave_log(service->points);
+    pthread_mutex_lock(&replica->mutex);
+    if (has_log && replica->image != NULL)
+        state = (struct packed_state){.in_log = in_log, .in_image = replica->image->packed_bytes};
+    pthread_mutex_unlock(&replica->mutex);
+    return state;
+}
+
+/*
+ * The stored image holds the plain blocks of later packs, so only the next image frees them. A busy replica takes that
+ * one anyway, so the saver waits as long for it, unless the blocks are more than the room that is left.
+ */
+static void look_for_packs(struct saver *saver)
+{
+    struct replica *replica = saver->replica;
+    const uint64_t now_ms = monotonic_ms();
+    if (saver->is_owed || saver->is_running || now_ms < saver->looked_ms + LOOK_INTERVAL_MS)
+        return;
+    saver->looked_ms = now_ms;
+    const struct packed_state packed = saver_packed_state(replica);
+    if (packed.in_log == packed.in_image) {
+        saver->packs_seen_ms = 0;
+        return;
+    }
+    if (saver->packs_seen_ms == 0)
+        saver->packs_seen_ms = now_ms;
+    const bool needs_room = packed.in_log > packed.in_image + replica->space.own_room_bytes;
+    if (needs_room || now_ms >= saver->packs_seen_ms + PACKS_WAIT_MS)
+        saver_owe(saver, 0);
+}
+
 void saver_work(struct saver *saver)
 {
     struct walrus_error error;
     if (saver->is_running && saver->has_ended)
         saver_await(saver);
+    look_for_packs(saver);
     if (!saver->is_owed || saver->is_running || monotonic_ms() < saver->retry_at_ms)
         return;
     saver->is_owed = false;
     saver->has_ended = false;
+    saver->packs_seen_ms = 0;
     saver->is_running = machine_save(&saver->replica->machine, saver->owed_index, &saver->image, &error) == WALRUS_OK &&
                         replica_start_thread(&saver->thread, "walrus-snapshot", store, saver, &error) == WALRUS_OK;
     if (!saver->is_running) {

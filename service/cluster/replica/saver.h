@@ -17,12 +17,23 @@ struct saver {
     bool is_owed;
     uint64_t owed_index;
     uint64_t retry_at_ms;
+    uint64_t looked_ms;     /* for new packs */
+    uint64_t packs_seen_ms; /* when it first found some that no image has; 0: there are none */
 };
+
+/* image_packed_bytes(), now and for the stored image. If they differ, that image holds blocks that the log has left. */
+struct packed_state {
+    uint64_t in_log;
+    uint64_t in_image;
+};
+
+/* For any thread. Both are 0 without a log or an image. */
+struct packed_state saver_packed_state(struct replica *replica);
 
 /* Asks for an image of the present state, which is that at `index`. */
 void saver_owe(struct saver *saver, uint64_t index);
 
-/* Between two Raft entries: begins the save that is owed, if any. */
+/* Between two Raft entries: begins the save that is owed, if any. New packs make one owed after a while. */
 void saver_work(struct saver *saver);
 
 /* Waits for a save that has begun. */

@@ -14,7 +14,7 @@ static enum walrus_code step_in_shard(struct routed_shard *shard, const char *to
     if (code != WALRUS_OK)
         return code;
     bool has_moved_away = route->service->backend->is_remote;
-    code = has_moved_away ? WALRUS_E_NOT_FOUND : compress_step_here(route->service, topic, packing, error);
+    code = has_moved_away ? WALRUS_E_NOT_FOUND : service_compress_step(route->service, topic, packing, error);
     route_leave(route, USE_READ);
     return code;
 }

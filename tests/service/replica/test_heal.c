@@ -21,6 +21,7 @@
 #include "service/cluster/replica/heal.h"
 #include "service/cluster/replica/health.h"
 #include "service/cluster/replica/space.h"
+#include "service/core/points.h"
 
 #define RUN_COUNT 3000
 #define CHUNK_COUNT 12
@@ -48,16 +49,20 @@ static struct model {
     uint64_t now_ms;
     unsigned wait_count;
     uint64_t fetch_count;
-    uint64_t needed_index; /* Raft delivers no entry up to here again */
+    uint64_t needed_index;   /* Raft delivers no entry up to here again */
+    uint64_t snapshot_index; /* entries without a chunk can put it after the applied index */
     bool is_in_chunk;
     bool is_saving;    /* another thread stores an earlier image */
     bool is_preserved; /* the open log frees no block */
+    bool is_held;      /* a point of the healer holds the log's blocks */
+    bool is_packing;   /* a round has packs that it may free again */
     unsigned damaged;  /* a bit for each segment file */
     bool is_outvoted;
     bool knew_outvoted; /* before the healer's present call */
 
     /* What a start would find. */
     bool has_image;
+    bool holds_image; /* the replica has it, so its blocks stay */
     uint64_t image_serial;
     bool stored_keeps_nothing;
     uint64_t stored_copied_index;
@@ -145,7 +150,10 @@ bool replica_wait(struct replica *waiter, uint64_t ms)
 void saver_work(struct saver *saver)
 {
     (void)saver;
+    RULE(!model.has_image || model.holds_image || service.log == NULL || model.is_preserved,
+         "the packer frees no block of the stored image");
     model.is_saving = percent(50);
+    model.is_packing = percent(50);
 }
 
 void saver_await(struct saver *saver)
@@ -242,12 +250,43 @@ enum walrus_code walrus_log_info(struct walrus_log *log, struct walrus_log_info 
     return WALRUS_OK;
 }
 
+void walrus_compression_info(struct walrus_log *log, struct walrus_compression_info *info)
+{
+    assert_non_null(log);
+    *info = (struct walrus_compression_info){.may_have_packs = true};
+}
+
+bool walrus_compress_due(struct walrus_log *log)
+{
+    assert_non_null(log);
+    model.is_packing = false;
+    return false;
+}
+
+enum walrus_code points_hold(struct points *points, struct walrus_log *log, struct held_point **held,
+                             struct walrus_error *error)
+{
+    (void)points, (void)log;
+    if (percent(10))
+        return service_fail_memory(error, "capture a point");
+    model.is_held = true;
+    *held = (struct held_point *)&model;
+    return WALRUS_OK;
+}
+
+void held_point_release(struct held_point *held)
+{
+    if (held != NULL)
+        model.is_held = false;
+}
+
 void replica_set_image(struct replica *own, struct image *image)
 {
     RULE(image != NULL || service.log == NULL || model.is_preserved,
          "the log keeps its blocks when the stored image is released, because the next image uses them");
     RULE(image == NULL || (model.has_image && model.image_serial == contents_of(image).serial),
          "only an image that is stored lets Raft drop entries");
+    model.holds_image = image != NULL;
     if (image != NULL)
         own->stored_index = image->index;
     image_release(image);
@@ -304,6 +343,9 @@ enum walrus_code fetch_image(struct replica *own, const struct fetch_order *orde
         .serial = ++model.fetch_count, .is_own_state = order->state != NULL, .keeps_nothing = order->keeps_nothing};
     (void)own;
     RULE(order->state == NULL || !order->keeps_nothing, "an outvoted state is not repaired");
+    RULE(service.log == NULL || !model.is_packing, "a fetch keeps no pack that the packer may free again");
+    RULE(service.log == NULL || order->state != NULL || model.is_held || model.is_preserved,
+         "the log frees no block during a fetch");
     for (unsigned segment = 0; segment < SEGMENT_COUNT; segment++)
         contents.verified |= (unsigned)suspects_include(&order->suspects, segment) << segment;
     /* After a replacement, the comparison with the peers reads every entry that the node has kept. */
@@ -336,7 +378,8 @@ static void work(void)
              "damage that is found during a repair is not forgotten");
     RULE((!model.is_outvoted && model.damaged == 0) || replica.repair_pending, "the healer looks at what is left");
     RULE(model.has_image || healer.saver.is_owed, "a node without an image stores one");
-    RULE(healer.saver.owed_index <= replica.machine.applied_index, "no state is stored under a later index");
+    RULE(healer.saver.owed_index <= replica.machine.applied_index || healer.saver.owed_index == model.snapshot_index,
+         "no state is stored under a later index");
     RULE(replica.repair.offered_index == 0, "the Raft loop hears that its snapshot has been dealt with");
 }
 
@@ -400,6 +443,10 @@ static void test_the_healer_loses_nothing(void **state)
             if (percent(15)) {
                 replica.repair.offered_index = replica.machine.applied_index + below(4);
                 replica.repair_pending = true;
+            }
+            if (percent(10)) {
+                model.snapshot_index = replica.machine.applied_index + 1;
+                saver_owe(&healer.saver, model.snapshot_index);
             }
             replica.space.is_starved = percent(10);
             replica.repair_pending |= replica.space.is_starved;
