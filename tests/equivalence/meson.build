@@ -11,10 +11,10 @@ test('equivalence past differences', python,
   args: [equivalence_run, 'shards', '--shorten=0', '--replay', files('past.steps')],
   env: python_environment, depends: node_programs, suite: 'long', timeout: 600)
 # The tour, in which each kind of step must succeed, and then one random episode. Each set-up has its seed and its suite.
-# The seeds are fixed, because finding new differences is the job of a campaign.
+# The seeds are fixed, because finding new differences is the job of a campaign. The tested side packs every block at once.
 foreach setup, episode : {'server': ['464', 'long'], 'cluster': ['313', 'long'], 'shards': ['41', 'campaign'],
     'remote-shards': ['41', 'campaign']}
   test('equivalence ' + setup, python,
     args: [files('coverage.py'), noting_walrusfs, setup, '--seed=' + episode[0], '--steps=300', '--episode=300'],
-    env: python_environment, depends: node_programs, suite: episode[1], timeout: 600)
+    env: python_environment + {'WALRUS_TEST_PACKS': '1'}, depends: node_programs, suite: episode[1], timeout: 600)
 endforeach

@@ -2,7 +2,8 @@
 """Checks that a set-up behaves like one local log. WALRUS names the program, and the test needs root.
 
 A run consists of episodes. Each begins with an empty log, and has a seed of its own: that of the run, plus its number.
-With --tour, the fixed steps of tour.py come first.
+With --tour, the fixed steps of tour.py come first. With WALRUS_TEST_PACKS=1, the tested side packs every block at
+once, and the reference does not.
 """
 import argparse
 import collections

@@ -61,6 +61,8 @@ class Side(Cluster):
     def prepare(self, number):
         node = super().prepare(number)
         node.serve_kafka()
+        if not self.is_reference and os.environ.get("WALRUS_TEST_PACKS") == "1":
+            node.environment["WALRUS_COMPRESS_DELAY"] = "0"
         if number is None:
             run("mount", "-t", "tmpfs", "-o", f"size={SERVER_DISK},mode=755", "tmpfs", node.disk)
             self.callback(subprocess.run, ["umount", "-l", node.disk])

@@ -16,6 +16,8 @@
 #include "tests/service/sample_settings.h"
 
 #define SMALL_BYTES_MAX 200
+#define MEDIUM_BYTES_MAX 6000 /* a few of these fill a block, so that there are blocks to pack */
+#define MEDIUM_PERCENT 4
 #define LARGE_BYTES (CHUNK_PAYLOAD_MAX + 3000) /* more than one Raft entry holds */
 #define TAIL_ENTRIES 4
 #define READ_BYTES (1 << 20)
@@ -105,7 +107,8 @@ static void append_bytes(struct client *client, unsigned topic, size_t length)
 static void append_one(struct client *client, unsigned topic)
 {
     bool is_large = sim_below(1000) < sim.settings.large_per_mille;
-    append_bytes(client, topic, is_large ? LARGE_BYTES : PAYLOAD_BYTES_MIN + sim_below(SMALL_BYTES_MAX));
+    size_t most_bytes = sim_percent(MEDIUM_PERCENT) ? MEDIUM_BYTES_MAX : SMALL_BYTES_MAX;
+    append_bytes(client, topic, is_large ? LARGE_BYTES : PAYLOAD_BYTES_MIN + sim_below(most_bytes));
 }
 
 void clients_append_on(struct sim_node *node, size_t length)

@@ -15,6 +15,7 @@ simulation_sources = files(
   'network.c',
   'nodes.c',
   'old_chunks.c',
+  'packs.c',
   'plain_status.c',
   'power.c',
   'puppets/client_calls.c',
@@ -80,7 +81,7 @@ simulation_wraps = custom_target('simulation_wraps', input: simulation_sources, 
   command: ['sed', '-n', 's/^REPLACE([^,]*, *//; T; s/[,)].*//; s/^/--wrap=/p', '@INPUT@'])
 
 simulate = executable('simulate', simulation_sources, link_args: '-Wl,@' + simulation_wraps.full_path(),
-  link_depends: simulation_wraps, dependencies: service_dep)
+  link_depends: simulation_wraps, include_directories: include_directories('../../engine'), dependencies: service_dep)
 
 test('cluster simulation', simulate, args: ['--seed', '1', '--seeds', '60'], suite: 'long', timeout: 600)
 test('cluster simulation repeats', simulate, args: ['--seed', '100', '--seeds', '8', '--twice'], suite: 'long', timeout: 600)

@@ -326,6 +326,11 @@ BUGS = {
     "full-node-truncates": ("raft/raft_receive.c", "full-disks", "!space_allows_truncation(node->replica)", "false"),
     "unstored-vote-is-witnessed": ("raft/votes.c", "situations", "stored.vote = node->stored_vote;",
                                    "stored.vote = raft->voted_for;"),
+    "founder-frees-blocks-of-image": ("raft/enroll.c", "faults", "walrus_point_preserve(replica->service->log);", ";"),
+    "packer-starts-before-hold": ("../../engine/store/log/log.c", "faults",
+                                  "if (!log->is_replica) /* its first point does that */", ""),
+    "idle-node-keeps-plain-blocks": ("replica/saver.c", "faults", "    look_for_packs(saver);", ""),
+    "image-is-saved-without-hold": ("machine/image.c", "faults", "(*image)->held = held;", "held_point_release(held);"),
 }
 
 

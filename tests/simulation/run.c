@@ -13,6 +13,7 @@
 #include "tests/simulation/checks.h"
 #include "tests/simulation/kernel.h"
 #include "tests/simulation/nodes.h"
+#include "tests/simulation/packs.h"
 #include "tests/simulation/situations/situations.h"
 #include "tests/simulation/stops.h"
 
@@ -161,6 +162,7 @@ static void choose_config(struct cluster_config *config)
     config->retention_interval_ms = 1000;
     config->raft_log_bytes = one_of(4096, 8192, 1 << 20);
     config->segment_entries = sim_percent(20) ? 16 : 0; /* each full segment rotates the leader */
+    packs_choose_config(config);
 }
 
 static void choose_settings(struct sim_settings *settings)

@@ -10,6 +10,7 @@
 #include "tests/simulation/history.h"
 #include "tests/simulation/kernel.h"
 #include "tests/simulation/nodes.h"
+#include "tests/simulation/packs.h"
 #include "tests/simulation/readers.h"
 
 #define SET_BACK_NS (4000 * (int64_t)MS_NS) /* too little to make a clock wrong */
@@ -177,6 +178,7 @@ static void finish(void)
 {
     clients_check_speed();
     readers_drill();
+    packs_drill();
 }
 
 const struct scenario faults_scenario = {

@@ -12,6 +12,7 @@
 #include "tests/simulation/kernel.h"
 #include "tests/simulation/old_chunks.h"
 #include "tests/simulation/readers.h"
+#include "tests/simulation/packs.h"
 #include "tests/simulation/stored_checks.h"
 
 #define DIGEST_EVERY 16 /* entries; a digest of the log costs more than the other checks together */
@@ -194,6 +195,7 @@ REPLACE(enum walrus_code, replica_load, struct service *service, struct walrus_s
         void *context, struct walrus_error *error)
 {
     check_image_fits_log(service, manifest);
+    check_log_keeps_blocks(service);
     note_replacing(service, true);
     enum walrus_code code = REAL(replica_load)(service, manifest, rules, loaded, context, error);
     note_replacing(service, false);

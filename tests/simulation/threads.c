@@ -143,6 +143,12 @@ REPLACE(int, pthread_setname_np, pthread_t thread, const char *name)
     return 0;
 }
 
+REPLACE(int, pthread_setschedparam, pthread_t thread, int policy, const struct sched_param *parameters)
+{
+    (void)thread, (void)policy, (void)parameters;
+    return 0;
+}
+
 REPLACE(int, pthread_setaffinity_np, pthread_t thread, size_t size, const cpu_set_t *cpus)
 {
     (void)thread, (void)size, (void)cpus;

@@ -7,8 +7,6 @@ import re
 from support.checks import expect, wait_until
 from support.programs import run
 
-os.environ["WALRUS_COMPRESS"] = "off"  # these tests damage plain blocks
-
 PAGE = 4096
 # The first pattern that matches decides, so a file that a later version adds counts as metadata.
 KINDS = {
@@ -79,6 +77,7 @@ def damage_file(path, text, harm=flip_bit, before=0):
 
 
 def damage_text(node, kind, text, **how):
+    """In topic data it finds only plain blocks, so a test with larger topics must turn compression off."""
     expect(any(damage_file(path, text, **how) for path in files_of(node, kind)),
            f"node {node.id} has no {kind} with '{text}'")
 

@@ -15,6 +15,8 @@ from support.checks import wait_until
 from support.nodes import Client, Cluster
 from support.programs import can_unshare, numbered, run_tests
 
+os.environ["WALRUS_COMPRESS"] = "off"  # these tests damage plain blocks
+
 FLAGS = ["--election-timeout", "300ms", "--write-timeout", "60s", "--raft-log-bytes", "128K"]
 THOROUGH = os.environ.get("WALRUS_TEST_THOROUGH") == "1"
 JOBS = numbered("job", 20)

@@ -315,7 +315,7 @@ class Repairs(Filled):
             self.assert_whole()
             self.assertEqual(folders_of(node), {1, 2})
         node.stop()
-        damage_text(node, "topic_data", f"{self.names[2]}-010")
+        damage_text(node, "topic_data", f"{self.names[2]}-010")  # a block of 4 KiB is never packed
         node.start()
         await_status(node, lambda status: any(copy["id"] == node.id and copy.get("repairs")
                                               for copy in shard_in(status, 2)["nodes"]), "the copy is repaired")

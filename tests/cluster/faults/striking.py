@@ -23,6 +23,8 @@ class CampaignCluster(Cluster, abc.ABC):
 
     def prepare(self, number):
         node = super().prepare(number)
+        # Without a delay each block holds few entries, so some nodes wait for a moment.
+        node.environment["WALRUS_COMPRESS_DELAY"] = "0" if number % 2 else "50ms"
         if self.clock_offset_seconds is not None:
             node.set_clock(self.clock_offset_seconds)
         return node

@@ -1,6 +1,8 @@
 #!/usr/bin/env python3
 """The setting `compress` on a cluster and its shards, and `walrus compress` on a node and from another machine."""
+import contextlib
 import json
+import os
 import unittest
 
 from sharded import FLAGS, convert, name_on_each_shard
@@ -20,6 +22,19 @@ def figures(node, topic):
 
 def is_on(node):
     return json.loads(node.walrus("stat", "--json").splitlines()[0])["compress"]
+
+
+def segment_bytes(node):
+    """The space that the data of its segment files takes, without what is reserved ahead."""
+    total = 0
+    for path in node.data.glob("segment-*"):
+        with contextlib.suppress(OSError), open(path, "rb") as file:  # ENXIO after the last data
+            end = 0
+            while True:
+                start = os.lseek(file.fileno(), end, os.SEEK_DATA)
+                end = os.lseek(file.fileno(), start, os.SEEK_HOLE)
+                total += len(os.pread(file.fileno(), end - start, start).strip(b"\0"))
+    return total
 
 
 class Compress(unittest.TestCase):
@@ -46,6 +61,34 @@ class Compress(unittest.TestCase):
             two.walrus("compress", "--off")
             wait_until(lambda: not is_on(one) and not any(figures(two, each)["pack_waiting_bytes"] for each in topics),
                        "the directory and each shard are turned off")
+
+    def test_each_node_gets_its_space_back_and_a_new_node_needs_no_more(self):
+        lines = numbered("GET /shop/item", 50000)
+        with Cluster(*FLAGS, **ENVIRONMENT) as cluster:
+            one, two = cluster.found(2)
+            one.walrus("produce", "t", input=lines)
+            wait_until(lambda: (two.mount / "t").stat().st_size == len(lines), "both nodes have the lines")
+            self.assertGreater(min(map(segment_bytes, (one, two))), len(lines))
+
+            # The command frees the space of its own node.
+            one.walrus("compress")
+            wait_until(lambda: segment_bytes(one) < len(lines) // 2, "the plain blocks are freed")
+
+            # The new node packs what it copies, although the delay keeps its packer from beginning.
+            three, = cluster.add(3)
+            self.assertLess(segment_bytes(three), len(lines) // 2)
+            self.assertLess(figures(three, "t")["disk_bytes"], 1.2 * figures(one, "t")["disk_bytes"])
+
+            two.walrus("compress")
+            wait_until(lambda: segment_bytes(two) < len(lines) // 2, "the second node frees its plain blocks")
+
+            # A start rolls back to the image, which has the packs.
+            for node in cluster.nodes:
+                node.kill()
+            cluster.start_all()
+            for node in cluster.nodes:
+                self.assertEqual((node.mount / "t").read_text(), lines)
+                self.assertLess(segment_bytes(node), len(lines) // 2)
 
     def test_a_cluster_on_an_existing_log_keeps_its_setting_until_an_operator_changes_it(self):
         with Cluster(*FLAGS, **ENVIRONMENT) as cluster:

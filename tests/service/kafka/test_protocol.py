@@ -158,6 +158,23 @@ class Data(Served):
         self.assertEqual(counts(20000, 61 + 10 * 109, 1), [10, 10])
         self.assertEqual(counts(2 * 61 + 15 * 109, 61 + 10 * 109, 1), [10, 5])
 
+    def test_a_packed_topic_is_fetched_like_a_plain_one(self):
+        def seen():
+            return ([records_of(self.kafka.fetch("t", offset, partition_max=20000).records)
+                     for offset in (0, 1, 499, 500, 1234, 1999)], self.kafka.values("t"),
+                    [self.kafka.offset("t", time_ms).offset for time_ms in (-2, 1000, 1002, -1)])
+
+        for number in range(4):
+            values = [b"GET /shop/item/%d/%d 200" % (number, index) for index in range(500)]
+            self.assertEqual(self.kafka.produce("t", batch(*values, time_ms=1000 + number)).error, 0)
+        plain = seen()
+        self.assertEqual(len(plain[1]), 2000)
+        self.server.walrus("compress", "--on")
+        figures = json.loads(self.server.walrus("topic", "info", "t", "--json"))
+        self.assertGreater(figures["packed_bytes"], 0)
+        self.assertEqual(figures["pack_waiting_bytes"], 0)
+        self.assertEqual(seen(), plain)
+
     def test_a_fetch_waits(self):
         self.assertEqual(self.kafka.fetch("t", 0, wait=50, min=1).records, b"")
         other = self.connect(self.server)

@@ -1,0 +1,15 @@
+/* packs.h - compression in a run, and the checks that no block is freed which the stored image names. */
+#ifndef WALRUS_SIMULATION_PACKS_H
+#define WALRUS_SIMULATION_PACKS_H
+
+#include "service/cluster/replica/cluster_config.h"
+
+void packs_choose_config(struct cluster_config *config);
+
+/* In some runs: a node that packs while the cluster is idle must store an image, which frees the plain blocks. */
+void packs_drill(void);
+
+/* Before the service's log is closed, to be rolled back to the stored image. */
+void check_log_keeps_blocks(const struct service *service);
+
+#endif
