@@ -35,6 +35,9 @@ const struct walrus_stamp *walrus_stamp_use(const struct walrus_stamp *stamp);
  * always keeps the topic. WALRUS_E_NO_SPACE then means that this replica's disk is full. Appends wait for no
  * sync, whatever the policy and flags say: the replicated log provides durability, and walrus_sync() still syncs.
  *
+ * A compressed replica packs in the background only after its first walrus_point_create(). So the caller can hold the
+ * blocks of the point that it has restored before packing frees any of them.
+ *
  * The mode is not stored. If the log's directory has a file named "replica", walrus_open() opens it only for reading.
  */
 enum walrus_code walrus_open_replica(const struct walrus_options *options, struct walrus_log **log,

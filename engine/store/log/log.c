@@ -251,7 +251,8 @@ static void start_writing(struct walrus_log *log)
 {
     janitor_start(&log->janitor);
     marker_start(&log->marker);
-    packer_start(&log->packer);
+    if (!log->is_replica) /* its first point does that */
+        packer_start(&log->packer);
 }
 
 static void make_writable(struct walrus_log *log)
