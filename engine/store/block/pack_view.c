@@ -154,7 +154,8 @@ static int find_frame(struct pack_view *view, const struct pack_contents *conten
         return 0;
     if (!may_wait)
         return -EAGAIN;
-    frame_ahead_settle(view->cache, &key);
+    if (name & FRAME_KEY_STREAM)
+        frame_ahead_settle(view->cache, &key);
     struct frame_decoder *decoder = frame_cache_take_decoder(view->cache);
     if (!decoder)
         return -ENOMEM;
@@ -239,8 +240,7 @@ static uint32_t frame_at(const struct pack_contents *contents, uint64_t place)
     return low;
 }
 
-/* Copies up to the end of a frame, or of the zeros around the frames. Returns the number of bytes or a negated errno.
- */
+/* Copies up to the end of a frame, or of the zeros around the frames. Returns the size or a negated errno. */
 static ssize_t read_piece(struct pack_view *view, const struct pack_contents *contents, uint8_t *buffer, size_t size,
                           uint64_t place, bool may_wait)
 {

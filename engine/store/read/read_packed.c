@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "base/bytes.h"
+#include "io/lock_file.h"
 #include "store/block/pack_view.h"
 #include "store/state/log_state.h"
 
@@ -130,6 +131,9 @@ size_t read_packed_stream(struct walrus_topic *topic, struct walrus_position *po
                           size_t size, bool may_wait)
 {
     if (topic->delimiter_bytes == 0 || !catalog_has(&topic->log->catalog, FORMAT_PACKS))
+        return 0;
+    /* A forked child would wait forever for a frame that its parent's thread was decoding. */
+    if (topic->log->births != lock_file_births)
         return 0;
     const bool is_sequential = offset > 0 && position->hint_offset == offset && size >= SEQUENTIAL_BYTES_MIN;
     struct packed_read read = {.topic = topic,

@@ -1,6 +1,8 @@
 /* packs_readers.c - every kind of reader gets the same from packs as from plain blocks. */
 #include "packs.h"
 
+#include <sys/wait.h>
+
 #include <walrus/walrus_broker.h>
 #include <walrus/walrus_metadata.h>
 
@@ -332,6 +334,38 @@ static void a_sequential_reader_has_the_next_frame_decoded(void **state)
     close_compressed(temp, topic);
 }
 
+static void a_forked_child_does_not_wait_for_its_parents_thread(void **state)
+{
+    struct temp_log *temp = *state;
+    NEEDS_FILES(temp, "it needs the log's lock");
+    struct walrus_topic *topic = open_compressed(temp);
+    append_texts(topic, TEXT_BYTES, 200);
+    pack_all(temp);
+    close_compressed(temp, topic);
+    temp->options.access = WALRUS_READ_ONLY; /* so that no real thread has a lock at the fork */
+    temp_log_open(temp);
+    OK(walrus_topic_open(temp->log, "t", 0, NULL, &topic, &failure));
+    const struct block block = block_of(topic, 100);
+    assert_non_null(block.pack);
+    struct frame_ahead *ahead = &temp->log->frames.ahead;
+    ahead->key = (struct frame_key){block.segment->id, block.segment_offset, block.pack->place.seed, FRAME_KEY_STREAM};
+    ahead->state = FRAME_AHEAD_UNDER_WAY;
+
+    int status = 0;
+    pid_t child = fork();
+    assert_true(child >= 0);
+    if (child == 0) {
+        char text[TEXT_BYTES];
+        size_t got = 0;
+        enum walrus_code code = walrus_read_stream(topic, &(struct walrus_position){0},
+                                                   100 * (uint64_t)(TEXT_BYTES + 1), text, sizeof(text), &got, NULL);
+        _exit(code == WALRUS_OK && got == sizeof(text) && text_is(text, got, 100) ? 0 : 1);
+    }
+    assert_int_equal(waitpid(child, &status, 0), child);
+    assert_int_equal(status, 0);
+    close_compressed(temp, topic);
+}
+
 static struct walrus_numbered_batch produce(struct walrus_topic *topic, uint32_t number, uint64_t *sequence)
 {
     char text[3000];
@@ -382,6 +416,7 @@ int run_reader_tests(void)
         LOG_TEST(a_small_read_decodes_at_most_two_frames),
         LOG_TEST(a_read_of_the_stream_leaves_the_same_position),
         LOG_TEST(a_sequential_reader_has_the_next_frame_decoded),
+        LOG_TEST(a_forked_child_does_not_wait_for_its_parents_thread),
         LOG_TEST(producers_are_replayed_from_packs),
     };
     return cmocka_run_group_tests_name("readers", tests, NULL, NULL);

@@ -457,6 +457,33 @@ static void *keep_reading(void *context)
     return NULL;
 }
 
+/* Reads on from where it was, and from the first entry when that is gone or the end is reached. */
+static void *keep_streaming(void *context)
+{
+    enum { LINE_BYTES = RACE_BYTES + 1, LINES = 40 };
+    struct race *race = context;
+    struct walrus_position position = {0};
+    char lines[LINES * LINE_BYTES];
+    while (!race->is_over) {
+        const uint64_t first = position.sequence;
+        size_t got = 0;
+        enum walrus_code code =
+            walrus_read_stream(race->topic, &position, position.offset, lines, sizeof(lines), &got, NULL);
+        REQUIRE(code == WALRUS_OK || code == WALRUS_E_RANGE);
+        if (code != WALRUS_OK || got == 0) {
+            struct walrus_topic_info info;
+            REQUIRE(walrus_topic_info(race->topic, &info, NULL) == WALRUS_OK);
+            position = (struct walrus_position){.sequence = info.first_sequence, .offset = info.first_offset};
+            usleep(200);
+            continue;
+        }
+        REQUIRE(position.offset == first * LINE_BYTES + got && position.offset == position.sequence * LINE_BYTES);
+        for (size_t i = 0; i < got / LINE_BYTES; i++)
+            REQUIRE(text_is(lines + i * LINE_BYTES, RACE_BYTES, first + i));
+    }
+    return NULL;
+}
+
 static void *keep_packing(void *context)
 {
     struct race *race = context;
@@ -487,7 +514,7 @@ static void *keep_deleting(void *context)
 
 static void appends_reads_trims_and_deletions_race_with_packing(void **state)
 {
-    static void *(*const rivals[])(void *context) = {keep_reading, keep_reading, keep_packing, keep_deleting};
+    static void *(*const rivals[])(void *context) = {keep_reading, keep_streaming, keep_packing, keep_deleting};
     struct temp_log *temp = *state;
     pthread_t threads[4];
     temp->options.block_bytes_max = BLOCK_BYTES / 2;
@@ -514,6 +541,28 @@ static void appends_reads_trims_and_deletions_race_with_packing(void **state)
     close_compressed(temp, race.topic);
 }
 
+static void trims_race_with_decoding_ahead(void **state)
+{
+    struct temp_log *temp = *state;
+    pthread_t threads[2];
+    NEEDS_FILES(temp, "it needs the log's threads");
+    temp->options.block_bytes_max = 2U << 20;
+    struct race race = {.topic = open_compressed(temp)};
+    append_texts(race.topic, RACE_BYTES, 12000);
+    pack_all(temp);
+    for (size_t i = 0; i < 2; i++)
+        REQUIRE(pthread_create(&threads[i], NULL, keep_streaming, &race) == 0);
+    for (uint64_t first = 3000; first < 12000; first += 3000) {
+        /* The 6000 or more entries that are left fill more than 8 frames. */
+        EVENTUALLY(compression_of(temp).decoded_frames >= first / 1500);
+        OK(walrus_topic_trim(race.topic, first, &failure));
+    }
+    race.is_over = true;
+    for (size_t i = 0; i < 2; i++)
+        pthread_join(threads[i], NULL);
+    close_compressed(temp, race.topic);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -532,6 +581,7 @@ int main(void)
         LOG_TEST(more_entries_fit_into_a_quota),
         LOG_TEST(the_thread_packs_by_itself),
         LOG_TEST(appends_reads_trims_and_deletions_race_with_packing),
+        LOG_TEST(trims_race_with_decoding_ahead),
     };
     int failures = cmocka_run_group_tests(tests, NULL, NULL);
     failures += run_reader_tests();
