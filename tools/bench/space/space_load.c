@@ -225,7 +225,12 @@ static int compare_work(struct space *space, const struct work *work)
     report_ratio(space, work->name, "rate", on.per_second, off.per_second, "per second");
     report_ratio(space, work->name, "p99", on.p99_us, off.p99_us, "us");
     (void)snprintf(what, sizeof(what), "%s, packed", work->name);
-    space_report_runs(space, what, on.packed_mb, "MB", "of plain blocks during a run");
+    space_report_runs(space, what, on.packed_mb, "MB", "of plain blocks, in the rounds that ended during a run");
+    if (bench_median(on.packed_mb, space->options.runs, NULL, NULL) == 0)
+        cli_note(space->bench.cli,
+                 "%s: no round of packing ended, so the ratios may not show its cost; use an idle machine or a "
+                 "longer --duration",
+                 work->name);
     return CLI_OK;
 }
 
