@@ -150,10 +150,13 @@ enum walrus_code pack_round_add(struct pack_round *round, struct walrus_topic *t
 {
     assert(!block->pack && catalog_has(&round->log->catalog, FORMAT_PACKS));
     round->is_short_of_space = usable_bytes(round->log) < SHORT_OF_SPACE_BYTES;
-    /* The list and the caller have a reference each. Any other may be a point's, which would keep the space in use. */
-    bool is_held = atomic_load(&block->references) > 2;
-    /* A replica always has a point of its blocks, and replaces it after packing. */
-    if (round->is_short_of_space && round->in_background && is_held && !round->log->is_replica)
+    /*
+     * The list and the caller have a reference each. So does a replica's image, which is replaced after packing. Any
+     * other may be a point's, which would keep the space in use.
+     */
+    uint32_t own_references = round->log->is_replica ? 3 : 2;
+    bool is_held = atomic_load(&block->references) > own_references || atomic_load(&round->log->segments.keeps_blocks);
+    if (round->is_short_of_space && round->in_background && is_held)
         return error_set(error, WALRUS_E_WOULD_BLOCK, 0, "a reader or a backup holds the block");
     if (!ARRAY_RESERVE(&round->switches, &round->capacity, round->count + 1))
         return error_system(error, -ENOMEM, "pack a block");

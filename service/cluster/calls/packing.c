@@ -15,7 +15,7 @@ static void await_image(struct replica *replica)
     if (first.in_log != first.in_image)
         applier_save(replica->applier, 0);
     while (now.in_log != now.in_image && (now.in_image == first.in_image || now.in_image < first.in_log) &&
-           monotonic_ms() < deadline_ms && replica_wait(replica, LOOK_INTERVAL_MS))
+           !replica->is_full && monotonic_ms() < deadline_ms && replica_wait(replica, LOOK_INTERVAL_MS))
         now = saver_packed_state(replica);
 }
 

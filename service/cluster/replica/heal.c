@@ -53,7 +53,7 @@ static struct held_point *hold_blocks(struct service *service, const struct fetc
     struct held_point *held = NULL;
     if (service->log != NULL)
         walrus_compression_info(service->log, &info);
-    if (!info.may_have_packs)
+    if (!info.may_have_packs && info.setting != WALRUS_COMPRESSION_ON)
         return NULL;
     /*
      * This waits for the packer's present round. That round frees its finished packs again if their topic was deleted

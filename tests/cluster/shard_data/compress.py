@@ -73,14 +73,14 @@ class Compress(unittest.TestCase):
             # The command frees the space of its own node.
             one.walrus("compress")
             wait_until(lambda: segment_bytes(one) < len(lines) // 2, "the plain blocks are freed")
+            self.assertGreater(segment_bytes(two), len(lines))
+            two.walrus("compress")
+            wait_until(lambda: segment_bytes(two) < len(lines) // 2, "the second node frees its plain blocks")
 
             # The new node packs what it copies, although the delay keeps its packer from beginning.
             three, = cluster.add(3)
             self.assertLess(segment_bytes(three), len(lines) // 2)
             self.assertLess(figures(three, "t")["disk_bytes"], 1.2 * figures(one, "t")["disk_bytes"])
-
-            two.walrus("compress")
-            wait_until(lambda: segment_bytes(two) < len(lines) // 2, "the second node frees its plain blocks")
 
             # A start rolls back to the image, which has the packs.
             for node in cluster.nodes:
