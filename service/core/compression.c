@@ -15,10 +15,10 @@ enum walrus_code compression_parse_setting(const char *text, struct compression_
                                            struct walrus_error *error)
 {
     bool is_on = false;
-    enum walrus_code code = walrus_boolean_parse(text, &is_on, error);
-    if (code == WALRUS_OK)
-        options->setting = is_on ? WALRUS_COMPRESSION_ON : WALRUS_COMPRESSION_OFF;
-    return code;
+    if (walrus_boolean_parse(text, &is_on, NULL) != WALRUS_OK)
+        return service_fail(error, WALRUS_E_INVALID, EINVAL, "invalid value '%.64s' (expected on or off)", text);
+    options->setting = is_on ? WALRUS_COMPRESSION_ON : WALRUS_COMPRESSION_OFF;
+    return WALRUS_OK;
 }
 
 enum walrus_code compression_parse_delay(const char *text, struct compression_options *options,

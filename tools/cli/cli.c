@@ -304,7 +304,8 @@ int cli_fail(const struct cli *cli, const struct walrus_error *error, const char
     if (hint == NULL && error->code == WALRUS_E_NO_SPACE && strstr(error->message, "free_bytes_min") != NULL)
         hint = "free disk space, or lower the mount option free_bytes_min";
     if (hint == NULL && error->code == WALRUS_E_VERSION && error->system_errno == EPROTO)
-        hint = "the running daemon is a different version; run `walrus umount MOUNTPOINT` and mount the log again";
+        hint = "the running daemon is a different version; `walrus restart MOUNTPOINT` is enough, or run "
+               "`walrus umount MOUNTPOINT` and mount the log again";
     if (hint == NULL && error->code == WALRUS_E_VERSION && error->system_errno == EOPNOTSUPP)
         hint = "every node must run this version first; `walrus cluster status` shows the cluster's level";
     if (hint == NULL && error->code == WALRUS_E_BUSY && strstr(error->message, "has Kafka members") != NULL)

@@ -105,9 +105,21 @@ static enum walrus_code pack_all(struct compress *compress, struct service *log,
 
 /* ---- the command ---- */
 
-static void print_summary(const struct compress *compress, bool is_on, const struct walrus_space *space)
+/* The figures are totals, because the steps also count unused room and blocks that they leave plain. */
+static void print_space(const char *subject, const struct walrus_space *space)
 {
     char texts[3][NUMBER_TEXT_MAX];
+    out_printf(&std_out, "%sB are now packed into %sB; the %s takes %sB on disk\n",
+               bytes_text((double)space->plain_bytes, texts[0]), bytes_text((double)space->packed_bytes, texts[1]),
+               subject, bytes_text((double)space->disk_bytes, texts[2]));
+    if (space->disk_bytes > space->packed_bytes + space->waiting_bytes)
+        out_printf(&std_out,
+                   "%sB stay plain, in blocks that are small, do not shrink, or have damaged or lost entries\n",
+                   bytes_text((double)(space->disk_bytes - space->packed_bytes - space->waiting_bytes), texts[0]));
+}
+
+static void print_summary(const struct compress *compress, bool is_on, const struct walrus_space *space)
+{
     if (compress->cli->json) {
         out_json(&std_out, json_pack("{s:o, s:b, s:o, s:o, s:o, s:o}", "topic",
                                      compress->topic != NULL ? json_name(compress->topic) : json_null(), "compress",
@@ -115,10 +127,7 @@ static void print_summary(const struct compress *compress, bool is_on, const str
                                      json_u64(compress->saved_bytes), "disk_bytes", json_u64(space->disk_bytes),
                                      "pack_waiting_bytes", json_u64(space->waiting_bytes)));
     } else if (is_on) {
-        out_printf(&std_out, "packed %sB and saved %sB; the %s takes %sB on disk\n",
-                   bytes_text((double)compress->done_bytes, texts[0]),
-                   bytes_text((double)compress->saved_bytes, texts[1]), compress->topic != NULL ? "topic" : "log",
-                   bytes_text((double)space->disk_bytes, texts[2]));
+        print_space(compress->topic != NULL ? "topic" : "log", space);
     } else {
         out_text(&std_out, "compression is off\n");
     }
