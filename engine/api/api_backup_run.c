@@ -38,6 +38,7 @@ struct run {
     size_t plain_size;
     struct transfer transfer;
     struct walrus_backup_report report;
+    struct walrus_error warning;
 };
 
 static bool has_file(struct io *io, const char *name)
@@ -109,9 +110,14 @@ static enum walrus_code describe(struct run *run, struct walrus_error *error)
 /* This comes first, because the destination may hold the only intact copy of what is damaged. */
 static enum walrus_code verify_source(struct run *run, struct walrus_error *error)
 {
-    const struct verification verification = {
-        &run->transfer, &run->copy.source, &run->options, "the source",
-        "the copy was not changed; repair the source, or copy it to a new directory"};
+    const struct verification verification = {.transfer = &run->transfer,
+                                              .source = &run->copy.source,
+                                              .options = &run->options,
+                                              .subject = "the source",
+                                              .consequence =
+                                                  "the copy was not changed; keep an earlier copy, because a repair "
+                                                  "does not bring entries back, and copy the source to a new directory",
+                                              .warning = run->verifies ? NULL : &run->warning};
     uint64_t entries = 0;
     return verification_run(&verification, &entries, error);
 }
@@ -119,8 +125,11 @@ static enum walrus_code verify_source(struct run *run, struct walrus_error *erro
 static enum walrus_code verify_copy(struct run *run, struct walrus_error *error)
 {
     struct walrus_point_source files = {0};
-    const struct verification verification = {&run->transfer, &files, &run->options, "the new copy",
-                                              "check the disks of the source and the copy"};
+    const struct verification verification = {.transfer = &run->transfer,
+                                              .source = &files,
+                                              .options = &run->options,
+                                              .subject = "the new copy",
+                                              .consequence = "check the disks of the source and the copy"};
     enum walrus_code code = walrus_point_source_open(run->copy.destination, NULL, &files, error);
     if (code == WALRUS_OK)
         code = verification_run(&verification, &run->report.verified_entries, error);
@@ -276,7 +285,7 @@ static enum walrus_code back_up(const struct walrus_backup *backup, bool is_plai
                       .copy = backup->copy,
                       .is_plain = is_plain,
                       .verifies = (backup->flags & WALRUS_BACKUP_VERIFY) != 0};
-    code = api_check_flags(backup->flags, WALRUS_BACKUP_VERIFY | WALRUS_BACKUP_SUSPECT, error);
+    code = api_check_flags(backup->flags, WALRUS_BACKUP_VERIFY | WALRUS_BACKUP_SUSPECT | WALRUS_BACKUP_WARN, error);
     if (code == WALRUS_OK)
         code = rollback_decode(run.copy.manifest, &run.wanted, error);
     if (code == WALRUS_OK)
@@ -287,6 +296,11 @@ static enum walrus_code back_up(const struct walrus_backup *backup, bool is_plai
         code = replace(&run, error);
     if (code == WALRUS_OK && report)
         *report = run.report;
+    if (code == WALRUS_OK && error && (backup->flags & WALRUS_BACKUP_WARN)) {
+        *error = run.warning;
+        error->code = WALRUS_OK;
+        error->system_errno = 0;
+    }
     walrus_point_release(run.point);
     (void)walrus_close(run.log, NULL);
     if (run.io)

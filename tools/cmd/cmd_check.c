@@ -18,6 +18,7 @@ struct check {
     bool verbose;
     bool repair;
     bool dry_run;
+    uint64_t flaws; /* damaged items that cost no entry */
 
     struct progress progress;
     uint64_t done_bytes;   /* of the blocks before the one that is being looked at */
@@ -67,6 +68,11 @@ static void note_progress(struct check *check, const struct walrus_item *item)
     }
 }
 
+static bool is_flaw(const struct walrus_item *item)
+{
+    return item->verdict == WALRUS_VERDICT_DAMAGED && (item->kind == WALRUS_ITEM_GAP || item->kind == WALRUS_ITEM_BLOCK) && strstr(item->note, WALRUS_NOTE_NO_LOSS) != NULL;
+}
+
 static int visit(const struct walrus_item *item, void *context)
 {
     struct check *check = context;
@@ -79,8 +85,12 @@ static int visit(const struct walrus_item *item, void *context)
         out_json(&std_out, item_json(item, false));
         return std_out.error != 0;
     }
+    const char *kind = item_kind_name(item->kind);
+    check->flaws += is_flaw(item);
+    if (is_flaw(item) && item->kind == WALRUS_ITEM_GAP)
+        kind = "pack"; /* "gap" would suggest that entries are missing */
     out_printf(&std_out, "%s: %s at %s:%" PRIu64 ", %" PRIu64 " bytes", item_verdict_name(item->verdict),
-               item_kind_name(item->kind), item->file, item->file_offset, item->file_bytes);
+               kind, item->file, item->file_offset, item->file_bytes);
     if (item->topic_name != NULL)
         out_printf(&std_out, ", topic '%s'", item->topic_name);
     else if (item->topic_id != 0)
@@ -115,6 +125,8 @@ static void print_summary(const struct check *check, const struct walrus_inspect
     if (!clean)
         out_printf(&std_out, "damaged: %" PRIu64 " damaged, %" PRIu64 " missing, %" PRIu64 " unknown\n",
                    summary->damaged, summary->missing, summary->unknown);
+    if (!clean && check->flaws == summary->damaged + summary->missing + summary->unknown)
+        out_text(&std_out, WALRUS_NOTE_NO_LOSS "; `walrus check --repair` corrects all of this damage\n");
     if (summary->torn + summary->uncommitted + summary->superseded > 0)
         out_printf(&std_out,
                    "notes: %" PRIu64 " torn, %" PRIu64 " uncommitted, %" PRIu64

@@ -19,6 +19,7 @@ struct copy {
     pthread_t thread;
     struct walrus_copy_progress progress;
     struct walrus_backup_report report;
+    struct walrus_error warning;
 };
 
 struct run {
@@ -109,7 +110,7 @@ static void *copy_shard(void *argument)
     struct copy *copy = argument;
     struct run *run = copy->run;
     char folder[PATH_MAX];
-    struct walrus_error cause;
+    struct walrus_error cause = {0};
     struct walrus_error error;
     const struct service_backup request = {.destination = folder,
                                            .flags = run->request.flags,
@@ -121,8 +122,10 @@ static void *copy_shard(void *argument)
     enum walrus_code code = backup_shard_folder(run->request.destination, copy->shard, folder, &cause);
     if (code == WALRUS_OK)
         code = service_backup(run->log, &request, &cause);
-    if (code == WALRUS_OK)
+    if (code == WALRUS_OK) {
+        copy->warning = cause;
         return NULL;
+    }
     (void)service_fail(&error, code, cause.system_errno, "shard %" PRIu64 ": %s", copy->shard, cause.message);
     pthread_mutex_lock(&run->mutex);
     (void)fail_run_locked(run, code, &error);
@@ -216,6 +219,18 @@ static enum walrus_code copy_all(struct run *run, struct walrus_error *error)
     return code == WALRUS_OK ? backup_index_write(run->request.destination, &run->index, error) : code;
 }
 
+/* See WALRUS_BACKUP_WARN. */
+static void pass_first_warning(const struct run *run, struct walrus_error *error)
+{
+    *error = (struct walrus_error){0};
+    for (const struct copy *copy = run->copies; copy < run->copies + run->count; copy++) {
+        if (copy->warning.message[0] == '\0')
+            continue;
+        (void)service_fail(error, copy->warning.code, 0, "shard %" PRIu64 ": %s", copy->shard, copy->warning.message);
+        return;
+    }
+}
+
 static enum walrus_code attempt(struct service *log, const struct service_backup *request, struct walrus_error *error)
 {
     struct walrus_log_info info;
@@ -230,6 +245,8 @@ static enum walrus_code attempt(struct service *log, const struct service_backup
         code = check_no_shard_is_lost(run, error);
     if (code == WALRUS_OK)
         code = copy_all(run, error);
+    if (code == WALRUS_OK)
+        pass_first_warning(run, error);
     json_decref(run->index.revoked);
     free(run);
     return code;

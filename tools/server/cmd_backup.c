@@ -79,7 +79,7 @@ static int copy_log(struct service *log, void *context)
     const struct service_backup request = {.data_dir = client_is_url(data_dir) ? NULL : data_dir,
                                            .instance_key = backup->options.instance_key,
                                            .destination = backup->cli->arguments[0],
-                                           .flags = backup->verifies ? WALRUS_BACKUP_VERIFY : 0,
+                                           .flags = WALRUS_BACKUP_WARN | (backup->verifies ? WALRUS_BACKUP_VERIFY : 0),
                                            .is_plain = backup->is_plain,
                                            .report = &backup->found,
                                            .progress = on_progress,
@@ -92,6 +92,8 @@ static int copy_log(struct service *log, void *context)
         code = backup_shards(backup->cli, log, &request, &error);
     progress_end(&backup->shown);
     if (code == WALRUS_OK) {
+        if (error.message[0] != '\0')
+            (void)cli_error(backup->cli, 0, "warning: %s", error.message);
         report(backup, request.destination);
         return CLI_OK;
     }
@@ -168,6 +170,8 @@ const struct command cmd_backup = {
         "On a cluster with shards, DIR gets a log for each shard, all of one moment. Restore those with `walrus "
         "cluster restore`.\n"
         "With --verify, damage in the log ends the command with exit code 65 before DIR is changed.\n"
+        "The command refuses to update a DIR that still has entries which a repair of the log gave up. Keep that "
+        "copy, and back up to a new directory.\n"
         "With --plain, the copy needs the space of an uncompressed log. Give the option to each later backup too, or "
         "DIR is compressed again.\n"
         "--json: one object: destination, bytes, copied_bytes, verified_entries, repaired_bytes.",

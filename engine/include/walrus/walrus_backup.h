@@ -94,7 +94,9 @@ enum walrus_backup_flags {
      */
     WALRUS_BACKUP_VERIFY = 1 << 0,
     /* The source's recovery found damage. The source is then verified before the destination gives up any block. */
-    WALRUS_BACKUP_SUSPECT = 1 << 1
+    WALRUS_BACKUP_SUSPECT = 1 << 1,
+    /* A success fills `error` too. Its message is empty, or warns of damage in the source that costs no entry. */
+    WALRUS_BACKUP_WARN = 1 << 2
 };
 
 struct walrus_backup {

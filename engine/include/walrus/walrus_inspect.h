@@ -29,7 +29,7 @@ enum walrus_verdict {
     WALRUS_VERDICT_TORN,        /* an unfinished write that recovery drops; nothing in it was called durable */
     WALRUS_VERDICT_UNCOMMITTED, /* entry of a batch without its commit mark: dropped by recovery */
     WALRUS_VERDICT_SUPERSEDED,  /* never visible: a failed entry whose sequence was reused, or a replaced block */
-    WALRUS_VERDICT_DAMAGED,     /* bytes changed after they were written; an entry is lost or unreadable */
+    WALRUS_VERDICT_DAMAGED,     /* bytes changed after they were written; entries may be lost or unreadable */
     WALRUS_VERDICT_MISSING,     /* missing, although later data proves that it existed */
     WALRUS_VERDICT_UNKNOWN,     /* a version or kind that this library does not know */
     WALRUS_VERDICT_TRIMMED,     /* before the topic's first retained entry; its space will be freed */
@@ -54,6 +54,9 @@ struct walrus_item {
     bool in_batch;
     char note[200]; /* the kind of record, or the reason for the verdict, as text. May be empty */
 };
+
+/* The note of a damaged block or gap contains this text if the fault is corrected for reading, or is in a spare copy. */
+#define WALRUS_NOTE_NO_LOSS "no entry is lost"
 
 struct walrus_inspect_summary {
     uint64_t segments, blocks, topics, entries, payload_bytes, cursors;

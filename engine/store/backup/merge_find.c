@@ -9,6 +9,7 @@
 #include "base/error.h"
 #include "format/block_header.h"
 #include "format/cursor_slot.h"
+#include "format/pack_index.h"
 #include "store/backup/merge_state.h"
 #include "store/files/segment_set.h"
 
@@ -156,6 +157,19 @@ struct merge_block *merge_next_block(struct merge_blocks blocks, const struct me
     return NULL;
 }
 
+/* A plain backup has no other source to ask, so it gets past a damaged header as an open does. */
+static bool recover_header(uint64_t log_id, struct io_file *file, const struct manifest_range *place,
+                           const uint8_t *damaged, struct block_header *header)
+{
+    uint8_t page[BLOCK_ALIGNMENT];
+    memcpy(page, damaged, BLOCK_HEADER_MAX);
+    if (block_header_mend(page, BLOCK_HEADER_MAX, log_id, header))
+        return true;
+    return place->length >= sizeof(page) &&
+           io_full_read(file, page, sizeof(page), place->offset + place->length - sizeof(page)) == 0 &&
+           pack_trailer_decode(page, header);
+}
+
 /* Adds the block that begins here, if its header is valid. `*bytes` is its size then. Returns 1, 0 or a negated errno.
  */
 static int take_block(struct merge *merge, struct array *blocks, struct io_file *file,
@@ -164,8 +178,13 @@ static int take_block(struct merge *merge, struct array *blocks, struct io_file 
     struct block_header header;
     const uint8_t *seen = NULL;
     int rc = scan_window_look(&merge->window, file, place->offset, BLOCK_HEADER_MAX, BLOCK_HEADER_MAX, &seen);
-    if (rc < 0 || !block_header_decode(seen, BLOCK_HEADER_MAX, &header) || header.log_id != merge->wanted.log_id ||
-        header.segment_id != place->segment || header.segment_offset != place->offset)
+    if (rc < 0)
+        return rc;
+    bool is_known = block_header_decode(seen, BLOCK_HEADER_MAX, &header);
+    if (!is_known && merge->plain_base && blocks == &merge->donated)
+        is_known = recover_header(merge->wanted.log_id, file, place, seen, &header);
+    if (!is_known || header.log_id != merge->wanted.log_id || header.segment_id != place->segment ||
+        header.segment_offset != place->offset)
         return rc;
     struct merge_block *block = array_add(blocks, sizeof(*block));
     if (!block)

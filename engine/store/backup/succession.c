@@ -1,8 +1,11 @@
 #include "store/backup/succession.h"
 
+#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/bytes.h"
+#include "base/checksum.h"
 #include "base/error.h"
 #include "store/backup/point_files.h"
 #include "store/backup/transfer.h"
@@ -65,14 +68,11 @@ static enum walrus_code read_entry(struct walrus_topic *topic, uint64_t sequence
 }
 
 /* An entry's time has nanoseconds, so two histories that agree on the destination's last entry parted after it. */
-static enum walrus_code compare_topic(struct walrus_topic *theirs, void *context, struct walrus_error *error)
+static enum walrus_code compare_last_entry(struct comparison *comparison, struct walrus_topic *ours,
+                                           struct walrus_topic *theirs, struct walrus_error *error)
 {
-    struct comparison *comparison = context;
-    struct walrus_topic **ours = place_of(comparison, theirs->id);
-    if (!ours || !*ours || (*ours)->writer.next_sequence == 0)
-        return WALRUS_OK;
-    uint64_t last = (*ours)->writer.next_sequence - 1;
-    enum walrus_code code = read_entry(*ours, last, &comparison->ours, error);
+    uint64_t last = ours->writer.next_sequence - 1;
+    enum walrus_code code = read_entry(ours, last, &comparison->ours, error);
     if (code == WALRUS_OK)
         code = read_entry(theirs, last, &comparison->theirs, error);
     if (code != WALRUS_OK || comparison->ours.count == 0 || comparison->theirs.count == 0)
@@ -83,6 +83,64 @@ static enum walrus_code compare_topic(struct walrus_topic *theirs, void *context
                 a->time_ns == b->time_ns && a->offset == b->offset && a->length == b->length &&
                 (a->length == 0 || memcmp(a->data, b->data, a->length) == 0);
     return same ? WALRUS_OK : refuse_history(comparison->succession, error);
+}
+
+/* Sets *sequence to the first entry from there on that can be read, or to at least `end` if none before `end` can. */
+static enum walrus_code find_intact(struct walrus_topic *topic, uint64_t *sequence, uint64_t end,
+                                    struct walrus_entries *entries, struct walrus_error *error)
+{
+    const struct walrus_read_limits one = {.max_entries = 1};
+    while (*sequence < end) {
+        struct walrus_position position = {.sequence = *sequence};
+        struct walrus_error own;
+        uint64_t skipped = 0;
+        enum walrus_code code = topic_read_entries(topic, &position, &one, entries, &own);
+        if (code == WALRUS_OK && entries->count > 0) {
+            *sequence = entries->items[0].sequence;
+            break;
+        }
+        if (code == WALRUS_E_DAMAGED)
+            code = topic_skip_damage(topic, &position, &skipped, &own);
+        if (code != WALRUS_OK && code != WALRUS_E_DAMAGED && code != WALRUS_E_RANGE)
+            return error_pass(error, code, &own);
+        *sequence = max_u64(*sequence + 1, position.sequence);
+    }
+    return WALRUS_OK;
+}
+
+/* The destination may have the only copy of what a repair of the source gave up. Trimmed entries do not count. */
+static enum walrus_code compare_gaps(struct comparison *comparison, struct walrus_topic *ours,
+                                     struct walrus_topic *theirs, struct walrus_error *error)
+{
+    struct topic_view our_view, their_view;
+    topic_view(ours, &our_view);
+    topic_view(theirs, &their_view);
+    uint64_t retained = max_u64(our_view.first_sequence, their_view.first_sequence);
+    for (size_t i = 0; i < theirs->gaps.count; i++) {
+        const struct entry_gap *gap = &theirs->gaps.items[i];
+        uint64_t sequence = max_u64(gap->first_sequence, retained);
+        uint64_t end = min_u64(gap->next_sequence, our_view.end_sequence);
+        enum walrus_code code = find_intact(ours, &sequence, end, &comparison->ours, error);
+        if (code != WALRUS_OK)
+            return code;
+        if (sequence < end)
+            return error_set(error, WALRUS_E_EXISTS, 0,
+                             "this copy still has entries that a repair of the source gave up, between %" PRIu64
+                             " and %" PRIu64 " of topic %.80s; keep it to read or restore them, and copy the source "
+                             "to a new directory",
+                             sequence, end - 1, theirs->name);
+    }
+    return WALRUS_OK;
+}
+
+static enum walrus_code compare_topic(struct walrus_topic *theirs, void *context, struct walrus_error *error)
+{
+    struct comparison *comparison = context;
+    struct walrus_topic **ours = place_of(comparison, theirs->id);
+    if (!ours || !*ours || (*ours)->writer.next_sequence == 0)
+        return WALRUS_OK;
+    enum walrus_code code = compare_last_entry(comparison, *ours, theirs, error);
+    return code == WALRUS_OK ? compare_gaps(comparison, *ours, theirs, error) : code;
 }
 
 static enum walrus_code compare_with(const struct succession *succession, struct walrus_log *source,
@@ -108,7 +166,7 @@ static enum walrus_code compare_with(const struct succession *succession, struct
 }
 
 /* Opens the point as a log, because the nodes of a cluster store equal entries at different places. */
-static enum walrus_code compare_last_entries(const struct succession *succession, struct walrus_error *error)
+static enum walrus_code compare_entries(const struct succession *succession, struct walrus_error *error)
 {
     struct walrus_error source_error = {0};
     struct walrus_log *source = NULL;
@@ -119,6 +177,27 @@ static enum walrus_code compare_last_entries(const struct succession *succession
         (void)log_close(source, NULL);
     }
     return source_error.code != WALRUS_OK ? error_pass(error, source_error.code, &source_error) : code;
+}
+
+/* A checksum of the catalog's records of entries that are gone. It is 0 if there are none. */
+static uint32_t sum_gaps(const struct manifest *manifest)
+{
+    uint32_t sum = 0;
+    for (size_t i = 0; i < manifest->file_count; i++) {
+        const struct manifest_file *file = &manifest->files[i];
+        if (strcmp(file->name, "catalog") != 0)
+            continue;
+        for (uint64_t at = FILE_HEADER_BYTES; at < file->size;) {
+            struct catalog_record record;
+            size_t size = catalog_record_decode(file->bytes + at, file->size - at, manifest->log_id, &record);
+            at += max_u64(size, 8);
+            if (size == 0 || record.type != CATALOG_ENTRIES_GONE)
+                continue;
+            sum = crc32c(sum, &record.node_id, sizeof(record.node_id));
+            sum = crc32c(sum, &record.gap, sizeof(record.gap));
+        }
+    }
+    return sum;
 }
 
 enum walrus_code succession_check(const struct succession *succession, struct walrus_error *error)
@@ -135,8 +214,11 @@ enum walrus_code succession_check(const struct succession *succession, struct wa
     /* No fork is on record for a copy by cp or a snapshot, or for a cluster. */
     if (!succession->log)
         return WALRUS_OK;
+    uint32_t gaps = sum_gaps(wanted);
+    if (gaps != 0 && gaps != sum_gaps(present))
+        return compare_entries(succession, error);
     bool continues = false;
     enum walrus_code code =
         transfer_continues(succession->log->io, succession->copy, wanted, present, &continues, error);
-    return code != WALRUS_OK || continues ? code : compare_last_entries(succession, error);
+    return code != WALRUS_OK || continues ? code : compare_entries(succession, error);
 }

@@ -1,7 +1,8 @@
 /*
  * succession.h - decides whether a point may replace the log in a directory.
  *
- * The log must be an earlier state of the point's history, so that it holds no entry that the source never had.
+ * The log must be an earlier state of the point's history, so that it holds no entry that the source never had. It must
+ * not have an intact entry that a repair of the source has given up either.
  */
 #ifndef WALRUS_STORE_SUCCESSION_H
 #define WALRUS_STORE_SUCCESSION_H

@@ -6,7 +6,6 @@
 #include "base/bytes.h"
 #include "base/checksum.h"
 #include "base/error.h"
-#include "format/record_header.h"
 #include "store/backup/pack_reader.h"
 #include "store/files/rollback.h"
 #include "store/files/segment_set.h"
@@ -131,35 +130,37 @@ static enum walrus_code fill(struct transfer *transfer, struct plan *plan)
     return rc < 0 ? error_system(transfer->error, rc, "sync %s", plan->name) : code;
 }
 
-/* Whether `present` has the plain block of the pack with this header. */
-static bool has_twin(const struct manifest *present, const struct block_header *pack)
+/* Whether `present` may have entries of the block or pack with this header. */
+static bool has_entries_of(const struct manifest *present, const struct block_header *header)
 {
-    uint64_t identity = manifest_block_identity(pack->created_ns, record_seed(pack->salt));
-    for (size_t i = 0; i < present->range_count; i++) {
-        if (present->ranges[i].block == identity)
-            return true;
-    }
-    return false;
+    const struct manifest_topic *topic = manifest_find_topic(present, header->topic_id);
+    return topic && header->first_sequence < topic->next_sequence;
 }
 
-/* A new pack takes the place of its plain block, which may be the only intact copy of its entries. */
-static bool damages_present(const struct transfer *transfer, const struct plan *plan)
+/*
+ * A new range can take the place of blocks that are the only intact copy of its entries. That is usual for a pack,
+ * which is therefore checked here. A plain block does so only if the copy has other blocks than the source.
+ */
+static bool endangers_present(const struct transfer *transfer, const struct plan *plan)
 {
     struct file_header segment;
-    if (transfer->present->range_count == 0 ||
-        (file_header_decode(plan->segment->header, FILE_SEGMENT, &segment) == FILE_HEADER_OK &&
-         !(segment.incompatible & FORMAT_PACKS)))
+    if (transfer->present->range_count == 0)
         return false;
+    bool may_have_packs = file_header_decode(plan->segment->header, FILE_SEGMENT, &segment) != FILE_HEADER_OK ||
+                          (segment.incompatible & FORMAT_PACKS) != 0;
     for (size_t i = 0; i < plan->count; i++) {
         const struct manifest_range *range = &plan->ranges[i];
         struct block_header header;
-        if (plan->had_bytes[i] == range->length)
+        if (plan->had_bytes[i] > 0)
             continue;
-        if (!pack_read_header(plan->target, range->offset, &header))
+        if (!pack_read_header(plan->target, range->offset, &header)) {
+            if (may_have_packs || transfer_drops_blocks(transfer->wanted, transfer->present))
+                return true;
+        } else if (has_entries_of(transfer->present, &header) &&
+                   (!block_header_is_pack(&header) ||
+                    pack_check(plan->target, range->offset, &header) != PACK_INTACT)) {
             return true;
-        if (block_header_is_pack(&header) && pack_check(plan->target, range->offset, &header) != PACK_INTACT &&
-            has_twin(transfer->present, &header))
-            return true;
+        }
     }
     return false;
 }
@@ -231,7 +232,7 @@ static enum walrus_code transfer_segment(struct transfer *transfer, const struct
     if (code == WALRUS_OK && plan.target)
         code = fill(transfer, &plan);
     if (code == WALRUS_OK && plan.target && !transfer->replaces)
-        transfer->replaces = damages_present(transfer, &plan);
+        transfer->replaces = endangers_present(transfer, &plan);
     if (code != WALRUS_OK && (plan.is_staged || (plan.target && plan.target != plan.old)))
         (void)transfer->io->ops->unlink(transfer->io, plan.name);
     if (plan.target && plan.target != plan.old)

@@ -29,7 +29,7 @@ struct transfer {
     /* results */
     struct walrus_copy_progress progress;
     uint64_t repaired_bytes; /* of ranges that were fetched again because their bytes differed */
-    bool replaces;           /* some bytes of `present` differ in `wanted`, or give way to a damaged pack */
+    bool replaces;           /* some bytes of `present` differ in `wanted`, or give way to what may be damaged */
     /* private */
     uint64_t reported_bytes;
     uint8_t *piece;

@@ -2,11 +2,14 @@
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <string.h>
 
 #include "io/io_overlay.h"
 #include "store/backup/point_files.h"
 #include "store/check/inspect.h"
 #include "store/log/log.h"
+
+#define PLACE_BYTES 160
 
 struct findings {
     const struct transfer *transfer;
@@ -15,18 +18,26 @@ struct findings {
     enum walrus_code stopped; /* by the progress function */
     uint64_t unreported_bytes;
     struct walrus_inspect_summary summary;
-    char first_damage[160];
+    char first_damage[PLACE_BYTES];
+    char first_flaw[PLACE_BYTES]; /* damage that costs no entry */
 };
+
+static void note_damage(struct findings *found, const struct walrus_item *item)
+{
+    bool is_flaw =
+        (item->kind == WALRUS_ITEM_GAP || item->kind == WALRUS_ITEM_BLOCK) && strstr(item->note, WALRUS_NOTE_NO_LOSS);
+    char *first = is_flaw ? found->first_flaw : found->first_damage;
+    if (first[0] == '\0')
+        (void)snprintf(first, PLACE_BYTES, "at %.40s:%" PRIu64 "%s%.80s", item->file, item->file_offset,
+                       item->topic_name ? " in topic " : "", item->topic_name ? item->topic_name : "");
+}
 
 static int note_item(const struct walrus_item *item, void *context)
 {
     struct findings *found = context;
     const struct walrus_copy *copy = found->transfer->copy;
-    bool damaged = item->verdict == WALRUS_VERDICT_DAMAGED || item->verdict == WALRUS_VERDICT_MISSING;
-    if (damaged && found->first_damage[0] == '\0')
-        (void)snprintf(found->first_damage, sizeof(found->first_damage), "at %.40s:%" PRIu64 "%s%.80s", item->file,
-                       item->file_offset, item->topic_name ? " in topic " : "",
-                       item->topic_name ? item->topic_name : "");
+    if (item->verdict == WALRUS_VERDICT_DAMAGED || item->verdict == WALRUS_VERDICT_MISSING)
+        note_damage(found, item);
     found->unreported_bytes += item->kind == WALRUS_ITEM_ENTRY ? item->file_bytes : 0;
     if (copy->progress && found->unreported_bytes >= TRANSFER_PIECE_BYTES) {
         struct walrus_copy_progress progress = found->transfer->progress;
@@ -88,6 +99,13 @@ enum walrus_code verification_run(const struct verification *verification, uint6
     if (found.summary.unknown > 0)
         return error_set(error, WALRUS_E_VERSION, 0, "%s has records that need a newer version of walrus",
                          verification->subject);
+    if (found.first_flaw[0] != '\0') {
+        code = error_set(verification->warning ? verification->warning : error, WALRUS_E_DAMAGED, 0,
+                         "%s is damaged %s, but " WALRUS_NOTE_NO_LOSS "; `walrus check --repair` corrects it",
+                         verification->subject, found.first_flaw);
+        if (!verification->warning)
+            return code;
+    }
     *entries = found.summary.entries;
     return WALRUS_OK;
 }

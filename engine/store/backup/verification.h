@@ -10,6 +10,7 @@ struct verification {
     const struct walrus_options *options; /* of WALRUS_READ_ONLY */
     const char *subject;                  /* for messages: what `source` reads */
     const char *consequence;              /* for messages: what follows from damage */
+    struct walrus_error *warning;         /* receives damage that costs no entry; NULL: that is a failure too */
 };
 
 /* WALRUS_E_DAMAGED names the first damage. On success *entries is the number of entries. */

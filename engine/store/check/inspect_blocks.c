@@ -270,11 +270,11 @@ static bool are_entries_given_up(const struct placed_block *placed)
 static void show_fault(const struct pack_fault *fault, void *context)
 {
     static const char *const notes[] = {
-        [PACK_FAULT_HEADER] = "the header of a pack is damaged; its copy is used, so no entry is lost",
-        [PACK_FAULT_INDEX] = "the index of a pack is damaged; its copy is used, so no entry is lost",
-        [PACK_FAULT_BIT] = "one bit of a pack is wrong and was corrected for reading",
-        [PACK_FAULT_INDEX_COPY] = "the copy of a pack's index is damaged, which loses no entry",
-        [PACK_FAULT_HEADER_COPY] = "the copy of a pack's header is damaged, which loses no entry",
+        [PACK_FAULT_HEADER] = "the header of a pack is damaged; its copy is used, so " WALRUS_NOTE_NO_LOSS,
+        [PACK_FAULT_INDEX] = "the index of a pack is damaged; its copy is used, so " WALRUS_NOTE_NO_LOSS,
+        [PACK_FAULT_BIT] = "one bit of a pack is wrong and was corrected for reading, so " WALRUS_NOTE_NO_LOSS,
+        [PACK_FAULT_INDEX_COPY] = "the copy of a pack's index is damaged; " WALRUS_NOTE_NO_LOSS,
+        [PACK_FAULT_HEADER_COPY] = "the copy of a pack's header is damaged; " WALRUS_NOTE_NO_LOSS,
     };
     const struct shown_pack *pack = context;
     const struct placed_block *placed = pack->placed;
@@ -320,7 +320,7 @@ static void judge_block(const struct placed_block *placed, struct walrus_item *i
         inspection_note(item, "before the first retained entry, not freed yet");
     } else if (block->mended) {
         item->verdict = WALRUS_VERDICT_DAMAGED;
-        inspection_note(item, "one bit of its header is wrong and was corrected for reading");
+        inspection_note(item, "one bit of its header is wrong and was corrected for reading, so " WALRUS_NOTE_NO_LOSS);
     } else {
         item->verdict = WALRUS_VERDICT_OK;
         if (block->is_pack)

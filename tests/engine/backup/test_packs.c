@@ -1,5 +1,6 @@
 /* test_packs.c - backups, plain backups, merges and scrubs of logs with packs. */
 #include <glob.h>
+#include <walrus/walrus_repair.h>
 #include <walrus/walrus_replica.h>
 
 #include "backing_up.h"
@@ -271,6 +272,109 @@ static void a_damaged_pack_does_not_replace_its_intact_block(void **state)
     OK(back_up(&pair, ORDINARY, WALRUS_BACKUP_VERIFY));
     assert_int_equal(pair.last.copied_bytes, spot.bytes);
     (void)assert_copy(&pair, 0, ENTRIES);
+    temp_log_close(pair.source);
+}
+
+static void damage_does_not_replace_other_blocks_with_its_entries(void **state)
+{
+    struct pair pair;
+    char file[SEGMENT_NAME_BYTES];
+    begin(state, &pair);
+    OK(back_up(&pair, ORDINARY, 0));
+    temp_log_open(&pair.copy);
+    pack_all(pair.copy.log);
+    temp_log_close(&pair.copy);
+    segment_name(1, file);
+    file_flip(pair.source, file, BLOCK_BYTES + 2000, 2);
+    FAILS(WALRUS_E_DAMAGED, back_up(&pair, ORDINARY, 0));
+    file_flip(pair.source, file, BLOCK_BYTES + 2000, 2);
+    pack_all(pair.source->log);
+    OK(back_up(&pair, PLAIN, 0));
+    const struct spot spot = pack_at(pair.source, ENTRIES / 2);
+    harm_pack(pair.source, &spot, FRAME_BYTES);
+    FAILS(WALRUS_E_DAMAGED, back_up(&pair, ORDINARY, 0));
+    assert_plain_copy(&pair, 0, ENTRIES);
+    temp_log_close(pair.source);
+}
+
+static void repair_source(struct pair *pair)
+{
+    struct walrus_repair_summary summary;
+    temp_log_close(pair->source);
+    OK(walrus_repair(pair->source->options.data_dir, NULL, 0, NULL, NULL, &summary, &failure));
+    temp_log_open(pair->source);
+    pack_only_on_demand(pair->source->log);
+}
+
+static void a_copy_keeps_what_a_repair_of_the_source_gave_up(void **state)
+{
+    struct pair pair;
+    begin(state, &pair);
+    OK(back_up(&pair, ORDINARY, 0));
+    pack_all(pair.source->log);
+    const struct spot spot = pack_at(pair.source, ENTRIES / 2);
+    harm_pack(pair.source, &spot, FRAME_BYTES);
+    repair_source(&pair);
+    for (enum kind kind = ORDINARY; kind <= PLAIN; kind++) {
+        FAILS(WALRUS_E_EXISTS, back_up(&pair, kind, 0));
+        FAILS(WALRUS_E_EXISTS, back_up(&pair, kind, WALRUS_BACKUP_VERIFY));
+        assert_non_null(strstr(failure.message, "still has entries"));
+    }
+    (void)assert_copy(&pair, 0, ENTRIES);
+
+    struct walrus_topic *topic = line_topic(pair.source, "t");
+    uint64_t gap_end = topic->gaps.items[0].next_sequence;
+    OK(walrus_topic_trim(topic, gap_end, &failure));
+    walrus_topic_close(topic);
+    OK(back_up(&pair, ORDINARY, 0));
+    (void)assert_copy(&pair, gap_end, ENTRIES);
+    temp_log_close(pair.source);
+}
+
+static void a_copy_with_the_same_damage_is_updated_after_a_repair(void **state)
+{
+    struct pair pair;
+    begin(state, &pair);
+    pack_all(pair.source->log);
+    for (enum kind kind = ORDINARY; kind <= PLAIN; kind++) { /* the second round meets the gap of the first */
+        const struct spot spot = pack_at(pair.source, kind == PLAIN ? ENTRIES / 4 : ENTRIES / 2);
+        OK(back_up(&pair, ORDINARY, 0));
+        harm_pack(pair.source, &spot, FRAME_BYTES);
+        harm_pack(&pair.copy, &spot, FRAME_BYTES);
+        repair_source(&pair);
+        OK(back_up(&pair, kind, 0));
+    }
+    temp_log_close(pair.source);
+}
+
+static void damage_that_costs_no_entry_stops_no_backup(void **state)
+{
+    struct pair pair;
+    uint64_t end = ENTRIES;
+    begin(state, &pair);
+    for (enum harm harm = 0; harm < HARM_END; harm++) {
+        if (harm == FRAME_BYTES)
+            continue;
+        OK(back_up(&pair, ORDINARY, WALRUS_BACKUP_VERIFY));
+        pack_all(pair.source->log);
+        const struct spot spot = pack_at(pair.source, end - 1);
+        harm_pack(pair.source, &spot, harm);
+        add_compressible(pair.source, "t", 50);
+        end += 50;
+        FAILS(WALRUS_E_DAMAGED, back_up(&pair, ORDINARY, WALRUS_BACKUP_VERIFY));
+        assert_non_null(strstr(failure.message, "no entry is lost"));
+        failure.message[0] = '\0';
+        assert_int_equal(back_up(&pair, ORDINARY, WALRUS_BACKUP_WARN), WALRUS_OK);
+        assert_non_null(strstr(failure.message, "no entry is lost"));
+        struct temp_log reader = pair.copy;
+        reader.options.access = WALRUS_READ_ONLY;
+        temp_log_open(&reader);
+        assert_compressible(&reader, "t", 0, end);
+        temp_log_close(&reader);
+        OK(back_up(&pair, PLAIN, 0));
+        assert_plain_copy(&pair, 0, end);
+        harm_pack(pair.source, &spot, harm);
+    }
     temp_log_close(pair.source);
 }
 
@@ -598,6 +702,10 @@ int main(void)
         LOG_TEST(a_copy_that_has_packed_itself_is_updated),
         LOG_TEST(a_fork_shows_in_packed_entries),
         LOG_TEST(a_damaged_pack_does_not_replace_its_intact_block),
+        LOG_TEST(damage_does_not_replace_other_blocks_with_its_entries),
+        LOG_TEST(a_copy_keeps_what_a_repair_of_the_source_gave_up),
+        LOG_TEST(a_copy_with_the_same_damage_is_updated_after_a_repair),
+        LOG_TEST(damage_that_costs_no_entry_stops_no_backup),
         cmocka_unit_test(packs_of_one_block_differ_by_their_size),
         LOG_TEST(a_plain_copy_has_the_whole_state),
         LOG_TEST(a_later_plain_backup_copies_only_what_is_new),

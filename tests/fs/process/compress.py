@@ -59,7 +59,7 @@ class Compress(MountTest):
         self.assertEqual(self.report("topic", "info", "other")["packed_bytes"], 0)
         self.assertEqual(self.report("compress", "parts")["pack_waiting_bytes"], 0)
 
-        self.assertIn("saved", self.tool("compress").stdout)
+        self.assertIn("packed into", self.tool("compress").stdout)
         log, *topics = map(json.loads, self.tool("stat", "--json").stdout.splitlines())
         self.assertEqual((log["compress"], log["pack_waiting_bytes"]), (True, 0))
         for key in "packed_bytes", "pack_saved_bytes":
@@ -97,7 +97,28 @@ class Compress(MountTest):
         done = self.report("compress")
         self.assertEqual((done["saved_bytes"], done["pack_waiting_bytes"]), (0, 0))
 
+    def flip_bit(self, pattern, offset):
+        with open(max(self.log.glob(pattern)), "r+b") as segment:
+            os.pwrite(segment.fileno(), bytes([os.pread(segment.fileno(), 1, offset)[0] ^ 1]), offset)
+
+    def test_a_damaged_block_is_not_counted_as_packed(self):
+        self.tool("produce", "t", given=LINES)
+        self.flip_bit("segment-*", max(self.log.glob("segment-*")).read_bytes().index(b"item/10000 "))
+        self.assertRegex(self.tool("compress").stdout, r"^\d+KB are now packed into .*\n.*MB stay plain")
+
+    def test_a_wrong_bit_in_a_pack_is_told_as_harmless(self):
+        self.tool("produce", "t", given=LINES)
+        self.tool("backup", "copy")
+        self.assertNotIn("stay plain", self.tool("compress").stdout)
+        self.flip_bit("segment-*", 10000)
+        found = self.tool("check", code=65).stdout
+        self.assertRegex(found, r"^damaged: pack at .* no entry is lost\n")
+        self.assertIn("\nno entry is lost", found)
+        self.assertIn('"gap"', self.tool("check", "--json", code=65).stdout)
+        self.assertRegex(self.tool("backup", "copy").stderr, "warning: .* no entry is lost")
+
     def test_bad_input_changes_nothing(self):
+        self.assertIn("expected on or off", self.tool("produce", "t", code=64, WALRUS_COMPRESS="zstd").stderr)
         for name in "WALRUS_COMPRESS", "WALRUS_COMPRESS_DELAY":
             self.assertIn(name, self.tool("produce", "t", code=64, **{name: "sometimes"}).stderr)
         self.tool("compress", "--on", code=66)
