@@ -42,15 +42,16 @@ void walrus_compression_info(struct walrus_log *log, struct walrus_compression_i
 void walrus_topic_space(struct walrus_topic *topic, struct walrus_space *space)
 {
     pthread_mutex_lock(&topic->lock);
-    *space = (struct walrus_space){.disk_bytes = topic->blocks.bytes,
-                                   .packed_bytes = topic->packing.packed_bytes,
-                                   .plain_bytes = topic->packing.plain_bytes,
-                                   .waiting_bytes = packer_is_on(&topic->log->packer) ? topic->packing.waiting_bytes : 0};
+    *space =
+        (struct walrus_space){.disk_bytes = topic->blocks.bytes,
+                              .packed_bytes = topic->packing.packed_bytes,
+                              .plain_bytes = topic->packing.plain_bytes,
+                              .waiting_bytes = packer_is_on(&topic->log->packer) ? topic->packing.waiting_bytes : 0};
     pthread_mutex_unlock(&topic->lock);
 }
 
-enum walrus_code walrus_compress_step(struct walrus_log *log, struct walrus_topic *topic, struct walrus_packing *packing,
-                                      struct walrus_error *error)
+enum walrus_code walrus_compress_step(struct walrus_log *log, struct walrus_topic *topic,
+                                      struct walrus_packing *packing, struct walrus_error *error)
 {
     if (!log || !packing || (topic && topic->log != log))
         return error_set(error, WALRUS_E_INVALID, 0, "the log or the progress is NULL, or the topic is another log's");

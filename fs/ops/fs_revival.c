@@ -307,8 +307,8 @@ static int judge_on_file(struct fs *fs, struct pending *request)
             file_append_lose_line(file);
         }
         /* An exiting process would not hear of a failure. A line that the file still has was not stored. */
-        bool is_unheard = file->kind == &file_kind_append && header->opcode == FUSE_FLUSH &&
-                          requester_is_exiting((pid_t)header->pid);
+        bool is_unheard =
+            file->kind == &file_kind_append && header->opcode == FUSE_FLUSH && requester_is_exiting((pid_t)header->pid);
         return is_unheard ? PENDING_REPEAT : EIO;
     }
     if (header->opcode == FUSE_READ) {

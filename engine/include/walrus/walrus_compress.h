@@ -75,8 +75,8 @@ struct walrus_packing {
  *
  * WALRUS_E_INVALID if compression is off. WALRUS_E_NO_SPACE if the disk has no room for the next pack.
  */
-enum walrus_code walrus_compress_step(struct walrus_log *log, struct walrus_topic *topic, struct walrus_packing *packing,
-                                      struct walrus_error *error);
+enum walrus_code walrus_compress_step(struct walrus_log *log, struct walrus_topic *topic,
+                                      struct walrus_packing *packing, struct walrus_error *error);
 
 /*
  * Packs about 4 MiB of the blocks that are due, in the calling thread, and returns whether more is due. It is for a

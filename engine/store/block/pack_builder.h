@@ -2,7 +2,8 @@
  * pack_builder.h - makes a pack from a plain block: first it encodes, then it writes. It takes no lock, and one thread
  * at a time may use it.
  *
- * A pack gets the block's entries up to an end sequence, and the marks among and after them. What follows never counted.
+ * A pack gets the block's entries up to an end sequence, and the marks among and after them. What follows never
+ * counted.
  */
 #ifndef WALRUS_STORE_PACK_BUILDER_H
 #define WALRUS_STORE_PACK_BUILDER_H
@@ -45,6 +46,7 @@ int pack_builder_encode(struct pack_builder *builder, const struct pack_source *
 const struct block_header *pack_builder_header(const struct pack_builder *builder);
 
 /* After PACK_READY: writes all but the header, into space that is zero. Returns 0 or a negated errno. */
-int pack_builder_write(struct pack_builder *builder, struct io_file *file, uint64_t segment_id, uint64_t segment_offset);
+int pack_builder_write(struct pack_builder *builder, struct io_file *file, uint64_t segment_id,
+                       uint64_t segment_offset);
 
 #endif
