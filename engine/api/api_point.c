@@ -219,6 +219,16 @@ static enum walrus_code capture_once(struct walrus_log *log, struct walrus_point
     return capture.rc < 0 ? error_system(error, capture.rc, "capture a point") : code;
 }
 
+/* Until its first point, nothing holds the blocks of the point that a replica was opened from. */
+static void begin_freeing(struct walrus_log *log, const struct walrus_point *first)
+{
+    packer_start(&log->packer);
+    for (size_t i = 0; i < first->held_count; i++) {
+        if (!first->held[i].block)
+            janitor_note_topic(&log->janitor, first->held[i].topic);
+    }
+}
+
 static enum walrus_code capture_point(struct walrus_log *log, struct walrus_point **point, struct walrus_error *error)
 {
     enum walrus_code code = log->is_replica ? producers_save(log, false, error) : WALRUS_OK;
@@ -229,9 +239,8 @@ static enum walrus_code capture_point(struct walrus_log *log, struct walrus_poin
         code = made ? capture_once(log, made, error) : error_system(error, -ENOMEM, "capture a point");
         if (code == WALRUS_OK && catalog_state(log) == before) {
             *point = made;
-            /* Until now, nothing has held the blocks of the point that a replica was opened from. */
-            if (log->is_replica && log->read_only_errno == 0)
-                packer_start(&log->packer);
+            if (log->is_replica && log->read_only_errno == 0 && !atomic_exchange(&log->has_had_point, true))
+                begin_freeing(log, made);
             return WALRUS_OK;
         }
         walrus_point_release(made);

@@ -270,6 +270,9 @@ static size_t find_keep_locked(struct walrus_topic *topic, uint64_t now_ns, uint
 static size_t replica_keep_locked(struct walrus_topic *topic, uint64_t hold)
 {
     (void)account_locked(topic, retention_clock_ns(topic->log), hold);
+    /* The point that the log was restored from may name trimmed blocks, and only the first point holds them again. */
+    if (!atomic_load(&topic->log->has_had_point) && topic->visible.sequence == topic->recovered_sequence)
+        return 0;
     return may_free_locked(topic) ? keep_by_sequence_locked(topic, topic->first.sequence) : 0;
 }
 

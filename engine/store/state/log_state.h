@@ -102,6 +102,7 @@ struct walrus_log {
     _Atomic bool awaits_change;  /* WALRUS_READ_UNTIL_CHANGED, and nothing was changed yet */
     pthread_mutex_t thaw_lock;   /* held to end that; before the janitor's and the marker's lock */
     bool is_replica;             /* constant: opened by walrus_open_replica() */
+    _Atomic bool has_had_point;  /* of a replica: a point has held the blocks that the open found */
     bool is_new;                 /* constant: this open has created the log */
     struct io *small_io;         /* constant: for the catalog, the cursors and the queue file; a mirror in a replica */
     _Atomic uint64_t agreed_ns;  /* of walrus_replica_set_time(); 0: the clock counts */
