@@ -4,6 +4,7 @@
 
 #include "format/manifest.h"
 #include "format/pack_frame.h"
+#include "format/record_header.h"
 #include "service/cluster/replica/saver.h"
 #include "store/block/pack_builder.h"
 #include "store/state/log_state.h"
@@ -13,6 +14,7 @@
 #define TOPIC "packed"
 #define IDLE_MS 25000 /* until the last change has had its digest and its image */
 #define IMAGE_WAIT_MS 15000
+#define LOST_BLOCKS_MAX 256
 
 void packs_choose_config(struct cluster_config *config)
 {
@@ -62,6 +64,31 @@ static const struct replica *replica_with(const struct segment_set *set)
     return NULL;
 }
 
+/* The identities of the blocks whose header a fault has destroyed. An open takes their place for free space. */
+static uint64_t lost_blocks[LOST_BLOCKS_MAX];
+static size_t lost_block_count;
+
+void packs_note_zeroed_page(const uint8_t *page, size_t size)
+{
+    struct block_header header;
+    if (lost_block_count == LOST_BLOCKS_MAX || !block_header_decode(page, size, &header))
+        return;
+    const uint32_t seed = record_seed(header.salt);
+    if (block_header_is_pack(&header))
+        lost_blocks[lost_block_count++] = manifest_pack_identity(header.created_ns, seed, header.block_bytes);
+    else
+        lost_blocks[lost_block_count++] = manifest_block_identity(header.created_ns, seed);
+}
+
+static bool is_lost(const struct manifest_range *range)
+{
+    for (size_t i = 0; i < lost_block_count; i++) {
+        if (lost_blocks[i] == range->block)
+            return true;
+    }
+    return false;
+}
+
 static bool names_bytes(struct walrus_slice encoded, uint64_t segment, uint64_t offset, uint64_t bytes)
 {
     struct manifest manifest = {0};
@@ -69,8 +96,10 @@ static bool names_bytes(struct walrus_slice encoded, uint64_t segment, uint64_t 
     bool is_named = false;
     SIM_CHECK(manifest_decode(encoded.data, encoded.length, &manifest) == 0, "the stored image has no manifest");
     const struct manifest_range *ranges = manifest_ranges_of(&manifest, segment, &count);
-    for (size_t i = 0; i < count; i++)
-        is_named |= ranges[i].offset < offset + bytes && offset < ranges[i].offset + ranges[i].length;
+    for (size_t i = 0; i < count; i++) {
+        if (!is_lost(&ranges[i]))
+            is_named |= ranges[i].offset < offset + bytes && offset < ranges[i].offset + ranges[i].length;
+    }
     manifest_free(&manifest);
     return is_named;
 }

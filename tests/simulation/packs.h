@@ -12,4 +12,7 @@ void packs_drill(void);
 /* Before the service's log is closed, to be rolled back to the stored image. */
 void check_log_keeps_blocks(const struct service *service);
 
+/* A fault is about to destroy this page. If a block begins in it, the stored image no longer protects that block. */
+void packs_note_zeroed_page(const uint8_t *page, size_t size);
+
 #endif

@@ -226,8 +226,10 @@ static void follow_old_copy(const struct sim_replica *own)
               own->node->id, replica->id);
     if (outbox_has_begun(replica->outbox))
         copy->may_be_replaying = false;
-    else if (is_led && (!is_only_voter || (may_go_on && own->node != stops_in_replay)))
-        copy->may_be_replaying = true;
+    else if (!is_only_voter)
+        copy->may_be_replaying |= is_led;
+    else if (may_go_on && own->node != stops_in_replay)
+        copy->may_be_replaying |= is_led || !replica->keeps_files; /* its start rolls back before Raft runs */
 }
 
 static void check(void)

@@ -19,6 +19,7 @@
 #include "tests/simulation/checks.h"
 #include "tests/simulation/drills.h"
 #include "tests/simulation/kernel.h"
+#include "tests/simulation/packs.h"
 #include "tests/simulation/stored_checks.h"
 
 #define TOPIC "kept"
@@ -79,7 +80,10 @@ static void harm_file(const char *name)
     off_t at = fd >= 0 ? pick_used_byte(fd) : -1;
     if (at >= 0 && pread(fd, &byte, 1, at) == 1) {
         bool flips = sim_percent(75);
+        uint8_t page[PAGE_BYTES];
         byte ^= 1U << sim_below(8);
+        if (!flips && pread(fd, page, PAGE_BYTES, at - at % PAGE_BYTES) == PAGE_BYTES)
+            packs_note_zeroed_page(page, PAGE_BYTES);
         SIM_CHECK((flips ? pwrite(fd, &byte, 1, at) : pwrite(fd, zeros, PAGE_BYTES, at - at % PAGE_BYTES)) > 0,
                   "cannot damage %s", path);
         sim_note("%s at %jd of %s", flips ? "a bit flips" : "a page is zeroed", (intmax_t)at, path);
