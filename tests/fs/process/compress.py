@@ -20,8 +20,11 @@ FEATURE_PACKS = 1 << 5
 
 class Compress(MountTest):
     def tool(self, *arguments, given="", code=0, **variables):
-        done = subprocess.run([WALRUS, "-D", "data", *arguments], cwd=self.work, input=given, capture_output=True,
-                              text=True, check=False, env=os.environ | variables)
+        # The sizes of blocks follow the sizes of the command's reads, which vary from run to run with a pipe.
+        (self.work / "input").write_text(given)
+        with open(self.work / "input") as source:
+            done = subprocess.run([WALRUS, "-D", "data", *arguments], cwd=self.work, stdin=source, capture_output=True,
+                                  text=True, check=False, env=os.environ | variables)
         self.assertEqual(done.returncode, code, (arguments, done.stderr))
         return done
 
