@@ -70,7 +70,11 @@ static void note_progress(struct check *check, const struct walrus_item *item)
 
 static bool is_flaw(const struct walrus_item *item)
 {
-    return item->verdict == WALRUS_VERDICT_DAMAGED && (item->kind == WALRUS_ITEM_GAP || item->kind == WALRUS_ITEM_BLOCK) && strstr(item->note, WALRUS_NOTE_NO_LOSS) != NULL;
+    if (item->verdict != WALRUS_VERDICT_DAMAGED)
+        return false;
+    if (item->kind == WALRUS_ITEM_BLOCK) /* its header was corrected for reading */
+        return true;
+    return item->kind == WALRUS_ITEM_GAP && strstr(item->note, WALRUS_NOTE_NO_LOSS) != NULL;
 }
 
 static int visit(const struct walrus_item *item, void *context)

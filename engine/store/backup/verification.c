@@ -24,8 +24,9 @@ struct findings {
 
 static void note_damage(struct findings *found, const struct walrus_item *item)
 {
+    /* A block's own item is damaged only if its header was corrected for reading. */
     bool is_flaw =
-        (item->kind == WALRUS_ITEM_GAP || item->kind == WALRUS_ITEM_BLOCK) && strstr(item->note, WALRUS_NOTE_NO_LOSS);
+        item->kind == WALRUS_ITEM_BLOCK || (item->kind == WALRUS_ITEM_GAP && strstr(item->note, WALRUS_NOTE_NO_LOSS));
     char *first = is_flaw ? found->first_flaw : found->first_damage;
     if (first[0] == '\0')
         (void)snprintf(first, PLACE_BYTES, "at %.40s:%" PRIu64 "%s%.80s", item->file, item->file_offset,

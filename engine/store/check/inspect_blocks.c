@@ -319,8 +319,9 @@ static void judge_block(const struct placed_block *placed, struct walrus_item *i
         item->verdict = WALRUS_VERDICT_TRIMMED;
         inspection_note(item, "before the first retained entry, not freed yet");
     } else if (block->mended) {
+        /* Check and backup rely on this being the only damage that a block's own item shows: it costs no entry. */
         item->verdict = WALRUS_VERDICT_DAMAGED;
-        inspection_note(item, "one bit of its header is wrong and was corrected for reading, so " WALRUS_NOTE_NO_LOSS);
+        inspection_note(item, "one bit of its header is wrong and was corrected for reading");
     } else {
         item->verdict = WALRUS_VERDICT_OK;
         if (block->is_pack)
