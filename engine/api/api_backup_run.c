@@ -185,8 +185,11 @@ static enum walrus_code fetch_plain(struct run *run, const struct manifest *pres
     run->plain_bytes = NULL;
     enum walrus_code code = merge_plain_point(run->io, &request, present, &run->plain_bytes, &run->plain_size, &own);
     if (code == WALRUS_E_RANGE || code == WALRUS_E_DAMAGED)
-        return error_set(error, WALRUS_E_DAMAGED, 0, "%s; the copy was not changed; repair the source first",
-                         own.message);
+        return error_set(
+            error, WALRUS_E_DAMAGED, 0,
+            "%s; the copy was not changed; keep an earlier copy, because a repair does not bring entries back; "
+            "repair the source first, and copy it to a new directory",
+            own.message);
     if (code != WALRUS_OK)
         return error_pass(error, code, &own);
     code = rollback_decode((struct walrus_slice){run->plain_bytes, run->plain_size}, &run->plain, error);

@@ -211,12 +211,17 @@ enum walrus_code succession_check(const struct succession *succession, struct wa
     int shared = history_is_shared(present, succession->received, wanted);
     if (shared <= 0)
         return shared < 0 ? error_system(error, shared, "compare the logs") : refuse_history(succession, error);
-    /* No fork is on record for a copy by cp or a snapshot, or for a cluster. */
+    uint32_t gaps = sum_gaps(wanted);
+    bool has_other_gaps = gaps != 0 && gaps != sum_gaps(present);
+    if (!succession->log && has_other_gaps)
+        return error_set(error, WALRUS_E_EXISTS, 0,
+                         "this copy does not open, but it may still have entries that a repair of the source gave up; "
+                         "keep it, and copy the source to a new directory");
     if (!succession->log)
         return WALRUS_OK;
-    uint32_t gaps = sum_gaps(wanted);
-    if (gaps != 0 && gaps != sum_gaps(present))
+    if (has_other_gaps)
         return compare_entries(succession, error);
+    /* No fork is on record for a copy by cp or a snapshot, or for a cluster. */
     bool continues = false;
     enum walrus_code code =
         transfer_continues(succession->log->io, succession->copy, wanted, present, &continues, error);

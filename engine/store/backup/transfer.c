@@ -80,6 +80,9 @@ static enum walrus_code compare(struct transfer *transfer, struct plan *plan, co
             else if (!plan->is_staged && old[j].block == range->block)
                 transfer->repaired_bytes += min_u64(range->length, old[j].length);
             plan->collides |= !same;
+            /* The copy goes on in a block that the source lacks. Equal bytes may mean that the source lost a write. */
+            if (!plan->is_staged && old[j].successor != 0 && old[j].successor != range->successor)
+                transfer->replaces = true;
         }
         plan->lacks |= plan->had_bytes[i] < range->length;
     }

@@ -6,6 +6,7 @@
 #include "backing_up.h"
 #include "packed.h"
 #include "store/block/pack_builder.h"
+#include "store/files/rollback.h"
 #include "store/files/segment_set.h"
 
 #define BLOCK_BYTES (64U << 10)
@@ -297,6 +298,39 @@ static void damage_does_not_replace_other_blocks_with_its_entries(void **state)
     temp_log_close(pair.source);
 }
 
+static void damage_in_a_grown_block_does_not_replace_its_plain_continuation(void **state)
+{
+    struct pair pair;
+    struct walrus_point *point = NULL;
+    struct walrus_point_source unused;
+    struct manifest copied = {0};
+    char file[SEGMENT_NAME_BYTES];
+    begin(state, &pair);
+    OK(back_up(&pair, ORDINARY, 0));
+    OK(walrus_point_create_source(pair.source->log, &point, &unused, &failure));
+    OK(rollback_decode(walrus_point_manifest(point), &copied, &failure));
+    const struct manifest_range *tail = &copied.ranges[copied.range_count - 1];
+    uint64_t copied_end = tail->offset + tail->length;
+    segment_name(tail->segment, file);
+    manifest_free(&copied);
+    walrus_point_release(point);
+
+    add_compressible(pair.source, "t", 5);
+    OK(back_up(&pair, PLAIN, 0)); /* the copy gets the new entries in a block of their own */
+    static const uint8_t zeros[6 * PACKED_ENTRY_BYTES];
+    uint8_t intact[sizeof(zeros)];
+    file_read(pair.source, file, intact, sizeof(intact), copied_end);
+    file_flip(pair.source, file, copied_end + 100, 2);
+    FAILS(WALRUS_E_DAMAGED, back_up(&pair, ORDINARY, 0));
+    file_write(pair.source, file, zeros, sizeof(zeros), copied_end); /* a lost write makes both blocks equal */
+    FAILS(WALRUS_E_DAMAGED, back_up(&pair, ORDINARY, 0));
+    assert_plain_copy(&pair, 0, ENTRIES + 5);
+    file_write(pair.source, file, intact, sizeof(intact), copied_end);
+    OK(back_up(&pair, ORDINARY, 0));
+    (void)assert_copy(&pair, 0, ENTRIES + 5);
+    temp_log_close(pair.source);
+}
+
 static void repair_source(struct pair *pair)
 {
     struct walrus_repair_summary summary;
@@ -328,6 +362,38 @@ static void a_copy_keeps_what_a_repair_of_the_source_gave_up(void **state)
     walrus_topic_close(topic);
     OK(back_up(&pair, ORDINARY, 0));
     (void)assert_copy(&pair, gap_end, ENTRIES);
+    temp_log_close(pair.source);
+}
+
+/* The log no longer opens. A second call takes the harm back. */
+static void harm_catalog(const struct temp_log *temp)
+{
+    for (unsigned i = 0; i < 8; i++)
+        file_flip(temp, "catalog", 24 + i, 2);
+}
+
+static void a_copy_that_does_not_open_is_kept_after_a_repair_of_the_source(void **state)
+{
+    struct pair pair;
+    begin(state, &pair);
+    OK(back_up(&pair, ORDINARY, 0));
+    pack_all(pair.source->log);
+    const struct spot spot = pack_at(pair.source, ENTRIES / 2);
+    harm_pack(pair.source, &spot, FRAME_BYTES);
+    repair_source(&pair);
+    harm_catalog(&pair.copy);
+    for (enum kind kind = ORDINARY; kind <= PLAIN; kind++) {
+        FAILS(WALRUS_E_EXISTS, back_up(&pair, kind, WALRUS_BACKUP_VERIFY));
+        assert_non_null(strstr(failure.message, "does not open"));
+    }
+    harm_catalog(&pair.copy);
+    (void)assert_copy(&pair, 0, ENTRIES);
+
+    /* A copy that was made after the repair has nothing more than the source. */
+    (void)snprintf(pair.directory, sizeof(pair.directory), "%s/later", pair.source->dir);
+    OK(back_up(&pair, ORDINARY, 0));
+    harm_catalog(&pair.copy);
+    OK(back_up(&pair, ORDINARY, WALRUS_BACKUP_VERIFY));
     temp_log_close(pair.source);
 }
 
@@ -703,7 +769,9 @@ int main(void)
         LOG_TEST(a_fork_shows_in_packed_entries),
         LOG_TEST(a_damaged_pack_does_not_replace_its_intact_block),
         LOG_TEST(damage_does_not_replace_other_blocks_with_its_entries),
+        LOG_TEST(damage_in_a_grown_block_does_not_replace_its_plain_continuation),
         LOG_TEST(a_copy_keeps_what_a_repair_of_the_source_gave_up),
+        LOG_TEST(a_copy_that_does_not_open_is_kept_after_a_repair_of_the_source),
         LOG_TEST(a_copy_with_the_same_damage_is_updated_after_a_repair),
         LOG_TEST(damage_that_costs_no_entry_stops_no_backup),
         cmocka_unit_test(packs_of_one_block_differ_by_their_size),
