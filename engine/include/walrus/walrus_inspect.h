@@ -55,7 +55,7 @@ struct walrus_item {
     char note[200]; /* the kind of record, or the reason for the verdict, as text. May be empty */
 };
 
-/* The note of a damaged block or gap contains this text if the fault is corrected for reading, or is in a spare copy. */
+/* The note of a damaged gap contains this text if the fault is corrected for reading, or is in a spare copy. */
 #define WALRUS_NOTE_NO_LOSS "no entry is lost"
 
 struct walrus_inspect_summary {
