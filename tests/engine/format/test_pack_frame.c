@@ -115,7 +115,7 @@ static void check_stream(const uint8_t *copy)
 {
     struct frame_stream *stream = malloc(FRAME_PLAIN_MAX);
     struct pack_frame indexed = frame;
-    struct record_header header;
+    struct record_header header = {0};
     uint32_t size = 0;
     assert_non_null(stream);
     if (record_header_decode(plain, origin.seed, &header)) {

@@ -260,6 +260,10 @@ static uint32_t digest_positions(struct walrus_topic *topic)
     uint64_t random = 5;
     uint64_t offset = 0;
     uint32_t digest = 0;
+    if (end_offset == 0) {
+        fail_msg("the topic is empty");
+        return 0;
+    }
     for (unsigned i = 0; i < STREAM_READS; i++) {
         size_t size = 1 + random_next(&random) % (i % 2 == 0 ? sizeof(bytes) : 300);
         size_t got = 0;
