@@ -79,7 +79,11 @@ static void add_blocks_locked(struct capture *capture, struct walrus_topic *topi
     while (!topic->writer.tail && count > 0 &&
            topic->blocks.items[count - 1]->first_sequence >= topic->writer.next_sequence)
         count--;
-    for (size_t i = 0; i < count; i++) {
+    /* An open frees the blocks before the head, so a log that is restored from the point could not keep them. */
+    size_t first = 0;
+    while (first + 1 < count && topic->blocks.items[first + 1]->first_sequence <= topic->first.sequence)
+        first++;
+    for (size_t i = first; i < count; i++) {
         struct block *block = topic->blocks.items[i];
         bool last = i + 1 == count;
         uint64_t end = last && topic->writer.tail ? topic->writer.tail_place : atomic_load(&block->end_place);

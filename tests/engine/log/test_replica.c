@@ -1,6 +1,8 @@
 /* test_replica.c - stamps, and a log that leaves every decision to its caller. */
+#include <walrus/walrus_backup.h>
 #include <walrus/walrus_replica.h>
 
+#include "store/files/rollback.h"
 #include "undoing.h"
 
 #define BLOCK UINT64_C(4096)
@@ -121,6 +123,52 @@ static void a_replica_frees_only_what_it_is_told_to(void **state)
     temp_log_close(temp);
 }
 
+static size_t count_ranges_of_point(struct temp_log *temp)
+{
+    struct walrus_point *point = NULL;
+    struct manifest manifest = {0};
+    OK(walrus_point_create(temp->log, &point, &failure));
+    OK(rollback_decode(walrus_point_manifest(point), &manifest, &failure));
+    size_t count = manifest.range_count;
+    manifest_free(&manifest);
+    walrus_point_release(point);
+    return count;
+}
+
+/* An open frees such a block, and a second rollback to the same point could then miss its file. */
+static void a_point_names_no_block_that_is_wholly_trimmed(void **state)
+{
+    struct temp_log *temp = *state;
+    open_replica(temp);
+    struct walrus_topic *topic = filled_topic(temp, "t", BLOCK_ENTRIES);
+    OK(walrus_topic_trim(topic, BLOCK_ENTRIES, &failure));
+    janitor_pause(&temp->log->janitor, true);
+    append_keyed(topic, ENTRY_BYTES, 1);
+    assert_int_equal(count_ranges_of_point(temp), 1);
+    walrus_topic_close(topic);
+    temp_log_close(temp);
+}
+
+/* The point that the log was restored from names the block, and nothing holds it before the next point. */
+static void a_replica_frees_no_aged_block_before_its_first_point(void **state)
+{
+    struct temp_log *temp = *state;
+    open_replica(temp);
+    struct walrus_topic *topic = topic_with(temp, "t", (struct walrus_retention){WALRUS_RETAIN_AGE, HOUR_MS});
+    OK(walrus_topic_trim(topic, info_of(topic).next_sequence, &failure));
+    walrus_topic_close(topic);
+    temp_log_close(temp);
+
+    open_replica(temp);
+    janitor_pause(&temp->log->janitor, true);
+    look_after_hours(temp, 2);
+    assert_int_equal(log_info_of(temp).block_count, 2);
+    (void)count_ranges_of_point(temp);
+    look_after_hours(temp, 2);
+    assert_int_equal(log_info_of(temp).block_count, 1);
+    temp_log_close(temp);
+}
+
 static void a_replica_lists_deleted_topics_over_the_limit(void **state)
 {
     struct temp_log *temp = *state;
@@ -186,9 +234,14 @@ static void only_a_replica_writes_to_a_cluster_directory(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        LOG_TEST(a_stamp_supplies_time_ids_and_owner),          LOG_TEST(a_failed_creation_uses_no_id),
-        LOG_TEST(a_replica_frees_only_what_it_is_told_to),      LOG_TEST(a_replica_reports_quotas_but_refuses_nothing),
-        LOG_TEST(only_a_replica_writes_to_a_cluster_directory), LOG_TEST(a_replica_lists_deleted_topics_over_the_limit),
+        LOG_TEST(a_stamp_supplies_time_ids_and_owner),
+        LOG_TEST(a_failed_creation_uses_no_id),
+        LOG_TEST(a_replica_frees_only_what_it_is_told_to),
+        LOG_TEST(a_replica_reports_quotas_but_refuses_nothing),
+        LOG_TEST(only_a_replica_writes_to_a_cluster_directory),
+        LOG_TEST(a_replica_lists_deleted_topics_over_the_limit),
+        LOG_TEST(a_point_names_no_block_that_is_wholly_trimmed),
+        LOG_TEST(a_replica_frees_no_aged_block_before_its_first_point),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
