@@ -20,7 +20,7 @@ extern "C" {
 enum walrus_compression {
     WALRUS_COMPRESSION_UNSET = 0, /* the log has no stored setting, which means off */
     WALRUS_COMPRESSION_ON,
-    WALRUS_COMPRESSION_OFF,
+    WALRUS_COMPRESSION_OFF
 };
 
 /*
