@@ -37,9 +37,16 @@ REPEATED_SHARE = 1 / 3
 # Of the tests of these suites, ASan runs this share. The release build runs the others, in less than half the time.
 ASAN_SHARES = {"cluster": 1 / 6, "asan": 1 / 4, "tools": 1 / 4, "fault": 1 / 3, "unit+on-fd": 1 / 3,
                "unit+on-memory": 1 / 3}
-# The release build's own scenarios with shards or a recovery take turns. The simulation covers both in every run.
-SCENARIO_SHARE = 1 / 2
-SCENARIO = re.compile(r"^(?:cluster )?(shards) |^cluster (recovery) ")
+# In the release build, the tests whose names match take turns. The first pattern that matches gives the share.
+TURNS = {
+    # The simulation and the unit tests cover shards and recoveries in every run.
+    r"^(cluster )?shards ": 1 / 3,
+    r"^cluster recovery": 1 / 3,
+    # These repeat a test in another set-up.
+    r"( remotely|, (remote|cluster)| on a cluster| (on|with) shards)$": 1 / 2,
+    r"^mount memory, ": 1 / 2,
+    r"^tools bench": 1 / 2,
+}
 TWIN = re.compile(r" on (fd-no-uring|mmap)$")
 CONTROL = re.compile(r"^(.*), control, ")
 VARIANT = re.compile(r" (on (fd|fd-no-uring|mmap|memory)|through io_uring)$")
@@ -66,9 +73,14 @@ def twin_or_control(test):
     return match and match[1]
 
 
-def scenario_subject(test):
-    match = SCENARIO.search(test["name"])
-    return match and match[match.lastindex]
+def turn_pattern(name):
+    return next((pattern for pattern in TURNS if re.search(pattern, name)), None)
+
+
+def out_of_turn(tests, seed):
+    """The names that a sample leaves for a run with another seed."""
+    return {name for family in shuffled_families(tests, lambda test: turn_pattern(test["name"]), seed)
+            for name in family[math.ceil(len(family) * TURNS[turn_pattern(family[0])]):]}
 
 
 def body_under_both_sanitizers(test):
@@ -103,8 +115,6 @@ def left_out(tests, build, seed):
     if build == "release":
         for family in shuffled_families(tests, twin_or_control, seed):
             names.update(family[math.ceil(len(family) * SHARE):])
-        for family in shuffled_families(tests, scenario_subject, seed):
-            names.update(family[math.ceil(len(family) * SCENARIO_SHARE):])
     elif build in ("asan", "tsan"):
         # The variants of one test are dealt out in turn: each still runs, and the test meets both sanitizers.
         for family in shuffled_families(tests, body_under_both_sanitizers, seed):
@@ -132,6 +142,7 @@ def choose(tests, build, seed=None):
             names -= unsanitized(tests, seed)
         elif build == "release":
             names |= unsanitized(tests, seed)
+            names -= out_of_turn([test for test in tests if test["name"] in names], seed)
     return sorted((test for test in tests if test["name"] in names), key=place_in_order)
 
 

@@ -88,11 +88,13 @@ class Sample(unittest.TestCase):
     def names(self, build, seed=None):
         return {test["name"] for test in self.choose.choose(self.tests, build, seed)}
 
-    def test_each_test_of_the_sanitizers_runs_in_some_build(self):
+    def test_each_test_of_the_sanitizers_runs_in_some_build_unless_it_takes_turns(self):
         sanitized = self.names("asan") | self.names("tsan")
         for seed in range(10):
             moved = self.names("release", seed) - self.names("release")
-            self.assertEqual(self.names("asan", seed) | self.names("tsan", seed), sanitized - moved)
+            kept = self.names("asan", seed) | self.names("tsan", seed)
+            self.assertLessEqual(kept, sanitized - moved)
+            self.assertEqual([name for name in sanitized - moved - kept if not self.choose.turn_pattern(name)], [])
 
     def test_each_test_has_its_turn_under_asan(self):
         self.assertEqual(set().union(*(self.names("asan", seed) for seed in range(100))), self.names("asan"))
@@ -107,15 +109,15 @@ class Sample(unittest.TestCase):
     def test_each_family_stays_and_each_member_has_its_turn(self):
         def families(names):
             tests = ({"name": name} for name in names)
-            return {self.choose.twin_or_control(test) or self.choose.scenario_subject(test) or test["name"]
+            return {self.choose.twin_or_control(test) or self.choose.turn_pattern(test["name"]) or test["name"]
                     for test in tests}
 
         everything = self.names("release")
-        samples = [self.names("release", seed) & everything for seed in range(100)]
+        samples = [self.names("release", seed) for seed in range(100)]
         for sample in samples:
-            self.assertLess(sample, everything)
-            self.assertEqual(families(sample), families(everything))
-        self.assertEqual(set().union(*samples), everything)
+            self.assertLess(sample & everything, everything)
+            self.assertGreaterEqual(families(sample), families(everything))
+        self.assertGreaterEqual(set().union(*samples), everything)
 
 
 BUILD = pathlib.Path(sys.argv.pop(1))
