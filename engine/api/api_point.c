@@ -239,8 +239,10 @@ static enum walrus_code capture_point(struct walrus_log *log, struct walrus_poin
     cursors_save_finished(log);
     for (int attempt = 0; code == WALRUS_OK && attempt < CAPTURE_ATTEMPTS; attempt++) {
         struct walrus_point *made = calloc(1, sizeof(*made));
+        if (!made)
+            return error_system(error, -ENOMEM, "capture a point");
         uint64_t before = catalog_state(log);
-        code = made ? capture_once(log, made, error) : error_system(error, -ENOMEM, "capture a point");
+        code = capture_once(log, made, error);
         if (code == WALRUS_OK && catalog_state(log) == before) {
             *point = made;
             if (log->is_replica && log->read_only_errno == 0 && !atomic_exchange(&log->has_had_point, true))

@@ -141,8 +141,8 @@ static void unknown_versions_and_features_are_refused(void **state)
     } cases[] = {
         {8, 2, FILE_HEADER_VERSION},                                                                 /* version */
         {9, 1, FILE_HEADER_VERSION},     {8, 0, FILE_HEADER_VERSION}, {10, 72, FILE_HEADER_VERSION}, /* header bytes */
-        {16, 15, FILE_HEADER_OK},                                    /* incompatible features: those that are known */
-        {16, 32, FILE_HEADER_VERSION},                               /* and one that is not */
+        {16, 63, FILE_HEADER_OK},                                    /* incompatible features: those that are known */
+        {16, 64, FILE_HEADER_VERSION},                               /* and one that is not */
         {19, 0x80, FILE_HEADER_VERSION}, {12, 0xff, FILE_HEADER_OK}, /* compatible ones, reserved bytes */
         {15, 0xff, FILE_HEADER_OK},      {20, 1, FILE_HEADER_OK},     {48, 1, FILE_HEADER_OK},
         {59, 1, FILE_HEADER_OK},
