@@ -34,7 +34,8 @@ NOT_QUICK_TESTS = {"mount waiting", "mount writers", "tools locked", "tools rand
 SHARE = 1 / 4
 # Of the tests that both sanitizers would run in the same form, TSan repeats this share.
 REPEATED_SHARE = 1 / 3
-# Of the tests of these suites, ASan runs this share. The release build runs the others, in less than half the time.
+# Of the tests of these suites, ASan runs this share. The release build, which is twice as fast, runs the others
+# unless they take turns.
 ASAN_SHARES = {"cluster": 1 / 6, "asan": 1 / 4, "tools": 1 / 4, "fault": 1 / 3, "unit+on-fd": 1 / 3,
                "unit+on-memory": 1 / 3}
 # In the release build, the tests whose names match take turns. The first pattern that matches gives the share.

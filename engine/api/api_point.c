@@ -79,16 +79,18 @@ static void add_blocks_locked(struct capture *capture, struct walrus_topic *topi
     while (!topic->writer.tail && count > 0 &&
            topic->blocks.items[count - 1]->first_sequence >= topic->writer.next_sequence)
         count--;
-    /* An open frees the blocks before the head, so a log that is restored from the point could not keep them. */
-    size_t first = 0;
-    while (first + 1 < count && topic->blocks.items[first + 1]->first_sequence <= topic->first.sequence)
-        first++;
-    for (size_t i = first; i < count; i++) {
+    for (size_t i = 0; i < count; i++) {
         struct block *block = topic->blocks.items[i];
         bool last = i + 1 == count;
         uint64_t end = last && topic->writer.tail ? topic->writer.tail_place : atomic_load(&block->end_place);
         atomic_fetch_add(&block->references, 1);
         capture->point->held[capture->point->held_count++] = (struct held_block){topic, block};
+        /*
+         * An open frees the blocks before the head, so a log that is restored from the point could not keep them. They
+         * are held all the same, because a replica's stored point may name them.
+         */
+        if (!last && topic->blocks.items[i + 1]->first_sequence <= topic->first.sequence)
+            continue;
         capture->manifest.ranges[capture->manifest.range_count++] = (struct manifest_range){
             .segment = block->segment->id,
             .offset = block->segment_offset,

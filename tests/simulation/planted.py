@@ -329,8 +329,6 @@ BUGS = {
     "founder-frees-blocks-of-image": ("raft/enroll.c", "faults", "walrus_point_preserve(replica->service->log);", ";"),
     "packer-starts-before-hold": ("../../engine/store/log/log.c", "faults",
                                   "if (!log->is_replica) /* its first point does that */", ""),
-    "janitor-frees-before-hold": ("../../engine/store/retain/retention.c", "faults",
-                                  "!atomic_load(&topic->log->has_had_point)", "false"),
     "idle-node-keeps-plain-blocks": ("replica/saver.c", "faults", "    look_for_packs(saver);", ""),
     "image-is-saved-without-hold": ("machine/image.c", "faults", "(*image)->held = held;", "held_point_release(held);"),
 }

@@ -36,7 +36,8 @@ const struct walrus_stamp *walrus_stamp_use(const struct walrus_stamp *stamp);
  * sync, whatever the policy and flags say: the replicated log provides durability, and walrus_sync() still syncs.
  *
  * A compressed replica packs in the background only after its first walrus_point_create(). So the caller can hold the
- * blocks of the point that it has restored before packing frees any of them.
+ * blocks of the point that it has restored before packing frees any of them. Until then, a topic without new entries
+ * also keeps the trimmed blocks that the open has found.
  *
  * The mode is not stored. If the log's directory has a file named "replica", walrus_open() opens it only for reading.
  */

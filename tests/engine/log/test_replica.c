@@ -163,9 +163,16 @@ static void a_replica_frees_no_aged_block_before_its_first_point(void **state)
     janitor_pause(&temp->log->janitor, true);
     look_after_hours(temp, 2);
     assert_int_equal(log_info_of(temp).block_count, 2);
-    (void)count_ranges_of_point(temp);
+    struct walrus_point *point = NULL;
+    OK(walrus_point_create(temp->log, &point, &failure));
     look_after_hours(temp, 2);
     assert_int_equal(log_info_of(temp).block_count, 1);
+    janitor_pause(&temp->log->janitor, false);
+    janitor_clear(&temp->log->janitor);
+    const uint64_t freed_blocks = log_info_of(temp).freed_blocks;
+    walrus_point_release(point);
+    janitor_clear(&temp->log->janitor);
+    assert_int_equal(log_info_of(temp).freed_blocks, freed_blocks + 1);
     temp_log_close(temp);
 }
 
