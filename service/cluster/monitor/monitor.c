@@ -21,6 +21,23 @@
 
 /* ---- a peer's answer ---- */
 
+/*
+ * Whether a majority of a leader's voters has been in no later term since this node joined. A later leader needs the
+ * vote of one of them, so no such leader can have added this node.
+ */
+static bool is_confirmed_locked(struct replica *replica, const struct report *leader, const struct roster *roster)
+{
+    unsigned confirming = 0;
+    for (unsigned i = 0; i < roster->count; i++) {
+        const struct roster_member *member = &roster->members[i];
+        const struct report *report = replica_report_locked(replica, member->id);
+        const bool confirms = report->is_after_join && !report->in_doubt && report->term <= leader->term;
+        if (member->is_voter && (member->id == leader->id || confirms))
+            confirming++;
+    }
+    return 2 * confirming > roster_voters(roster);
+}
+
 /* Only a leader's committed roster shows that this node has no place any more. */
 static void check_membership(struct replica *replica, const struct report *report, const struct roster *roster)
 {
@@ -36,6 +53,9 @@ static void check_membership(struct replica *replica, const struct report *repor
                                           roster->index > replica->view.members_index);
     bool counts = replica->identity.joined && report->is_leader && report->is_settled && is_current &&
                   roster->count > 0 && roster->index >= replica->identity.roster.index;
+    /* A node in doubt may know neither the term nor the index of its join, so a deposed leader would pass. */
+    if (self == NULL && replica_in_doubt(replica) && !is_confirmed_locked(replica, report, roster))
+        counts = false;
     if (replica_in_doubt(replica) && roster->index > replica->identity.roster.index)
         replica->identity.roster = *roster;
     pthread_mutex_unlock(&replica->mutex);
@@ -126,6 +146,7 @@ static bool keep_report(struct monitor *monitor, unsigned slot, const struct rep
     if (is_same_peer && report != NULL) {
         *kept = *report;
         kept->id = peer->probe.id;
+        kept->is_after_join = peer->had_joined;
         kept->asked_at = peer->asked_at;
         kept->clock_ns = (int64_t)(report->wall_ns - (uint64_t)now.monotonic_ns);
         kept->our_free_bytes = replica->space.free_bytes;

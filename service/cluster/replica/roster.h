@@ -59,7 +59,8 @@ struct report {
     uint64_t room_bytes;
     struct digest digests[DIGESTS_KEPT];
     uint64_t copied_index; /* see struct identity; 0 before level 4 */
-    /* The monitor adds these three. */
+    /* The monitor adds these four. */
+    bool is_after_join; /* this node had joined when it asked */
     struct clock_pair asked_at;
     int64_t clock_ns;        /* its wall clock, less our monotonic clock */
     uint64_t our_free_bytes; /* when the answer came */

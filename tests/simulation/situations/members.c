@@ -102,6 +102,19 @@ static struct report report_of_peer(struct replica *replica)
     return report;
 }
 
+/* Whether most voters are known not to have left this leader's term since the node joined. */
+static bool has_kept_voters(struct replica *replica, const struct report *leader, const struct roster *roster)
+{
+    int lead = 0;
+    for (unsigned i = 0; i < roster->count; i++) {
+        const struct report *voter = situation_report(replica, roster->members[i].id);
+        const bool may_know_more = !voter->is_after_join || voter->in_doubt || voter->term > leader->term;
+        if (roster->members[i].is_voter)
+            lead += voter->id != leader->id && may_know_more ? -1 : 1;
+    }
+    return lead > 0;
+}
+
 static void judge_removal(void)
 {
     struct replica *replica = situation_replica();
@@ -124,9 +137,10 @@ static void judge_removal(void)
         report.term >= SITUATION_TERM ||
         (replica->view.role == ROLE_CANDIDATE && !replica_in_doubt(replica) && roster.index > SITUATION_INDEX);
     const bool counts = report.answers && report.generation.id == 0 && had_joined;
+    const bool is_certain = !replica_in_doubt(replica) || has_kept_voters(replica, &report, &roster);
     take_report(replica, &report, &roster, had_joined);
     RULE(situation_has_left() == (counts && !is_listed && report.is_leader && report.is_settled && is_current &&
-                                  roster.index >= SITUATION_INDEX),
+                                  is_certain && roster.index >= SITUATION_INDEX),
          "a node leaves on the committed roster of a current leader, and on no other");
     RULE(replica->identity.roster.index ==
              SITUATION_INDEX + (counts && replica_in_doubt(replica) && roster.index > SITUATION_INDEX),

@@ -57,6 +57,7 @@ static void add_member(struct replica *replica, uint64_t id)
     *report = (struct report){.id = id, .level = LEVEL_NEWEST, .is_settled = true, .is_sound = true};
     report->is_asked = !seldom();
     report->answers = report->is_asked && !seldom();
+    report->is_after_join = report->answers;
     report->in_doubt = seldom();
     report->term = around(SITUATION_TERM + 1);
     report->last_term = sim_percent(70) ? SITUATION_TERM : around(SITUATION_TERM);
