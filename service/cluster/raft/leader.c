@@ -106,6 +106,23 @@ static void on_proposed(struct raft_apply *request, int status, void *result)
     free(request);
 }
 
+/*
+ * Guard: libraft takes a follower for unreachable after one tick without an answer, even if it has sent it nothing.
+ * Until that follower acknowledges a new entry, it gets entries only when a heartbeat is due. So one is due for the
+ * first entry after a pause.
+ */
+static int apply_at_once(struct raft_node *node, struct raft_apply *request, const struct raft_buffer *buffer)
+{
+    const unsigned heartbeat_ms = node->raft.heartbeat_timeout;
+    const uint64_t now_ms = monotonic_ms();
+    if (now_ms >= node->leadership.proposed_ms + heartbeat_ms / 2)
+        node->raft.heartbeat_timeout = 0;
+    node->leadership.proposed_ms = now_ms;
+    int status = raft_apply(&node->raft, request, buffer, 1, on_proposed);
+    node->raft.heartbeat_timeout = heartbeat_ms;
+    return status;
+}
+
 static void propose(struct raft_node *node, const struct buffer *chunk)
 {
     /* An entry that no node can decode would stop them all. */
@@ -120,7 +137,7 @@ static void propose(struct raft_node *node, const struct buffer *chunk)
     if (request != NULL && buffer.base != NULL) {
         memcpy(buffer.base, chunk->bytes, chunk->length);
         chunk_stamp(buffer.base, node->raft.id, stamp_ns);
-        status = raft_apply(&node->raft, request, &buffer, 1, on_proposed);
+        status = apply_at_once(node, request, &buffer);
     }
     if (status == 0)
         return;

@@ -73,6 +73,7 @@ struct leadership {
     uint64_t term; /* 0 in LEADER_NONE */
     uint64_t since_ms;
     uint64_t settle_at_ms;   /* when to try an entry of this term next */
+    uint64_t proposed_ms;    /* of the last chunk */
     uint64_t announce_at_ms; /* when followers must hear of the commit of `announce_index`; 0: they need not */
     uint64_t announce_index;
     uint64_t forgetful; /* a follower that lacks entries which it has acknowledged */
