@@ -21,6 +21,8 @@ SOUND_PROGRAM = "simulate-without-bugs"
 BUGS = {
     "rollback-goes-unnoticed": ("monitor/monitor.c", "rollback", "    check_epoch(replica, report);", ""),
     "any-roster-removes": ("monitor/monitor.c", "members", "report->is_leader && report->is_settled &&", ""),
+    "deposed-leader-removes": ("monitor/monitor.c", "situations", "!is_confirmed_locked(replica, report, roster)",
+                               "!is_confirmed_locked(replica, report, roster) && false"),
     "old-roster-stays": ("monitor/monitor.c", "replaced-peers",
                          "    begin_inquiry(monitor, clocks_ms(now), actions);", ""),
     "stall-goes-unnoticed": ("monitor/stalls.c", "stalled-disks", "mark != 0 && mark == stalls->marks[kind]", "false"),
