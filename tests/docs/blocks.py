@@ -6,17 +6,18 @@ NEEDS = ("other machines", "systemd", "Docker", "root and Debian 12", "an instal
          "the crate's files")
 MARK = re.compile(rf"# Needs (?:{'|'.join(NEEDS)})\b.*\n")
 
-# `text` lacks the mark. `runs` is true for a shell example without one.
-Block = collections.namedtuple("Block", "heading language text runs")
+# `text` lacks the mark. `runs` is true for a shell example without one. `varies` has the patterns of a transcript.
+Block = collections.namedtuple("Block", "heading language text runs varies")
 
 
 def blocks_of(page):
     heading = None
-    pattern = r"^#+ ([^\n]+)$|^( *)```([^\n]*)\n(.*?)^ *```$"
-    for title, indent, language, text in re.findall(pattern, page, re.M | re.S):
+    pattern = r"^#+ ([^\n]+)$|^((?: *<!-- varies: [^\n]* -->\n)*)( *)```([^\n]*)\n(.*?)^ *```$"
+    for title, comments, indent, language, text in re.findall(pattern, page, re.M | re.S):
         if title:
             heading = title
             continue
         text = re.sub(rf"^{indent}", "", text, flags=re.M)
         mark = MARK.match(text)
-        yield Block(heading, language, text[mark.end():] if mark else text, language == "sh" and not mark)
+        varies = tuple(re.findall(r"<!-- varies: (.*) -->", comments))
+        yield Block(heading, language, text[mark.end():] if mark else text, language == "sh" and not mark, varies)

@@ -1,4 +1,4 @@
-# The pages whose examples run, and how many lines of each at least say what they print.
+# The pages whose examples run, and how many commands of each at least say or show what they print.
 example_pages = {
   'README': 7,
   'docs/backup': 2,
@@ -31,6 +31,7 @@ foreach name, cat : {'busybox': 'busybox', 'uutils': '/usr/lib/cargo/bin/coreuti
   test('mount first example, cat of ' + name, python, args: [files('pages.py', '../../README.md'), '3', '--first', '--cat', cat],
     env: page_environment, depends: [walrusfs, walrus_tool], suite: 'long', timeout: 300)
 endforeach
+test('transcripts of the pages', python, args: files('test_transcripts.py'), suite: 'structure')
 test('quickstart without apt', bash, args: files('without_apt.sh'), suite: 'structure')
 test('mount quickstart', bash, args: files('quickstart.sh'), env: fs_environment, depends: [walrusfs, walrus_tool], suite: 'long')
 test('mount demo', bash, args: ['-c', 'mkdir -p "$1" && ln -sf "$WALRUSFS" "$WALRUS" "$1" && PATH=$1:$PATH exec python3 "$2" --check', 'demo',

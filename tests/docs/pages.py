@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """Runs the shell examples of a page, each in an empty directory, and compares what a line says that it prints.
 
-At least COUNT lines must say what they print. WALRUS, WALRUSFS and WALRUS_CLI are the programs. The page gets a
+The page's transcripts run as one more example. At least COUNT commands must say or show what they print.
+WALRUS, WALRUSFS and WALRUS_CLI are the programs. The page gets a
 network namespace of its own, so its examples can use fixed ports. Without one, or with --no-servers, the examples that
 open a port are left out, and so are those that need a missing program. The others still run. If they pass, the exit
 code is then 77, as it is without /dev/fuse.
@@ -23,6 +24,7 @@ import tempfile
 import time
 
 sys.dont_write_bytecode = True
+import transcripts
 from blocks import blocks_of
 
 CLONE_NEWNET, SIOCSIFFLAGS, IFF_UP = 0x40000000, 0x8914, 1
@@ -96,7 +98,7 @@ def clean_up(folder):
         subprocess.run(["fusermount3", "-u", "-z", "-q", place])
 
 
-def run(name, block, programs):
+def run(name, script, programs, judge=lambda output: []):
     with tempfile.TemporaryDirectory() as folder:
         bin_dir, work = pathlib.Path(folder, "bin"), pathlib.Path(folder, "work")
         bin_dir.mkdir()
@@ -104,13 +106,15 @@ def run(name, block, programs):
         for program, path in programs.items():
             (bin_dir / program).symlink_to(path)
         environment = {key: value for key, value in os.environ.items() if not re.match(r"WALRUS|.*_PROXY$", key.upper())}
-        environment.update(PATH=f"{bin_dir}:{environment['PATH']}", TMPDIR=folder, LC_ALL="C")
+        environment.update(PATH=f"{bin_dir}:{environment['PATH']}", TMPDIR=folder, LC_ALL="C", TZ="UTC")
         environment["WALRUS_COMPRESS_DELAY"] = "1d"  # the packer must not begin only in a slow run
         output = pathlib.Path(folder, "output")  # a pipe would stay open in a daemon that is left
         try:
             with output.open("w") as file:
-                code = subprocess.run(["bash", "-c", script_of(block)], cwd=work, env=environment, timeout=150,
+                code = subprocess.run(["bash", "-c", script], cwd=work, env=environment, timeout=150,
                                       stdin=subprocess.DEVNULL, stdout=file, stderr=file).returncode
+            if wrong := judge(output.read_text(errors="replace")):
+                return [f"{name}: {text}" for text in wrong]
             if code != 0:
                 return [f"{name}: ended with {code}: {output.read_text(errors='replace')[-2000:]}"]
             found = [f"{name}: {program} does not end" for program in wait_for_daemons(folder).values()]
@@ -135,7 +139,9 @@ def main():
     arguments = parse_arguments()
     variables = {"walrus": "WALRUS", "walrusfs": "WALRUSFS", "walrus-cli": "WALRUS_CLI"}
     programs = {name: os.path.abspath(os.environ[key]) for name, key in variables.items() if key in os.environ}
-    examples = [block for block in blocks_of(arguments.page.read_text()) if block.runs][:1 if arguments.first else None]
+    blocks = list(blocks_of(arguments.page.read_text()))
+    examples = [block for block in blocks if block.runs][:1 if arguments.first else None]
+    steps = transcripts.steps_of(block for block in blocks if block.language == "console" and not arguments.first)
     if not os.access("/dev/fuse", os.W_OK):
         print("skipped: no /dev/fuse", file=sys.stderr)
         return 77
@@ -151,9 +157,14 @@ def main():
         if lacking := needs_of(block.text, servers):
             left_out.append(f"{name} needs {' and '.join(lacking)}")
         else:
-            found += run(name, block.text, programs)
-    if (count := sum(block.text.count("# prints ") for block in examples)) < arguments.count:
-        found.append(f"only {count} lines say what they print")
+            found += run(name, script_of(block.text), programs)
+    if lacking := needs_of(transcripts.script_of(steps), servers):
+        left_out.append(f"the transcripts need {' and '.join(lacking)}")
+    elif steps:
+        found += run("transcript", transcripts.script_of(steps), programs, lambda output: transcripts.differences(steps, output))
+    count = sum(block.text.count("# prints ") for block in examples) + sum(bool(step.shown) for step in steps)
+    if count < arguments.count:
+        found.append(f"only {count} commands say what they print")
     if left_out and not found:
         print(f"skipped: {'; '.join(left_out)}", file=sys.stderr)
         return 77

@@ -28,18 +28,18 @@ def faults(text, tested):
     for block in blocks_of(text):
         if block.runs and block.text.startswith('# Needs'):
             yield f'{block.heading}: an example can need only {", ".join(NEEDS)}'
-        elif block.runs and not tested:
+        elif (block.runs or block.language == 'console') and not tested:
             yield f'{block.heading}: nothing runs this example; add the page to tests/docs/meson.build'
-        elif block.language not in ('sh', *OTHER_LANGUAGES):
-            yield f'{block.heading}: a block must name its language: sh, {", ".join(OTHER_LANGUAGES)}'
+        elif block.language not in ('sh', 'console', *OTHER_LANGUAGES):
+            yield f'{block.heading}: a block must name its language: sh, console, {", ".join(OTHER_LANGUAGES)}'
         elif block.language == 'text' and COMMAND.search(block.text):
-            yield f'{block.heading}: commands belong in a block of the language sh'
+            yield f'{block.heading}: commands belong in a block of the language sh or console'
 
 
 def self_test():
     plants = (('```\nls\n```', True), ('```bash\nls\n```', True), ('```sh\nls\n```', False),
               ('1. A step:\n   ```sh\n   ls\n   ```', False), ('```sh\n# Needs luck.\nls\n```', True),
-              ('```text\n$ ls\n```', True), ('```text\nwalrus stat\n```', True))
+              ('```console\n$ ls\n```', False), ('```text\n$ ls\n```', True), ('```text\nwalrus stat\n```', True))
     found = [f'{text!r} was not noticed' for text, tested in plants if not any(faults(text, tested))]
     return found + list(faults('```sh\n# Needs systemd.\nls\n```', False))
 
