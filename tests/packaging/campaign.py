@@ -1,10 +1,10 @@
 #!/usr/bin/python3
-"""Builds and installs walrus on a stock Debian 12, and runs the commands of running.md and cluster.md there.
-On new machines, it then upgrades the packages of 0.2.2 while they are in use.
+"""Builds and installs walrus on a stock Debian 12, and runs the commands of installing.md, running.md and
+cluster.md there. On new machines, it then upgrades the packages of 0.2.2 while they are in use.
 
 It needs root, debootstrap, systemd-container and a Debian mirror. The commands are read from the pages, and a section
-whose commands no step has run fails the campaign. The trees stay in the cache directory with their ccache, so a second
-run downloads nothing. Delete that directory to try the installation of the build's packages again.
+of the last two whose commands no step has run fails the campaign. The trees stay in the cache directory with their
+ccache, so a second run downloads nothing. Delete that directory to try the installation of the build's packages again.
 """
 import argparse
 import contextlib
@@ -18,8 +18,8 @@ import sys
 import tempfile
 
 from machines import Failure, bootstrap, copy_tree, in_chroot, kept_tree, run, start_machines, wait_for
-from steps import (CLUSTER, REMOTE, RUNNING, TOP, Page, daemon_pid, edit_unit, expect, for_node, main_pid, on_all,
-                   share_cluster_key, start_node_units, step)
+from steps import (CLUSTER, INSTALLING, REMOTE, RUNNING, TOP, Page, daemon_pid, edit_unit, expect, for_node, main_pid,
+                   on_all, share_cluster_key, start_node_units, step)
 from upgrade import build_released, try_upgrade
 
 SOURCES = "/root/walrus"
@@ -54,13 +54,13 @@ def build(cache, name, commands):
 
 
 def build_packages(cache):
-    commands = RUNNING.blocks("Installing")[0].splitlines()[:-1]
+    commands = INSTALLING.blocks("As Debian packages")[0].splitlines()[:-1]
     return build(cache, "packages", ["tools/install-packages raft-source", *commands]) / "root"
 
 
 def install_from_source(cache):
     tree = build(cache, "source", ["find /usr/local ! -type d -delete; rm -rf /etc/walrus",
-                                   *RUNNING.blocks("Installing")[1].splitlines()])
+                                   *INSTALLING.blocks("From source")[0].splitlines()])
     in_chroot(tree, "walrus --version; walrusfs --version; ldconfig -p | grep libwalrus.so.0; test -d /etc/walrus; "
                     "ls /sbin/mount.walrusfs /usr/local/lib/systemd/system/walrus-node@.service "
                     "/usr/local/share/man/man1/walrus.1; grep -q crc32_ieee /usr/local/bin/walrusfs")
@@ -77,7 +77,7 @@ def prepare_machine_tree(cache, packages, released):
     shutil.rmtree(tree / "root/released", ignore_errors=True)
     shutil.copytree(released, tree / "root/released")
     (tree / "etc/apt/apt.conf.d/90yes").write_text('APT::Get::Assume-Yes "true";\n')
-    install = RUNNING.blocks("Installing")[0].splitlines()[-1]
+    install = INSTALLING.blocks("As Debian packages")[0].splitlines()[-1]
     commands = (install, install.replace("../", "../released/"),
                 "apt-get install python3-minimal libpython3-stdlib plocate")
     download = " && ".join(f"{command} --download-only" for command in commands)
@@ -86,7 +86,7 @@ def prepare_machine_tree(cache, packages, released):
 
 
 def install(machine):
-    machine.sh(f"cd {SOURCES}; {RUNNING.blocks('Installing')[0].splitlines()[-1]}")
+    machine.sh(f"cd {SOURCES}; {INSTALLING.blocks('As Debian packages')[0].splitlines()[-1]}")
 
 
 def try_examples(machine):
@@ -282,7 +282,7 @@ def try_purge(machine):
 
 
 def try_pages(machines):
-    step("running.md: installing")
+    step("installing.md: the packages")
     on_all(machines, install)
     for part in (try_examples, try_unit, try_fstab):
         part(machines[0])

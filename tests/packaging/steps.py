@@ -34,7 +34,8 @@ class Page:
         return command
 
 
-RUNNING, CLUSTER, REMOTE = Page("running.md"), Page("cluster.md"), Page("remote.md")
+INSTALLING, RUNNING = Page("installing.md"), Page("running.md")
+CLUSTER, REMOTE = Page("cluster.md"), Page("remote.md")
 
 
 def step(text):
