@@ -12,8 +12,8 @@ BITS = {"r": 4, "w": 2, "x": 1}
 # Every difference that the test accepts. The code that accepts one names it through Pair.accept().
 DIFFERENCES = {
     "one shard": "shards.md: a batch across shards fails with EXDEV, and so does `topic restore --as`",
-    "late letter": "consuming.md: a dead letter or a redriven job for another shard arrives after the call returns",
-    "waiting letter": "consuming.md: a dead letter waits while its target is too open, and the job stays acknowledged",
+    "late letter": "jobs.md: a dead letter or a redriven job for another shard arrives after the call returns",
+    "waiting letter": "jobs.md: a dead letter waits while its target is too open, and the job stays acknowledged",
     "open file": "cluster.md: a file that is already open sees a write once its node has applied it",
     "late directory": "remote.md: in .work, an open topic that grows becomes a directory a moment later",
     "own partitions": "credentials.md: a credential that may not write partition 0 owns the partitions that it adds",
@@ -27,8 +27,8 @@ DIFFERENCES = {
     "jobs go back": "remote.md: a single server gives held jobs back when it restarts",
     "repeated entries": "consuming.md: a crash can repeat at-least-once reads, and plain reads past an unfinished job",
     "opened cursor": "consuming.md: after a restart, a cursor can show the first unfinished job again",
-    "backoff": "consuming.md: a backoff delays every redelivery, also that after a crash",
-    "unstored count": "consuming.md: a crash or a backup can lose the delivery counts of a group without queue rules",
+    "backoff": "jobs.md: a backoff delays every redelivery, also that after a crash",
+    "unstored count": "jobs.md: a crash or a backup can lose the delivery counts of a group without queue rules",
     "files close": "cluster.md: the restart of a node closes its open files",
 }
 
