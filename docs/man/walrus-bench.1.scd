@@ -12,6 +12,10 @@ walrus-bench - measure walrus against plain files and other logs
 *walrus*(1) describes the common options, the exit codes and the environment. The benchmarks are a separate program,
 _libexec/walrus/walrus-bench_, which *walrus* runs. Each works in a temporary directory and removes it afterwards.
 
+The daemons that a benchmark starts do not compress, so that results stay comparable between versions. Set
+*WALRUS_COMPRESS=on* to measure them with their default. *bench space* and the sustained rows of *bench mount* choose
+for themselves.
+
 @command bench writes@
 @command bench reads@
 @command bench batch@

@@ -31,6 +31,7 @@ bench_sources = files(
   'mounts/cluster_mount.c',
   'mounts/cmd_bench_mount.c',
   'mounts/mount_rows.c',
+  'mounts/writers.c',
   'reference/cmd_bench_reference.c',
   'reference/reference_csv.c',
   'reference/reference_work.c',

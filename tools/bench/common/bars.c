@@ -70,37 +70,49 @@ static bool is_shown(const struct bar *bar)
     return bar->label == NULL || bar->label[0] != '\0';
 }
 
-static bool share_scale(const struct bar *one, const struct bar *other)
+static bool share_group(const struct bar *one, const struct bar *other)
 {
     return is_shown(other) && strcmp(one->group, other->group) == 0 && strcmp(one->unit, other->unit) == 0;
 }
 
-static bool begins_scale(const struct bars *bars, size_t index)
+static bool begins_group(const struct bars *bars, size_t index)
 {
     for (size_t i = 0; i < index; i++) {
-        if (share_scale(&bars->list[index], &bars->list[i]))
+        if (share_group(&bars->list[index], &bars->list[i]))
             return false;
     }
     return is_shown(&bars->list[index]);
 }
 
-/* Writes the heading and the bars that share a scale with `first`, from `line` down. Returns the next free line. */
-static double write_scale(FILE *script, const struct bars *bars, const struct bar *first, double line)
+/* All bars of a unit have one scale, because a reader compares their lengths across groups too. */
+static double longest_of(const struct bars *bars, const char *unit)
+{
+    double longest = 0;
+
+    for (size_t i = 0; i < bars->count; i++) {
+        const struct bar *bar = &bars->list[i];
+
+        if (is_shown(bar) && strcmp(bar->unit, unit) == 0 && bar->value > longest)
+            longest = bar->value;
+    }
+    return longest;
+}
+
+/* Writes the heading and the bars that share a group with `first`, from `line` down. Returns the next free line. */
+static double write_group(FILE *script, const struct bars *bars, const struct bar *first, double line)
 {
     const struct bar *end = bars->list + bars->count;
-    double longest = 0;
+    double longest = longest_of(bars, first->unit);
 
     if (first->heading != NULL)
         fprintf(script, "set label '%s'", first->heading);
     else
         fprintf(script, "set label '%s (%s)'", first->group, first->unit);
     fprintf(script, " at screen 0.02, first %.1f font 'sans:Bold'\n", line++);
-    for (const struct bar *bar = first; bar < end; bar++)
-        longest = share_scale(first, bar) && bar->value > longest ? bar->value : longest;
     for (const struct bar *bar = first; bar < end; bar++) {
         char text[NUMBER_TEXT_MAX];
 
-        if (!share_scale(first, bar))
+        if (!share_group(first, bar))
             continue;
         fprintf(script, "set label '%s' at -0.015,%.1f right noenhanced\n", bar->label != NULL ? bar->label : bar->name,
                 line);
@@ -118,7 +130,7 @@ int bars_draw(const struct cli *cli, const char *path, const char *title, const 
     double line = 0.5;
 
     for (size_t i = 0; i < bars->count; i++)
-        lines += is_shown(&bars->list[i]) + (begins_scale(bars, i) ? 1 + GROUP_GAP : 0);
+        lines += is_shown(&bars->list[i]) + (begins_group(bars, i) ? 1 + GROUP_GAP : 0);
     if (path == NULL || lines == 0)
         return CLI_OK;
     unsigned height = TITLE_HEIGHT + (unsigned)(lines * LINE_HEIGHT);
@@ -126,8 +138,8 @@ int bars_draw(const struct cli *cli, const char *path, const char *title, const 
     if (script == NULL)
         return CLI_UNAVAILABLE;
     for (size_t i = 0; i < bars->count; i++) {
-        if (begins_scale(bars, i))
-            line = write_scale(script, bars, &bars->list[i], line);
+        if (begins_group(bars, i))
+            line = write_group(script, bars, &bars->list[i], line);
     }
     fprintf(
         script,

@@ -1,6 +1,6 @@
 /*
- * bars.h - figures that a benchmark ends with: a CSV file of them, and a picture, a bar for each. Bars of one group
- * and unit share a linear scale. Not thread-safe.
+ * bars.h - figures that a benchmark ends with: a CSV file of them, and a picture, a bar for each. Bars of one
+ * unit share a linear scale. Not thread-safe.
  */
 #ifndef WALRUS_BENCH_BARS_H
 #define WALRUS_BENCH_BARS_H

@@ -459,7 +459,8 @@ const struct command cmd_bench_peers = {
         "each log must hold as many entries as it acknowledged.\n\n"
         "With --fsync=each, RocksDB syncs and Redis uses appendfsync always. NATS is skipped, because it acknowledges "
         "without a sync. With other policies, RocksDB does not sync, Redis uses appendfsync everysec, and NATS stores "
-        "its stream in files. RocksDB's memory table is large enough that it never flushes.\n\n"
+        "its stream in files. RocksDB's memory table is large enough that it never flushes, except with "
+        "--entries=0, where it has 1 GiB.\n\n"
         "The environment, the CSV file and --json are those of bench writes.",
     .options = bench_peers_options,
     .parse = parse,

@@ -190,7 +190,7 @@ static int start(struct bench *bench, const char *dir)
         return cli_error(bench->cli, CLI_IO, "cannot write %s: %s", dir, strerror(errno));
     snprintf(store, sizeof(store), "%s/store", dir);
     snprintf(log_path, sizeof(log_path), "%s/log", dir);
-    int error = wire_start(argv, log_path, &server);
+    int error = wire_start_daemon(argv, log_path, &server);
     if (error != 0)
         return cli_error(bench->cli, CLI_UNAVAILABLE, "cannot start %s: %s", program, strerror(error));
     port = wait_for_port(dir);

@@ -122,7 +122,7 @@ static int start(struct bench *bench, const char *dir)
     if (mkdir(dir, 0700) != 0)
         return cli_error(bench->cli, CLI_IO, "cannot write %s: %s", dir, strerror(errno));
     snprintf(log_path, sizeof(log_path), "%s/log", dir);
-    int error = wire_start(argv, log_path, &server);
+    int error = wire_start_daemon(argv, log_path, &server);
     if (error != 0)
         return cli_error(bench->cli, CLI_UNAVAILABLE, "cannot start %s: %s", program, strerror(error));
     /* A socket's address has room for 107 bytes, which the path of the directory may exceed. */
@@ -245,6 +245,20 @@ static int prepare_jobs(struct bench *bench)
     return status;
 }
 
+/* Commands are arrays, as every client library sends them. Redis takes longer to parse a line of words. */
+static bool put_xreadgroup(struct bench_load *load)
+{
+    return wire_queuef(load->wire,
+                       "*9\r\n$10\r\nXREADGROUP\r\n$5\r\nGROUP\r\n$7\r\nworkers\r\n$4\r\nw%03u\r\n"
+                       "$5\r\nCOUNT\r\n$1\r\n1\r\n$7\r\nSTREAMS\r\n$7\r\ntopic-0\r\n$1\r\n>\r\n",
+                       load->index);
+}
+
+static bool put_xack(struct wire *wire, const char *id)
+{
+    return wire_queuef(wire, "*4\r\n$4\r\nXACK\r\n$7\r\ntopic-0\r\n$7\r\nworkers\r\n$%zu\r\n%s\r\n", strlen(id), id);
+}
+
 /*
  * A worker sends each XACK together with its next XREADGROUP, so that a job costs Redis one round trip and one sync.
  * The reply with one entry of one field is nested arrays in 13 lines. The eighth is the entry's id.
@@ -254,8 +268,7 @@ static int take_and_acknowledge(struct bench_load *load)
     enum { ID_LINE = 8, REPLY_LINES = 13 };
     struct wire *wire = load->wire;
     bool has_ack = wire->put_used > 0;
-    bool is_queued = wire_queuef(wire, "XREADGROUP GROUP workers w%u COUNT 1 STREAMS topic-0 >\r\n", load->index);
-    const char *line = ask(wire, is_queued);
+    const char *line = ask(wire, put_xreadgroup(load));
 
     if (has_ack && strcmp(line, ":1") != 0)
         return peer_error(load, "Redis", line);
@@ -265,7 +278,7 @@ static int take_and_acknowledge(struct bench_load *load)
         return peer_error(load, "Redis", line);
     for (unsigned number = 2; number <= REPLY_LINES; number++) {
         line = wire_line(wire);
-        if (line == NULL || (number == ID_LINE && !wire_queuef(wire, "XACK topic-0 workers %s\r\n", line)))
+        if (line == NULL || (number == ID_LINE && !put_xack(wire, line)))
             return bench_system_error(load, "cannot take a job from Redis");
     }
     return CLI_OK;

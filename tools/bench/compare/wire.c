@@ -37,7 +37,7 @@ bool wire_find_program(const char *name, char *path, size_t size)
     return found;
 }
 
-int wire_start(char *const argv[], const char *log_path, pid_t *server)
+static int start(char *const argv[], const char *log_path, bool is_daemon, pid_t *server)
 {
     int log_fd = open(log_path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
     pid_t parent = getpid();
@@ -49,7 +49,7 @@ int wire_start(char *const argv[], const char *log_path, pid_t *server)
         int null_fd = open("/dev/null", O_RDONLY | O_CLOEXEC);
 
         prctl(PR_SET_PDEATHSIG, SIGKILL);
-        if (getppid() != parent)
+        if (getppid() != parent || (is_daemon && setsid() < 0))
             _exit(127);
         dup2(null_fd, STDIN_FILENO);
         dup2(log_fd, STDOUT_FILENO);
@@ -60,6 +60,16 @@ int wire_start(char *const argv[], const char *log_path, pid_t *server)
     int error = *server < 0 ? errno : 0;
     close(log_fd);
     return error;
+}
+
+int wire_start(char *const argv[], const char *log_path, pid_t *server)
+{
+    return start(argv, log_path, false, server);
+}
+
+int wire_start_daemon(char *const argv[], const char *log_path, pid_t *server)
+{
+    return start(argv, log_path, true, server);
 }
 
 void wire_stop(pid_t server)

@@ -6,10 +6,8 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <libgen.h>
-#include <pthread.h>
 #include <sched.h>
 #include <signal.h>
-#include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mount.h>
@@ -28,10 +26,13 @@
 #include "tools/bench/common/gnuplot.h"
 #include "tools/bench/mounts/cluster_mount.h"
 #include "tools/bench/mounts/mount_rows.h"
+#include "tools/bench/mounts/writers.h"
 
 #define PATH_BYTES 4352
 #define LINE_BYTES 100u
 #define MOUNT_WAIT_MS 10000
+#define ENTRY_OVERHEAD_BYTES 40u              /* the most that a line's header and padding take */
+#define STORED_BYTES_MAX ((uint64_t)16 << 30) /* by one mount of a sustained row */
 
 struct mount_bench {
     struct cli *cli;
@@ -52,6 +53,7 @@ struct mount_bench {
     char target[PATH_BYTES]; /* the directory that the side writes into */
     const char *lines_path;  /* --lines; NULL: none */
     uint64_t line_count;     /* of that file */
+    uint64_t lines_bytes;
     struct cluster_mount cluster;
     pid_t server;
     int cpu; /* that the server and its caller are pinned to; -1: none */
@@ -64,16 +66,13 @@ struct mount_bench {
     struct bars bars;
 };
 
-static double rate_since(uint64_t begun_ns, uint64_t count)
-{
-    return (double)count * 1e9 / (double)(monotonic_ns() - begun_ns);
-}
-
 /* ---- mounts ---- */
 
 static const char *program_of(const struct mount_bench *bench, const struct mount_side *side)
 {
-    return side->server == SERVER_WALRUS ? bench->walrusfs : side->server == SERVER_BARE ? bench->bare : bench->null;
+    if (side->server == SERVER_WALRUS)
+        return bench->walrusfs;
+    return side->server == SERVER_BARE ? bench->bare : bench->null;
 }
 
 /* In a child. */
@@ -167,70 +166,6 @@ static void stop(struct mount_bench *bench)
 
 /* ---- the work ---- */
 
-struct writer {
-    pthread_t thread;
-    const struct mount_bench *bench;
-    char path[PATH_BYTES + 16];
-    uint64_t count;
-    int status; /* errno */
-    pthread_barrier_t *start;
-    atomic_bool *end;
-};
-
-static void *write_lines(void *argument)
-{
-    struct writer *writer = argument;
-    char line[64];
-    int fd = open(writer->path, O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, 0644);
-    memset(line, 'x', sizeof(line));
-    line[sizeof(line) - 1] = '\n';
-    writer->status = fd < 0 ? errno : 0;
-    pthread_barrier_wait(writer->start);
-    while (writer->status == 0 && !atomic_load_explicit(writer->end, memory_order_relaxed)) {
-        if (write(fd, line, sizeof(line)) != (ssize_t)sizeof(line))
-            writer->status = errno;
-        writer->count++;
-    }
-    if (fd >= 0)
-        close(fd);
-    return NULL;
-}
-
-static int run_writers(struct mount_bench *bench, const struct mount_side *side, double *rate)
-{
-    struct writer *writers = calloc(side->threads, sizeof(*writers));
-    pthread_barrier_t barrier;
-    atomic_bool end = false;
-    uint64_t count = 0;
-    int status = 0;
-    unsigned started = 0;
-    if (writers == NULL)
-        return cli_error(bench->cli, CLI_UNAVAILABLE, "out of memory");
-    pthread_barrier_init(&barrier, NULL, side->threads + 1);
-    for (; started < side->threads; started++) {
-        struct writer *writer = &writers[started];
-        writer->start = &barrier;
-        writer->end = &end;
-        snprintf(writer->path, sizeof(writer->path), "%s/t%u", bench->target, side->one_file ? 0 : started);
-        if (pthread_create(&writer->thread, NULL, write_lines, writer) != 0)
-            exit(cli_error(bench->cli, CLI_UNAVAILABLE, "cannot start a thread"));
-    }
-    pthread_barrier_wait(&barrier);
-    uint64_t begun_ns = monotonic_ns();
-    usleep((useconds_t)(bench->duration_ns / 1000));
-    atomic_store(&end, true);
-    for (unsigned i = 0; i < started; i++) {
-        pthread_join(writers[i].thread, NULL);
-        count += writers[i].count;
-        status = status != 0 ? status : writers[i].status;
-    }
-    *rate = rate_since(begun_ns, count);
-    pthread_barrier_destroy(&barrier);
-    free(writers);
-    return status == 0 ? CLI_OK
-                       : cli_error(bench->cli, CLI_IO, "cannot write into %s: %s", bench->target, strerror(status));
-}
-
 /* $F: the file, $DIR: the directory that it is in, $DATA: the log, $IN: the input, $WALRUS: the command, $COUNT: what
  * is counted as done. */
 static int run_script(struct mount_bench *bench, const char *script, const char *input, uint64_t count)
@@ -284,6 +219,7 @@ static int count_lines(struct mount_bench *bench)
     bool is_regular = fstat(fileno(file), &about) == 0 && S_ISREG(about.st_mode);
     for (int byte; is_regular && (byte = getc_unlocked(file)) != EOF;)
         bench->line_count += byte == '\n';
+    bench->lines_bytes = is_regular ? (uint64_t)about.st_size : 0;
     fclose(file);
     return bench->line_count > 0
                ? CLI_OK
@@ -291,29 +227,54 @@ static int count_lines(struct mount_bench *bench)
                            bench->lines_path);
 }
 
+/* A sustained row repeats its script until the run is long enough, or until this mount has had its share of the disk. */
+static int run_scripts(struct mount_bench *bench, const struct mount_row *row, const char *script, struct work_done *done)
+{
+    bool has_lines = row->takes_lines && bench->lines_path != NULL;
+    const char *input = has_lines ? bench->lines_path : bench->input;
+    uint64_t lines = has_lines ? bench->line_count : bench->input_bytes / LINE_BYTES;
+    uint64_t input_bytes = has_lines ? bench->lines_bytes : bench->input_bytes;
+    uint64_t count = row->count == 0 || (row->before != NULL && row->count > lines) ? lines : row->count;
+    uint64_t growth_bytes = row->appends_input ? input_bytes + lines * ENTRY_OVERHEAD_BYTES : 0;
+    uint64_t stored_bytes = 0;
+    int status = row->before != NULL ? run_script(bench, row->before, input, count) : CLI_OK;
+    uint64_t begun_ns = monotonic_ns();
+    bool repeats = true;
+
+    while (status == CLI_OK && repeats) {
+        status = run_script(bench, script, input, count);
+        done->count += count;
+        stored_bytes += growth_bytes;
+        repeats = row->is_sustained && done->elapsed_ns + (monotonic_ns() - begun_ns) < bench->duration_ns &&
+                  stored_bytes + growth_bytes <= STORED_BYTES_MAX && cli_stop_signal() == 0;
+    }
+    /* Otherwise the side that leaves the most in the page cache would look fastest. */
+    if (status == CLI_OK && row->appends_input)
+        status = run_script(bench, "sync \"$F\"", input, count);
+    done->elapsed_ns += monotonic_ns() - begun_ns;
+    if (status == CLI_OK && row->after != NULL)
+        status = run_script(bench, row->after, input, count);
+    return status;
+}
+
 static int run_side(struct mount_bench *bench, const struct mount_row *row, struct mount_side *side, unsigned run)
 {
-    int status = start(bench, row->place, side);
     const char *script = side->script != NULL ? side->script : row->script;
-    if (status == CLI_OK && row->before == NULL)
-        status = bench_touch_memory(bench->cli, bench->touch_bytes);
-    if (status == CLI_OK && script == NULL) {
-        status = run_writers(bench, side, &side->rates[run]);
-    } else if (status == CLI_OK) {
-        bool has_lines = row->takes_lines && bench->lines_path != NULL;
-        const char *input = has_lines ? bench->lines_path : bench->input;
-        uint64_t lines = has_lines ? bench->line_count : bench->input_bytes / LINE_BYTES;
-        uint64_t count = row->count == 0 || (row->before != NULL && row->count > lines) ? lines : row->count;
-        if (row->before != NULL)
-            status = run_script(bench, row->before, input, count);
-        uint64_t begun_ns = monotonic_ns();
-        if (status == CLI_OK)
-            status = run_script(bench, script, input, count);
-        side->rates[run] = rate_since(begun_ns, count);
-        if (status == CLI_OK && row->after != NULL)
-            status = run_script(bench, row->after, input, count);
-    }
-    stop(bench);
+    struct work_done done = {0};
+    int status;
+
+    do {
+        status = start(bench, row->place, side);
+        if (status == CLI_OK && row->before == NULL)
+            status = bench_touch_memory(bench->cli, bench->touch_bytes);
+        if (status == CLI_OK && script == NULL)
+            status = writers_run(bench->cli, bench->target, side, bench->duration_ns, &done);
+        else if (status == CLI_OK)
+            status = run_scripts(bench, row, script, &done);
+        stop(bench);
+    } while (status == CLI_OK && row->is_sustained && done.elapsed_ns < bench->duration_ns && cli_stop_signal() == 0);
+    if (status == CLI_OK)
+        side->rates[run] = (double)done.count * 1e9 / (double)done.elapsed_ns;
     return status;
 }
 
@@ -336,7 +297,9 @@ static const char *picture_label(const struct mount_side *side)
 {
     if (side->server == SERVER_WALRUS)
         return side->label != NULL ? side->label : side->name;
-    return side->server == SERVER_NONE ? "a plain file" : side->server == SERVER_BARE ? "a minimal FUSE server" : "";
+    if (side->server == SERVER_NONE)
+        return "a plain file";
+    return side->server == SERVER_BARE ? "a minimal FUSE server" : "";
 }
 
 static void report_row(struct mount_bench *bench, const struct mount_row *row)
@@ -378,7 +341,7 @@ static bool is_wanted(const struct mount_bench *bench, const struct mount_row *r
 {
     /* Only the local mounts get -o revive. */
     bool can_run = row->place == PLACE_LOCAL || (cluster_mount_is_possible() && !bench->compares_revive);
-    bool wanted = bench->row_count == 0 && can_run;
+    bool wanted = bench->row_count == 0 && can_run && !row->is_sustained;
     for (unsigned i = 0; i < bench->row_count; i++)
         wanted = wanted || strcmp(bench->rows[i], row->name) == 0;
     return wanted;
@@ -562,9 +525,9 @@ static int run_bench_mount(struct cli *cli, int argc, char **argv)
 
 static const struct argp_option bench_mount_options[] = {
     {"runs", KEY_RUNS, "N", 0, "runs of each side, 1 to 101 (default 5)", 0},
-    {"duration", KEY_DURATION, "TIME", 0, "length of a run in the rows with writer threads (default 2s)", 0},
+    {"duration", KEY_DURATION, "TIME", 0, "length of a run in the sustained rows and those with writer threads (default 2s)", 0},
     {"size", KEY_SIZE, "BYTES", 0, "size of the input, which has lines of 100 bytes (default 256M)", 0},
-    {"lines", KEY_LINES, "FILE", 0, "use the lines of FILE as the input of the cat-drain and sed-drain rows", 0},
+    {"lines", KEY_LINES, "FILE", 0, "use the lines of FILE as the input of the cat-drain, sed-drain and sustained-cat rows", 0},
     BENCH_TOUCH_OPTION,
     BENCH_DIR_OPTION,
     BENCH_CSV_OPTION("write the results as CSV: group,name,unit,value,low,high"),
@@ -592,10 +555,14 @@ const struct command cmd_bench_mount = {
         "descriptor (echo to an open file); colocation (one writer with other mount options); drain and drain-strict "
         "(cat .drain with at-least-once:1000 and with the default, strict); consume (walrus consume); each10x1 (ten "
         "writers with sync=each). These use sync=none unless they name another setting.\n\n"
-        "Four more rows use the default settings: cat-drain, cat-drain-follower and cat-drain-remote (cat .drain "
+        "Four more rows use the default settings, except for compression: cat-drain, cat-drain-follower and cat-drain-remote (cat .drain "
         "against walrus consume, on a local mount, on a follower of three nodes and on a remote mount); and sed-drain "
         "(sed on .drain, strict against at-least-once:1000, up to 100,000 lines). --walrusfs and --transport apply "
-        "only to local mounts.",
+        "only to local mounts.\n\n"
+        "Four rows run only when they are named: sustained-cat-in, sustained-cat-out, sustained-echo and "
+        "sustained-descriptor. They use the default settings, with compression, and repeat their work for --duration. "
+        "The time of sustained-cat-in includes a final sync. It needs up to 16 GiB of disk, and then goes on with an "
+        "empty log or file. sustained-cat-out reads a topic that is already packed.",
     .options = bench_mount_options,
     .run = run_bench_mount,
 };

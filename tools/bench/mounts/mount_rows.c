@@ -71,6 +71,19 @@
                    .script = "\"$WALRUS\" -D \"$DIR\" consume t0 >/dev/null"}},                                        \
     }
 
+/* `walrus bench` turns compression off in the environment, so these rows restore the daemon's default. */
+#define SUSTAINED(row, words, text)                                                                                    \
+    .name = (row), .title = (words), .what = "lines", .script = (text), .is_sustained = true, .side_count = 2,         \
+    .sides = {{.name = "walrus", .options = DEFAULTS ",compress=on", .label = "walrus, default settings"},             \
+              {.name = "a plain file", .server = SERVER_NONE}}
+
+#define FILL_AND_PACK                                                                                                  \
+    FILL " && sync \"$F\" && if [ -d \"$DATA\" ]; then \"$WALRUS\" -D \"$DIR\" compress >/dev/null; fi"
+
+#define ECHO_EACH "for ((i = 0; i < 10000; i++)); do echo a line of some length >>\"$F\"; done"
+
+#define ECHO_ALL "for ((i = 0; i < 50000; i++)); do echo a line of some length; done >>\"$F\""
+
 struct mount_row all_rows[] = {
     WRITES("write", "One program calls write() for each line", 1, true),
     WRITES("write10", "Ten threads write to ten topics", 10, false),
@@ -80,10 +93,8 @@ struct mount_row all_rows[] = {
     /* As awk reads; sed and others that use stdio take twice as much. */
     SHELL("read-4k", "Read a topic 4 KiB at a time", "lines", FILL,
           "dd if=\"$F\" of=/dev/null bs=4K count=$((COUNT * 100 / 4096 + 1)) status=none", 200000),
-    SHELL("echo", "Open the topic for each line: echo line >>topic", "lines", NULL,
-          "for ((i = 0; i < 10000; i++)); do echo a line of some length >>\"$F\"; done", 10000),
-    SHELL("descriptor", "A shell loop echoes lines to an open topic", "lines", NULL,
-          "for ((i = 0; i < 50000; i++)); do echo a line of some length; done >>\"$F\"", 50000),
+    SHELL("echo", "Open the topic for each line: echo line >>topic", "lines", NULL, ECHO_EACH, 10000),
+    SHELL("descriptor", "A shell loop echoes lines to an open topic", "lines", NULL, ECHO_ALL, 50000),
     {.name = "colocation",
      .title = "One writer, with and without the options that shorten its wait",
      .what = "writes",
@@ -124,6 +135,12 @@ struct mount_row all_rows[] = {
      .side_count = 2,
      .sides = {{"walrus, sync each, 10 writers of a topic", SERVER_WALRUS, "sync=each", 10, true},
                {"walrus, sync each, 1 writer", SERVER_WALRUS, "sync=each", 1, true}}},
+    {SUSTAINED("sustained-cat-in", "Append a large file: cat file >>topic", FILL), .takes_lines = true,
+     .appends_input = true},
+    {SUSTAINED("sustained-cat-out", "Read a topic: cat topic", "cat \"$F\" >/dev/null"), .takes_lines = true,
+     .before = FILL_AND_PACK},
+    {SUSTAINED("sustained-echo", "Open the topic for each line: echo line >>topic", ECHO_EACH), .count = 10000},
+    {SUSTAINED("sustained-descriptor", "A shell loop echoes lines to an open topic", ECHO_ALL), .count = 50000},
 };
 
 const size_t row_count = sizeof(all_rows) / sizeof(all_rows[0]);

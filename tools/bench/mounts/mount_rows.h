@@ -30,9 +30,17 @@ struct mount_row {
     uint64_t count;     /* done by the script; 0: the lines of the input. With `before`, no more than those */
     const char *after;  /* a check of the work, after the clock stops; or NULL */
     bool takes_lines;   /* its input is the file of --lines, if there is one */
+    bool is_sustained;  /* the script is repeated for --duration, and the row runs only when it is named */
+    bool appends_input; /* a sustained script that fills the disk */
     enum place place;
     struct mount_side sides[5];
     unsigned side_count;
+};
+
+/* What one run of a side has done so far. */
+struct work_done {
+    uint64_t count;
+    uint64_t elapsed_ns;
 };
 
 /* A run stores its rates here. */
