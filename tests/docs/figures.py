@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Checks that the README and docs/benchmarks.md give the ratios that the bars of peers.svg show.
+"""Checks that the README's section "Speed", docs/benchmarks.md, its pictures and the script that draws them agree.
 
 figures.py ROOT
 """
@@ -7,36 +7,93 @@ import pathlib
 import re
 import sys
 
+FACTORS = {'': 1, 'k': 1000, 'M': 1000000}
 WALRUS_COLOUR = 'rgb( 27, 108, 168)'
+HEADLINES = ['jobs, 1 worker', 'jobs, 64 workers', 'lines appended by `cat >>`', 'lines read by `cat`']
 
 
-def ratios_of(picture):
-    """For each group of bars, how many times as long as each other bar the bar of walrus is."""
+def section(page, heading):
+    return page.partition(f'\n## {heading}\n')[2].split('\n## ')[0]
+
+
+def first_table(text):
+    """The rows below the header, each as a dictionary from the heading of a column to its cell."""
+    table = re.search(r'(^\|.*\n)+', text, re.M)
+    if not table:
+        return []
+    header, _, *rows = ([cell.strip() for cell in line.split('|')[1:-1]] for line in table[0].splitlines())
+    return [dict(zip(header, row)) for row in rows]
+
+
+def rates_by_work(text):
+    """The whole numbers that begin the cells of each row of the first table, by the row's first cell."""
+    rates = {}
+    for row in first_table(text):
+        work, *cells = row.values()
+        rates[work] = [int(found[1].replace(',', '')) for cell in cells if (found := re.match(r'([\d,]+)( |$)', cell))]
+    return rates
+
+
+def rates_of_picture(picture):
+    """The numbers beside the bars. Each bar of walrus begins a group."""
+    colours = re.findall(r"<polygon fill = '(rgb[^']*)'", picture)
+    labels = re.findall(r'<text>([\d.]+)([kM]?)</text>', picture)
     groups = []
-    for colour, left, right in re.findall(r"<polygon fill = '(rgb[^']*)' points = '([\d.]+),[\d.]+ ([\d.]+),", picture):
+    for colour, (digits, suffix) in zip(colours, labels, strict=True):
         if colour == WALRUS_COLOUR:
             groups.append([])
-        groups[-1].append(float(right) - float(left))
-    return [[rounded(bars[0] / other) for other in bars[1:]] for bars in groups]
+        groups[-1].append(round(float(digits) * FACTORS[suffix]))
+    return groups
 
 
-def rounded(ratio):
-    return f'{ratio:.1f}' if ratio < 9.95 else f'{ratio:.0f}'
+def check_pictures(root, benchmarks):
+    for heading, name in ('Jobs', 'jobs'), ('`cat` in and out', 'mount'), ('The library against other logs', 'peers'):
+        table = list(rates_by_work(section(benchmarks, heading)).values())
+        shown = rates_of_picture((root / f'docs/pictures/{name}.svg').read_text())
+        if table != shown:
+            yield f'docs/benchmarks.md says {table} under "{heading}", but {name}.svg shows {shown}'
+
+
+def check_commands(root, benchmarks):
+    script = (root / 'tools/bench/pictures').read_text().replace('"$lines"', 'FILE')
+    drawn = re.findall(r'^ +(\w+)\) (\S+ )?draw (.*) ;;$', script, re.M)
+    if sorted(name for name, _, _ in drawn) != sorted(re.findall(r'\(pictures/(\w+)\.svg\)', benchmarks)):
+        yield 'tools/bench/pictures does not draw the pictures that docs/benchmarks.md shows'
+    for name, variable, arguments in drawn:
+        command = f'`{variable}walrus bench {arguments}`'
+        if command not in benchmarks:
+            yield f'docs/benchmarks.md does not give the command of {name}.svg: {command}'
+
+
+def check_readme_rates(speed, benchmarks):
+    measured = rates_by_work(section(benchmarks, 'Jobs')) | rates_by_work(section(benchmarks, '`cat` in and out'))
+    found = rates_by_work(speed)
+    wanted = {work: measured[work] for work in HEADLINES}
+    if found != wanted:
+        yield f'README.md says {found}, but docs/benchmarks.md says {wanted}'
+
+
+def check_readme_space(speed, benchmarks):
+    sizes = next(row for row in first_table(section(benchmarks, 'Compression')) if row['file'] == 'Apache access log')
+    found = re.findall(r'([\d,]+)\s+kB', speed)
+    wanted = [sizes['plain'], sizes['large writes to a mount'], sizes['`gzip -6`']]
+    if found != wanted:
+        yield f'README.md gives the sizes {found}, but docs/benchmarks.md gives {wanted}'
 
 
 def main():
     root = pathlib.Path(sys.argv[1])
-    shown = ratios_of((root / 'docs/pictures/peers.svg').read_text())
-    single, _, single_synced, _ = shown
-    section = (root / 'docs/benchmarks.md').read_text().split('## Against other logs')[1].split('\n## ')[0]
-    table = [re.findall(r'\| ([\d.]+) ', row) for row in re.findall(r'^\|.*', section, re.M)[2:]]
-    readme = re.findall(r'([\d.]+)\s+times\s+as\s+fast', (root / 'README.md').read_text())
-    failed = False
-    for page, found, wanted in ('docs/benchmarks.md', table, shown), ('README.md', readme, single + single_synced):
-        if found != wanted:
-            print(f'{page} says {found}, but the picture shows {wanted}')
-            failed = True
-    return failed
+    benchmarks = (root / 'docs/benchmarks.md').read_text()
+    speed = section((root / 'README.md').read_text(), 'Speed')
+    problems = [
+        *check_pictures(root, benchmarks),
+        *check_commands(root, benchmarks),
+        *check_readme_rates(speed, benchmarks),
+        *check_readme_space(speed, benchmarks),
+    ]
+    for problem in problems:
+        print(problem)
+    return bool(problems)
 
 
 if __name__ == '__main__':

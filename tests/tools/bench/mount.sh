@@ -18,6 +18,22 @@ rows=(cat-drain sed-drain)
 [ "${1:-}" != --cluster ] || rows+=(cat-drain-follower cat-drain-remote)
 "$WALRUS" --json bench mount --runs=1 --size=1M --lines="$WORK/lines" --dir="$WORK" "${rows[@]}" >"$WORK/out" || fail "the rows with --lines"
 expect "their sides" $((2 * ${#rows[@]})) "$(wc -l <"$WORK/out")"
+# A sustained row repeats its work, so it cannot end before its two sides have had their time.
+plot=()
+! command -v gnuplot >/dev/null || plot=(--plot="$WORK/picture.svg")
+began_ms=$(awk '{ printf "%.0f", $1 * 1000 }' /proc/uptime)
+"$WALRUS" --json bench mount --runs=1 --duration=250ms --size=1M --lines="$WORK/lines" --dir="$WORK" "${plot[@]}" \
+    sustained-cat-in sustained-cat-out >"$WORK/out" || fail "the sustained rows"
+[ $(($(awk '{ printf "%.0f", $1 * 1000 }' /proc/uptime) - began_ms)) -ge 990 ] || fail "a sustained row ended early"
+expect "their sides" 4 "$(wc -l <"$WORK/out")"
+[ ${#plot[@]} = 0 ] || python3 - "$WORK/out" "$WORK/picture.svg" <<'PY' || fail "the bars do not have one scale"
+import json, re, sys
+rates = [json.loads(line)['per_second'] for line in open(sys.argv[1])]
+ends = re.findall(r"<polygon fill = 'rgb[^']*' points = '([\d.]+),[\d.]+ ([\d.]+),", open(sys.argv[2]).read())
+lengths = [float(right) - float(left) for left, right in ends]
+for rate, length in zip(rates, lengths, strict=True):
+    assert abs(rate / max(rates) - length / max(lengths)) < 0.002, (rates, lengths)
+PY
 "$WALRUS" bench mount --lines=/dev/null --dir="$WORK" cat-drain 2>"$WORK/message" && fail "--lines took a file without lines"
 grep -q "at least one line" "$WORK/message" || fail "message: $(cat "$WORK/message")"
 expect "left over" "" "$(ls -d "$WORK"/walrus-bench-* 2>/dev/null)"
