@@ -29,7 +29,7 @@ bool wire_find_program(const char *name, char *path, size_t size);
 /* Starts a server, its words going to log_path; it dies with this process. 0, or an errno. */
 int wire_start(char *const argv[], const char *log_path, pid_t *server);
 
-/* The same in a session of its own. The scheduler then gives the server its own share, however many clients there are. */
+/* The same in a session of its own. Its share of the processors then does not shrink with each client. */
 int wire_start_daemon(char *const argv[], const char *log_path, pid_t *server);
 
 /* Kills it and waits for its end: what it holds is thrown away. */

@@ -227,8 +227,9 @@ static int count_lines(struct mount_bench *bench)
                            bench->lines_path);
 }
 
-/* A sustained row repeats its script until the run is long enough, or until this mount has had its share of the disk. */
-static int run_scripts(struct mount_bench *bench, const struct mount_row *row, const char *script, struct work_done *done)
+/* A sustained row repeats its script until the run is long enough, or this mount has used its share of the disk. */
+static int run_scripts(struct mount_bench *bench, const struct mount_row *row, const char *script,
+                       struct work_done *done)
 {
     bool has_lines = row->takes_lines && bench->lines_path != NULL;
     const char *input = has_lines ? bench->lines_path : bench->input;
@@ -525,9 +526,11 @@ static int run_bench_mount(struct cli *cli, int argc, char **argv)
 
 static const struct argp_option bench_mount_options[] = {
     {"runs", KEY_RUNS, "N", 0, "runs of each side, 1 to 101 (default 5)", 0},
-    {"duration", KEY_DURATION, "TIME", 0, "length of a run in the sustained rows and those with writer threads (default 2s)", 0},
+    {"duration", KEY_DURATION, "TIME", 0,
+     "length of a run in the sustained rows and those with writer threads (default 2s)", 0},
     {"size", KEY_SIZE, "BYTES", 0, "size of the input, which has lines of 100 bytes (default 256M)", 0},
-    {"lines", KEY_LINES, "FILE", 0, "use the lines of FILE as the input of the cat-drain, sed-drain and sustained-cat rows", 0},
+    {"lines", KEY_LINES, "FILE", 0,
+     "use the lines of FILE as the input of the cat-drain, sed-drain and sustained-cat rows", 0},
     BENCH_TOUCH_OPTION,
     BENCH_DIR_OPTION,
     BENCH_CSV_OPTION("write the results as CSV: group,name,unit,value,low,high"),
@@ -555,7 +558,8 @@ const struct command cmd_bench_mount = {
         "descriptor (echo to an open file); colocation (one writer with other mount options); drain and drain-strict "
         "(cat .drain with at-least-once:1000 and with the default, strict); consume (walrus consume); each10x1 (ten "
         "writers with sync=each). These use sync=none unless they name another setting.\n\n"
-        "Four more rows use the default settings, except for compression: cat-drain, cat-drain-follower and cat-drain-remote (cat .drain "
+        "Four more rows use the default settings, except for compression: cat-drain, cat-drain-follower and "
+        "cat-drain-remote (cat .drain "
         "against walrus consume, on a local mount, on a follower of three nodes and on a remote mount); and sed-drain "
         "(sed on .drain, strict against at-least-once:1000, up to 100,000 lines). --walrusfs and --transport apply "
         "only to local mounts.\n\n"
