@@ -10,6 +10,11 @@ walrus\_retention\_parse, walrus\_retention\_text, walrus\_topic\_trim, walrus\_
 # DESCRIPTION
 
 @functions walrus_retention_parse walrus_retention_text walrus_topic_trim walrus_topic_linger@
+# LIMITS WITHOUT A PREFIX
+
+*walrus\_retention\_parse*() also takes a limit alone, such as "7days" or "10G", and tells an age from a size by its unit.
+It refuses the units m and M there, because they could mean minutes, months or megabytes. Write "min" or "MB".
+
 # TYPES
 
 @types walrus_retention_mode walrus_retention walrus_linger@

@@ -120,6 +120,27 @@ enum walrus_code walrus_consistency_parse(const char *text, struct walrus_consis
 static const char *const times[] = {"ms", "s", "m", "h", "d"};
 static const uint64_t time_factors[] = {1, 1000, 60000, 3600000, 86400000};
 
+/*
+ * Reads a limit without "age:" or "bytes:" by its unit. A number alone is refused, and so is the unit m or M, because a
+ * wrong guess between minutes, months and megabytes would free entries that the user wants to keep.
+ */
+static bool read_limit_by_unit(struct value_text value, struct walrus_retention *retention)
+{
+    uint64_t age_ms = 0;
+    uint64_t bytes = 0;
+    enum value_verdict as_age = value_duration(value, 0, VALUE_MS_NS, &age_ms);
+    enum value_verdict as_size = value_size(value, &bytes);
+    if (as_age == VALUE_OK && as_size == VALUE_INVALID) {
+        *retention = (struct walrus_retention){.mode = WALRUS_RETAIN_AGE, .limit = age_ms};
+        return true;
+    }
+    if (as_size == VALUE_OK && as_age == VALUE_INVALID) {
+        *retention = (struct walrus_retention){.mode = WALRUS_RETAIN_BYTES, .limit = bytes};
+        return true;
+    }
+    return false;
+}
+
 enum walrus_code walrus_retention_parse(const char *text, struct walrus_retention *retention,
                                         struct walrus_error *error)
 {
@@ -136,7 +157,7 @@ enum walrus_code walrus_retention_parse(const char *text, struct walrus_retentio
     } else if (value_text_skip(&value, "age")) {
         parsed.mode = WALRUS_RETAIN_AGE;
         verdict = value_duration(value, 0, VALUE_MS_NS, &parsed.limit);
-    } else if (!value_text_is(value, "consumed")) {
+    } else if (!value_text_is(value, "consumed") && !read_limit_by_unit(value, &parsed)) {
         return invalid("retention", text, "expected default, consumed, all, bytes:SIZE or age:TIME", error);
     }
     if (verdict != VALUE_OK)

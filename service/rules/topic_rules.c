@@ -27,7 +27,7 @@ static const struct rule rows[TOPIC_RULE_COUNT] = {
             MEMBER(retention),
             .level = LEVEL_1, /* a second limit travels in the extras, which have their own level */
             .help = "which entries to keep: consumed (until every group has consumed them), all, bytes:SIZE (such as "
-                    "10G) or age:TIME (such as 7d); age:TIME,bytes:SIZE sets both limits",
+                    "10G) or age:TIME (such as 7d); age:TIME,bytes:SIZE sets both limits. 7d or 10G alone also works",
             .help_to_create = " (default: the log's setting)",
             .help_to_change = "; log means the log's setting",
             .engine_flags = WALRUS_SET_RETENTION,

@@ -66,6 +66,10 @@ static void policies(void **state)
     static const char *const retentions[][2] = {{"Age: 7 days", "age:7d"},
                                                 {"age:1.5h", "age:90m"},
                                                 {"bytes:1k", "bytes:1024"},
+                                                {"7days", "age:7d"},
+                                                {"10min", "age:10m"},
+                                                {"1h30m", "age:90m"},
+                                                {"1 MB", "bytes:1048576"},
                                                 {"ALL\r\n", "all"},
                                                 {"age:18446744073709551615ms", "age:18446744073709551615ms"}};
     static const char *const syncs[][2] = {
