@@ -10,6 +10,7 @@
 
 #include "service/base/array.h"
 #include "service/base/clock.h"
+#include "service/parse/due_header.h"
 #include "service/parse/field_doubt.h"
 #include "service/parse/words.h"
 
@@ -214,6 +215,8 @@ static bool end_field(struct batch_parser *parser)
     if (!read_field(parser, (struct walrus_slice){end - parser->field_length, parser->field_length}, &field)) {
         return false;
     }
+    char due_time[DUE_HEADER_TEXT_MAX];
+    due_header_correct(&field, due_time);
     keep_first_doubt(parser, field_noun(field.kind), field_doubt(&field));
     enum walrus_code code = walrus_metadata_add(end, room, &length, &field, &error);
     if (code != WALRUS_OK) {

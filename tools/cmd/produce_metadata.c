@@ -5,6 +5,7 @@
 
 #include "service/base/clock.h"
 #include "service/base/failure.h"
+#include "service/parse/due_header.h"
 #include "service/parse/field_doubt.h"
 #include "service/parse/words.h"
 #include "tools/cli/time_options.h"
@@ -43,9 +44,11 @@ static void add_header(struct produce_metadata *metadata, const char *argument, 
         return;
     }
     const char *value = argument + name_length + 1;
-    const struct walrus_field header = {
+    char due_time[DUE_HEADER_TEXT_MAX];
+    struct walrus_field header = {
         .kind = WALRUS_FIELD_HEADER, .name = {argument, name_length}, .value = {value, strlen(value)}};
 
+    due_header_correct(&header, due_time);
     examine(metadata, &header);
     if (walrus_metadata_add(metadata->headers, sizeof(metadata->headers), &metadata->header_bytes, &header, &error) !=
         WALRUS_OK)

@@ -78,6 +78,12 @@ out_has T17:00:00.000000000Z
 expect 0 "$WALRUS" consume jobs
 out_is <(printf 'past\nnow\n')
 
+# ---- the header takes what `date --rfc-3339` prints, and stores the form that every version reads
+echo a | expect 0 "$WALRUS" produce --header 'walrus.not-before=2020-01-31 12:00:00+01:00' --header 'a=2020-01-31 12' spaced
+printf '@header\twalrus.not-before=2020-01-31 12:00:00.5-01:00\nspaced\tb\nCOMMIT\n' | expect 0 "$WALRUS" batch
+expect 0 "$WALRUS" cat spaced -f '%{walrus.not-before} %{a};'
+out_is <(printf '2020-01-31T12:00:00+01:00 2020-01-31 12;2020-01-31T12:00:00.5-01:00 ;')
+
 # ---- a slip into the future neither removes nor skips the entries
 for time in +0s +1h tomorrow; do
     expect 64 "$WALRUS" trim t "$time"

@@ -1,0 +1,34 @@
+/*
+ * due_header.h - the header WALRUS_NOT_BEFORE as people type it.
+ *
+ * `date --rfc-3339` prints a space between the date and the time. The stored header needs a T there, because replicas
+ * and older versions must read it alike. So text input is corrected before it becomes metadata.
+ */
+#ifndef WALRUS_SERVICE_DUE_HEADER_H
+#define WALRUS_SERVICE_DUE_HEADER_H
+
+#include <string.h>
+
+#include <walrus/walrus_metadata.h>
+
+#define DUE_HEADER_TEXT_MAX 64
+
+/* If the field is such a header, points its value at a copy in `room` that has the T. */
+static inline void due_header_correct(struct walrus_field *field, char room[DUE_HEADER_TEXT_MAX])
+{
+    const size_t date_length = strlen("2026-01-31");
+    const char *value = field->value.data;
+
+    if (field->kind != WALRUS_FIELD_HEADER || field->name.length != strlen(WALRUS_NOT_BEFORE) ||
+        memcmp(field->name.data, WALRUS_NOT_BEFORE, field->name.length) != 0)
+        return;
+    if (field->value.length <= date_length || field->value.length > DUE_HEADER_TEXT_MAX)
+        return;
+    if (value[4] != '-' || value[7] != '-' || value[date_length] != ' ')
+        return;
+    memcpy(room, value, field->value.length);
+    room[date_length] = 'T';
+    field->value.data = room;
+}
+
+#endif
