@@ -329,7 +329,7 @@ static void start_compression(struct server *server, bool had_log)
     if (had_log) {
         server_note_format(server);
     } else {
-        server_watch_format(server);
+        server->watched_features = 0;
     }
 }
 

@@ -80,6 +80,7 @@ class Server(Tool):
 
     def test_its_log_has_one_format_and_announces_a_new_format_while_it_runs(self):
         log = self.work / "messages"
+        self.tool("topic", "create", "old")
         done = self.tool(*SERVE, "--log-file=messages")
         self.assertIn(b"before 0.2.2", self.tool("topic", "create", "--partitions=2", "t").stderr)
         wait_until(lambda: "partitioned topic" in log.read_text(), "the server announces it")
@@ -261,7 +262,14 @@ class Files(Tool):
         self.assertEqual(self.tool(*keyed, given=b"a\n").stderr, b"")
         self.assertEqual(self.tool("-D", "quiet", *keyed, given=b"a\n", WALRUS_QUIET="1").stderr, b"")
 
+    def test_a_mount_that_created_the_log_does_not_announce_it(self):
+        self.mount("-o", f"log_file={self.work}/messages")
+        (self.mnt / ".batch").write_text("@key\ta\nt\t1\nCOMMIT\n")
+        self.tool("umount", "mnt")
+        self.assertNotIn("before 0.2.2", (self.work / "messages").read_text())
+
     def test_a_mount_announces_it_while_it_runs(self):
+        self.tool("topic", "create", "old")
         self.mount("-o", f"log_file={self.work}/messages")
         (self.mnt / ".batch").write_text("@key\ta\nt\t1\nCOMMIT\n")
         wait_until(lambda: "before 0.2.2" in (self.work / "messages").read_text(), "the server announces it")
