@@ -77,13 +77,16 @@ static void draw_head(const struct top *top)
     char time[TIME_TEXT_MAX];
     char texts[7][NUMBER_TEXT_MAX];
     char syncs[96] = "";
+    char log[PATH_MAX];
+    char state[96];
 
     (void)cli_read_options(top->cli, &options, &error);
     time_text(realtime_ns(), time);
-    top_line(0, "walrus top  %s%s%s  %.19sZ  every %s  %s%s", options.data_dir != NULL ? options.data_dir : "",
-             options.instance_key != NULL ? "/" : "", options.instance_key != NULL ? options.instance_key : "", time,
-             duration_text(top->interval_ns, texts[0]),
+    snprintf(log, sizeof(log), "%s%s%s", options.data_dir != NULL ? options.data_dir : "",
+             options.instance_key != NULL ? "/" : "", options.instance_key != NULL ? options.instance_key : "");
+    snprintf(state, sizeof(state), "%.19sZ  every %s  %s%s", time, duration_text(top->interval_ns, texts[0]),
              look_is_served(&top->look) ? "served by a mount" : "not mounted", top->paused ? "  PAUSED" : "");
+    top_draw_title(log, state);
     snapshot_log_rates(&top->before, &top->now, &rates);
     if (look_is_served(&top->look)) /* else the only syncs that are known are those of this look */
         snprintf(syncs, sizeof(syncs), "   syncs %s/s, p99 %s, max %s", number_text(rates.syncs, texts[4]),

@@ -44,6 +44,27 @@ void top_line(int y, const char *format, ...)
     draw_clipped(y, 0, COLS, line);
 }
 
+void top_draw_title(const char *log, const char *state)
+{
+    static const char title[] = "walrus top  ";
+    static const char dots[] = "...";
+    int room = COLS - (int)strlen(title) - (int)strlen("  ") - (int)strlen(state);
+    int length = (int)strlen(log); /* a character never has more columns than bytes */
+    if (length <= room) {
+        top_line(0, "%s%s  %s", title, log, state);
+        return;
+    }
+    if (room <= (int)strlen(dots)) {
+        top_line(0, "%s", state);
+        return;
+    }
+    const char *end = log + length - (room - (int)strlen(dots));
+    while (((unsigned char)*end & 0xc0U) == 0x80U) {
+        end++; /* to the start of a UTF-8 character */
+    }
+    top_line(0, "%s%s%s  %s", title, dots, end, state);
+}
+
 /* The width of each column, with the space after it. 0: left out. The slot of TOP_NAME is for the group. */
 static void lay_out(enum top_column sorted, int widths[TOP_COLUMNS])
 {

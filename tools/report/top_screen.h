@@ -7,6 +7,9 @@
 /* Draws text from the left edge of row `y`, with control characters escaped. */
 void top_line(int y, const char *format, ...) __attribute__((format(printf, 2, 3)));
 
+/* Draws the first line. Where it is too long, the log's name loses its beginning, so that `state` stays whole. */
+void top_draw_title(const char *log, const char *state);
+
 /* On a narrow screen these leave out columns to make room for topic names, but never the column `sorted`. */
 void top_draw_heading(int y, enum top_column sorted);
 void top_draw_row(int y, const struct top_row *row, enum top_column sorted);

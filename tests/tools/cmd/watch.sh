@@ -148,6 +148,16 @@ screen_keys q
 screen_ended 0 || fail "top does not end"
 [ ! -s "$tmp/err" ] || fail "top said: $(cat "$tmp/err")"
 
+# ---- a long path does not push the state out of the first line
+long=$tmp/$(printf 'long%.0s' {1..30})-end
+expect 0 "$WALRUS" -D "$long" topic create t
+screen_run "$WALRUS" -D "$long" top
+screen_shows 'walrus top' || fail "top begins"
+screen_keys p
+screen_shows '^walrus top  \.\.\.[long]+-end  .* not mounted  PAUSED$' || fail "top's head with a long path"
+screen_keys q
+screen_ended 0 || fail "top does not end"
+
 # ---- a signal leaves the terminal as it was
 screen_run sh -c "sh -c 'echo \$\$ >$tmp/pid; exec \"$WALRUS\" top'; stty -a; sleep 100"
 screen_shows 'walrus top' || fail "top begins"
