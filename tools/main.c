@@ -7,24 +7,10 @@
 #include <unistd.h>
 
 #include "tools/cmd/commands.h"
+#include "tools/cli/abbreviations.h"
 #include "tools/cli/output.h"
+#include "tools/cli/overview.h"
 #include "tools/cli/suggest.h"
-
-static void print_commands(FILE *stream)
-{
-    fputs("Usage: walrus [-D DIR] [-k KEY] [--json] COMMAND [OPTION...] [ARGUMENT...]\nwalrus is a message log whose "
-          "topics are files. Commands work with or without a mount.\nThe log is in -D DIR, or else $WALRUS_DATA_DIR, "
-          "or else ./wal_files.\nDIR may be a mount point, and a TOPIC may be a path in a mount, such as ./mnt/jobs.\n\n",
-          stream);
-    for (size_t i = 0; i < command_count; i++) {
-        if (!commands[i]->hidden)
-            fprintf(stream, "  %-18s %s\n", commands[i]->name, commands[i]->summary);
-    }
-    fputs("\nRun `walrus COMMAND --help` for the options of a command.\nExit codes: 0 success, 1 nothing to consume, "
-          "64 usage error, 65 damaged or invalid data,\n66 no such topic, group or log, 69 unavailable, 74 I/O error, "
-          "75 locked, 77 permission denied, 124 timeout.\n",
-          stream);
-}
 
 /* The entry that argv begins with; *words is how many arguments its name took. */
 static const struct command *find_command(int argc, char **argv, int *words)
@@ -117,7 +103,7 @@ static int run_help(struct cli *cli, int argc, char **argv)
     if (argc > 1 && is_help_option(argv[1]))
         cli_parse(cli, argc, argv, NULL); /* ends the program */
     if (argc < 2 || argv[1][0] == '-') {
-        print_commands(stdout);
+        overview_print(stdout);
         return fflush(stdout) == 0 ? CLI_OK : CLI_IO;
     }
     if (find_command(argc - 1, argv + 1, &words) == NULL && argc > 2)
@@ -156,7 +142,7 @@ static error_t parse_main(int key, char *argument, struct argp_state *state)
         printf("walrus %s\n", walrus_version());
         exit(CLI_OK);
     case 'h':
-        print_commands(stdout);
+        overview_print(stdout);
         exit(CLI_OK);
     case ARGP_KEY_ARG:
         arguments->rest = state->argv + state->next - 1;
@@ -198,10 +184,10 @@ int main(int argc, char **argv)
     sigaction(SIGPIPE, &ignore, &inherited); /* a log is closed before the process ends: see the end of main */
     signal(SIGCHLD, SIG_DFL);                /* where our caller ignores it, no command that we run has an exit code */
     argp_err_exit_status = CLI_USAGE;
-    if (argp_parse(&argp, argc, argv, ARGP_IN_ORDER | ARGP_NO_HELP, NULL, &arguments) != 0)
+    if (abbreviations_parse("walrus", &argp, argc, argv, ARGP_IN_ORDER | ARGP_NO_HELP, &arguments) != 0)
         return CLI_USAGE;
     if (arguments.count == 0) {
-        print_commands(stderr);
+        overview_print(stderr);
         return CLI_USAGE;
     }
     status = run_command(&cli, arguments.count, arguments.rest);

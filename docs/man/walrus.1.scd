@@ -13,7 +13,8 @@ walrus - a message log whose topics are files
 A _log_ is a directory that holds _topics_. A topic is an ordered stream of _entries_. *walrus* opens the log itself or,
 if *walrusfs*(8) has mounted it, uses that daemon's control socket.
 
-Data goes to standard output and messages to standard error.
+Data goes to standard output and messages to standard error. On a terminal, reports show sizes with units such as 1.5G, in
+powers of 1024. In a pipe or a file they show the exact number of bytes.
 
 # COMMANDS
 
@@ -21,6 +22,10 @@ Data goes to standard output and messages to standard error.
 # OPTIONS
 
 These options may come before or after the command.
+
+You can shorten any long option to a beginning that no other option of the command has, such as *--delim* for
+*--delimiter*. An abbreviation that worked in one version keeps its meaning in later ones. Command names cannot be
+shortened.
 
 *-D*, *--data-dir*=_DIR_
 	The data directory, or a mount point of the log. The default is *$WALRUS\_DATA\_DIR*, or else _wal\_files_. A TOPIC
@@ -59,7 +64,7 @@ These options may come before or after the command.
 	The sync policy when there is no mount: sync-each, no-fsync, async (200 ms), or an interval such as 500ms.
 
 *WALRUS\_RETENTION*
-	consumed, all, bytes:SIZE or age:TIME.
+	consumed, all, bytes:SIZE or age:TIME. A limit alone, such as 7days or 10G, also works, except with the unit m or M.
 
 *WALRUS\_COMPRESS*
 	on or off. A daemon stores it, and so does a command that can create the log if no daemon runs. Without it, a new log

@@ -13,6 +13,7 @@
 #include "service/base/clock.h"
 #include "service/parse/time_text.h"
 #include "service/parse/words.h"
+#include "tools/cli/abbreviations.h"
 #include "tools/cli/remote_log.h"
 #include "tools/cli/rule_options.h"
 
@@ -117,11 +118,12 @@ static void check_arguments(const struct cli *cli, struct argp_state *state)
     }
 }
 
-static bool takes_group(const struct command *command, int key)
+/* True if the help calls the value of that option `kind`, such as GROUP. */
+static bool takes_value(const struct argp_option *options, int key, const char *kind)
 {
-    for (const struct argp_option *option = command->options;
+    for (const struct argp_option *option = options;
          option != NULL && (option->name != NULL || option->key != 0 || option->doc != NULL); option++) {
-        if (option->key == key && option->arg != NULL && strcmp(option->arg, "GROUP") == 0)
+        if (option->key == key && option->arg != NULL && strcmp(option->arg, kind) == 0)
             return true;
     }
     return false;
@@ -152,7 +154,9 @@ static error_t parse_command(int key, char *argument, struct argp_state *state)
     }
     if (command->parse == NULL)
         return ARGP_ERR_UNKNOWN;
-    if (takes_group(command, key))
+    if (argument != NULL && takes_value(command_options(command), key, "TOPIC"))
+        cli_note_unmarked_path(input->cli, argument, false);
+    if (takes_value(command->options, key, "GROUP"))
         argument = (char *)word_group(argument);
     state->input = input->args; /* argp sets it anew for each call */
     result = command->parse(key, argument, state);
@@ -174,7 +178,7 @@ void cli_parse(struct cli *cli, int argc, char **argv, void *args)
     error_t failed;
 
     argp_err_exit_status = CLI_USAGE;
-    failed = argp_parse(&argp, argc, argv, 0, NULL, &input);
+    failed = abbreviations_parse(cli->command->name, &argp, argc, argv, 0, &input);
     if (failed != 0)
         exit(cli_error(cli, failed == ENOMEM ? CLI_UNAVAILABLE : CLI_USAGE, "%s", strerror(failed)));
     if (!cli->command->waits_for_mount && cli_resolve_paths(cli, &error) != WALRUS_OK)

@@ -61,6 +61,12 @@ enum walrus_code cli_resolve_paths(struct cli *cli, struct walrus_error *error);
 /* The same for the value of an option, after that call. `name` is a copy of `typed` unless that is a path. */
 enum walrus_code cli_resolve_name(const char *typed, char name[PATH_MAX], struct walrus_error *error);
 
+/*
+ * Without ./ before it, a path in a mount is the name of a topic. That stays valid, so this only says so on stderr. It
+ * suggests the path if one is allowed in that place, and else the topic's name in the mount.
+ */
+void cli_note_unmarked_path(const struct cli *cli, const char *name, bool may_be_path);
+
 /* Prints an error of these calls, or of cli_read_options(), and returns its exit code. */
 int cli_fail_path(const struct cli *cli, const struct walrus_error *error);
 

@@ -54,6 +54,23 @@ static enum walrus_code find_name(const char *path, const char *root, char name[
     return code;
 }
 
+void cli_note_unmarked_path(const struct cli *cli, const char *name, bool may_be_path)
+{
+    struct walrus_error not_mounted;
+    struct location found;
+    char text[PATH_MAX];
+
+    if (strchr(name, '/') == NULL || location_is_path(name))
+        return;
+    /* Most namespaces are not also a directory here, which saves the search for a mount. */
+    snprintf(text, sizeof(text), "%.*s", (int)strcspn(name, "/"), name);
+    if (access(text, F_OK) != 0 || location_find(name, &found, text, &not_mounted) != WALRUS_OK)
+        return;
+    if (strcmp(text, name) != 0 && log_wants_notes())
+        cli_note(cli, "'%s' is read as a topic's name, not as a path; for the topic in the mount, write %s%s", name,
+                 may_be_path ? "./" : "", may_be_path ? name : text);
+}
+
 enum walrus_code cli_resolve_name(const char *typed, char name[PATH_MAX], struct walrus_error *error)
 {
     snprintf(name, PATH_MAX, "%s", typed);
@@ -82,8 +99,11 @@ enum walrus_code cli_resolve_paths(struct cli *cli, struct walrus_error *error)
 
     for (unsigned i = 0; i < count; i++)
         paths += location_is_path(cli->arguments[i]);
-    if (paths == 0)
+    if (paths == 0) {
+        for (unsigned i = 0; i < count; i++)
+            cli_note_unmarked_path(cli, cli->arguments[i], true);
         return WALRUS_OK;
+    }
     if (paths < count)
         return service_fail(error, WALRUS_E_INVALID, EINVAL, "give all topics as paths, or all by name");
     enum walrus_code code = location_find(cli->arguments[0], &found, name, error);
@@ -269,16 +289,6 @@ bool cli_log_is_replica(const struct cli *cli, const struct service *log)
            (client_is_url(options.data_dir) || log_has_file(&options, "replica"));
 }
 
-/* Without ./ before it, a path in a mount is the name of a topic in another log. */
-static void note_unmarked_path(const struct cli *cli)
-{
-    char mounted[PATH_MAX];
-    const char *name = count_names(cli) > 0 ? cli->arguments[0] : "";
-
-    if (location.root[0] == '\0' && strchr(name, '/') != NULL && cli_is_in_mount(name, mounted))
-        cli_note(cli, "for the topic in the mount, write ./%s", name);
-}
-
 static void note_opened(const struct cli *cli, const struct walrus_options *options, struct service *log, bool is_new,
                         bool is_second)
 {
@@ -293,8 +303,6 @@ static void note_opened(const struct cli *cli, const struct walrus_options *opti
                  options->data_dir, key);
     else if (is_new)
         cli_note(cli, "created a new log in '%s%s%s'", options->data_dir, key[0] != '\0' ? "/" : "", key);
-    if (is_new)
-        note_unmarked_path(cli);
     if (service_log_info(log, &info, &error) == WALRUS_OK && info.recovered_damages > 0)
         cli_note(cli, "%s (run `walrus check` for details)", info.recovery_note);
 }
@@ -330,11 +338,7 @@ static int fail_to_open(const struct cli *cli, const struct walrus_options *opti
         errno == ENOENT)
         return cli_fail(cli, error,
                         "you cannot create the log there; choose another directory with -D DIR or WALRUS_DATA_DIR");
-    int status = cli_fail_log(cli, error, NULL);
-
-    if (error->code == WALRUS_E_NOT_FOUND)
-        note_unmarked_path(cli);
-    return status;
+    return cli_fail_log(cli, error, NULL);
 }
 
 static uint64_t bytes_to_pack(struct service *log)

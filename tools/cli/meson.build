@@ -1,4 +1,5 @@
-tool_sources += files(
+abbreviation_sources = files('abbreviations.c', 'option_history.c')
+tool_sources += abbreviation_sources + files(
   'child.c',
   'cli.c',
   'cli_log.c',
@@ -7,6 +8,7 @@ tool_sources += files(
   'log_notes.c',
   'offsets.c',
   'output.c',
+  'overview.c',
   'pipe_input.c',
   'progress.c',
   'remote_log.c',

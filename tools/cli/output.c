@@ -1,5 +1,6 @@
 #include "tools/cli/output.h"
 
+#include <ctype.h>
 #include <errno.h>
 #include <inttypes.h>
 #include <limits.h>
@@ -233,6 +234,23 @@ const char *number_text(double number, char text[NUMBER_TEXT_MAX])
 const char *bytes_text(double bytes, char text[NUMBER_TEXT_MAX])
 {
     return scaled_text(bytes, 1024, " KMGTP", text);
+}
+
+const char *size_text(uint64_t bytes, char text[SIZE_TEXT_MAX])
+{
+    if (std_out.is_terminal)
+        return bytes_text((double)bytes, text);
+    snprintf(text, SIZE_TEXT_MAX, "%" PRIu64, bytes);
+    return text;
+}
+
+const char *size_phrase(uint64_t bytes, char text[SIZE_TEXT_MAX])
+{
+    size_t length = strlen(size_text(bytes, text));
+
+    if (isdigit((unsigned char)text[length - 1]))
+        snprintf(text + length, SIZE_TEXT_MAX - length, " bytes");
+    return text;
 }
 
 const char *duration_text(uint64_t duration_ns, char text[NUMBER_TEXT_MAX])

@@ -63,6 +63,14 @@ int out_finish(struct out *out, const struct cli *cli, int status);
 const char *number_text(double number, char text[NUMBER_TEXT_MAX]);
 /* The same in powers of 1024: 4.0K 1.5G. */
 const char *bytes_text(double bytes, char text[NUMBER_TEXT_MAX]);
+/*
+ * A size in a report on standard output. A terminal gets it with a unit (4.0K). Anything else gets the exact number,
+ * because scripts read it.
+ */
+#define SIZE_TEXT_MAX 32
+const char *size_text(uint64_t bytes, char text[SIZE_TEXT_MAX]);
+/* The same inside a sentence: "4.0K", or "4096 bytes". */
+const char *size_phrase(uint64_t bytes, char text[SIZE_TEXT_MAX]);
 /* 850ns 12us 3.4ms 1.2s 4m10s 13h27m, or "-" for 0. */
 const char *duration_text(uint64_t duration_ns, char text[NUMBER_TEXT_MAX]);
 

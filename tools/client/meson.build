@@ -1,1 +1,2 @@
-walrus_cli = executable('walrus-cli', 'prompt.c', 'walrus_cli.c', dependencies: [service_dep, jansson, editline], install: true)
+walrus_cli = executable('walrus-cli', 'prompt.c', 'walrus_cli.c', abbreviation_sources,
+  dependencies: [service_dep, jansson, editline], install: true)

@@ -13,6 +13,7 @@
 #include "service/base/clock.h"
 #include "service/net/credential.h"
 #include "service/tcp/text_protocol.h"
+#include "tools/cli/abbreviations.h"
 #include "tools/client/prompt.h"
 
 #define CONNECT_TIMEOUT_MS 10000
@@ -245,7 +246,7 @@ int main(int argc, char **argv)
     struct client client = {.address = "127.0.0.1:9091", .subcommand = &subcommands[0], .link.fd = -1};
     struct walrus_error error;
     argp_err_exit_status = EXIT_FAILURE;
-    (void)argp_parse(&parser, argc, argv, 0, NULL, &client);
+    (void)abbreviations_parse("walrus-cli", &parser, argc, argv, 0, &client);
     (void)signal(SIGPIPE, SIG_IGN);
     if (client.credential_path != NULL
             ? credential_load(client.credential_path, NULL, &client.key, &error) != WALRUS_OK

@@ -121,11 +121,12 @@ static void print_summary(const struct check *check, const struct walrus_inspect
                                      "unknown", json_u64(summary->unknown), "gone", json_u64(summary->gone)));
         return;
     }
+    char size[SIZE_TEXT_MAX];
     out_printf(&std_out,
-               "%s: %" PRIu64 " topics, %" PRIu64 " segments, %" PRIu64 " blocks, %" PRIu64 " entries, %" PRIu64
+               "%s: %" PRIu64 " topics, %" PRIu64 " segments, %" PRIu64 " blocks, %" PRIu64 " entries, %s"
                " payload bytes, %" PRIu64 " cursors\n",
                clean ? "clean" : "damaged", summary->topics, summary->segments, summary->blocks, summary->entries,
-               summary->payload_bytes, summary->cursors);
+               size_text(summary->payload_bytes, size), summary->cursors);
     if (!clean)
         out_printf(&std_out, "damaged: %" PRIu64 " damaged, %" PRIu64 " missing, %" PRIu64 " unknown\n",
                    summary->damaged, summary->missing, summary->unknown);

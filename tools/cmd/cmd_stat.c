@@ -101,10 +101,14 @@ static void print_log_json(const struct stat_command *stat)
 
 static void print_compression(const struct service_space *space)
 {
+    char sizes[3][SIZE_TEXT_MAX];
+
     out_printf(&std_out, "compress       %s", space->compression == WALRUS_COMPRESSION_ON ? "on" : "off");
     if (space->may_have_packs)
-        out_printf(&std_out, "; %" PRIu64 " bytes in packs, %" PRIu64 " saved, %" PRIu64 " wait to be packed",
-                   space->blocks.packed_bytes, figures_saved_bytes(&space->blocks), space->blocks.waiting_bytes);
+        out_printf(&std_out, "; %s in packs, %s saved, %s wait to be packed",
+                   size_phrase(space->blocks.packed_bytes, sizes[0]),
+                   size_text(figures_saved_bytes(&space->blocks), sizes[1]),
+                   size_text(space->blocks.waiting_bytes, sizes[2]));
     out_text(&std_out, "\n");
 }
 
@@ -113,14 +117,15 @@ static void print_space(const struct service_space *space)
     const struct walrus_undo_info *undo = &space->undo;
     uint64_t undo_ns = undo->settings.time_ms < UINT64_MAX / 1000000 ? undo->settings.time_ms * 1000000 : UINT64_MAX;
     char text[NUMBER_TEXT_MAX];
+    char sizes[2][SIZE_TEXT_MAX];
 
-    out_printf(&std_out, "disk free      %" PRIu64 " of %" PRIu64 " bytes\n", space->free_bytes, space->total_bytes);
+    out_printf(&std_out, "disk free      %s of %s\n", size_text(space->free_bytes, sizes[0]),
+               size_phrase(space->total_bytes, sizes[1]));
     print_compression(space);
     if (undo->configured)
-        out_printf(&std_out,
-                   "kept for undo  %" PRIu64 " bytes of consumed entries, %" PRIu64 " bytes of %" PRIu64
-                   " deleted topics\n",
-                   undo->consumed_bytes, undo->deleted_bytes, undo->deleted_topics);
+        out_printf(&std_out, "kept for undo  %s of consumed entries, %s of %" PRIu64 " deleted topics\n",
+                   size_phrase(undo->consumed_bytes, sizes[0]), size_phrase(undo->deleted_bytes, sizes[1]),
+                   undo->deleted_topics);
     if (undo->settings.time_ms > 0 && undo->settings.bytes > 0)
         out_printf(&std_out, "undo           %s can be recovered for %s\n",
                    undo->default_retention ? "consumed entries and deleted topics" : "deleted topics",
@@ -134,19 +139,21 @@ static void print_log(const struct snapshot *snapshot)
     char median[NUMBER_TEXT_MAX];
     char p99[NUMBER_TEXT_MAX];
     char longest[NUMBER_TEXT_MAX];
+    char sizes[2][SIZE_TEXT_MAX];
 
     out_printf(&std_out, "topics         %" PRIu64 " (in %" PRIu64 " namespaces)\n", info->topic_count,
                info->namespace_count);
     out_printf(&std_out, "segments       %" PRIu64 "\n", info->segment_count);
     out_printf(&std_out, "blocks         %" PRIu64 "\n", info->block_count);
-    out_printf(&std_out, "bytes on disk  %" PRIu64 " (and %" PRIu64 " reserved while the log is open)\n",
-               info->block_bytes, info->reserved_bytes);
+    out_printf(&std_out, "bytes on disk  %s (and %s reserved while the log is open)\n",
+               size_text(info->block_bytes, sizes[0]), size_text(info->reserved_bytes, sizes[1]));
     if (snapshot->has_space)
         print_space(&snapshot->space);
     out_printf(&std_out, "sync           %s\n", walrus_sync_policy_text(&info->sync, text));
     out_printf(&std_out, "consistency    %s\n", walrus_consistency_text(&info->consistency, text));
-    out_printf(&std_out, "retention      %s; freed since open: %" PRIu64 " blocks, %" PRIu64 " bytes\n",
-               walrus_retention_text(&info->retention, text), info->freed_blocks, info->freed_bytes);
+    out_printf(&std_out, "retention      %s; freed since open: %" PRIu64 " blocks, %s\n",
+               walrus_retention_text(&info->retention, text), info->freed_blocks,
+               size_phrase(info->freed_bytes, sizes[0]));
     out_printf(&std_out, "backend        %s%s%s\n", figures_backend(info), info->backend_reason[0] != '\0' ? ": " : "",
                info->backend_reason);
     out_printf(&std_out, "io_uring       %s%s%s\n", io_uring_text(info), info->io_uring_reason[0] != '\0' ? ": " : "",
@@ -156,8 +163,8 @@ static void print_log(const struct snapshot *snapshot)
                " damaged places, %" PRIu64 " topics adopted\n",
                info->recovered_torn_tails, info->recovered_batches_dropped, info->recovered_damages,
                info->recovered_adopted);
-    out_printf(&std_out, "               took %.3f ms, walked %" PRIu64 " bytes; clean marks since: %" PRIu64 "\n",
-               (double)info->recovery_ns / 1e6, info->recovery_walked_bytes, info->clean_marks);
+    out_printf(&std_out, "               took %.3f ms, walked %s; clean marks since: %" PRIu64 "\n",
+               (double)info->recovery_ns / 1e6, size_phrase(info->recovery_walked_bytes, sizes[0]), info->clean_marks);
     if (info->recovery_note[0] != '\0')
         out_printf(&std_out, "               %s\n", info->recovery_note);
     if (info->damaged_cursors > 0)
@@ -225,6 +232,7 @@ static void print_topic(const struct stat_command *stat, const struct snapshot_t
     const struct walrus_topic_info *info = &topic->report.info;
     const struct group_report *last = topic_report_last(&topic->report);
     char texts[3][NUMBER_TEXT_MAX];
+    char size[SIZE_TEXT_MAX];
     char lag[24] = "-";
     char partitions[32] = "";
 
@@ -237,8 +245,8 @@ static void print_topic(const struct stat_command *stat, const struct snapshot_t
         out_printf(&std_out, "%8s %8s %8s ", number_text(rates.entries, texts[0]), bytes_text(rates.bytes, texts[1]),
                    number_text(rates.consumed, texts[2]));
     } else {
-        out_printf(&std_out, "%10" PRIu64 " %14" PRIu64 " %10" PRIu64 " ", info->next_sequence - info->first_sequence,
-                   info->next_offset - info->first_offset, info->first_sequence);
+        out_printf(&std_out, "%10" PRIu64 " %14s %10" PRIu64 " ", info->next_sequence - info->first_sequence,
+                   size_text(info->next_offset - info->first_offset, size), info->first_sequence);
     }
     if (topic->report.partitions > 0)
         snprintf(partitions, sizeof(partitions), " (%" PRIu32 " partitions)", topic->report.partitions);
@@ -261,11 +269,13 @@ static void print_space_table(const struct snapshot *snapshot)
     out_printf(&std_out, "\n%14s %14s %14s %14s %14s %s\n", "BYTES", "DISK", "PACKED", "SAVED", "WAITING", "TOPIC");
     for (size_t i = 0; i < snapshot->topic_count && std_out.error == 0; i++) {
         const struct topic_report *report = &snapshot->topics[i].report;
+        char sizes[5][SIZE_TEXT_MAX];
 
-        out_printf(&std_out, "%14" PRIu64 " %14" PRIu64 " %14" PRIu64 " %14" PRIu64 " %14" PRIu64 " %s\n",
-                   report->info.next_offset - report->info.first_offset, report->info.block_bytes,
-                   report->space.packed_bytes, figures_saved_bytes(&report->space), report->space.waiting_bytes,
-                   snapshot->topics[i].name);
+        out_printf(&std_out, "%14s %14s %14s %14s %14s %s\n",
+                   size_text(report->info.next_offset - report->info.first_offset, sizes[0]),
+                   size_text(report->info.block_bytes, sizes[1]), size_text(report->space.packed_bytes, sizes[2]),
+                   size_text(figures_saved_bytes(&report->space), sizes[3]),
+                   size_text(report->space.waiting_bytes, sizes[4]), snapshot->topics[i].name);
     }
 }
 

@@ -46,6 +46,7 @@ static int ls_topic(const char *name, struct topic_report *report, void *context
     char lag[24] = "-";
     char appended[TIME_TEXT_MAX];
     char last_entry[24] = "-";
+    char sizes[2][SIZE_TEXT_MAX];
 
     if (ls->cli->json) {
         out_json(&std_out, topic_report_json(name, report));
@@ -55,8 +56,8 @@ static int ls_topic(const char *name, struct topic_report *report, void *context
         snprintf(lag, sizeof(lag), "%" PRIu64, last->cursor.lag_entries);
     if (info->next_sequence > 0)
         snprintf(last_entry, sizeof(last_entry), "%.19sZ", time_text(info->appended_ns, appended));
-    out_printf(&std_out, "%12" PRIu64 " %14" PRIu64 " %14" PRIu64 " %12s %-20s %s\n",
-               info->next_sequence - info->first_sequence, info->next_offset - info->first_offset, info->block_bytes,
+    out_printf(&std_out, "%12" PRIu64 " %14s %14s %12s %-20s %s\n", info->next_sequence - info->first_sequence,
+               size_text(info->next_offset - info->first_offset, sizes[0]), size_text(info->block_bytes, sizes[1]),
                lag, last_entry, name);
     return std_out.error;
 }
@@ -304,9 +305,10 @@ static void print_groups(const struct topic_report *report)
         out_printf(&std_out, "%-24s %12s %12s %14s\n", "GROUP", "CURSOR", "LAG", "BYTES");
     for (size_t i = 0; i < report->group_count; i++) {
         const struct walrus_cursor_info *cursor = &report->groups[i].cursor;
+        char size[SIZE_TEXT_MAX];
 
-        out_printf(&std_out, "%-24s %12" PRIu64 " %12" PRIu64 " %14" PRIu64 "%s\n", report->groups[i].name,
-                   cursor->sequence, cursor->lag_entries, cursor->lag_bytes, cursor->damaged ? "  damaged" : "");
+        out_printf(&std_out, "%-24s %12" PRIu64 " %12" PRIu64 " %14s%s\n", report->groups[i].name, cursor->sequence,
+                   cursor->lag_entries, size_text(cursor->lag_bytes, size), cursor->damaged ? "  damaged" : "");
     }
 }
 
@@ -315,6 +317,7 @@ static void print_info(const char *name, const struct topic_report *report)
     const struct walrus_topic_info *info = &report->info;
     struct figures figures;
     char text[TIME_TEXT_MAX];
+    char size[SIZE_TEXT_MAX];
 
     out_printf(&std_out, "topic             %s\n", name);
     if (report->partitions > 0)
@@ -329,6 +332,8 @@ static void print_info(const char *name, const struct topic_report *report)
             value = time_text(figure->number, text);
         } else if (figure->kind == FIGURE_FLAG) {
             value = figure->number != 0 ? "yes" : "no";
+        } else if (figure->kind == FIGURE_NUMBER && strncmp(figure->label, "bytes", strlen("bytes")) == 0) {
+            value = size_text(figure->number, size);
         } else if (figure->kind != FIGURE_WORDS) {
             snprintf(text, sizeof(text), "%" PRIu64, figure->number);
             value = text;

@@ -469,9 +469,10 @@ static void report_text(const struct import *import)
             strcpy(read, "lost");
         else if (source->has_position)
             snprintf(read, sizeof(read), "%" PRIu64, source->consumed_count);
-        out_printf(&std_out, "%-30s %12" PRIu64 " %14" PRIu64 " %12" PRIu64 " %12s %8" PRIu64 "\n",
-                   import->takings[i].name, source->entry_count, source->payload_bytes, import->takings[i].appended,
-                   read, source->damage_count);
+        char size[SIZE_TEXT_MAX];
+        out_printf(&std_out, "%-30s %12" PRIu64 " %14s %12" PRIu64 " %12s %8" PRIu64 "\n",
+                   import->takings[i].name, source->entry_count, size_text(source->payload_bytes, size),
+                   import->takings[i].appended, read, source->damage_count);
     }
     for (size_t i = 0; i < crate->damage_count; i++) {
         const struct crate_damage *damage = &crate->damages[i];

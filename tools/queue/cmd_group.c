@@ -11,6 +11,7 @@
 #include "service/parse/rule_text.h"
 #include "service/parse/words.h"
 #include "tools/cli/cli.h"
+#include "tools/cli/log_notes.h"
 #include "tools/cli/output.h"
 #include "tools/queue/letter_target.h"
 #include "tools/queue/queue_options.h"
@@ -281,12 +282,33 @@ static enum walrus_code config(struct groups *groups, struct service *log, const
     return code;
 }
 
+/* Scripts know this command as silent, so only a terminal gets the settings. */
+static enum walrus_code show(struct groups *groups, struct service *log, const char *name, struct walrus_error *error)
+{
+    const struct listing listing = {.cli = groups->cli, .log = log};
+    struct walrus_group_info info;
+    enum walrus_code code = service_group_find(log, name, &info, error);
+
+    if (code != WALRUS_OK || groups->cli->json)
+        return code;
+    if (!std_out.is_terminal) {
+        if (log_wants_notes())
+            cli_note(groups->cli, "no setting was given for '%s'; `walrus group ls` prints its settings", name);
+        return WALRUS_OK;
+    }
+    info.name = name;
+    return ls_group(&listing, &info, error);
+}
+
 static int run_group_config(struct cli *cli, int argc, char **argv)
 {
     struct groups groups = {.cli = cli, .run = config};
 
     cli_parse(cli, argc, argv, &groups);
-    cli->only_reads = groups.options.given == 0;
+    if (groups.options.given == 0) {
+        cli->only_reads = true;
+        groups.run = show;
+    }
     return cli_on_log(cli, false, for_each, &groups);
 }
 
@@ -297,7 +319,8 @@ const struct command cmd_group_config = {
     .arguments = "GROUP...",
     .arguments_min = 1,
     .arguments_max = COMMAND_ARGUMENTS_ANY,
-    .doc = "Changes the given settings of groups and keeps the others. `walrus group ls` shows them.\v"
+    .doc = "Changes the given settings of groups and keeps the others. Without a setting, it prints them on a "
+           "terminal. Scripts use `walrus group ls` for that.\v"
            "An argument such as max-deliveries=3 or ordered=yes means the same as the option.\n"
            "The job timeout, the delivery limit, the dead-letter topic and the backoff apply to consumers that "
            "acknowledge: `walrus consume` with --exec or --ack=manual, .work/TOPIC, and .consume/TOPIC opened for "

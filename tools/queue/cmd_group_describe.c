@@ -164,9 +164,10 @@ static void print_text(const struct service_cursor_report *report)
     uint64_t lag_seconds = report->backlog.lag_ns / 1000000000U;
     uint64_t delayed = report->backlog.delayed_entries;
     char text[TIME_TEXT_MAX];
+    char size[SIZE_TEXT_MAX];
 
-    out_printf(&std_out, "%-24s %12" PRIu64 " %12" PRIu64 " %12" PRIu64 " %14" PRIu64, report->topic, cursor->sequence,
-               report->next_sequence, cursor->lag_entries, cursor->lag_bytes);
+    out_printf(&std_out, "%-24s %12" PRIu64 " %12" PRIu64 " %12" PRIu64 " %14s", report->topic, cursor->sequence,
+               report->next_sequence, cursor->lag_entries, size_text(cursor->lag_bytes, size));
     if (shows_backlog())
         out_printf(&std_out, " %10" PRIu64 " %10" PRIu64, lag_seconds, delayed);
     out_printf(&std_out, "%s\n",
@@ -197,6 +198,7 @@ static void print_total(const struct describe *describe, size_t i)
     const struct row *row = describe->rows[i];
     const struct row *next = i + 1 < describe->count ? describe->rows[i + 1] : NULL;
     char name[WALRUS_NAME_MAX + 1];
+    char size[SIZE_TEXT_MAX];
     struct topic_report whole;
     struct walrus_error ignored;
 
@@ -207,8 +209,8 @@ static void print_total(const struct describe *describe, size_t i)
     bool is_read = topic_report_read(describe->service, name, &whole, &ignored) == WALRUS_OK;
     for (size_t j = 0; is_read && j < whole.group_count; j++) {
         if (strcmp(whole.groups[j].name, row->report.cursor.group) == 0)
-            out_printf(&std_out, "  all %" PRIu32 " partitions of %s: lag %" PRIu64 ", bytes %" PRIu64 "\n",
-                       whole.partitions, name, whole.groups[j].cursor.lag_entries, whole.groups[j].cursor.lag_bytes);
+            out_printf(&std_out, "  all %" PRIu32 " partitions of %s: lag %" PRIu64 ", bytes %s\n", whole.partitions,
+                       name, whole.groups[j].cursor.lag_entries, size_text(whole.groups[j].cursor.lag_bytes, size));
     }
     topic_report_free(&whole);
 }

@@ -16,6 +16,7 @@ static int print_topic(const struct walrus_deleted_topic *topic, void *context)
     uint64_t entries = topic->next_sequence - topic->first_sequence;
     char deleted[TIME_TEXT_MAX];
     char expires[TIME_TEXT_MAX];
+    char size[SIZE_TEXT_MAX];
     if (!topic_is_in(topic->name, listing->name_space)) {
         return 0;
     }
@@ -26,9 +27,9 @@ static int print_topic(const struct walrus_deleted_topic *topic, void *context)
                            "disk_bytes", json_u64(topic->block_bytes), "deleted_ns", json_u64(topic->deleted_ns),
                            "expires_ns", json_u64(topic->expires_ns)));
     } else if (listing->detailed) {
-        out_printf(&std_out, "%8" PRIu64 " %12" PRIu64 " %14" PRIu64 " %.19sZ %-19.19s%c %s\n", topic->id, entries,
-                   topic->block_bytes, time_text(topic->deleted_ns, deleted), time_text(topic->expires_ns, expires),
-                   topic->expires_ns == UINT64_MAX ? ' ' : 'Z', topic->name);
+        out_printf(&std_out, "%8" PRIu64 " %12" PRIu64 " %14s %.19sZ %-19.19s%c %s\n", topic->id, entries,
+                   size_text(topic->block_bytes, size), time_text(topic->deleted_ns, deleted),
+                   time_text(topic->expires_ns, expires), topic->expires_ns == UINT64_MAX ? ' ' : 'Z', topic->name);
     } else {
         out_printf(&std_out, "%s\n", topic->name);
     }

@@ -2,6 +2,7 @@ tool_tests += {
   'cli': [files('cli.sh'), 'tools'],
   'locked': [files('locked.sh'), 'tools'],
   'typed input': [files('typed_input.sh'), 'tools'],
+  'for readers': [files('for_readers.sh'), 'tools'],
   'times': [files('times.sh'), 'tools'],
   'terminal': [files('terminal.sh'), 'long'],
 }
@@ -14,6 +15,9 @@ foreach self : [[], ['--self']]
   test(' '.join(['tools random arguments'] + self), python, args: [files('random_arguments.py')] + self, env: tool_environment,
     depends: walrus_tool, suite: 'tools', timeout: 180)
 endforeach
+
+test('tools abbreviations', python, args: [files('abbreviations.py', '../../../tools/cli/option_history.c'), walrus_cli],
+  env: tool_environment, depends: walrus_tool, suite: 'tools', timeout: 120)
 
 test('tools client replies', python, args: [files('client_replies.py'), walrus_cli], suite: 'tools', timeout: 120)
 

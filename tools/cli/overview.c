@@ -1,0 +1,102 @@
+#include "tools/cli/overview.h"
+
+#include <string.h>
+#include <unistd.h>
+
+#include "tools/cli/command.h"
+
+#define COUNT(array) (sizeof(array) / sizeof((array)[0]))
+
+static const char *const first_commands[] = {"mount", "produce", "cat", "consume", "stat"};
+
+/* The first words of commands that have two. */
+static const char *const families[][2] = {
+    {"topic", "list, create, configure, delete and restore topics"},
+    {"job", "list, cancel and reschedule jobs, and replay dead letters"},
+    {"group", "list, create, configure and pause consumer groups"},
+    {"cursor", "print or move the position of a group in a topic"},
+    {"cluster", "start, inspect, change and repair a cluster"},
+    {"credential", "create, show and revoke credentials for remote clients"},
+    {"bench", "measure walrus on this machine"},
+};
+
+static void print_row(FILE *stream, const char *name, const char *summary)
+{
+    (void)fprintf(stream, "  %-18s %s\n", name, summary);
+}
+
+static const struct command *find_command(const char *name)
+{
+    for (size_t i = 0; i < command_count; i++) {
+        if (strcmp(commands[i]->name, name) == 0)
+            return commands[i];
+    }
+    return NULL;
+}
+
+static bool is_first_command(const struct command *command)
+{
+    for (size_t i = 0; i < COUNT(first_commands); i++) {
+        if (strcmp(command->name, first_commands[i]) == 0)
+            return true;
+    }
+    return false;
+}
+
+static bool is_in_family(const struct command *command)
+{
+    for (size_t i = 0; i < COUNT(families); i++) {
+        size_t length = strlen(families[i][0]);
+
+        if (strncmp(command->name, families[i][0], length) == 0 && command->name[length] == ' ')
+            return true;
+    }
+    return false;
+}
+
+static void print_for_reader(FILE *stream)
+{
+    (void)fputs("Start with these:\n", stream);
+    for (size_t i = 0; i < COUNT(first_commands); i++) {
+        const struct command *command = find_command(first_commands[i]);
+
+        if (command != NULL)
+            print_row(stream, command->name, command->summary);
+    }
+    (void)fputs("\nThese have subcommands, which `walrus help COMMAND` lists:\n", stream);
+    for (size_t i = 0; i < COUNT(families); i++)
+        print_row(stream, families[i][0], families[i][1]);
+    (void)fputs("\nOther commands:\n", stream);
+    for (size_t i = 0; i < command_count; i++) {
+        if (!commands[i]->hidden && !is_first_command(commands[i]) && !is_in_family(commands[i]))
+            print_row(stream, commands[i]->name, commands[i]->summary);
+    }
+}
+
+static void print_every_command(FILE *stream)
+{
+    for (size_t i = 0; i < command_count; i++) {
+        if (!commands[i]->hidden)
+            print_row(stream, commands[i]->name, commands[i]->summary);
+    }
+}
+
+void overview_print(FILE *stream)
+{
+    bool has_only_benchmarks = find_command(first_commands[0]) == NULL; /* walrus-bench shares this code */
+
+    (void)fputs("Usage: walrus [-D DIR] [-k KEY] [--json] COMMAND [OPTION...] [ARGUMENT...]\n"
+                "walrus is a message log whose topics are files. Commands work with or without a mount.\n"
+                "The log is in -D DIR, or else $WALRUS_DATA_DIR, or else ./wal_files.\n"
+                "DIR may be a mount point, and a TOPIC may be a path in a mount, such as ./mnt/jobs.\n\n",
+                stream);
+    if (isatty(fileno(stream)) && !has_only_benchmarks)
+        print_for_reader(stream);
+    else
+        print_every_command(stream);
+    (void)fputs("\nRun `walrus COMMAND --help` for the options of a command.\n"
+                "Exit codes: 0 success, 1 nothing to consume, 64 usage error, 65 damaged or invalid data,\n"
+                "66 no such topic, group or log, 69 unavailable, 74 I/O error, 75 locked, 77 permission denied, "
+                "124 timeout.\n",
+                stream);
+}
