@@ -32,7 +32,10 @@ struct whole_word {
 
 static struct whole_word *whole_words;
 
-/* argp adds these by itself. */
+/*
+ * argp adds these by itself. Its undocumented --program-name is not in the history, so that it wins no abbreviation:
+ * `topic create --p 4` must not silently create a topic without partitions.
+ */
 static const struct argp_option options_of_argp[] = {
     {"help", '?', NULL, 0, NULL, 0},
     {"usage", 0, NULL, 0, NULL, 0},

@@ -5,7 +5,7 @@
 #include "tools/cli/abbreviations.h"
 
 const struct added_options option_history[] = {
-    {"0.2.0", "*", "data-dir help json key program-name usage"},
+    {"0.2.0", "*", "data-dir help json key usage"},
     {"0.2.0", "batch", "sync"},
     {"0.2.0", "bench all", "dir full output plots quick"},
     {"0.2.0", "bench batch",

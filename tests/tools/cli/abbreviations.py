@@ -16,7 +16,7 @@ import unittest
 
 HISTORY, WALRUS_CLI = sys.argv[1:3]
 WALRUS = os.environ["WALRUS"]
-OF_ARGP = {"help", "usage", "program-name"}
+OF_ARGP = {"help", "usage"}
 
 
 def run(*words, **more):
@@ -47,13 +47,15 @@ def read_history():
 def options_today(command):
     """{name: what follows it in the usage message: "=", "[" for an optional value, or "]" for none}"""
     if command == "walrus":
-        return {name: kind for name, kind in options_today("version").items() if name not in OF_ARGP} | {"help": "]", "version": "]"}
-    return dict(re.findall(r"\[--([\w-]+)(.)", run(*program(command), "--usage").stdout)) | {"program-name": "="}
+        shared = {name: kind for name, kind in options_today("version").items() if name not in OF_ARGP}
+        return shared | {"help": "]", "version": "]"}
+    return dict(re.findall(r"\[--([\w-]+)(.)", run(*program(command), "--usage").stdout))
 
 
 @functools.cache
 def commands_today():
-    listed = re.findall(r"^  (\S+(?: \S+)?)  ", run(WALRUS, "help").stdout, re.M)
+    lines = [line for line in run(WALRUS, "help").stdout.splitlines() if "not in this build" not in line]
+    listed = re.findall(r"^  (\S+(?: \S+)?)  ", "\n".join(lines), re.M)
     return sorted({*listed, "walrus", "walrus-cli"} - {"help"})  # `walrus help` ignores options
 
 
@@ -90,13 +92,15 @@ class Abbreviations(unittest.TestCase):
         for commands in self.versions.values():
             for command in commands.keys() & commands_today():
                 by_getopt = meanings(options_today(command))
-                at_risk |= {(command, word, name) for word, name in meanings(commands[command]).items() if by_getopt.get(word) != name}
+                at_risk |= {(command, word, name) for word, name in meanings(commands[command]).items()
+                            if by_getopt.get(word) != name}
         self.assertIn(("produce", "del", "delimiter"), at_risk)
         for command, word, name in sorted(at_risk):
             with self.subTest(f"{command} --{word} must mean --{name}"):
                 self.assertNotIn(word, options_today(command), "give the new option another name")
                 kind = options_today(command)[name]
-                self.assertIn(f"--{name}" + ("" if kind == "[" else "'"), said := answer(command, word, kind))
+                said = answer(command, word, kind)
+                self.assertIn(f"--{name}" if kind == "[" else f"--{name}'", said)
                 self.assertNotIn("ambiguous", said)
 
     def test_what_was_always_ambiguous_stays_so(self):
