@@ -162,7 +162,7 @@ def main():
         left_out.append(f"the transcripts need {' and '.join(lacking)}")
     elif steps:
         found += run("transcript", transcripts.script_of(steps), programs, lambda output: transcripts.differences(steps, output))
-    count = sum(block.text.count("# prints ") for block in examples) + sum(bool(step.shown) for step in steps)
+    count = sum(block.text.count("# prints ") for block in examples) + sum(step.shows_output() for step in steps)
     if count < arguments.count:
         found.append(f"only {count} commands say what they print")
     if left_out and not found:

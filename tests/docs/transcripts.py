@@ -11,9 +11,14 @@ from blocks import Block
 
 SEPARATOR = "\x1e"
 ANY_LINES = "..."
-# What differs from run to run on every page: times, and durations as the programs print them.
+# What differs from run to run on every page: times, and durations other than settings such as `retention=age:30d`.
 VOLATILE = (r"\d{4}-\d\d-\d\d[T ]\d\d:\d\d(?::\d\d(?:\.\d+)?)?(?:Z|[+-]\d\d:?\d\d)?",
-            r"\b(?:\d+(?:\.\d+)? ?(?:ms|s|m|h|d)\b ?)+(?= ago|$)")
+            r"(?<![\w.:=])(?:\d+(?:\.\d+)? ?(?:[num]?s|m|h|d) ?)+(?= ago|$)")
+# A command that has waited long says so, and goes on. A slow machine can add these lines to any output.
+WAITING_NOTE = re.compile(r"walrus umount: the daemon does not answer$"
+                          r"|walrus umount: unmounted( here)?, but the daemon \(process \d+\) (is )?still "
+                          r"|walrus cluster \w+: (still waiting for node |nothing has moved for a while"
+                          r"|shard \d+ (is waiting for node|has no leader; see) )")
 
 
 @dataclasses.dataclass
@@ -21,6 +26,9 @@ class Step:
     command: str
     varies: tuple[str, ...]
     shown: list[str] = dataclasses.field(default_factory=list)
+
+    def shows_output(self) -> bool:
+        return any(line.strip() not in ("", ANY_LINES) for line in self.shown)
 
 
 def steps_of(blocks: Iterable[Block]) -> list[Step]:
@@ -39,9 +47,9 @@ def steps_of(blocks: Iterable[Block]) -> list[Step]:
 
 
 def script_of(steps: list[Step]) -> str:
-    """Reports the exit code after each command, and keeps it for a following `echo $?`."""
+    """Reports each command's exit code, and keeps it for a following `echo $?`. The last command may fail too."""
     report = f'transcript_code=$?; printf "{SEPARATOR}%s{SEPARATOR}" $transcript_code; (exit $transcript_code)'
-    return "".join(f"{step.command}\n{report}\n" for step in steps)
+    return "".join(f"{step.command}\n{report}\n" for step in steps) + "exit 0\n"
 
 
 def comparable(lines: Iterable[str], varies: tuple[str, ...]) -> list[str]:
@@ -65,11 +73,14 @@ def differences(steps: list[Step], output: str) -> list[str]:
     parts = output.split(SEPARATOR)
     found = []
     for step, printed, code in zip(steps, parts[0::2], parts[1::2], strict=False):
-        if not matches(comparable(step.shown, step.varies), comparable(printed.splitlines(), step.varies)):
-            lines = difflib.unified_diff(step.shown, printed.splitlines(), "the page", "the output", lineterm="")
-            found.append("\n".join([f"$ {step.command}", *lines]))
-        elif code != "0" and not step.shown:
-            found.append(f"$ {step.command}\nended with {code} and printed nothing")
+        shown = comparable(step.shown, step.varies)
+        lines = printed.splitlines()
+        without_notes = [line for line in lines if not WAITING_NOTE.match(line)]
+        if not any(matches(shown, comparable(candidate, step.varies)) for candidate in (lines, without_notes)):
+            changes = difflib.unified_diff(step.shown, lines, "the page", "the output", lineterm="")
+            found.append("\n".join([f"$ {step.command}", *changes]))
+        elif code != "0" and not step.shows_output():
+            found.append(f"$ {step.command}\nended with {code}, but the page shows no error\n{printed}")
     if len(parts) // 2 < len(steps):
         found.append(f"$ {steps[len(parts) // 2].command}\ndid not finish: {parts[-1][-2000:]}")
     return found
