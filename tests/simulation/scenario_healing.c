@@ -374,9 +374,9 @@ static void await_agreement(void)
     node->may_differ = !has_sound_node;
 }
 
-static bool has_checked_entries(void)
+static bool has_checked_entries(const struct sim_node *node)
 {
-    const struct replica *replica = drill_replica(victim);
+    const struct replica *replica = drill_replica(node);
     return replica != NULL && !node_files_are_unchecked(&replica->files);
 }
 
@@ -417,8 +417,11 @@ static struct repair_state repair_of_victim(void)
     return replica != NULL ? replica->repair : (struct repair_state){0};
 }
 
-/* A start compares only the entries of its image, because it applies the later ones anew. */
-static void restart_unchecked(void)
+/*
+ * A start compares only the entries of its image, because it applies the later ones anew. The fault is switched on
+ * while the victim is down, so that it meets only that comparison.
+ */
+static void restart_unchecked(bool *fault)
 {
     char path[PATH_MAX];
     const uint64_t index = drill_replica(victim)->machine.applied_index;
@@ -429,27 +432,26 @@ static void restart_unchecked(void)
     int fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
     SIM_CHECK(fd >= 0, "cannot create %s", path);
     close(fd);
+    *fault = true;
     node_start(victim);
 }
 
 static void dispute_entries(void)
 {
-    peers_disagree = true;
-    restart_unchecked();
+    restart_unchecked(&peers_disagree);
     DRILL_AWAIT(repair_of_victim().has_disputed_entries, DIGEST_WAIT_MS, "a dispute about entries does not show");
     sim_sleep_ms(4 * sim_election_ms());
-    SIM_CHECK(repair_of_victim().has_disputed_entries && !has_checked_entries(), "a dispute is forgotten");
+    SIM_CHECK(repair_of_victim().has_disputed_entries && !has_checked_entries(victim), "a dispute is forgotten");
     peers_disagree = false;
-    DRILL_AWAIT(has_checked_entries(), DIGEST_WAIT_MS, "disputed entries are not compared again");
+    DRILL_AWAIT(has_checked_entries(victim), DIGEST_WAIT_MS, "disputed entries are not compared again");
     SIM_CHECK(!repair_of_victim().has_disputed_entries, "a dispute shows after it has ended");
     sim_count("disputes about entries");
 }
 
 static void fail_read_of_entries(void)
 {
-    fails_read = true;
-    restart_unchecked();
-    DRILL_AWAIT(!fails_read && has_checked_entries(), DIGEST_WAIT_MS, "a failed read ends a comparison");
+    restart_unchecked(&fails_read);
+    DRILL_AWAIT(!fails_read && has_checked_entries(victim), DIGEST_WAIT_MS, "a failed read ends a comparison");
     DRILL_AWAIT(repair_of_victim().repairs > 0, DIGEST_WAIT_MS, "a failed read does not reach the healer");
     sim_count("failed reads in a comparison");
 }
@@ -457,7 +459,11 @@ static void fail_read_of_entries(void)
 /* A node that has taken a peer's state has the peer's sums, but may keep a wrong entry until it has compared it. */
 static void finish_difference(void)
 {
-    DRILL_AWAIT(has_checked_entries(), DIGEST_WAIT_MS, "node %" PRIu64 " does not compare its entries", victim->id);
+    FOR_EACH_NODE(node)
+    {
+        DRILL_AWAIT(has_checked_entries(node), DIGEST_WAIT_MS, "node %" PRIu64 " does not compare its entries",
+                    node->id);
+    }
     if (has_sound_node)
         read_everywhere();
     if (drill_info(victim, TOPIC).next_sequence == 0)
