@@ -708,6 +708,46 @@ static void a_new_term_has_no_leader_yet(void **state)
     assert_int_equal(leader_of_term(&script.node), 0);
 }
 
+static void propose_chunk(void)
+{
+    const raft_index last = raft_last_index(raft);
+    struct proposal *proposal = proposal_create(COMMAND_BARRIER, 0);
+    assert_non_null(proposal);
+    outbox_add(script.replica.outbox, proposal, NULL, true, monotonic_ms());
+    work_as_leader();
+    assert_int_equal(raft_last_index(raft), last + 1);
+}
+
+static void the_first_entry_after_a_pause_is_sent_at_once(void **state)
+{
+    const struct outbox_config config = {.origin = {.node = 1, .epoch = 1, .session = 1}, .resend_ms = UINT32_MAX};
+    (void)state;
+    begin("12");
+    lead();
+    outbox_destroy(script.replica.outbox);
+    script.replica.outbox = outbox_create(&config);
+    /* With this roster, the node stamps its chunks without a report of another clock. */
+    script.replica.identity.roster = (struct roster){.count = 1, .members = {{.id = 1, .is_voter = true}}};
+
+    /* The first tick sends no heartbeat, so the second one has no answer. That answer then comes too late. */
+    const unsigned heartbeat_ms = raft->heartbeat_timeout;
+    script_tick(heartbeat_ms / 2);
+    script_tick(heartbeat_ms);
+    acknowledge(2);
+
+    const unsigned sent_count = script.sent_count;
+    propose_chunk();
+    assert_int_equal(script.sent_count, sent_count + 1);
+    assert_int_equal(script.sent.append_entries.n_entries, 1);
+    assert_int_equal(raft->heartbeat_timeout, heartbeat_ms);
+
+    /* Without a pause, a follower that does not answer gets nothing more. The test may be slow, so it sets the time. */
+    assert_int_not_equal(script.node.leadership.proposed_ms, 0);
+    script.node.leadership.proposed_ms = monotonic_ms() + UINT32_MAX;
+    propose_chunk();
+    assert_int_equal(script.sent_count, sent_count + 1);
+}
+
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
@@ -751,6 +791,7 @@ int main(int argc, char **argv)
         TEST(a_result_beyond_the_log_commits_nothing),
         TEST(a_leader_gives_way_if_a_follower_has_lost_entries),
         TEST(a_new_term_has_no_leader_yet),
+        TEST(the_first_entry_after_a_pause_is_sent_at_once),
     };
     if (argc > 1)
         cmocka_set_test_filter(argv[1]);
