@@ -1,6 +1,7 @@
 /* temp_log.c - logs of tests: made on the backend that WALRUS_TEST_BACKEND names, removed afterwards. */
 #include "temp_log.h"
 
+#include <endian.h>
 #include <sys/mount.h>
 
 #include "api/api_check.h"
@@ -14,15 +15,26 @@ uint64_t random_seed(const char *what)
     return seed;
 }
 
+/* Eight random bytes, with 0x5a in place of each zero. It has no loop over bytes, because some tests fill gigabytes. */
+static uint64_t word_without_zeros(uint64_t *state)
+{
+    const uint64_t low_bits = 0x7f7f7f7f7f7f7f7fu;
+    uint64_t word = random_next(state);
+    uint64_t top_bit_of_zeros = ~(((word & low_bits) + low_bits) | word | low_bits);
+    return htole64(word | (top_bit_of_zeros >> 7) * 0x5a);
+}
+
 void payload_fill(void *buffer, size_t length, uint64_t key)
 {
     uint8_t *bytes = buffer;
-    uint64_t state = key * 0x2545f4914f6cdd1du + length, word = 0;
-    for (size_t i = 0; i < length; i++) {
-        if (i % 8 == 0)
-            word = random_next(&state);
-        uint8_t byte = (uint8_t)(word >> (i % 8 * 8));
-        bytes[i] = byte ? byte : 0x5a;
+    uint64_t state = key * 0x2545f4914f6cdd1du + length, word;
+    for (; length >= sizeof(word); length -= sizeof(word), bytes += sizeof(word)) {
+        word = word_without_zeros(&state);
+        memcpy(bytes, &word, sizeof(word));
+    }
+    if (length > 0) {
+        word = word_without_zeros(&state);
+        memcpy(bytes, &word, length);
     }
 }
 
