@@ -29,53 +29,49 @@ same() {
 
 # compare NAME LOG TOPIC...: both agree on findings, topics, cursors, and the entries of these topics. Never alters LOG.
 compare() {
-    local name=$1 log=$2 copy=$work/copy topic
+    local name=$1 log=$2 copy=$work/copy topic number kind inputs=()
     shift 2
-    # What is wrong. Behind a torn tail nothing counts: the page has no verdicts there, nor for superseded gaps.
     walrus -D "$log" check -v --json >check.json || [[ $? == 65 ]]
-    jq -s -c '[.[] | select(.type == "item" and (.kind == "gap" and .verdict == "superseded" | not))]
-        | ([.[] | select(.kind == "gap" and .verdict == "torn" and .topic) | {(.topic): .sequence}] | add // {}) as $ends
-        | .[] | select((.kind == "entry" and .topic and $ends[.topic] != null and .sequence >= $ends[.topic]) | not)
-        | select((.kind == "entry" and .verdict == "torn") | not)
-        # Whose a slot without a valid copy was is no more than a guess.
-        | if .file == "cursors" and .verdict == "damaged" then .topic = null | .sequence = 0 else . end
-        | [(.verdict | sub("missing"; "damaged")), .file, .file_offset, .topic, .sequence // 0]' check.json |
-        sort >findings.command
-    reader "$log" --data >read.json || { fail "$name: the reader fails"; return; }
-    jq -c 'select(.kind == "finding") | [.verdict, .file, .file_offset, .topic, .sequence // 0]' read.json |
-        sort >findings.reader
-    same "$name: findings (< command, > reader)" findings.command findings.reader
+    reader "$log" --data >first_read.json || { fail "$name: the reader fails"; return; }
+    cp first_read.json read.json
     # Topics and entries, by a copy: the command may repair a log that it opens.
     rm -rf "$copy"
     cp -r "$log" "$copy"
     # Behind what only a clean mark knows the command goes on with new entries; what is there is compared without it.
     [[ -z ${drop_mark:-} ]] || { rm "$copy/mark" && reader "$copy" --data >read.json; }
-    walrus -D "$copy" topic ls --json | jq -c '[.topic, .id, .next_sequence]' | sort >topics.command
-    jq -c 'select(.kind == "topic") | [.name, .id, .next_sequence]' read.json | sort >topics.reader
-    same "$name: topics" topics.command topics.reader
+    walrus -D "$copy" topic ls --json >topics.json
+    : >entries.json
+    number=0
     for topic in "$@"; do
-        walrus -D "$copy" cat --skip-damage --json "$topic" 2>/dev/null |
-            jq -c '[.sequence, .offset, .time_ns, .length, .base64 // (.data | @base64)]' >entries.command
-        jq -c --arg topic "$topic" 'select(.kind == "entry" and .topic == $topic)
-            | [.sequence, .offset, .time_ns, .length, .data]' read.json >entries.reader
-        same "$name: entries of $topic" entries.command entries.reader
+        echo $number >>entries.json
+        : >"entries-$number.command" >"entries-$number.reader"
+        number=$((number + 1))
+        walrus -D "$copy" cat --skip-damage --json "$topic" 2>/dev/null >>entries.json
         [[ $name == whole || $name == killed ]] || continue
         walrus -D "$copy" cat "$topic" >stream.command
         reader "$log" --topic "$topic" --raw >stream.reader
         same "$name: stream of $topic" stream.command stream.reader
     done
-    walrus -D "$log" dump --json | jq -c 'select(.kind == "cursor" and .verdict != "damaged") |
-        [.topic_id, .sequence, (.note | capture("group (?<name>.*), generation") // {name: null} | .name)]' |
-        sort >cursors.command
-    jq -c 'select(.kind == "cursor") | [.topic_id, .sequence, .group]' read.json | sort >cursors.reader
-    same "$name: cursors" cursors.command cursors.reader
-    walrus -D "$copy" stat --json | jq -c 'select(.type == "log") | .retention' >retention.command
-    jq -c 'select(.kind == "log") | .retention' read.json >retention.reader
-    same "$name: retention" retention.command retention.reader
-    walrus -D "$copy" group ls --json | jq -c '[.group, .id, if .consistency_inherited then "as the log" else .consistency end,
-        .ordered]' | sort >groups.command
-    jq -c 'select(.kind == "group") | [.group, .id, .consistency, .ordered // false]' read.json | sort >groups.reader
-    same "$name: groups" groups.command groups.reader
+    walrus -D "$log" dump --json >dump.json
+    walrus -D "$copy" stat --json >stat.json
+    walrus -D "$copy" group ls --json >groups.json
+
+    for kind in check first_read read topics entries dump stat groups; do
+        inputs+=(--slurpfile "$kind" "$kind.json")
+    done
+    for kind in findings topics cursors retention groups; do
+        : >"$kind.command" >"$kind.reader"
+    done
+    jq -n -r -f "$here/compare.jq" "${inputs[@]}" --args "$@" >rows || { fail "$name: jq fails"; return; }
+    awk '{ print substr($0, length($1) + 2) >$1 }' rows
+    for kind in findings topics cursors retention groups; do
+        same "$name: $kind (< command, > reader)" "$kind.command" "$kind.reader"
+    done
+    number=0
+    for topic in "$@"; do
+        same "$name: entries of $topic" "entries-$number.command" "entries-$number.reader"
+        number=$((number + 1))
+    done
 }
 
 # place LOG FILTER: segment file and byte of the last item of `walrus dump` that the jq filter selects
