@@ -17,6 +17,11 @@ tar -C "$top" -c --anchored --exclude='./build*' --exclude='./obj-*' --exclude=.
 # Symbols for a debugger would only cost time here. With the base directory, ccache recognizes the copy.
 # A sample also leaves out the optimizer, which takes half of the time.
 build_options="noautodbgsym parallel=$(nproc)${WALRUS_TEST_SAMPLE:+ noopt}"
+# debhelper gives the build a new home directory, in which ccache would begin with an empty cache.
+if cache=$(ccache --get-config cache_dir 2>/dev/null); then
+    CCACHE_MAXSIZE=$(ccache --get-config max_size)
+    export CCACHE_DIR=$cache CCACHE_MAXSIZE
+fi
 (cd "$WORK/source" && CCACHE_BASEDIR=$PWD DEB_BUILD_OPTIONS=$build_options DEB_CFLAGS_APPEND=-g0 \
     dpkg-buildpackage -us -uc -b -Zgzip) >"$WORK/build.log" 2>&1 ||
     { grep -v " -I" "$WORK/build.log" | tail -n 60; fail dpkg-buildpackage; finish; }
