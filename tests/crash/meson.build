@@ -1,11 +1,12 @@
 # The simulated disk: every crash state of random scripts, and the same against an engine with one guarantee broken, which must
 # be found. The broken engines are the store's own sources with their switches compiled in (store/sabotage.h).
-crash_sources = files('crash_calls.c', 'crash_consume.c', 'crash_explorer.c', 'crash_jobs.c', 'crash_model.c', 'crash_script.c',
-  'crash_states.c', 'crash_verify.c', 'cut_break.c', 'job_model.c')
+crash_sources = files('crash_calls.c', 'crash_consume.c', 'crash_jobs.c', 'crash_model.c', 'crash_script.c',
+  'crash_states.c', 'crash_verify.c', 'job_model.c')
+crash_switches = files('crash_explorer.c', 'cut_break.c')
 # job_model.c lets hours pass.
 job_clock = '-Wl,--wrap=clock_gettime'
 
-crash_explorer = executable('crash_explorer', crash_sources, include_directories: test_includes,
+crash_explorer = executable('crash_explorer', crash_sources, crash_switches, include_directories: test_includes,
   link_with: support, link_args: job_clock, dependencies: [walrus_dep])
 test('crash states', crash_explorer, args: ['--states', '30000', '--seed', '1'], suite: 'crash', timeout: 300)
 # What it once found: a verdict on a batch that rested on a mark which the same recovery cleared; a number of a segment file used twice;
@@ -43,11 +44,15 @@ test('crash states of concurrent workers', executable('crash_workers', 'crash_wo
   link_with: temp_log, dependencies: [walrus_dep, cmocka]), env: {'WALRUS_TEST_BACKEND': 'memory'}, suite: ['crash', 'threads'],
   timeout: 120)
 
-sabotaged_store = static_library('walrus-store-sabotaged', store_sources, c_args: ['-DWALRUS_SABOTAGE'],
+# Only the files with switches are compiled again. The linker then takes just the other files from the engine's archive.
+store_switches = run_command('sh', '-c', 'cd "$0" && grep -rl --include="*.c" sabotage.h ../../engine/store | sort',
+  meson.current_source_dir(), check: true).stdout().split()
+sabotaged_store = static_library('walrus-store-sabotaged', store_switches, c_args: ['-DWALRUS_SABOTAGE'],
   include_directories: test_includes, dependencies: [threads])
-sabotaged_explorer = executable('crash_explorer_sabotaged', crash_sources, support_sources, api_sources,
-  c_args: ['-DWALRUS_SABOTAGE'], include_directories: test_includes, link_with: [sabotaged_store, format, io, base],
-  link_args: job_clock, dependencies: [threads, uring, isal])
+sabotaged = {'c_args': '-DWALRUS_SABOTAGE', 'include_directories': test_includes, 'link_whole': sabotaged_store,
+  'dependencies': walrus_dep}
+sabotaged_explorer = executable('crash_explorer_sabotaged', crash_switches, objects: crash_explorer.extract_objects(crash_sources),
+  link_with: support, link_args: job_clock, kwargs: sabotaged)
 foreach broken : ['sync', 'sync-first', 'dirsync', 'commit-mark', 'sync-order', 'reorder', 'shared-ring', 'shared-sync', 'clean-state-kept',
     'mark-before-sync', 'group', 'taken', 'read-errors']
   test('crash states, control, broken ' + broken, sabotaged_explorer, args: ['--break', broken], suite: 'crash', timeout: 60)
@@ -75,11 +80,11 @@ foreach broken : [['sync-retry', '4'], ['cursor-before-data', '3'], ['blocks-bef
 endforeach
 
 # Real crashes: power cuts of a real file system (as root), and kills; and the same with one guarantee broken.
-cut_sources = files('cut_break.c', 'cut_disk.c', 'cut_entry.c', 'cut_ledger.c', 'cut_library.c', 'cut_life.c', 'cut_load.c',
+cut_sources = files('cut_disk.c', 'cut_entry.c', 'cut_ledger.c', 'cut_library.c', 'cut_life.c', 'cut_load.c',
   'cut_mount.c', 'cut_process.c', 'cut_verify.c', 'cut_volatile.c', 'power_cut.c')
-power_cut = executable('power_cut', cut_sources, include_directories: test_includes, dependencies: [walrus_dep])
-sabotaged_power_cut = executable('power_cut_sabotaged', cut_sources, api_sources, c_args: ['-DWALRUS_SABOTAGE'],
-  include_directories: test_includes, link_with: [sabotaged_store, format, io, base], dependencies: [threads, uring, isal])
+power_cut = executable('power_cut', cut_sources, 'cut_break.c', include_directories: test_includes, dependencies: [walrus_dep])
+sabotaged_power_cut = executable('power_cut_sabotaged', 'cut_break.c', objects: power_cut.extract_objects(cut_sources),
+  kwargs: sabotaged)
 no_sync = shared_library('no_sync', 'no_sync.c')
 nbdkit = dependency('nbdkit', required: false)
 volatile_module = []

@@ -1,21 +1,20 @@
 # Damaged logs: opened, read, checked, repaired; and the same with one guarantee broken, which must be found.
-corruption_sources = files('corrupt_disk.c', 'corrupt_sample.c', 'sample_reading.c', 'sample_standing.c', 'corruptions.c')
-corruptions = executable('corruptions', corruption_sources, include_directories: test_includes, link_with: support,
-  dependencies: [walrus_dep])
+corruption_sources = files('corrupt_disk.c', 'corrupt_sample.c', 'sample_reading.c', 'sample_standing.c')
+corruptions = executable('corruptions', corruption_sources, 'corruptions.c', include_directories: test_includes,
+  link_with: support, dependencies: [walrus_dep])
+corruption_objects = corruptions.extract_objects(corruption_sources)
 test('corruptions', corruptions, args: ['--count', '2000', '--seed', '1'], suite: 'crash', timeout: 240)
 test('corruptions, some', corruptions, args: ['--count', '250', '--seed', '2'], suite: 'fault', timeout: 240)
 test('corruptions of packs', corruptions, args: ['--packs', '--count', '120', '--seed', '1'], suite: 'fault', timeout: 240)
-sabotaged_corruptions = executable('corruptions_sabotaged', corruption_sources, support_sources, api_sources,
-  c_args: ['-DWALRUS_SABOTAGE'], include_directories: test_includes, link_with: [sabotaged_store, format, io, base],
-  dependencies: [threads, uring, isal])
+sabotaged_corruptions = executable('corruptions_sabotaged', 'corruptions.c', objects: corruption_objects, link_with: support,
+  kwargs: sabotaged)
 foreach broken : ['payload-check', 'repair-greedy']
   test('corruptions, control, broken ' + broken, sabotaged_corruptions, args: ['--break', broken, '--seed', '1'], suite: 'crash',
     timeout: 60)
 endforeach
 
 # Repairs that fail or are cut off, and what the next one makes of it.
-interrupted = executable('interrupted_repairs', 'corrupt_disk.c', 'corrupt_sample.c', 'sample_reading.c', 'sample_standing.c',
-  'interrupted_repairs.c',
+interrupted = executable('interrupted_repairs', 'interrupted_repairs.c', objects: corruption_objects,
   include_directories: test_includes, link_with: support, dependencies: [walrus_dep])
 test('interrupted repairs', interrupted, args: ['--logs', '60', '--sites', '30'], suite: 'crash', timeout: 300)
 test('interrupted repairs, some', interrupted, args: ['--logs', '8', '--seed', '2', '--sites', '12'], suite: 'fault', timeout: 240)

@@ -1,6 +1,6 @@
 # Fuzzers. With -Dfuzz=true and clang they are driven by libFuzzer (docs/internals/testing.md); else a small driver hands each the
 # inputs that were kept, which any compiler can build.
-fuzz_log_sources = files('fuzz_log.c', 'fuzz_sums.c', '../fault/corrupt_sample.c', '../fault/sample_standing.c')
+fuzz_log_sources = files('fuzz_log.c')
 # Each has its sources, its compiler flags, and perhaps linker flags.
 fuzzers = {
   'recovery': [fuzz_log_sources, ['-DFUZZ_FILE=\'s\'', '-DFUZZ_SAMPLE=4']],
@@ -11,13 +11,13 @@ fuzzers = {
   'packed_log': [fuzz_log_sources, ['-DFUZZ_FILE=\'p\'', '-DFUZZ_SAMPLE=4']],
   'format': [files('fuzz_format.c'), []],
   'batch': [files('fuzz_batch.c'), []],
-  'control': [files('fuzz_control.c', '../fault/corrupt_sample.c', '../fault/sample_standing.c'), []],
+  'control': [files('fuzz_control.c'), []],
   'request': [files('fuzz_request.c'), []],
   'manifest': [files('fuzz_manifest.c'), []],
-  'tcp': [files('fuzz_tcp.c', '../fault/corrupt_sample.c', '../fault/sample_standing.c'), []],
+  'tcp': [files('fuzz_tcp.c'), []],
   'chunks': [files('fuzz_machine.c'), []],
   'image': [files('fuzz_machine.c'), ['-DFUZZ_IMAGE']],
-  'gateway': [files('fuzz_gateway.c', '../fault/corrupt_sample.c', '../fault/sample_standing.c'), []],
+  'gateway': [files('fuzz_gateway.c'), []],
   'metadata': [files('fuzz_metadata.c'), []],
   'mutation': [files('fuzz_mutation.c'), []],
   'pack': [files('fuzz_pack.c'), []],
@@ -29,16 +29,18 @@ if have_cluster
 endif
 if have_kafka
   fuzzers += {
-    'kafka': [files('fuzz_kafka.c', '../fault/corrupt_sample.c', '../fault/sample_standing.c'), [],
+    'kafka': [files('fuzz_kafka.c'), [],
       ['-Wl,--wrap=link_write_some,--wrap=kafka_wait']],
     'records': [files('fuzz_records.c'), []],
   }
 endif
 fuzz_driver = get_option('fuzz') ? [] : files('replay.c')
 fuzz_link_args = get_option('fuzz') ? ['-fsanitize=fuzzer'] : []
+fuzz_parts = static_library('fuzz-parts', 'fuzz_sums.c', '../fault/corrupt_sample.c', '../fault/sample_standing.c', fuzz_driver,
+  include_directories: test_includes, link_with: support, dependencies: service_dep)
 foreach name, parts : fuzzers
-  fuzzer = executable('fuzz_' + name, parts[0], fuzz_driver, c_args: parts[1], include_directories: test_includes,
-    link_with: support, link_args: parts.get(2, []) + fuzz_link_args, dependencies: service_dep)
+  fuzzer = executable('fuzz_' + name, parts[0], c_args: parts[1], include_directories: test_includes,
+    link_with: [fuzz_parts, support], link_args: parts.get(2, []) + fuzz_link_args, dependencies: service_dep)
   if not get_option('fuzz')
     test('fuzz ' + name + ', what was kept', fuzzer, args: [meson.current_source_dir() / 'corpus' / name], suite: 'fault',
       timeout: 120)

@@ -1,7 +1,7 @@
 # Random operations against a model in memory, on every backend, with closes, kills and power cuts.
 model_sources = files('model.c', 'model_consume.c', 'model_groups.c', 'model_jobs.c', 'model_queue.c', 'model_read.c',
-  'model_retain.c', 'model_session.c', 'model_split.c', 'model_test.c', 'model_write.c', '../crash/job_model.c')
-model_test = executable('model_test', model_sources, include_directories: test_includes, link_with: support,
+  'model_retain.c', 'model_session.c', 'model_split.c', 'model_write.c', '../crash/job_model.c')
+model_test = executable('model_test', model_sources, 'model_test.c', include_directories: test_includes, link_with: support,
   link_args: job_clock, dependencies: [walrus_dep])
 foreach backend : ['fd', 'fd-no-uring', 'mmap', 'memory']
   test('model on ' + backend, model_test, args: ['--ops', '5000', '--backend', backend], suite: 'property', timeout: 180)
@@ -23,9 +23,8 @@ if get_option('b_sanitize') == 'none'
 endif
 
 # Against an engine with one guarantee broken, the model must find the difference.
-sabotaged_model = executable('model_test_sabotaged', model_sources, support_sources, api_sources, c_args: ['-DWALRUS_SABOTAGE'],
-  include_directories: test_includes, link_with: [sabotaged_store, format, io, base], link_args: job_clock,
-  dependencies: [threads, uring, isal])
+sabotaged_model = executable('model_test_sabotaged', 'model_test.c', objects: model_test.extract_objects(model_sources),
+  link_with: support, link_args: job_clock, kwargs: sabotaged)
 foreach broken : [['gaps', 'CAME BACK'], ['counts', 'lost deliveries'], ['positions', 'the cursor is at']]
   test('model, control, broken ' + broken[0], bash, suite: 'crash', timeout: 120,
     args: ['-c', '"$0" --backend memory --ops 200000 --seed 4 --break "$1" | grep "$2"', sabotaged_model] + broken)
