@@ -32,12 +32,15 @@ NOT_QUICK_TESTS = {"mount waiting", "mount writers", "tools locked", "tools rand
 
 # A sample has this share of each family of twins and controls, and at least one test of it.
 SHARE = 1 / 4
-# Of the tests that both sanitizers would run in the same form, TSan repeats this share.
-REPEATED_SHARE = 1 / 3
+# Of the tests that both sanitizers would run in the same form, TSan runs this share and ASan the others.
+TSAN_SHARE = 1 / 3
 # Of the tests of these suites, ASan runs this share. The release build, which is twice as fast, runs the others
 # unless they take turns.
 ASAN_SHARES = {"cluster": 1 / 6, "asan": 1 / 4, "tools": 1 / 4, "fault": 1 / 3, "unit+on-fd": 1 / 3,
-               "unit+on-memory": 1 / 3}
+               "unit+on-memory": 1 / 3, "slow-unit": 1 / 3}
+# These unit tests repeat a few steps thousands of times. They count as the suite slow-unit.
+SLOW_UNIT_TESTS = {"backup run", "catalog tail", "memory disk", "point merge", "points with packs",
+                   "cluster raft interleavings"}
 # In the release build, the tests whose names match take turns. The first pattern that matches gives the share.
 TURNS = {
     # The simulation and the unit tests cover shards and recoveries in every run.
@@ -47,6 +50,12 @@ TURNS = {
     r"( remotely|, (remote|cluster)| on a cluster| (on|with) shards)$": 1 / 2,
     r"^mount memory, ": 1 / 2,
     r"^tools bench": 1 / 2,
+    r"^recovery with io_uring_": 1 / 2,
+    # These are short forms of campaigns.
+    r"^cluster (faults|stored|stored with Kafka|all clocks)$": 1 / 2,
+    r"^(block log|disk errors|quota|interrupted repairs|model with jitter|torn tail on memory)$": 1 / 2,
+    r"^mount (both ways|revive_remote|revive_remote_campaign|transport)$": 1 / 2,
+    r"^equivalence (cluster|server|past differences)$": 1 / 3,
 }
 TWIN = re.compile(r" on (fd-no-uring|mmap)$")
 CONTROL = re.compile(r"^(.*), control, ")
@@ -55,6 +64,8 @@ VARIANT = re.compile(r" (on (fd|fd-no-uring|mmap|memory)|through io_uring)$")
 
 def suites_of(test):
     suites = {suite.split(":")[-1] for suite in test["suite"]}
+    if test["name"] in SLOW_UNIT_TESTS:
+        suites.add("slow-unit")
     slow = suites & NOT_QUICK_SUITES or test["name"] in NOT_QUICK_TESTS or test["name"].endswith("through io_uring")
     return suites | {"quick"} if suites & QUICK_SUITES and not slow else suites
 
@@ -121,9 +132,9 @@ def left_out(tests, build, seed):
         for family in shuffled_families(tests, body_under_both_sanitizers, seed):
             if len(family) > 1:
                 names.update(family[build == "asan"::2])
-    if build == "tsan":
         for family in repeats(tests, seed):
-            names.update(family[math.ceil(len(family) * REPEATED_SHARE):])
+            count = math.ceil(len(family) * TSAN_SHARE)
+            names.update(family[count:] if build == "tsan" else family[:count])
     return names
 
 
