@@ -23,8 +23,12 @@ tool_parts = static_library('walrus-tool', tool_sources, c_args: program_places,
 tool_dep = declare_dependency(link_with: tool_parts, dependencies: tool_dependencies)
 subdir('bench')
 
+# ASan adds megabytes of pointers. Relocating them takes a fifth of a short command, and the tests run thousands.
+tool_link_args = get_option('b_sanitize').contains('address') and not get_option('b_pie') ? ['-no-pie'] : []
+
 # link_depends: building walrus also builds the program that `walrus bench` and its --help need.
-walrus_tool = executable('walrus', tool_main, dependencies: tool_dep, link_depends: walrus_bench, install: true)
+walrus_tool = executable('walrus', tool_main, dependencies: tool_dep, link_depends: walrus_bench,
+  link_args: tool_link_args, install: true)
 
 # meson test --benchmark takes about five minutes; --test-args=--quick half a minute, and --test-args=--full half an hour.
 benchmark('bench all', walrus_tool, args: ['bench', 'all', '--output', meson.project_build_root() / 'bench-results'],

@@ -77,7 +77,7 @@ int block_narrow(struct block_scan *scan, const struct block *block, const struc
                  uint64_t *place)
 {
     struct record_header low_header, header;
-    uint64_t low = *place, high = end, found;
+    uint64_t low = *place, high = end, found, walk_until = 0;
     int rc = block->pack ? narrow_to_frame(block, target, &low, &high) : 0;
     if (rc < 0)
         return rc;
@@ -87,7 +87,8 @@ int block_narrow(struct block_scan *scan, const struct block *block, const struc
     while (rc > 0 && high > low + LINEAR_BYTES) {
         uint64_t middle = low + (high - low) / 2;
         uint64_t limit = min_u64(high, middle + PROBE_BYTES);
-        rc = probe(scan, middle, limit, &found, &header);
+        bool is_walking = low < walk_until;
+        rc = is_walking ? 2 : probe(scan, middle, limit, &found, &header);
         if (rc < 0)
             break;
         if (rc == 1 && fits(scan, &low_header, low, &header, found)) {
@@ -104,6 +105,9 @@ int block_narrow(struct block_scan *scan, const struct block *block, const struc
             rc = 1;
             continue;
         }
+        /* The middle is in a large entry. A step hardly moves it, so the next probes would be in vain too. */
+        if (!is_walking)
+            walk_until = low + PROBE_BYTES;
         /* One step: to the entry that follows the lowest one, if it stands where it should. */
         found = low + record_total_bytes(&low_header);
         do
