@@ -1,15 +1,34 @@
 #!/usr/bin/env python3
-"""A worker that doubles numbers, and tries anything else again later. Usage: worker.py mnt/.work/jobs"""
+"""A worker that doubles numbers, and tries anything else again later. Usage: worker.py mnt/.work/jobs [SECONDS]"""
 import errno
 import io
+import signal
 import sys
 
+# The group's --job-timeout takes a job back, but does not stop this program. Without a deadline of its own, one job
+# that hangs would stop every worker in turn. Keep the deadline below the group's timeout.
+DEADLINE_SECONDS = float(sys.argv[2]) if len(sys.argv) > 2 else 300
+
+
+def interrupt(_signal: int, _frame: object) -> None:
+    raise TimeoutError("the job took too long")
+
+
+def run(job: bytes) -> None:
+    signal.setitimer(signal.ITIMER_REAL, DEADLINE_SECONDS)
+    try:
+        print(int(job) * 2, flush=True)
+    finally:
+        signal.setitimer(signal.ITIMER_REAL, 0)
+
+
+signal.signal(signal.SIGALRM, interrupt)
 with open(sys.argv[1], "r+b", buffering=0) as queue:
-    for job in io.BufferedReader(queue):
+    for line in io.BufferedReader(queue):
         try:
-            print(int(job) * 2, flush=True)
+            run(line)
             answer = b"ack\n"
-        except ValueError:
+        except (ValueError, TimeoutError):
             answer = b"nack 30s\n"
         try:
             queue.write(answer)

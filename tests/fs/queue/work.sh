@@ -117,6 +117,16 @@ example() {
 is_installed() { command -v "$1" >/dev/null || { echo "no $1: its worker is not tested" >&2 && false; }; }
 example shell sh "$examples/worker.sh"
 example python python3 "$examples/worker.py"
+# The Python worker gives up a job that hangs, here on a full pipe.
+echo 1 >>hanging
+mkfifo "$WORK/full.pipe" && exec 7<>"$WORK/full.pipe"
+dd if=/dev/zero of="$WORK/full.pipe" oflag=nonblock bs=4096 2>/dev/null
+python3 "$examples/worker.py" .work/hanging 0.05 >&7 &
+hanging=$!
+eventually has hanging "delayed 1"
+kill "$hanging"
+wait "$hanging"
+exec 7>&-
 is_installed node && example node node "$examples/worker.js"
 is_installed javac && example java java -XX:TieredStopAtLevel=1 "$examples/Worker.java"
 if is_installed go; then
