@@ -268,6 +268,24 @@ const struct command cmd_group_create = {
     .run = run_group_create,
 };
 
+static int count_held(const struct service_cursor_report *report, void *count)
+{
+    *(uint64_t *)count += report->queue.in_flight;
+    return 0;
+}
+
+/* Somebody who sets a timeout because a job hangs expects it to end that job. */
+static void note_held_jobs(const struct cli *cli, struct service *log, const char *name)
+{
+    uint64_t held = 0;
+
+    if (log_wants_notes() && service_cursor_reports(log, name, count_held, &held, NULL) == WALRUS_OK && held > 0)
+        cli_note(cli,
+                 "the new timeout does not apply to jobs that are held already; `walrus job ls -g %s --state held "
+                 "TOPIC` names their workers",
+                 name);
+}
+
 static enum walrus_code config(struct groups *groups, struct service *log, const char *name, struct walrus_error *error)
 {
     struct group_rules rules;
@@ -279,6 +297,8 @@ static enum walrus_code config(struct groups *groups, struct service *log, const
         code = plan(groups, log, name, &rules, &which, error);
     if (code == WALRUS_OK)
         code = service_group_set_rules(log, name, &rules, which, error);
+    if (code == WALRUS_OK && (groups->options.given & RULE_BIT(GROUP_JOB_TIMEOUT)) != 0)
+        note_held_jobs(groups->cli, log, name);
     return code;
 }
 
@@ -324,7 +344,7 @@ const struct command cmd_group_config = {
            "An argument such as max-deliveries=3 or ordered=yes means the same as the option.\n"
            "The job timeout, the delivery limit, the dead-letter topic and the backoff apply to consumers that "
            "acknowledge: `walrus consume` with --exec or --ack=manual, .work/TOPIC, and .consume/TOPIC opened for "
-           "reading and writing.\n"
+           "reading and writing. A new timeout does not apply to a job that is held already.\n"
            "In an ordered group, a held, failed or delayed job stops the later jobs of its key, and no others. Jobs "
            "without a key are not ordered. A cluster needs level 3.\n"
            "--json: nothing is printed.",

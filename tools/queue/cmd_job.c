@@ -3,12 +3,14 @@
 #include <string.h>
 
 #include "service/base/clock.h"
+#include "service/core/broker.h"
 #include "service/jobs/job_json.h"
 #include "service/jobs/job_steer.h"
 #include "service/parse/words.h"
 #include "tools/cli/shared_options.h"
 #include "tools/cli/time_options.h"
 #include "tools/queue/job_table.h"
+#include "tools/queue/letter_target.h"
 
 #define DELAY_MAX_NS (UINT64_C(3660) * 86400 * 1000000000)
 
@@ -26,7 +28,7 @@ struct arguments {
 
     bool has_rules;
     struct group_rules rules;
-    bool has_heading;
+    struct job_table table;
 };
 
 enum { KEY_STATE = CLI_KEY_PRIVATE, KEY_KEY, KEY_ALL, KEY_AT, KEY_DELAY };
@@ -177,15 +179,11 @@ static void print_job(struct arguments *arguments, const struct topic_part *part
         out_json(&std_out, topic_part_json(part, job_json(service_topic_name(part->topic), arguments->group, job)));
         return;
     }
-    if (!arguments->has_heading)
-        job_table_print_heading(part);
-    arguments->has_heading = true;
-    job_table_print_row(part, job);
+    job_table_add(&arguments->table, part, job);
 }
 
-static int list(const struct topic_part *part, void *args)
+static int list(const struct topic_part *part, struct arguments *arguments)
 {
-    struct arguments *arguments = args;
     struct walrus_error error = {0};
     struct service_job job;
     int status = read_rules(arguments, part);
@@ -206,13 +204,46 @@ static int list(const struct topic_part *part, void *args)
     return status;
 }
 
+static int list_topic(struct service *log, void *args)
+{
+    struct arguments *arguments = args;
+    const struct cli *cli = arguments->cli;
+    const char *name = cli->arguments[0];
+    struct topic_set set = {0};
+    struct walrus_error error = {0};
+    int status = cli_check_topic_name(cli, name);
+
+    if (status != CLI_OK)
+        return status;
+    enum walrus_code code = topic_set_open(&set, log, name, 0, NULL, &error);
+    if (code == WALRUS_E_NOT_FOUND && letter_target_is_named(log, name))
+        cli_note(cli, "'%s' has no dead letters yet; the first one creates the topic", name);
+    else if (code != WALRUS_OK)
+        status = cli_fail(cli, &error, NULL);
+    for (uint32_t i = 0; status == CLI_OK && std_out.error == 0 && i < set.found.count; i++) {
+        if (topic_set_read(&set, i, &error) != WALRUS_OK) {
+            status = cli_fail(cli, &error, NULL);
+        } else if (set.topics[i] != NULL) {
+            struct topic_part part = topic_set_part(&set, i);
+
+            status = list(&part, arguments);
+        }
+    }
+    topic_set_close(&set);
+    if (!job_table_finish(&arguments->table) && status == CLI_OK) {
+        (void)service_fail_memory(&error, "list the jobs");
+        status = cli_fail(cli, &error, NULL);
+    }
+    return status;
+}
+
 static int run_job_ls(struct cli *cli, int argc, char **argv)
 {
     struct arguments arguments = {.cli = cli, .group = "default"};
 
     cli_parse(cli, argc, argv, &arguments);
     cli->only_reads = true;
-    return cli_on_topic(cli, cli->arguments[0], list, &arguments);
+    return cli_on_log(cli, false, list_topic, &arguments);
 }
 
 static const struct argp_option ls_options[] = {GROUP_OPTION, STATE_OPTION, KEY_OPTION, {0}};
@@ -226,12 +257,13 @@ const struct command cmd_job_ls = {
     .arguments_max = 1,
     .doc =
         "Lists the jobs that a group has not finished, and changes nothing. To find a stuck job, use --state held: "
-        "it shows which process holds each job, and since when. End that process to have the job run again, or "
+        "it shows which process holds each job, and for how long. End that process to have the job run again, or "
         "drop the job with `walrus job cancel`.\v"
         "A job is ready for the next worker, held by a worker, delayed after a failure or by `walrus job run`, "
         "produced for later, or waiting for an earlier job of its key in an ordered group. Times are UTC. "
         "Without a mount or server, a running worker has the log to itself, and this command only names its process. "
-        "On a dead-letter topic it shows where and why each job failed; `walrus job redrive` replays them.\n"
+        "On a dead-letter topic it shows where and why each job failed; `walrus job redrive` replays them. "
+        "Long payloads are cut; `walrus cat -o SEQUENCE -n 1 TOPIC` prints a whole one.\n"
         "--json: one object per job: topic, group, sequence, state, deliveries, due_ns, waits_for, taken_ns, pid, "
         "machine, length, key, start; for a dead letter also failed_topic, failed_group, reason, detail.",
     .options = ls_options,
@@ -261,6 +293,45 @@ static int steer_named(const struct cli *cli, struct job_steering *steering)
     return status;
 }
 
+static bool is_chosen(const struct cli *cli, uint64_t sequence)
+{
+    uint64_t named;
+
+    for (unsigned i = 1; i < cli->argument_count; i++) {
+        if (cli_parse_u64(cli->arguments[i], &named) && named == sequence)
+            return true;
+    }
+    return cli->argument_count == 1;
+}
+
+/* Adds a note, with a NUL, for each chosen job that is held. The log forgets the worker when the job is cancelled. */
+static void describe_holders(const struct arguments *arguments, const struct topic_part *part, struct buffer *notes)
+{
+    struct job_pager pager = {.topic = part->topic,
+                              .group = arguments->group,
+                              .filter = {.states = WALRUS_JOB_HELD, .key = arguments->filter.key}};
+    struct walrus_error error = {0};
+    struct service_job job;
+
+    if (arguments->filter.states != 0 && (arguments->filter.states & WALRUS_JOB_HELD) == 0)
+        return;
+    while (job_pager_next(&pager, &job, &error) == WALRUS_OK && job.state != 0) {
+        if (!is_chosen(arguments->cli, job.sequence))
+            continue;
+        buffer_printf(notes, "job %" PRIu64 " was held by ", job.sequence);
+        job_describe_worker(notes, &job);
+        buffer_printf(notes, ", which goes on; end that worker if it hangs");
+        buffer_append(notes, "", 1);
+    }
+    job_pager_reset(&pager);
+}
+
+static void print_notes(const struct cli *cli, const struct buffer *notes)
+{
+    for (size_t at = 0; !notes->failed && at < notes->length; at += strlen(notes->chars + at) + 1)
+        cli_note(cli, "%s", notes->chars + at);
+}
+
 static void print_changed(const struct cli *cli, const struct topic_part *part, const struct job_steering *steering)
 {
     const char *topic = service_topic_name(part->topic);
@@ -281,6 +352,7 @@ static int steer(const struct topic_part *part, void *args)
     const struct cli *cli = arguments->cli;
     struct walrus_error error = {0};
     struct walrus_topic_info info;
+    struct buffer holders = {0};
     struct job_steering steering = {
         .topic = part->topic, .group = arguments->group, .action = arguments->action, .due_ns = arguments->due_ns};
 
@@ -292,12 +364,17 @@ static int steer(const struct topic_part *part, void *args)
         return status;
     if (service_cursor_open(part->topic, arguments->group, NULL, &steering.cursor, &error) != WALRUS_OK)
         return cli_fail_group(cli, &error);
+    if (arguments->action == JOB_CANCEL)
+        describe_holders(arguments, part, &holders);
     if (cli->argument_count > 1)
         status = steer_named(cli, &steering);
     else if (job_steer_matching(&steering, &arguments->filter, arguments->rules.is_ordered, &error) != WALRUS_OK)
         status = cli_fail(cli, &error, NULL);
     if (status == CLI_OK || steering.changed > 0)
         print_changed(cli, part, &steering);
+    if (steering.changed > 0)
+        print_notes(cli, &holders);
+    buffer_free(&holders);
     if (steering.changed > 0 && arguments->due_ns != 0 && service_topic_info(part->topic, &info, NULL) == WALRUS_OK)
         time_option_check_retention(cli, part->name, &info, arguments->due_ns);
     if (service_cursor_close(steering.cursor, &error) != WALRUS_OK && status == CLI_OK)
@@ -338,7 +415,8 @@ const struct command cmd_job_cancel = {
     .arguments_min = 1,
     .arguments_max = COMMAND_ARGUMENTS_ANY,
     .doc = "Finishes jobs for one group without running them, durably. A worker that holds one is not stopped, but "
-           "loses the job as after a timeout.\v" SELECTION_HELP "--json: one object: topic, group, cancelled.",
+           "loses the job as after a timeout. Standard error names that worker.\v" SELECTION_HELP
+           "--json: one object: topic, group, cancelled.",
     .options = cancel_options,
     .run = run_job_cancel,
 };

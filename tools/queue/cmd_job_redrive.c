@@ -112,7 +112,8 @@ static void report_targets(const struct arguments *arguments)
     json_t *count;
 
     json_object_foreach(arguments->targets, target, count)
-        cli_note(arguments->cli, "%" JSON_INTEGER_FORMAT " went to '%s'", json_integer_value(count), target);
+        cli_note(arguments->cli, "%" JSON_INTEGER_FORMAT " %s went back to '%s'", json_integer_value(count),
+                 json_integer_value(count) == 1 ? "job" : "jobs", target);
 }
 
 static enum walrus_code redrive_named(struct arguments *arguments, struct job_redrive *redrive,
@@ -138,17 +139,12 @@ static enum walrus_code redrive_named(struct arguments *arguments, struct job_re
 static void explain_consumed(const struct job_redrive *redrive, const struct walrus_topic_info *info)
 {
     const struct arguments *arguments = redrive->context;
-    const char *topic = service_topic_name(redrive->topic);
     struct service_cursor_report report;
 
     if (service_cursor_find(redrive->topic, redrive->group, &report, NULL) != WALRUS_OK ||
         report.cursor.lag_entries >= info->next_sequence - info->first_sequence)
         return;
-    cli_note(arguments->cli,
-             "group '%s' has already redriven, cancelled or consumed letters that '%s' still has; to redrive them "
-             "anyway, even a second time, name another group with --as, or move this one's cursor back with `walrus "
-             "cursor set`",
-             redrive->group, topic);
+    cli_note(arguments->cli, "found no waiting letter; to repeat finished ones, name another group with --as");
 }
 
 static void print_moved(const struct cli *cli, const struct topic_part *part, const struct job_redrive *redrive)

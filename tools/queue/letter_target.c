@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "service/base/buffer.h"
 #include "service/consumer/partitions.h"
 
 #define REFUSAL "cannot use '%s' as the dead-letter topic: "
@@ -62,4 +63,27 @@ enum walrus_code letter_target_check(struct service *log, const char *name, cons
     if (service_lookup(log, name, &node, NULL) != WALRUS_OK)
         return WALRUS_OK;
     return check_itself(name, &node, error);
+}
+
+static int collect_name(const struct walrus_group_info *group, void *names)
+{
+    buffer_append(names, group->name, strlen(group->name) + 1);
+    return 0;
+}
+
+bool letter_target_is_named(struct service *log, const char *name)
+{
+    struct buffer groups = {0};
+    bool is_named = false;
+
+    /* A remote service takes no request from inside a visitor, so the settings are read afterwards. */
+    (void)service_group_list(log, collect_name, &groups, NULL);
+    for (size_t at = 0; !is_named && at < groups.length; at += strlen(groups.chars + at) + 1) {
+        struct walrus_queue_settings settings;
+
+        is_named = service_group_get_queue(log, groups.chars + at, &settings, NULL) == WALRUS_OK &&
+                   strcmp(settings.dead_letter, name) == 0;
+    }
+    buffer_free(&groups);
+    return is_named;
 }

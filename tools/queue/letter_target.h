@@ -12,4 +12,7 @@
 enum walrus_code letter_target_check(struct service *log, const char *name, const char *previous,
                                      struct walrus_error *error);
 
+/* True if a group has `name` as its dead-letter topic. False also if the log cannot say. */
+bool letter_target_is_named(struct service *log, const char *name);
+
 #endif

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "service/base/clock.h"
+#include "service/parse/rule_text.h"
 #include "tools/cli/child.h"
 #include "tools/queue/job_metadata.h"
 
@@ -65,10 +66,12 @@ static int run_once(struct worker *worker, const struct cli *cli, const struct e
 static void explain(struct worker *worker, const struct job_result *result)
 {
     char text[CHILD_END_MAX];
+    char timeout[RULE_TEXT_MAX];
+    const struct group_rules rules = {.queue.job_timeout_ms = (uint32_t)(worker->limits.timeout_ns / 1000000u)};
 
     if (result->timed_out)
         snprintf(worker->why, sizeof(worker->why), "the command did not finish within %s (--job-timeout)",
-                 duration_text(worker->limits.timeout_ns, text));
+                 rule_text(&group_rule_table.rows[GROUP_JOB_TIMEOUT], &rules, timeout));
     else if (result->starved)
         snprintf(worker->why, sizeof(worker->why), "the process that wrote the entry to the command was killed");
     else

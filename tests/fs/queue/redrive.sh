@@ -27,6 +27,9 @@ expect "after a snooze" "0:delayed:0 1:ready:0" "$(deliveries)"
 
 # ---- A letter records the reason, or how the command ended.
 "$WALRUS" group config mail --dead-letter failed
+"$WALRUS" job ls failed 2>"$WORK/note" || fail "listing before the first letter"
+grep -q "no dead letters yet" "$WORK/note" || fail "before the first letter: $(cat "$WORK/note")"
+refused "no topic" "$WALRUS" job ls misspelled
 expect "the job again" one "$(next)"
 answer "fail no such address"
 "$WALRUS" consume -g mail --max-deliveries 1 --exec 'exit 3' jobs 2>/dev/null
@@ -77,7 +80,7 @@ chmod 666 "$MNT/closed"
 chmod 644 "$MNT/open"
 refused "add --from open" "$WALRUS" job redrive closed
 expect "another origin" "closed: redrove 0 jobs" "$("$WALRUS" job redrive --from jobs closed)"
-"$WALRUS" job redrive --from open closed 2>&1 | grep -q "1 went to 'open'" || fail "no count for the target"
+"$WALRUS" job redrive --from open closed 2>&1 | grep -q "1 job went back to 'open'" || fail "no count for the target"
 expect "a peek" walrus.redrive=mail,walrus.detail=mine "$("$WALRUS" peek -g mail --format %h open)"
 
 # ---- Another group cannot delay the job.

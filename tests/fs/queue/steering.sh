@@ -21,7 +21,7 @@ exec 5<>"$MNT/.work/jobs"
 expect "the first job" hang "$(next 5)"
 expect "the states" "0:held 1:waiting 2:ready 3:later" "$(states jobs)"
 expect "by key and state" "1:waiting" "$(states --key a --state ready,waiting jobs)"
-"$WALRUS" job ls jobs | grep -q "pid $$ on $(uname -n) since" || fail "the worker: $("$WALRUS" job ls jobs)"
+"$WALRUS" job ls jobs | grep -q "pid $$ on $(uname -n) for " || fail "the worker: $("$WALRUS" job ls jobs)"
 grep -qx "group.default.held_pid $$" "$MNT/.stat/jobs" || fail "the worker in .stat"
 expect ".jobs" "$("$WALRUS" job ls --json jobs | sed 's/"taken_ns":[0-9]*//')" "$(sed 's/"taken_ns":[0-9]*//' "$MNT/.jobs/jobs")"
 
@@ -36,7 +36,12 @@ refused "out of range" say "cancel 9"
 grep -q "9 is no unfinished job" "$MNT/.walrus/errors" || fail "no reason in .walrus/errors"
 
 # ---- The holder loses a cancelled job, and goes on.
-expect "cancelling" "jobs: cancelled 1 job" "$("$WALRUS" job cancel jobs 0)"
+"$WALRUS" group config default --job-timeout none 2>&1 | grep -q "held already" || fail "no note about held jobs"
+echo spare | "$WALRUS" produce jobs
+expect "cancelling a job that is not held" "jobs: cancelled 1 job" "$("$WALRUS" job cancel jobs 4 2>&1)"
+expect "cancelling" "jobs: cancelled 1 job" "$("$WALRUS" job cancel jobs 0 2>"$WORK/note")"
+grep -q "job 0 was held by pid $$ on" "$WORK/note" || fail "the worker of a cancelled job: $(cat "$WORK/note")"
+expect "a timeout while no job is held" "" "$("$WALRUS" group config default --job-timeout none 2>&1)"
 if echo ack >&5 2>/dev/null; then fail "a cancelled job was acknowledged"; fi
 expect "the next job of its key" next "$(next 5)"
 echo ack >&5
@@ -103,6 +108,23 @@ seq 2 >>"$MNT/letters"
 "$WALRUS" consume -g mail -n 1 letters >/dev/null
 "$WALRUS" job ls letters 2>&1 | grep -q "did you mean -g mail" || fail "no hint at the group"
 "$WALRUS" job run -g mail --delay 1d letters 1 2>&1 | grep -q "may never run" || fail "no warning of the retention"
+
+# ---- The columns are as wide as their content, and the table fits a terminal.
+printf '%s\n' süß:short "$(printf %030d 0):$(printf %070d 0)" | produce wide
+"$WALRUS" job run --delay 1h wide 0 >/dev/null
+python3 - "$WALRUS" job ls wide <<'END' || fail "the layout of job ls"
+import fcntl, os, struct, subprocess, sys, termios
+heading, short, long = subprocess.check_output(sys.argv[1:], encoding="utf-8").splitlines()
+assert heading.index("PAYLOAD") == short.index("short") == long.index("0" * 64 + "..."), (heading, short, long)
+for width, line_count in (80, 4), (110, 3):
+    master, slave = os.openpty()
+    fcntl.ioctl(slave, termios.TIOCSWINSZ, struct.pack("4H", 24, width, 0, 0))
+    subprocess.run(sys.argv[1:], stdout=slave, check=True)
+    os.write(slave, b"end\n")
+    with open(master, encoding="utf-8") as screen:
+        lines = [line.rstrip("\n") for line in iter(screen.readline, "end\n")]
+    assert len(lines) == line_count and max(map(len, lines)) == width and "due 2" in "".join(lines), lines
+END
 
 # ---- A buffer that ends in the middle of a number cancels no other job.
 seq 20 >>"$MNT/many"
