@@ -110,8 +110,8 @@ static bool handle_getattr(struct request *request, bool may_wait)
     } else if (view_is_root(node)) {
         reply_root(request, node);
     } else if (would_be_misled(request, node)) {
-        fuse_reply_err(request->req, refusal(request, NULL, ESPIPE,
-                                             "cannot seek to the end: a control file has no size; use cat FILE | tac"));
+        /* The caller then reads the whole file and succeeds, so this does not belong in .walrus/errors. */
+        fuse_reply_err(request->req, ESPIPE);
     } else {
         note_creation(node);
         return reply_attributes(request, node, may_wait);

@@ -9,6 +9,7 @@
 
 #include <linux/fuse.h>
 
+#include "fs/state/caller_kind.h"
 #include "fs/state/refusal.h"
 #include "fs/views/attributes.h"
 #include "fs/state/node_size.h"
@@ -72,6 +73,18 @@ static bool keep_directory(struct request *request, struct node_place *place)
     return true;
 }
 
+/*
+ * A lookup does not say what it is for, and the one before each mkdir of a group fails too. So a missing group counts
+ * as a mistake only for a program that is known to read.
+ */
+static void note_missing_group(const struct request *request, const struct node *parent)
+{
+    const char *name = request->name;
+    if (name[0] == '@' && view_holds_groups(parent) && (caller_kinds_of(request->req) & CALLER_READS_ALL) != 0) {
+        (void)refusal(request, name, ENOENT, "no such group; create it with mkdir or `walrus group create`");
+    }
+}
+
 static void reply_name(struct request *request, const struct node *parent)
 {
     struct fs *fs = request->fs;
@@ -85,6 +98,9 @@ static void reply_name(struct request *request, const struct node *parent)
     root_lock_end(&holder, is_kept ? 0 : status);
     if (is_kept) {
         return;
+    }
+    if (status == ENOENT) {
+        note_missing_group(request, parent);
     }
     if (status != 0) {
         fuse_reply_err(request->req, status);

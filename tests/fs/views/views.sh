@@ -265,6 +265,12 @@ ln -s "$(command -v tac)" "$WORK/tail"
 expect "a tail that seeks" "$(tac backwards | cksum)" "$("$WORK/tail" .peek/backwards | cksum)"
 expect "tail -c" "$(tail -c 5 backwards)" "$(tail -c 5 .peek/backwards)"
 expect "tac of a topic" "$(cat backwards | tac | cksum)" "$(tac backwards | cksum)"
+expect "tail shows the last real error" "$(cat .walrus/errors | tail -n1)" "$(tail -n1 .walrus/errors)"
+grep -q ESPIPE .walrus/errors && fail "a seek that tac and tail recover from is listed as an error"
+cat .drain/@absent/backwards 2>/dev/null && fail "a missing group was read"
+grep -q 'ENOENT.*@absent: no such group' .walrus/errors || fail "a missing group is not explained"
+mkdir .drain/@fresh && rmdir .drain/@fresh
+grep -q @fresh .walrus/errors && fail "creating a group is listed as an error"
 expect "tac .drain" "$(tac backwards | cksum)" "$(tac <.drain/backwards | cksum)"
 expect "not listed" "" "$(find . -name '.?*')"
 cd / && stop
