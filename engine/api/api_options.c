@@ -1,6 +1,7 @@
 /* api_options.c - options from defaults, environment and text. */
 #include <walrus/walrus.h>
 
+#include <ctype.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -141,12 +142,24 @@ static bool read_limit_by_unit(struct value_text value, struct walrus_retention 
     return false;
 }
 
+/* A comma between digits is more likely meant as part of a number. */
+static bool has_two_limits(const char *text)
+{
+    const char *comma = strchr(text, ',');
+    if (comma == NULL || comma == text || comma[1] == '\0')
+        return false;
+    return !isdigit((unsigned char)comma[-1]) || !isdigit((unsigned char)comma[1]);
+}
+
 enum walrus_code walrus_retention_parse(const char *text, struct walrus_retention *retention,
                                         struct walrus_error *error)
 {
     struct value_text value = value_text_of(text);
     struct walrus_retention parsed = {.mode = WALRUS_RETAIN_CONSUMED};
     enum value_verdict verdict = VALUE_OK;
+    if (has_two_limits(text))
+        return invalid("retention", text, "a log's retention has one limit; only a topic can have both age and bytes",
+                       error);
     if (value_text_is(value, "all")) {
         parsed.mode = WALRUS_RETAIN_ALL;
     } else if (value_text_is(value, "default")) {

@@ -224,7 +224,33 @@ static bool take_mount_word(struct fs_options *options, const char *name)
     return true;
 }
 
-static bool apply_element(struct parser *parser, const struct element *element, bool follows_value)
+/* What stands before an element in its list. An unknown word may be the rest of that value. */
+enum preceding { AFTER_NO_VALUE, AFTER_VALUE, AFTER_RETENTION };
+
+static enum preceding preceding_of(const struct element *element)
+{
+    if (element->value == NULL) {
+        return AFTER_NO_VALUE;
+    }
+    return strcmp(element->name, "retention") == 0 ? AFTER_RETENTION : AFTER_VALUE;
+}
+
+static void report_unknown(const struct element *element, enum preceding preceding)
+{
+    struct walrus_retention limit;
+    struct walrus_error error;
+    const char *advice = "";
+    if (element->value == NULL && preceding != AFTER_NO_VALUE) {
+        advice = "; write a comma inside a value as \\,";
+    }
+    if (element->value == NULL && preceding == AFTER_RETENTION &&
+        walrus_retention_parse(element->name, &limit, &error) == WALRUS_OK) {
+        advice = "; a log's retention has one limit; only a topic can have both, with `walrus topic config`";
+    }
+    report("unknown option '%s' (see walrusfs --help)%s", element->name, advice);
+}
+
+static bool apply_element(struct parser *parser, const struct element *element, enum preceding preceding)
 {
     struct fs_options *options = parser->options;
     const char *name = element->name;
@@ -244,8 +270,7 @@ static bool apply_element(struct parser *parser, const struct element *element, 
     }
     enum option_outcome outcome = option_set(options, name, element->value, "-o ");
     if (outcome == OPTION_UNKNOWN) {
-        report("unknown option '%s' (see walrusfs --help)%s", name,
-               follows_value && element->value == NULL ? "; write a comma inside a value as \\," : "");
+        report_unknown(element, preceding);
     }
     return outcome == OPTION_SET;
 }
@@ -254,12 +279,12 @@ static bool take_list(struct parser *parser, const char *list)
 {
     struct element element = {.value = NULL};
     while (*list != '\0') {
-        bool follows_value = element.value != NULL;
+        enum preceding preceding = preceding_of(&element);
         if (!take_element(&list, &element)) {
             report("-o: an option is longer than %d bytes", OPTION_BYTES_MAX - 2);
             return false;
         }
-        if (!apply_element(parser, &element, follows_value)) {
+        if (!apply_element(parser, &element, preceding)) {
             return false;
         }
     }

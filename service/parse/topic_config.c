@@ -53,6 +53,17 @@ void topic_config_write(const struct topic_rules *rules, struct buffer *text)
     }
 }
 
+static bool is_limit_of_mount(const char *key)
+{
+    static const char *const limits[] = {"topic_bytes_max", "free_bytes_min", "topics_max", "batch_bytes"};
+    for (size_t i = 0; i < sizeof limits / sizeof limits[0]; i++) {
+        if (strcmp(key, limits[i]) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Sets one setting. WALRUS_E_INVALID with a reason in `error`. */
 static enum walrus_code set(const char *key, const char *value, struct topic_rules *rules, unsigned *which,
                             struct walrus_error *error)
@@ -65,6 +76,10 @@ static enum walrus_code set(const char *key, const char *value, struct topic_rul
             return rule_parse(rule, rule->name, value, rules, error);
         }
         word_add_alternative(names, sizeof names, rule->name, row + 1 == TOPIC_RULE_COUNT);
+    }
+    if (is_limit_of_mount(key)) {
+        return service_fail(error, WALRUS_E_INVALID, EINVAL,
+                            "%s is an option of the mount (walrusfs -o), not a setting of one topic", key);
     }
     return service_fail(error, WALRUS_E_INVALID, EINVAL, "unknown setting '%.60s' (expected %s)", key, names);
 }

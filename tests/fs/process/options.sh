@@ -38,6 +38,8 @@ bad_file "key = $(printf 'x%.0s' {1..5000})" "$CONF:1: the line is longer than 4
 bad_file 'undo = 5\n' "$CONF:1: undo: "
 bad_file '\e[2J = 1\n' "unknown setting '\\x1b[2j'"
 refused 'write a comma inside a value as \,' "$WALRUSFS" "$DATA" "$MNT" -o key=a,b
+refused 'only a topic can have both' "$WALRUSFS" "$DATA" "$MNT" -o retention=age:30d,bytes:10G
+refused 'only a topic can have both' "$WALRUSFS" "$DATA" "$MNT" -o 'retention=age:30d\,bytes:10G'
 refused "unknown option 'io_uring'" "$WALRUSFS" "$DATA" "$MNT" -o io_uring
 
 WALRUS_FSYNC=500 start -o 'config=none, ShowCtl=0,,key="x,y",noexec,exec'
