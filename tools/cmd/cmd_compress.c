@@ -14,6 +14,9 @@
 
 enum { KEY_ON = CLI_KEY_PRIVATE, KEY_OFF };
 
+/* Nearly every topic has a small block that stays plain. Less than this is not worth a line. */
+#define NOTABLE_BYTES (UINT64_C(64) << 10)
+
 struct compress {
     struct cli *cli;
     const char *topic;               /* NULL: the whole log */
@@ -21,6 +24,7 @@ struct compress {
     struct progress progress;
     uint64_t done_bytes;
     uint64_t saved_bytes;
+    uint64_t entry_bytes; /* the size of the topics as files */
 };
 
 static error_t parse(int key, char *argument, struct argp_state *state) /* NOLINT(readability-non-const-parameter) */
@@ -105,17 +109,27 @@ static enum walrus_code pack_all(struct compress *compress, struct service *log,
 
 /* ---- the command ---- */
 
-/* The figures are totals, because the steps also count unused room and blocks that they leave plain. */
-static void print_space(const char *subject, const struct walrus_space *space)
+static int add_topic(const char *name, struct topic_report *report, void *context)
 {
-    char texts[3][NUMBER_TEXT_MAX];
-    out_printf(&std_out, "%sB are now packed into %sB; the %s takes %sB on disk\n",
-               bytes_text((double)space->plain_bytes, texts[0]), bytes_text((double)space->packed_bytes, texts[1]),
-               subject, bytes_text((double)space->disk_bytes, texts[2]));
-    if (space->disk_bytes > space->packed_bytes + space->waiting_bytes)
+    struct compress *compress = context;
+    (void)name;
+    compress->entry_bytes += report->info.next_offset - report->info.first_offset;
+    return 0;
+}
+
+/* The figures are totals, because the steps also count unused room and blocks that they leave plain. */
+static void print_space(const struct compress *compress, const struct walrus_space *space)
+{
+    char texts[2][NUMBER_TEXT_MAX];
+    out_printf(&std_out, "the %s now takes %s bytes on disk for %s bytes of entries\n",
+               compress->topic != NULL ? "topic" : "log", bytes_text((double)space->disk_bytes, texts[0]),
+               bytes_text((double)compress->entry_bytes, texts[1]));
+    uint64_t explained = space->packed_bytes + space->waiting_bytes;
+    uint64_t plain = space->disk_bytes > explained ? space->disk_bytes - explained : 0;
+    if (plain >= NOTABLE_BYTES && plain >= space->disk_bytes / 10)
         out_printf(&std_out,
-                   "%sB stay plain, in blocks that are small, do not shrink, or have damaged or lost entries\n",
-                   bytes_text((double)(space->disk_bytes - space->packed_bytes - space->waiting_bytes), texts[0]));
+                   "%s bytes stay uncompressed; the usual causes are small topics and data that does not shrink\n",
+                   bytes_text((double)plain, texts[0]));
 }
 
 static void print_summary(const struct compress *compress, bool is_on, const struct walrus_space *space)
@@ -127,7 +141,9 @@ static void print_summary(const struct compress *compress, bool is_on, const str
                                      json_u64(compress->saved_bytes), "disk_bytes", json_u64(space->disk_bytes),
                                      "pack_waiting_bytes", json_u64(space->waiting_bytes)));
     } else if (is_on) {
-        print_space(compress->topic != NULL ? "topic" : "log", space);
+        if (compress->setting == WALRUS_COMPRESSION_ON)
+            out_text(&std_out, "compression is on\n");
+        print_space(compress, space);
     } else {
         out_text(&std_out, "compression is off\n");
     }
@@ -163,6 +179,11 @@ static int compress_log(struct service *log, void *args)
     if ((is_on && pack_all(compress, log, &error) != WALRUS_OK) ||
         read_space(compress, log, &space, &error) != WALRUS_OK)
         return cli_fail(cli, &error, NULL);
+    if (is_on && !cli->json) {
+        int status = topics_for_each(cli, log, compress->topic, add_topic, compress);
+        if (status != CLI_OK)
+            return status;
+    }
     print_summary(compress, is_on, &space);
     if (is_on && log_wants_notes() && cli_log_is_replica(cli, log))
         cli_note(cli, "only one server's copy was packed now; other nodes of a cluster pack theirs in the background");

@@ -62,7 +62,7 @@ class Compress(MountTest):
         self.assertEqual(self.report("topic", "info", "other")["packed_bytes"], 0)
         self.assertEqual(self.report("compress", "parts")["pack_waiting_bytes"], 0)
 
-        self.assertIn("packed into", self.tool("compress").stdout)
+        self.assertIn("the log now takes", self.tool("compress").stdout)
         log, *topics = map(json.loads, self.tool("stat", "--json").stdout.splitlines())
         self.assertEqual((log["compress"], log["pack_waiting_bytes"]), (True, 0))
         for key in "packed_bytes", "pack_saved_bytes":
@@ -107,12 +107,12 @@ class Compress(MountTest):
     def test_a_damaged_block_is_not_counted_as_packed(self):
         self.tool("produce", "t", given=LINES)
         self.flip_bit("segment-*", max(self.log.glob("segment-*")).read_bytes().index(b"item/10000 "))
-        self.assertRegex(self.tool("compress").stdout, r"^\d+KB are now packed into .*\n.*MB stay plain")
+        self.assertRegex(self.tool("compress").stdout, r"^the log now takes .*\n.*M bytes stay uncompressed")
 
     def test_a_wrong_bit_in_a_pack_is_told_as_harmless(self):
         self.tool("produce", "t", given=LINES)
         self.tool("backup", "copy")
-        self.assertNotIn("stay plain", self.tool("compress").stdout)
+        self.assertNotIn("stay uncompressed", self.tool("compress").stdout)
         self.flip_bit("segment-*", 10000)
         found = self.tool("check", code=65).stdout
         self.assertRegex(found, r"^damaged: pack at .* no entry is lost\n")
