@@ -53,6 +53,8 @@ static int unknown_command(const struct cli *cli, int argc, char **argv)
         cli_error(cli, 0, "unknown command '%s %s'%s", argv[0], argv[1], question ? question : "; use one of these:");
     else if (!asked)
         cli_error(cli, 0, "'%s' needs a subcommand; use one of these:", argv[0]);
+    if (strcmp(argv[0], "restore") == 0)
+        fputs("  hint: to restore a backup, copy it to a new directory with `walrus -D BACKUP backup DIR`\n", stderr);
     buffer_free(&guess);
     for (size_t i = 0; i < command_count; i++) {
         if (strncmp(commands[i]->name, argv[0], length) == 0 && commands[i]->name[length] == ' ')

@@ -54,6 +54,8 @@ static enum walrus_code find_name(const char *path, const char *root, char name[
     return code;
 }
 
+static bool has_noted_unmarked_path;
+
 void cli_note_unmarked_path(const struct cli *cli, const char *name, bool may_be_path)
 {
     struct walrus_error not_mounted;
@@ -66,9 +68,11 @@ void cli_note_unmarked_path(const struct cli *cli, const char *name, bool may_be
     snprintf(text, sizeof(text), "%.*s", (int)strcspn(name, "/"), name);
     if (access(text, F_OK) != 0 || location_find(name, &found, text, &not_mounted) != WALRUS_OK)
         return;
-    if (strcmp(text, name) != 0 && log_wants_notes())
-        cli_note(cli, "'%s' is read as a topic's name, not as a path; for the topic in the mount, write %s%s", name,
-                 may_be_path ? "./" : "", may_be_path ? name : text);
+    if (strcmp(text, name) == 0 || !log_wants_notes())
+        return;
+    has_noted_unmarked_path = may_be_path;
+    cli_note(cli, "'%s' is read as a topic's name, not as a path; for the topic in the mount, write %s%s", name,
+             may_be_path ? "./" : "", may_be_path ? name : text);
 }
 
 enum walrus_code cli_resolve_name(const char *typed, char name[PATH_MAX], struct walrus_error *error)
@@ -331,6 +335,10 @@ static int fail_to_open(const struct cli *cli, const struct walrus_options *opti
     }
     if (error->code == WALRUS_E_PERMISSION && strstr(error->message, "held by process ") != NULL)
         return cli_fail(cli, error, "run as the user who owns that process, or as root");
+    /* The user meant a mount and has been told how to name it. The default log is beside the point. */
+    if (error->code == WALRUS_E_NOT_FOUND && has_noted_unmarked_path && cli->data_dir == NULL &&
+        getenv("WALRUS_DATA_DIR") == NULL)
+        return cli_exit_code(error->code);
     if (error->code == WALRUS_E_NOT_FOUND && options->create)
         return cli_fail(cli, error, "the parent of the data directory must exist");
     /* Most often nobody named a log, and the current directory is somebody else's. */

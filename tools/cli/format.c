@@ -23,7 +23,7 @@ bool format_check(const char *format, const char **bad)
             at++;
             if (*at == '{' && at[1] != '}' && strchr(at, '}') != NULL)
                 at = strchr(at, '}');
-            else if (*at == '\0' || strchr("tposSTRkKhP%", *at) == NULL)
+            else if (*at == '\0' || strchr("tposSTIRkKhP%", *at) == NULL)
                 return false;
         } else if (*at == '\\') {
             at++;
@@ -101,6 +101,7 @@ static void print_token(struct out *out, const struct entry_printer *printer, co
                         char token)
 {
     uint8_t length_be[4];
+    char time[TIME_TEXT_MAX];
 
     switch (token) {
     case 't':
@@ -120,6 +121,9 @@ static void print_token(struct out *out, const struct entry_printer *printer, co
         break;
     case 'T':
         out_printf(out, "%" PRIu64, entry->time_ns / 1000000u);
+        break;
+    case 'I':
+        out_printf(out, "%.23sZ", time_text(entry->time_ns, time)); /* up to the milliseconds */
         break;
     case 'k':
     case 'K':

@@ -8,8 +8,8 @@
 
 /* The tokens, for --help texts. */
 #define FORMAT_HELP                                                                                                    \
-    "%t topic, %p partition, %o sequence, %s payload, %S payload length, %T time in ms, %R length as 4 big-endian "    \
-    "bytes, %k key, "                                                                                                  \
+    "%t topic, %p partition, %o sequence, %s payload, %S payload length, %T time in ms, "                              \
+    "%I time as a date in UTC, %R length as 4 big-endian bytes, %k key, "                                              \
     "%K key length or -1, %h all headers, %{NAME} one header's value, %P producer's time in ms or -1, %%, and "        \
     "the escapes \\n \\t \\r \\0 \\\\ \\xHH"
 

@@ -169,7 +169,7 @@ int cli_on_topic(const struct cli *cli, const char *name, int (*work)(const stru
     if (status == CLI_OK)
         status = cli_check_topic_name(cli, name);
     if (status == CLI_OK && topic_set_open(&set, log, name, 0, NULL, &error) != WALRUS_OK)
-        status = cli_fail(cli, &error, NULL);
+        status = cli_fail(cli, &error, error.code == WALRUS_E_NOT_FOUND ? cli->command->missing_topic_hint : NULL);
     /* All first, so that a partition that is out of reach stops the command before it changes the others. */
     for (uint32_t i = 0; status == CLI_OK && i < set.found.count; i++) {
         if ((cli->only_reads ? topic_set_read : topic_set_write)(&set, i, &error) != WALRUS_OK)

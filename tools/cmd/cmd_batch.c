@@ -221,7 +221,8 @@ static int feed(struct batch *batch, const void *data, size_t length)
                     : reject(batch, "the command printed COMMIT, but only its exit code may commit the batch", EINVAL);
             break;
         case BATCH_ABORT:
-            cli_note(batch->cli, "ABORT: %zu entries discarded", batch->parser.aborted_count);
+            cli_note(batch->cli, "ABORT: %zu %s discarded", batch->parser.aborted_count,
+                     noun_for(batch->parser.aborted_count, "entry", "entries"));
             if (!batch->has_noted_doubt)
                 batch->parser.doubt = NULL;
             break;

@@ -44,6 +44,18 @@ static void take_range(struct cat *cat, const char *text, struct argp_state *sta
     cat->has_range = true;
 }
 
+/* Other programs that read logs have these options. argp refuses them afterwards, without a word about -o. */
+static void note_time_options(const struct cli *cli, int argc, char **argv)
+{
+    for (int i = 1; i < argc && strcmp(argv[i], "--") != 0; i++) {
+        if (strncmp(argv[i], "--since", strlen("--since")) == 0 ||
+            strncmp(argv[i], "--until", strlen("--until")) == 0) {
+            cli_note(cli, "to read by time, use -o FROM or -o FROM:TO, such as -o -1h or -o yesterday:today");
+            return;
+        }
+    }
+}
+
 static error_t parse(int key, char *argument, struct argp_state *state)
 {
     struct cat *cat = state->input;
@@ -163,6 +175,7 @@ static int run_cat(struct cli *cli, int argc, char **argv)
 {
     struct cat cat = {.cli = cli, .range = {.to = {.kind = OFFSET_END}}, .printing = {.count = UINT64_MAX}};
 
+    note_time_options(cli, argc, argv);
     cli_parse(cli, argc, argv, &cat);
     cli->only_reads = true;
     return cli_on_topic(cli, cli->arguments[0], cat_topic, &cat);

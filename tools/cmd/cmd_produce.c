@@ -114,7 +114,8 @@ static int fail(struct produce *produce, const struct walrus_error *error)
 
     progress_hide(&produce->progress);
     status = cli_fail(produce->cli, error, NULL);
-    cli_note(produce->cli, "%" PRIu64 " entries were appended before the error", produce->entries);
+    cli_note(produce->cli, "%" PRIu64 " %s appended before the error", produce->entries,
+             noun_for(produce->entries, "entry was", "entries were"));
     return status;
 }
 
@@ -362,7 +363,8 @@ static int grow(struct produce *produce, const char *file)
                   "%s: entry %" PRIu64
                   " is larger than the fixed limit of 1 GiB; split it, or check the delimiter (-d)",
                   file, produce->entries + 1);
-        cli_note(produce->cli, "%" PRIu64 " entries were appended before the error", produce->entries);
+        cli_note(produce->cli, "%" PRIu64 " %s appended before the error", produce->entries,
+                 noun_for(produce->entries, "entry was", "entries were"));
         return CLI_DATA;
     }
     if (capacity > limit)

@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include "service/base/clock.h"
+#include "service/report/holds.h"
 #include "tools/cmd/commands.h"
 #include "tools/report/look.h"
 #include "tools/cli/shared_options.h"
@@ -123,9 +124,9 @@ static void print_space(const struct service_space *space)
                size_phrase(space->total_bytes, sizes[1]));
     print_compression(space);
     if (undo->configured)
-        out_printf(&std_out, "kept for undo  %s of consumed entries, %s of %" PRIu64 " deleted topics\n",
+        out_printf(&std_out, "kept for undo  %s of consumed entries, %s of %" PRIu64 " deleted %s\n",
                    size_phrase(undo->consumed_bytes, sizes[0]), size_phrase(undo->deleted_bytes, sizes[1]),
-                   undo->deleted_topics);
+                   undo->deleted_topics, report_noun(undo->deleted_topics, "topic", "topics"));
     if (undo->settings.time_ms > 0 && undo->settings.bytes > 0)
         out_printf(&std_out, "undo           %s can be recovered for %s\n",
                    undo->default_retention ? "consumed entries and deleted topics" : "deleted topics",
@@ -141,8 +142,8 @@ static void print_log(const struct snapshot *snapshot)
     char longest[NUMBER_TEXT_MAX];
     char sizes[2][SIZE_TEXT_MAX];
 
-    out_printf(&std_out, "topics         %" PRIu64 " (in %" PRIu64 " namespaces)\n", info->topic_count,
-               info->namespace_count);
+    out_printf(&std_out, "topics         %" PRIu64 " (in %" PRIu64 " %s)\n", info->topic_count, info->namespace_count,
+               report_noun(info->namespace_count, "namespace", "namespaces"));
     out_printf(&std_out, "segments       %" PRIu64 "\n", info->segment_count);
     out_printf(&std_out, "blocks         %" PRIu64 "\n", info->block_count);
     out_printf(&std_out, "bytes on disk  %s (and %s reserved while the log is open)\n",
@@ -151,9 +152,9 @@ static void print_log(const struct snapshot *snapshot)
         print_space(&snapshot->space);
     out_printf(&std_out, "sync           %s\n", walrus_sync_policy_text(&info->sync, text));
     out_printf(&std_out, "consistency    %s\n", walrus_consistency_text(&info->consistency, text));
-    out_printf(&std_out, "retention      %s; freed since open: %" PRIu64 " blocks, %s\n",
+    out_printf(&std_out, "retention      %s; freed since open: %" PRIu64 " %s, %s\n",
                walrus_retention_text(&info->retention, text), info->freed_blocks,
-               size_phrase(info->freed_bytes, sizes[0]));
+               report_noun(info->freed_blocks, "block", "blocks"), size_phrase(info->freed_bytes, sizes[0]));
     out_printf(&std_out, "backend        %s%s%s\n", figures_backend(info), info->backend_reason[0] != '\0' ? ": " : "",
                info->backend_reason);
     out_printf(&std_out, "io_uring       %s%s%s\n", io_uring_text(info), info->io_uring_reason[0] != '\0' ? ": " : "",
@@ -187,9 +188,9 @@ static void print_log_rates(const struct stat_command *stat)
 
     time_text(realtime_ns(), time);
     snapshot_log_rates(&stat->before, &stat->now, &rates);
-    out_printf(&std_out, "%.19sZ  in %s/s, %sB/s; disk %s, %" PRIu64 " topics", time,
-               number_text(rates.entries, texts[0]), bytes_text(rates.bytes, texts[1]),
-               bytes_text((double)info->block_bytes, texts[2]), info->topic_count);
+    out_printf(&std_out, "%.19sZ  in %s/s, %sB/s; disk %s, %" PRIu64 " %s", time, number_text(rates.entries, texts[0]),
+               bytes_text(rates.bytes, texts[1]), bytes_text((double)info->block_bytes, texts[2]), info->topic_count,
+               report_noun(info->topic_count, "topic", "topics"));
     if (stat->served) /* else the only syncs that are known are those of this look */
         out_printf(&std_out, "; %s syncs/s, p99 %s", number_text(rates.syncs, texts[3]),
                    duration_text(info->sync_p99_ns, texts[4]));
@@ -303,6 +304,59 @@ static void print_all(const struct stat_command *stat)
     }
 }
 
+static void print_unused_group(const char *group, struct hold_lag lag, void *context)
+{
+    (void)context;
+    out_printf(&std_out, "\ngroup '%s' has never been used, so it holds back %" PRIu64 " %s; use it or remove it\n",
+               group, lag.entries, noun_for(lag.entries, "entry", "entries"));
+}
+
+static void ignore_missing_cursor(const char *partition, const char *group, struct hold_lag lag, void *context)
+{
+    (void)partition;
+    (void)group;
+    (void)lag;
+    (void)context;
+}
+
+static void ignore_shard_partition(const char *partition, const char *parent, uint64_t cursors, void *context)
+{
+    (void)partition;
+    (void)parent;
+    (void)cursors;
+    (void)context;
+}
+
+/* A group that has never been used has no cursor, so the table does not show it. */
+static void print_unused_groups(struct service *log, const struct snapshot *snapshot)
+{
+    const struct hold_reader reader = {.missing_cursor = ignore_missing_cursor,
+                                       .unused_group = print_unused_group,
+                                       .shard_partition = ignore_shard_partition};
+    struct hold_totals totals;
+    struct holds *holds = holds_create();
+
+    if (holds == NULL)
+        return;
+    for (size_t i = 0; i < snapshot->topic_count; i++) {
+        const struct topic_report *report = &snapshot->topics[i].report;
+        struct walrus_topic_info info = report->info;
+
+        /* The report has renamed the rule that the holds look for. */
+        if (info.settings.retention.mode == WALRUS_RETAIN_DEFAULT)
+            info.settings.retention.mode = WALRUS_RETAIN_CONSUMED;
+        holds_add_topic(holds, snapshot->topics[i].name, &info);
+        for (size_t j = 0; j < report->group_count; j++) {
+            struct walrus_cursor_info cursor = report->groups[j].cursor;
+
+            cursor.group = report->groups[j].name;
+            holds_add_cursor(holds, &cursor);
+        }
+    }
+    (void)holds_read(holds, log, READ_FRESH, &reader, &totals);
+    holds_destroy(holds);
+}
+
 /* ---- once, and again and again ------------------------------------------------------------------------------------
  */
 
@@ -340,6 +394,10 @@ static int stat_once(struct service *log, void *args)
         print_all(stat);
     else
         status = cli_fail(stat->cli, &error, NULL);
+    /* Scripts read the table to its end. Through a mount, a group's cursor may be in a topic that the user cannot see.
+     */
+    if (status == CLI_OK && std_out.is_terminal && !stat->cli->json && !cli_goes_through_mount())
+        print_unused_groups(log, &stat->now);
     snapshot_free(&stat->now);
     return status;
 }

@@ -38,10 +38,19 @@ struct tail {
     struct tail_place places[PARTITIONS_MAX];
 };
 
+/* `argument` is the first one. More arguments are an error in any case. */
+static void refuse_format_after_f(const char *argument, struct argp_state *state)
+{
+    if (state->next < state->argc && (strchr(argument, '%') != NULL || strchr(state->argv[state->next], '%') != NULL))
+        argp_error(state, "too many arguments: -f means --follow here; give a format with --format");
+}
+
 static error_t parse(int key, char *argument, struct argp_state *state)
 {
     struct tail *tail = state->input;
 
+    if (key == ARGP_KEY_ARG && tail->follow)
+        refuse_format_after_f(argument, state);
     if (key == 'n')
         tail->from_start = argument[strspn(argument, " \t")] == '+';
     if (key != 'f')

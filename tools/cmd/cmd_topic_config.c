@@ -151,5 +151,7 @@ const struct command cmd_topic_config = {
            "--json prints one object if nothing is changed: topic, sync, sync_inherited, retention, "
            "retention_inherited, framing, unfinished.",
     .rules = &topic_rule_table,
+    .missing_topic_hint =
+        "`walrus topic create` creates a topic, and takes the settings as options such as --retention",
     .run = run_topic_config,
 };

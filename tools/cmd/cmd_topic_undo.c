@@ -104,8 +104,9 @@ static int restore(struct service *log, void *args)
     if (status == CLI_OK && cli->json) {
         out_json(&std_out, topic_report_json(restored, &report));
     } else if (status == CLI_OK) {
-        out_printf(&std_out, "%s: restored with %" PRIu64 " entries\n", restored,
-                   report.info.next_sequence - report.info.first_sequence);
+        uint64_t entries = report.info.next_sequence - report.info.first_sequence;
+        out_printf(&std_out, "%s: restored with %" PRIu64 " %s\n", restored, entries,
+                   report_noun(entries, "entry", "entries"));
     }
     topic_report_free(&report);
     return status;

@@ -61,9 +61,10 @@ static int trim(const struct topic_part *part, void *args)
                                                  json_u64(before.first_sequence + entries), "entries",
                                                  json_u64(entries), "trimmed", (int)!arguments->dry_run)));
     else
-        out_printf(&std_out, "%s: %s %" PRIu64 " entries; the first remaining sequence %s %" PRIu64 "\n",
+        out_printf(&std_out, "%s: %s %" PRIu64 " %s; the first remaining sequence %s %" PRIu64 "\n",
                    service_topic_name(topic), arguments->dry_run ? "would remove" : "removed", entries,
-                   arguments->dry_run ? "would be" : "is", before.first_sequence + entries);
+                   report_noun(entries, "entry", "entries"), arguments->dry_run ? "would be" : "is",
+                   before.first_sequence + entries);
     return CLI_OK;
 }
 

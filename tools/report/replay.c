@@ -15,7 +15,8 @@ static enum walrus_code skip(struct replay *replay, struct walrus_error *error)
     enum walrus_code code = service_skip_damage(replay->topic, &replay->position, &skipped, error);
 
     if (code == WALRUS_OK)
-        cli_note(replay->cli, "skipped %" PRIu64 " entries: %s", skipped, damage.message);
+        cli_note(replay->cli, "skipped %" PRIu64 " %s: %s", skipped, noun_for(skipped, "entry", "entries"),
+                 damage.message);
     return code;
 }
 

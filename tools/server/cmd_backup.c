@@ -66,7 +66,8 @@ static void report(const struct backup *backup, const char *destination)
                bytes_text((double)backup->last.copied_bytes, copied),
                bytes_text((double)backup->last.total_bytes, total));
     if (backup->verifies && backup->is_plain)
-        out_printf(&std_out, "%s: verified %" PRIu64 " entries\n", destination, backup->found.verified_entries);
+        out_printf(&std_out, "%s: verified %" PRIu64 " %s\n", destination, backup->found.verified_entries,
+                   report_noun(backup->found.verified_entries, "entry", "entries"));
     else if (backup->verifies)
         out_printf(&std_out, "%s: verified %" PRIu64 " entries; replaced %s bytes of damaged blocks\n", destination,
                    backup->found.verified_entries, bytes_text((double)backup->found.repaired_bytes, copied));

@@ -167,6 +167,7 @@ class Addresses(Tool):
         self.mount()
         for command, code in ("cat", 66), ("produce", 0):
             self.assertIn(b"write ./mnt/t", self.tool("-D", "other", command, "mnt/t", code=code).stderr)
+        self.assertNotIn(b"wal_files", self.tool("tail", "mnt/t", code=66).stderr)
         self.assertIn(b"--mount", self.tool(*SERVE, code=75).stderr)
 
     def test_a_local_path_keeps_working(self):

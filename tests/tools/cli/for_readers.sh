@@ -50,4 +50,43 @@ expect 0 "$WALRUS" topic create --retention '7days, 1K' week
 expect 0 "$WALRUS" topic config week
 out_has retention=age:7d,bytes:1024
 
+# ---- one entry
+seq 2 | expect 0 "$WALRUS" produce pair
+on_terminal "trim --dry-run pair 1"
+out_has "remove 1 entry;"
+expect 0 "$WALRUS" trim --dry-run pair 1
+out_has "remove 1 entries;"
+
+# ---- a group that has never been used
+expect 0 "$WALRUS" group create idle
+on_terminal stat
+out_has "group 'idle' has never been used"
+grep -q "group 'mail'" "$tmp/out" && fail "a group with a cursor is called unused"
+expect 0 "$WALRUS" stat
+grep -q idle "$tmp/out" && fail "the table for scripts has a new line"
+
+# ---- a time that people can read
+expect 0 "$WALRUS" tail -n 1 --format '%T' pair
+ms=$(cat "$tmp/out")
+expect 0 "$WALRUS" tail -n 1 --format '%I %s' pair
+out_has "$(date -u -d "@${ms%???}" +%FT%T).${ms: -3}Z 2"
+
+# ---- a mistake names what was probably meant
+expect 64 "$WALRUS" tail -f '%I %s' pair
+err_has "give a format with --format"
+expect 64 "$WALRUS" cat --since=1h pair
+err_has "use -o FROM"
+expect 64 "$WALRUS" restore
+err_has "backup DIR"
+expect 64 "$WALRUS" topic config pair topic_bytes_max=5M
+err_has "an option of the mount"
+expect 66 "$WALRUS" topic config missing sync=each
+err_has "walrus topic create"
+
+# ---- compress
+expect 0 "$WALRUS" compress --on
+out_has "compression is on"
+out_has "for 3.0M bytes of entries"
+grep -q uncompressed "$tmp/out" && fail "a few small blocks are worth no line"
+
 finish
