@@ -116,7 +116,8 @@ enum walrus_code consume_skip_damage(struct consume *consume, struct walrus_erro
     else
         code = consumer_submit(consume->lane->consumer, &skip, error);
     if (code == WALRUS_OK)
-        cli_note(consume->cli, "skipped %" PRIu64 " entries: %s", skipped, damage.message);
+        cli_note(consume->cli, "skipped %" PRIu64 " %s: %s", skipped, noun_for(skipped, "entry", "entries"),
+                 damage.message);
     return code;
 }
 

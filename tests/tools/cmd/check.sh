@@ -84,7 +84,7 @@ for how in "--each" ""; do
     [ ! -s "$tmp/out" ] || fail "consume went past the damage by itself"
     expect 0 "$WALRUS" consume t --skip-damage
     out_is "$tmp/wanted"
-    err_has "skipped 1 entries"
+    err_has "skipped 1 entry:"
     expect 1 "$WALRUS" consume t --skip-damage
     expect 65 "$WALRUS" check
     # the same in at-least-once mode, and appends go on
