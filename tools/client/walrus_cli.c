@@ -68,7 +68,13 @@ static enum walrus_code connect_client(struct client *client, struct walrus_erro
     if (client->link.fd >= 0 && link_read_some(&client->link, &byte, 1, &got, 0) == ETIMEDOUT)
         return WALRUS_OK;
     link_close(&client->link);
-    return link_connect(&client->link, client->address, client->key, CONNECT_TIMEOUT_MS, error);
+    enum walrus_code code = link_connect(&client->link, client->address, client->key, CONNECT_TIMEOUT_MS, error);
+    if (code != WALRUS_OK && error->system_errno == ECONNREFUSED)
+        return service_fail(error, code, ECONNREFUSED,
+                            "cannot connect to %s: %s; --addr must name the server's client port, which is 8080 unless "
+                            "`walrus serve` has --port",
+                            client->address, strerror(ECONNREFUSED));
+    return code;
 }
 
 static bool reply_begins(const struct client *client, const char *text)

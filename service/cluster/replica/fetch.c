@@ -57,7 +57,9 @@ static enum walrus_code on_progress(void *context, const struct walrus_copy_prog
     replica->fetch_total_bytes = progress->total_bytes;
     if (progress->complete || monotonic_ms() >= fetch->reported_ms + PROGRESS_INTERVAL_MS) {
         fetch->reported_ms = monotonic_ms();
-        say(SAY_INFO, "catching up from %s: %" PRIu64 " of %" PRIu64 " KiB, of which %" PRIu64 " were fetched",
+        /* The last count can exceed the others, because it includes what was read only to find entries. */
+        say(SAY_INFO,
+            "catching up from %s: %" PRIu64 " of %" PRIu64 " KiB are in place; %" PRIu64 " KiB came over the network",
             fetch->peer.address, progress->done_bytes >> 10, progress->total_bytes >> 10, progress->copied_bytes >> 10);
     }
     return WALRUS_OK;

@@ -282,6 +282,7 @@ class CommandLine(ServerCase):
         with socket.socket() as deaf:
             deaf.bind(("127.0.0.1", 0))
             failures = [self.cli("metrics", port=deaf.getsockname()[1])]
+        self.assertRegex(failures[0][2], b"Connection refused; --addr .* 8080")
         failures += [self.cli(*arguments) for arguments in
                      (["frobnicate"], ["put", "a"], ["put", "a b", "c"], ["put", "a", "x" * 70000])]
         for status, output, message in failures:
