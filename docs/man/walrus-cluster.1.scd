@@ -10,8 +10,8 @@ walrus-cluster - start, inspect and change a cluster
 # DESCRIPTION
 
 A cluster keeps the same topics on several nodes, and accepts writes while a majority of them is running. Each node is
-one *walrus-serve*(1). All commands but *up*, *down* and *key* ask the node that runs in the data directory (*-D*). The
-directory of *up* stands for the first of its nodes that runs.
+one *walrus-serve*(1). All commands but *up*, *down* and *key* ask the node that runs in the data directory (_DIR_ or
+*-D*). The directory of *up* stands for the first of its nodes that runs.
 
 Every node stores every topic until *walrus cluster shards* is run. From then on each top-level name belongs to one shard,
 and each shard has its copies on only some nodes. The directory, which every node has, records where they are. Every node

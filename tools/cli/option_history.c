@@ -124,6 +124,7 @@ const struct added_options option_history[] = {
     {"0.2.4", "backup", "plain"},
     {"0.2.4", "bench mount", "lines"},
     {"0.2.4", "bench space", "dir duration rate repeat runs topics touch"},
+    {"0.2.4", "cluster status", "timeout wait"},
     {"0.2.4", "compress", "off on"},
     {"0.2.4", "group config", "paused resumed"},
     {"0.2.4", "group create", "paused resumed"},

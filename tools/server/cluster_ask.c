@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 
 #include "service/remote/client/client.h"
 #include "service/control/socket_backend.h"
@@ -25,6 +26,23 @@ static enum walrus_code open_node(const struct walrus_options *options, struct s
         code = service_open_served(&local, node, error);
     }
     return code;
+}
+
+int cluster_take_directory(struct cli *cli, unsigned own_count)
+{
+    struct stat file;
+    if (cli->argument_count <= own_count)
+        return CLI_OK;
+    const char *directory = cli->arguments[0];
+    if (cli->data_dir != NULL)
+        return cli_error(cli, CLI_USAGE, "too many arguments: -D already names the directory");
+    if (!client_is_url(directory) && (stat(directory, &file) != 0 || !S_ISDIR(file.st_mode)))
+        return cli_error(cli, CLI_USAGE, "expected %s, but '%s' is not a directory", cli->command->arguments,
+                         directory);
+    cli->data_dir = directory;
+    cli->arguments++;
+    cli->argument_count--;
+    return CLI_OK;
 }
 
 bool cluster_try(const struct cli *cli, const char *request, const char *argument, json_t **answer)

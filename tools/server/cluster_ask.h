@@ -15,6 +15,12 @@ int cluster_ask(const struct cli *cli, const char *request, const char *argument
 /* The same, but a failure is not reported and gives false. */
 bool cluster_try(const struct cli *cli, const char *request, const char *argument, json_t **answer);
 
+/*
+ * For a command that takes DIR before `own_count` arguments of its own. Moves DIR, if it was given, from the arguments
+ * to cli->data_dir. Returns an exit code.
+ */
+int cluster_take_directory(struct cli *cli, unsigned own_count);
+
 static inline long long number_of(const json_t *object, const char *name)
 {
     return json_integer_value(json_object_get(object, name));

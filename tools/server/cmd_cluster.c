@@ -66,13 +66,41 @@ static void print_status(const json_t *status)
     print_advice(status);
 }
 
+enum { KEY_WAIT = CLI_KEY_PRIVATE, KEY_TIMEOUT };
+
+struct status_arguments {
+    bool waits;
+    uint64_t timeout_ms;
+};
+
+static error_t parse_status(int key, char *text, struct argp_state *state)
+{
+    struct status_arguments *arguments = state->input;
+    if (key == KEY_WAIT)
+        arguments->waits = true;
+    else if (key == KEY_TIMEOUT)
+        arguments->timeout_ms =
+            cli_duration_option(state, "--timeout", text, 1000000, UINT64_MAX, "a duration such as 30s or 5m") /
+            1000000;
+    else if (key == ARGP_KEY_END && arguments->timeout_ms != 0 && !arguments->waits)
+        argp_error(state, "--timeout needs --wait");
+    else
+        return ARGP_ERR_UNKNOWN;
+    return 0;
+}
+
 static int run_status(struct cli *cli, int argc, char **argv)
 {
+    struct status_arguments arguments = {0};
     json_t *status = NULL;
-    cli_parse(cli, argc, argv, NULL);
+    int code = CLI_OK;
+    cli_parse(cli, argc, argv, &arguments);
     if (cli->argument_count > 0)
         cli->data_dir = cli->arguments[0];
-    int code = cluster_ask(cli, CLUSTER_STATUS_REQUEST, "", &status);
+    if (arguments.waits)
+        code = shard_wait(cli, &(struct shard_wait){GOAL_REDUNDANT, .timeout_ms = arguments.timeout_ms});
+    if (code == CLI_OK)
+        code = cluster_ask(cli, CLUSTER_STATUS_REQUEST, "", &status);
     if (code != CLI_OK)
         return code;
     if (cli->json)
@@ -90,6 +118,12 @@ const struct command cmd_cluster_status = {
     .summary = "show the nodes of a cluster, their roles and lag, and the topic segments",
     .arguments = "[DIR]",
     .arguments_max = 1,
+    .options =
+        (const struct argp_option[]){
+            {"wait", KEY_WAIT, NULL, 0, "first wait until the cluster can survive the loss of any one node", 0},
+            {"timeout", KEY_TIMEOUT, "TIME", 0, "stop waiting after this time, with exit code 124", 0},
+            {0}},
+    .parse = parse_status,
     .doc = "Asks the node that runs in the data directory about its cluster. LAG counts the committed Raft entries "
            "that a node has not applied yet. LAST INDEX and LAST TERM describe the end of its Raft log. A node is "
            "stale while it cannot reach a majority. A topic is "
@@ -97,6 +131,8 @@ const struct command cmd_cluster_status = {
            "ENTRIES the entries in the last, consumed or not.\v"
            "A cluster with shards shows each node's zone, shards, bytes, free space and duty, and each shard's health, "
            "sound copies, leader and moves. It ends with advice if something needs attention.\n\n"
+           "Without --wait, the exit code is 0 whenever the node answers, also if the cluster has no leader. --wait "
+           "needs at least three nodes, and three copies of each shard.\n\n"
            "DIR is a node's data directory, as with -D, or the directory of `walrus cluster up`.\n"
            "--json: one object: cluster, node, leader, term, level, segment_entries, nodes, topics, recover_node. With "
            "shards also: directory, copies, converting, balanced, shards.",
@@ -109,10 +145,13 @@ static int change(struct cli *cli, int argc, char **argv, const char *request, c
 {
     char argument[2 * ADDRESS_MAX];
     cli_parse(cli, argc, argv, NULL);
+    int status = cluster_take_directory(cli, cli->command->arguments_min);
+    if (status != CLI_OK)
+        return status;
     bool has_address = cli->argument_count > 1;
     (void)snprintf(argument, sizeof argument, "%s%s%s", cli->arguments[0], has_address ? " " : "",
                    has_address ? cli->arguments[1] : "");
-    int status = cluster_ask(cli, request, argument, NULL);
+    status = cluster_ask(cli, request, argument, NULL);
     if (status == CLI_OK && !cli->json)
         out_printf(&std_out, "node %s %s\n", cli->arguments[0], outcome);
     return status;
@@ -144,10 +183,12 @@ static int run_remove(struct cli *cli, int argc, char **argv)
 {
     struct shard_wait removal = {GOAL_REMOVED};
     json_t *answer = NULL;
-    int status = CLI_OK;
     bool forces = false;
     char text[64];
     cli_parse(cli, argc, argv, &forces);
+    int status = cluster_take_directory(cli, 1);
+    if (status != CLI_OK)
+        return status;
     const char *id = cli->arguments[0];
     (void)snprintf(text, sizeof text, "%.40s%s", id, forces ? CLUSTER_BY_FORCE : "");
     removal.ends_with_node = cli_parse_u64(id, &removal.node) && asks_node_with_shards(cli, removal.node);
@@ -161,17 +202,21 @@ static int run_remove(struct cli *cli, int argc, char **argv)
     for (size_t i = 0; json_is_string(json_array_get(costs, i)); i++)
         cli_note(cli, "%s", json_string_value(json_array_get(costs, i)));
     json_decref(answer);
-    if (status == CLI_OK && !cli->json)
+    if (status != CLI_OK || cli->json)
+        return status;
+    if (std_out.is_terminal)
+        out_printf(&std_out, "node %s was removed; if it still runs, it exits, and its data is no longer needed\n", id);
+    else /* scripts may rely on these words */
         out_printf(&std_out, "node %s was removed; delete its data directory once it has exited\n", id);
-    return status;
+    return CLI_OK;
 }
 
 const struct command cmd_cluster_remove = {
     .name = "cluster remove",
     .summary = "remove a node from a cluster",
-    .arguments = "ID",
+    .arguments = "[DIR] ID",
     .arguments_min = 1,
-    .arguments_max = 1,
+    .arguments_max = 2,
     .options =
         (const struct argp_option[]){
             {"force", CLI_KEY_PRIVATE, NULL, 0, "remove the node even if shards lose copies that they need", 0}, {0}},
@@ -193,9 +238,9 @@ static int run_transfer(struct cli *cli, int argc, char **argv)
 const struct command cmd_cluster_transfer = {
     .name = "cluster transfer",
     .summary = "make another node the leader",
-    .arguments = "ID",
+    .arguments = "[DIR] ID",
     .arguments_min = 1,
-    .arguments_max = 1,
+    .arguments_max = 2,
     .doc = "Makes the node ID the leader of the cluster of the node in the data directory. Writes pause for a moment. "
            "The leadership moves on when the next topic segment is sealed. In a cluster with shards, the node then "
            "leads the directory and every shard that it has.",
@@ -210,9 +255,9 @@ static int run_move(struct cli *cli, int argc, char **argv)
 const struct command cmd_cluster_move = {
     .name = "cluster move",
     .summary = "change the address of a node",
-    .arguments = "ID HOST:PORT",
+    .arguments = "[DIR] ID HOST:PORT",
     .arguments_min = 2,
-    .arguments_max = 2,
+    .arguments_max = 3,
     .doc = "Stores HOST:PORT as the Raft address of the node ID. Then restart that node, with its data directory, at "
            "the new address. The other nodes must form a majority without it.",
     .run = run_move,

@@ -38,8 +38,12 @@ static error_t parse(int key, char *text, struct argp_state *state)
     return 0;
 }
 
-static int parse_number(const struct cli *cli, const char *what, uint64_t *number)
+/* Takes the arguments of a command that expects an optional directory and a number. */
+static int parse_number(struct cli *cli, const char *what, uint64_t *number)
 {
+    int code = cluster_take_directory(cli, 1);
+    if (code != CLI_OK)
+        return code;
     if (cli_parse_u64(cli->arguments[0], number) && *number > 0)
         return CLI_OK;
     return cli_error(cli, CLI_USAGE, "invalid %s '%s': expected a positive number", what, cli->arguments[0]);
@@ -67,9 +71,9 @@ static int run_shards(struct cli *cli, int argc, char **argv)
 const struct command cmd_cluster_shards = {
     .name = "cluster shards",
     .summary = "spread a cluster's topics over shards",
-    .arguments = "N",
+    .arguments = "[DIR] N",
     .arguments_min = 1,
-    .arguments_max = 1,
+    .arguments_max = 2,
     .options = (const struct argp_option[]){{"copies", KEY_COPIES, "N", 0,
                                              "keep each shard on so many nodes (default: 3, or as before)", 0},
                                             TIMEOUT_OPTION,
@@ -148,20 +152,18 @@ static int run_drain(struct cli *cli, int argc, char **argv)
                            NULL);
     if (code == CLI_OK && arguments.waits && !arguments.cancels)
         code = shard_wait(cli, &(struct shard_wait){GOAL_EMPTIED, node, .timeout_ms = arguments.timeout_ms});
+    const char *outcome = arguments.waits ? "is empty" : "is draining";
     if (code == CLI_OK && !cli->json)
-        out_printf(&std_out, "node %" PRIu64 " %s\n", node,
-                   arguments.cancels ? "takes shards again"
-                   : arguments.waits ? "is empty"
-                                     : "is draining");
+        out_printf(&std_out, "node %" PRIu64 " %s\n", node, arguments.cancels ? "takes shards again" : outcome);
     return code;
 }
 
 const struct command cmd_cluster_drain = {
     .name = "cluster drain",
     .summary = "move all shards off a node",
-    .arguments = "ID",
+    .arguments = "[DIR] ID",
     .arguments_min = 1,
-    .arguments_max = 1,
+    .arguments_max = 2,
     .options = (const struct argp_option[]){{"no-wait", KEY_NO_WAIT, NULL, 0, "return at once", 0},
                                             {"cancel", KEY_CANCEL, NULL, 0, "let the node take shards again", 0},
                                             TIMEOUT_OPTION,
@@ -194,9 +196,9 @@ static int run_abandon(struct cli *cli, int argc, char **argv)
 const struct command cmd_cluster_abandon = {
     .name = "cluster abandon",
     .summary = "give up the topics of a shard that has no copy left",
-    .arguments = "SHARD",
+    .arguments = "[DIR] SHARD",
     .arguments_min = 1,
-    .arguments_max = 1,
+    .arguments_max = 2,
     .options = (const struct argp_option[]){TIMEOUT_OPTION, {0}},
     .parse = parse,
     .doc = "Lets a shard whose copies are all lost begin again empty. Its topics are gone, and their names can be "

@@ -38,6 +38,30 @@ size_t count_unsettled_shards(const json_t *status)
     return count;
 }
 
+/* Older nodes report neither `votes` nor `health`. */
+static bool is_sound_voter(const json_t *node)
+{
+    if (!flag_of(node, "voter") || !node_answers(node) || flag_of(node, "stale"))
+        return false;
+    if (json_is_false(json_object_get(node, "votes")))
+        return false;
+    return json_object_get(node, "health") == NULL || has_text(node, "health", "ok");
+}
+
+/* Whether a cluster or a shard has a leader, and keeps a majority if any one node fails. */
+static bool is_redundant(const json_t *group)
+{
+    const json_t *nodes = json_object_get(group, "nodes");
+    size_t voters = 0;
+    size_t sound = 0;
+    for (size_t i = 0; i < json_array_size(nodes); i++) {
+        voters += flag_of(json_array_get(nodes, i), "voter");
+        sound += is_sound_voter(json_array_get(nodes, i));
+    }
+    const size_t majority = voters / 2 + 1;
+    return number_of(group, "leader") != 0 && sound > majority;
+}
+
 /* Where a shard has no leader, its members are not known for sure. */
 static bool holds_back(const struct shard_wait *wait, const json_t *shard)
 {
@@ -47,6 +71,8 @@ static bool holds_back(const struct shard_wait *wait, const json_t *shard)
         return (uint64_t)number_of(shard, "id") == wait->shard && number_of(shard, "leader") == 0;
     if (wait->goal == GOAL_BALANCED)
         return is_unsettled(shard);
+    if (wait->goal == GOAL_REDUNDANT)
+        return !is_redundant(shard);
     return find_node(shard, wait->node) != NULL || number_of(shard, "leader") == 0;
 }
 
@@ -72,6 +98,8 @@ static struct look look_at(const struct shard_wait *wait, const json_t *status)
     }
     if (wait->goal == GOAL_BALANCED)
         look.is_done = json_is_true(json_object_get(status, "balanced"));
+    else if (wait->goal == GOAL_REDUNDANT)
+        look.is_done = is_redundant(status) && look.open_shards == 0 && !flag_of(status, "converting");
     else if (wait->goal == GOAL_REMOVED)
         look.is_done = find_node(status, wait->node) == NULL;
     else
@@ -79,8 +107,13 @@ static struct look look_at(const struct shard_wait *wait, const json_t *status)
     return look;
 }
 
-static void explain(const struct cli *cli, const struct look *look)
+static void explain(const struct cli *cli, const struct shard_wait *wait, const struct look *look)
 {
+    if (wait->goal == GOAL_REDUNDANT) {
+        cli_note(cli, "still waiting: too few nodes are healthy and vote, and it takes at least three; see 'walrus "
+                      "cluster status'");
+        return;
+    }
     const json_t *copies = json_object_get(look->first_open, "nodes");
     long long id = number_of(look->first_open, "id");
     for (size_t i = 0; i < json_array_size(copies); i++) {
@@ -125,16 +158,19 @@ int shard_wait(const struct cli *cli, const struct shard_wait *wait)
         bool is_late = wait->timeout_ms != 0 && monotonic_ms() >= began_ms + wait->timeout_ms;
         if (monotonic_ms() >= explain_ms) {
             progress_hide(&progress);
-            explain(cli, &look);
+            explain(cli, wait, &look);
             explain_ms = UINT64_MAX;
         }
         if (is_late) {
             progress_hide(&progress);
-            code = cli_error(cli, CLI_TIMEOUT, "the time is up; the cluster goes on by itself");
+            code =
+                cli_error(cli, CLI_TIMEOUT, "the time is up; the cluster %s",
+                          wait->goal == GOAL_REDUNDANT ? "cannot survive the loss of a node yet" : "goes on by itself");
             break;
         }
         progress.total = look.shards;
-        progress_update(&progress, look.shards - look.open_shards);
+        if (look.shards > 0)
+            progress_update(&progress, look.shards - look.open_shards);
         before = look;
         json_decref(status);
         sleep_ms(LOOK_INTERVAL_MS);

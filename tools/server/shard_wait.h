@@ -1,15 +1,16 @@
-/* shard_wait.h - waits for a sharded cluster to reach a state, with progress. */
+/* shard_wait.h - waits for a cluster or its shards to reach a state, with progress. */
 #ifndef WALRUS_TOOLS_SHARD_WAIT_H
 #define WALRUS_TOOLS_SHARD_WAIT_H
 
 #include "tools/server/cluster_ask.h"
 
 enum shard_goal {
-    GOAL_STARTED,  /* every shard takes names */
-    GOAL_BALANCED, /* nothing is left to move */
-    GOAL_FOUNDED,  /* the shard has a leader */
-    GOAL_EMPTIED,  /* the node has no shard */
-    GOAL_REMOVED   /* the node is no member */
+    GOAL_STARTED,   /* every shard takes names */
+    GOAL_BALANCED,  /* nothing is left to move */
+    GOAL_FOUNDED,   /* the shard has a leader */
+    GOAL_EMPTIED,   /* the node has no shard */
+    GOAL_REMOVED,   /* the node is no member */
+    GOAL_REDUNDANT, /* the cluster, with or without shards, survives the loss of any one node */
 };
 
 struct shard_wait {

@@ -14,6 +14,8 @@ mounts() { grep -cF "$WORK/" /proc/self/mounts; }
 code_of() { "$WALRUS" "$@" >/dev/null 2>said; echo $?; }
 # shellcheck disable=SC2317 # called by `eventually`
 has_no_leader() { [ "$("$WALRUS" cluster status --json "$1" | jq .leader)" = null ]; }
+# shellcheck disable=SC2317 # called by `eventually`
+is_at_risk() { [ "$(code_of cluster status --wait --timeout 1ms "$dir")" = 124 ]; }
 
 expect "down without a cluster" 66 "$(code_of cluster down "$WORK")"
 expect "an invalid option" 64 "$(code_of cluster up "$dir" -- --election-timeout=soon)"
@@ -26,6 +28,15 @@ expect "examples" hello "$(bash -c "$(grep -E '^  (echo|cat) ' <<<"$shown")")"
 ports=$(cat "$dir/ports")
 read -r first second third < <(pids)
 expect "a second up starts nothing" "$first $second $third" "$(pids)"
+grep -q "peers reach it at .* with TLS" "$dir/node1.log" || fail "the node does not say that peers use TLS"
+expect "voters after --wait" 3 "$("$WALRUS" cluster status --wait --json "$dir" | jq '[.nodes[] | select(.votes)] | length')"
+expect "--timeout without --wait" 64 "$(code_of cluster status --timeout 1s "$dir")"
+for command in remove transfer shards drain abandon; do
+    expect "$command with the directory last" 64 "$(code_of cluster "$command" 3 "$dir")"
+    expect "$command with two directories" 64 "$(code_of cluster "$command" -D "$dir" "$dir" 3)"
+    expect "$command in a directory without a node" 69 "$(code_of cluster "$command" "$WORK" 3)"
+    grep -qF "'$WORK'" said || fail "$command has looked elsewhere: $(cat said)"
+done
 
 kill -9 "$second"
 flock "$dir/data2/lock" true
@@ -50,13 +61,15 @@ expect "entries after resuming" "hello again" "$(xargs <"$dir/mnt3/orders")"
 
 # A former founder without its data must not found a second cluster. It copies the log from the others.
 "$WALRUS" umount "$dir/mnt1"
+eventually is_at_risk
 rm -r "$dir/data1"
 up >/dev/null || fail "up with an emptied node"
 expect "entries on the emptied node" "hello again" "$(xargs <"$dir/mnt1/orders")"
 
 # A removed node exits, and stays out until its data is deleted. The others stay up.
-"$WALRUS" cluster remove -D "$dir/data2" 1 >/dev/null || fail "remove"
+"$WALRUS" cluster remove "$dir/data2" 1 >/dev/null || fail "remove"
 flock "$dir/data1/lock" true
+eventually is_at_risk
 expect "a removed node" 69 "$(code_of cluster up "$dir")"
 grep -q "was removed" said || fail "no reason: $(cat said)"
 rm -r "$dir/data1"
