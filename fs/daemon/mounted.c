@@ -131,7 +131,7 @@ static int mount_anew(struct mounted *mounted)
         transport_attach(&fs->transport);
     }
     if (code == 0 && fs->options->replaces_dead_mount) {
-        report("%s: replaced the mount of a daemon that had died", fs->options->mountpoint);
+        report_note("%s: replaced the mount of a daemon that had died", fs->options->mountpoint);
     }
     return code;
 }

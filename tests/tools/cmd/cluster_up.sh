@@ -43,6 +43,7 @@ flock "$dir/data2/lock" true
 read -r same_first new_second same_third < <(pids)
 expect "the other nodes stay" "$first $third" "$same_first $same_third"
 echo again >>"$dir/mnt2/orders"
+grep -q "INFO .*replaced the mount" "$dir/node2.log" || fail "no note of the dead mount: $(cat "$dir/node2.log")"
 
 kill -9 "$new_second"
 "$WALRUS" cluster down "$dir" >/dev/null || fail "down"
