@@ -9,7 +9,7 @@ example_pages = {
   'docs/credentials': 3,
   'docs/durability': 6,
   'docs/guide-cluster': 12,
-  'docs/guide-jobs': 14,
+  'docs/guide-jobs': 15,
   'docs/guide-logs': 12,
   'docs/jobs': 3,
   'docs/json': 2,
