@@ -13,7 +13,8 @@ walrus\_retention\_parse, walrus\_retention\_text, walrus\_topic\_trim, walrus\_
 # LIMITS WITHOUT A PREFIX
 
 *walrus\_retention\_parse*() also takes a limit alone, such as "7days" or "10G", and tells an age from a size by its unit.
-It refuses the units m and M there, because they could mean minutes, months or megabytes. Write "min" or "MB".
+Such a limit must be at least a day or 1 MiB, and its unit cannot be k or m. Other values could be a timeout, a number of
+entries or of months, and a wrong guess would free entries.
 
 # TYPES
 

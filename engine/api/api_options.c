@@ -122,20 +122,23 @@ static const char *const times[] = {"ms", "s", "m", "h", "d"};
 static const uint64_t time_factors[] = {1, 1000, 60000, 3600000, 86400000};
 
 /*
- * Reads a limit without "age:" or "bytes:" by its unit. A number alone is refused, and so is the unit m or M, because a
- * wrong guess between minutes, months and megabytes would free entries that the user wants to keep.
+ * Reads a limit without "age:" or "bytes:" by its unit. A wrong guess would free entries that the user wants to keep, so
+ * it refuses what could mean something else: "6m" (months?), "100k" (entries?) or "30s" (meant for another option?).
  */
 static bool read_limit_by_unit(struct value_text value, struct walrus_retention *retention)
 {
+    const uint64_t least_age_ms = 86400000;
+    const uint64_t least_bytes = 1 << 20;
     uint64_t age_ms = 0;
     uint64_t bytes = 0;
     enum value_verdict as_age = value_duration(value, 0, VALUE_MS_NS, &age_ms);
     enum value_verdict as_size = value_size(value, &bytes);
-    if (as_age == VALUE_OK && as_size == VALUE_INVALID) {
+    if (as_age == VALUE_OK && as_size == VALUE_INVALID && age_ms >= least_age_ms) {
         *retention = (struct walrus_retention){.mode = WALRUS_RETAIN_AGE, .limit = age_ms};
         return true;
     }
-    if (as_size == VALUE_OK && as_age == VALUE_INVALID) {
+    if (as_size == VALUE_OK && as_age == VALUE_INVALID && bytes >= least_bytes &&
+        tolower((unsigned char)value.bytes[value.length - 1]) != 'k') {
         *retention = (struct walrus_retention){.mode = WALRUS_RETAIN_BYTES, .limit = bytes};
         return true;
     }

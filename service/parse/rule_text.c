@@ -202,11 +202,11 @@ static bool says_inherited(const char *text)
     return says(text, "log") || says(text, "inherit");
 }
 
-/* A comma separates two limits only before a letter, so that "bytes:1,5G" keeps the advice about its number. */
+/* A comma between two digits separates no limits, so that "bytes:1,5G" keeps the advice about its number. */
 static const char *find_second_limit(const char *text)
 {
     const char *comma = strchr(text, ',');
-    while (comma != NULL && isdigit((unsigned char)comma[1]))
+    while (comma != NULL && comma > text && isdigit((unsigned char)comma[-1]) && isdigit((unsigned char)comma[1]))
         comma = strchr(comma + 1, ',');
     return comma != NULL ? comma + 1 : NULL;
 }

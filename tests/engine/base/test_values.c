@@ -67,8 +67,8 @@ static void policies(void **state)
                                                 {"age:1.5h", "age:90m"},
                                                 {"bytes:1k", "bytes:1024"},
                                                 {"7days", "age:7d"},
-                                                {"10min", "age:10m"},
-                                                {"1h30m", "age:90m"},
+                                                {"24h", "age:1d"},
+                                                {"1d30m", "age:1470m"},
                                                 {"1 MB", "bytes:1048576"},
                                                 {"ALL\r\n", "all"},
                                                 {"age:18446744073709551615ms", "age:18446744073709551615ms"}};

@@ -46,9 +46,9 @@ expect 0 "$WALRUS" help bench
 out_has "walrus bench writes"
 
 # ---- a retention that is only a limit
-expect 0 "$WALRUS" topic create --retention '7days, 1K' week
+expect 0 "$WALRUS" topic create --retention 7days,1G week
 expect 0 "$WALRUS" topic config week
-out_has retention=age:7d,bytes:1024
+out_has retention=age:7d,bytes:1073741824
 
 # ---- one entry
 seq 2 | expect 0 "$WALRUS" produce pair
