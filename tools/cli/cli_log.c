@@ -61,8 +61,12 @@ void cli_note_unmarked_path(const struct cli *cli, const char *name, bool may_be
     struct walrus_error not_mounted;
     struct location found;
     char text[PATH_MAX];
+    const char *data_dir = cli->data_dir != NULL ? cli->data_dir : getenv("WALRUS_DATA_DIR");
 
-    if (strchr(name, '/') == NULL || location_is_path(name))
+    if (strchr(name, '/') == NULL || location_is_path(name) || !log_wants_notes())
+        return;
+    /* A look at a stalled mount could outlast the timeout of a command that needs no file. */
+    if (data_dir != NULL && client_is_url(data_dir))
         return;
     /* Most namespaces are not also a directory here, which saves the search for a mount. */
     snprintf(text, sizeof(text), "%.*s", (int)strcspn(name, "/"), name);

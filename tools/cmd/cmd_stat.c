@@ -304,10 +304,11 @@ static void print_all(const struct stat_command *stat)
     }
 }
 
+/* Only a process that has the log open knows whether such a group has had a cursor before. */
 static void print_unused_group(const char *group, struct hold_lag lag, void *context)
 {
     (void)context;
-    out_printf(&std_out, "\ngroup '%s' has never been used, so it holds back %" PRIu64 " %s; use it or remove it\n",
+    out_printf(&std_out, "\ngroup '%s' has no cursor; if it has never been used, it holds back %" PRIu64 " %s\n",
                group, lag.entries, noun_for(lag.entries, "entry", "entries"));
 }
 

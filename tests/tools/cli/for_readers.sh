@@ -7,6 +7,7 @@ export WALRUS_FSYNC=none
 
 on_terminal() {
     script -qec "'$WALRUS' $1" /dev/null </dev/null | tr -d '\r' >"$tmp/out"
+    [ "${PIPESTATUS[0]}" = 0 ] || fail "$1 on a terminal"
 }
 
 # ---- sizes: 3,072 lines of 1,024 bytes
@@ -60,7 +61,7 @@ out_has "remove 1 entries;"
 # ---- a group that has never been used
 expect 0 "$WALRUS" group create idle
 on_terminal stat
-out_has "group 'idle' has never been used"
+out_has "group 'idle' has no cursor"
 grep -q "group 'mail'" "$tmp/out" && fail "a group with a cursor is called unused"
 expect 0 "$WALRUS" stat
 grep -q idle "$tmp/out" && fail "the table for scripts has a new line"
