@@ -1,5 +1,5 @@
 # The simulated disk: every crash state of random scripts, and the same against an engine with one guarantee broken, which must
-# be found. The broken engines are the store's own sources with their switches compiled in (store/sabotage.h).
+# be found. The broken engines are the store's own sources with their switches compiled in (store/files/sabotage.h).
 crash_sources = files('crash_calls.c', 'crash_consume.c', 'crash_jobs.c', 'crash_model.c', 'crash_script.c',
   'crash_states.c', 'crash_verify.c', 'job_model.c')
 crash_switches = files('crash_explorer.c', 'cut_break.c')
@@ -44,7 +44,8 @@ test('crash states of concurrent workers', executable('crash_workers', 'crash_wo
   link_with: temp_log, dependencies: [walrus_dep, cmocka]), env: {'WALRUS_TEST_BACKEND': 'memory'}, suite: ['crash', 'threads'],
   timeout: 120)
 
-# Only the files with switches are compiled again. The linker then takes just the other files from the engine's archive.
+# Only the files with switches are compiled again, so run `meson setup --reconfigure` after giving another file one.
+# The linker then takes just the other files from the engine's archive.
 store_switches = run_command('sh', '-c', 'cd "$0" && grep -rl --include="*.c" sabotage.h ../../engine/store | sort',
   meson.current_source_dir(), check: true).stdout().split()
 sabotaged_store = static_library('walrus-store-sabotaged', store_switches, c_args: ['-DWALRUS_SABOTAGE'],

@@ -53,6 +53,7 @@ class Transcripts(unittest.TestCase):
         for note in ("walrus umount: the daemon does not answer",
                      "walrus umount: unmounted, but the daemon (process 7) is still closing the log. If it hangs",
                      "walrus cluster down: still waiting for node 2 to exit; if it hangs",
+                     "walrus cluster status: still waiting: too few nodes",
                      "walrus cluster shards: shard 2 has no leader; see the status"):
             self.assertEqual(differences(f"$ echo '{note}'; echo done", "done"), [], note)
             self.assertEqual(differences(f"$ echo '{note}'", note), [], note)

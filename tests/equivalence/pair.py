@@ -241,6 +241,8 @@ class Pair:
         self.compare(f"the result of {step.kind} ({self.outcomes(results)})", *results, remarks)
         if step.kind == "job_redrive" and results[0].endswith("redrove 0 jobs\n"):  # it has only read the topic
             is_allowed = rules.is_allowed(self.reference, step._replace(needs="r"))
+        if step.kind == "job_list" and not os.path.lexists(f"{self.reference.mount}/{step.topic}"):
+            is_allowed = rules.is_allowed(self.reference, step._replace(needs=""))  # it may lack its first dead letter
         demand(is_allowed or has_failed(results[0]), f"{step.kind} passes a permission", f"it gives {results[0]!r}")
         if moves_letters:
             self.await_letters(may_write)

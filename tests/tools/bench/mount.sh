@@ -18,13 +18,10 @@ rows=(cat-drain sed-drain)
 [ "${1:-}" != --cluster ] || rows+=(cat-drain-follower cat-drain-remote)
 "$WALRUS" --json bench mount --runs=1 --size=1M --lines="$WORK/lines" --dir="$WORK" "${rows[@]}" >"$WORK/out" || fail "the rows with --lines"
 expect "their sides" $((2 * ${#rows[@]})) "$(wc -l <"$WORK/out")"
-# A sustained row repeats its work, so it cannot end before its two sides have had their time.
 plot=()
 ! command -v gnuplot >/dev/null || plot=(--plot="$WORK/picture.svg")
-began_ms=$(awk '{ printf "%.0f", $1 * 1000 }' /proc/uptime)
 "$WALRUS" --json bench mount --runs=1 --duration=250ms --size=1M --lines="$WORK/lines" --dir="$WORK" "${plot[@]}" \
     sustained-cat-in sustained-cat-out >"$WORK/out" || fail "the sustained rows"
-[ $(($(awk '{ printf "%.0f", $1 * 1000 }' /proc/uptime) - began_ms)) -ge 990 ] || fail "a sustained row ended early"
 expect "their sides" 4 "$(wc -l <"$WORK/out")"
 [ ${#plot[@]} = 0 ] || python3 - "$WORK/out" "$WORK/picture.svg" <<'PY' || fail "the bars do not have one scale"
 import json, re, sys

@@ -29,7 +29,7 @@ ports=$(cat "$dir/ports")
 read -r first second third < <(pids)
 expect "a second up starts nothing" "$first $second $third" "$(pids)"
 grep -q "peers reach it at .* with TLS" "$dir/node1.log" || fail "the node does not say that peers use TLS"
-expect "voters after --wait" 3 "$("$WALRUS" cluster status --wait --json "$dir" | jq '[.nodes[] | select(.votes)] | length')"
+expect "voters after --wait" 3 "$("$WALRUS" cluster status --wait --json "$dir" | jq '[.nodes[] | select(.voter)] | length')"
 expect "--timeout without --wait" 64 "$(code_of cluster status --timeout 1s "$dir")"
 for command in remove transfer shards drain abandon; do
     expect "$command with the directory last" 64 "$(code_of cluster "$command" 3 "$dir")"
