@@ -10,7 +10,7 @@ walrus-cluster - start, inspect and change a cluster
 # DESCRIPTION
 
 A cluster keeps the same topics on several nodes, and accepts writes while a majority of them is running. Each node is
-one *walrus-serve*(1). All commands but *up*, *down* and *key* ask the node that runs in the data directory (_DIR_ or
+one *walrus-serve*(1). All commands but *up*, *down*, *restore* and *key* ask the node that runs in the data directory (_DIR_ or
 *-D*). The directory of *up* stands for the first of its nodes that runs.
 
 Every node stores every topic until *walrus cluster shards* is run. From then on each top-level name belongs to one shard,

@@ -7,7 +7,7 @@ import sys
 
 # The group's --job-timeout takes a job back, but does not stop this program. Without a deadline of its own, one job
 # that hangs would stop every worker in turn. Keep the deadline below the group's timeout.
-DEADLINE_SECONDS = float(sys.argv[2]) if len(sys.argv) > 2 else 300
+DEADLINE_SECONDS = float(sys.argv[2]) if len(sys.argv) > 2 else 240
 
 
 def interrupt(_signal: int, _frame: object) -> None:

@@ -1,6 +1,6 @@
 /*
  * reference.h - `walrus bench reference`: the five benchmarks of the Rust reference, the same load, the same variables,
- * the same CSV files (docs/benchmarks.md).
+ * the same CSV files (walrus-bench(1)).
  */
 #ifndef WALRUS_BENCH_REFERENCE_H
 #define WALRUS_BENCH_REFERENCE_H
