@@ -72,7 +72,7 @@ void cli_note_unmarked_path(const struct cli *cli, const char *name, bool may_be
     snprintf(text, sizeof(text), "%.*s", (int)strcspn(name, "/"), name);
     if (access(text, F_OK) != 0 || location_find(name, &found, text, &not_mounted) != WALRUS_OK)
         return;
-    if (strcmp(text, name) == 0 || !log_wants_notes())
+    if (strcmp(text, name) == 0)
         return;
     has_noted_unmarked_path = may_be_path;
     cli_note(cli, "'%s' is read as a topic's name, not as a path; for the topic in the mount, write %s%s", name,
