@@ -233,6 +233,8 @@ static int encode_frames(struct pack_builder *builder)
         rc = add_frame(builder, count++, &cutter.frame);
         if (rc < 0)
             break;
+        if (builder->source.after_frame)
+            builder->source.after_frame(builder->source.context, cutter.frame.plain_bytes);
     }
     if (rc == 0 && cutter.next.index == cutter.entry_count)
         rc = ends_soundly(&cutter);

@@ -3,6 +3,7 @@ store_sources += files(
   'head.c',
   'janitor.c',
   'pack_encoder.c',
+  'pack_pace.c',
   'pack_round.c',
   'packer.c',
   'partition_hold.c',

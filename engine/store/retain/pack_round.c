@@ -44,6 +44,7 @@ enum walrus_code pack_round_prepare(struct pack_round *round, const struct block
     enum walrus_code code = pack_round_check_log(log, error);
     if (code == WALRUS_OK && !catalog_has(&log->catalog, FORMAT_PACKS)) /* a repair may have dropped the feature */
         code = catalog_require(&log->catalog, FORMAT_PACKS, error);
+    pack_pace_begin(&round->pace, log);
     round->is_prepared = code == WALRUS_OK;
     return code;
 }
@@ -84,13 +85,16 @@ static int encode(struct pack_round *round, const struct block *block, uint64_t 
 {
     struct packer *packer = &round->log->packer;
     bool hurries = round->in_background && atomic_load(&round->log->waiting_bytes) > FAST_ABOVE_BYTES;
+    bool may_rest = round->in_background && !hurries && !round->is_short_of_space;
     const struct pack_source source = {.file = block->segment->file,
                                        .segment_offset = block->segment_offset,
                                        .seed = block->seed,
                                        .end_sequence = end_sequence,
                                        .used_bytes = atomic_load(&block->end_place),
                                        .level = hurries ? PACK_LEVEL_FAST : PACK_LEVEL,
-                                       .stops = round->in_background ? &packer->stops : NULL};
+                                       .stops = round->in_background ? &packer->stops : NULL,
+                                       .after_frame = may_rest ? pack_pace_after_frame : NULL,
+                                       .context = &round->pace};
     if (!packer->encoder)
         packer->encoder = pack_encoder_create();
     return packer->encoder ? pack_encoder_run(packer->encoder, &source, round->in_background) : -ENOMEM;

@@ -13,6 +13,7 @@
 #ifndef WALRUS_STORE_PACK_ROUND_H
 #define WALRUS_STORE_PACK_ROUND_H
 
+#include "store/retain/pack_pace.h"
 #include "store/state/log_state.h"
 
 struct pack_switch;
@@ -28,6 +29,7 @@ struct pack_round {
     struct pack_switch *switches;
     size_t count;
     size_t capacity;
+    struct pack_pace pace;
     bool is_prepared;
     bool is_short_of_space;
 };

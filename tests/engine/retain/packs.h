@@ -28,6 +28,7 @@ struct walrus_compression_info compression_of(struct temp_log *temp);
 struct block block_of(struct walrus_topic *topic, uint64_t sequence);
 bool is_sealed(struct walrus_topic *topic, uint64_t sequence);
 
+int run_pace_tests(void);
 int run_reader_tests(void);
 int run_fault_tests(void);
 

@@ -584,6 +584,7 @@ int main(void)
         LOG_TEST(trims_race_with_decoding_ahead),
     };
     int failures = cmocka_run_group_tests(tests, NULL, NULL);
+    failures += run_pace_tests();
     failures += run_reader_tests();
     return failures + run_fault_tests();
 }

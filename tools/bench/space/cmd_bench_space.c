@@ -125,7 +125,7 @@ static int run_bench_space(struct cli *cli, int argc, char **argv)
         .repeats = 1,
         .topic_count = 1000,
         .steady_rate = 50 * (uint64_t)SPACE_MB,
-        .duration_ns = 1000000000,
+        .duration_ns = 4000000000,
     };
 
     space.bench.cli = cli;
@@ -150,7 +150,7 @@ static int run_bench_space(struct cli *cli, int argc, char **argv)
 static const struct argp_option bench_space_options[] = {
     {"repeat", KEY_REPEAT, "N", 0, "use the file N times over, 1 to 10000 (default 1)", 0},
     {"duration", KEY_DURATION, "TIME", 0,
-     "length of a run of appends or jobs; the rows cat, random, memory and steady grow with it (default 1s)", 0},
+     "length of a run of appends or jobs; the rows cat, random, memory and steady grow with it (default 4s)", 0},
     {"runs", KEY_RUNS, "N", 0, "runs of each side of appends, jobs and cat, 1 to 101 (default 3)", 0},
     {"topics", KEY_TOPICS, "N", 0, "topics of the rows topics and memory, 1 to 1000000 (default 1000)", 0},
     {"rate", KEY_RATE, "MB", 0, "megabytes per second of the row steady, 1 to 100000 (default 50)", 0},

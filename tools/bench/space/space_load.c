@@ -13,7 +13,7 @@
 #include "tools/bench/space/space.h"
 
 #define BATCH_LINES 256U
-#define BACKLOG_BYTES_PER_S 256e6 /* more than the packer does */
+#define BACKLOG_BYTES_PER_S 128e6 /* more than the packer does beside other work */
 #define BACKLOG_DELAY_MS 10U      /* 0 would also seal the block that is being filled */
 #define JOBS_PER_S 200e3          /* more than a worker does */
 #define LEASE_MS 60000U

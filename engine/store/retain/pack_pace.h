@@ -1,0 +1,30 @@
+/*
+ * pack_pace.h - makes the encoder rest between frames while the log is in use.
+ *
+ * The lowest priority is not enough. Under a processor quota, or on a core that two threads share, a busy encoder
+ * slows appends and jobs although it never takes their processor. The rests end where the packer would fall behind.
+ */
+#ifndef WALRUS_STORE_PACK_PACE_H
+#define WALRUS_STORE_PACK_PACE_H
+
+#include <stdint.h>
+
+struct walrus_log;
+
+/* Belongs to one round. */
+struct pack_pace {
+    struct walrus_log *log;
+    uint64_t waiting_bytes; /* of the log, when the round began */
+    uint64_t encoded_bytes;
+    uint64_t use_count; /* of the log, after the last frame */
+};
+
+void pack_pace_begin(struct pack_pace *pace, struct walrus_log *log);
+
+/* Counts a frame that has been encoded, and returns how long the encoder should now rest. */
+uint64_t pack_pace_rest_ns(struct pack_pace *pace, uint32_t plain_bytes);
+
+/* The same, but it also rests. This is the after_frame of a struct pack_source. */
+void pack_pace_after_frame(void *pace, uint32_t plain_bytes);
+
+#endif
