@@ -7,42 +7,34 @@
 
 /* About four times what the encoding takes, or 21 ms for a whole frame. */
 #define REST_NS_PER_BYTE 40U
-/* The encoder rests only while it has done this many times what was appended meanwhile, so a backlog shrinks. */
+/*
+ * For each appended entry, the encoder does this many before it rests again, so a backlog shrinks. The bytes that wait
+ * are no measure of that: they grow by whole blocks, and retention hides their growth.
+ */
 #define LEAD_FACTOR 2U
-
-/* Changes with every append, and whenever a consumer's progress is stored. */
-static uint64_t use_count(const struct walrus_log *log)
-{
-    uint64_t count = atomic_load(&log->checkpoints) + atomic_load(&log->syncs.count);
-    for (size_t i = 0; i < LOG_COUNTER_STRIPES; i++)
-        count += atomic_load(&log->appended_entries[i].value);
-    return count;
-}
 
 void pack_pace_begin(struct pack_pace *pace, struct walrus_log *log)
 {
-    *pace =
-        (struct pack_pace){.log = log, .waiting_bytes = atomic_load(&log->waiting_bytes), .use_count = use_count(log)};
+    *pace = (struct pack_pace){.log = log,
+                               .consumer_writes = atomic_load(&log->checkpoints) + atomic_load(&log->syncs.count)};
+    for (size_t i = 0; i < LOG_COUNTER_STRIPES; i++)
+        pace->appended_entries += atomic_load(&log->appended_entries[i].value);
 }
 
-uint64_t pack_pace_rest_ns(struct pack_pace *pace, uint32_t plain_bytes)
+uint64_t pack_pace_rest_ns(struct pack_pace *pace, uint32_t plain_bytes, uint32_t entry_count)
 {
-    uint64_t earlier_use_count = pace->use_count;
-    pace->use_count = use_count(pace->log);
-    pace->encoded_bytes += plain_bytes;
-    if (pace->use_count == earlier_use_count)
-        return 0;
-    /* The blocks of this round count as waiting until it ends. */
-    uint64_t waiting_bytes = atomic_load(&pace->log->waiting_bytes);
-    uint64_t arrived_bytes = waiting_bytes - min_u64(waiting_bytes, pace->waiting_bytes);
-    if (pace->encoded_bytes < LEAD_FACTOR * arrived_bytes)
-        return 0;
-    return (uint64_t)plain_bytes * REST_NS_PER_BYTE;
+    const struct pack_pace before = *pace;
+    pack_pace_begin(pace, before.log);
+    uint64_t arrived_entries = pace->appended_entries - before.appended_entries;
+    uint64_t owed_entries = before.owed_entries + LEAD_FACTOR * arrived_entries;
+    pace->owed_entries = owed_entries - min_u64(owed_entries, entry_count);
+    bool is_in_use = arrived_entries > 0 || pace->consumer_writes != before.consumer_writes;
+    return is_in_use && pace->owed_entries == 0 ? (uint64_t)plain_bytes * REST_NS_PER_BYTE : 0;
 }
 
-void pack_pace_after_frame(void *pace, uint32_t plain_bytes)
+void pack_pace_after_frame(void *pace, uint32_t plain_bytes, uint32_t entry_count)
 {
-    uint64_t rest_ns = pack_pace_rest_ns(pace, plain_bytes);
+    uint64_t rest_ns = pack_pace_rest_ns(pace, plain_bytes, entry_count);
     if (rest_ns > 0)
         (void)nanosleep(&(struct timespec){.tv_nsec = (long)rest_ns}, NULL);
 }

@@ -44,7 +44,6 @@ enum walrus_code pack_round_prepare(struct pack_round *round, const struct block
     enum walrus_code code = pack_round_check_log(log, error);
     if (code == WALRUS_OK && !catalog_has(&log->catalog, FORMAT_PACKS)) /* a repair may have dropped the feature */
         code = catalog_require(&log->catalog, FORMAT_PACKS, error);
-    pack_pace_begin(&round->pace, log);
     round->is_prepared = code == WALRUS_OK;
     return code;
 }
@@ -84,20 +83,20 @@ static enum walrus_code make_durable(struct walrus_topic *topic, uint64_t end_se
 static int encode(struct pack_round *round, const struct block *block, uint64_t end_sequence)
 {
     struct packer *packer = &round->log->packer;
-    bool hurries = round->in_background && atomic_load(&round->log->waiting_bytes) > FAST_ABOVE_BYTES;
-    bool may_rest = round->in_background && !hurries && !round->is_short_of_space;
+    bool hurries = pack_round_is_in_background(round) && atomic_load(&round->log->waiting_bytes) > FAST_ABOVE_BYTES;
+    bool may_rest = pack_round_is_in_background(round) && !hurries && !round->is_short_of_space;
     const struct pack_source source = {.file = block->segment->file,
                                        .segment_offset = block->segment_offset,
                                        .seed = block->seed,
                                        .end_sequence = end_sequence,
                                        .used_bytes = atomic_load(&block->end_place),
                                        .level = hurries ? PACK_LEVEL_FAST : PACK_LEVEL,
-                                       .stops = round->in_background ? &packer->stops : NULL,
+                                       .stops = pack_round_is_in_background(round) ? &packer->stops : NULL,
                                        .after_frame = may_rest ? pack_pace_after_frame : NULL,
-                                       .context = &round->pace};
+                                       .context = round->pace};
     if (!packer->encoder)
         packer->encoder = pack_encoder_create();
-    return packer->encoder ? pack_encoder_run(packer->encoder, &source, round->in_background) : -ENOMEM;
+    return packer->encoder ? pack_encoder_run(packer->encoder, &source, pack_round_is_in_background(round)) : -ENOMEM;
 }
 
 /* The pack of `plain`, without its place. */
@@ -160,7 +159,7 @@ enum walrus_code pack_round_add(struct pack_round *round, struct walrus_topic *t
      */
     uint32_t own_references = round->log->is_replica ? 3 : 2;
     bool is_held = atomic_load(&block->references) > own_references || atomic_load(&round->log->segments.keeps_blocks);
-    if (round->is_short_of_space && round->in_background && is_held)
+    if (round->is_short_of_space && pack_round_is_in_background(round) && is_held)
         return error_set(error, WALRUS_E_WOULD_BLOCK, 0, "a reader or a backup holds the block");
     if (!ARRAY_RESERVE(&round->switches, &round->capacity, round->count + 1))
         return error_system(error, -ENOMEM, "pack a block");

@@ -21,18 +21,22 @@ struct pack_switch;
 /* Set the first three fields, and zero the others. */
 struct pack_round {
     struct walrus_log *log;
-    bool in_background;
-    bool is_brief;       /* the caller is about to close the log, and another process may be waiting for it */
-    uint64_t done_bytes; /* as in struct walrus_packing */
+    struct pack_pace *pace; /* NULL: a caller waits for the round, so it does not run in the background */
+    bool is_brief;          /* the caller is about to close the log, and another process may be waiting for it */
+    uint64_t done_bytes;    /* as in struct walrus_packing */
     uint64_t saved_bytes;
     /* private */
     struct pack_switch *switches;
     size_t count;
     size_t capacity;
-    struct pack_pace pace;
     bool is_prepared;
     bool is_short_of_space;
 };
+
+static inline bool pack_round_is_in_background(const struct pack_round *round)
+{
+    return round->pace != NULL;
+}
 
 /* Whether packing can free space here at all. After a failed sync, the cache may show what the disk does not have. */
 enum walrus_code pack_round_check_log(struct walrus_log *log, struct walrus_error *error);

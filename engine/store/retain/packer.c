@@ -168,7 +168,7 @@ static struct walrus_topic *next_topic(struct packer *packer)
 
 static bool is_cut_short(const struct pack_round *round)
 {
-    return round->in_background && atomic_load(&round->log->packer.stops) != 0;
+    return pack_round_is_in_background(round) && atomic_load(&round->log->packer.stops) != 0;
 }
 
 /* Lists the topic again if it has blocks that wait. Returns whether one of them is due. */
@@ -205,9 +205,9 @@ static void free_encoder(struct packer *packer)
 }
 
 /* Needs round_lock. Returns whether the round was full or cut short, so that the next one should follow at once. */
-static bool go_round(struct packer *packer, uint64_t now_ns, bool in_background)
+static bool go_round(struct packer *packer, uint64_t now_ns, struct pack_pace *pace)
 {
-    struct pack_round round = {.log = packer->log, .in_background = in_background, .is_brief = !in_background};
+    struct pack_round round = {.log = packer->log, .pace = pace, .is_brief = pace == NULL};
     bool has_more = false;
     pthread_mutex_lock(&packer->worker.lock);
     packer_queue_due_locked(packer, now_ns);
@@ -240,7 +240,7 @@ static void lock_ahead_of_thread(struct packer *packer)
 bool packer_look(struct packer *packer, uint64_t now_ns)
 {
     lock_ahead_of_thread(packer);
-    bool has_more = go_round(packer, now_ns, false);
+    bool has_more = go_round(packer, now_ns, NULL);
     pthread_mutex_unlock(&packer->round_lock);
     return has_more;
 }
@@ -367,6 +367,7 @@ static void rest_locked(struct packer *packer)
 static void *run(void *argument)
 {
     struct packer *packer = argument;
+    struct pack_pace pace;
     bool has_more = false;
     pthread_mutex_lock(&packer->worker.lock);
     while (!packer->worker.ending) {
@@ -377,7 +378,9 @@ static void *run(void *argument)
             break;
         pthread_mutex_unlock(&packer->worker.lock);
         pthread_mutex_lock(&packer->round_lock);
-        has_more = go_round(packer, clock_realtime_ns(), true);
+        if (!has_more)
+            pack_pace_begin(&pace, packer->log);
+        has_more = go_round(packer, clock_realtime_ns(), &pace);
         pthread_mutex_unlock(&packer->round_lock);
         pthread_mutex_lock(&packer->worker.lock);
     }

@@ -28,13 +28,13 @@ static void the_encoder_rests_only_while_the_log_is_in_use(void **state)
     OK(walrus_cursor_open(topic, NULL, &strict, &cursor, &failure));
 
     pack_pace_begin(&pace, temp->log);
-    assert_int_equal(pack_pace_rest_ns(&pace, FRAME_BYTES), 0);
+    assert_int_equal(pack_pace_rest_ns(&pace, FRAME_BYTES, 100), 0);
     append_texts(topic, TEXT_BYTES, 1);
-    assert_int_not_equal(pack_pace_rest_ns(&pace, FRAME_BYTES), 0);
-    assert_int_equal(pack_pace_rest_ns(&pace, FRAME_BYTES), 0);
+    assert_int_not_equal(pack_pace_rest_ns(&pace, FRAME_BYTES, 100), 0);
+    assert_int_equal(pack_pace_rest_ns(&pace, FRAME_BYTES, 100), 0);
     OK(walrus_cursor_take(cursor, &(struct walrus_read_limits){.max_entries = 1}, 0, 60000, &entries, &failure));
     OK(walrus_cursor_acknowledge(cursor, 0, 1, &failure));
-    assert_int_not_equal(pack_pace_rest_ns(&pace, FRAME_BYTES), 0);
+    assert_int_not_equal(pack_pace_rest_ns(&pace, FRAME_BYTES, 100), 0);
 
     walrus_entries_free(&entries);
     OK(walrus_cursor_close(cursor, &failure));
@@ -47,20 +47,20 @@ static void the_encoder_rests_only_while_it_is_ahead_of_the_writers(void **state
     struct walrus_topic *topic = open_without_threads(temp);
     struct pack_pace pace;
     append_texts(topic, TEXT_BYTES, 2000);
-    const uint64_t backlog_bytes = compression_of(temp).space.waiting_bytes;
 
+    /* The trim frees as much as arrives, which must not hide the arrivals. */
     pack_pace_begin(&pace, temp->log);
     append_texts(topic, TEXT_BYTES, 2000);
-    const uint32_t arrived_bytes = (uint32_t)(compression_of(temp).space.waiting_bytes - backlog_bytes);
-    assert_int_equal(pack_pace_rest_ns(&pace, arrived_bytes), 0);
+    OK(walrus_topic_trim(topic, 2000, &failure));
+    assert_int_equal(pack_pace_rest_ns(&pace, FRAME_BYTES, 3000), 0);
     append_texts(topic, 1, 1);
-    assert_int_not_equal(pack_pace_rest_ns(&pace, arrived_bytes), 0);
+    assert_int_equal(pack_pace_rest_ns(&pace, FRAME_BYTES, 500), 0);
+    append_texts(topic, 1, 1);
+    assert_int_not_equal(pack_pace_rest_ns(&pace, FRAME_BYTES, 10000), 0);
 
-    /* A backlog that a trim has shrunk is no reason to hurry. */
-    pack_pace_begin(&pace, temp->log);
-    OK(walrus_topic_trim(topic, 3000, &failure));
-    append_texts(topic, 1, 1);
-    assert_int_not_equal(pack_pace_rest_ns(&pace, FRAME_BYTES), 0);
+    /* A lead is not saved up. */
+    append_texts(topic, 1, 100);
+    assert_int_equal(pack_pace_rest_ns(&pace, FRAME_BYTES, 100), 0);
     close_compressed(temp, topic);
 }
 
@@ -76,8 +76,8 @@ static void only_the_thread_rests(void **state)
 
     walrus_compression_set_delay(temp->log, 1);
     while (rests == 0) {
-        append_texts(topic, TEXT_BYTES, 1);
-        usleep(100);
+        append_texts(topic, 1, 1);
+        usleep(1000);
     }
     close_compressed(temp, topic);
 }

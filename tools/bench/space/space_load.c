@@ -3,6 +3,7 @@
  * packing.
  */
 #include <errno.h>
+#include <math.h>
 #include <sched.h>
 #include <unistd.h>
 
@@ -14,6 +15,7 @@
 
 #define BATCH_LINES 256U
 #define BACKLOG_BYTES_PER_S 128e6 /* more than the packer does beside other work */
+#define BACKLOG_BYTES_MAX 600e6   /* with more, the packer would hurry and not rest */
 #define BACKLOG_DELAY_MS 10U      /* 0 would also seal the block that is being filled */
 #define JOBS_PER_S 200e3          /* more than a worker does */
 #define LEASE_MS 60000U
@@ -137,7 +139,7 @@ static void prepare(struct load *load, const struct work *work)
     const double seconds = space_seconds(load->space);
     const struct walrus_consistency strict = {.mode = WALRUS_STRICTLY_AT_ONCE};
 
-    walrus_topic_close(fill_topic(load, "backlog", BACKLOG_BYTES_PER_S * seconds));
+    walrus_topic_close(fill_topic(load, "backlog", fmin(BACKLOG_BYTES_PER_S * seconds, BACKLOG_BYTES_MAX)));
     for (uint64_t jobs = 0; work->has_jobs && is_running(load) && (double)jobs < JOBS_PER_S * seconds;
          jobs += BATCH_LINES)
         (void)append_batch(load, load->topic);
