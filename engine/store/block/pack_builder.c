@@ -227,7 +227,6 @@ static int encode_frames(struct pack_builder *builder)
 {
     struct cutter cutter;
     uint32_t count = 0;
-    uint32_t done_entries = 0;
     int rc;
     begin_cutting(builder, &cutter);
     while ((rc = cut_frame(&cutter, FRAME_PLAIN_MAX)) > 0) {
@@ -235,9 +234,7 @@ static int encode_frames(struct pack_builder *builder)
         if (rc < 0)
             break;
         if (builder->source.after_frame)
-            builder->source.after_frame(builder->source.context, cutter.frame.plain_bytes,
-                                        cutter.next.index - done_entries);
-        done_entries = cutter.next.index;
+            builder->source.after_frame(builder->source.context, cutter.frame.plain_bytes);
     }
     if (rc == 0 && cutter.next.index == cutter.entry_count)
         rc = ends_soundly(&cutter);

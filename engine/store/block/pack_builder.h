@@ -27,8 +27,8 @@ struct pack_source {
     uint64_t used_bytes; /* its records end at this place, or before */
     int level;
     const _Atomic unsigned *stops; /* NULL, or a count: while it is not 0, encoding ends with -ECANCELED */
-    /* NULL, or what pack_builder_encode() calls with the size of each frame and the entries that begin in it */
-    void (*after_frame)(void *context, uint32_t plain_bytes, uint32_t entry_count);
+    /* NULL, or what pack_builder_encode() calls with the size of each frame */
+    void (*after_frame)(void *context, uint32_t plain_bytes);
     void *context;
 };
 

@@ -480,7 +480,7 @@ void log_fill_info(struct walrus_log *log, struct walrus_log_info *info)
 {
     memset(info, 0, sizeof(*info));
     for (size_t i = 0; i < LOG_COUNTER_STRIPES; i++)
-        info->appended_entries += atomic_load(&log->appended_entries[i].value);
+        info->appended_entries += atomic_load(&log->appended[i].entries);
     info->block_count = atomic_load(&log->block_count);
     info->block_bytes = atomic_load(&log->block_bytes);
     info->reserved_bytes = atomic_load(&log->segments.reserved_bytes);

@@ -14,18 +14,18 @@ struct walrus_log;
 /* Lasts as long as one round follows another, so that a burst of appends still counts in the next round. */
 struct pack_pace {
     struct walrus_log *log;
-    uint64_t owed_entries; /* to be encoded before the next rest */
+    uint64_t owed_bytes; /* to be encoded before the next rest */
     /* the log's counters after the last frame */
-    uint64_t appended_entries;
+    uint64_t appended_bytes;
     uint64_t consumer_writes;
 };
 
 void pack_pace_begin(struct pack_pace *pace, struct walrus_log *log);
 
 /* Counts a frame that has been encoded, and returns how long the encoder should now rest. */
-uint64_t pack_pace_rest_ns(struct pack_pace *pace, uint32_t plain_bytes, uint32_t entry_count);
+uint64_t pack_pace_rest_ns(struct pack_pace *pace, uint32_t plain_bytes);
 
 /* The same, but it also rests. This is the after_frame of a struct pack_source. */
-void pack_pace_after_frame(void *pace, uint32_t plain_bytes, uint32_t entry_count);
+void pack_pace_after_frame(void *pace, uint32_t plain_bytes);
 
 #endif

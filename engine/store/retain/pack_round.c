@@ -94,6 +94,8 @@ static int encode(struct pack_round *round, const struct block *block, uint64_t 
                                        .stops = pack_round_is_in_background(round) ? &packer->stops : NULL,
                                        .after_frame = may_rest ? pack_pace_after_frame : NULL,
                                        .context = round->pace};
+    if (round->pace && !may_rest) /* work without rests leaves no debt */
+        pack_pace_begin(round->pace, round->log);
     if (!packer->encoder)
         packer->encoder = pack_encoder_create();
     return packer->encoder ? pack_encoder_run(packer->encoder, &source, pack_round_is_in_background(round)) : -ENOMEM;

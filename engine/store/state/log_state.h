@@ -41,8 +41,9 @@ struct recovery_findings {
 #define LOG_COUNTER_STRIPES 32u
 
 struct log_counter {
-    _Atomic uint64_t value;
-    char apart[56];
+    _Atomic uint64_t entries;
+    _Atomic uint64_t stream_bytes;
+    char apart[48];
 };
 
 /* What topics without settings of their own go by (log_settings.c). */
@@ -149,8 +150,8 @@ struct walrus_log {
     _Atomic uint64_t packed_bytes; /* these three are the sums of struct topic_packing */
     _Atomic uint64_t packed_plain_bytes;
     _Atomic uint64_t waiting_bytes;
-    struct log_counter appended_entries[LOG_COUNTER_STRIPES]; /* by the topic's id */
-    _Atomic(void *) spare_buffers[LOG_SPARE_BUFFERS];         /* staging areas kept from call to call */
+    struct log_counter appended[LOG_COUNTER_STRIPES]; /* by the topic's id */
+    _Atomic(void *) spare_buffers[LOG_SPARE_BUFFERS]; /* staging areas kept from call to call */
 };
 
 static inline struct group_table *log_groups(const struct walrus_log *log)
@@ -223,10 +224,11 @@ static inline bool log_is_quota_error(const struct walrus_error *error)
 /* walrus_sync() */
 enum walrus_code log_sync(struct walrus_log *log, struct walrus_error *error);
 
-static inline void log_count_entries(struct walrus_log *log, uint64_t topic_id, uint64_t entries)
+static inline void log_count_entries(struct walrus_log *log, uint64_t topic_id, uint64_t entries, uint64_t stream_bytes)
 {
-    atomic_fetch_add_explicit(&log->appended_entries[topic_id % LOG_COUNTER_STRIPES].value, entries,
-                              memory_order_relaxed);
+    struct log_counter *counter = &log->appended[topic_id % LOG_COUNTER_STRIPES];
+    atomic_fetch_add_explicit(&counter->entries, entries, memory_order_relaxed);
+    atomic_fetch_add_explicit(&counter->stream_bytes, stream_bytes, memory_order_relaxed);
 }
 
 /* At least `size` bytes (*capacity says); NULL when out of memory. Given back with log_give_buffer(). */

@@ -434,7 +434,8 @@ void topic_begin_at(struct walrus_topic *topic, uint64_t sequence, uint64_t offs
 void topic_publish_locked(struct walrus_topic *topic, const struct topic_end_of_stream *end)
 {
     if (end->sequence > topic->visible.sequence) {
-        log_count_entries(topic->log, topic->id, end->sequence - topic->visible.sequence);
+        log_count_entries(topic->log, topic->id, end->sequence - topic->visible.sequence,
+                          end->offset - topic->visible.offset);
         topic->visible.sequence = end->sequence;
         topic->visible.offset = end->offset;
         topic->visible.time_ns = end->time_ns;

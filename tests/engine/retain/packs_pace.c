@@ -28,13 +28,13 @@ static void the_encoder_rests_only_while_the_log_is_in_use(void **state)
     OK(walrus_cursor_open(topic, NULL, &strict, &cursor, &failure));
 
     pack_pace_begin(&pace, temp->log);
-    assert_int_equal(pack_pace_rest_ns(&pace, FRAME_BYTES, 100), 0);
+    assert_int_equal(pack_pace_rest_ns(&pace, FRAME_BYTES), 0);
     append_texts(topic, TEXT_BYTES, 1);
-    assert_int_not_equal(pack_pace_rest_ns(&pace, FRAME_BYTES, 100), 0);
-    assert_int_equal(pack_pace_rest_ns(&pace, FRAME_BYTES, 100), 0);
+    assert_int_not_equal(pack_pace_rest_ns(&pace, FRAME_BYTES), 0);
+    assert_int_equal(pack_pace_rest_ns(&pace, FRAME_BYTES), 0);
     OK(walrus_cursor_take(cursor, &(struct walrus_read_limits){.max_entries = 1}, 0, 60000, &entries, &failure));
     OK(walrus_cursor_acknowledge(cursor, 0, 1, &failure));
-    assert_int_not_equal(pack_pace_rest_ns(&pace, FRAME_BYTES, 100), 0);
+    assert_int_not_equal(pack_pace_rest_ns(&pace, FRAME_BYTES), 0);
 
     walrus_entries_free(&entries);
     OK(walrus_cursor_close(cursor, &failure));
@@ -52,15 +52,15 @@ static void the_encoder_rests_only_while_it_is_ahead_of_the_writers(void **state
     pack_pace_begin(&pace, temp->log);
     append_texts(topic, TEXT_BYTES, 2000);
     OK(walrus_topic_trim(topic, 2000, &failure));
-    assert_int_equal(pack_pace_rest_ns(&pace, FRAME_BYTES, 3000), 0);
+    assert_int_equal(pack_pace_rest_ns(&pace, 6 * FRAME_BYTES), 0);
     append_texts(topic, 1, 1);
-    assert_int_equal(pack_pace_rest_ns(&pace, FRAME_BYTES, 500), 0);
+    assert_int_equal(pack_pace_rest_ns(&pace, 3 * FRAME_BYTES), 0);
     append_texts(topic, 1, 1);
-    assert_int_not_equal(pack_pace_rest_ns(&pace, FRAME_BYTES, 10000), 0);
+    assert_int_not_equal(pack_pace_rest_ns(&pace, 5 * FRAME_BYTES), 0);
 
-    /* A lead is not saved up. */
-    append_texts(topic, 1, 100);
-    assert_int_equal(pack_pace_rest_ns(&pace, FRAME_BYTES, 100), 0);
+    /* A lead is not saved up, and short entries count with their headers. */
+    append_texts(topic, 1, 2000);
+    assert_int_equal(pack_pace_rest_ns(&pace, FRAME_BYTES), 0);
     close_compressed(temp, topic);
 }
 
@@ -76,7 +76,9 @@ static void only_the_thread_rests(void **state)
 
     walrus_compression_set_delay(temp->log, 1);
     while (rests == 0) {
-        append_texts(topic, 1, 1);
+        if (compression_of(temp).space.waiting_bytes == 0)
+            append_texts(topic, TEXT_BYTES, 2000);
+        atomic_fetch_add(&temp->log->checkpoints, 1); /* as a consumer does */
         usleep(1000);
     }
     close_compressed(temp, topic);
