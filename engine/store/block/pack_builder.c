@@ -226,6 +226,7 @@ static int ends_soundly(struct cutter *cutter)
 static int encode_frames(struct pack_builder *builder)
 {
     struct cutter cutter;
+    struct expected_record done = {0};
     uint32_t count = 0;
     int rc;
     begin_cutting(builder, &cutter);
@@ -233,8 +234,14 @@ static int encode_frames(struct pack_builder *builder)
         rc = add_frame(builder, count++, &cutter.frame);
         if (rc < 0)
             break;
+        const struct pack_progress progress = {
+            .plain_bytes = cutter.frame.plain_bytes,
+            .entry_count = cutter.next.index - done.index,
+            .stream_bytes = min_u64(cutter.next.stream_offset - done.stream_offset, cutter.frame.plain_bytes)};
+        done.index += progress.entry_count;
+        done.stream_offset += progress.stream_bytes;
         if (builder->source.after_frame)
-            builder->source.after_frame(builder->source.context, cutter.frame.plain_bytes);
+            builder->source.after_frame(builder->source.context, &progress);
     }
     if (rc == 0 && cutter.next.index == cutter.entry_count)
         rc = ends_soundly(&cutter);

@@ -18,6 +18,13 @@
 
 struct pack_builder;
 
+/* One frame. A large entry counts in the frame where it begins, but its bytes are spread over its frames. */
+struct pack_progress {
+    uint32_t plain_bytes;
+    uint32_t entry_count;
+    uint64_t stream_bytes;
+};
+
 /* A plain block. The file must stay as it is until the pack is written. */
 struct pack_source {
     struct io_file *file;
@@ -27,8 +34,8 @@ struct pack_source {
     uint64_t used_bytes; /* its records end at this place, or before */
     int level;
     const _Atomic unsigned *stops; /* NULL, or a count: while it is not 0, encoding ends with -ECANCELED */
-    /* NULL, or what pack_builder_encode() calls with the size of each frame */
-    void (*after_frame)(void *context, uint32_t plain_bytes);
+    /* NULL, or what pack_builder_encode() calls after each frame */
+    void (*after_frame)(void *context, const struct pack_progress *frame);
     void *context;
 };
 

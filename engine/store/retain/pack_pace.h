@@ -9,6 +9,8 @@
 
 #include <stdint.h>
 
+#include "store/block/pack_builder.h"
+
 struct walrus_log;
 
 /* Lasts as long as one round follows another, so that a burst of appends still counts in the next round. */
@@ -23,9 +25,9 @@ struct pack_pace {
 void pack_pace_begin(struct pack_pace *pace, struct walrus_log *log);
 
 /* Counts a frame that has been encoded, and returns how long the encoder should now rest. */
-uint64_t pack_pace_rest_ns(struct pack_pace *pace, uint32_t plain_bytes);
+uint64_t pack_pace_rest_ns(struct pack_pace *pace, const struct pack_progress *frame);
 
 /* The same, but it also rests. This is the after_frame of a struct pack_source. */
-void pack_pace_after_frame(void *pace, uint32_t plain_bytes);
+void pack_pace_after_frame(void *pace, const struct pack_progress *frame);
 
 #endif

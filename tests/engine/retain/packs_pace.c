@@ -16,6 +16,13 @@ int nanosleep(const struct timespec *duration, struct timespec *left) /* NOLINT(
     return clock_nanosleep(CLOCK_MONOTONIC, 0, duration, left) == 0 ? 0 : -1;
 }
 
+/* The frame also has keys and headers, which must not pay for what was appended. */
+static uint64_t rest_ns(struct pack_pace *pace, uint32_t stream_bytes)
+{
+    return pack_pace_rest_ns(
+        pace, &(struct pack_progress){.plain_bytes = 9 * stream_bytes, .entry_count = 1, .stream_bytes = stream_bytes});
+}
+
 static void the_encoder_rests_only_while_the_log_is_in_use(void **state)
 {
     struct temp_log *temp = *state;
@@ -28,13 +35,13 @@ static void the_encoder_rests_only_while_the_log_is_in_use(void **state)
     OK(walrus_cursor_open(topic, NULL, &strict, &cursor, &failure));
 
     pack_pace_begin(&pace, temp->log);
-    assert_int_equal(pack_pace_rest_ns(&pace, FRAME_BYTES), 0);
+    assert_int_equal(rest_ns(&pace, FRAME_BYTES), 0);
     append_texts(topic, TEXT_BYTES, 1);
-    assert_int_not_equal(pack_pace_rest_ns(&pace, FRAME_BYTES), 0);
-    assert_int_equal(pack_pace_rest_ns(&pace, FRAME_BYTES), 0);
+    assert_int_not_equal(rest_ns(&pace, FRAME_BYTES), 0);
+    assert_int_equal(rest_ns(&pace, FRAME_BYTES), 0);
     OK(walrus_cursor_take(cursor, &(struct walrus_read_limits){.max_entries = 1}, 0, 60000, &entries, &failure));
     OK(walrus_cursor_acknowledge(cursor, 0, 1, &failure));
-    assert_int_not_equal(pack_pace_rest_ns(&pace, FRAME_BYTES), 0);
+    assert_int_not_equal(rest_ns(&pace, FRAME_BYTES), 0);
 
     walrus_entries_free(&entries);
     OK(walrus_cursor_close(cursor, &failure));
@@ -52,15 +59,15 @@ static void the_encoder_rests_only_while_it_is_ahead_of_the_writers(void **state
     pack_pace_begin(&pace, temp->log);
     append_texts(topic, TEXT_BYTES, 2000);
     OK(walrus_topic_trim(topic, 2000, &failure));
-    assert_int_equal(pack_pace_rest_ns(&pace, 6 * FRAME_BYTES), 0);
+    assert_int_equal(rest_ns(&pace, 6 * FRAME_BYTES), 0);
     append_texts(topic, 1, 1);
-    assert_int_equal(pack_pace_rest_ns(&pace, 3 * FRAME_BYTES), 0);
+    assert_int_equal(rest_ns(&pace, 3 * FRAME_BYTES), 0);
     append_texts(topic, 1, 1);
-    assert_int_not_equal(pack_pace_rest_ns(&pace, 5 * FRAME_BYTES), 0);
+    assert_int_not_equal(rest_ns(&pace, 5 * FRAME_BYTES), 0);
 
     /* A lead is not saved up, and short entries count with their headers. */
     append_texts(topic, 1, 2000);
-    assert_int_equal(pack_pace_rest_ns(&pace, FRAME_BYTES), 0);
+    assert_int_equal(rest_ns(&pace, FRAME_BYTES), 0);
     close_compressed(temp, topic);
 }
 
