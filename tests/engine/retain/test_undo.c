@@ -191,9 +191,9 @@ static void restore_as_and_purge(void **state)
     temp_log_close(temp);
 }
 
-static void a_full_disk_takes_what_undo_keeps(void **state)
+/* Appends and consumes 900 entries on a disk that has room for fewer than 400. */
+static struct walrus_topic *overfill_with_undo(void **state)
 {
-    static const char data[ENTRY_BYTES];
     temp_limit_disk(*state, MIB / 2);
     struct temp_log *temp = undo_log(state, 100 * MIB);
     walrus_topic_close(filled_topic(temp, "old", 60));
@@ -205,8 +205,26 @@ static void a_full_disk_takes_what_undo_keeps(void **state)
         consume_to(topic, end);
     }
     assert_int_equal(undo_of(temp).deleted_topics, 0);
-    assert_in_range(info_of(topic).first_sequence, 500, 750);
+    return topic;
+}
 
+/* The janitor's thread would free more whenever it happens to see the disk full. */
+static void an_append_takes_little_more_than_it_needs(void **state)
+{
+    struct temp_log *temp = *state;
+    NEEDS_FAULTS(temp);
+    memory_disk_knobs(temp->disk)->threads = false;
+    struct walrus_topic *topic = overfill_with_undo(state);
+    assert_in_range(info_of(topic).first_sequence, 500, 750);
+    walrus_topic_close(topic);
+    temp_log_close(temp);
+}
+
+static void a_full_disk_takes_what_undo_keeps(void **state)
+{
+    static const char data[ENTRY_BYTES];
+    struct temp_log *temp = *state;
+    struct walrus_topic *topic = overfill_with_undo(state);
     enum walrus_code code;
     while ((code = walrus_append(topic, data, sizeof(data), WALRUS_NONBLOCK, NULL, NULL)) != WALRUS_E_NO_SPACE)
         assert_true(code == WALRUS_OK || code == WALRUS_E_WOULD_BLOCK);
@@ -405,6 +423,7 @@ int main(void)
         LOG_TEST(deleted_topics_are_limited_in_number),
         LOG_TEST(a_topic_returns_with_settings_and_cursors),
         LOG_TEST(restore_as_and_purge),
+        LOG_TEST(an_append_takes_little_more_than_it_needs),
         LOG_TEST(a_full_disk_takes_what_undo_keeps),
         LOG_TEST(nothing_is_kept_while_room_is_made_on_a_full_disk),
         LOG_TEST(a_name_restores_the_newest_topic_that_had_entries),
