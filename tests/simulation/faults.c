@@ -10,6 +10,7 @@
 #include "tests/simulation/nodes.h"
 #include "tests/simulation/old_chunks.h"
 #include "tests/simulation/raft_io.h"
+#include "tests/simulation/shard_checks.h"
 #include "tests/simulation/stops.h"
 
 #define FAULTS_MAX 64
@@ -308,6 +309,17 @@ static bool has_empty_voter(const struct sim_replica *leader)
     return false;
 }
 
+/* While all nodes of a shard are down or starting, no open replica shows whether it can lose a copy. */
+static bool has_shard_without_leader(void)
+{
+    const struct layout *layout = shard_checks_layout();
+    for (uint64_t shard = FIRST_SHARD; shard <= layout->shard_count; shard++) {
+        if (layout->shards[shard].group_id != 0 && sim_leader(shard) == NULL)
+            return true;
+    }
+    return false;
+}
+
 /* One node at a time may lose its files, and only while every Raft group has two other voters. */
 bool node_may_lose_files(const struct sim_node *node)
 {
@@ -315,6 +327,8 @@ bool node_may_lose_files(const struct sim_node *node)
         return false;
     if (node->is_retired || removal_count > 0 ||
         (removal_ended_ms != 0 && sim_now_ms() < removal_ended_ms + sim.settings.config.write_timeout_ms))
+        return false;
+    if (has_shard_without_leader())
         return false;
     for (const struct sim_replica *own = sim.replicas; own != NULL; own = own->next) {
         const struct sim_replica *leader = sim_leader(own->replica->id);
