@@ -405,10 +405,22 @@ static bool is_storing_end_of_doubt(uint64_t node_id, uint64_t shard, uint64_t r
     return false;
 }
 
+/* A newer report can arrive between a decision and its call, so a leader is judged by the one that it has read. */
+static _Thread_local struct report last_read_report;
+
+REPLACE(const struct report *, replica_report_locked, const struct replica *replica, uint64_t id)
+{
+    const struct report *report = REAL(replica_report_locked)(replica, id);
+    last_read_report = *report;
+    return report;
+}
+
 REPLACE(int, raft_assign, struct raft *raft, struct raft_change *request, raft_id id, int role, raft_change_cb changed)
 {
     const struct raft_node *node = raft->data;
-    const struct report *report = replica_report_locked(node->replica, id);
+    const struct report *report = &last_read_report;
+    SIM_CHECK(role != RAFT_VOTER || report->id == id, "node %llu is made a voter of shard %" PRIu64 " without a report",
+              id, node->replica->id);
     SIM_CHECK(role != RAFT_VOTER || (report->answers && !report->in_doubt && has_entries(raft, id, 1) &&
                                      leader_silence_ms(node, id) < sim_election_ms()),
               "node %llu is made a voter of shard %" PRIu64 ", though it is silent or in doubt", id, node->replica->id);
