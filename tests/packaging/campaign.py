@@ -1,10 +1,11 @@
 #!/usr/bin/python3
 """Builds and installs walrus on a stock Debian 12, and runs the commands of installing.md, running.md and
-cluster.md there. On new machines, it then upgrades the packages of 0.2.2 while they are in use.
+cluster.md there, and the guides' units. On new machines, it then upgrades the packages of 0.2.3 while they are in use.
 
 It needs root, debootstrap, systemd-container and a Debian mirror. The commands are read from the pages, and a section
-of the last two whose commands no step has run fails the campaign. The trees stay in the cache directory with their
-ccache, so a second run downloads nothing. Delete that directory to try the installation of the build's packages again.
+of the last two pages whose commands no step has run fails the campaign. The trees stay in the cache directory with
+their ccache, so a second run downloads nothing. Delete that directory to try the installation of the build's packages
+again.
 """
 import argparse
 import contextlib
@@ -18,8 +19,8 @@ import sys
 import tempfile
 
 from machines import Failure, bootstrap, copy_tree, in_chroot, kept_tree, run, start_machines, wait_for
-from steps import (CLUSTER, INSTALLING, REMOTE, RUNNING, TOP, Page, daemon_pid, edit_unit, expect, for_node, main_pid,
-                   on_all, share_cluster_key, start_node_units, step)
+from steps import (CLUSTER, INSTALLING, REMOTE, RUNNING, TOP, Page, daemon_pid, edit_unit, expect, first_example,
+                   for_node, main_pid, on_all, share_cluster_key, start_node_units, step)
 from upgrade import build_released, try_upgrade
 
 SOURCES = "/root/walrus"
@@ -94,6 +95,32 @@ def try_examples(machine):
     machine.sh("apt-get install python3-minimal libpython3-stdlib")
     machine.sh(f"WALRUS=/usr/bin/walrus WALRUSFS=/usr/bin/walrusfs python3 {SOURCES}/tests/docs/pages.py "
                f"{SOURCES}/docs/running.md 2")
+
+
+def try_ordinary_user(machine):
+    step("README.md: the first example, as an ordinary user")
+    output = machine.sh(f"{AS_NOBODY} --reset-env bash -ec {shlex.quote('cd $(mktemp -d); ' + first_example())}")
+    expect("the example's output", re.findall(r"# prints (.*)", first_example()), output.splitlines())
+
+
+def try_guides(machine):
+    step("guide-logs.md: start at boot")
+    logs, place = Page("guide-logs.md"), "/srv/walrus/main"
+    settings, = logs.blocks("Start at boot")
+    machine.sh(f"{logs.quoted('systemctl enable --now walrusfs@main')}; systemctl stop walrusfs@main")
+    machine.write("/etc/systemd/system/web.service", "[Service]\nType=oneshot\nExecStart=echo served\n")
+    edit_unit(machine, "web", settings)
+    expect("the service's output", "served", machine.sh(f"systemctl start web; cat {place}/web"))
+
+    step("guide-jobs.md: a worker as a service")
+    machine.write("/usr/local/bin/send", "#!/bin/sh\nxargs >>/root/sent\n")
+    machine.write("/etc/systemd/system/worker.service", Page("guide-jobs.md").blocks("Running workers")[-1])
+    machine.sh(f"chmod +x /usr/local/bin/send; echo ann >>{place}/mail")
+    machine.sh("systemctl daemon-reload; systemctl start worker")
+    wait_for(lambda: machine.succeeds("grep ann sent"), "the first job")
+    machine.sh(f"systemctl restart walrusfs@main; echo bob >>{place}/mail")
+    wait_for(lambda: machine.succeeds("grep bob sent"), "a job after the mount's restart")
+    machine.sh("systemctl stop worker; systemctl disable --now walrusfs@main; rm -r /var/lib/walrus/main")
 
 
 def try_unit(machine):
@@ -212,6 +239,9 @@ def try_cluster_by_hand(machines):
 def try_node_unit(machines):
     step("running.md: servers and nodes")
     place = start_node_units(machines)
+    _, settings, watch = Page("guide-cluster.md").blocks("Three real machines")
+    expect("the unit's settings in guide-cluster.md", RUNNING.blocks("Servers and nodes"), [settings])
+    machines[0].sh(watch)
     check_cluster(machines, place, "one")
     machines[1].power_off()
     check_cluster(machines[::2], place, "two")
@@ -284,8 +314,9 @@ def try_purge(machine):
 def try_pages(machines):
     step("installing.md: the packages")
     on_all(machines, install)
-    for part in (try_examples, try_unit, try_fstab):
+    for part in (try_examples, try_ordinary_user, try_unit, try_fstab):
         part(machines[0])
+    try_guides(machines[2])
     try_cluster_by_hand(machines)
     try_node_unit(machines)
     try_outage(machines[1], machines[0])
@@ -337,7 +368,7 @@ def main():
     parser.add_argument("--packages", type=pathlib.Path, metavar="DIRECTORY",
                         help="install the packages in DIRECTORY, and do not build these sources")
     parser.add_argument("--released", type=pathlib.Path, metavar="DIRECTORY",
-                        help="upgrade from the packages of 0.2.2 in DIRECTORY (default: build them from the git "
+                        help="upgrade from the packages of 0.2.3 in DIRECTORY (default: build them from the git "
                              "history, on this machine)")
     parser.add_argument("--only", choices=PARTS, help="run one part")
     arguments = parser.parse_args()

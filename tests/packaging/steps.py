@@ -38,6 +38,11 @@ INSTALLING, RUNNING = Page("installing.md"), Page("running.md")
 CLUSTER, REMOTE = Page("cluster.md"), Page("remote.md")
 
 
+def first_example():
+    """The first block of the README."""
+    return next(blocks_of((TOP / "README.md").read_text())).text
+
+
 def step(text):
     print(f"== {text}", flush=True)
 

@@ -1,4 +1,4 @@
-"""Upgrades the packages of 0.2.2 as upgrading.md says, while programs use them.
+"""Upgrades the packages of 0.2.3 as upgrading.md says, while programs use them.
 
 Each machine has a mount, a cluster node and a remote mount of that cluster, all under their units. The machines upgrade
 in turn, so the first has a new client with old nodes, and the last an old client with new nodes.
@@ -11,7 +11,7 @@ import shutil
 from machines import Shell, kept_tree, run, wait_for
 from steps import TOP, Page, daemon_pid, edit_unit, expect, main_pid, on_all, share_cluster_key, start_node_units, step
 
-COMMIT, VERSION = "047bfb3a", "0.2.2"
+COMMIT, VERSION = "0cc4f60a", "0.2.3"
 LOCAL, NODE, REMOTE = "/srv/walrus/orders", "/srv/walrus/main", "/srv/walrus/far"
 MOUNT_UNITS, NODE_UNIT = ("walrusfs@orders", "walrusfs-remote@far"), "walrus-node@main"
 ON_CLUSTER = "WALRUS_DATA_DIR=/var/lib/walrus/main"
@@ -93,6 +93,59 @@ class Users:
                    self.machine.sh(f"walrus -D {place} peek -g {group} -n 1000 {self.topic}").split())
 
 
+class Backlog:
+    """Text and unfinished jobs that the released version stores, and on which the new features must work."""
+
+    def __init__(self, machine, place, log):
+        self.machine, self.place, self.log = machine, place, log
+        self.text, self.queue = f"text-{machine.number}", f"queue-{machine.number}"
+        machine.sh(f"seq 100000 >>{place}/{self.text}")
+        self.walrus(f"group create {self.queue}")
+        self.walrus(f"group config {self.queue} --ordered")
+        self.walrus(f"produce --delay 24h {self.queue}", input="tomorrow\n")
+        self.walrus(f"produce --key-separator : {self.queue}", input="ann:open\nann:pay\nbob:join\n")
+        machine.sh(f"exec 3<>{place}/.work/@{self.queue}/{self.queue}; read -r job <&3; echo nack 24h >&3")
+
+    def walrus(self, command, **options):
+        return self.machine.sh(f"walrus -D {self.log} {command}", **options)
+
+    def text_info(self):
+        return json.loads(self.walrus(f"topic info --json {self.text}"))
+
+    def states(self):
+        listing = self.walrus(f"job ls --json -g {self.queue} {self.queue}")
+        return [json.loads(line)["state"] for line in listing.splitlines()]
+
+    def drain(self):
+        return self.machine.sh(f"cat {self.place}/.drain/@{self.queue}/{self.queue}").split()
+
+    def steer_jobs(self):
+        expect(f"{self.place}: the old jobs", ["later", "delayed", "waiting", "ready"], self.states())
+        self.walrus(f"group pause {self.queue}")
+        expect(f"{self.place}: jobs of a paused group", [], self.drain())
+        self.walrus(f"group resume {self.queue}")
+        expect(f"{self.place}: jobs after the pause", ["join"], self.drain())
+        self.walrus(f"job cancel -g {self.queue} {self.queue} 1")
+        expect(f"{self.place}: the job that waited for the cancelled one", ["pay"], self.drain())
+
+    def append_uncompressed(self):
+        self.machine.sh(f"seq 100001 200000 >>{self.place}/{self.text}")
+        refusal = self.machine.sh(f"! walrus -D {self.log} compress")
+        expect(f"{self.place}: '{refusal}' names the remedy", True, "compress --on" in refusal)
+        expect(f"{self.place}: packed bytes after the upgrade", 0, self.text_info()["packed_bytes"])
+
+    def compress(self):
+        self.walrus("compress --on")
+        self.check()
+
+    def check(self):
+        # Each version has written about half of the text, so a quarter of its size means that both parts are packed.
+        info = self.text_info()
+        expect(f"{self.place}: the text is packed ({info})", True, 0 < info["disk_bytes"] < info["bytes"] / 4)
+        self.machine.sh(f"seq 200000 | cmp - {self.place}/{self.text}")
+        expect(f"{self.place}: the jobs that are left", ["later"], self.states())
+
+
 def install(machine, folder):
     return machine.sh(f"apt-get install {folder}/walrusfs_*.deb {folder}/walrus-tools_*.deb")
 
@@ -115,7 +168,7 @@ def start_released(machines):
     share_cluster_key(machines)
     start_node_units(machines)
     await_no_lag(machines[0])
-    expect("the cluster's level", 2, cluster_status(machines[0])["level"])
+    expect("the cluster's level", 3, cluster_status(machines[0])["level"])
     url = "walrus://" + ",".join(f"{machine.address}:8080" for machine in machines)
     for machine in machines:
         machine.sh("umask 077; walrus credential create far --cluster-key /etc/walrus/cluster.key "
@@ -141,22 +194,15 @@ def upgrade_packages(machine):
            [runs_installed_program(machine, unit) for unit in units])
 
 
-def try_new_features(machine, place, log):
-    name = f"new-{machine.number}"
-    walrus = f"walrus -D {log}"
-    machine.sh(f"{walrus} group create {name}; {walrus} group config {name} --ordered; "
-               f"echo later | {walrus} produce --delay 24h {name}; "
-               f"printf '%s\\n' ann:open ann:pay bob:join | {walrus} produce --key-separator : {name}")
-    jobs = machine.sh(f"exec 3<>{place}/.work/@{name}/{name} 4<>{place}/.work/@{name}/{name}; "
-                      "read -r first <&3; read -r second <&4; echo ack >&3; read -r third <&3; "
-                      "echo $first $second $third")
-    expect(f"jobs in order on {place}", "open join pay", jobs)
-
-
 def try_upgrade(machines):
     step(f"upgrading.md: {VERSION} in use")
     start_released(machines)
     users = [Users(machine, place) for machine in machines for place in (LOCAL, REMOTE)]
+    # `compress` packs on the node that it reaches, so the remote commands always ask the same one.
+    url = f"walrus://{machines[0].address}:8080 --credential /etc/walrus/far.credential"
+    backlogs = [Backlog(machines[0], LOCAL, "/var/lib/walrus/orders"),
+                Backlog(machines[1], NODE, "/var/lib/walrus/main"),
+                Backlog(machines[2], REMOTE, url)]
 
     def go_on():
         on_all(users, Users.go_on)
@@ -167,7 +213,7 @@ def try_upgrade(machines):
         upgrade_packages(machine)
         go_on()
         first.succeeds(raise_level)
-        expect("the level while a node is old", 2, cluster_status(first)["level"])
+        expect("the level while a node is old", 3, cluster_status(first)["level"])
         step(f"upgrading.md: node {machine.number}")
         machine.sh(f"systemctl restart {NODE_UNIT}")
         expect("the node runs the new program", True, runs_installed_program(machine, NODE_UNIT))
@@ -175,14 +221,18 @@ def try_upgrade(machines):
         go_on()
 
     step("upgrading.md: the cluster's level")
-    refusal = first.sh(f"! {ON_CLUSTER} walrus group config workers --ordered")
-    expect(f"'{refusal}' names the remedy", True, "cluster upgrade" in refusal)
+    for command in ("compress --on", "group pause workers", "job cancel -g archive jobs-1 0"):
+        refusal = first.sh(f"! {ON_CLUSTER} walrus {command}")
+        expect(f"'{refusal}' names the remedy", True, "cluster upgrade" in refusal)
     first.sh(raise_level)
     expect("the new level", 4, cluster_status(first)["level"])
     go_on()
-    try_new_features(machines[0], LOCAL, "/var/lib/walrus/orders")
-    try_new_features(machines[1], NODE, "/var/lib/walrus/main")
-    try_new_features(machines[2], REMOTE, f"walrus://{first.address}:8080 --credential /etc/walrus/far.credential")
+
+    step("upgrading.md: the new features")
+    for action in (Backlog.steer_jobs, Backlog.append_uncompressed, Backlog.compress):
+        for backlog in backlogs:
+            action(backlog)
+    go_on()
 
     step("upgrading.md: the old keeper revives the new daemon")
     reader = Shell(first)
@@ -206,6 +256,8 @@ def try_upgrade(machines):
         each.check(each.place)
         if each.place == REMOTE:
             each.check(NODE)
+    for backlog in backlogs:
+        backlog.check()
     first.sh(f"{ON_CLUSTER} walrus cluster verify")
     for machine in machines:
         machine.sh(f"systemctl stop {MOUNT_UNITS[0]}; walrus -D /var/lib/walrus/orders check")
