@@ -20,6 +20,7 @@
 #include "fs/daemon/restart.h"
 #include "fs/revive/ledger.h"
 #include "fs/daemon/server.h"
+#include "fs/views/held_entries.h"
 #include "service/base/clock.h"
 #include "service/base/say.h"
 #include "service/core/backup.h"
@@ -93,7 +94,13 @@ static void on_stop(void *context)
 static void on_tick(void *context)
 {
     struct daemon *daemon = context;
-    server_note_format(&daemon->server);
+    /* A mount looks at the format after its requests. It does not see those of the ports. */
+    if (options_extra(daemon->server.options, "serve") != NULL) {
+        server_note_format(&daemon->server);
+    }
+    if (daemon->mounted != NULL) {
+        held_entries_report_overdue(&daemon->mounted->fs);
+    }
 }
 
 /* ---- while the log is open ---- */
@@ -126,9 +133,7 @@ static bool run(struct daemon *daemon)
     struct signal_watch watch;
     /* A daemon in the foreground of a terminal ends with the terminal. */
     bool has_terminal = server->options->foreground && server->options->log_file == NULL && isatty(STDERR_FILENO) != 0;
-    /* A mount looks at the format after its requests. It does not see those of the ports. */
-    bool ticks = options_extra(server->options, "serve") != NULL;
-    int status = signals_watch(&watch, on_stop, has_terminal ? NULL : on_hangup, ticks ? on_tick : NULL, daemon);
+    int status = signals_watch(&watch, on_stop, has_terminal ? NULL : on_hangup, on_tick, daemon);
     if (status != 0) {
         report("cannot start a thread: %s", strerror(status));
         server_stop(server, EX_OSERR);

@@ -147,11 +147,9 @@ static void *watch_main(void *argument)
     const struct timespec tick = {.tv_sec = 2};
     watched_signals(&set);
     while (!atomic_load(&watch->ended)) {
-        int signal_number = sigtimedwait(&set, NULL, watch->on_tick != NULL ? &tick : NULL);
+        int signal_number = sigtimedwait(&set, NULL, &tick);
         if (signal_number < 0) {
-            if (watch->on_tick != NULL) {
-                watch->on_tick(watch->context);
-            }
+            watch->on_tick(watch->context);
         } else if (signal_number == SIGHUP && watch->on_hangup != NULL) {
             watch->on_hangup(watch->context);
         } else if (signal_number != UNWATCH_SIGNAL) {

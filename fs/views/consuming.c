@@ -71,6 +71,7 @@ int consuming_attach(struct fs *fs, struct open_file *file, const struct node *n
     *consuming = (struct consuming){
         .last_start = handover_number(record, "last_start"),
         .last_end = handover_number(record, "last_end"),
+        .worker_pid = worker != NULL ? worker->pid : (uint32_t)handover_number(record, "worker_pid"),
         .reader = {.thread_id = (pid_t)handover_number(record, "batch_reader")},
         .batch = {.is_joined = handover_number(record, "batch_reader") != 0},
         .peek = {.position = {.sequence = handover_number(record, "peek_sequence")},

@@ -46,7 +46,8 @@ struct consuming {
     struct batch_reader reader;
     struct batch batch;
 
-    bool take_waited; /* the last job came after a commit or a sync */
+    bool take_waited;    /* the last job came after a commit or a sync */
+    uint32_t worker_pid; /* the opener of a file that holds entries */
 
     struct consumer_peek peek; /* .peek, and O_NONBLOCK with -o nonblock=peek */
 

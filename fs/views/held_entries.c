@@ -10,7 +10,9 @@
 #include "fs/state/fs_state.h"
 #include "fs/transport/request.h"
 #include "fs/views/consuming.h"
+#include "service/base/clock.h"
 #include "service/base/outage.h"
+#include "service/base/say.h"
 #include "service/consumer/guessed_rules.h"
 #include "service/core/handover.h"
 #include "service/parse/job_answer.h"
@@ -28,6 +30,9 @@ void held_entries_save(struct open_file *file, struct handover *state)
     const struct caller *opener = file->state;
     handover_put_number(state, "opener_gid", opener->gid);
     handover_put_bytes(state, "opener_groups", opener->groups, (size_t)opener->group_count * sizeof(gid_t));
+    if (atomic_load(&file->answer_due_ms) != 0) {
+        handover_put_number(state, "entry_sequence", file->consuming->entries.items[0].sequence);
+    }
 }
 
 int held_entries_restore(struct open_file *file, const struct handover_record *record)
@@ -45,6 +50,10 @@ int held_entries_restore(struct open_file *file, const struct handover_record *r
     opener->uid = file->uid;
     opener->gid = (gid_t)handover_number(record, "opener_gid");
     opener->group_count = (int)(length / sizeof(gid_t));
+    /* The sequence is saved only while the worker may still have to be reported. consumer_save() adds the deadline. */
+    if (file->consuming->entries.count > 0 && handover_bytes(record, "entry_sequence", &length) != NULL) {
+        atomic_store(&file->answer_due_ms, handover_number(record, "held_deadline_ms"));
+    }
     return 0;
 }
 
@@ -80,6 +89,60 @@ static enum walrus_code job_rules_read(struct service *service, const char *grou
         settings->max_deliveries = 0;
     }
     return code;
+}
+
+/* ---- workers that hang ---- */
+
+/* A `timeout_ms` of 0 means that no answer is due. The file is locked. */
+static void expect_answer(struct open_file *file, uint32_t timeout_ms)
+{
+    uint64_t due_ms = file->kind->is_stream && timeout_ms > 0 ? monotonic_ms() + timeout_ms : 0;
+    atomic_store_explicit(&file->answer_due_ms, due_ms, memory_order_release);
+}
+
+struct overdue_search {
+    uint64_t now_ms;
+    uint64_t topic_id;
+    uid_t uid;
+    char text[ERROR_TEXT_BYTES];
+};
+
+static bool is_overdue(const struct open_file *file, uint64_t now_ms)
+{
+    uint64_t due_ms = atomic_load(&file->answer_due_ms);
+    return due_ms != 0 && due_ms < now_ms;
+}
+
+/* The table is locked during the search, so a busy file is left for the next one. */
+static bool describe_overdue(struct open_file *file, void *context)
+{
+    struct overdue_search *search = context;
+    if (!is_overdue(file, search->now_ms) || pthread_mutex_trylock(&file->mutex) != 0) {
+        return false;
+    }
+    bool found = is_overdue(file, search->now_ms); /* an answer may have come just before the lock */
+    if (found) {
+        const struct consuming *consuming = file->consuming;
+        search->topic_id = file->topic_id;
+        search->uid = file->uid;
+        snprintf(search->text, sizeof search->text,
+                 "%.160s: pid %" PRIu32 " of group '%.100s' has not answered job %" PRIu64
+                 " within its timeout; end that worker if it hangs",
+                 service_topic_name(file->topic), consuming->worker_pid, consumer_group(consuming->consumer),
+                 consuming->entries.items[0].sequence);
+        expect_answer(file, 0);
+    }
+    pthread_mutex_unlock(&file->mutex);
+    return found;
+}
+
+void held_entries_report_overdue(struct fs *fs)
+{
+    struct overdue_search search = {.now_ms = monotonic_ms()};
+    while (atomic_load(&fs->consuming_count) > 0 && file_table_any(&fs->files, describe_overdue, &search)) {
+        error_list_add(fs->errors, realtime_ns(), search.topic_id, search.uid, ETIME, search.text);
+        report("%s", search.text);
+    }
 }
 
 /* ---- taking and settling ---- */
@@ -125,6 +188,7 @@ enum walrus_code held_entries_take(struct fs *fs, struct open_file *file, struct
     };
     enum walrus_code code = consumer_take_by_rules(file->consuming->consumer, &source, &rules, entries, &tally, error);
     file->consuming->take_waited = service_lookups_wait(fs->log) || rules.settings.max_deliveries > 0;
+    expect_answer(file, code == WALRUS_OK && entries->count > 0 ? rules.settings.job_timeout_ms : 0);
     note_moved(fs, file, &rules, tally.dead_letters);
     if (code == WALRUS_E_NOT_TOPIC || code == WALRUS_E_NOT_NAMESPACE) {
         consuming_note(fs, file, error->system_errno, "%s: cannot move an entry to the dead-letter topic: %s",
@@ -182,6 +246,7 @@ static enum walrus_code settle_unfinished(struct fs *fs, struct open_file *file,
     if (code == WALRUS_OK) {
         rules.has_delay = answer->has_time;
         rules.delay_ms = answer->time_ms;
+        rules.detail = rules.settings.max_deliveries > 0 ? "the worker answered nack" : NULL;
         code = consumer_settle(file->consuming->consumer, CONSUMER_REJECT, &rules, tally, error);
         note_moved(fs, file, &rules, tally->dead_letters);
     }
@@ -192,7 +257,11 @@ static enum walrus_code settle(struct fs *fs, struct open_file *file, const stru
                                struct consumer_tally *tally, struct walrus_error *error)
 {
     if (answer->verb == JOB_EXTEND) {
-        return consumer_extend(file->consuming->consumer, answer->time_ms, tally, error);
+        enum walrus_code code = consumer_extend(file->consuming->consumer, answer->time_ms, tally, error);
+        if (code == WALRUS_OK) {
+            expect_answer(file, answer->time_ms);
+        }
+        return code;
     }
     if (answer->verb == JOB_ACK && file->consuming->owes_nack && consumer_has_unsettled(file->consuming->consumer)) {
         static const char text[] = "cannot acknowledge: an earlier nack has timed out; repeat it first";
@@ -220,6 +289,7 @@ static void end_entry(struct open_file *file, uint64_t position)
 {
     file->consuming->last_start = file->consuming->last_end = position;
     atomic_store(&file->read_end, position);
+    expect_answer(file, 0);
 }
 
 static int take_word(struct request *request, struct open_file *file)

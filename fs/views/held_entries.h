@@ -30,4 +30,7 @@ enum walrus_code held_entries_take(struct fs *fs, struct open_file *file, struct
 /* The `write` of such a kind: `ack` acknowledges all that was read, `nack` gives it back, `extend` keeps it. */
 bool held_entries_write(struct request *request, bool may_wait);
 
+/* Names each worker on .work that has let its job time out, once, in .walrus/errors and the log. Any thread. */
+void held_entries_report_overdue(struct fs *fs);
+
 #endif

@@ -121,6 +121,31 @@ static int find_log(const struct cli *cli, const struct mount_entry *mount, char
                      mount->source);
 }
 
+/* A daemon starts its successor from its own path, so it misses a version that was installed elsewhere. */
+static void note_other_version(const struct cli *cli, const struct mount_entry *mount, const char *pid)
+{
+    char path[2 * PATH_MAX];
+    char program[PATH_MAX] = "";
+    char version[32];
+    snprintf(path, sizeof path, "%s/.walrus/version", mount->path);
+    FILE *file = fopen(path, "re");
+    if (file == NULL) {
+        return;
+    }
+    bool differs = fscanf(file, "walrusfs %31[^,\n]", version) == 1 && strcmp(version, walrus_version()) != 0;
+    (void)fclose(file);
+    if (!differs) {
+        return;
+    }
+    snprintf(path, sizeof path, "/proc/%s/exe", pid);
+    bool is_known = readlink(path, program, sizeof program - 1) > 0;
+    cli_note(cli, "the daemon runs %s, version %s, but this command is version %s", is_known ? program : "walrusfs",
+             version, walrus_version());
+    (void)fputs(
+        "  hint: a restart uses the daemon's original path; install walrusfs there, or unmount and mount again\n",
+        stderr);
+}
+
 static int restart_mount(const struct restart *restart, const struct mount_entry *mount)
 {
     char directory[PATH_MAX + NAME_MAX + 2];
@@ -157,6 +182,7 @@ static int restart_mount(const struct restart *restart, const struct mount_entry
                          mount->path, outcome + strcspn(outcome, " ") + (strchr(outcome, ' ') != NULL));
     }
     cli_note(restart->cli, "restarted %s; the daemon is now process %s", mount->path, outcome + strlen("serving "));
+    note_other_version(restart->cli, mount, outcome + strlen("serving "));
     return CLI_OK;
 }
 
@@ -278,7 +304,8 @@ const struct command cmd_restart = {
     .arguments_max = 1,
     .doc = "Replaces the daemon of MOUNTPOINT with the installed walrusfs while the mount stays up.\v"
            "Programs that use the mount see only a pause. The new daemon gets the same options and reads the "
-           "configuration file again. If it fails to start, the old daemon goes on. A mount that uses "
+           "configuration file again. If it fails to start, the old daemon goes on. The program is started "
+           "from the same path as before, and a note says if its version is not this command's. A mount that uses "
            "FUSE-over-io_uring cannot be restarted; mount it with -o transport=plain. Neither can `walrus "
            "serve` or a cluster node.",
     .options = options,

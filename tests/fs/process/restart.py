@@ -167,6 +167,18 @@ class Restart(MountTest):
             self.assertIsNone(locker.poll())
         self.assertEqual(locker.stdout.read(), b"locked\n")
 
+    def test_a_daemon_of_another_version_is_named(self):
+        self.mount()
+        self.assertNotIn("version", self.walrus("restart", "mnt").stderr)
+        version = self.walrus("version").stdout.split()[1]
+        other = "9" + version[1:]
+        self.program.unlink()
+        self.program.write_bytes(pathlib.Path(WALRUSFS).read_bytes().replace(f"{version}\0".encode(), f"{other}\0".encode()))
+        self.program.chmod(0o755)
+        done = self.walrus("restart", "mnt")
+        self.assertEqual((done.returncode, done.stdout), (0, ""))
+        self.assertIn(f"runs {self.program}, version {other}, but this command is version {version}\n", done.stderr)
+
     def test_the_old_daemon_goes_on_if_the_new_one_fails(self):
         self.mount()
         with open(self.mnt / "t", "ab", buffering=0) as file:
