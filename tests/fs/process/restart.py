@@ -173,7 +173,8 @@ class Restart(MountTest):
         version = self.walrus("version").stdout.split()[1]
         other = "9" + version[1:]
         self.program.unlink()
-        self.program.write_bytes(pathlib.Path(WALRUSFS).read_bytes().replace(f"{version}\0".encode(), f"{other}\0".encode()))
+        original = pathlib.Path(WALRUSFS).read_bytes()
+        self.program.write_bytes(original.replace(f"{version}\0".encode(), f"{other}\0".encode()))
         self.program.chmod(0o755)
         done = self.walrus("restart", "mnt")
         self.assertEqual((done.returncode, done.stdout), (0, ""))

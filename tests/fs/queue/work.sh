@@ -89,20 +89,18 @@ os.write(third, b'ack')
 assert poll.poll() and os.read(third, 100) == b'2\n'
 PY
 
-# ---- The mount names a worker that lets its job time out, once. It does not name one that has answered or has time left.
+# ---- The mount names a worker that lets its job time out, once. It does not name one that has time left.
 "$WALRUS" group create hasty --job-timeout 1ms
 "$WALRUS" group create patient --job-timeout 1h --max-deliveries 1 --dead-letter failed
 seq 3 >>./slow
-overdue() { grep -o "slow: pid .* job [0-9]*" .walrus/errors; }
-is_named() { overdue | grep -q "$1"; }
 exec 5<>.work/@patient/slow 6<>.work/@patient/slow 7<>.work/@hasty/slow
 read -r _ <&5 && read -r _ <&6 && read -r _ <&7
-eventually is_named hasty
+eventually grep -q "hasty' has not" .walrus/errors
 echo "extend 1ms" >&6
 [ "${WALRUS_TEST_TRANSPORT-}" = uring ] || "$WALRUS" restart "$MNT" 2>/dev/null 5>&- 6>&- 7>&- || fail "restart"
-eventually is_named patient
+eventually grep -q "patient' has not" .walrus/errors
 expect "the overdue workers" "slow: pid $$ of group 'hasty' has not answered job 0
-slow: pid $$ of group 'patient' has not answered job 1" "$(overdue)"
+slow: pid $$ of group 'patient' has not answered job 1" "$(grep -o "slow: pid .* job [0-9]*" .walrus/errors)"
 
 # ---- A dead letter says if its last delivery ended with a nack, and has no detail after a timeout.
 echo nack >&5
