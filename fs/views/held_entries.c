@@ -51,8 +51,11 @@ int held_entries_restore(struct open_file *file, const struct handover_record *r
     opener->gid = (gid_t)handover_number(record, "opener_gid");
     opener->group_count = (int)(length / sizeof(gid_t));
     /* The sequence is saved only while the worker may still have to be reported. consumer_save() adds the deadline. */
-    if (file->consuming->entries.count > 0 && handover_bytes(record, "entry_sequence", &length) != NULL) {
+    struct walrus_entries *entries = &file->consuming->entries;
+    if (entries->count > 0 && handover_bytes(record, "entry_sequence", &length) != NULL) {
         atomic_store(&file->answer_due_ms, handover_number(record, "held_deadline_ms"));
+    } else if (entries->count > 0) {
+        entries->items[0].sequence = WALRUS_NO_JOB;
     }
     return 0;
 }
@@ -120,9 +123,10 @@ static bool describe_overdue(struct open_file *file, void *context)
     if (!is_overdue(file, search->now_ms) || pthread_mutex_trylock(&file->mutex) != 0) {
         return false;
     }
-    bool found = is_overdue(file, search->now_ms); /* an answer may have come just before the lock */
+    /* An answer may have come just before the lock, and a restart may have dropped the sequence. */
+    const struct consuming *consuming = file->consuming;
+    bool found = is_overdue(file, search->now_ms) && consuming->entries.items[0].sequence != WALRUS_NO_JOB;
     if (found) {
-        const struct consuming *consuming = file->consuming;
         search->topic_id = file->topic_id;
         search->uid = file->uid;
         snprintf(search->text, sizeof search->text,

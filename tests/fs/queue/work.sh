@@ -95,9 +95,9 @@ PY
 seq 3 >>./slow
 exec 5<>.work/@patient/slow 6<>.work/@patient/slow 7<>.work/@hasty/slow
 read -r _ <&5 && read -r _ <&6 && read -r _ <&7
+[ "${WALRUS_TEST_TRANSPORT-}" = uring ] || "$WALRUS" restart "$MNT" 2>/dev/null 5>&- 6>&- 7>&- || fail "restart"
 eventually grep -q "hasty' has not" .walrus/errors
 echo "extend 1ms" >&6
-[ "${WALRUS_TEST_TRANSPORT-}" = uring ] || "$WALRUS" restart "$MNT" 2>/dev/null 5>&- 6>&- 7>&- || fail "restart"
 eventually grep -q "patient' has not" .walrus/errors
 expect "the overdue workers" "slow: pid $$ of group 'hasty' has not answered job 0
 slow: pid $$ of group 'patient' has not answered job 1" "$(grep -o "slow: pid .* job [0-9]*" .walrus/errors)"
