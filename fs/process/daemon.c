@@ -147,9 +147,11 @@ static void *watch_main(void *argument)
     const struct timespec tick = {.tv_sec = 2};
     watched_signals(&set);
     while (!atomic_load(&watch->ended)) {
-        int signal_number = sigtimedwait(&set, NULL, &tick);
+        int signal_number = sigtimedwait(&set, NULL, watch->on_tick != NULL ? &tick : NULL);
         if (signal_number < 0) {
-            watch->on_tick(watch->context);
+            if (watch->on_tick != NULL) {
+                watch->on_tick(watch->context);
+            }
         } else if (signal_number == SIGHUP && watch->on_hangup != NULL) {
             watch->on_hangup(watch->context);
         } else if (signal_number != UNWATCH_SIGNAL) {

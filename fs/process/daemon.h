@@ -39,7 +39,7 @@ void signals_block(void);
 
 /*
  * Starts a thread that calls on_stop at SIGINT and SIGTERM. At SIGHUP it calls on_hangup, or on_stop if that is NULL.
- * It calls on_tick every two seconds. 0 or an errno.
+ * It calls on_tick every two seconds, unless that is NULL. 0 or an errno.
  */
 int signals_watch(struct signal_watch *watch, void (*on_stop)(void *context), void (*on_hangup)(void *context),
                   void (*on_tick)(void *context), void *context);
