@@ -46,8 +46,9 @@ struct consuming {
     struct batch_reader reader;
     struct batch batch;
 
-    bool take_waited;    /* the last job came after a commit or a sync */
-    uint32_t worker_pid; /* the opener of a file that holds entries */
+    bool take_waited;      /* the last job came after a commit or a sync */
+    uint32_t worker_pid;   /* the opener of a file that holds entries */
+    uint64_t job_sequence; /* .work: of the last job that was taken; WALRUS_NO_JOB if a restart has dropped it */
 
     struct consumer_peek peek; /* .peek, and O_NONBLOCK with -o nonblock=peek */
 

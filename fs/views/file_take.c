@@ -114,6 +114,7 @@ static int take_next(struct fs *fs, struct open_file *file, uint64_t offset, str
         if (next->count == 0) {
             return status_at_end(fs, file, read.mode);
         }
+        file->consuming->job_sequence = next->items[0].sequence;
         if (!file->framing_is_final) {
             open_file_refresh_settings(file, read.mode); /* the entry is taken, so a failure would lose it */
         }

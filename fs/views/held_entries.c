@@ -30,8 +30,10 @@ void held_entries_save(struct open_file *file, struct handover *state)
     const struct caller *opener = file->state;
     handover_put_number(state, "opener_gid", opener->gid);
     handover_put_bytes(state, "opener_groups", opener->groups, (size_t)opener->group_count * sizeof(gid_t));
-    if (atomic_load(&file->answer_due_ms) != 0) {
-        handover_put_number(state, "entry_sequence", file->consuming->entries.items[0].sequence);
+    uint64_t due_ms = atomic_load(&file->answer_due_ms);
+    if (due_ms != 0) {
+        handover_put_number(state, "answer_due_ms", due_ms);
+        handover_put_number(state, "job_sequence", file->consuming->job_sequence);
     }
 }
 
@@ -50,13 +52,9 @@ int held_entries_restore(struct open_file *file, const struct handover_record *r
     opener->uid = file->uid;
     opener->gid = (gid_t)handover_number(record, "opener_gid");
     opener->group_count = (int)(length / sizeof(gid_t));
-    /* The sequence is saved only while the worker may still have to be reported. consumer_save() adds the deadline. */
-    struct walrus_entries *entries = &file->consuming->entries;
-    if (entries->count > 0 && handover_bytes(record, "entry_sequence", &length) != NULL) {
-        atomic_store(&file->answer_due_ms, handover_number(record, "held_deadline_ms"));
-    } else if (entries->count > 0) {
-        entries->items[0].sequence = WALRUS_NO_JOB;
-    }
+    uint64_t due_ms = handover_number(record, "answer_due_ms");
+    file->consuming->job_sequence = due_ms != 0 ? handover_number(record, "job_sequence") : WALRUS_NO_JOB;
+    atomic_store(&file->answer_due_ms, due_ms);
     return 0;
 }
 
@@ -125,7 +123,7 @@ static bool describe_overdue(struct open_file *file, void *context)
     }
     /* An answer may have come just before the lock, and a restart may have dropped the sequence. */
     const struct consuming *consuming = file->consuming;
-    bool found = is_overdue(file, search->now_ms) && consuming->entries.items[0].sequence != WALRUS_NO_JOB;
+    bool found = is_overdue(file, search->now_ms) && consuming->job_sequence != WALRUS_NO_JOB;
     if (found) {
         search->topic_id = file->topic_id;
         search->uid = file->uid;
@@ -133,7 +131,7 @@ static bool describe_overdue(struct open_file *file, void *context)
                  "%.160s: pid %" PRIu32 " of group '%.100s' has not answered job %" PRIu64
                  " within its timeout; end that worker if it hangs",
                  service_topic_name(file->topic), consuming->worker_pid, consumer_group(consuming->consumer),
-                 consuming->entries.items[0].sequence);
+                 consuming->job_sequence);
         expect_answer(file, 0);
     }
     pthread_mutex_unlock(&file->mutex);

@@ -109,6 +109,21 @@ expect "the letters" $'1 max-deliveries: the worker answered nack\n2 max-deliver
     "$("$WALRUS" cat -f '%s %{walrus.reason}: %{walrus.detail}\n' failed)"
 exec 5>&- 6>&- 7>&-
 
+# ---- A file holds an empty job although it has shown no byte of it. That job can time out too.
+: >./blank
+echo framing=write >.config/blank
+echo | "$WALRUS" produce blank
+python3 - <<'PY' || fail "an empty job that times out"
+import contextlib, os, time
+
+worker = os.open('.work/@patient/blank', os.O_RDWR | os.O_NONBLOCK)
+with contextlib.suppress(BlockingIOError):
+    os.read(worker, 100)
+os.write(worker, b'extend 1ms')
+while f"blank: pid {os.getpid()} of group 'patient' has not answered job 0" not in open('.walrus/errors').read():
+    time.sleep(0.05)
+PY
+
 # ---- The examples: each outlives the loss of a job, works off its queue, delays the bad job, and exits when the topic
 # is deleted.
 example() {
