@@ -211,14 +211,17 @@ static enum walrus_code join_directory(struct cluster_node *node, struct replica
     struct cluster_config config;
     const bool is_member = identity->joined;
     enum walrus_code code = !is_member && first->machine.fence.floor == 0 ? check_membership(first, error) : WALRUS_OK;
-    if (code != WALRUS_OK)
+    const uint64_t chosen = first->machine.fence.directory_id;
+    const bool is_fenced = first->machine.fence.floor != 0;
+    /* A new request may have withdrawn the choice during the barrier. A join without an id could not be cancelled. */
+    if (code != WALRUS_OK || (!is_member && !is_fenced && chosen == 0))
         return code;
     node_configure_replica(node, DIRECTORY_SHARD, node->directory_log, &config);
     node_neighbors(node, &node->directory_seeds);
-    if (!is_member && first->machine.fence.floor == 0)
-        node->joining_directory = config.order.group_id = first->machine.fence.directory_id;
+    if (!is_member && !is_fenced)
+        node->joining_directory = config.order.group_id = chosen;
     /* A copy from an earlier run may wait for a peer's state too, which never comes if the others have discarded it. */
-    if (identity->group_id != 0 && first->machine.fence.floor == 0)
+    if (identity->group_id != 0 && !is_fenced)
         node->joining_directory = identity->group_id;
     for (unsigned i = 0; !is_member && i < node->directory_seeds.roster.count && config.seed_count < CLUSTER_SEEDS_MAX;
          i++) {

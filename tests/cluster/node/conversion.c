@@ -193,14 +193,21 @@ static void remove_this_node(void)
     mock_set_members(FIRST_SHARD, "23");
 }
 
+static void withdraw_choice(void)
+{
+    fence->directory_id = 0;
+}
+
 static void only_a_current_member_joins_the_directory(void **state)
 {
-    enum { MEMBER, REPLAYS, REMOVED, NO_MAJORITY, CASE_COUNT };
+    enum { MEMBER, REPLAYS, REMOVED, NO_MAJORITY, WITHDRAWN, CASE_COUNT };
     (void)state;
     for (unsigned i = 0; i < CASE_COUNT; i++) {
         begin_with_choice();
         first->has_begun = i != REPLAYS;
         mock_before(i == REMOVED ? "barrier 1" : NULL, remove_this_node);
+        if (i == WITHDRAWN)
+            mock_before("barrier 1", withdraw_choice);
         mock_fail(i == NO_MAJORITY ? "barrier 1" : NULL);
         conversion_step(mock.node);
         assert_int_equal(mock_count("open 0"), i == MEMBER);
