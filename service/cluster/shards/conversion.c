@@ -55,7 +55,8 @@ static bool has_chosen_another(struct cluster_node *node, uint64_t directory_id)
 static bool is_cancelled(void *context)
 {
     struct cluster_node *node = context;
-    if (node->joining_directory != 0 && (node->converts || has_chosen_another(node, node->joining_directory)))
+    if (node->joining_directory != 0 &&
+        (node->conversion_waiters > 0 || has_chosen_another(node, node->joining_directory)))
         return true;
     return node->stopping || (node->config.is_cancelled != NULL && node->config.is_cancelled(node->config.context));
 }
@@ -447,9 +448,9 @@ enum walrus_code conversion_begin(struct cluster_node *node, unsigned shard_coun
                                   struct walrus_error *error)
 {
     struct peer_visit visit;
-    node->converts = true;
+    node->conversion_waiters++;
     pthread_mutex_lock(&node->conversion_mutex);
-    node->converts = false;
+    node->conversion_waiters--;
     struct wish wish = {node, peer_port_borrow(node->port, FIRST_SHARD, &visit), shard_count, copies};
     enum walrus_code code = wish.first != NULL && !node->is_marked
                                 ? begin_locked(node, &wish, error)

@@ -44,7 +44,7 @@ struct cluster_node {
     atomic_bool is_marked;          /* the node has stored that its cluster has shards */
     atomic_bool resumes_directory;  /* it had stored that before this start, so it stops if that replica does */
     atomic_bool is_ready;           /* as the layout says */
-    atomic_bool converts;           /* a request is waiting to begin a conversion */
+    atomic_uint conversion_waiters; /* requests that are waiting to begin a conversion */
 
     atomic_bool stopping;
     atomic_bool gives_up; /* its requests, because its stop takes too long */

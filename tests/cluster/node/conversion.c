@@ -251,9 +251,9 @@ static bool is_join_cancelled(void)
 static void check_reasons_to_cancel(void)
 {
     assert_false(is_join_cancelled());
-    mock.node->converts = true;
+    mock.node->conversion_waiters = 1;
     assert_true(is_join_cancelled());
-    mock.node->converts = false;
+    mock.node->conversion_waiters = 0;
     mock.node->stopping = true;
     assert_true(is_join_cancelled());
     mock.node->stopping = false;
@@ -302,7 +302,10 @@ static void a_conversion_needs_level_two_and_every_member(void **state)
     assert_int_equal(conversion_begin(mock.node, 4, 2, &mock.error), WALRUS_E_VERSION);
     first->replica.machine.level = LEVEL_2;
     first->replica.reports[3].answers = false;
+    /* A second request is waiting, and must still cancel a join after this one has failed. */
+    mock.node->conversion_waiters = 1;
     assert_int_equal(conversion_begin(mock.node, 4, 2, &mock.error), WALRUS_E_WOULD_BLOCK);
+    assert_int_equal(mock.node->conversion_waiters, 1);
     assert_int_equal(mock_count("choose none") + mock_count("open 0"), 0);
 }
 
