@@ -1,17 +1,41 @@
 /* packs_pace.c - when the encoder rests. */
 #include "packs.h"
 
+#include <dlfcn.h>
+#include <pthread.h>
+
 #include <walrus/walrus_consume.h>
 
+#include "format/pack_frame.h"
 #include "store/retain/pack_pace.h"
+#include "store/topic/topic.h"
 
 #define FRAME_BYTES 100000U
+#define FRAMES_MAX 16U
+#define BURST_BYTES (UINT64_C(1) << 30)
 
 static _Atomic unsigned rests;
+/* At the next rest, this log counts a burst of appends, and its round is cut short. */
+static _Atomic(struct walrus_log *) log_to_interrupt;
+static atomic_bool keeps_priority; /* while the tests of this file run */
+
+/* Replaces the C library's. At the lowest priority, the encoder could miss any deadline on a busy machine. */
+int pthread_setschedparam(pthread_t thread, int policy, /* NOLINT(readability-inconsistent-*) */
+                          const struct sched_param *parameters)
+{
+    int (*real)(pthread_t, int, const struct sched_param *);
+    *(void **)&real = dlsym(RTLD_NEXT, "pthread_setschedparam");
+    return keeps_priority ? 0 : real(thread, policy, parameters);
+}
 
 /* Replaces the C library's, so that a test can count rests without a clock. */
 int nanosleep(const struct timespec *duration, struct timespec *left) /* NOLINT(readability-inconsistent-*) */
 {
+    struct walrus_log *log = atomic_exchange(&log_to_interrupt, NULL);
+    if (log) {
+        atomic_fetch_add(&log->appended[0].stream_bytes, BURST_BYTES);
+        atomic_fetch_add(&log->packer.stops, 1);
+    }
     rests++;
     return clock_nanosleep(CLOCK_MONOTONIC, 0, duration, left) == 0 ? 0 : -1;
 }
@@ -71,6 +95,85 @@ static void the_encoder_rests_only_while_it_is_ahead_of_the_writers(void **state
     close_compressed(temp, topic);
 }
 
+struct frames {
+    struct pack_progress items[FRAMES_MAX];
+    size_t count;
+};
+
+static void note_frame(void *context, const struct pack_progress *frame)
+{
+    struct frames *frames = context;
+    assert_true(frames->count < FRAMES_MAX);
+    frames->items[frames->count++] = *frame;
+}
+
+/* What the builder reports for the topic's last block. */
+static struct frames encode_last_block(struct walrus_topic *topic)
+{
+    struct frames frames = {0};
+    struct block *block = NULL;
+    uint64_t end;
+    assert_true(topic_find_block(topic, info_of(topic).next_sequence - 1, &block, &end));
+    const struct pack_source source = {.file = block->segment->file,
+                                       .segment_offset = block->segment_offset,
+                                       .seed = block->seed,
+                                       .end_sequence = info_of(topic).next_sequence,
+                                       .used_bytes = atomic_load(&block->end_place),
+                                       .level = PACK_LEVEL_FAST,
+                                       .after_frame = note_frame,
+                                       .context = &frames};
+    struct pack_builder *builder = pack_builder_create();
+    assert_non_null(builder);
+    assert_int_equal(pack_builder_encode(builder, &source), PACK_READY);
+    pack_builder_destroy(builder);
+    topic_block_release(topic, block);
+    return frames;
+}
+
+static void a_frame_reports_the_entries_that_begin_in_it(void **state)
+{
+    struct temp_log *temp = *state;
+    NEEDS_FAULTS(temp);
+    struct walrus_topic *topic = open_compressed(temp);
+    const uint32_t entry_bytes = FRAME_PLAIN_MAX / 4; /* with their headers, only three fit into a frame */
+    uint64_t last = 0;
+    append_texts(topic, entry_bytes, 1);
+    for (; last - block_of(topic, last).first_sequence < 6; last++) {
+        assert_true(last < 100);
+        append_texts(topic, entry_bytes, 1);
+    }
+    struct frames frames = encode_last_block(topic);
+    assert_int_equal(frames.count, 3);
+    assert_int_equal(frames.items[0].entry_count, 3);
+    assert_int_equal(frames.items[1].entry_count, 3);
+    assert_int_equal(frames.items[2].entry_count, 1);
+    for (size_t i = 0; i < frames.count; i++)
+        assert_int_equal(frames.items[i].stream_bytes, frames.items[i].entry_count * (entry_bytes + 1));
+
+    /* A large entry counts once, and its bytes are spread over its frames. */
+    struct walrus_topic *large = line_topic(temp, "large");
+    append_texts(large, 2 * FRAME_PLAIN_MAX + 1000, 1);
+    frames = encode_last_block(large);
+    assert_int_equal(frames.count, 3);
+    assert_int_equal(frames.items[0].entry_count, 1);
+    assert_int_equal(frames.items[1].entry_count, 0);
+    assert_int_equal(frames.items[2].entry_count, 0);
+    assert_int_equal(frames.items[0].stream_bytes, FRAME_PLAIN_MAX);
+    assert_int_equal(frames.items[1].stream_bytes, FRAME_PLAIN_MAX);
+    assert_int_equal(frames.items[2].stream_bytes, 1000 + 1);
+    walrus_topic_close(large);
+    close_compressed(temp, topic);
+}
+
+/* Keeps the log in use, and gives its thread more to pack when it has run out. */
+static bool has_rested_while_in_use(struct temp_log *temp, struct walrus_topic *topic)
+{
+    if (compression_of(temp).space.waiting_bytes == 0)
+        append_texts(topic, TEXT_BYTES, 2000);
+    atomic_fetch_add(&temp->log->checkpoints, 1); /* as a consumer does */
+    return rests > 0;
+}
+
 static void only_the_thread_rests(void **state)
 {
     struct temp_log *temp = *state;
@@ -82,12 +185,59 @@ static void only_the_thread_rests(void **state)
     assert_int_equal(rests, 0);
 
     walrus_compression_set_delay(temp->log, 1);
-    while (rests == 0) {
-        if (compression_of(temp).space.waiting_bytes == 0)
-            append_texts(topic, TEXT_BYTES, 2000);
-        atomic_fetch_add(&temp->log->checkpoints, 1); /* as a consumer does */
-        usleep(1000);
-    }
+    EVENTUALLY(has_rested_while_in_use(temp, topic));
+    close_compressed(temp, topic);
+}
+
+static _Atomic(struct walrus_log *) log_in_use;
+
+/* The packer writes a pack after each block, so the first frame of the next block finds the log in use. */
+static void count_checkpoint(struct memory_disk *disk, enum memory_disk_kind kind, void *context)
+{
+    struct walrus_log *log = log_in_use;
+    (void)disk;
+    (void)kind;
+    (void)context;
+    if (log)
+        atomic_fetch_add(&log->checkpoints, 1);
+}
+
+/* Appends several blocks, which all become due between two rounds. */
+static void give_backlog(struct temp_log *temp, struct walrus_topic *topic)
+{
+    pthread_mutex_lock(&temp->log->packer.round_lock);
+    walrus_compression_set_delay(temp->log, 0);
+    append_texts(topic, TEXT_BYTES, 2000);
+    pthread_mutex_unlock(&temp->log->packer.round_lock);
+}
+
+static void a_burst_counts_for_as_long_as_one_round_follows_another(void **state)
+{
+    struct temp_log *temp = *state;
+    NEEDS_FAULTS(temp);
+    memory_disk_knobs(temp->disk)->on_operation = count_checkpoint;
+    temp->options.block_bytes_max = BLOCK_BYTES;
+    struct walrus_topic *topic = open_compressed(temp);
+    struct packer *packer = &temp->log->packer;
+    rests = 0;
+    log_in_use = temp->log;
+    log_to_interrupt = temp->log;
+    give_backlog(temp, topic);
+    EVENTUALLY(rests > 0);
+
+    /* The round that met the burst has ended once its lock is free. It leaves several blocks to the next one. */
+    pthread_mutex_lock(&packer->round_lock);
+    uint64_t left_bytes = compression_of(temp).space.waiting_bytes;
+    atomic_fetch_sub(&packer->stops, 1);
+    pthread_mutex_unlock(&packer->round_lock);
+    assert_true(left_bytes > (uint64_t)2 * BLOCK_BYTES);
+    EVENTUALLY(compression_of(temp).space.waiting_bytes == 0);
+    assert_int_equal(rests, 1);
+
+    /* The packer has caught up, so the burst no longer counts. */
+    give_backlog(temp, topic);
+    EVENTUALLY(rests > 1);
+    log_in_use = NULL;
     close_compressed(temp, topic);
 }
 
@@ -96,7 +246,12 @@ int run_pace_tests(void)
     const struct CMUnitTest tests[] = {
         LOG_TEST(the_encoder_rests_only_while_the_log_is_in_use),
         LOG_TEST(the_encoder_rests_only_while_it_is_ahead_of_the_writers),
+        LOG_TEST(a_frame_reports_the_entries_that_begin_in_it),
         LOG_TEST(only_the_thread_rests),
+        LOG_TEST(a_burst_counts_for_as_long_as_one_round_follows_another),
     };
-    return cmocka_run_group_tests_name("pace", tests, NULL, NULL);
+    keeps_priority = true;
+    int failures = cmocka_run_group_tests_name("pace", tests, NULL, NULL);
+    keeps_priority = false;
+    return failures;
 }
