@@ -104,10 +104,10 @@ static int find_time(struct fs *fs, struct service_topic *topic, uint64_t time_n
     return check_retained(fs, topic, &position, time_ns);
 }
 
-/* The sequence that the place stands for, counted from `now` where it is relative. 0 or an errno. */
-static int resolve(struct fs *fs, struct service_topic *topic, const struct offset *offset, uint64_t now,
-                   uint64_t *sequence)
+/* Finds the move's target. A relative place counts from `move->from`. 0 or an errno. */
+static int resolve(struct fs *fs, const struct offset *offset, struct cursor_move *move)
 {
+    struct service_topic *topic = move->topic;
     struct walrus_topic_info info;
     struct walrus_error error;
     if (service_topic_info(topic, &info, &error) != WALRUS_OK) {
@@ -115,12 +115,15 @@ static int resolve(struct fs *fs, struct service_topic *topic, const struct offs
     }
     const struct offset_origin origin = {.first_sequence = info.first_sequence,
                                          .next_sequence = info.next_sequence,
-                                         .plus = now,
-                                         .minus = now,
+                                         .plus = move->from,
+                                         .minus = move->from,
                                          .now_ns = realtime_ns()};
-    enum offset_result result = offset_resolve(offset, &origin, sequence);
+    enum offset_result result = offset_resolve(offset, &origin, &move->to);
+    if (offset->kind == OFFSET_END) { /* scripts empty a queue this way, so it passes the jobs before the cursor too */
+        move->from = info.first_sequence;
+    }
     if (result == OFFSET_SEEK_TIME) {
-        return find_time(fs, topic, *sequence, sequence);
+        return find_time(fs, topic, move->to, &move->to);
     }
     return result == OFFSET_FOUND ? 0 : ERANGE;
 }
@@ -190,7 +193,7 @@ static int move_cursor(struct request *request, struct open_file *file)
     if (get_position(file, &move.from, &error) != WALRUS_OK) {
         status = fs_errno(fs, &error);
     } else {
-        status = resolve(fs, file->topic, &offset, move.from, &move.to);
+        status = resolve(fs, &offset, &move);
     }
     if (status == 0 && move_clipped_locked(file, offset.kind, &move, &error) != WALRUS_OK) {
         status = fs_errno(fs, &error);

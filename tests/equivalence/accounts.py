@@ -108,6 +108,8 @@ def checked(side: Side, step: Step, topic: str | None) -> Iterator[None]:
     for key, after in (accounts_of(side, topic) if earlier else {}).items():
         if (before := earlier.get(key)) is None:
             continue
+        if kind == "seek" and step.arguments[1] == "end\n" and after.lag == after.delayed == after.due_later == 0:
+            continue  # a move to the word "end" drops every job
         remark = f"{topic}, group {key[1]}: {before} became {after}"
         allowed = FINISHES[kind](before, after) if kind in FINISHES else 0
         if kind == "job_cancel":

@@ -248,12 +248,20 @@ static int set(const struct topic_part *part, void *args)
     if (kind == OFFSET_STORED) /* a job may have become due since, and must not be passed */
         move.to = move.from;
     note_what_is_gone(arguments, part->topic, move.to);
+    uint64_t old_position = move.from;
+    struct walrus_topic_info info;
+    if (kind == OFFSET_END) { /* scripts empty a queue this way, so it passes the jobs before the cursor too */
+        if (service_topic_info(part->topic, &info, &error) != WALRUS_OK)
+            return close_cursor(arguments, cursor, cli_fail(arguments->cli, &error, NULL));
+        move.from = info.first_sequence;
+    }
     struct service_cursor_report before = {0};
     (void)service_cursor_find(part->topic, move.group, &before, NULL); /* it may have no cursor yet */
     if (!arguments->dry_run && move_clipped(cursor, kind, &move, &error) != WALRUS_OK)
         return close_cursor(arguments, cursor, cli_fail(arguments->cli, &error, NULL));
     if (!arguments->dry_run)
         note_jobs(arguments->cli, part, cursor, &move, &before);
+    move.from = old_position;
     print_move(arguments, part, &move);
     return close_cursor(arguments, cursor, CLI_OK);
 }
@@ -295,7 +303,7 @@ const struct command cmd_cursor_set = {
     .arguments_max = 2,
     .doc = "Moves a group's cursor durably, to consume entries again or to skip them. OFFSET: " OFFSETS_HELP ".\v"
            "A move forward drops the unfinished jobs that it passes, and says how many. Jobs before the cursor that "
-           "are held, delayed or waiting stay unfinished.\n"
+           "are held, delayed or waiting stay unfinished, unless OFFSET is the word end.\n"
            "In a partitioned topic, OFFSET applies to each partition and cannot be a sequence number.\n"
            "A date in the future means the end of the topic. +1h and tomorrow are refused.\n"
            "+N and -N count from the ends of the topic. In MOUNT/.cursor/TOPIC they count from the cursor instead.\n"

@@ -131,7 +131,7 @@ refused_move "Numerical result out of range" -1
 refused_move "Numerical result out of range" @0
 expect "unmoved" 10 "$(at)"
 
-# --- a job for later lies before the cursor, and no move or trim drops it ---
+# --- a job for later lies before the cursor, and a move by number or a trim keeps it ---
 lag() { sed -n 's/^group.default.lag //p' .stat/mail; }
 echo reminder | "$WALRUS" produce --delay 1h ./mail
 seq 5 >>mail
@@ -140,14 +140,22 @@ echo -2 >.cursor/mail
 expect "unfinished after a move back" 3 "$(lag)"
 echo +1 >.cursor/mail
 grep -q "cursor/mail: the move to 5 dropped 1 unfinished job$" .walrus/errors || fail "no count: $(cat .walrus/errors)"
-expect "what a move to the end says" "walrus cursor set: mail: the move to 6 dropped 1 unfinished job
+expect "what a move forward says" "walrus cursor set: mail: the move to 6 dropped 1 unfinished job
 walrus cursor set: mail: the jobs before 5 that are held or wait will still run; the first is 0
-mail: 5 -> 6" "$("$WALRUS" cursor set ./mail end 2>&1)"
+mail: 5 -> 6" "$("$WALRUS" cursor set ./mail 6 2>&1)"
 "$WALRUS" cursor set ./mail stored >/dev/null
 "$WALRUS" trim ./mail stored >/dev/null
 expect "unfinished after moves and a trim" "1 reminder" "$(lag) $(head -n1 mail)"
 "$WALRUS" trim ./mail end >/dev/null
 "$WALRUS" cursor set ./mail end 2>&1 | grep -q "missed 1 entry" || fail "a move hides a missed job"
+
+# --- a move to the word end drops that job too ---
+printf 'one\ntwo\n' | "$WALRUS" produce --delay 1h ./mail
+echo now >>mail
+expect "the jobs for later are passed over" now "$(<.drain/mail)"
+expect "what a move to the end says" "walrus cursor set: mail: the move to 9 dropped 2 unfinished jobs
+mail: 9 -> 9" "$("$WALRUS" cursor set ./mail end 2>&1)"
+expect "unfinished after a move to the end" 0 "$(lag)"
 
 # --- a producer hears that retention will not wait for its job ---
 "$WALRUS" topic create --retention age:1d ./brief

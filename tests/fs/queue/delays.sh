@@ -60,9 +60,7 @@ expect "describe" "delayed: 4," "$("$WALRUS" group describe slow | grep -o 'dela
 expect "describe on a terminal" 4 "$(python3 -c 'import pty, sys; pty.spawn(sys.argv[1:])' "$WALRUS" group describe slow </dev/null |
     awk '$1 == "retried" { print $7 + 0 }')"
 echo end >"$MNT/.cursor/jobs"
-expect "a delayed job before a moved cursor" 1 "$(stat_of jobs default delayed)"
-"$WALRUS" job cancel --all jobs >/dev/null
-expect "a cancelled job" "0 0" "$(stat_of jobs default delayed) $(stat_of jobs default lag_ns)"
+expect "a moved cursor" "0 0" "$(stat_of jobs default delayed) $(stat_of jobs default lag_ns)"
 
 # ---- A worker's backoff lets other jobs pass. The worker waits for its own delays, and for no others.
 retry() {
