@@ -491,7 +491,9 @@ class Clocks(Filled):
 class Space(unittest.TestCase):
     @contextlib.contextmanager
     def small_disks(self, count, size):
-        with Cluster(*FLAGS, "--raft-log-bytes", "256K", "-o", "retention=all,undo=0") as cluster:
+        """Packing would free space on disks that must fill up."""
+        with Cluster(*FLAGS, "--raft-log-bytes", "256K", "-o", "retention=all,undo=0",
+                     WALRUS_COMPRESS="off") as cluster:
             for node in cluster.prepare_peers(*range(1, count + 1)):
                 run("mount", "-t", "tmpfs", "-o", f"size={size}", "none", node.disk)
                 cluster.callback(subprocess.run, ["umount", "-l", node.disk])

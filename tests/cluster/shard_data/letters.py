@@ -93,7 +93,7 @@ class ThreeCopies(Letters):
         self.await_letters(self.fail_jobs(7, "--entry-key", "k", "--header", "h=v"))
         self.assertEqual(node.walrus("cat", "-f", r"%k %h\n", self.target).splitlines()[6],
                          f"k h=v,walrus.topic={self.source},walrus.group=meta,walrus.sequence=6,walrus.deliveries=1,"
-                         "walrus.reason=max-deliveries")
+                         "walrus.reason=max-deliveries,walrus.detail=the worker answered nack")
         self.assertEqual(sorted(os.listdir(node.mount)), before)
         self.assertIn("is reserved", node.attempt("topic", "create", f"{TRANSIT}/x").stderr)
 
