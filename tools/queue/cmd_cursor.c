@@ -305,7 +305,7 @@ const struct command cmd_cursor_set = {
            "A move forward drops the unfinished jobs that it passes, and says how many. Jobs before the cursor that "
            "are held, delayed or waiting stay unfinished, unless OFFSET is the word end.\n"
            "In a partitioned topic, OFFSET applies to each partition and cannot be a sequence number.\n"
-           "A date in the future means the end of the topic. +1h and tomorrow are refused.\n"
+           "A date in the future means the position after the last entry. +1h and tomorrow are refused.\n"
            "+N and -N count from the ends of the topic. In MOUNT/.cursor/TOPIC they count from the cursor instead.\n"
            "--json: one object: topic, group, from, to, moved, dropped.",
     .options = cursor_set_options,

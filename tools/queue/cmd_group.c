@@ -210,7 +210,11 @@ static enum walrus_code plan(const struct groups *groups, struct service *log, c
     if (rules->queue.max_deliveries > 0 && rules->queue.dead_letter[0] == '\0')
         return service_fail(error, WALRUS_E_INVALID, EINVAL,
                             "--max-deliveries needs a dead-letter topic; add --dead-letter TOPIC");
-    return letter_target_check(log, rules->queue.dead_letter, before.dead_letter, error);
+    code = letter_target_check(log, rules->queue.dead_letter, before.dead_letter, error);
+    if (code != WALRUS_E_NOT_FOUND)
+        return code;
+    cli_note(groups->cli, "%s", error->message); /* a script may grow the topic next */
+    return WALRUS_OK;
 }
 
 /* A new group has the defaults, so only the other values are sent. */

@@ -31,17 +31,20 @@ static enum walrus_code check_itself(const char *name, const struct walrus_node 
 
 /* `parent` is the start of `name`, and `node` describes it. */
 static enum walrus_code check_parent(const char *name, const char *parent, const struct walrus_node *node,
-                                     const char *previous, struct walrus_error *error)
+                                     struct walrus_error *error)
 {
-    /* A dead-letter topic can grow only after the setting names its future partition 0. */
-    bool prepares_growth = strcmp(parent, previous) == 0 && is_partition_of(name, strlen(parent), 1);
+    const bool is_topic = node->kind == WALRUS_NODE_TOPIC;
 
-    if (node->kind == WALRUS_NODE_TOPIC && !prepares_growth)
+    if (!is_topic && (node->partitions == 0 || is_partition_of(name, strlen(parent), node->partitions)))
+        return WALRUS_OK;
+    if (is_partition_of(name, strlen(parent), PARTITIONS_MAX))
+        return service_fail(error, WALRUS_E_NOT_FOUND, ENOENT,
+                            "dead letters cannot go to '%s' until 'walrus topic grow' gives '%s' that partition", name,
+                            parent);
+    if (is_topic)
         return service_fail(error, WALRUS_E_INVALID, EINVAL, REFUSAL "'%s' is a topic, not a namespace", name, parent);
-    if (node->partitions > 0 && !is_partition_of(name, strlen(parent), node->partitions))
-        return service_fail(error, WALRUS_E_INVALID, EINVAL, REFUSAL "'%s' holds only the partitions 0 to %" PRIu32,
-                            name, parent, node->partitions - 1);
-    return WALRUS_OK;
+    return service_fail(error, WALRUS_E_INVALID, EINVAL, REFUSAL "'%s' holds only the partitions 0 to %" PRIu32, name,
+                        parent, node->partitions - 1);
 }
 
 enum walrus_code letter_target_check(struct service *log, const char *name, const char *previous,
@@ -56,7 +59,7 @@ enum walrus_code letter_target_check(struct service *log, const char *name, cons
         (void)snprintf(parent, sizeof parent, "%.*s", (int)(slash - name), name);
         if (service_lookup(log, parent, &node, NULL) != WALRUS_OK)
             return WALRUS_OK;
-        enum walrus_code code = check_parent(name, parent, &node, previous, error);
+        enum walrus_code code = check_parent(name, parent, &node, error);
         if (code != WALRUS_OK)
             return code;
     }

@@ -5,9 +5,10 @@
 #include "service/core/service.h"
 
 /*
- * WALRUS_E_INVALID if `name` is no topic and cannot become one. `previous` is the group's present setting, or "".
- * A name that cannot be looked up is accepted. Replicas do not make this check, because those of released versions
- * accept every valid name, and all must get the same result.
+ * WALRUS_E_INVALID if `name` is no topic and cannot become one. WALRUS_E_NOT_FOUND if it is a partition that its topic
+ * must first gain. `previous` is the group's present setting, or "". A name that cannot be looked up is accepted.
+ * Replicas do not make this check, because those of released versions accept every valid name, and all must get the
+ * same result.
  */
 enum walrus_code letter_target_check(struct service *log, const char *name, const char *previous,
                                      struct walrus_error *error);

@@ -215,14 +215,18 @@ files_outlast_growth restarted ./walrus restart mnt
 
 # ---- a name that can take no dead letters is refused as a setting
 walrus topic create space/file
-for name in space space/file/x space/file/0 served-dead served-dead/2 served-dead/x served-dead/1/0; do
+for name in space space/file/x served-dead served-dead/1024 served-dead/x served-dead/1/0; do
     expect "letters to $name" "64 64" \
         "$(code_of walrus group create picky --dead-letter "$name") $(code_of walrus group config default --dead-letter "$name")"
     grep -q "cannot use '$name' as the dead-letter topic" said || fail "the reason for $name: $(cat said)"
 done
 walrus group create picky --dead-letter space/file || fail "a refusal left the group behind"
+for name in space/file/0 served-dead/2; do
+    expect "letters to the future partition $name" 0 "$(code_of walrus group config picky --dead-letter "$name")"
+    grep -q "dead letters cannot go to '$name' until" said || fail "the warning for $name: $(cat said)"
+done
 for name in served-dead/1 space/new/deep later; do
-    walrus group config picky --dead-letter "$name" || fail "letters to $name"
+    expect "letters to $name" 0 "$(code_of walrus group config picky --dead-letter "$name")$(cat said)"
 done
 mkdir mnt/later
 walrus group config picky --job-timeout 1m || fail "the dead-letter topic stops a change of another setting"
