@@ -30,6 +30,7 @@ struct node_entry {
     bool has_many_askers;      /* since it got a reader, more than one thread has asked */
     bool was_touched;          /* since a reader was last told its size */
     bool follows_head; /* it is opened without lookups, so it moves to the topic's head whenever it has no reader */
+    bool is_removed;   /* see node_table_note_removed() */
     bool stored;
     struct ledger_block *kept;
     struct node_entry *prev; /* in its file's list */

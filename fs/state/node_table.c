@@ -56,6 +56,9 @@ static void save_node(const struct node_entry *entry, struct handover *state)
     if (entry->is_cached) {
         handover_put_number(state, "is_cached", true);
     }
+    if (entry->is_removed) {
+        handover_put_number(state, "is_removed", true);
+    }
     handover_put_number(state, "told_size", entry->told_size);
 }
 
@@ -250,6 +253,16 @@ static bool may_share(const struct node_table *table, const struct node_entry *e
     return entry->last_caller == caller || (!place->is_private && looked_up_ns - entry->last_lookup_ns > patience_ns);
 }
 
+/* NULL if the file has no node that a lookup may get. */
+static struct node_entry *first_live_entry(const struct node_file *file)
+{
+    struct node_entry *entry = file->entries;
+    while (entry != NULL && entry->is_removed) {
+        entry = entry->next;
+    }
+    return entry;
+}
+
 static struct node_entry *get_entry_locked(struct node_table *table, const struct node_place *place, pid_t caller,
                                            uint64_t looked_up_ns)
 {
@@ -257,7 +270,7 @@ static struct node_entry *get_entry_locked(struct node_table *table, const struc
     if (file == NULL) {
         return NULL;
     }
-    struct node_entry *entry = file->entries;
+    struct node_entry *entry = first_live_entry(file);
     if (entry != NULL && (place->kind != WALRUS_NODE_TOPIC || may_share(table, entry, place, caller, looked_up_ns))) {
         return entry;
     }
@@ -311,13 +324,27 @@ struct node *node_table_look_up_directory(struct node_table *table, struct node_
     uint64_t newest_id = 0;
     pthread_mutex_lock(&table->mutex);
     for (const struct node_entry *entry = table->nodes; entry != NULL; entry = entry->hh.next) {
-        if (entry->node.node_id > newest_id && is_directory_at(&entry->node, place)) {
+        if (entry->node.node_id > newest_id && !entry->is_removed && is_directory_at(&entry->node, place)) {
             newest_id = entry->node.node_id;
             place->rights = entry->has_other_rights ? (struct node_rights){0} : entry->rights;
         }
     }
     pthread_mutex_unlock(&table->mutex);
     return node_table_look_up_again(table, newest_id);
+}
+
+void node_table_note_removed(struct node_table *table, const struct node_place *place)
+{
+    const struct file_key key = key_of(place);
+    struct node_file *file;
+    pthread_mutex_lock(&table->mutex);
+    HASH_FIND(hh, table->files, &key, sizeof key, file);
+    struct node_entry *entry = file != NULL ? first_live_entry(file) : NULL;
+    if (entry != NULL && is_directory_at(&entry->node, place)) {
+        entry->is_removed = true;
+        node_entry_keep_locked(entry);
+    }
+    pthread_mutex_unlock(&table->mutex);
 }
 
 void node_table_forget(struct node_table *table, uint64_t node_id, uint64_t lookup_count)
@@ -469,12 +496,13 @@ void node_table_find_watchable(struct node_table *table, unsigned view, uint64_t
 
 void node_table_find_namespace(struct node_table *table, uint64_t id, const char *name, struct node_ids *ids)
 {
+    const struct node_place place = {.view = VIEW_TOPICS, .name = name};
     pthread_mutex_lock(&table->mutex);
     const struct node_file *file = id != 0 ? find_file_locked(table, VIEW_TOPICS, id) : table->files;
     for (; file != NULL; file = id != 0 ? NULL : file->hh.next) {
-        const struct node *node = &file->entries->node;
-        if (node->view == VIEW_TOPICS && node->kind == WALRUS_NODE_NAMESPACE && strcmp(node->name, name) == 0) {
-            (void)node_ids_add(ids, node->node_id);
+        const struct node_entry *entry = first_live_entry(file);
+        if (entry != NULL && is_directory_at(&entry->node, &place)) {
+            (void)node_ids_add(ids, entry->node.node_id);
         }
     }
     pthread_mutex_unlock(&table->mutex);
@@ -518,6 +546,7 @@ static int restore_node_locked(struct node_table *table, const struct handover_r
     entry->write_opens = handover_number(saved, "write_opens");
     entry->told_size = handover_number(saved, "told_size");
     entry->is_cached = handover_number(saved, "is_cached") != 0;
+    entry->is_removed = handover_number(saved, "is_removed") != 0;
     return 0;
 }
 

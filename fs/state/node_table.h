@@ -111,6 +111,13 @@ struct node *node_table_look_up_again(struct node_table *table, uint64_t node_id
  */
 struct node *node_table_look_up_directory(struct node_table *table, struct node_place *place);
 
+/*
+ * Call this before answering a successful rmdir: no lookup gets the directory's node again. The kernel finds nothing
+ * in an inode that it has removed, and keeps that inode while a file below it is open. Meanwhile a directory with the
+ * same name and id can return, if a server goes back to a backup.
+ */
+void node_table_note_removed(struct node_table *table, const struct node_place *place);
+
 void node_table_forget(struct node_table *table, uint64_t node_id, uint64_t lookup_count);
 
 size_t node_table_count(struct node_table *table);

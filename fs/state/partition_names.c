@@ -86,30 +86,20 @@ static int find_wanted(const struct walrus_node *node, void *context)
     return children->has_wanted;
 }
 
-bool partition_names_rmdir(struct request *request, const char *name, bool *restorable, int *status)
+int partition_names_rmdir(struct request *request, const char *name, bool *restorable)
 {
     struct fs *fs = request->fs;
     struct children children = {.request = request};
-    struct walrus_node node;
     struct walrus_error error;
-    if (service_lookup(fs->log, name, &node, &error) != WALRUS_OK) {
-        *status = error.code == WALRUS_E_INVALID ? ENOENT : fs_errno(fs, &error);
-        return true;
-    }
-    if (node.partitions == 0) {
-        return false;
-    }
     enum walrus_code code = service_list(fs->log, name, find_wanted, &children, &error);
     if (code == WALRUS_OK && children.has_wanted) {
-        *status = refusal(request, request->name, ENOTEMPTY,
-                          "cannot remove a partitioned topic with rmdir; use rm -r or `walrus topic rm`");
-        return true;
+        return refusal(request, request->name, ENOTEMPTY,
+                       "cannot remove a partitioned topic with rmdir; use rm -r or `walrus topic rm`");
     }
     if (code == WALRUS_OK) {
         code = partitions_unlink(fs->log, name, restorable, &error);
     }
-    *status = code == WALRUS_OK ? 0 : fs_errno(fs, &error);
-    return true;
+    return code == WALRUS_OK ? 0 : fs_errno(fs, &error);
 }
 
 int partition_names_set_count(struct request *request, const char *name, const struct walrus_node *directory,

@@ -37,8 +37,8 @@ void partition_names_listed(struct request *request, const char *directory);
 /* False if `name` is no partition. Otherwise `status` is the answer to its unlink. */
 bool partition_names_unlink(struct request *request, const char *name, int *status);
 
-/* False if `name` is no partitioned topic. Otherwise `status` is the answer to its rmdir. */
-bool partition_names_rmdir(struct request *request, const char *name, bool *restorable, int *status);
+/* Answers the rmdir of a partitioned topic. */
+int partition_names_rmdir(struct request *request, const char *name, bool *restorable);
 
 /* Raises the count of a directory, which may have none so far, and creates the missing partitions. */
 int partition_names_set_count(struct request *request, const char *name, const struct walrus_node *directory,

@@ -47,6 +47,11 @@ static int remove_group(struct request *request, const struct node *parent, cons
     if (status == 0 && service_group_delete(request->fs->log, name + 1, &error) != WALRUS_OK) {
         status = fs_errno(request->fs, &error);
     }
+    if (status == 0) {
+        const struct node_place place = {
+            .view = parent->view, .id = parent->id, .name = "", .group = name + 1, .group_id = group.id};
+        node_table_note_removed(&request->fs->nodes, &place);
+    }
     return status;
 }
 

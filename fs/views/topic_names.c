@@ -188,26 +188,46 @@ static void note_final_deletion(struct fs *fs, const char *topic)
     }
 }
 
+static int remove_plain_namespace(struct request *request, const char *joined)
+{
+    struct walrus_error error;
+    if (service_namespace_remove(request->fs->log, joined, &error) == WALRUS_OK) {
+        return 0;
+    }
+    int status = fs_errno(request->fs, &error);
+    if (status == ENOTEMPTY) {
+        return refusal(request, request->name, status, "cannot remove a namespace that is not empty; use rm -r");
+    }
+    return status == EINVAL ? ENOENT : status;
+}
+
 static int remove_namespace(struct request *request, const struct node *parent, const char *name)
 {
+    struct fs *fs = request->fs;
     char joined[WALRUS_NAME_MAX + 1];
+    struct walrus_node node;
     struct walrus_error error;
     bool restorable = true;
     int status = name_join(parent, name, joined);
     attributes_note_namespace_change();
-    if (status == 0 && partition_names_rmdir(request, joined, &restorable, &status)) {
-        if (!restorable) {
-            note_final_deletion(request->fs, joined);
-        }
-        return status;
+    if (status != 0) {
+        return status == EINVAL ? ENOENT : status;
     }
-    if (status == 0 && service_namespace_remove(request->fs->log, joined, &error) != WALRUS_OK) {
-        status = fs_errno(request->fs, &error);
+    if (service_lookup(fs->log, joined, &node, &error) != WALRUS_OK) {
+        return error.code == WALRUS_E_INVALID ? ENOENT : fs_errno(fs, &error);
     }
-    if (status == ENOTEMPTY) {
-        return refusal(request, name, status, "cannot remove a namespace that is not empty; use rm -r");
+    if (node.partitions > 0) {
+        status = partition_names_rmdir(request, joined, &restorable);
+    } else {
+        status = remove_plain_namespace(request, joined);
     }
-    return status == EINVAL ? ENOENT : status;
+    if (!restorable) {
+        note_final_deletion(fs, joined);
+    }
+    if (status == 0) {
+        node_table_note_removed(&fs->nodes, &(struct node_place){.view = parent->view, .id = node.id, .name = joined});
+    }
+    return status;
 }
 
 bool view_topic_never_had_entries(struct fs *fs, const char *name)

@@ -8,6 +8,7 @@
 #include <cmocka.h>
 
 #include "fs/state/node_table.h"
+#include "service/core/handover.h"
 
 static struct node *look_up(struct node_table *table, uint64_t id, pid_t caller)
 {
@@ -109,6 +110,40 @@ static void test_namespaces_have_one(void **state)
     assert_int_not_equal(of_default->inode_number, viewed->inode_number);
     assert_int_not_equal(viewed->inode_number, node->inode_number);
     assert_ptr_equal(node_table_look_up(&table, &place, 2), of_billing);
+    node_table_fini(&table);
+}
+
+static void restart(struct node_table *table)
+{
+    struct handover *saved = handover_create();
+    assert_non_null(saved);
+    node_table_save(table, saved);
+    assert_int_equal(handover_seal(saved), 0);
+    node_table_fini(table);
+    table_init(table);
+    assert_int_equal(node_table_restore(table, saved, 1), 0);
+    handover_free(saved);
+}
+
+static void test_a_removed_directory_is_not_handed_out_again(void **state)
+{
+    (void)state;
+    struct node_table table;
+    struct node_ids found = {0};
+    table_init(&table);
+    struct node_place place = {.kind = WALRUS_NODE_NAMESPACE, .id = 5, .name = "space"};
+    uint64_t removed_id = node_table_look_up(&table, &place, 1)->node_id;
+    node_table_note_removed(&table, &place);
+    restart(&table);
+    assert_non_null(node_table_find(&table, removed_id));
+    assert_null(node_table_look_up_directory(&table, &place));
+    struct node *returned = node_table_look_up(&table, &place, 1);
+    assert_int_not_equal(returned->node_id, removed_id);
+    assert_ptr_equal(node_table_look_up(&table, &place, 2), returned);
+    node_table_find_namespace(&table, place.id, place.name, &found);
+    assert_int_equal(found.count, 1);
+    assert_int_equal(found.items[0], returned->node_id);
+    free(found.items);
     node_table_fini(&table);
 }
 
@@ -219,6 +254,7 @@ int main(void)
         cmocka_unit_test(test_a_trimmed_topic_has_a_further_node),
         cmocka_unit_test(test_one_node_for_one_after_the_other),
         cmocka_unit_test(test_namespaces_have_one),
+        cmocka_unit_test(test_a_removed_directory_is_not_handed_out_again),
         cmocka_unit_test(test_forgetting),
         cmocka_unit_test(test_many_writers),
     };

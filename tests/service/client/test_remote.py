@@ -309,6 +309,22 @@ class Replaced(Replacing):
         self.assertEqual(os.read(self.open(remote.mount / ".consume" / "@new" / "t", os.O_RDONLY), 100), b"1\n")
         self.assertEqual(self.server.walrus("consume", "-g", "new", "t"), "2\n")
 
+    def test_removed_directories_return_while_their_old_files_are_open(self):
+        remote = RemoteMount(self.cluster, self.url)
+        self.server.walrus("topic", "create", "--partitions", "1", "parts")
+        self.server.walrus("group", "create", "g")
+        for topic in "shop/t", "parts/0":
+            self.server.walrus("produce", topic, input="1\n")
+        self.server.walrus("backup", self.cluster.root / "copy")
+        for name in "shop/t", "parts/0", ".peek/@g/parts/0":
+            self.open(remote.mount / name, os.O_RDONLY)
+        (remote.mount / ".peek" / "@g").rmdir()
+        run("rm", "-r", remote.mount / "shop", remote.mount / "parts")
+        self.come_back_with(self.cluster.root / "copy")
+        for name in "shop/t", "parts/0", ".peek/@g/shop/t":
+            with self.subTest(name=name):
+                self.assertEqual((remote.mount / name).read_text(), "1\n")
+
     def test_a_mount_waits_for_its_own_log(self):
         self.check_foreign_log(node_id=None)
 
