@@ -16,6 +16,8 @@
 #define TERMINAL_KEY_WIDTH 24U
 /* A terminal shows at least so much of a payload. */
 #define PAYLOAD_WIDTH_MIN 16U
+/* A due time is rounded, because its conversion from the monotonic clock can make it a moment too early. */
+#define HALF_SECOND_NS 500000000U
 #define GAP "  "
 #define CUT_MARK "..."
 #define EMPTY_CELL "-"
@@ -84,7 +86,7 @@ static void add_detail(struct buffer *text, const struct service_job *job)
     if (job->state == WALRUS_JOB_HELD)
         add_holder(text, job);
     else if (job->due_ns != 0)
-        buffer_printf(text, "due %.19sZ", time_text(job->due_ns, time));
+        buffer_printf(text, "due %.19sZ", time_text(job->due_ns + HALF_SECOND_NS, time));
     if (job->waits_for != WALRUS_NO_JOB)
         buffer_printf(text, "%swaits for job %" PRIu64, text->length > 0 ? ", " : "", job->waits_for);
     add_failure(text, job);

@@ -109,6 +109,12 @@ seq 2 >>"$MNT/letters"
 "$WALRUS" job ls letters 2>&1 | grep -q "did you mean -g mail" || fail "no hint at the group"
 "$WALRUS" job run -g mail --delay 1d letters 1 2>&1 | grep -q "may never run" || fail "no warning of the retention"
 
+# ---- A listing shows the time that was asked for, not the second before it.
+seq 200 >>"$MNT/timed"
+tomorrow=$(date -u -d tomorrow +%FT%TZ)
+"$WALRUS" job run --all --at "$tomorrow" timed >/dev/null
+expect "the due times" "$tomorrow" "$("$WALRUS" job ls timed | grep -o '[-0-9]*T[:0-9]*Z' | sort -u)"
+
 # ---- The columns are as wide as their content, and the table fits a terminal.
 printf '%s\n' süß:short "$(printf %030d 0):$(printf %070d 0)" | produce wide
 "$WALRUS" job run --delay 1h wide 0 >/dev/null
