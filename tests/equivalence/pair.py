@@ -89,6 +89,7 @@ class Pair:
         if self.tested.node_count:
             self.accept("sync")
             without += ("sync",)
+        without += ("to_skip",)  # it follows from the cursor, which a caller may have left out
 
         def compare_views(seen, is_wanted):
             for key in sorted(seen[0] | seen[1]):

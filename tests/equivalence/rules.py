@@ -92,5 +92,6 @@ def check_counts(seen):
             lag, held, delayed = (int(seen[f"{group}.{name}"]) for name in ("lag", "in_flight", "delayed"))
             # A job that a trim has removed stays in flight, but is no lag.
             uncounted = seen[f"{topic}: entries for later"] - int(seen[f"{group}.due_later"])  # until a take meets them
+            uncounted += seen[f"{group}.to_skip"]  # jobs that were redriven to other groups are lag until then too
             demand(lag > 0 if counted else lag <= held + delayed + uncounted, "lag in .stat",
                    f"{group} has lag {lag}, {held} in flight and {delayed} delayed, and gets {counted!r} next")

@@ -62,6 +62,11 @@ def peek(side, group, topic):
     return read(f"{side.mount}/{view_path('peek', group, topic)}")
 
 
+def is_for_another_group(record, group):
+    return any(header["key"] == "walrus.redrive" and not header["value"].startswith(f"{group}/")
+               for header in record.get("headers", []))
+
+
 def of_topic(side, topic):
     stated = figures(side, topic)
     seen = {key: value for key, value in stated.items() if not OWN_FIGURES.fullmatch(key)}
@@ -73,6 +78,10 @@ def of_topic(side, topic):
     seen["entries for later"] = sum(LATER.rstrip("Z") in str(record) for record in records)
     for group in groups_in(stated):
         seen[f"next for {group}"] = brief(peek(side, group, topic))
+        cursor = int(stated[f"group.{group}.cursor"])
+        # This is an upper limit, because a cursor can go back over entries that the group has skipped already.
+        seen[f"group.{group}.to_skip"] = sum(record["sequence"] >= cursor and is_for_another_group(record, group)
+                                             for record in records)
     return seen
 
 
