@@ -164,8 +164,7 @@ print(f.read(), os.fstat(f.fileno()).st_nlink)'''), f"b'x\\n' 0|0|{KEPT}")
 case('socat_append', 'socat', 'echo x | socat -u - OPEN:topic,append', f'0|{KEPT} x')
 case('socat_listen', 'socat', '''
 socat -u UNIX-LISTEN:/tmp/semantics.$$,fork OPEN:topic,append 2> >(grep -v 'W exiting on signal 15') &
-for i in $(seq 100); do [ -S /tmp/semantics.$$ ] && break; sleep 0.05; done
-for i in 1 2 3; do echo message $i | socat -u - UNIX-CONNECT:/tmp/semantics.$$; done
+for i in 1 2 3; do echo message $i | socat -u - UNIX-CONNECT:/tmp/semantics.$$,retry=200,interval=0.05; done
 for i in $(seq 100); do [ $(wc -l <topic) = 5 ] && break; sleep 0.05; done
 kill $!; wait $!; rm -f /tmp/semantics.$$; tail -n3 topic | sort''', 'message 1 message 2 message 3|0|*')
 case('parallel', 'parallel', 'parallel -j4 echo {} ">>topic" ::: $(seq 50) 2>/dev/null; sort -n topic | tail -n50 | md5sum',
