@@ -11,7 +11,7 @@ enum cluster_level {
     LEVEL_1 = 1,
     LEVEL_2 = 2,
     LEVEL_3 = 3,
-    LEVEL_4 = 4, /* the first that no release offers */
+    LEVEL_4 = 4,
     LEVEL_NEWEST = LEVEL_4
 };
 
