@@ -79,7 +79,7 @@ case('sed_i', 'sed', 'sed -i s/one/ONE/ topic; ls', f'sed: cannot rename ./sedXX
 case('shred', 'shred', 'shred -n1 topic', f'shred: topic: failed to open for writing: {DENIED}|1|{KEPT}')
 case('touch', 'touch', 'touch topic', f'0|{KEPT}')
 case('touch_time', 'touch stat', 'old=$(stat -c %y topic); until [ "$(stat -c %y topic)" != "$old" ]; do touch topic; done', f'0|{KEPT}')
-case('touch_date', 'touch', 'touch -d 2001-02-03 topic && test topic -nt /proc/1', f'0|{KEPT}', same=False)
+case('touch_date', 'touch', 'touch -d 2001-02-03 topic && test $(date -r topic +%Y) -gt 2001', f'0|{KEPT}', same=False)
 case('chmod', 'chmod', 'chmod 640 topic; stat -c %a topic', f'640|0|{KEPT}', same=False)
 case('mkfifo', 'mkfifo', 'mkfifo pipe', f"mkfifo: cannot create fifo 'pipe': {DENIED}|1|{KEPT}", same=False)
 case('dot_name', 'touch', 'touch .hidden', f"touch: cannot touch '.hidden': Invalid argument|1|{KEPT}", same=False)
@@ -204,7 +204,7 @@ http {
 X
 sed -i 's/log_format plain .*/log_format plain "\\$request \\$status";/' $D/conf
 nginx -p $D -c $D/conf >$D/out 2>&1 &
-for i in $(seq 100); do [ -S $D/socket ] && break; sleep 0.05; done
+for i in $(seq 100); do [ -s $D/pid ] && break; sleep 0.05; done
 python3 -c "
 import socket, sys
 for i in range(3):
@@ -231,7 +231,7 @@ http {
 }
 X
 nginx -p $D -c $D/conf >$D/out 2>&1 &
-for i in $(seq 100); do [ -S $D/socket ] && break; sleep 0.05; done
+for i in $(seq 100); do [ -s $D/pid ] && break; sleep 0.05; done
 python3 -c "
 import socket, sys
 s = socket.socket(socket.AF_UNIX)
