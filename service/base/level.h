@@ -12,7 +12,7 @@ enum cluster_level {
     LEVEL_2 = 2,
     LEVEL_3 = 3,
     LEVEL_4 = 4,
-    LEVEL_NEWEST = LEVEL_4
+    LEVEL_NEWEST = LEVEL_4,
 };
 
 #endif
