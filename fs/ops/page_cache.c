@@ -132,7 +132,9 @@ bool page_cache_tell_size(struct request *request, const struct node *node, stru
     }
     enum size_answer answer = node_size_tell(nodes, node->node_id, (uint64_t)st->st_size, caller, may_wait);
     if (answer == SIZE_MAY_BE_LOST && open_file_of(request) != NULL) {
-        deliver_size_to_seek(request, node, st->st_size);
+        uint64_t size = node_size_to_deliver(nodes, node->node_id, (uint64_t)st->st_size);
+        deliver_size_to_seek(request, node, (off_t)size);
+        node_size_end_delivery(nodes, node->node_id, size);
     } else if (answer == SIZE_MAY_BE_LOST) {
         node_size_deliver(nodes, node->node_id);
     }

@@ -23,7 +23,8 @@ struct node_entry {
     bool has_other_rights;     /* it got others since, and may have either */
     bool awaits_open;          /* no open for writing has followed the last lookup */
     bool was_opened;           /* an open of any kind has */
-    uint64_t told_size;        /* the largest st_size that the kernel has got for the present base_offset */
+    uint64_t told_size;        /* the largest st_size in any answer for the present base_offset */
+    uint64_t unsure_size;      /* the largest that a reader was told, until a delivery of it ends; else 0 */
     bool is_cached;            /* one of its open files has read through the page cache */
     unsigned touch_count;      /* of the touches that are under way, by the process that raises inotify events */
     pid_t last_told;           /* the thread that last asked for the size while it had a reader */

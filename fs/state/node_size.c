@@ -17,8 +17,18 @@ static void raise_size_locked(struct node_entry *entry, uint64_t size)
 /* Whether the kernel may ignore an answer with this size, or overwrite it with a smaller one. */
 static bool may_be_lost(const struct node_table *table, const struct node_entry *entry, uint64_t size)
 {
-    return entry != NULL && entry->reader_count > 0 && node_entry_topic_was_cached(table, entry) &&
-           (entry->touch_count > 0 || ((entry->was_touched || entry->has_many_askers) && size > entry->told_size));
+    if (entry == NULL || entry->reader_count == 0 || !(entry->is_cached || node_entry_topic_was_cached(table, entry))) {
+        return false;
+    }
+    bool may_be_new = size > entry->told_size || entry->unsure_size > 0;
+    return entry->touch_count > 0 || ((entry->was_touched || entry->has_many_askers) && may_be_new);
+}
+
+static void end_delivery_locked(struct node_entry *entry, uint64_t size)
+{
+    if (entry != NULL && size >= entry->unsure_size) {
+        entry->unsure_size = 0;
+    }
 }
 
 static void note_asker_locked(struct node_entry *entry, pid_t caller)
@@ -35,6 +45,7 @@ static int touch(struct node_table *table, uint64_t node_id, int stop_fd, int ti
     pthread_mutex_lock(&table->mutex);
     struct node_entry *entry = node_entry_find_locked(table, node_id);
     bool is_counted = entry != NULL;
+    uint64_t size = is_counted ? entry->unsure_size : 0;
     if (is_counted) {
         entry->touch_count++;
     }
@@ -47,6 +58,7 @@ static int touch(struct node_table *table, uint64_t node_id, int stop_fd, int ti
     if (entry != NULL) {
         entry->touch_count--;
         entry->was_touched = timeout_ms < 0;
+        end_delivery_locked(entry, size); /* also after a failure, or every later stat would wait in vain */
     }
     pthread_mutex_unlock(&table->mutex);
     return status;
@@ -67,6 +79,9 @@ enum size_answer node_size_tell(struct node_table *table, uint64_t node_id, uint
         answer = may_wait ? SIZE_MAY_BE_LOST : SIZE_MUST_WAIT;
     }
     if (answer != SIZE_MUST_WAIT && entry != NULL) {
+        if (entry->reader_count > 0 && size > entry->told_size) {
+            entry->unsure_size = size;
+        }
         raise_size_locked(entry, size);
         entry->was_touched = false;
     }
@@ -77,6 +92,24 @@ enum size_answer node_size_tell(struct node_table *table, uint64_t node_id, uint
 void node_size_deliver(struct node_table *table, uint64_t node_id)
 {
     (void)touch(table, node_id, -1, TOUCH_WAIT_MS); /* touches take turns, so this one comes last */
+}
+
+uint64_t node_size_to_deliver(struct node_table *table, uint64_t node_id, uint64_t size)
+{
+    pthread_mutex_lock(&table->mutex);
+    const struct node_entry *entry = node_entry_find_locked(table, node_id);
+    if (entry != NULL && entry->unsure_size > size) {
+        size = entry->unsure_size;
+    }
+    pthread_mutex_unlock(&table->mutex);
+    return size;
+}
+
+void node_size_end_delivery(struct node_table *table, uint64_t node_id, uint64_t size)
+{
+    pthread_mutex_lock(&table->mutex);
+    end_delivery_locked(node_entry_find_locked(table, node_id), size);
+    pthread_mutex_unlock(&table->mutex);
 }
 
 uint64_t node_size_for_touch(struct node_table *table, uint64_t node_id, uint64_t size)

@@ -31,13 +31,20 @@ enum size_answer node_size_tell(struct node_table *table, uint64_t node_id, uint
 /* Delivers the size with a touch, which needs the inode's lock. Gives up if the touch does not get on. */
 void node_size_deliver(struct node_table *table, uint64_t node_id);
 
+/*
+ * For a delivery without a touch. It can overtake another thread's answer, so it must carry that size if it is larger.
+ * Until a delivery ends, other answers with its size may have to wait too.
+ */
+uint64_t node_size_to_deliver(struct node_table *table, uint64_t node_id, uint64_t size);
+void node_size_end_delivery(struct node_table *table, uint64_t node_id, uint64_t size);
+
 /* As notify_process_touch(), without a time limit. */
 int node_size_touch(struct node_table *table, uint64_t node_id, int stop_fd);
 
 /* The size that an answer to the touching process gives, if the file has `size` now. */
 uint64_t node_size_for_touch(struct node_table *table, uint64_t node_id, uint64_t size);
 
-/* Notes a read through the page cache. Returns the size that the kernel has got, up to which the read must be whole. */
+/* Notes a read through the page cache. Returns the largest size told, up to which the read must be whole. */
 uint64_t node_size_use_cache(struct node_table *table, uint64_t node_id);
 
 bool node_size_has_reader(struct node_table *table, uint64_t node_id);

@@ -441,6 +441,7 @@ void node_table_remove_opener(struct node_table *table, uint64_t node_id, unsign
         if (entry->reader_count == 0) {
             entry->is_cached = entry->has_many_askers = false;
             entry->last_told = 0;
+            entry->unsure_size = 0;
         }
         if (atomic_fetch_sub(&entry->node.open_count, 1) == 1) {
             move_to_front_locked(entry);
