@@ -2,6 +2,8 @@
 
 #include <errno.h>
 
+#include <linux/fuse.h>
+
 #include "fs/state/fs_state.h"
 #include "fs/state/node_size.h"
 #include "fs/process/notify_process.h"
@@ -128,6 +130,12 @@ bool page_cache_tell_size(struct request *request, const struct node *node, stru
     }
     if (notify_process_is(caller)) {
         st->st_size = (off_t)node_size_for_touch(nodes, node->node_id, (uint64_t)st->st_size);
+        return true;
+    }
+    if (request->opcode == FUSE_SETATTR) {
+        /* The caller holds the inode's lock, so a touch would wait for it. The kernel never ignores this answer. */
+        (void)node_size_tell(nodes, node->node_id, (uint64_t)st->st_size, caller, true);
+        st->st_size = (off_t)node_size_to_deliver(nodes, node->node_id, (uint64_t)st->st_size);
         return true;
     }
     enum size_answer answer = node_size_tell(nodes, node->node_id, (uint64_t)st->st_size, caller, may_wait);

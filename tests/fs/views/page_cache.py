@@ -135,17 +135,25 @@ class Mappings(Case):
         self.assertEqual(os.fstat(fd).st_size, 20000)
         self.assertEqual(copy(fd), lines(0, 100))
 
-    def test_threads_that_share_a_file_reach_the_size_that_each_was_told(self):
+    def expect_threads_to_reach_their_size(self, after_append):
         self.fill(100)
         copy(fd := self.open("t"))
 
         def reaches_its_size(_):
             with open(self.topic, "ab") as topic:
                 topic.write(b"entry\n")
+            after_append(fd)
             return os.sendfile(null.fileno(), fd, os.fstat(fd).st_size - 1, 1) == 1
 
         with open(os.devnull, "wb") as null, concurrent.futures.ThreadPoolExecutor(4) as pool:
             self.assertTrue(all(pool.map(reaches_its_size, range(1000))))
+
+    def test_threads_that_share_a_file_reach_the_size_that_each_was_told(self):
+        self.expect_threads_to_reach_their_size(lambda fd: None)
+
+    def test_threads_that_set_the_times_of_a_shared_file_reach_their_size(self):
+        """futimens() holds the inode's lock, so a touch that it waits for never ends."""
+        self.expect_threads_to_reach_their_size(os.utime)
 
 
 class FreedEntries(Case):
