@@ -152,7 +152,7 @@ class Mappings(Case):
         self.expect_threads_to_reach_their_size(lambda fd: None)
 
     def test_threads_that_set_the_times_of_a_shared_file_reach_their_size(self):
-        """futimens() holds the inode's lock, so a touch that it waits for never ends."""
+        """futimens() holds the inode's lock, so its answer must not wait for a touch."""
         self.expect_threads_to_reach_their_size(os.utime)
 
 
