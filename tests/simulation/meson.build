@@ -89,8 +89,10 @@ foreach scenario : ['shards', 'recovery']
   test('cluster simulation of ' + scenario, simulate, args: ['--scenario', scenario, '--seed', '1', '--seeds', '12'],
     suite: 'long', timeout: 600)
 endforeach
+# Meson makes malloc() and free() overwrite each block. The situations create thousands of large buffers that they do not
+# use, so a seed would take eight times as long, and could pass the limit for a run that does not end.
 test('cluster simulation of situations', simulate, args: ['--scenario', 'situations', '--seed', '1', '--seeds', '2'],
-  suite: 'long', timeout: 600)
+  env: {'MALLOC_PERTURB_': '0'}, suite: 'long', timeout: 600)
 test('cluster simulation of remote clients', simulate, args: ['--scenario', 'remote', '--seed', '1', '--seeds', '8'],
   suite: 'long', timeout: 600)
 test('cluster simulation of puppets', simulate, args: ['--scenario', 'puppets', '--seed', '1', '--seeds', '2'],
