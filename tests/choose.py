@@ -34,10 +34,10 @@ NOT_QUICK_TESTS = {"mount waiting", "mount writers", "tools locked", "tools rand
 SHARE = 1 / 4
 # Of the tests that both sanitizers would run in the same form, TSan runs this share and ASan the others.
 TSAN_SHARE = 1 / 3
-# Of the tests of these suites, ASan runs this share. The release build, which is twice as fast, runs the others
-# unless they take turns.
-ASAN_SHARES = {"cluster": 1 / 6, "asan": 1 / 4, "tools": 1 / 4, "fault": 1 / 3, "unit+on-fd": 1 / 3,
-               "unit+on-memory": 1 / 3, "slow-unit": 1 / 3}
+# Of the tests of these suites, the sanitizers run this share. The release build, which is twice as fast, runs the
+# others unless they take turns.
+SANITIZED_SHARES = {"fs": 1 / 2, "cluster": 1 / 10, "asan": 1 / 6, "tools": 1 / 6, "fault": 1 / 4, "unit+on-fd": 1 / 4,
+                    "unit+on-memory": 1 / 4, "slow-unit": 1 / 6}
 # These unit tests repeat a few steps thousands of times. They count as the suite slow-unit.
 SLOW_UNIT_TESTS = {"backup run", "catalog tail", "memory disk", "point merge", "points with packs",
                    "cluster raft interleavings"}
@@ -56,6 +56,13 @@ TURNS = {
     r"^(block log|disk errors|quota|interrupted repairs|model with jitter|torn tail on memory)$": 1 / 2,
     r"^mount (both ways|revive_remote|revive_remote_campaign|transport)$": 1 / 2,
     r"^equivalence (cluster|server|past differences)$": 1 / 3,
+    r"^(system calls|allocations|faults), some$": 1 / 2,
+    # These start servers, which costs much time for each check.
+    r"^(tools )?cluster (?!simulation|upgrade)": 1 / 2,
+    r"^(kafka|gateway) ": 1 / 2,
+    r"^remote outage ": 1 / 2,
+    # These try one thing with every command.
+    r"^tools (json pages|random arguments|terminal|completion|locked)": 1 / 2,
 }
 TWIN = re.compile(r" on (fd-no-uring|mmap)$")
 CONTROL = re.compile(r"^(.*), control, ")
@@ -108,15 +115,15 @@ def repeats(tests, seed):
 
 
 def suite_with_share(test):
-    """None for a test that TSan may run too, since the two sanitizers share those out."""
+    """None for a test of threads, which is of little use without a sanitizer."""
     suites = suites_of(test)
-    fits = [name for name in ASAN_SHARES if suites.issuperset(name.split("+"))]
-    return fits[0] if fits and suites.isdisjoint(SUITES["tsan"]) else None
+    fits = [name for name in SANITIZED_SHARES if suites.issuperset(name.split("+"))]
+    return fits[0] if fits and "threads" not in suites else None
 
 
 def unsanitized(tests, seed):
-    """The names that a sample moves from the asan build to the release build."""
-    shares = {test["name"]: ASAN_SHARES.get(suite_with_share(test)) for test in tests}
+    """The names that a sample moves from the sanitizers to the release build."""
+    shares = {test["name"]: SANITIZED_SHARES.get(suite_with_share(test)) for test in tests}
     return {name for family in shuffled_families(tests, suite_with_share, seed)
             for name in family[math.ceil(len(family) * shares[family[0]]):]}
 
@@ -149,11 +156,12 @@ def choose(tests, build, seed=None):
     own = [test for test in tests if suites_of(test) & SUITES[build]]
     names = {test["name"] for test in own}
     if seed is not None:
-        names -= left_out(own, build, seed)
-        if build == "asan":
-            names -= unsanitized(tests, seed)
-        elif build == "release":
-            names |= unsanitized(tests, seed)
+        moved = unsanitized(tests, seed)
+        if build in ("asan", "tsan"):
+            names -= moved
+        names -= left_out([test for test in own if test["name"] in names], build, seed)
+        if build == "release":
+            names |= moved
             names -= out_of_turn([test for test in tests if test["name"] in names], seed)
     return sorted((test for test in tests if test["name"] in names), key=place_in_order)
 
