@@ -58,7 +58,7 @@ TURNS = {
     r"^equivalence (cluster|server|past differences)$": 1 / 3,
     r"^(system calls|allocations|faults), some$": 1 / 2,
     # These start servers, which costs much time for each check.
-    r"^(tools )?cluster (?!simulation|upgrade)": 1 / 2,
+    r"^(tools )?cluster (?!simulation|upgrade|raft |(Kafka )?history checker)": 1 / 2,
     r"^(kafka|gateway) ": 1 / 2,
     r"^remote outage ": 1 / 2,
     # These try one thing with every command.
@@ -115,7 +115,7 @@ def repeats(tests, seed):
 
 
 def suite_with_share(test):
-    """None for a test of threads, which is of little use without a sanitizer."""
+    """The key of SANITIZED_SHARES that fits, or None. Tests of threads always keep their sanitizer."""
     suites = suites_of(test)
     fits = [name for name in SANITIZED_SHARES if suites.issuperset(name.split("+"))]
     return fits[0] if fits and "threads" not in suites else None

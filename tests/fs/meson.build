@@ -12,6 +12,7 @@ uring_environment.set('WALRUS_TEST_TRANSPORT', 'uring')
 
 # Each folder lists its scripts as NAME: [script, suite, suite through io_uring (optional)].
 # Suite 'fs' runs under ASan and TSan, 'asan' under ASan only, and 'long' in the release build, for tests that depend on timing.
+# A sample moves some of 'fs' and 'asan' to the release build; see tests/choose.py.
 mount_tests = {}
 subdir('process')
 subdir('transport')
