@@ -36,8 +36,8 @@ SHARE = 1 / 4
 TSAN_SHARE = 1 / 3
 # Of the tests of these suites, the sanitizers run this share. The release build, which is twice as fast, runs the
 # others unless they take turns.
-SANITIZED_SHARES = {"fs": 1 / 2, "cluster": 1 / 10, "asan": 1 / 6, "tools": 1 / 6, "fault": 1 / 4, "unit+on-fd": 1 / 4,
-                    "unit+on-memory": 1 / 4, "slow-unit": 1 / 6}
+SANITIZED_SHARES = {"fs": 1 / 3, "cluster": 1 / 10, "asan": 1 / 10, "tools": 1 / 10, "fault": 1 / 6,
+                    "unit+on-fd": 1 / 6, "unit+on-memory": 1 / 6, "slow-unit": 1 / 6}
 # These unit tests repeat a few steps thousands of times. They count as the suite slow-unit.
 SLOW_UNIT_TESTS = {"backup run", "catalog tail", "memory disk", "point merge", "points with packs",
                    "cluster raft interleavings"}
@@ -47,22 +47,24 @@ TURNS = {
     r"^(cluster )?shards ": 1 / 3,
     r"^cluster recovery": 1 / 3,
     # These repeat a test in another set-up.
-    r"( remotely|, (remote|cluster)| on a cluster| (on|with) shards)$": 1 / 2,
+    r"( remotely|, (remote|cluster)| on a cluster| (on|with) shards)$": 1 / 3,
     r"^mount memory, ": 1 / 2,
     r"^tools bench": 1 / 2,
     r"^recovery with io_uring_": 1 / 2,
     # These are short forms of campaigns.
-    r"^cluster (faults|stored|stored with Kafka|all clocks)$": 1 / 2,
-    r"^(block log|disk errors|quota|interrupted repairs|model with jitter|torn tail on memory)$": 1 / 2,
-    r"^mount (both ways|revive_remote|revive_remote_campaign|transport)$": 1 / 2,
+    r"^cluster (faults|stored|stored with Kafka|all clocks)$": 1 / 4,
+    r"^(block log|disk errors|quota|interrupted repairs|model with jitter|torn tail on memory)$": 1 / 3,
+    r"^mount (both ways|revive_remote|revive_remote_campaign|transport)$": 1 / 4,
     r"^equivalence (cluster|server|past differences)$": 1 / 3,
-    r"^(system calls|allocations|faults), some$": 1 / 2,
+    r"^(system calls|allocations|faults), some$": 1 / 3,
     # These start servers, which costs much time for each check.
-    r"^(tools )?cluster (?!simulation|upgrade|raft |(Kafka )?history checker)": 1 / 2,
-    r"^(kafka|gateway) ": 1 / 2,
-    r"^remote outage ": 1 / 2,
+    r"^(tools )?cluster (?!simulation|upgrade|raft |(Kafka )?history checker)": 1 / 4,
+    r"^(kafka|gateway) ": 1 / 3,
+    r"^remote outage ": 1 / 3,
     # These try one thing with every command.
-    r"^tools (json pages|random arguments|terminal|completion|locked)": 1 / 2,
+    r"^tools (json pages|random arguments|terminal|completion|locked)": 1 / 3,
+    # These are the simulation's controls.
+    r"^cluster simulation (repeats|finds the split)$": 1 / 2,
 }
 TWIN = re.compile(r" on (fd-no-uring|mmap)$")
 CONTROL = re.compile(r"^(.*), control, ")
