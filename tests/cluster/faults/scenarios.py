@@ -250,14 +250,13 @@ class Members(unittest.TestCase):
             self.assertNotIn("uncommitted", topic.read_text())
 
     def test_an_entry_larger_than_the_raft_log(self):
-        with Cluster(*FLAGS, "--raft-log-bytes", "2M") as cluster:
+        # Node 2 repeats its chunks after two election timeouts without progress. Under a sanitizer, a short timeout
+        # causes repeats that overload the nodes and push node 2 out of the leader's Raft log. Without repeats, node 2
+        # is at most 1 MiB behind.
+        with Cluster("--election-timeout", "10s", "--write-timeout", "60s", "--raft-log-bytes", "2M") as cluster:
             nodes = cluster.add(1, 2, 3)
             payload = os.urandom(6 << 20).hex()
-            try:
-                nodes[1].walrus("produce", "t", input=payload + "\n")
-            except RuntimeError as error:
-                # A slow sender repeats chunks, which can push it out of the Raft log. The entry is stored anyway.
-                self.assertIn("this node had fallen behind and lost the result", str(error))
+            nodes[1].walrus("produce", "t", input=payload + "\n")
             for node in nodes:
                 self.assertTrue((node.mount / "t").read_text() == payload + "\n")
 
