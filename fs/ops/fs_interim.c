@@ -84,14 +84,19 @@ static struct queued_call queued_call_of(const struct waiter *waiter)
                                 .lookup_hash = header->opcode == FUSE_LOOKUP ? header->len : 0};
 }
 
-/* Nobody hears that the close of an exiting process has failed, so its line stays for the last close. */
 static bool failure_changes_file(const struct waiter *waiter)
 {
-    const struct fuse_in_header *header = &waiter->request->header;
-    if (waiter->is_inherited || header->opcode == FUSE_WRITE) {
-        return true;
+    uint32_t opcode = waiter->request->header.opcode;
+    return waiter->is_inherited || opcode == FUSE_WRITE || opcode == FUSE_FLUSH;
+}
+
+/* Nobody hears that the close of an exiting process has failed. The verdict 0 makes the revival keep its line. */
+static void note_unheard_close(struct pending *request)
+{
+    if (request->header.opcode == FUSE_FLUSH && request->verdict == PENDING_REPEAT &&
+        requester_is_exiting((pid_t)request->header.pid)) {
+        request->verdict = 0;
     }
-    return header->opcode == FUSE_FLUSH && !requester_is_exiting((pid_t)header->pid);
 }
 
 static void fail_those_who_give_up(struct interim *interim, uint64_t now_ms)
@@ -104,9 +109,9 @@ static void fail_those_who_give_up(struct interim *interim, uint64_t now_ms)
         }
         const struct queued_call call = queued_call_of(waiter);
         queued_calls_note_failure(&call, waiter->since_ms);
-        bool stays = failure_changes_file(waiter); /* before the answer lets the caller go on */
+        note_unheard_close(waiter->request); /* before the answer lets the caller go on */
         pending_abandon(interim->device_fd, waiter->request, status);
-        if (!stays) {
+        if (!failure_changes_file(waiter)) {
             pending_forget(waiter->request);
             interim->received_count--;
         }

@@ -268,7 +268,9 @@ static int judge_write(struct pending *request, struct open_file *file, const st
     }
     bool may_have_begun = is_included || marks->is_busy || request->is_abandoned;
     if (file->kind == &file_kind_append && (may_have_begun || request->starts >= STARTS_MAX)) {
-        file_append_lose_write(file, data, in->size, in->offset, is_included);
+        if (is_included || !file_append_refuse_next_writer(file, in->lock_owner, data, in->size, marks->is_busy)) {
+            file_append_lose_write(file, data, in->size, in->offset, is_included);
+        }
         return EIO;
     }
     if (file->kind == &file_kind_batch && (may_have_begun || request->starts >= STARTS_MAX)) {
@@ -357,7 +359,7 @@ static void settle_failed_close(struct fs *fs, const struct pending *request)
     const struct fuse_flush_in *in = (const struct fuse_flush_in *)(&request->header + 1);
     struct open_file *file = file_table_find(&fs->files, in->fh);
     if (file != NULL && file->kind == &file_kind_append) {
-        file_append_fail_close(file, in->lock_owner);
+        file_append_fail_close(file, in->lock_owner, request->verdict == 0);
     }
 }
 
@@ -373,7 +375,7 @@ static void give_verdict(struct fs *fs, struct pending *request)
     if (request->verdict == PENDING_REPEAT) {
         request->verdict = verdict;
     }
-    if (request->header.opcode == FUSE_FLUSH && request->verdict == EIO) {
+    if (request->header.opcode == FUSE_FLUSH && request->verdict != PENDING_REPEAT) {
         settle_failed_close(fs, request);
     }
 }

@@ -31,11 +31,11 @@
 /* The file's mutex guards it. */
 struct appending {
     struct framing framing;
-    uint64_t last_writer;       /* the lock owner of the last write */
+    uint64_t last_writer;       /* the lock owner of the last write; 0 if that writer has died within a line */
     pid_t last_thread;          /* of the last write; the kernel soon gives a dead process's lock owner to another */
     pid_t line_process;         /* with fs->closes_late: the process of `last_thread`; 0 if it is not known */
     bool continued_a_line;      /* the last write ended a line that earlier ones had begun */
-    bool was_left;              /* the last writer has closed the file within a line, which is still open */
+    bool was_left;              /* the last writer has closed the file within a line, and none has written since */
     bool positioned;            /* constant: it was opened without O_APPEND, so the kernel sends a position */
     _Atomic uint64_t write_end; /* that position, unless somebody has moved it */
     uint64_t opened_ms;         /* constant: when the open arrived; 0 if the log is local, and after a restart */
@@ -303,17 +303,58 @@ static bool is_within_line(const struct framing *framing)
            (framing->refusal.status != 0 && !framing->refusal.ends_line);
 }
 
-void file_append_fail_close(struct open_file *file, uint64_t lock_owner)
+/* After a close by the last writer. If it has ended a left line, end_left_line() must still pass on the refusal. */
+static void note_close(struct appending *appending)
+{
+    appending->was_left = is_within_line(&appending->framing) || (appending->was_left && appending->next_writer != 0);
+}
+
+/* The kernel gives a dead writer's lock owner to a new process, whose close must not fail and drop the line. */
+static void forget_writer(struct appending *appending)
+{
+    appending->last_writer = 0;
+}
+
+/* The framing of a writer that comes after a left line. It has a refusal only if that writer's last write failed. */
+static struct framing *next_framing_of(struct open_file *file, uint64_t lock_owner)
 {
     struct appending *appending = file->state;
+    if (appending->next_writer == 0 || appending->next_writer != lock_owner) {
+        framing_init(&appending->next_framing, file->framing);
+    }
+    return &appending->next_framing;
+}
+
+bool file_append_refuse_next_writer(struct open_file *file, uint64_t lock_owner, const void *data, size_t size,
+                                    bool was_busy)
+{
+    struct appending *appending = file->state;
+    if (!appending->was_left || appending->last_writer == lock_owner) {
+        return false;
+    }
+    if (was_busy) {
+        file_append_lose_line(file);
+    }
+    framing_refuse(next_framing_of(file, lock_owner), data, size, EIO);
+    appending->next_writer = lock_owner;
+    return true;
+}
+
+void file_append_fail_close(struct open_file *file, uint64_t lock_owner, bool is_gone)
+{
+    struct appending *appending = file->state;
+    if (appending->next_writer == lock_owner) {
+        appending->next_writer = 0;
+    }
     if (appending->last_writer != lock_owner) {
         return;
     }
-    if (framing_holds_entry(&appending->framing) && !withholds_line(file)) {
+    if (is_gone) {
+        forget_writer(appending);
+    } else if (framing_holds_entry(&appending->framing) && !withholds_line(file)) {
         file_append_lose_line(file);
     }
-    /* As after any close, another writer's first line must not count as the rest of this one. */
-    appending->was_left = is_within_line(&appending->framing);
+    note_close(appending); /* another writer's first line must not count as the rest of this one */
 }
 
 /* True if nothing of earlier writes matters to the next one. */
@@ -377,8 +418,11 @@ static int end_line(const struct request *request, struct open_file *file, bool 
     (void)end_refused(file); /* the write has told of the failure */
     if (code == WALRUS_OK) {
         code = append_held(file, may_wait ? 0 : WALRUS_NONBLOCK, &error);
-    } else if (withholds_line(file) || writer_is_gone || requester_is_exiting(request->requester.thread_id)) {
+    } else if (writer_is_gone || requester_is_exiting(request->requester.thread_id)) {
         code = WALRUS_OK; /* the line stays, until the last close or another writer can learn the setting */
+        forget_writer(appending);
+    } else if (withholds_line(file)) {
+        code = WALRUS_OK;
     }
     if (code == WALRUS_E_WOULD_BLOCK && !may_wait) {
         return EINPROGRESS;
@@ -388,7 +432,7 @@ static int end_line(const struct request *request, struct open_file *file, bool 
         framing_drop_held(&appending->framing);
         status = fs_errno(request->fs, &error);
     }
-    appending->was_left = is_within_line(&appending->framing);
+    note_close(appending);
     return status;
 }
 
@@ -419,11 +463,8 @@ static void end_line_of_exited_writer(const struct request *request, struct open
 static int end_left_line(const struct request *request, struct open_file *file)
 {
     struct appending *appending = file->state;
-    struct framing *next = &appending->next_framing;
+    struct framing *next = next_framing_of(file, request->file_info.lock_owner);
     struct walrus_error error;
-    if (appending->next_writer == 0 || appending->next_writer != request->file_info.lock_owner) {
-        framing_init(next, file->framing);
-    }
     if (framing_holds_entry(&appending->framing)) {
         if (open_file_confirm_settings(file, request->fs->options->is_remote, &error) != WALRUS_OK) {
             int status = fs_errno(request->fs, &error);
@@ -523,12 +564,13 @@ static bool handle_flush(struct request *request, bool may_wait)
     if (!open_file_lock(file, may_wait)) {
         return false;
     }
-    if (appending->next_writer == request->file_info.lock_owner) {
+    bool ends_refusal = appending->next_writer == request->file_info.lock_owner;
+    if (ends_refusal) {
         appending->next_writer = 0; /* the close ends its refused line */
     }
     bool has_work = appending->last_writer == request->file_info.lock_owner &&
                     (!is_plain(appending, appending->last_writer) || appending->framing.is_lost);
-    file->kept.is_unchanged = !has_work;
+    file->kept.is_unchanged = !has_work && !ends_refusal;
     int status = has_work ? end_line(request, file, false, may_wait) : 0;
     open_file_unlock(file);
     if (status == EINPROGRESS) {
@@ -604,6 +646,11 @@ static void save_append(struct open_file *file, struct handover *state)
     handover_put_number(state, "positioned", appending->positioned);
     handover_put_number(state, "write_end", atomic_load(&appending->write_end));
     framing_save(&appending->framing, state);
+    if (appending->next_writer != 0) {
+        handover_begin(state, "next_writer");
+        handover_put_number(state, "lock_owner", appending->next_writer);
+        framing_save(&appending->next_framing, state);
+    }
 }
 
 static int restore_append(struct fs *fs, struct open_file *file, const struct node *node,
@@ -622,7 +669,11 @@ static int restore_append(struct fs *fs, struct open_file *file, const struct no
     appending->continued_a_line = handover_number(record, "continued_a_line") != 0;
     appending->positioned = handover_number(record, "positioned") != 0;
     atomic_store(&appending->write_end, handover_number(record, "write_end"));
-    return framing_restore(&appending->framing, record);
+    const struct handover_record *next = handover_following(record, "next_writer");
+    appending->next_writer = handover_number(next, "lock_owner");
+    framing_init(&appending->next_framing, file->framing);
+    int status = framing_restore(&appending->next_framing, next);
+    return status != 0 ? status : framing_restore(&appending->framing, record);
 }
 
 const struct file_kind file_kind_append = {

@@ -28,7 +28,17 @@ void file_append_lose_unknown_write(struct open_file *file);
 /* After a crash: drops the unfinished line, which a close or an fsync may have appended. */
 void file_append_lose_line(struct open_file *file);
 
-/* After a crash: this close fails. Its line is dropped, or the last close would append it after later lines. */
-void file_append_fail_close(struct open_file *file, uint64_t lock_owner);
+/*
+ * After a crash: this write fails. Returns false, and does nothing, unless another writer has left the file within a
+ * line. That line stays, unless the dead daemon `was_busy` with the file and so may have appended it.
+ */
+bool file_append_refuse_next_writer(struct open_file *file, uint64_t lock_owner, const void *data, size_t size,
+                                    bool was_busy);
+
+/*
+ * After a crash: this close fails. Its line is dropped, or the last close would append it after later lines. A writer
+ * that `is_gone` has not heard of the failure, so its line stays.
+ */
+void file_append_fail_close(struct open_file *file, uint64_t lock_owner, bool is_gone);
 
 #endif

@@ -248,12 +248,13 @@ assert all(isinstance(call.exception(), TimeoutError) for call in calls)"""
             file.write(b"failed")
             exiting = self.spawn(sys.executable, "-c", script, stdin=subprocess.PIPE, stdout=shared,
                                  stderr=subprocess.PIPE)
-            shared.close()  # a later child may get the lock owner of this one, and its close would count as the same
             exiting.stderr.readline()
             self.crash_without_server()
             exiting.stdin.close()
             self.fails(errno.ETIMEDOUT, os.close, os.dup(file.fileno()))
             exiting.wait(90)
+            for _ in range(100):  # one of them gets the lock owner of that process, and each closes the files
+                self.spawn("sleep", "600")
             self.server.start()
             self.await_message("has revived")
             with open(self.mnt / "t", "ab") as other:
@@ -261,6 +262,62 @@ assert all(isinstance(call.exception(), TimeoutError) for call in calls)"""
         # Nobody hears of the failed close of a process that exits, so its line stays.
         wait_until(lambda: (self.mnt / "u").read_text() == "kept\n", "the last close appends the line")
         self.assertEqual((self.mnt / "t").read_text(), "later\n")
+
+    def leave_line(self, begin_outage):
+        """Returns a file in which a process has left a line. That process exits after begin_outage()."""
+        self.start("remote_timeout=3s,close_waits")
+        shared = self.open("t", APPEND)
+        script = "import os; os.write(2, b'left'); print(flush=True); input()"
+        leaver = self.spawn(sys.executable, "-c", script, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=shared)
+        leaver.stdout.readline()
+        begin_outage()
+        leaver.communicate(b"\n", 90)
+        return shared
+
+    def end_outage(self):
+        self.server.start()
+        wait_until(lambda: self.spawn("mkdir", "-p", "mnt/d", stderr=subprocess.DEVNULL).wait() == 0, "the mount works")
+
+    def refuse_after_a_left_line(self):
+        shared = self.leave_line(self.server.stop)
+        self.fails(errno.ETIMEDOUT, os.write, shared, b"refused ")
+        self.end_outage()
+        return shared
+
+    def test_a_line_that_is_left_while_the_new_daemon_waits_is_not_continued(self):
+        shared = self.leave_line(self.crash_without_server)
+        self.end_outage()
+        os.write(shared, b"next\n")
+        self.assertEqual((self.mnt / "t").read_text(), "left\nnext\n")
+
+    def test_a_write_that_fails_while_the_new_daemon_waits_drops_only_its_own_line(self):
+        shared = self.leave_line(self.crash_without_server)
+        self.fails(errno.ETIMEDOUT, os.write, shared, b"refused ")
+        self.end_outage()
+        os.write(shared, b"line\nnext\n")
+        self.assertEqual((self.mnt / "t").read_text(), "left\nnext\n")
+
+    def test_a_close_that_fails_while_the_new_daemon_waits_ends_a_refused_line(self):
+        shared = self.refuse_after_a_left_line()
+        self.crash_without_server()
+        self.fails(errno.ETIMEDOUT, os.close, os.dup(shared))
+        self.end_outage()
+        os.write(shared, b"next\n")
+        self.assertEqual((self.mnt / "t").read_text(), "left\nnext\n")
+
+    def test_a_refused_line_stays_refused_in_a_new_daemon(self):
+        shared = self.refuse_after_a_left_line()
+        self.restart()
+        self.crash()
+        os.write(shared, b"line\nnext\n")
+        self.assertEqual((self.mnt / "t").read_text(), "left\nnext\n")
+
+    def test_a_close_ends_a_refused_line_for_a_new_daemon_too(self):
+        shared = self.refuse_after_a_left_line()
+        os.close(os.dup(shared))
+        self.crash()
+        os.write(shared, b"next\n")
+        self.assertEqual((self.mnt / "t").read_text(), "left\nnext\n")
 
     def test_each_way_to_end_the_mount_works_while_no_node_answers(self):
         for command in [None, [WALRUS, "umount", "--force", self.mnt], ["fusermount3", "-u", self.mnt]]:

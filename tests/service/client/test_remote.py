@@ -377,6 +377,28 @@ class ThreeNodes(Case):
         self.begin("--election-timeout", "300ms", "--write-timeout", "2s")
         self.nodes = self.cluster.found()
 
+    @contextlib.contextmanager
+    def outage(self):
+        """Only the first node runs. At the end, it can write again."""
+        first, *others = self.nodes
+        for node in others:
+            node.process.send_signal(signal.SIGSTOP)
+            os.waitid(os.P_PID, node.process.pid, os.WSTOPPED)
+        try:
+            yield
+        finally:
+            for node in others:
+                node.process.send_signal(signal.SIGCONT)
+        insist(first, "topic", "create", "later", done="exists")
+
+    def begin_line(self, descriptor, then="pass"):
+        """Returns a process that has written "left" and run the statement `then`. It exits after a line of input."""
+        script = f"import os; os.write(2, b'left'); {then}; print(flush=True); input()"
+        writer = self.start(sys.executable, "-c", script, stdin=subprocess.PIPE, stdout=subprocess.PIPE,
+                            stderr=descriptor)
+        writer.stdout.readline()
+        return writer
+
     def check_given_up_nodes(self, remote, used, unused):
         """The mount writes to `used` after the recovery, and first opens `unused` while only the given-up nodes run."""
         survivor, *lost = self.nodes
@@ -483,24 +505,44 @@ class Failover(ThreeNodes):
         (first.mount / "own").write_text("0\n")
         # A line that its writer has left outlasts the outage, also if the next writer of its file fails.
         shared = self.open(first.mount / "shared", APPEND | os.O_CREAT)
-        script = "import os; os.write(2, b'left'); print(flush=True); input()"
-        leaver = self.start(sys.executable, "-c", script, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=shared)
-        leaver.stdout.readline()
-        for node in self.nodes[1:]:
-            node.process.send_signal(signal.SIGSTOP)
-            os.waitid(os.P_PID, node.process.pid, os.WSTOPPED)
-        leaver.kill()
-        self.assert_fails(errno.ETIMEDOUT, os.write, writer, b"ne\n")
-        leaver.wait(PATIENCE_SECONDS)
-        self.assert_fails(errno.ETIMEDOUT, os.write, shared, b"refused ")
-        for node in self.nodes[1:]:
-            node.process.send_signal(signal.SIGCONT)
-        insist(first, "topic", "create", "later", done="exists")
+        leaver = self.begin_line(shared)
+        with self.outage():
+            leaver.kill()
+            self.assert_fails(errno.ETIMEDOUT, os.write, writer, b"ne\n")
+            leaver.wait(PATIENCE_SECONDS)
+            self.assert_fails(errno.ETIMEDOUT, os.write, shared, b"refused ")
         os.write(shared, b"line\nnext\n")
         self.assertEqual((first.mount / "shared").read_text(), "left\nnext\n")
         before = (first.mount / "own").read_text()
         os.write(writer, b"ne\n")
         self.assertEqual((first.mount / "own").read_text(), before + "one\n")
+
+    def test_a_refused_line_stays_refused_when_the_line_before_it_ends(self):
+        first = self.nodes[0]
+        first.walrus("topic", "create", "t")
+        first.walrus("topic", "config", "t", "unfinished=drop")
+        shared = self.open(first.mount / "t", APPEND)
+        leaver = self.begin_line(shared, then="os.close(os.dup(2))")
+        first.walrus("topic", "config", "t", "unfinished=append")
+        with self.outage():
+            self.assert_fails(errno.ETIMEDOUT, os.write, shared, b"refused ")
+        leaver.communicate(b"\n", PATIENCE_SECONDS)
+        self.assertEqual((first.mount / "t").read_text(), "left\n")
+        os.write(shared, b"line\nnext\n")
+        self.assertEqual((first.mount / "t").read_text(), "left\nnext\n")
+
+    def test_a_new_process_does_not_end_the_line_of_a_dead_one(self):
+        """The kernel gives the dead writer's lock owner to a new process. Each child closes its copy of the file."""
+        path = self.nodes[0].mount / "t"
+        shared = self.open(path, APPEND | os.O_CREAT)
+        leaver = self.begin_line(shared)
+        with self.outage():
+            leaver.kill()
+            leaver.wait(PATIENCE_SECONDS)
+            for _ in range(100):
+                self.start("sleep", "600")
+        os.write(shared, b"next\n")
+        self.assertEqual(path.read_text(), "left\nnext\n")
 
     def test_a_mount_does_not_return_to_nodes_that_were_given_up(self):
         self.check_given_up_nodes(RemoteMount(self.cluster, url_of(*(node.port for node in self.nodes))), "a", "b")
