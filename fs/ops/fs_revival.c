@@ -268,9 +268,12 @@ static int judge_write(struct pending *request, struct open_file *file, const st
     }
     bool may_have_begun = is_included || marks->is_busy || request->is_abandoned;
     if (file->kind == &file_kind_append && (may_have_begun || request->starts >= STARTS_MAX)) {
-        if (is_included || !file_append_refuse_next_writer(file, in->lock_owner, data, in->size, marks->is_busy)) {
-            file_append_lose_write(file, data, in->size, in->offset, is_included);
-        }
+        file_append_lose_write(file, &(struct lost_write){.lock_owner = in->lock_owner,
+                                                          .data = data,
+                                                          .size = in->size,
+                                                          .offset = in->offset,
+                                                          .is_included = is_included,
+                                                          .was_busy = marks->is_busy});
         return EIO;
     }
     if (file->kind == &file_kind_batch && (may_have_begun || request->starts >= STARTS_MAX)) {

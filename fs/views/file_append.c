@@ -31,11 +31,11 @@
 /* The file's mutex guards it. */
 struct appending {
     struct framing framing;
-    uint64_t last_writer;       /* the lock owner of the last write; 0 if that writer has died within a line */
+    uint64_t last_writer;       /* the lock owner of the last write; 0 after forget_writer() */
     pid_t last_thread;          /* of the last write; the kernel soon gives a dead process's lock owner to another */
     pid_t line_process;         /* with fs->closes_late: the process of `last_thread`; 0 if it is not known */
     bool continued_a_line;      /* the last write ended a line that earlier ones had begun */
-    bool was_left;              /* the last writer has closed the file within a line, and none has written since */
+    bool was_left;              /* the last writer has closed the file within a line, and no write has got past it */
     bool positioned;            /* constant: it was opened without O_APPEND, so the kernel sends a position */
     _Atomic uint64_t write_end; /* that position, unless somebody has moved it */
     uint64_t opened_ms;         /* constant: when the open arrived; 0 if the log is local, and after a restart */
@@ -267,16 +267,47 @@ static void reply_write(struct request *request, int status)
     }
 }
 
-void file_append_lose_write(struct open_file *file, const void *data, size_t size, uint64_t offset, bool is_included)
+/*
+ * No later close counts as the last writer's. A dead writer needs this, because the kernel gives its lock owner to a
+ * new process, whose close could fail and drop the line.
+ */
+static void forget_writer(struct appending *appending)
+{
+    appending->last_writer = 0;
+}
+
+/* The framing of a writer that comes after a left line. It has a refusal only if that writer's last write failed. */
+static struct framing *next_framing_of(struct open_file *file, uint64_t lock_owner)
+{
+    struct appending *appending = file->state;
+    if (appending->next_writer == 0 || appending->next_writer != lock_owner) {
+        framing_init(&appending->next_framing, file->framing);
+    }
+    return &appending->next_framing;
+}
+
+void file_append_lose_write(struct open_file *file, const struct lost_write *write)
 {
     struct appending *appending = file->state;
     struct framing *framing = &appending->framing;
-    if (!is_included) {
-        framing_refuse(framing, data, size, EIO); /* settles an earlier refusal */
+    bool is_other_writer = !write->is_included && appending->last_writer != write->lock_owner;
+    atomic_store(&appending->write_end, write->offset);
+    if (is_other_writer && appending->was_left) {
+        if (write->was_busy) {
+            file_append_lose_line(file);
+        }
+        framing_refuse(next_framing_of(file, write->lock_owner), write->data, write->size, EIO);
+        appending->next_writer = write->lock_owner;
+        return;
+    }
+    if (is_other_writer) {
+        forget_writer(appending); /* its close must not end this writer's refused line */
+    }
+    if (!write->is_included) {
+        framing_refuse(framing, write->data, write->size, EIO); /* settles an earlier refusal */
         appending->continued_a_line = framing->held_length > 0 || framing->skips;
     }
-    framing_fail_committed(framing, data, size, EIO, appending->continued_a_line);
-    atomic_store(&appending->write_end, offset);
+    framing_fail_committed(framing, write->data, write->size, EIO, appending->continued_a_line);
 }
 
 void file_append_lose_unknown_write(struct open_file *file)
@@ -309,37 +340,6 @@ static void note_close(struct appending *appending)
     appending->was_left = is_within_line(&appending->framing) || (appending->was_left && appending->next_writer != 0);
 }
 
-/* The kernel gives a dead writer's lock owner to a new process, whose close must not fail and drop the line. */
-static void forget_writer(struct appending *appending)
-{
-    appending->last_writer = 0;
-}
-
-/* The framing of a writer that comes after a left line. It has a refusal only if that writer's last write failed. */
-static struct framing *next_framing_of(struct open_file *file, uint64_t lock_owner)
-{
-    struct appending *appending = file->state;
-    if (appending->next_writer == 0 || appending->next_writer != lock_owner) {
-        framing_init(&appending->next_framing, file->framing);
-    }
-    return &appending->next_framing;
-}
-
-bool file_append_refuse_next_writer(struct open_file *file, uint64_t lock_owner, const void *data, size_t size,
-                                    bool was_busy)
-{
-    struct appending *appending = file->state;
-    if (!appending->was_left || appending->last_writer == lock_owner) {
-        return false;
-    }
-    if (was_busy) {
-        file_append_lose_line(file);
-    }
-    framing_refuse(next_framing_of(file, lock_owner), data, size, EIO);
-    appending->next_writer = lock_owner;
-    return true;
-}
-
 void file_append_fail_close(struct open_file *file, uint64_t lock_owner, bool is_gone)
 {
     struct appending *appending = file->state;
@@ -351,6 +351,7 @@ void file_append_fail_close(struct open_file *file, uint64_t lock_owner, bool is
     }
     if (is_gone) {
         forget_writer(appending);
+        (void)framing_end_lost(&appending->framing); /* the next writer has lost nothing */
     } else if (framing_holds_entry(&appending->framing) && !withholds_line(file)) {
         file_append_lose_line(file);
     }
@@ -476,6 +477,9 @@ static int end_left_line(const struct request *request, struct open_file *file)
     }
     (void)framing_end_refused(&appending->framing);
     if (next->refusal.status != 0) { /* as after any refusal, the writer repeats it or loses that whole line */
+        /* What is still held is the start of the last writer's refused line, which this repeat must not continue. */
+        appending->framing.dropped_bytes += appending->framing.held_length;
+        framing_drop_held(&appending->framing);
         appending->framing.refusal = next->refusal;
         appending->framing.skips = next->skips;
     }

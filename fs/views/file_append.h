@@ -16,24 +16,26 @@ bool file_append_ends_at(const struct open_file *file, uint64_t size);
 /* True if the file, of any kind, has an unfinished line. No other thread may use the file. */
 bool file_append_holds_line(const struct open_file *file);
 
+struct lost_write {
+    uint64_t lock_owner;
+    const void *data;
+    size_t size;
+    uint64_t offset;
+    bool is_included; /* the file's state is that after the write */
+    bool was_busy;    /* the dead daemon was changing the file */
+};
+
 /*
  * After a crash: this write fails, though its lines may have been appended. The lines that it continues or begins are
- * dropped. `is_included`: the file's state is that after the write.
+ * dropped. A line that another writer has left stays, unless the dead daemon may have appended it.
  */
-void file_append_lose_write(struct open_file *file, const void *data, size_t size, uint64_t offset, bool is_included);
+void file_append_lose_write(struct open_file *file, const struct lost_write *write);
 
 /* Likewise if the bytes of the write are unknown. The next write fails too, since it may continue a dropped line. */
 void file_append_lose_unknown_write(struct open_file *file);
 
 /* After a crash: drops the unfinished line, which a close or an fsync may have appended. */
 void file_append_lose_line(struct open_file *file);
-
-/*
- * After a crash: this write fails. Returns false, and does nothing, unless another writer has left the file within a
- * line. That line stays, unless the dead daemon `was_busy` with the file and so may have appended it.
- */
-bool file_append_refuse_next_writer(struct open_file *file, uint64_t lock_owner, const void *data, size_t size,
-                                    bool was_busy);
 
 /*
  * After a crash: this close fails. Its line is dropped, or the last close would append it after later lines. A writer

@@ -263,15 +263,21 @@ assert all(isinstance(call.exception(), TimeoutError) for call in calls)"""
         wait_until(lambda: (self.mnt / "u").read_text() == "kept\n", "the last close appends the line")
         self.assertEqual((self.mnt / "t").read_text(), "later\n")
 
-    def leave_line(self, begin_outage):
-        """Returns a file in which a process has left a line. That process exits after begin_outage()."""
+    def share_file(self, text="b'left'"):
+        """Returns a file and a process that has written to it. That process runs one line of input and exits."""
         self.start("remote_timeout=3s,close_waits")
         shared = self.open("t", APPEND)
-        script = "import os; os.write(2, b'left'); print(flush=True); input()"
-        leaver = self.spawn(sys.executable, "-c", script, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=shared)
-        leaver.stdout.readline()
+        script = f"import os; os.write({shared}, {text}); print(flush=True); exec(input())"
+        writer = self.spawn(sys.executable, "-c", script, stdin=subprocess.PIPE, stdout=subprocess.PIPE,
+                            stderr=subprocess.STDOUT, pass_fds=[shared])
+        writer.stdout.readline()
+        return shared, writer
+
+    def leave_line(self, begin_outage, **options):
+        """Returns a file in which a process has left a line. That process exits after begin_outage()."""
+        shared, writer = self.share_file(**options)
         begin_outage()
-        leaver.communicate(b"\n", 90)
+        writer.communicate(b"\n", 90)
         return shared
 
     def end_outage(self):
@@ -296,6 +302,36 @@ assert all(isinstance(call.exception(), TimeoutError) for call in calls)"""
         self.end_outage()
         os.write(shared, b"line\nnext\n")
         self.assertEqual((self.mnt / "t").read_text(), "left\nnext\n")
+
+    def test_an_earlier_writer_does_not_end_a_line_that_is_refused_while_the_new_daemon_waits(self):
+        shared, writer = self.share_file(r"b'whole\n'")
+        self.crash_without_server()
+        self.fails(errno.ETIMEDOUT, os.write, shared, b"refused ")
+        writer.communicate(b"\n", 90)
+        self.end_outage()
+        os.write(shared, b"line\nnext\n")
+        self.assertEqual((self.mnt / "t").read_text(), "whole\nnext\n")
+
+    def test_a_repeated_write_does_not_continue_the_refused_line_of_a_dead_writer(self):
+        shared, writer = self.share_file()
+        self.server.stop()
+        writer.stdin.write(b"import atexit; atexit.register(input); os.write(%d, b' end\\nmore')\n" % shared)
+        writer.stdin.flush()
+        while b"TimeoutError" not in (line := writer.stdout.readline()):
+            self.assertTrue(line)
+        self.end_outage()
+        self.crash_without_server()
+        writer.communicate(b"\n", 90)
+        self.fails(errno.ETIMEDOUT, os.write, shared, b"again\n")
+        self.end_outage()
+        os.write(shared, b"again\n")
+        self.assertEqual((self.mnt / "t").read_text(), "again\n")
+
+    def test_the_next_writer_is_not_told_of_a_dead_writers_lost_line(self):
+        shared = self.leave_line(self.crash_without_server, text="b'x' * 300_000")
+        self.end_outage()
+        os.write(shared, b"next\n")
+        self.assertEqual((self.mnt / "t").read_text(), "next\n")
 
     def test_a_close_that_fails_while_the_new_daemon_waits_ends_a_refused_line(self):
         shared = self.refuse_after_a_left_line()
