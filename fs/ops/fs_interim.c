@@ -90,7 +90,7 @@ static bool failure_changes_file(const struct waiter *waiter)
     return waiter->is_inherited || opcode == FUSE_WRITE || opcode == FUSE_FLUSH;
 }
 
-/* Nobody hears that the close of an exiting process has failed. As a success, it keeps its line. */
+/* Nobody hears that an exiting process's close has failed. The revival counts it as successful and keeps its line. */
 static void note_unheard_close(struct pending *request)
 {
     if (request->header.opcode == FUSE_FLUSH && request->verdict == PENDING_REPEAT &&

@@ -269,6 +269,7 @@ static int judge_write(struct pending *request, struct open_file *file, const st
     bool may_have_begun = is_included || marks->is_busy || request->is_abandoned;
     if (file->kind == &file_kind_append && (may_have_begun || request->starts >= STARTS_MAX)) {
         file_append_lose_write(file, &(struct lost_write){.lock_owner = in->lock_owner,
+                                                          .thread = (pid_t)request->header.pid,
                                                           .data = data,
                                                           .size = in->size,
                                                           .offset = in->offset,
@@ -386,11 +387,12 @@ static void give_verdict(struct fs *fs, struct pending *request)
 static void settle_broken_write(struct fs *fs, const struct pending *request)
 {
     struct open_file *file = file_table_find(&fs->files, handle_in(&request->header));
+    uint64_t lock_owner = ((const struct fuse_write_in *)(&request->header + 1))->lock_owner;
     if (file != NULL) {
-        atomic_store(&file->last_writer, ((const struct fuse_write_in *)(&request->header + 1))->lock_owner);
+        atomic_store(&file->last_writer, lock_owner);
     }
     if (file != NULL && file->kind == &file_kind_append) {
-        file_append_lose_unknown_write(file);
+        file_append_lose_unknown_write(file, lock_owner, (pid_t)request->header.pid);
     } else if (file != NULL && file->kind == &file_kind_batch) {
         file_batch_lose(file, true);
     } else if (file != NULL && file->kind == &file_kind_jobs) {

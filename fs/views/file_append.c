@@ -267,13 +267,35 @@ static void reply_write(struct request *request, int status)
     }
 }
 
-/*
- * No later close counts as the last writer's. A dead writer needs this, because the kernel gives its lock owner to a
- * new process, whose close could fail and drop the line.
- */
+/* The kernel gives a dead writer's lock owner to a new process, whose close must not fail and drop the line. */
 static void forget_writer(struct appending *appending)
 {
     appending->last_writer = 0;
+}
+
+static bool is_within_line(const struct framing *framing)
+{
+    return framing_holds_entry(framing) || framing->skips ||
+           (framing->refusal.status != 0 && !framing->refusal.ends_line);
+}
+
+/* Before a revival fails a write. If that write begins a line, its writer's close or exit must end the line. */
+static void adopt_writer(struct appending *appending, uint64_t lock_owner, pid_t thread)
+{
+    struct requester_state state;
+    if (is_within_line(&appending->framing)) {
+        return;
+    }
+    appending->last_writer = lock_owner;
+    appending->last_thread = thread;
+    if (requester_read_state(thread, &state)) { /* the thread may have ended while its process goes on */
+        appending->line_process = state.process;
+    }
+}
+
+static bool follows_left_line(const struct appending *appending, uint64_t lock_owner, pid_t thread)
+{
+    return appending->was_left && (appending->last_writer != lock_owner || appending->last_thread != thread);
 }
 
 /* The framing of a writer that comes after a left line. It has a refusal only if that writer's last write failed. */
@@ -290,9 +312,8 @@ void file_append_lose_write(struct open_file *file, const struct lost_write *wri
 {
     struct appending *appending = file->state;
     struct framing *framing = &appending->framing;
-    bool is_other_writer = !write->is_included && appending->last_writer != write->lock_owner;
     atomic_store(&appending->write_end, write->offset);
-    if (is_other_writer && appending->was_left) {
+    if (!write->is_included && follows_left_line(appending, write->lock_owner, write->thread)) {
         if (write->was_busy) {
             file_append_lose_line(file);
         }
@@ -300,20 +321,19 @@ void file_append_lose_write(struct open_file *file, const struct lost_write *wri
         appending->next_writer = write->lock_owner;
         return;
     }
-    if (is_other_writer) {
-        forget_writer(appending); /* its close must not end this writer's refused line */
-    }
     if (!write->is_included) {
+        adopt_writer(appending, write->lock_owner, write->thread);
         framing_refuse(framing, write->data, write->size, EIO); /* settles an earlier refusal */
         appending->continued_a_line = framing->held_length > 0 || framing->skips;
     }
     framing_fail_committed(framing, write->data, write->size, EIO, appending->continued_a_line);
 }
 
-void file_append_lose_unknown_write(struct open_file *file)
+void file_append_lose_unknown_write(struct open_file *file, uint64_t lock_owner, pid_t thread)
 {
     struct framing *framing = &((struct appending *)file->state)->framing;
     if (framing->mode != WALRUS_FRAMING_WRITE) {
+        adopt_writer(file->state, lock_owner, thread);
         framing_drop_held(framing);
         framing->refusal = (struct framing_refusal){0};
         framing->skips = framing->is_lost = true;
@@ -326,12 +346,6 @@ void file_append_lose_line(struct open_file *file)
     /* With unfinished=drop the writer may go on with the line, and its rest must not become an entry. */
     framing->skips = framing->skips || withholds_line(file);
     framing_drop_held(framing);
-}
-
-static bool is_within_line(const struct framing *framing)
-{
-    return framing_holds_entry(framing) || framing->skips ||
-           (framing->refusal.status != 0 && !framing->refusal.ends_line);
 }
 
 /* After a close by the last writer. If it has ended a left line, end_left_line() must still pass on the refusal. */
@@ -502,8 +516,7 @@ static bool handle_write(struct request *request, bool may_wait)
         end_line_of_exited_writer(request, file, thread);
         was_plain = false;
     }
-    if (appending->was_left &&
-        (appending->last_writer != request->file_info.lock_owner || appending->last_thread != thread)) {
+    if (follows_left_line(appending, request->file_info.lock_owner, thread)) {
         if (framing_holds_entry(&appending->framing) && !may_wait) {
             open_file_unlock(file);
             return false;

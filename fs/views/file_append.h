@@ -7,6 +7,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <sys/types.h>
 
 struct open_file;
 
@@ -18,6 +19,7 @@ bool file_append_holds_line(const struct open_file *file);
 
 struct lost_write {
     uint64_t lock_owner;
+    pid_t thread;
     const void *data;
     size_t size;
     uint64_t offset;
@@ -32,7 +34,7 @@ struct lost_write {
 void file_append_lose_write(struct open_file *file, const struct lost_write *write);
 
 /* Likewise if the bytes of the write are unknown. The next write fails too, since it may continue a dropped line. */
-void file_append_lose_unknown_write(struct open_file *file);
+void file_append_lose_unknown_write(struct open_file *file, uint64_t lock_owner, pid_t thread);
 
 /* After a crash: drops the unfinished line, which a close or an fsync may have appended. */
 void file_append_lose_line(struct open_file *file);

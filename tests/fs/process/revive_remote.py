@@ -3,6 +3,7 @@
 import contextlib
 import errno
 import fcntl
+import itertools
 import os
 import select
 import signal
@@ -312,13 +313,20 @@ assert all(isinstance(call.exception(), TimeoutError) for call in calls)"""
         os.write(shared, b"line\nnext\n")
         self.assertEqual((self.mnt / "t").read_text(), "whole\nnext\n")
 
+    def test_a_refused_line_ends_with_its_writer_while_the_new_daemon_waits(self):
+        shared, _ = self.share_file(r"b'whole\n'")
+        self.crash_without_server()
+        self.assertEqual(self.spawn("printf", "refused", stdout=shared, stderr=subprocess.DEVNULL).wait(90), 1)
+        self.end_outage()
+        os.write(shared, b"next\n")
+        self.assertEqual((self.mnt / "t").read_text(), "whole\nnext\n")
+
     def test_a_repeated_write_does_not_continue_the_refused_line_of_a_dead_writer(self):
         shared, writer = self.share_file()
         self.server.stop()
-        writer.stdin.write(b"import atexit; atexit.register(input); os.write(%d, b' end\\nmore')\n" % shared)
+        writer.stdin.write(b"import atexit; atexit.register(input, 'ended\\n'); os.write(%d, b'!\\nmore')\n" % shared)
         writer.stdin.flush()
-        while b"TimeoutError" not in (line := writer.stdout.readline()):
-            self.assertTrue(line)
+        self.assertIn(b"TimeoutError", b"".join(itertools.takewhile(b"ended\n".__ne__, writer.stdout)))
         self.end_outage()
         self.crash_without_server()
         writer.communicate(b"\n", 90)
