@@ -21,6 +21,7 @@ DIFFERENCES = {
     "deleted topic": "shards.md: after a move, a reader that does not consume may get ESTALE once its topic is deleted",
     "orphan": "running.md, remote.md: the files of a deleted topic work only until a restart or failover",
     "closed cursor": "cluster.md: deleting a topic ends its consuming files at once, and their jobs go back",
+    "new name": "cluster.md: after `topic restore --as`, a file that was open before the deletion cannot append",
     "trimmed job": "running.md: a held entry that a trim has removed does not carry over a restart",
     "each request": "credentials.md: the modes hold for a credential at each request, not only when it opens a file",
     "sync": "cluster.md: a write is on the disks of a majority, whatever `sync` says",
