@@ -199,7 +199,7 @@ class Pair:
                 if name == "guest" and not rules.modes_allow(self.reference, USERS[name].uid, new_name, "w"):
                     self.accept("each request")
                     errors.append("EACCES")
-            got = user.call("put", slot, "stale\n")
+            got = user.call("put", slot, "stale\n\0")  # an entry with any framing
             demand(got in errors, "a file appends to a deleted or renamed topic", f"a write to {file} gives {got}")
             user.call("close", slot)
             del self.files[name, slot]
