@@ -22,6 +22,9 @@ from support.nodes import Cluster
 from support.programs import WALRUS, numbered, run, run_tests
 from support.remote_mount import RemoteMount, credential, url_of
 
+sys.path.append(os.path.join(os.path.dirname(__file__), "../gateway"))
+import remote_rig  # noqa: E402
+
 APPEND = os.O_WRONLY | os.O_APPEND
 DELAY_SECONDS = int(os.environ.get("WALRUS_TEST_DELAY_MS", 0)) / 2000
 
@@ -430,6 +433,10 @@ class RecoveredShards(ThreeNodes):
 
 
 class Failover(ThreeNodes):
+    def setUp(self):
+        super().setUp()
+        remote_rig.await_addresses(self.nodes, credential(self.cluster).read_text())
+
     def test_the_other_nodes_are_learned(self):
         first, second, third = self.nodes
         remote = RemoteMount(self.cluster, url_of(self.proxy(first).port))
