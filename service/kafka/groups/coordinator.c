@@ -9,6 +9,7 @@
 #include "service/core/broker.h"
 #include "service/kafka/groups/brokers.h"
 #include "service/kafka/groups/handover.h"
+#include "service/kafka/groups/missed.h"
 
 #define GROUP_MEMBERS_MAX 2048
 #define ALL_MEMBERS_MAX 16384
@@ -480,7 +481,8 @@ enum walrus_code coordinator_start(const struct kafka_site *site, struct kafka_g
                               .must_resign = true, /* an epoch of this node's last run must not go on */
                               .timer.wake = PTHREAD_COND_INITIALIZER,
                               .renewer.wake = PTHREAD_COND_INITIALIZER,
-                              .announcer.wake = PTHREAD_COND_INITIALIZER};
+                              .announcer.wake = PTHREAD_COND_INITIALIZER,
+                              .watcher.wake = PTHREAD_COND_INITIALIZER};
     if (!site->is_cluster)
         resume_alone(made);
     int status = start_thread(made, &made->timer, run_timer, "kafka-timer");
@@ -488,6 +490,8 @@ enum walrus_code coordinator_start(const struct kafka_site *site, struct kafka_g
         status = start_thread(made, &made->renewer, run_renewer, "kafka-renew");
     if (status == 0 && site->is_cluster)
         status = start_thread(made, &made->announcer, run_announcer, "kafka-announce");
+    if (status == 0 && site->is_cluster)
+        status = start_thread(made, &made->watcher, missed_topics_watch, "kafka-missed");
     if (status != 0) {
         coordinator_stop(made);
         return service_fail(error, WALRUS_E_NO_MEMORY, status, "cannot start a thread: %s", strerror(status));
@@ -498,13 +502,14 @@ enum walrus_code coordinator_start(const struct kafka_site *site, struct kafka_g
 
 void coordinator_stop(struct kafka_groups *groups)
 {
-    struct coordinator_thread *threads[] = {&groups->timer, &groups->renewer, &groups->announcer};
+    struct coordinator_thread *threads[] = {&groups->timer, &groups->renewer, &groups->announcer, &groups->watcher};
+    const size_t count = sizeof threads / sizeof threads[0];
     pthread_mutex_lock(&groups->mutex);
     groups->is_stopping = true;
-    for (size_t i = 0; i < 3; i++)
+    for (size_t i = 0; i < count; i++)
         pthread_cond_signal(&threads[i]->wake);
     pthread_mutex_unlock(&groups->mutex);
-    for (size_t i = 0; i < 3; i++) {
+    for (size_t i = 0; i < count; i++) {
         if (threads[i]->is_started)
             pthread_join(threads[i]->id, NULL);
     }
@@ -519,7 +524,7 @@ void coordinator_stop(struct kafka_groups *groups)
     }
     forget_groups_locked(groups);
     pthread_mutex_unlock(&groups->mutex);
-    for (size_t i = 0; i < 3; i++)
+    for (size_t i = 0; i < count; i++)
         pthread_cond_destroy(&threads[i]->wake);
     pthread_mutex_destroy(&groups->mutex);
     free(groups);

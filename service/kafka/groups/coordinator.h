@@ -45,6 +45,7 @@ struct kafka_groups {
     pthread_mutex_t mutex; /* guards all that follows */
     struct group_pool pool;
     struct group_entry *entries;
+    struct missed_topic *missed;
     uint64_t epoch;        /* 0 on a single server, and on a node that is not the coordinator */
     uint64_t lease_end_ms; /* this node coordinates until then */
     uint64_t timer_due_ms; /* the earliest due_ms of a group */
@@ -56,6 +57,7 @@ struct kafka_groups {
     struct coordinator_thread timer;     /* applies the timeouts, and never waits for the log */
     struct coordinator_thread renewer;   /* renews and ends reservations, and deletes idle groups */
     struct coordinator_thread announcer; /* only in a cluster */
+    struct coordinator_thread watcher;   /* likewise; checks the missed topics */
 };
 
 /* One request's use of a group. */

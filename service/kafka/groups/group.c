@@ -248,6 +248,7 @@ static void start_joining(struct group *group, uint64_t now_ms)
         return;
     group->state = GROUP_JOINING;
     group->gathered_ms = 0;
+    group->may_lack_topics = false;
     start_timeout(group, now_ms);
     for (struct group_member *member = group->members; member != NULL; member = member->hh.next) {
         drop_assignment(group, member);
@@ -283,6 +284,7 @@ static void advance(struct group *group, uint64_t now_ms)
     if (group->members == NULL) {
         group->state = GROUP_EMPTY;
         group->protocol_length = 0;
+        group->may_lack_topics = false;
         return;
     }
     if (group->state != GROUP_JOINING)
@@ -303,6 +305,12 @@ static void expel(struct group *group, struct group_member *member, uint64_t now
     remove_member(group, member, KAFKA_E_UNKNOWN_MEMBER_ID);
     start_joining(group, now_ms);
     advance(group, now_ms);
+}
+
+void group_rebalance(struct group *group, uint64_t now_ms)
+{
+    assert(group->members != NULL);
+    start_joining(group, now_ms);
 }
 
 void group_tick(struct group *group, uint64_t now_ms)

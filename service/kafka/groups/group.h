@@ -81,6 +81,7 @@ struct group {
     struct group_member *leader;  /* of this generation; may be NULL while joining */
     char protocol[MEMBER_NAME_BYTES_MAX];
     size_t protocol_length;
+    bool may_lack_topics; /* this generation's assignment may leave topics out; callers may set it (missed.h) */
     uint64_t gathered_ms; /* the joining does not end earlier */
     uint64_t give_up_ms;  /* the joining or syncing ends without the members that are late */
     uint64_t due_ms;      /* group_tick() has nothing to do before this time */
@@ -129,6 +130,9 @@ bool group_adopt(struct group *group, struct walrus_slice id, const struct membe
                  struct walrus_slice assignment, uint64_t now_ms);
 void group_resume(struct group *group, int32_t generation, struct walrus_slice protocol, struct walrus_slice leader_id,
                   uint64_t now_ms);
+
+/* Makes the members join again. The group must have some. */
+void group_rebalance(struct group *group, uint64_t now_ms);
 
 /* Applies the timeouts. Any call may change due_ms. */
 void group_tick(struct group *group, uint64_t now_ms);

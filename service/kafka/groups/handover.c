@@ -65,7 +65,7 @@ void handover_add(struct handover *handover, const struct handover_label *label,
     wire_put_number(to, label->offsets_sum);
     wire_put_number(to, (uint64_t)group->generation);
     put_slice(to, group_protocol(group));
-    put_slice(to, slice_of_text(group->state == GROUP_STABLE ? group->leader->id : ""));
+    put_slice(to, slice_of_text(group->state == GROUP_STABLE && !group->may_lack_topics ? group->leader->id : ""));
     wire_put_number(to, HASH_COUNT(group->members));
     for (const struct group_member *member = group->members; member != NULL; member = member->hh.next)
         put_member(to, member);

@@ -10,5 +10,6 @@ service_sources += files(
   'handover.c',
   'member.c',
   'member_ids.c',
+  'missed.c',
   'offset_text.c',
 )

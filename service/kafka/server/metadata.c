@@ -6,6 +6,7 @@
 
 #include "service/core/broker.h"
 #include "service/kafka/groups/brokers.h"
+#include "service/kafka/groups/missed.h"
 #include "service/kafka/server/leaders.h"
 #include "service/kafka/server/topic_admin.h"
 
@@ -28,6 +29,7 @@ enum {
 
 struct metadata {
     struct kafka_request *request;
+    struct kafka_groups *groups;
     bool wants_topic_operations;
     size_t topic_count;
     size_t broker_count;
@@ -104,8 +106,7 @@ static void put_topic(struct metadata *metadata, struct walrus_slice name, const
     struct kafka_writer *out = &metadata->request->out;
     int16_t version = metadata->request->version;
     uint32_t count = topic->error == KAFKA_E_NONE ? topic->partition_count : 0;
-    bool may_pass = topic->error == KAFKA_E_REQUEST_TIMED_OUT || topic->error == KAFKA_E_STORAGE_ERROR;
-    kafka_put_i16(out, may_pass ? KAFKA_E_LEADER_NOT_AVAILABLE : topic->error);
+    kafka_put_i16(out, kafka_error_may_pass(topic->error) ? KAFKA_E_LEADER_NOT_AVAILABLE : topic->error);
     kafka_put_string(out, name);
     if (version >= 10)
         kafka_put_raw(out, topic->uuid, KAFKA_UUID_BYTES);
@@ -173,8 +174,10 @@ static void put_by_name(struct metadata *metadata, struct walrus_slice name, boo
     struct kafka_request *request = metadata->request;
     struct kafka_topic topic;
     struct walrus_error failure;
-    if (kafka_topic_find(request, name, &topic) == KAFKA_E_UNKNOWN_TOPIC_OR_PARTITION && creates &&
-        check_portable(request, topic.name)) {
+    /* A failed creation is not noted. The client has not seen that topic before, so it notices when it appears. */
+    if (kafka_error_may_pass(kafka_topic_find(request, name, &topic)))
+        missed_topics_note(metadata->groups, topic.name);
+    if (topic.error == KAFKA_E_UNKNOWN_TOPIC_OR_PARTITION && creates && check_portable(request, topic.name)) {
         uint32_t partitions = kafka_default_partitions(request->site);
         enum kafka_error error = kafka_topic_create(request, topic.name, partitions, NULL, &failure);
         if (error == KAFKA_E_NONE || error == KAFKA_E_TOPIC_ALREADY_EXISTS) {
@@ -221,7 +224,7 @@ static void put_topics(struct metadata *metadata, struct kafka_reader topics, in
 
 void kafka_metadata(struct kafka_client *client, struct kafka_request *request)
 {
-    struct metadata metadata = {.request = request};
+    struct metadata metadata = {.request = request, .groups = client->shared->groups};
     struct kafka_writer *out = &request->out;
     const uint8_t *uuid = NULL;
     int32_t count = kafka_get_array(&request->in);

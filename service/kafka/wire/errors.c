@@ -1,7 +1,5 @@
 #include "service/kafka/wire/errors.h"
 
-#include <stdbool.h>
-
 enum kafka_error kafka_error_of(enum walrus_code code)
 {
     switch (code) {
@@ -43,11 +41,15 @@ enum kafka_error kafka_error_of(enum walrus_code code)
     }
 }
 
+bool kafka_error_may_pass(enum kafka_error error)
+{
+    return error == KAFKA_E_REQUEST_TIMED_OUT || error == KAFKA_E_STORAGE_ERROR;
+}
+
 /* Every client asks for the partition's leader after NOT_LEADER_OR_FOLLOWER, so it leaves a node that is cut off. */
 static enum kafka_error for_produce(enum kafka_error error)
 {
-    bool may_pass = error == KAFKA_E_REQUEST_TIMED_OUT || error == KAFKA_E_STORAGE_ERROR;
-    return may_pass ? KAFKA_E_NOT_LEADER_OR_FOLLOWER : error;
+    return kafka_error_may_pass(error) ? KAFKA_E_NOT_LEADER_OR_FOLLOWER : error;
 }
 
 static enum kafka_error for_read(enum kafka_error error)

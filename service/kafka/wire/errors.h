@@ -2,6 +2,8 @@
 #ifndef WALRUS_KAFKA_ERRORS_H
 #define WALRUS_KAFKA_ERRORS_H
 
+#include <stdbool.h>
+
 #include <walrus/walrus_error.h>
 
 #include "service/kafka/wire/api.h"
@@ -69,6 +71,9 @@ enum kafka_error {
 
 /* The code for the result of a call on a topic. A failure that may pass gets a code that clients retry. */
 enum kafka_error kafka_error_of(enum walrus_code code);
+
+/* Whether a result of kafka_error_of() is such a failure. */
+bool kafka_error_may_pass(enum kafka_error error);
 
 /*
  * The code to send in a reply to `key`. Clients know only some codes for each call, and stop or crash at the others.

@@ -100,6 +100,12 @@ enum kafka_error kafka_topic_find_with(const struct kafka_request *request, stru
     return find(request->site->service, name, topic, mode);
 }
 
+bool kafka_topic_is_unavailable(const struct kafka_site *site, const char *name)
+{
+    struct kafka_topic topic;
+    return kafka_error_may_pass(find(site->service, (struct walrus_slice){name, strlen(name)}, &topic, READ_FRESH));
+}
+
 void kafka_topic_identify(const struct kafka_site *site, struct kafka_topic *topic)
 {
     if (topic->error != KAFKA_E_NONE || !topic->is_directory || topic->is_copy)

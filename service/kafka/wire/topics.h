@@ -18,6 +18,9 @@ struct kafka_topic {
     char name[WALRUS_NAME_MAX + 1];
 };
 
+/* True if a lookup now fails with an error that may pass. A topic that does not exist is not unavailable. */
+bool kafka_topic_is_unavailable(const struct kafka_site *site, const char *name);
+
 /* Looks a topic up. In a cluster, the answer is never stale. Returns topic->error. */
 enum kafka_error kafka_topic_find(const struct kafka_request *request, struct walrus_slice name,
                                   struct kafka_topic *topic);

@@ -13,6 +13,7 @@ if have_cluster
   # libfaketime does not work with the sanitizers, so the test that needs it is in the suite 'long'.
   group_tests += {
     'cluster': ['cluster', files('test_cluster.py'), 'Coordinator'],
+    'missed topics': ['cluster', files('test_cluster.py'), 'MissedTopics'],
     'clock': ['long', files('test_cluster.py'), 'Clock'],
     'rights': ['tools', files('test_rights.py')],
   }

@@ -8,7 +8,7 @@ import unittest
 
 import group_rig as rig
 from group_wire import Wire, subscription
-from support.checks import wait_until
+from support.checks import poll, wait_until
 from support.nodes import Cluster
 from support.programs import faketime_library, run_tests
 
@@ -17,6 +17,7 @@ try:
 except ImportError:
     confluent_kafka = None
 
+LEADER_NOT_AVAILABLE = 5
 UNSTABLE_OFFSET_COMMIT = 88
 OFFSET_STORED = -1000
 
@@ -222,6 +223,52 @@ class Coordinator(Case):
         ask(lambda wire: wire.offsets("g", *named, ("p", 6)), [*offsets, ("p", 6, -1, "")], rest)
         ask(lambda wire: wire.delete("g"), 0, rest)
         ask(lambda wire: wire.offsets("g"), [], rest)
+
+
+class MissedTopics(Case):
+    """librdkafka 2.14 assigns nothing of a topic that Metadata calls unavailable, and does not join again."""
+
+    def setUp(self):
+        self.start("--write-timeout", "3s", count=5)
+        first = self.nodes[0]
+        first.walrus("cluster", "shards", 3, "--copies", 1)
+        first.walrus("cluster", "balance", "--wait")
+        for number in range(6):
+            first.walrus("topic", "create", f"t{number}")
+        self.node = self.coordinator(self.nodes)
+        self.node.lead()
+        status = first.status()
+        holders = {shard["id"]: shard["nodes"][0]["id"] for shard in status["shards"]}
+        self.topic, holder = next((topic["topic"], holders[topic["shard"]]) for topic in status["topics"]
+                                  if holders[topic["shard"]] != self.node.id)
+        self.holder = next(node for node in self.nodes if node.id == holder)
+
+        self.options = dict(session=600_000, rebalance=600_000, protocols=subscription(self.topic))
+        self.client = self.wire(self.node)
+        self.complete = self.client.form("complete", **self.options)
+        joined = self.client.join("partial", **self.options)
+        self.partial = dict(group="partial", generation=joined.generation, member=joined.member)
+        self.holder.kill()
+        wait_until(lambda: self.client.describe(self.topic).error == LEADER_NOT_AVAILABLE, "the topic is unavailable")
+        self.assertEqual(self.client.ask("SyncGroup", **self.partial, assignments=[]).error, 0)
+
+    def test_the_group_rebalances_when_the_topic_is_back(self):
+        self.assertFalse(poll(lambda: self.client.ask("Heartbeat", **self.partial).error, 3), "it rebalances too early")
+        self.holder.start()
+        wait_until(lambda: self.client.ask("Heartbeat", **self.partial).error == rig.REBALANCING, "a rebalance begins")
+        self.assertEqual(self.client.ask("Heartbeat", **self.complete).error, 0)
+
+        again = self.client.form("partial", member=self.partial["member"], **self.options)
+        self.assertEqual(self.heartbeats_after_a_handover(again), [0])
+
+    def test_the_group_rebalances_on_the_next_coordinator(self):
+        self.assertEqual(self.heartbeats_after_a_handover(self.partial, self.complete), [rig.REBALANCING, 0])
+
+    def heartbeats_after_a_handover(self, *callers):
+        self.node.stop()
+        wire = self.wire(self.coordinator([node for node in self.nodes if node.is_running()]))
+        wait_until(lambda: wire.ask("Heartbeat", **callers[0]).error != rig.NOT_COORDINATOR, "a successor answers")
+        return [wire.ask("Heartbeat", **caller).error for caller in callers]
 
 
 class Clock(Case):
