@@ -173,8 +173,21 @@ static enum walrus_code ask_once(struct query query, enum barrier_reason reason,
     return code;
 }
 
+/* A group that a Kafka client has created is at first only on the shards of its commits. */
+static enum walrus_code ask_for_jobs(const struct query *query, enum barrier_reason reason, struct walrus_error *error)
+{
+    struct routed_shard *shard = routed(query->topic)->shard;
+    enum walrus_code code = ask_once(*query, reason, error);
+    if (code == WALRUS_E_NOT_FOUND && router_has_shards(shard->router) &&
+        settings_spread_group(shard->router, query->name, shard->id))
+        code = ask_once(*query, reason, error);
+    return code;
+}
+
 enum walrus_code routed_topic_ask(const struct query *query, enum barrier_reason reason, struct walrus_error *error)
 {
+    if (query->kind == QUERY_JOBS)
+        return ask_for_jobs(query, reason, error);
     if (query->kind != QUERY_TOPIC_WAIT || routed(query->topic)->shard->router->config.is_remote)
         return ask_once(*query, reason, error);
     struct query step = *query;
