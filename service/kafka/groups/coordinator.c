@@ -9,7 +9,6 @@
 #include "service/core/broker.h"
 #include "service/kafka/groups/brokers.h"
 #include "service/kafka/groups/handover.h"
-#include "service/kafka/groups/missed.h"
 
 #define GROUP_MEMBERS_MAX 2048
 #define ALL_MEMBERS_MAX 16384

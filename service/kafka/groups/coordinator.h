@@ -72,6 +72,9 @@ enum walrus_code coordinator_start(const struct kafka_site *site, struct kafka_g
                                    struct walrus_error *error);
 void coordinator_stop(struct kafka_groups *groups);
 
+/* The watcher's thread, in missed.c. It rebalances groups when their missed topics are back. */
+void *missed_topics_watch(void *context);
+
 /* Where clients find the coordinator. Fails while there is none. */
 enum kafka_error coordinator_locate(struct kafka_groups *groups, struct kafka_broker *broker);
 

@@ -81,7 +81,7 @@ struct group {
     struct group_member *leader;  /* of this generation; may be NULL while joining */
     char protocol[MEMBER_NAME_BYTES_MAX];
     size_t protocol_length;
-    bool may_lack_topics; /* this generation's assignment may leave topics out; callers may set it (missed.h) */
+    bool may_lack_topics; /* this generation's assignment may leave topics out; callers may set it (missed.c) */
     uint64_t gathered_ms; /* the joining does not end earlier */
     uint64_t give_up_ms;  /* the joining or syncing ends without the members that are late */
     uint64_t due_ms;      /* group_tick() has nothing to do before this time */

@@ -18,4 +18,7 @@ bool kafka_groups_serves(enum kafka_api_key key);
 /* Answers a call that kafka_groups_serves(). A join or a sync waits for the other members. */
 void kafka_groups_handle(struct kafka_groups *groups, struct kafka_request *request);
 
+/* Call this if the lookup for a Metadata reply finds the topic unavailable, and before the reply is sent. */
+void kafka_groups_note_missed(struct kafka_groups *groups, const char *name);
+
 #endif

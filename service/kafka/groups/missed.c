@@ -1,5 +1,9 @@
-#include "service/kafka/groups/missed.h"
-
+/*
+ * missed.c - the topics that a group's leader may have left out of its assignment, because their shard was unavailable.
+ *
+ * librdkafka 2.14 assigns no partition of such a topic, and does not join again when the topic is back. So the
+ * coordinator starts that rebalance.
+ */
 #include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
@@ -7,6 +11,7 @@
 #include "service/base/clock.h"
 #include "service/base/wait_scope.h"
 #include "service/kafka/groups/coordinator.h"
+#include "service/kafka/groups/groups.h"
 #include "service/kafka/wire/topics.h"
 
 #define CHECK_EVERY_MS 1000
@@ -76,7 +81,7 @@ static struct missed_topic *take_oldest(struct kafka_groups *groups)
 }
 
 /* A leader asks for the metadata between its join and its sync. Another client's request only costs a rebalance. */
-void missed_topics_note(struct kafka_groups *groups, const char *name)
+void kafka_groups_note_missed(struct kafka_groups *groups, const char *name)
 {
     bool is_awaited = false;
     if (!groups->site->is_cluster)

@@ -6,7 +6,6 @@
 
 #include "service/core/broker.h"
 #include "service/kafka/groups/brokers.h"
-#include "service/kafka/groups/missed.h"
 #include "service/kafka/server/leaders.h"
 #include "service/kafka/server/topic_admin.h"
 
@@ -176,7 +175,7 @@ static void put_by_name(struct metadata *metadata, struct walrus_slice name, boo
     struct walrus_error failure;
     /* A failed creation is not noted. The client has not seen that topic before, so it notices when it appears. */
     if (kafka_error_may_pass(kafka_topic_find(request, name, &topic)))
-        missed_topics_note(metadata->groups, topic.name);
+        kafka_groups_note_missed(metadata->groups, topic.name);
     if (topic.error == KAFKA_E_UNKNOWN_TOPIC_OR_PARTITION && creates && check_portable(request, topic.name)) {
         uint32_t partitions = kafka_default_partitions(request->site);
         enum kafka_error error = kafka_topic_create(request, topic.name, partitions, NULL, &failure);
