@@ -17,6 +17,7 @@
 #include "service/cluster/node/shards_status.h"
 
 #define AWAIT_STEP_MS 10
+#define LISTING_STEP_MS 100
 
 struct request {
     struct cluster_node *node;
@@ -26,6 +27,8 @@ struct request {
     struct walrus_error *error;
     uint64_t numbers[2];
     bool forces;
+    layout_editor *edit;
+    bool is_early; /* `edit` has refused a layout that lacks a running member */
 };
 
 static enum walrus_code parse_numbers(struct request *request, const char *text, unsigned count)
@@ -102,6 +105,39 @@ static enum walrus_code answer_digest(struct request *request)
 
 /* ---- shards ---- */
 
+static bool lacks_member(const struct layout *layout, struct cluster_node *node)
+{
+    struct neighbors neighbors;
+    node_neighbors(node, &neighbors);
+    for (unsigned i = 0; i < neighbors.roster.count; i++) {
+        if (neighbors.answers[i] && layout_find_node(layout, neighbors.roster.members[i].id) == NULL)
+            return true;
+    }
+    return false;
+}
+
+static enum walrus_code try_edit(struct layout *layout, void *context, struct walrus_error *error)
+{
+    struct request *request = context;
+    enum walrus_code code = request->edit(layout, request, error);
+    request->is_early = code != WALRUS_OK && code != WALRUS_E_EXISTS && lacks_member(layout, request->node);
+    return code;
+}
+
+/* The balancer lists a new member a moment after it joins. Until then, a refusal may have counted too few nodes. */
+static enum walrus_code edit_layout(struct request *request, layout_editor *edit)
+{
+    struct cluster_node *node = request->node;
+    const uint64_t end_ms = monotonic_ms() + node->config.write_timeout_ms;
+    request->edit = edit;
+    for (;; sleep_ms(LISTING_STEP_MS)) {
+        request->is_early = false;
+        enum walrus_code code = layout_update(node->directory->service, try_edit, request, request->error);
+        if (!request->is_early || node->stopping || monotonic_ms() >= end_ms)
+            return code;
+    }
+}
+
 static enum walrus_code check_copies(uint64_t copies, unsigned nodes, struct walrus_error *error)
 {
     if (copies <= nodes)
@@ -158,7 +194,7 @@ static enum walrus_code answer_shards(struct request *request)
         return service_fail(request->error, WALRUS_E_INVALID, EINVAL, "a shard has at most %d copies", COPIES_MAX);
     if (code != WALRUS_OK || (!request->node->is_marked && (code = convert(request)) != WALRUS_E_EXISTS))
         return code;
-    return layout_update(request->node->directory->service, set_shards, request, request->error);
+    return edit_layout(request, set_shards);
 }
 
 static enum walrus_code answer_abandon(struct request *request)
@@ -202,8 +238,7 @@ static enum walrus_code change_duty(struct request *request, enum node_duty duty
                             "every node of this cluster stores everything; run 'walrus cluster shards' first, or use "
                             "'walrus cluster remove'");
     request->numbers[1] = duty;
-    return code == WALRUS_OK ? layout_update(request->node->directory->service, set_duty, request, request->error)
-                             : code;
+    return code == WALRUS_OK ? edit_layout(request, set_duty) : code;
 }
 
 static enum walrus_code answer_drain(struct request *request)

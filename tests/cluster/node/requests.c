@@ -61,6 +61,30 @@ static void a_drain_leaves_enough_nodes_for_the_copies(void **state)
     assert_int_equal(mock.layout.nodes[1].duty, DUTY_SERVING);
 }
 
+static void list_the_last_member(void)
+{
+    mock.layout.node_count++;
+}
+
+static void list_it_before_the_next_try(void)
+{
+    mock_before("update layout", list_the_last_member);
+}
+
+static void a_request_waits_until_a_new_member_is_listed(void **state)
+{
+    static const char *const requests[][2] = {
+        {CLUSTER_DRAIN_REQUEST, "2"}, {CLUSTER_DRAIN_REQUEST, "4"}, {CLUSTER_SHARDS_REQUEST, "2 4"}};
+    (void)state;
+    for (size_t i = 0; i < COUNT_OF(requests); i++) {
+        begin_with_three_copies();
+        mock.layout.node_count--;
+        FAILS(mock_request(requests[i][0], requests[i][1]));
+        mock_before("update layout", list_it_before_the_next_try);
+        OK(mock_request(requests[i][0], requests[i][1]));
+    }
+}
+
 /* ---- removals ---- */
 
 static void a_running_node_is_emptied_before_it_goes(void **state)
@@ -390,6 +414,7 @@ int run_request_tests(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_number_of_shards_only_grows_and_the_copies_fit_the_nodes),
         cmocka_unit_test(a_drain_leaves_enough_nodes_for_the_copies),
+        cmocka_unit_test(a_request_waits_until_a_new_member_is_listed),
         cmocka_unit_test(a_running_node_is_emptied_before_it_goes),
         cmocka_unit_test(a_running_node_takes_copies_along_only_by_force),
         cmocka_unit_test(a_removal_leaves_every_shard_a_majority),
