@@ -514,8 +514,8 @@ class Failover(ThreeNodes):
         shared = self.open(first.mount / "shared", APPEND | os.O_CREAT)
         leaver = self.begin_line(shared)
         with self.outage():
-            leaver.kill()
             self.assert_fails(errno.ETIMEDOUT, os.write, writer, b"ne\n")
+            leaver.kill()  # any earlier, the node may still trust its setting, and send the line
             leaver.wait(PATIENCE_SECONDS)
             self.assert_fails(errno.ETIMEDOUT, os.write, shared, b"refused ")
         os.write(shared, b"line\nnext\n")
