@@ -233,39 +233,30 @@ limit=$(ulimit -n)
 count=$((limit - 100 < 10000 ? limit - 100 : 10000))
 : >crowd0
 : >crowd1
-timeout 100 python3 - "$count" <<'PY' || fail "a crowd of readers"
-import os, sys, threading, time
-count = int(sys.argv[1])
-threading.stack_size(1 << 16)
-sys.setswitchinterval(100)  # or each thread that waits for the interpreter's lock wakes every 5 ms
-files = [os.open(f'.consume/crowd{i % 2}', os.O_RDONLY) for i in range(count)]
-got = [None] * count
-started = [False] * count
-def read(i):
-    started[i] = True
-    got[i] = os.read(files[i], 100)
-threads = [threading.Thread(target=read, args=(i,), daemon=True) for i in range(count)]
-for thread in threads:
-    thread.start()
-while not all(started):
-    time.sleep(0.05)
-for i in range(20): # the mount answers as ever
-    begun = time.monotonic()
-    os.stat('orders')
-    with open('aside', 'a') as out:
-        out.write(f'{i}\n')
-    with open('aside') as back:
-        assert back.read().splitlines()[-1] == str(i)
-    took = time.monotonic() - begun
-    assert took < 10, f'held up: {took} s'
-for topic in range(2):
-    with open(f'crowd{topic}', 'ab') as out:
-        out.write(b''.join(b'%d.%d\n' % (topic, i) for i in range(len(range(topic, count, 2)))))
-for thread in threads:
-    thread.join(90)
-wanted = {b'%d.%d\n' % (topic, i) for topic in range(2) for i in range(len(range(topic, count, 2)))}
-assert set(got) == wanted, (len(set(got)), len(wanted))
-PY
+cc -pthread -o "$WORK/crowd" "$FS_TESTS/queue/crowd.c" || exit 99
+: >"$WORK/got"
+timeout 100 "$WORK/crowd" "$count" .consume/crowd0 .consume/crowd1 >>"$WORK/got" &
+crowd=$!
+eventually grep -q started "$WORK/got"
+for ((i = 0; i < 20; i++)); do # the mount answers as ever
+    # shellcheck disable=SC2016
+    expect "a write and a read beside a crowd" $i \
+        "$(timeout 10 sh -c 'stat orders >/dev/null && echo "$1" >>aside && tail -n 1 aside' - $i)"
+done
+for topic in 0 1; do # one write each, because a second could make up for a lost wake-up
+    seq $((topic + 1)) 2 "$count" >"$WORK/entries"
+    timeout 60 dd if="$WORK/entries" of=crowd$topic bs=1M oflag=append conv=notrunc status=none ||
+        fail "a write for a crowd"
+done
+if ! wait $crowd; then
+    # The time of the last line tells a slow daemon from one that is stuck.
+    fail "a crowd of $count readers printed $(wc -l <"$WORK/got") lines, the last at $(date -r "$WORK/got" +%T);" \
+        "now it is $(date +%T)"
+    timeout 10 cat .stat/crowd0 .stat/crowd1 >&2
+fi
+{ echo started; seq "$count"; } >"$WORK/wanted"
+sort -n -o "$WORK/got" "$WORK/got"
+same "the entries of a crowd" "$WORK/wanted" "$WORK/got"
 
 # --- so does taking the mount out of the tree while it is in use: lazily, and by force ---
 cat .consume/orders >/dev/null 2>&1 &
