@@ -53,6 +53,12 @@ eventually() {
     done
 }
 
+# freeze PID: stops a process with SIGSTOP. All its threads go on until one of them has taken the signal, so wait for that.
+freeze() {
+    kill -STOP "$1"
+    eventually grep -q '^State:.T' "/proc/$1"/task/*/status
+}
+
 cleanup() {
     trap - EXIT
     [ -n "$MNT" ] && fusermount3 -u -z -q "$MNT" 2>/dev/null

@@ -197,7 +197,7 @@ echo two >>"$MNT/t"
 daemon=$(grep -o '[0-9]*' "$DATA/inst/lock" | head -n1)
 cat "$MNT/.consume/t" >/dev/null 2>&1 &
 reader=$!
-kill -STOP "$daemon"
+freeze "$daemon"
 timeout 60 "$WALRUS" umount --force "$MNT" 2>"$WORK/message" || fail "walrus umount --force: $(cat "$WORK/message")"
 wait $reader && fail "a reader of a mount that was taken away by force ended well"
 mountpoint -q "$MNT" && fail "walrus umount --force left it mounted"

@@ -215,7 +215,7 @@ fi
 
 # Started while the one before it is ending: that does not answer any more, and its end is no answer either.
 daemon=$(grep -o '[0-9]*' "$DATA/lock" | head -n 1)
-kill -STOP "$daemon"
+freeze "$daemon"
 "$WALRUSFS" "$DATA" "$MNT" 2>"$WORK/message" &
 next=$!
 sleep 0.5

@@ -73,7 +73,7 @@ fi
 # A remote mount without remote_timeout waits for its server.
 if "$WALRUS" serve --help 2>&1 | grep -q -- --cluster-key; then
     WALRUS_TEST_REMOTE=1 start_here
-    kill -STOP "$SERVER"
+    freeze "$SERVER"
     refused "Interrupted system call" stat "$MNT/whole"
     kill -CONT "$SERVER"
     eventually stat "$MNT/whole"

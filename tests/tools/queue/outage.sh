@@ -33,7 +33,8 @@ follow busy --exec 'cat; until [ -e go ]; do sleep 0.02; done'
 eventually has idle 1
 eventually has busy 1
 
-kill -STOP "${pids[1]}" "${pids[2]}"
+freeze "${pids[1]}"
+freeze "${pids[2]}"
 touch go
 cat <&5 >slow.out &
 exec 5<&-
