@@ -2,6 +2,7 @@
 # .consume: reads that wait for an entry. Woken by whatever appends, ended by signals and deletions, and in nobody's way.
 . "$(dirname "$0")/../lib.sh"
 export WALRUS_RETENTION=all # it reads topics again
+command -v cc >/dev/null || skip "no C compiler"
 setup
 start
 cd "$MNT" || exit 99
@@ -250,7 +251,7 @@ for topic in 0 1; do # one write each, because a second could make up for a lost
 done
 if ! wait $crowd; then
     # The time of the last line tells a slow daemon from one that is stuck.
-    fail "a crowd of $count readers printed $(wc -l <"$WORK/got") lines, the last at $(date -r "$WORK/got" +%T);" \
+    fail "$(grep -vc started "$WORK/got") of $count readers got an entry, the last at $(date -r "$WORK/got" +%T);" \
         "now it is $(date +%T)"
     timeout 10 cat .stat/crowd0 .stat/crowd1 >&2
 fi
