@@ -363,7 +363,7 @@ class CatchUp(unittest.TestCase):
             enter = cluster.private_loopback()
             for node in cluster.prepare_peers(1, 2, 3):
                 node.enter = enter
-            one, _, three = cluster.found()
+            one, two, three = cluster.found()
 
             @contextlib.contextmanager
             def traffic_below(kib):
@@ -378,8 +378,13 @@ class CatchUp(unittest.TestCase):
             one.walrus("produce", "jobs", input=JOBS)
             fill(one, 12 << 10)
             await_sound(three)
+            one.lead()
             three.stop()
             fill(one, 2 << 10)
+            # The leader has queued its last messages for node 3, with up to 2 MiB of entries. A restart drops them.
+            one.stop()
+            one.start()
+            two.lead()  # node 1 has read its Raft segment again, so node 3 would need no copy from it
             with traffic_below(4 << 10):
                 three.start()
             # The node says this only when it removes the file.
