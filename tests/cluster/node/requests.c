@@ -85,6 +85,16 @@ static void a_request_waits_until_a_new_member_is_listed(void **state)
     }
 }
 
+static void a_request_does_not_wait_for_a_new_member_that_is_down(void **state)
+{
+    (void)state;
+    begin_with_three_copies();
+    mock.layout.node_count--;
+    directory->replica.reports[4].answers = false;
+    assert_int_equal(mock_request(CLUSTER_DRAIN_REQUEST, "2"), WALRUS_E_INVALID);
+    assert_int_equal(mock_count("update layout"), 1);
+}
+
 /* ---- removals ---- */
 
 static void a_running_node_is_emptied_before_it_goes(void **state)
@@ -415,6 +425,7 @@ int run_request_tests(void)
         cmocka_unit_test(the_number_of_shards_only_grows_and_the_copies_fit_the_nodes),
         cmocka_unit_test(a_drain_leaves_enough_nodes_for_the_copies),
         cmocka_unit_test(a_request_waits_until_a_new_member_is_listed),
+        cmocka_unit_test(a_request_does_not_wait_for_a_new_member_that_is_down),
         cmocka_unit_test(a_running_node_is_emptied_before_it_goes),
         cmocka_unit_test(a_running_node_takes_copies_along_only_by_force),
         cmocka_unit_test(a_removal_leaves_every_shard_a_majority),
