@@ -407,7 +407,7 @@ assert all(isinstance(call.exception(), TimeoutError) for call in calls)"""
         foreign = self.prepare("foreign").start()
         foreign.stop()
         self.url = f"walrus://127.0.0.1:{foreign.port},127.0.0.1:{self.server.port}"
-        self.start("revive=no")
+        self.start("revive=no,transport=plain")
         foreign.start()
         self.restart()
         (self.mnt / "u").write_text("own\n")
@@ -443,7 +443,7 @@ assert all(isinstance(call.exception(), TimeoutError) for call in calls)"""
         self.assertEqual(os.read(fd, 100), b"job\n")
 
     def test_a_restart_keeps_lines_batches_and_jobs(self):
-        self.start("revive=no")
+        self.start("revive=no,transport=plain")
         (self.mnt / "jobs").write_text("first\nsecond\n")
         line, batch, job = self.open("t", APPEND), self.open(".batch", os.O_WRONLY), self.open(".work/jobs", os.O_RDWR)
         follower = self.blocked("head", "-n1", "mnt/.follow/t")
