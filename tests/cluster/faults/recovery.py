@@ -82,6 +82,7 @@ class Plain(Case):
             cluster_id = long.status()["cluster"]
             self.assertIn("Nothing needs", long.walrus("cluster", "recover", "--yes"))
             short.kill()
+            cluster.leader()  # after a split vote, the election takes longer than the command waits
             self.assertEqual(recover(long, "--yes")["given_up"], [])
             lost[0].lead()
             lost[0].walrus("produce", "t", input="late\n")
