@@ -88,9 +88,7 @@ def option(chance, options):
     return [b'--' + name.encode() + (b'=' + value if kind else b'')]
 
 
-def make_line(chance, commands):
-    name = chance.choice(sorted(commands))
-    options, arguments = commands[name]
+def make_line(chance, name, options, arguments):
     words = [part for _ in range(chance.choice([0, 1, 1, 2, 3])) for part in option(chance, options)]
     kinds = [kind for optional, kind in arguments if not optional or chance.random() < 0.5]
     if chance.random() < 0.15:
@@ -135,8 +133,10 @@ def find(program, seed, commands, codes):
         for topic in 't', 'a/b':
             run([WALRUS], ['produce', topic], here, 'lines')
         before = look(base)
-        for number in range(RUNS):
-            line = make_line(chance, commands)
+        # The commands take turns, so that no seed leaves one out.
+        turns = [name for _ in range(0, RUNS, len(commands)) for name in chance.sample(sorted(commands), len(commands))]
+        for number, command in enumerate(turns[:RUNS]):
+            line = make_line(chance, command, *commands[command])
             said, code = run(program, line, here, chance.choice(['lines', 'batch']))
             wrong = (f'exit code {code}' if code not in codes else
                      'a sanitizer reports' if re.search(rb'Sanitizer|runtime error:', said) else
