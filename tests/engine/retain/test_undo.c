@@ -180,7 +180,7 @@ static void restore_as_and_purge(void **state)
     assert_int_equal(purged, 1);
     FAILS(WALRUS_E_NOT_FOUND, walrus_topic_purge(temp->log, "t", 0, NULL, &failure));
     FAILS(WALRUS_E_NOT_FOUND, walrus_topic_restore(temp->log, "t", 0, NULL, &failure));
-    assert_int_equal(log_info_of(temp).block_count, 7);
+    EVENTUALLY(log_info_of(temp).block_count == 7); /* the janitor may still hold the purged topic */
     reopen(temp);
     assert_int_equal(catalog_features(temp), FORMAT_INCOMPATIBLE);
     reopen(temp);
@@ -226,6 +226,7 @@ static void a_full_disk_takes_what_undo_keeps(void **state)
     struct temp_log *temp = *state;
     struct walrus_topic *topic = overfill_with_undo(state);
     enum walrus_code code;
+    look_after_hours(temp, 0); /* undo keeps nothing that the janitor has not yet seen consumed */
     while ((code = walrus_append(topic, data, sizeof(data), WALRUS_NONBLOCK, NULL, NULL)) != WALRUS_E_NO_SPACE)
         assert_true(code == WALRUS_OK || code == WALRUS_E_WOULD_BLOCK);
     assert_int_equal(undo_of(temp).consumed_bytes, 0);
