@@ -359,7 +359,8 @@ class CatchUp(unittest.TestCase):
 
     @unittest.skipUnless(can_unshare("--net"), "needs a network namespace")
     def test_a_node_fetches_about_what_it_lacks(self):
-        with Cluster(*FLAGS, "-o", "retention=all") as cluster:
+        # The traffic depends on which node leads, so a busy machine must not cause an election.
+        with Cluster(*FLAGS, "--election-timeout", "2s", "-o", "retention=all") as cluster:
             enter = cluster.private_loopback()
             for node in cluster.prepare_peers(1, 2, 3):
                 node.enter = enter
