@@ -2,6 +2,7 @@
 #ifndef WALRUS_TESTS_CURSOR_STATE_H
 #define WALRUS_TESTS_CURSOR_STATE_H
 
+#include "store/consume/checkpoint.h"
 #include "store/consume/group_cursor.h"
 
 struct entry_state {
@@ -31,6 +32,16 @@ static inline struct entry_state cursor_state_of(struct walrus_cursor *handle, u
                                 outstanding && range->is_rescheduled};
     pthread_mutex_unlock(&handle->shared->lock);
     return state;
+}
+
+/* Whether the log has left a checkpoint to its thread, which has not stored it yet. */
+static inline bool cursor_state_slot_is_due(struct walrus_cursor *handle)
+{
+    pthread_mutex_lock(&handle->shared->lock);
+    checkpoint_notice_locked(handle->shared);
+    bool is_due = handle->shared->checkpoint.due_place.sequence > atomic_load(&handle->shared->durable_sequence);
+    pthread_mutex_unlock(&handle->shared->lock);
+    return is_due;
 }
 
 /* Lets the cursor reserve from its third read on. With `stops_clock` no read is ever too old to count. */

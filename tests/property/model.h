@@ -30,6 +30,7 @@
 #define BATCH_MAX 300u
 #define NOBODY HANDLES
 #define PROMISES_MAX 64u
+#define PATIENCE_MS 20000u
 
 /* One entry. */
 struct place {

@@ -439,15 +439,32 @@ static void refuse(struct run *run, const struct grip *grip)
                name_of(run, grip->topic), group_names[grip->group], sequence);
 }
 
+/*
+ * After a trim, the log can leave a checkpoint to its thread. Until that has run, a strict acknowledgement can store
+ * the position in the queue file. check_lag() sees only the slot.
+ */
+static void await_slot(struct run *run, const struct grip *grip)
+{
+    for (unsigned waited_ms = 0; cursor_state_slot_is_due(grip->handle->cursor); waited_ms++) {
+        if (waited_ms == PATIENCE_MS)
+            differ(run, "%s, group '%s': the slot does not follow", name_of(run, grip->topic),
+                   group_names[grip->group]);
+        usleep(1000);
+    }
+}
+
 static void acknowledge_by(struct run *run, struct grip grip, size_t at, size_t count)
 {
     struct walrus_error error = {0};
     uint64_t sequence = grip.cursor->taken[at].sequence;
+    bool slot_was_due = cursor_state_slot_is_due(grip.handle->cursor);
     must(run, walrus_cursor_acknowledge(grip.handle->cursor, sequence, count, &error), &error, "acknowledge");
     remove_taken(grip.cursor, at, count);
     if (interval_of(run, &grip) == 0)
         model_promise_done(grip.cursor, sequence, count);
     run->tally.acknowledged += count;
+    if (slot_was_due && interval_of(run, &grip) == 0)
+        await_slot(run, &grip);
     check_lag(run, &grip, model_low(grip.cursor, grip.topic->first), UINT64_MAX);
 }
 

@@ -12,7 +12,6 @@
 #define MS_NS UINT64_C(1000000)
 #define HOUR_NS (3600000 * MS_NS)
 #define DATES_NS (200 * MS_NS) /* a topic is not looked at twice within half of this for the sake of time alone */
-#define PATIENCE_MS 20000u
 
 uint64_t now_ns(void)
 {
