@@ -1,191 +1,194 @@
 #!/usr/bin/env python3
-"""Chooses tests for tests/run from meson's description of a build directory.
+"""Chooses the tests for one step of tests/run, from meson's description of that step's build.
 
-choose.py tests BUILD [SEED]      the tests of a build, in the order in which to start them
-choose.py targets BUILD [SEED]    the files that those tests need
-choose.py unknown BUILD           the tests that no build runs
-
-BUILD is a key of SUITES, and its directory is build-BUILD. With a seed, the choice is a sample of the repetitive tests.
+It prints their names in the order in which to start them. README.md explains the suites.
+Exit status: 1 if a test is registered wrongly, 64 if a folder or a name matches no test.
 """
-import collections
-import hashlib
+import argparse
+import fnmatch
 import json
-import math
 import os
-import re
+import pathlib
 import sys
 
-# Each property is tested in the build that shows most, and not everything three times.
-SUITES = {
-    "release": {"structure", "library", "crash", "format", "model", "long"},
-    "asan": {"unit", "property", "fault", "tools", "fs", "asan", "cluster"},
-    "tsan": {"threads", "fs"},
-    "checks": {"lint", "packaging"},
-    "quick": {"quick"},
+TOP = pathlib.Path(__file__).resolve().parents[1]
+# Each test has exactly one of these suites. It gives the step that runs the test in --all.
+KINDS = {"unit": "asan", "programs": "asan", "plain": "plain", "lint": "lint"}
+# The folders of tests/ that test each source folder. A folder without a row uses that of its parent.
+FOLDERS = {
+    "engine/api": "engine library",
+    "engine/base": "engine/base",
+    "engine/format": "engine/format format fuzz",
+    "engine/include": "library",
+    "engine/io": "engine/io engine/sweeps",
+    "engine/store/backup": "engine/backup",
+    "engine/store/block": "engine/read engine/retain engine/write",
+    "engine/store/check": "engine/check fault",
+    "engine/store/claims": "engine/consume property",
+    "engine/store/consume": "engine/consume engine/reference property",
+    "engine/store/files": "engine/files engine/sweeps",
+    "engine/store/jobs": "engine/jobs engine/consume property",
+    "engine/store/log": "engine/log crash",
+    "engine/store/queue": "engine/consume property",
+    "engine/store/read": "engine/read engine/reference",
+    "engine/store/retain": "engine/retain known_bugs/space",
+    "engine/store/state": "engine/log engine/topic",
+    "engine/store/topic": "engine/topic property",
+    "engine/store/write": "engine/write engine/reference crash",
+    "service/base": "service/base service/text",
+    "service/cluster": "cluster service/replica service/shards simulation known_bugs/cluster",
+    "service/consumer": "service/consumer service/conformance",
+    "service/control": "service/control fs/control",
+    "service/core": "service/core service/conformance service/released",
+    "service/host": "service/base fs/process",
+    "service/jobs": "service/conformance fs/queue known_bugs/jobs",
+    "service/kafka": "service/kafka service/kafka_groups",
+    "service/mounted": "service/control fs/control",
+    "service/net": "service/tcp service/gateway",
+    "service/parse": "service/text fuzz",
+    "service/released": "service/released service/control",
+    "service/remote": "service/client service/gateway service/router known_bugs/cluster",
+    "service/report": "service/text tools/cmd",
+    "service/request": "service/control service/released",
+    "service/rules": "service/core service/conformance",
+    "service/tcp": "service/tcp",
+    "fs/daemon": "fs/process fs/control",
+    "fs/jobs": "fs/queue known_bugs/jobs",
+    "fs/ops": "fs/ops fs/views known_bugs/files",
+    "fs/process": "fs/process known_bugs/files",
+    "fs/revive": "fs/process",
+    "fs/state": "fs/state fs/views known_bugs/files",
+    "fs/transport": "fs/transport",
+    "fs/views": "fs/views fs/queue known_bugs/files",
+    "tools/bench": "tools/bench",
+    "tools/cli": "tools/cli",
+    "tools/client": "tools/cli service/tcp",
+    "tools/cmd": "tools/cmd known_bugs/commands",
+    "tools/completion": "tools/cmd",
+    "tools/import": "tools/import",
+    "tools/queue": "tools/queue known_bugs/jobs",
+    "tools/report": "tools/cmd",
+    "tools/server": "tools/cmd cluster/mount",
+    "tools/trace": "library",
+    "debian": "packaging",
+    "docs": "docs structure",
+    "examples": "library docs",
 }
-BY_HAND = {"sweeps", "campaign", "by-hand"}
 
-# One backend and one transport, without the tests that mostly wait or that repeat others with more data.
-QUICK_SUITES = {"structure", "unit", "fs", "tools"}
-NOT_QUICK_SUITES = {"on-fd", "on-fd-no-uring", "on-mmap", "cluster"}
-NOT_QUICK_TESTS = {"mount waiting", "mount writers", "tools locked", "tools random arguments"}
 
-# A sample has this share of each family of twins and controls, and at least one test of it.
-SHARE = 1 / 4
-# Of the tests that both sanitizers would run in the same form, TSan runs this share and ASan the others.
-TSAN_SHARE = 1 / 3
-# Of the tests of these suites, the sanitizers run this share. The release build, which is twice as fast, runs the
-# others unless they take turns.
-SANITIZED_SHARES = {"fs": 1 / 3, "cluster": 1 / 10, "asan": 1 / 10, "tools": 1 / 10, "fault": 1 / 6,
-                    "unit+on-fd": 1 / 6, "unit+on-memory": 1 / 6, "slow-unit": 1 / 6}
-# These unit tests repeat a few steps thousands of times. They count as the suite slow-unit.
-SLOW_UNIT_TESTS = {"backup run", "catalog tail", "memory disk", "point merge", "points with packs",
-                   "cluster raft interleavings"}
-# In the release build, the tests whose names match take turns. The first pattern that matches gives the share.
-TURNS = {
-    # The simulation and the unit tests cover shards and recoveries in every run.
-    r"^(cluster )?shards ": 1 / 3,
-    r"^cluster recovery": 1 / 3,
-    # These repeat a test in another set-up.
-    r"( remotely|, (remote|cluster)| on a cluster| (on|with) shards)$": 1 / 3,
-    r"^mount memory, ": 1 / 2,
-    r"^tools bench": 1 / 2,
-    r"^recovery with io_uring_": 1 / 2,
-    # These are short forms of campaigns.
-    r"^cluster (faults|stored|stored with Kafka|all clocks)$": 1 / 4,
-    r"^(block log|disk errors|quota|interrupted repairs|model with jitter|torn tail on memory)$": 1 / 3,
-    r"^mount (both ways|revive_remote|revive_remote_campaign|transport)$": 1 / 4,
-    r"^equivalence (cluster|server|past differences)$": 1 / 3,
-    r"^(system calls|allocations|faults), some$": 1 / 3,
-    # These start servers, which costs much time for each check.
-    r"^(tools )?cluster (?!simulation|upgrade|raft |(Kafka )?history checker)": 1 / 4,
-    r"^(kafka|gateway) ": 1 / 3,
-    r"^remote outage ": 1 / 3,
-    # These try one thing with every command.
-    r"^tools (json pages|random arguments|terminal|completion|locked)": 1 / 3,
-    # These are the simulation's controls.
-    r"^cluster simulation (repeats|finds the split)$": 1 / 2,
-}
-TWIN = re.compile(r" on (fd-no-uring|mmap)$")
-CONTROL = re.compile(r"^(.*), control, ")
-VARIANT = re.compile(r" (on (fd|fd-no-uring|mmap|memory)|through io_uring)$")
+class NoMatch(Exception):
+    pass
 
 
 def suites_of(test):
-    suites = {suite.split(":")[-1] for suite in test["suite"]}
-    if test["name"] in SLOW_UNIT_TESTS:
-        suites.add("slow-unit")
-    slow = suites & NOT_QUICK_SUITES or test["name"] in NOT_QUICK_TESTS or test["name"].endswith("through io_uring")
-    return suites | {"quick"} if suites & QUICK_SUITES and not slow else suites
+    return {suite.split(":")[-1] for suite in test["suite"]}
 
 
-def shuffled_families(tests, family_of, seed):
-    """The names of the tests that have a family, by family. Each list is in an order that the seed decides."""
-    families = collections.defaultdict(list)
-    for test in sorted(tests, key=lambda test: hashlib.sha256(f"{seed} {test['name']}".encode()).digest()):
-        if family := family_of(test):
-            families[family].append(test["name"])
-    return families.values()
+def is_within(path, folder):
+    return f"{path}/".startswith(f"{folder}/")
 
 
-def twin_or_control(test):
-    """A twin repeats a test on a backend that differs in a few lines. A control shows that a rig can fail."""
-    match = TWIN.search(test["name"]) or CONTROL.search(test["name"])
-    return match and match[1]
+def load(directory):
+    """The build's tests. Each gains "files", which ninja must build for it, and "folder", where its code is."""
+    def read(name):
+        return json.loads(pathlib.Path(directory, f"meson-info/intro-{name}.json").read_text())
+
+    targets = {target["id"]: target for target in read("targets")}
+    first_sources = {target["filename"][0]: source for target in targets.values()
+                     for source in target["target_sources"][0].get("sources", [])[:1]}
+    tests = read("tests")
+    for test in tests:
+        test["files"] = [os.path.relpath(file, directory) for name in test["depends"] if name in targets
+                         for file in targets[name]["filename"]]
+        words = (os.path.normpath(os.path.join(TOP, directory, word)) for word in test["cmd"])
+        folders = (os.path.relpath(os.path.dirname(first_sources.get(word, word)), TOP) for word in words)
+        test["folder"] = next((folder for folder in folders if is_within(folder, "tests")
+                               and folder != "tests/support"), "tests/support")
+    return tests
 
 
-def turn_pattern(name):
-    return next((pattern for pattern in TURNS if re.search(pattern, name)), None)
+def mistakes(tests):
+    """What would keep a test from running, or let it disturb others."""
+    seen = set()
+    for test in tests:
+        name, suites = test["name"], suites_of(test)
+        if len(suites & set(KINDS)) != 1:
+            yield f"{name}: it must be in exactly one of the suites {', '.join(KINDS)}"
+        if "WALRUS_TEST_ALONE" in test["env"] and (test["is_parallel"] or "slow" not in suites):
+            yield f"{name}: it changes the whole machine, so it needs is_parallel: false and the suite slow"
+        if name in seen:
+            yield f"{name}: two tests have this name"
+        seen.add(name)
 
 
-def out_of_turn(tests, seed):
-    """The names that a sample leaves for a run with another seed."""
-    return {name for family in shuffled_families(tests, lambda test: turn_pattern(test["name"]), seed)
-            for name in family[math.ceil(len(family) * TURNS[turn_pattern(family[0])]):]}
+def test_folders(folder):
+    if is_within(folder, "tests"):
+        return [folder]
+    rows = [row for row in FOLDERS if is_within(row, folder)] or [row for row in FOLDERS if is_within(folder, row)]
+    return [f"tests/{name}" for row in rows for name in FOLDERS[row].split()]
 
 
-def body_under_both_sanitizers(test):
+def is_folder(word):
+    return (TOP / word).is_dir()
+
+
+def matching(tests, word, everything):
+    if is_folder(word):
+        folders = test_folders(os.path.relpath(TOP / word, TOP))
+        found = [test for test in tests if any(is_within(test["folder"], folder) for folder in folders)]
+        return [test for test in found if everything or "slow" not in suites_of(test)]
+    return [test for test in tests if test["name"] == word or fnmatch.fnmatchcase(test["name"], word)]
+
+
+def runs_in(step, test, everything, is_named):
     suites = suites_of(test)
-    return suites & SUITES["asan"] and suites & SUITES["tsan"] and VARIANT.sub("", test["name"])
-
-
-def repeats(tests, seed):
-    """The tests with one form that run under both sanitizers, as two families: those of clusters, and the others."""
-    alone = {family[0] for family in shuffled_families(tests, body_under_both_sanitizers, seed) if len(family) == 1}
-    return shuffled_families([test for test in tests if test["name"] in alone],
-                             lambda test: "cluster" if test["name"].startswith("cluster ") else "other", seed)
-
-
-def suite_with_share(test):
-    """The key of SANITIZED_SHARES that fits, or None. Tests of threads always keep their sanitizer."""
-    suites = suites_of(test)
-    fits = [name for name in SANITIZED_SHARES if suites.issuperset(name.split("+"))]
-    return fits[0] if fits and "threads" not in suites else None
-
-
-def unsanitized(tests, seed):
-    """The names that a sample moves from the sanitizers to the release build."""
-    shares = {test["name"]: SANITIZED_SHARES.get(suite_with_share(test)) for test in tests}
-    return {name for family in shuffled_families(tests, suite_with_share, seed)
-            for name in family[math.ceil(len(family) * shares[family[0]]):]}
-
-
-def left_out(tests, build, seed):
-    """The names that a sample does not run in this build."""
-    names = set()
-    if build == "release":
-        for family in shuffled_families(tests, twin_or_control, seed):
-            names.update(family[math.ceil(len(family) * SHARE):])
-    elif build in ("asan", "tsan"):
-        # The variants of one test are dealt out in turn: each still runs, and the test meets both sanitizers.
-        for family in shuffled_families(tests, body_under_both_sanitizers, seed):
-            if len(family) > 1:
-                names.update(family[build == "asan"::2])
-        for family in repeats(tests, seed):
-            count = math.ceil(len(family) * TSAN_SHARE)
-            names.update(family[count:] if build == "tsan" else family[:count])
-    return names
+    if step == "tsan":
+        return "threads" in suites
+    if everything or step == "lint" or "lint" in suites:
+        return any(KINDS.get(suite) == step for suite in suites)
+    return step == "plain" or "unit" in suites or (is_named and "programs" in suites)
 
 
 def place_in_order(test):
     """Tests that wait long come first, so that the run does not end with idle processors. Lone tests come last."""
-    name = test["name"]
-    return not test["is_parallel"], not name.startswith("cluster "), not name.startswith(("mount ", "tools ")), \
-        -test["timeout"], name
+    return not test["is_parallel"], "unit" in suites_of(test), -test["timeout"], test["name"]
 
 
-def choose(tests, build, seed=None):
-    own = [test for test in tests if suites_of(test) & SUITES[build]]
-    names = {test["name"] for test in own}
-    if seed is not None:
-        moved = unsanitized(tests, seed)
-        if build in ("asan", "tsan"):
-            names -= moved
-        names -= left_out([test for test in own if test["name"] in names], build, seed)
-        if build == "release":
-            names |= moved
-            names -= out_of_turn([test for test in tests if test["name"] in names], seed)
-    return sorted((test for test in tests if test["name"] in names), key=place_in_order)
+def choose(tests, step, everything=False, words=()):
+    """`words` are folders and names of tests. Without them, the choice is the fixed list, or else every test."""
+    chosen = {}
+    for word in words:
+        found = matching(tests, word, everything)
+        # A sanitizer's build lacks some tests.
+        if not found and step == "plain":
+            raise NoMatch(f"'{word}' has only slow tests; add --all" if is_folder(word) and matching(tests, word, True)
+                          else f"'{word}' is neither a folder with tests nor the name of a test")
+        chosen |= {test["name"]: test for test in found if runs_in(step, test, everything, not is_folder(word))}
+    if not words:
+        chosen = {test["name"]: test for test in tests if runs_in(step, test, everything, False)
+                  and (everything or suites_of(test).isdisjoint({"extra", "slow"}))}
+    return sorted(chosen.values(), key=place_in_order)
 
 
-def main(what, build, seed=None):
-    directory = f"build-{build}"
-
-    def load(name):
-        with open(f"{directory}/meson-info/intro-{name}.json") as file:
-            return json.load(file)
-
-    if what == "unknown":
-        lines = [test["name"] for test in load("tests") if suites_of(test).isdisjoint(BY_HAND.union(*SUITES.values()))]
-    elif what == "targets":
-        files = {target["id"]: target["filename"] for target in load("targets")}
-        lines = [os.path.relpath(file, directory) for test in choose(load("tests"), build, seed)
-                 for target in test["depends"] for file in files.get(target, [])]
-    else:
-        lines = [test["name"] for test in choose(load("tests"), build, seed)]
+def main():
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--all", action="store_true")
+    parser.add_argument("--files", action="store_true", help="print the files that these tests need instead")
+    parser.add_argument("step", choices=("plain", "asan", "tsan", "lint"))
+    parser.add_argument("words", nargs="*", metavar="FOLDER|NAME")
+    arguments = parser.parse_intermixed_args()
+    tests = load(TOP / f"build-{arguments.step}")
+    if wrong := list(mistakes(tests)):
+        sys.exit("\n".join(wrong))
+    try:
+        chosen = choose(tests, arguments.step, arguments.all, arguments.words)
+    except NoMatch as error:
+        print(f"tests/run: {error}", file=sys.stderr)
+        sys.exit(os.EX_USAGE)
+    lines = [file for test in chosen for file in test["files"]] if arguments.files else [t["name"] for t in chosen]
     for line in dict.fromkeys(lines):
         print(line)
 
 
 if __name__ == "__main__":
-    main(*sys.argv[1:])
+    main()

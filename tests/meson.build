@@ -6,35 +6,39 @@ test_includes = include_directories('.', '..', '../engine', '../engine/include',
 # ---- structure: who includes whom ----
 python = find_program('python3')
 includes_check = files('structure/test_includes.py')
-test('includes', python, args: [includes_check, meson.project_source_root()], suite: 'structure')
-test('includes self test', python, args: [includes_check, meson.project_source_root(), '--self'], suite: 'structure')
+test('includes', python, args: [includes_check, meson.project_source_root()], suite: 'plain')
+test('includes self test', python, args: [includes_check, meson.project_source_root(), '--self'], suite: 'plain')
 control_fields_check = files('structure/test_control_fields.py')
-test('control fields', python, args: [control_fields_check, meson.project_source_root()], suite: 'structure')
-test('control fields self test', python, args: [control_fields_check, meson.project_source_root(), '--self'], suite: 'structure')
+test('control fields', python, args: [control_fields_check, meson.project_source_root()], suite: 'plain')
+test('control fields self test', python, args: [control_fields_check, meson.project_source_root(), '--self'], suite: 'plain')
 
 named_tests_check = files('structure/test_named_tests.py')
-test('named tests', python, args: [named_tests_check, meson.project_source_root()], suite: 'structure')
-test('named tests self test', python, args: [named_tests_check, meson.project_source_root(), '--self'], suite: 'structure')
-test('thread locals', python, args: [files('structure/test_thread_locals.py'), meson.project_source_root()], suite: 'structure')
+test('named tests', python, args: [named_tests_check, meson.project_source_root()], suite: 'plain')
+test('named tests self test', python, args: [named_tests_check, meson.project_source_root(), '--self'], suite: 'plain')
+test('thread locals', python, args: [files('structure/test_thread_locals.py'), meson.project_source_root()], suite: 'plain')
 links_check = files('structure/test_links.py')
-test('links', python, args: [links_check, meson.project_source_root()], suite: 'structure')
-test('links self test', python, args: [links_check, meson.project_source_root(), '--self'], suite: 'structure')
+test('links', python, args: [links_check, meson.project_source_root()], suite: 'plain')
+test('links self test', python, args: [links_check, meson.project_source_root(), '--self'], suite: 'plain')
 examples_check = files('structure/test_examples.py')
-test('examples run', python, args: [examples_check, meson.project_source_root()], suite: 'structure')
-test('examples run self test', python, args: [examples_check, meson.project_source_root(), '--self'], suite: 'structure')
+test('examples run', python, args: [examples_check, meson.project_source_root()], suite: 'plain')
+test('examples run self test', python, args: [examples_check, meson.project_source_root(), '--self'], suite: 'plain')
 controls_check = files('structure/test_controls.py')
-test('controls fit', python, args: [controls_check, meson.project_source_root()], suite: 'structure')
-test('controls fit self test', python, args: [controls_check, meson.project_source_root(), '--self'], suite: 'structure')
-test('test scaffolding', python, args: ['-B', files('support/test_checks.py')], suite: 'structure')
-test('test runner', python, args: ['-B', files('structure/test_run.py'), meson.project_build_root()], suite: 'long', timeout: 200)
+test('controls fit', python, args: [controls_check, meson.project_source_root()], suite: 'plain')
+test('controls fit self test', python, args: [controls_check, meson.project_source_root(), '--self'], suite: 'plain')
+test('test scaffolding', python, args: ['-B', files('support/test_checks.py')], suite: 'plain')
+test('test runner', python, args: ['-B', files('structure/test_run.py'), meson.project_build_root()], suite: ['plain', 'extra'], timeout: 200)
 
-test('lint', python, args: [files('lint/run'), '--build', meson.project_build_root()], suite: 'lint', timeout: 600)
+test('lint', python, args: [files('lint/run'), '--build', meson.project_build_root()], suite: 'lint', timeout: 1800)
+# The tests' builds optimize less than the one that users get, and gcc finds more to warn of in theirs.
+test('release build has no warnings', find_program('true'), depends: [walrus_shared, get_variable('walrusfs', []),
+  get_variable('walrus_tool', []), get_variable('walrus_cli', []), get_variable('bench_mounts', []), get_variable('example_programs', [])],
+  suite: 'lint')
 test('lint self test', bash, args: files('lint/self_test.sh'), suite: 'lint', timeout: 120)
 
 subdir('packaging')
 
 # What threads and power cuts can do to the protocols, by SPIN.
-test('models', python, args: [files('model/run.py'), 'spin', meson.get_compiler('c').cmd_array()[-1]], suite: 'model', timeout: 300)
+test('models', python, args: [files('model/run.py'), 'spin', meson.get_compiler('c').cmd_array()[-1]], suite: ['plain', 'slow'], timeout: 300)
 
 # What a test adds to its environment if it runs cluster nodes.
 node_variables = {}

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""Ends the output of tests/run: the slowest tests, the skips, the last words of each failed test, and the counts.
+"""Ends the output of tests/run: the slowest tests, the skips, the last output of each failed test, and the counts.
 
-Exit status: 0 if something passed and nothing failed, else 1.
+Exit status: 0 if a test ran and nothing failed, else 1.
 """
 import argparse
 import collections
@@ -10,9 +10,11 @@ import pathlib
 import re
 import sys
 
-SLOWEST = 15
+SLOWEST = 10
 # Meson writes "PROJECT:SUITE / NAME", and its newer versions "SUITE - PROJECT:NAME".
 SUITE_PREFIX = re.compile(r"^\S+ (/ |- \w+:)")
+# A test that leaves out a part prints such a line. cmocka and unittest do so too, and then exit with 0.
+PARTIAL_SKIP = re.compile(r"^(skipped: |\[  SKIPPED \] |OK \(.*skipped=)")
 # The skips that --strict allows, as patterns for the test's name and for the reason that it prints.
 MAY_SKIP = [
     ("^mount colocation", "no CPU is idle here|no colocation here"),
@@ -26,34 +28,49 @@ def output_of(test):
     return [(test.get(stream) or "").splitlines() for stream in ("stdout", "stderr")]
 
 
+def skip_reasons(test):
+    lines = sum(output_of(test), [])
+    said = [line for line in lines if PARTIAL_SKIP.match(line)]
+    reasons = [line for line in said if line.startswith("skipped: ")] or said
+    return list(dict.fromkeys(reasons)) or (lines[-1:] or [""] if test["result"] == "SKIP" else [])
+
+
 def may_skip(test):
-    said = "\n".join(sum(output_of(test), []))
-    return any(re.search(name, test["name"]) and re.search(reason, said) for name, reason in MAY_SKIP)
+    return all(any(re.search(name, test["name"]) and re.search(pattern, reason) for name, pattern in MAY_SKIP)
+               for reason in skip_reasons(test))
 
 
 def verdict(test, strict):
-    if test["result"] in ("OK", "EXPECTEDFAIL"):
+    if test["result"] == "EXPECTEDFAIL":
+        return "known"
+    if test["result"] not in ("OK", "SKIP"):
+        return "failed"
+    if not skip_reasons(test):
         return "passed"
-    return "skipped" if test["result"] == "SKIP" and (not strict or may_skip(test)) else "failed"
+    return "skipped" if not strict or may_skip(test) else "failed"
 
 
 def lines_of(path):
-    return path.read_text(errors="replace").splitlines() if path.exists() else []
+    return path.read_text(errors="replace").split("\n") if path.exists() else []
 
 
 def results_of(build):
     """The tests that ran. One more failure stands for a build that failed, or for chosen tests that did not run."""
     directory = pathlib.Path(f"build-{build}")
-    chosen = lines_of(directory / "chosen.txt")
-    tests = [json.loads(line) for line in lines_of(directory / "meson-logs/testlog.json")]
-    if not chosen or len(tests) < len(chosen):
-        name = f"only {len(tests)} of {len(chosen)} tests ran" if chosen else "no test ran"
-        tests.append({"name": name, "result": "FAIL", "duration": 0})
-    unknown = lines_of(directory / "unknown.txt")
-    if unknown:
-        name = "no build runs the suites of these tests; see SUITES in tests/choose.py"
-        tests.append({"name": name, "result": "FAIL", "duration": 0, "stdout": "\n".join(unknown)})
+    chosen = list(filter(None, lines_of(directory / "chosen.txt")))
+    tests = [json.loads(line) for log in directory.glob("meson-logs/testlog*.json") for line in lines_of(log) if line]
+    if not (directory / "chosen.txt").exists():
+        tests.append({"name": "no test ran", "result": "FAIL", "duration": 0})
+    elif len(tests) < len(chosen):
+        tests.append({"name": f"only {len(tests)} of {len(chosen)} tests ran", "result": "FAIL", "duration": 0})
     return [{**test, "build": build, "name": SUITE_PREFIX.sub("", test["name"])} for test in tests]
+
+
+def count_known_bugs(builds):
+    """The tests of the suite known-bug, whether they ran or not."""
+    descriptions = (pathlib.Path(f"build-{build}/meson-info/intro-tests.json") for build in builds)
+    return len({test["name"] for path in descriptions if path.exists() for test in json.loads(path.read_text())
+                if any(suite.endswith(":known-bug") for suite in test["suite"])})
 
 
 def main():
@@ -71,19 +88,23 @@ def main():
     for test in sorted(tests, key=lambda test: -(test["duration"] or 0))[:SLOWEST]:
         print(f"{test['duration'] or 0:7.1f} s  {test['build']:8} {test['name']}")
     for test in by_verdict["skipped"]:
-        reason = "".join(sum(output_of(test), [])[-1:])
-        print(f"== SKIP in {test['build']}: {test['name']}: {reason[:200]}")
+        print(f"== SKIP in {test['build']}: {test['name']}: {'; '.join(skip_reasons(test))[:300]}")
     # Often only the end of a long run is kept, so the failures are repeated here.
     for test in by_verdict["failed"]:
-        result = "SKIP that tests/summary.py does not allow" if test["result"] == "SKIP" else test["result"]
-        print(f"== {result} in {test['build']}: {test['name']}")
+        print(f"== {test['result']} in {test['build']}: {test['name']}")
+        if test["result"] == "UNEXPECTEDPASS":
+            print("   This known bug did not show. If it is fixed, move its test out of tests/known_bugs.")
+        elif test["result"] in ("OK", "SKIP"):
+            print(f"   --strict does not allow this: {'; '.join(skip_reasons(test))[:300]}")
         for lines in output_of(test):
-            for line in lines[-20:]:
+            for line in lines[-30:]:
                 print("  ", line[:300])
+    if known := count_known_bugs(arguments.builds):
+        print(f"known bugs: {known}; the tests of {len(by_verdict['known'])} ran, and failed as expected")
     for note in arguments.note:
         print(note)
     print(", ".join(f"{len(by_verdict[word])} {word}" for word in ("passed", "failed", "skipped")))
-    return 0 if by_verdict["passed"] and not by_verdict["failed"] else 1
+    return 0 if (by_verdict["passed"] or by_verdict["known"]) and not by_verdict["failed"] else 1
 
 
 sys.exit(main())

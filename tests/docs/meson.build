@@ -31,17 +31,17 @@ page_environment = {'WALRUS': walrus_tool.full_path(), 'WALRUSFS': walrusfs.full
 page_flags = have_cluster and have_kafka and microhttpd.found() ? [] : ['--no-servers']
 foreach page, count : example_pages
   test('mount page ' + page, python, args: [files('pages.py', '../../' + page + '.md'), count.to_string(), page_flags],
-    env: page_environment, depends: [walrusfs, walrus_tool, walrus_cli], suite: 'long', timeout: 300)
+    env: page_environment, depends: [walrusfs, walrus_tool, walrus_cli], suite: 'plain', timeout: 300)
 endforeach
 # These two read with sendfile or splice. tests/systems/campaign.py runs all examples with them.
 foreach name, cat : {'busybox': 'busybox', 'uutils': '/usr/lib/cargo/bin/coreutils/cat'}
   test('mount first example, cat of ' + name, python, args: [files('pages.py', '../../README.md'), '3', '--first', '--cat', cat],
-    env: page_environment, depends: [walrusfs, walrus_tool], suite: 'long', timeout: 300)
+    env: page_environment, depends: [walrusfs, walrus_tool], suite: 'plain', timeout: 300)
 endforeach
-test('transcripts of the pages', python, args: files('test_transcripts.py'), suite: 'structure')
-test('quickstart without apt', bash, args: files('without_apt.sh'), suite: 'structure')
-test('mount quickstart', bash, args: files('quickstart.sh'), env: fs_environment, depends: [walrusfs, walrus_tool], suite: 'long')
+test('transcripts of the pages', python, args: files('test_transcripts.py'), suite: 'plain')
+test('quickstart without apt', bash, args: files('without_apt.sh'), suite: 'plain')
+test('mount quickstart', bash, args: files('quickstart.sh'), env: fs_environment, depends: [walrusfs, walrus_tool], suite: 'plain')
 test('mount demo', bash, args: ['-c', 'mkdir -p "$1" && ln -sf "$WALRUSFS" "$WALRUS" "$1" && PATH=$1:$PATH exec python3 "$2" --check', 'demo',
   meson.current_build_dir() / 'demo-bin', files('../../docs/demo/record.py')], env: fs_environment, depends: [walrusfs, walrus_tool],
-  suite: 'long', timeout: 120)
-test('figures of the pages', python, args: [files('figures.py'), meson.project_source_root()], suite: 'structure')
+  suite: 'plain', timeout: 120)
+test('figures of the pages', python, args: [files('figures.py'), meson.project_source_root()], suite: 'plain')

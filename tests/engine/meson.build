@@ -68,14 +68,16 @@ endforeach
 sweeps += {'system calls': executable('test_syscalls', 'sweeps/test_syscalls.c', 'sweeps/syscall_faults.c', 'sweeps/file_work.c',
   include_directories: test_includes, link_args: syscall_wraps, dependencies: [walrus_dep, cmocka])}
 
-# All places take minutes: `meson test --suite sweeps`. CI tries some, others after each change.
+# All places take minutes. The seed chooses which fifth of them the short form tries.
 foreach name, program : sweeps
-  test(name, program, suite: 'sweeps', timeout: 900)
-  test(name + ', some', program, env: {'WALRUS_TEST_EVERY': '5'}, suite: 'fault', timeout: 240)
+  test(name, program, suite: ['unit', 'slow'], timeout: 900)
+  test(name + ', some', program, env: {'WALRUS_TEST_EVERY': '5'}, suite: 'unit', timeout: 240)
 endforeach
 
 # One test body, every backend (temp_log.h): 'batch on memory', suite on-memory.
 backends = ['fd', 'fd-no-uring', 'mmap', 'memory']
+# The fixed list runs each body on the simulated disk, and these also on real files.
+fixed_on_fd = ['append_read', 'batch', 'cursor', 'packs', 'recovery_files', 'trim']
 programs = {}
 foreach name, entry : on_backends
   source = entry[0]
@@ -86,12 +88,15 @@ foreach name, entry : on_backends
   foreach backend : backends
     # These two differ from fd in a few lines of I/O. They are looked at where that is cheap, and under TSan where they matter to threads.
     is_twin = backend in ['fd-no-uring', 'mmap']
-    suites_here = is_twin ? ['long'] : suites
+    suites_here = is_twin ? ['plain'] : suites
     if backend == 'fd' and name in ['journal', 'reference_batches', 'reference_reads', 'retention', 'retention_age']
       suites_here = ['unit'] # a minute under TSan, which sees the same threads on the simulated disk
     endif
     if is_twin and name in ['threads', 'shared_threads']
       suites_here += 'threads'
+    endif
+    if is_twin or (backend == 'fd' and name not in fixed_on_fd)
+      suites_here += 'extra'
     endif
     test(name + ' on ' + backend, program, env: {'WALRUS_TEST_BACKEND': backend},
       suite: suites_here + ['on-' + backend], timeout: 180)
@@ -100,7 +105,7 @@ endforeach
 
 # Thousands of openings: where they are cheap. (WALRUS_TEST_BACKEND=fd by hand.)
 test('torn tail on memory', executable('test_torn_tail', 'log/test_torn_tail.c', include_directories: test_includes, link_with: temp_log,
-  dependencies: [walrus_dep, cmocka]), env: {'WALRUS_TEST_BACKEND': 'memory'}, suite: ['long', 'on-memory'], timeout: 180)
+  dependencies: [walrus_dep, cmocka]), env: {'WALRUS_TEST_BACKEND': 'memory'}, suite: ['plain', 'extra', 'on-memory'], timeout: 180)
 
 # A disk that is full to the page. (Real ones: tests/fs/views/full_disk.sh.)
 test('full disk on memory', executable('test_full_disk', 'retain/test_full_disk.c', include_directories: test_includes, link_with: temp_log,
@@ -123,18 +128,19 @@ foreach name, source : on_memory
 endforeach
 # Each sync of the simulated disk takes time in proportion to the file, so a million would take too long.
 test('300000 jobs passed over', programs['many_passed'], env: {'WALRUS_TEST_BACKEND': 'memory', 'WALRUS_TEST_JOBS': '300000'},
-  suite: 'campaign', timeout: 1800)
+  suite: ['plain', 'slow'], timeout: 1800)
 
 # io_uring refused by the kernel: by the tests' own filters, and the bodies above with it refused from the beginning.
 test('io_uring denied', executable('test_uring_denied', 'io/test_uring_denied.c', include_directories: test_includes,
-  link_with: temp_log, dependencies: [walrus_dep, cmocka]), suite: 'unit', timeout: 120)
+  link_with: temp_log, dependencies: [walrus_dep, cmocka]), env: {'WALRUS_TEST_ALONE': '1'}, suite: ['unit', 'slow'],
+  is_parallel: false, timeout: 120)
 test('file systems', executable('test_file_systems', 'io/test_file_systems.c', include_directories: test_includes,
   link_with: temp_log, dependencies: [walrus_dep, cmocka]), env: {'WALRUS_TEST_BACKEND': 'fd'}, suite: 'unit', timeout: 120)
 deny_io_uring = executable('deny_io_uring', '../support/deny_io_uring.c')
 foreach denied : [['setup', 'EPERM'], ['setup', 'ENOSYS'], ['enter', 'EPERM'], ['enter', 'ENOSYS']]
   foreach name : ['batch', 'read_spans'] + (denied in [['setup', 'EPERM'], ['enter', 'ENOSYS']] ? ['recovery'] : [])
     test('@0@ with io_uring_@1@ @2@'.format(name, denied[0], denied[1]), deny_io_uring,
-      args: denied + [programs[name]], env: {'WALRUS_TEST_BACKEND': 'fd'}, suite: [name == 'recovery' ? 'long' : 'unit', 'on-fd-no-uring'], timeout: 180)
+      args: denied + [programs[name]], env: {'WALRUS_TEST_BACKEND': 'fd'}, suite: [name == 'recovery' ? 'plain' : 'unit', 'extra', 'on-fd-no-uring'], timeout: 180)
   endforeach
 endforeach
 
@@ -146,8 +152,8 @@ foreach name, entry : on_files
     dependencies: [walrus_dep, cmocka])
   foreach backend : backends
     if backend != 'memory'
-      test(name + ' on ' + backend, program, env: {'WALRUS_TEST_BACKEND': backend}, suite: suites + ['on-' + backend],
-        timeout: 180)
+      test(name + ' on ' + backend, program, env: {'WALRUS_TEST_BACKEND': backend},
+        suite: suites + ['on-' + backend] + (backend == 'fd' ? [] : ['extra']), timeout: 180)
     endif
   endforeach
 endforeach

@@ -5,16 +5,15 @@ noting_walrusfs = executable('noting-walrusfs', 'note_operations.c', dependencie
   objects: [walrusfs.extract_objects('main.c'), fs_parts.extract_all_objects(recursive: false)],
   link_args: ['-Wl,--wrap=mutation_apply', '-Wl,--wrap=operation_of'])
 
-test('equivalence tables', python, args: files('coverage.py'), env: python_environment, suite: 'structure')
+test('equivalence tables', python, args: files('coverage.py'), env: python_environment, suite: 'plain')
 # The last steps leave a waiting letter, which ends the episode. New steps go before the transfer that precedes them.
 test('equivalence past differences', python,
   args: [equivalence_run, 'shards', '--shorten=0', '--replay', files('past.steps')],
-  env: python_environment, depends: node_programs, suite: 'long', timeout: 600)
-# The tour, in which each kind of step must succeed, and then one random episode. Each set-up has its seed and its suite.
+  env: python_environment, depends: node_programs, suite: ['plain', 'slow'], timeout: 600)
+# The tour, in which each kind of step must succeed, and then one random episode. Each set-up has its seed.
 # The seeds are fixed, because finding new differences is the job of a campaign. The tested side packs every block at once.
-foreach setup, episode : {'server': ['464', 'long'], 'cluster': ['313', 'long'], 'shards': ['41', 'campaign'],
-    'remote-shards': ['41', 'campaign']}
+foreach setup, seed : {'server': '464', 'cluster': '313', 'shards': '41', 'remote-shards': '41'}
   test('equivalence ' + setup, python,
-    args: [files('coverage.py'), noting_walrusfs, setup, '--seed=' + episode[0], '--steps=300', '--episode=300'],
-    env: python_environment + {'WALRUS_TEST_PACKS': '1'}, depends: node_programs, suite: episode[1], timeout: 600)
+    args: [files('coverage.py'), noting_walrusfs, setup, '--seed=' + seed, '--steps=300', '--episode=300'],
+    env: python_environment + {'WALRUS_TEST_PACKS': '1'}, depends: node_programs, suite: ['plain', 'slow'], timeout: 600)
 endforeach

@@ -3,22 +3,22 @@ corruption_sources = files('corrupt_disk.c', 'corrupt_sample.c', 'sample_reading
 corruptions = executable('corruptions', corruption_sources, 'corruptions.c', include_directories: test_includes,
   link_with: support, dependencies: [walrus_dep])
 corruption_objects = corruptions.extract_objects(corruption_sources)
-test('corruptions', corruptions, args: ['--count', '2000', '--seed', '1'], suite: 'crash', timeout: 240)
-test('corruptions, some', corruptions, args: ['--count', '250', '--seed', '2'], suite: 'fault', timeout: 240)
-test('corruptions of packs', corruptions, args: ['--packs', '--count', '120', '--seed', '1'], suite: 'fault', timeout: 240)
+test('corruptions', corruptions, args: ['--count', '2000', '--seed', '1'], suite: ['plain', 'slow'], timeout: 240)
+test('corruptions, some', corruptions, args: ['--count', '250', '--seed', '2'], suite: 'unit', timeout: 240)
+test('corruptions of packs', corruptions, args: ['--packs', '--count', '120', '--seed', '1'], suite: 'unit', timeout: 240)
 sabotaged_corruptions = executable('corruptions_sabotaged', 'corruptions.c', objects: corruption_objects, link_with: support,
   kwargs: sabotaged)
 foreach broken : ['payload-check', 'repair-greedy']
-  test('corruptions, control, broken ' + broken, sabotaged_corruptions, args: ['--break', broken, '--seed', '1'], suite: 'crash',
+  test('corruptions, control, broken ' + broken, sabotaged_corruptions, args: ['--break', broken, '--seed', '1'], suite: ['plain', 'slow'],
     timeout: 60)
 endforeach
 
 # Repairs that fail or are cut off, and what the next one makes of it.
 interrupted = executable('interrupted_repairs', 'interrupted_repairs.c', objects: corruption_objects,
   include_directories: test_includes, link_with: support, dependencies: [walrus_dep])
-test('interrupted repairs', interrupted, args: ['--logs', '60', '--sites', '30'], suite: 'crash', timeout: 300)
-test('interrupted repairs, some', interrupted, args: ['--logs', '8', '--seed', '2', '--sites', '12'], suite: 'fault', timeout: 240)
-test('interrupted repairs of packs', interrupted, args: ['--packs', '--logs', '2', '--sites', '6'], suite: 'fault', timeout: 240)
+test('interrupted repairs', interrupted, args: ['--logs', '60', '--sites', '30'], suite: ['plain', 'slow'], timeout: 300)
+test('interrupted repairs, some', interrupted, args: ['--logs', '8', '--seed', '2', '--sites', '12'], suite: 'unit', timeout: 240)
+test('interrupted repairs of packs', interrupted, args: ['--packs', '--logs', '2', '--sites', '6'], suite: 'unit', timeout: 240)
 
 # Real file systems whose disk fails, and a real quota (as root); and the same with a daemon that is careless of it.
 if real_disk_programs.length() > 0
@@ -40,17 +40,17 @@ endif
 jitter = shared_library('jitter', 'jitter.c', dependencies: meson.get_compiler('c').find_library('dl', required: false))
 
 test('repair of a topic that only batches tell of', corruptions,
-  args: ['--seed', '1798262317', '--case', '1742', '--killed-too'], suite: 'fault')
+  args: ['--seed', '1798262317', '--case', '1742', '--killed-too'], suite: 'unit')
 test('repair of a lost part with records after it', corruptions,
-  args: ['--seed', '1798262388', '--case', '12148', '--killed-too'], suite: 'fault')
+  args: ['--seed', '1798262388', '--case', '12148', '--killed-too'], suite: 'unit')
 foreach number : ['12023', '69765', '72144']
-  test('repair of a part that lost its mark, case ' + number, corruptions, args: ['--seed', '2', '--case', number], suite: 'fault')
+  test('repair of a part that lost its mark, case ' + number, corruptions, args: ['--seed', '2', '--case', number], suite: 'unit')
 endforeach
 test('repair of a catalog whose name an unknown file has', corruptions,
-  args: ['--seed', '1798262388', '--case', '19524', '--killed-too'], suite: 'fault')
+  args: ['--seed', '1798262388', '--case', '19524', '--killed-too'], suite: 'unit')
 test('repair of lost parts after one that lost its mark', corruptions,
-  args: ['--seed', '20000', '--case', '14840', '--killed-too'], suite: 'fault')
+  args: ['--seed', '20000', '--case', '14840', '--killed-too'], suite: 'unit')
 foreach number : ['5191', '15280', '30074']
   test('a check meets the parts that an open meets, case ' + number, corruptions,
-    args: ['--seed', '77', '--case', number, '--killed-too'], suite: 'fault')
+    args: ['--seed', '77', '--case', number, '--killed-too'], suite: 'unit')
 endforeach

@@ -9,10 +9,10 @@ uring_environment = environment()
 uring_environment.set('WALRUSFS', walrusfs.full_path())
 uring_environment.set('WALRUS', walrus_tool.full_path())
 uring_environment.set('WALRUS_TEST_TRANSPORT', 'uring')
+# FUSE-over-io_uring has one switch for the whole machine.
+uring_environment.set('WALRUS_TEST_ALONE', '1')
 
-# Each folder lists its scripts as NAME: [script, suite, suite through io_uring (optional)].
-# Suite 'fs' runs under ASan and TSan, 'asan' under ASan only, and 'long' in the release build, for tests that depend on timing.
-# A sample moves some of 'fs' and 'asan' to the release build; see tests/choose.py.
+# Each folder lists its scripts as NAME: [script, suites, suites through io_uring (optional)].
 mount_tests = {}
 subdir('process')
 subdir('transport')
@@ -25,13 +25,14 @@ foreach name, entry : mount_tests
   test('mount ' + name, bash, args: entry[0], env: fs_environment, depends: [walrusfs, walrus_tool], suite: entry[1], timeout: 120)
   if entry.length() > 2
     test('mount ' + name + ' through io_uring', bash, args: entry[0], env: uring_environment, depends: [walrusfs, walrus_tool],
-      suite: entry[2], timeout: 120)
+      suite: [entry[2], 'slow'], is_parallel: false, timeout: 120)
   endif
 endforeach
 
-# A sample on a remote mount. With WALRUS_TEST_REMOTE=1, any of these scripts runs on one.
+# Some of them on a remote mount. With WALRUS_TEST_REMOTE=1, any of these scripts runs on one.
 foreach name : have_cluster ? ['jobs', 'later', 'locks', 'ordered', 'peek', 'steering', 'trim'] : []
-  test('mount ' + name + ' remotely', bash, args: mount_tests[name][0], depends: [walrusfs, walrus_tool], suite: 'long', timeout: 120,
+  test('mount ' + name + ' remotely', bash, args: mount_tests[name][0], depends: [walrusfs, walrus_tool],
+    suite: name == 'jobs' ? 'plain' : ['plain', 'extra'], timeout: 120,
     env: {'WALRUSFS': walrusfs.full_path(), 'WALRUS': walrus_tool.full_path(), 'WALRUS_TEST_REMOTE': '1'})
 endforeach
 
@@ -43,4 +44,4 @@ if get_option('b_sanitize') != 'none'
   soak_environment.set('SOAK_SANITIZED', '1') # memory grows by what the sanitizer keeps
 endif
 test('mount soak', python, args: [files('../soak/soak.py'), '--minutes', '0.15'], env: soak_environment,
-  depends: [walrusfs, walrus_tool], suite: 'asan', timeout: 300)
+  depends: [walrusfs, walrus_tool], suite: ['programs', 'extra'], timeout: 300)

@@ -42,7 +42,7 @@ foreach name, parts : fuzzers
   fuzzer = executable('fuzz_' + name, parts[0], c_args: parts[1], include_directories: test_includes,
     link_with: [fuzz_parts, support], link_args: parts.get(2, []) + fuzz_link_args, dependencies: service_dep)
   if not get_option('fuzz')
-    test('fuzz ' + name + ', what was kept', fuzzer, args: [meson.current_source_dir() / 'corpus' / name], suite: 'fault',
+    test('fuzz ' + name + ', what was kept', fuzzer, args: [meson.current_source_dir() / 'corpus' / name], suite: 'unit',
       timeout: 120)
   endif
 endforeach

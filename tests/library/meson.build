@@ -5,34 +5,34 @@ header_dir = meson.project_source_root() / 'engine' / 'include'
 
 symbol_arguments = [symbols_check, find_program('nm').full_path(), find_program('objdump').full_path(),
   header_dir / 'walrus', walrus_shared, walrus_static, symbol_map]
-test('symbols', python, args: symbol_arguments, suite: ['structure', 'library'])
-test('symbols self test', python, args: symbol_arguments + '--self', suite: ['structure', 'library'])
+test('symbols', python, args: symbol_arguments, suite: 'plain')
+test('symbols self test', python, args: symbol_arguments + '--self', suite: 'plain')
 
-test('headers as C', python, suite: 'library', timeout: 120,
+test('headers as C', python, suite: 'plain', timeout: 120,
   args: [headers_check, 'compile', header_dir, compiler.cmd_array()[-1], 'c99', 'c11', 'c17'])
-test('headers are documented', python, args: [headers_check, 'document', header_dir], suite: ['structure', 'library'])
-test('header version', python, args: [headers_check, 'version', header_dir, meson.project_version()], suite: ['structure', 'library'])
-test('headers self test', python, args: [headers_check, 'self', header_dir, compiler.cmd_array()[-1]], suite: 'library')
+test('headers are documented', python, args: [headers_check, 'document', header_dir], suite: 'plain')
+test('header version', python, args: [headers_check, 'version', header_dir, meson.project_version()], suite: 'plain')
+test('headers self test', python, args: [headers_check, 'self', header_dir, compiler.cmd_array()[-1]], suite: 'plain')
 
 if add_languages('cpp', required: false, native: false)
   cplusplus = meson.get_compiler('cpp')
-  test('headers as C++', python, suite: 'library', timeout: 120,
+  test('headers as C++', python, suite: ['plain', 'extra'], timeout: 120,
     args: [headers_check, 'compile', header_dir, cplusplus.cmd_array()[-1], 'c++98', 'c++11', 'c++17', 'c++20'])
   foreach standard : ['98', '11', '17', '20']
     test('C++' + standard, executable('cplusplus' + standard, 'cplusplus.cpp', include_directories: engine_public,
-      link_with: walrus_shared, cpp_args: ['-std=c++' + standard, '-pedantic', '-Wno-variadic-macros']), suite: 'library')
+      link_with: walrus_shared, cpp_args: ['-std=c++' + standard, '-pedantic', '-Wno-variadic-macros']), suite: ['plain', 'extra'])
   endforeach
 endif
 
 if get_option('examples')
   test('examples', bash, args: [files('examples.sh'), meson.project_source_root() / 'examples',
-    meson.project_build_root() / 'examples', walrus_shared], depends: example_programs, suite: 'library', timeout: 120)
+    meson.project_build_root() / 'examples', walrus_shared], depends: example_programs, suite: 'plain', timeout: 120)
 endif
 test('install', bash, args: [files('install.sh'), find_program('meson').full_path(), meson.project_build_root(),
   meson.project_source_root() / 'examples', compiler.cmd_array()[-1], meson.project_version()], depends: walrus_static,
-  suite: 'library', timeout: 120, is_parallel: false)
+  suite: 'plain', timeout: 120, is_parallel: false)
 test('C in the pages', python, args: [files('test_pages.py'), compiler.cmd_array()[-1], header_dir,
-  files('../../docs/library.md', '../../docs/embedding.md') + get_variable('function_templates', [])], suite: 'library')
+  files('../../docs/library.md', '../../docs/embedding.md') + get_variable('function_templates', [])], suite: 'plain')
 
 # What a tracer finds. Without sys/sdt.h there is nothing to find.
 if probes
@@ -40,6 +40,6 @@ if probes
     meson.project_source_root() / 'tools' / 'trace']
   probed = get_option('mount') ? [walrusfs] : []
   probed += [walrus_shared, walrus_static] + (get_option('tools') ? [walrus_tool] : [])
-  test('probes', python, args: [files('probes.py')] + probe_arguments + probed, suite: 'library', timeout: 60)
-  test('probes self test', python, args: [files('probes.py'), '--self'] + probe_arguments + walrus_shared, suite: 'library')
+  test('probes', python, args: [files('probes.py')] + probe_arguments + probed, suite: 'plain', timeout: 60)
+  test('probes self test', python, args: [files('probes.py'), '--self'] + probe_arguments + walrus_shared, suite: 'plain')
 endif

@@ -2,7 +2,7 @@
 # tests/lint/run fails on a fault that each linter must find, and its list of exempt files follows moves and cannot grow.
 # Its sample has every new or changed file.
 set -eu
-unset WALRUS_TEST_SAMPLE
+unset WALRUS_TEST_ALL
 top=$(cd "$(dirname "$0")/../.." && pwd)
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
@@ -77,19 +77,19 @@ printf 'int f(void)\n{\n    int *q = 0;\n    return *q;\n}\n' | tee added.c >unt
 git add added.c
 commit
 
-# reads SEED NAMES
+# reads NAMES [OPTION]
 reads() {
     local names
-    names=$(WALRUS_TEST_SAMPLE=$1 tests/lint/run | sed -n 's,.*/\(.*\)\.c:.* error: .*NullDereference.*,\1,p' | sort | xargs)
-    [ "$names" = "$2" ] || { echo "FAIL: with the seed '$1', clang-tidy read '$names' and not '$2'"; exit 1; }
+    names=$(tests/lint/run "${@:2}" | sed -n 's,.*/\(.*\)\.c:.* error: .*NullDereference.*,\1,p' | sort | xargs)
+    [ "$names" = "$1" ] || { echo "FAIL: line ${BASH_LINENO[0]}: clang-tidy read '$names' and not '$1'"; exit 1; }
 }
 everything='added edited moved same untracked'
-reads '' "$everything"
-reads 2 'added edited untracked'
-reads 4 'added edited same untracked'
-WALRUS_TEST_SAMPLE=2 finds NullDereference old-d/same.c
+reads "$everything" --all
+WALRUS_TEST_ALL=1 reads "$everything"
+reads 'added edited untracked'
+finds NullDereference old-d/same.c
 echo '# new rules' >>.clang-tidy
-reads 2 "$everything"
+reads "$everything"
 git checkout -q .clang-tidy
 sed -i 's/^LAST_TIDY_COMMIT = .*/LAST_TIDY_COMMIT = "0000000"/' tests/lint/run
-reads 2 "$everything"
+reads "$everything"

@@ -1,13 +1,9 @@
 #!/usr/bin/env python3
 """run.py [--long] SPIN CC - checks the models in Promela of this directory: none has an error, and each finds every one of
 its planted bugs (the places marked BUG_... in it). Exits 1 otherwise. --long takes larger instances: minutes, and some GiB
-of memory. Exits 77 where SPIN is not installed. If WALRUS_TEST_SAMPLE holds a seed, only a third of the models are
-checked, each with a quarter of its planted bugs."""
+of memory. Exits 77 where SPIN is not installed."""
 import argparse
-import math
-import os
 import pathlib
-import random
 import re
 import shutil
 import subprocess
@@ -76,20 +72,13 @@ def main():
         failures += not good
         print(f'{"ok  " if good else "FAIL"} {model.name} {options}: {text}', flush=True)
 
-    names = list(MODELS)
-    if seed := os.environ.get('WALRUS_TEST_SAMPLE'):
-        # A model reads none of the product's code, so its result changes only when the model does.
-        names = random.Random(seed).sample(names, math.ceil(len(names) / 3))
-    for name in names:
-        wanted = MODELS[name]
+    for name, wanted in MODELS.items():
         model = here / f'{name}.pml'
         for options in wanted['long' if arguments.long else 'short']:
             states, wrong = check(arguments.spin, arguments.compiler, model, options, memory_mib)
             report(model, options, not wrong, f'{states:,} states, {wrong or "no error"}')
         bugs = sorted(set(re.findall(r'\bBUG_\w+', model.read_text())))
         assert bugs, model
-        if seed:
-            bugs = random.Random(f'{seed} {name}').sample(bugs, math.ceil(len(bugs) / 4))
         for bug in bugs:
             options = f'{wanted["bugs"]} -D{bug}'.strip()
             states, wrong = check(arguments.spin, arguments.compiler, model, options, memory_mib)

@@ -15,8 +15,7 @@ set -o pipefail
 mkdir "$WORK/source"
 tar -C "$top" -c --anchored --exclude='./build*' --exclude='./obj-*' --exclude=./.git . | tar -C "$WORK/source" -x
 # Symbols for a debugger would only cost time here. With the base directory, ccache recognizes the copy.
-# A sample also leaves out the optimizer, which takes half of the time.
-build_options="noautodbgsym parallel=$(nproc)${WALRUS_TEST_SAMPLE:+ noopt}"
+build_options="noautodbgsym parallel=$(nproc)"
 # debhelper gives the build a new home directory, in which ccache would begin with an empty cache.
 if cache=$(ccache --get-config cache_dir 2>/dev/null); then
     CCACHE_MAXSIZE=$(ccache --get-config max_size)

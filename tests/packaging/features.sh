@@ -3,9 +3,17 @@
 #
 #   features.sh            disables every feature of meson_options.txt
 #   features.sh FEATURE    disables that feature, and enables the others
+#   features.sh --each     does that for each feature in turn
 # shellcheck disable=SC2154,SC2119
 source "$(dirname "$0")/../fs/lib.sh"
 top=$(cd "$(dirname "$0")/../.." && pwd)
+if [ "${1-}" = --each ]; then
+    while read -r feature; do
+        echo "without $feature"
+        bash "$0" "$feature" </dev/null || fail "the build without $feature"
+    done < <(sed -n "s/^option('\([a-z_]*\)', type: 'feature'.*/\1/p" "$top/meson_options.txt")
+    finish
+fi
 WALRUSFS=true setup
 
 features=(--auto-features=disabled)

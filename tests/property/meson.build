@@ -4,30 +4,30 @@ model_sources = files('model.c', 'model_consume.c', 'model_groups.c', 'model_job
 model_test = executable('model_test', model_sources, 'model_test.c', include_directories: test_includes, link_with: support,
   link_args: job_clock, dependencies: [walrus_dep])
 foreach backend : ['fd', 'fd-no-uring', 'mmap', 'memory']
-  test('model on ' + backend, model_test, args: ['--ops', '5000', '--backend', backend], suite: 'property', timeout: 180)
+  test('model on ' + backend, model_test, args: ['--ops', '5000', '--backend', backend], suite: 'unit', timeout: 180)
 endforeach
 foreach backend : ['fd', 'memory']
   test('model with metadata on ' + backend, model_test, args: ['--metadata', '--ops', '3000', '--backend', backend],
-    suite: 'property', timeout: 180)
+    suite: 'unit', timeout: 180)
 endforeach
 foreach backend : ['mmap', 'memory']
   test('model with packs on ' + backend, model_test, args: ['--packs', '--metadata', '--ops', '2000', '--backend', backend],
-    suite: 'property', timeout: 180)
+    suite: 'unit', timeout: 180)
 endforeach
-test('model of jobs in packs', model_test, args: ['--jobs', '--packs', '--ops', '5000'], suite: 'property', timeout: 180)
-test('model of jobs with keys and due times', model_test, args: ['--jobs', '--ops', '50000'], suite: 'property', timeout: 180)
+test('model of jobs in packs', model_test, args: ['--jobs', '--packs', '--ops', '5000'], suite: 'unit', timeout: 180)
+test('model of jobs with keys and due times', model_test, args: ['--jobs', '--ops', '50000'], suite: 'unit', timeout: 180)
 # A sanitizer wants to be the first library that is loaded.
 if get_option('b_sanitize') == 'none'
   test('model with jitter', model_test, args: ['--ops', '10000', '--backend', 'fd'], env: {'LD_PRELOAD': jitter.full_path()},
-    depends: jitter, suite: 'long', timeout: 180)
+    depends: jitter, suite: ['plain', 'extra'], timeout: 180)
 endif
 
 # Against an engine with one guarantee broken, the model must find the difference.
 sabotaged_model = executable('model_test_sabotaged', 'model_test.c', objects: model_test.extract_objects(model_sources),
   link_with: support, link_args: job_clock, kwargs: sabotaged)
 foreach broken : [['gaps', 'CAME BACK'], ['counts', 'lost deliveries'], ['positions', 'the cursor is at']]
-  test('model, control, broken ' + broken[0], bash, suite: 'crash', timeout: 120,
+  test('model, control, broken ' + broken[0], bash, suite: ['plain', 'slow'], timeout: 120,
     args: ['-c', '"$0" --backend memory --ops 200000 --seed 4 --break "$1" | grep "$2"', sabotaged_model] + broken)
 endforeach
-test('model of jobs, control, broken keys', bash, suite: 'crash', timeout: 120,
+test('model of jobs, control, broken keys', bash, suite: ['plain', 'slow'], timeout: 120,
   args: ['-c', '"$0" --jobs --ops 50000 --seed 1 --break keys | grep DIFFERENCE', sabotaged_model])

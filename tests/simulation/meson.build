@@ -83,25 +83,24 @@ simulation_wraps = custom_target('simulation_wraps', input: simulation_sources, 
 simulate = executable('simulate', simulation_sources, link_args: '-Wl,@' + simulation_wraps.full_path(),
   link_depends: simulation_wraps, include_directories: include_directories('../../engine'), dependencies: service_dep)
 
-test('cluster simulation', simulate, args: ['--seed', '1', '--seeds', '60'], suite: 'long', timeout: 600)
-test('cluster simulation repeats', simulate, args: ['--seed', '100', '--seeds', '8', '--twice'], suite: 'long', timeout: 600)
+test('cluster simulation', simulate, args: ['--seed', '1', '--seeds', '60'], suite: 'plain', timeout: 600)
+test('cluster simulation repeats', simulate, args: ['--seed', '100', '--seeds', '8', '--twice'], suite: ['plain', 'extra'], timeout: 600)
 foreach scenario : ['shards', 'recovery']
   test('cluster simulation of ' + scenario, simulate, args: ['--scenario', scenario, '--seed', '1', '--seeds', '12'],
-    suite: 'long', timeout: 600)
+    suite: 'plain', timeout: 600)
 endforeach
 # Meson makes malloc() and free() overwrite each block. The situations create thousands of large buffers that they do not
 # use, so a seed would take eight times as long, and could pass the limit for a run that does not end.
 test('cluster simulation of situations', simulate, args: ['--scenario', 'situations', '--seed', '1', '--seeds', '2'],
-  env: {'MALLOC_PERTURB_': '0'}, suite: 'long', timeout: 600)
+  env: {'MALLOC_PERTURB_': '0'}, suite: 'plain', timeout: 600)
 test('cluster simulation of remote clients', simulate, args: ['--scenario', 'remote', '--seed', '1', '--seeds', '8'],
-  suite: 'long', timeout: 600)
+  suite: 'plain', timeout: 600)
 test('cluster simulation of puppets', simulate, args: ['--scenario', 'puppets', '--seed', '1', '--seeds', '2'],
-  suite: 'long', timeout: 600)
+  suite: 'plain', timeout: 600)
 test('cluster simulation of a slow copy', simulate, args: ['--scenario', 'slow-copy', '--seed', '1', '--seeds', '4'],
-  suite: 'long', timeout: 600)
+  suite: 'plain', timeout: 600)
 test('cluster simulation of replaced peers', simulate, args: ['--scenario', 'replaced-peers', '--seed', '1', '--seeds', '6'],
-  suite: 'long', timeout: 600)
+  suite: 'plain', timeout: 600)
 # About one seed in fifteen finds the split, and the test ends there.
 test('cluster simulation finds the split', simulate, args: ['--scenario', 'members', '--seeds', '1000', '--control'],
-  suite: 'long', timeout: 900)
-test('cluster simulation of 10000 seeds', simulate, args: ['--seeds', '10000'], suite: 'campaign', timeout: 7200)
+  suite: ['plain', 'slow'], timeout: 900)

@@ -9,7 +9,7 @@
 #include <sys/random.h>
 #include <time.h>
 
-/* WALRUS_TEST_SEED (tests/run makes it from the tree), else a seed of its own. Print it. */
+/* WALRUS_TEST_SEED (tests/run sets it), else a seed of its own. Print it. */
 static inline uint64_t test_seed(void)
 {
     const char *given = getenv("WALRUS_TEST_SEED");

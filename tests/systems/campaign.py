@@ -27,10 +27,10 @@ import time
 sys.dont_write_bytecode = True
 from debian import TOP, Cache, Failure, add_cache_options  # noqa: E402
 from machines import ENVIRONMENT  # noqa: E402
-from trees import BUILD, CATS, Tree  # noqa: E402
+from trees import BUILD, CATS, SOURCES, Tree  # noqa: E402
 
 sys.path.append(str(TOP / "tests"))
-from choose import BY_HAND, place_in_order, suites_of  # noqa: E402
+from choose import place_in_order, suites_of  # noqa: E402
 
 # tests/fs/lib.sh holds this lock while it changes a setting of the kernel, which all trees share.
 URING_LOCK = pathlib.Path("/tmp/walrusfs-test.uring.lock")
@@ -45,11 +45,12 @@ CAT_TESTS = ["mount " + name for name in (
 KERNEL_TESTS = ["remote outage dead", "remote late close"] + ["mount " + name for name in (
     "append_only", "attributes", "confined", "containers", "damage", "locks", "open files, local", "page cache", "peek",
     "poll", "read_only_views", "restart_state", "revive", "told")]
+TOO_SLOW = ["mount first_steps, 512 connections"]
 
 
 def mount_tests(tests):
     """Those of tests/fs, and the outages under a remote mount."""
-    return [name for name, test in tests.items() if suites_of(test).isdisjoint(BY_HAND)
+    return [name for name, test in tests.items() if name not in TOO_SLOW
             and ("outage" in suites_of(test) or any("/tests/fs/" in word for word in test["cmd"]))]
 
 
@@ -102,7 +103,7 @@ class Campaign:
         # Meson takes what is before a colon for a project's name.
         script = shlex.join(["meson", "test", "-C", BUILD, "--no-rebuild", f"--num-processes={processes}",
                              "--print-errorlogs", f"--timeout-multiplier={patience}",
-                             f"--logbase={results}/meson-logs/testlog",
+                             f"--logbase={results}/meson-logs/testlog", f"--wrapper={SOURCES}/tests/isolate",
                              *(f":{test['name']}" for test in tests)])
         if run.cat:
             script = f"PATH=/opt/cats/{run.cat}:$PATH {script}"

@@ -75,7 +75,7 @@ class Tree:
         """Returns meson's descriptions of the tests."""
         self.outside("/etc/hosts").write_text("127.0.0.1 localhost\n::1 localhost\n")
         self.copy_sources()
-        self.sh(f"{SOURCES}/tools/install-packages test", network=True)
+        self.sh(f"{SOURCES}/tools/install-packages all-tests", network=True)
         self.install_cats()
         if not self.outside(f"{BUILD}/build.ninja").exists():
             self.sh(f"meson setup {BUILD} {SOURCES} --auto-features=enabled")

@@ -2,7 +2,7 @@
 tool_environment = environment()
 tool_environment.set('WALRUS', walrus_tool.full_path())
 
-# Each folder lists its scripts as NAME: [script, suite]. Suite 'tools' runs under ASan, and 'long' in the release build.
+# Each folder lists its scripts as NAME: [script, suites].
 tool_tests = {}
 subdir('cli')
 subdir('queue')

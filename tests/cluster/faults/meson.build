@@ -2,88 +2,88 @@ python_environment = {'WALRUS': walrus_tool.full_path(), 'PYTHONDONTWRITEBYTECOD
   'WALRUS_TEST_KAFKA': have_kafka ? '1' : '0'} + node_variables
 node_programs = [walrusfs, walrus_tool, walrus_cli] + node_libraries
 
-test('cluster history checker', python, args: files('test_history.py'), env: python_environment, suite: 'structure')
+test('cluster history checker', python, args: files('test_history.py'), env: python_environment, suite: 'plain')
 test('cluster Kafka history checker', python, args: files('test_kafka_history.py'), env: python_environment,
-  suite: 'structure')
-foreach name, suite : {'Reference': 'cluster', 'Members': 'fs', 'Refusals': 'cluster'}
+  suite: 'plain')
+foreach name, suite : {'Reference': 'programs', 'Members': ['programs', 'threads', 'slow'], 'Refusals': ['programs', 'extra']}
   test('cluster scenarios ' + name.to_lower(), python, args: [files('scenarios.py'), name], env: python_environment,
     depends: node_programs, suite: suite, timeout: 200)
 endforeach
-# libfaketime does not work with the sanitizers, so the tests that need it are in the suite 'long'.
+# libfaketime does not work with the sanitizers, so the tests that need it are in the suite 'plain'.
 foreach each : [
-  ['healing.py', 'damage', ['Damage'], 'fs'],
-  ['healing.py', 'votes', ['Votes'], 'cluster'],
-  ['healing.py', 'catch-up', ['CatchUp'], 'cluster'],
-  ['healing.py', 'differences', ['Differences'], 'cluster'],
-  ['healing.py', 'differences with shards', ['ShardDifferences'], 'campaign'],
-  ['members.py', 'overlapping changes', [], 'cluster'],
-  ['copies.py', 'copies', ['Moves', 'Shards'], 'cluster'],
-  ['copies.py', 'chores', ['Chores', 'Ballast', 'Defragmentation'], 'cluster'],
-  ['setting_up.py', 'set-up', ['OneCluster', 'Mistakes'], 'cluster'],
-  ['setting_up.py', 'founding', ['Founding'], 'cluster'],
-  ['surroundings.py', 'looking', ['Looking'], 'cluster'],
-  ['surroundings.py', 'space', ['Space'], 'cluster'],
-  ['surroundings.py', 'outages', ['Outages'], 'long'],
-  ['surroundings.py', 'clocks', ['Clocks'], 'long'],
-  ['surroundings.py', 'all clocks', ['AllClocks'], 'long'],
+  ['healing.py', 'damage', ['Damage'], ['programs', 'threads']],
+  ['healing.py', 'votes', ['Votes'], 'programs'],
+  ['healing.py', 'catch-up', ['CatchUp'], 'programs'],
+  ['healing.py', 'differences', ['Differences'], 'programs'],
+  ['healing.py', 'differences with shards', ['ShardDifferences'], 'plain'],
+  ['members.py', 'overlapping changes', [], 'programs'],
+  ['copies.py', 'copies', ['Moves', 'Shards'], 'programs'],
+  ['copies.py', 'chores', ['Chores', 'Ballast', 'Defragmentation'], 'programs'],
+  ['setting_up.py', 'set-up', ['OneCluster', 'Mistakes'], 'programs'],
+  ['setting_up.py', 'founding', ['Founding'], 'programs'],
+  ['surroundings.py', 'looking', ['Looking'], 'programs'],
+  ['surroundings.py', 'space', ['Space'], 'programs'],
+  ['surroundings.py', 'outages', ['Outages'], 'plain'],
+  ['surroundings.py', 'clocks', ['Clocks'], 'plain'],
+  ['surroundings.py', 'all clocks', ['AllClocks'], 'plain'],
 ]
   test('cluster ' + each[1], python, args: files(each[0]) + each[2], env: python_environment, depends: node_programs,
-    suite: each[3], timeout: 200)
+    suite: [each[3], 'slow'], timeout: 200)
 endforeach
 foreach each : [
-  ['recovery', 'Plain', 'cluster'],
-  ['recovery with shards', 'Sharded', 'cluster'],
-  ['recovery by two operators', 'TwoOperators', 'fs'],
-  ['recovery from lagging copies', 'Lagging', 'long'],
-  ['recovery with the flag', 'Flag', 'long'],
-  ['recovery interrupted', 'Interrupted', 'long'],
+  ['recovery', 'Plain', 'programs'],
+  ['recovery with shards', 'Sharded', 'programs'],
+  ['recovery by two operators', 'TwoOperators', ['programs', 'threads']],
+  ['recovery from lagging copies', 'Lagging', 'plain'],
+  ['recovery with the flag', 'Flag', 'plain'],
+  ['recovery interrupted', 'Interrupted', 'plain'],
 ]
-  test('cluster ' + each[0], python, args: [files('recovery.py'), each[1]], suite: each[2], timeout: 600,
+  test('cluster ' + each[0], python, args: [files('recovery.py'), each[1]], suite: [each[2], 'slow'], timeout: 600,
     env: python_environment + {'WALRUS_TEST_PAUSE': pause_at_identity.full_path()},
     depends: node_programs + [pause_at_identity])
 endforeach
-# These build released versions from the git history. CI builds only 0.2.2.
+# These build released versions from the git history.
 foreach each : [
-  ['upgrade.py', 'upgrade', ['From022.test_without_shards'], 'long'],
-  ['upgrade.py', 'upgrade with shards', ['From022.test_with_shards'], 'campaign'],
-  ['upgrade.py', 'upgrade from 0.2.3', ['From023'], 'campaign'],
-  ['upgrade.py', 'upgrade from 0.2.1', ['From021'], 'campaign'],
-  ['levels.py', 'levels with shards', ['Levels.test_a_mixed_cluster_gets_shards_at_its_level'], 'long'],
-  ['levels.py', 'levels', [], 'campaign'],
-  ['copies.py', 'witness of 0.2.2', ['Released'], 'long'],
+  ['upgrade.py', 'upgrade', ['From022.test_without_shards'], 'plain'],
+  ['upgrade.py', 'upgrade with shards', ['From022.test_with_shards'], 'plain'],
+  ['upgrade.py', 'upgrade from 0.2.3', ['From023'], 'plain'],
+  ['upgrade.py', 'upgrade from 0.2.1', ['From021'], 'plain'],
+  ['levels.py', 'levels with shards', ['Levels.test_a_mixed_cluster_gets_shards_at_its_level'], 'plain'],
+  ['levels.py', 'levels', [], 'plain'],
+  ['copies.py', 'witness of 0.2.2', ['Released'], 'plain'],
 ]
-  test('cluster ' + each[1], python, args: files(each[0]) + each[2], depends: node_programs, suite: each[3], timeout: 600,
+  test('cluster ' + each[1], python, args: files(each[0]) + each[2], depends: node_programs, suite: [each[3], 'slow'], timeout: 600,
     env: python_environment + {'WALRUS_TEST_BUILD': meson.project_build_root()})
 endforeach
 if have_kafka
   test('cluster stored with Kafka', python, args: files('stored_kafka.py'), env: python_environment,
-    depends: node_programs, suite: 'long', timeout: 200)
+    depends: node_programs, suite: ['plain', 'slow'], timeout: 200)
 endif
-test('cluster stored', python, args: files('stored.py'), env: python_environment, depends: node_programs, suite: 'cluster',
+test('cluster stored', python, args: files('stored.py'), env: python_environment, depends: node_programs, suite: ['programs', 'slow'],
   timeout: 400)
 test('cluster faults', python, args: [files('campaign.py'), '--faults=12'],
-  depends: node_programs, suite: 'long', timeout: 400,
+  depends: node_programs, suite: ['plain', 'slow'], timeout: 400,
   env: python_environment)
 
-# Clusters with shards. The slow ones run before a release: meson test -C build-release --suite campaign.
+# Clusters with shards.
 test('cluster shards faults', python, args: [files('shard_campaign.py'), '--loopback', '--nodes=4', '--shards=3', '--faults=4'],
-  env: python_environment, depends: node_programs, suite: ['long', 'shards'], timeout: 400)
+  env: python_environment, depends: node_programs, suite: ['plain', 'slow', 'shards'], timeout: 400)
 foreach each : [
-  ['shard_moves.py', 'conversion', 'Conversion', 'cluster'],
-  ['shard_moves.py', 'leaving voter', 'LeavingVoter', 'cluster'],
-  ['shard_moves.py', 'placement', 'Placement', 'long'],
-  ['shard_moves.py', 'crashes in the conversion', 'CrashInConversion', 'campaign'],
-  ['shard_moves.py', 'crashes in a move', 'CrashInMove', 'campaign'],
-  ['shard_outages.py', 'names', 'Names', 'long'],
-  ['shard_outages.py', 'janitors', 'EagerJanitors', 'cluster'],
-  ['shard_outages.py', 'outage', 'ShardDown', 'long'],
-  ['shard_outages.py', 'repairs', 'Repairs', 'campaign'],
-  ['shard_outages.py', 'recovery', 'Recovery', 'long'],
-  ['shard_outages.py', 'mistakes', 'Mistakes', 'campaign'],
-  ['shard_outages.py', 'clocks', 'Clocks', 'campaign'],
-  ['shard_outages.py', 'space', 'Space', 'campaign'],
-  ['shard_outages.py', 'upgrade', 'Upgrade', 'campaign'],
+  ['shard_moves.py', 'conversion', 'Conversion', 'programs'],
+  ['shard_moves.py', 'leaving voter', 'LeavingVoter', 'programs'],
+  ['shard_moves.py', 'placement', 'Placement', 'plain'],
+  ['shard_moves.py', 'crashes in the conversion', 'CrashInConversion', 'plain'],
+  ['shard_moves.py', 'crashes in a move', 'CrashInMove', 'plain'],
+  ['shard_outages.py', 'names', 'Names', 'plain'],
+  ['shard_outages.py', 'janitors', 'EagerJanitors', 'programs'],
+  ['shard_outages.py', 'outage', 'ShardDown', 'plain'],
+  ['shard_outages.py', 'repairs', 'Repairs', 'plain'],
+  ['shard_outages.py', 'recovery', 'Recovery', 'plain'],
+  ['shard_outages.py', 'mistakes', 'Mistakes', 'plain'],
+  ['shard_outages.py', 'clocks', 'Clocks', 'plain'],
+  ['shard_outages.py', 'space', 'Space', 'plain'],
+  ['shard_outages.py', 'upgrade', 'Upgrade', 'plain'],
 ]
-  test('cluster shards ' + each[1], python, args: [files(each[0]), each[2]], depends: node_programs, suite: [each[3], 'shards'],
-    env: python_environment + {'WALRUS_TEST_BUILD': meson.project_build_root()}, timeout: each[3] == 'campaign' ? 1800 : 400)
+  test('cluster shards ' + each[1], python, args: [files(each[0]), each[2]], depends: node_programs, suite: [each[3], 'slow', 'shards'],
+    env: python_environment + {'WALRUS_TEST_BUILD': meson.project_build_root()}, timeout: 600)
 endforeach

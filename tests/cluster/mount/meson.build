@@ -1,8 +1,8 @@
 test('cluster mount', bash, args: files('everything.sh'), env: python_environment + {'WALRUSFS': walrusfs.full_path()},
-  depends: node_programs, suite: 'fs', timeout: 300)
+  depends: node_programs, suite: ['programs', 'threads'], timeout: 300)
 test('cluster mount through io_uring', bash, args: files('everything.sh'), env: uring_environment,
-  depends: [walrusfs, walrus_tool], suite: 'long', timeout: 300)
+  depends: [walrusfs, walrus_tool], suite: ['plain', 'slow'], is_parallel: false, timeout: 300)
 test('cluster delays', bash, args: files('delays.sh'), env: python_environment + {'WALRUSFS': walrusfs.full_path()},
-  depends: node_programs, suite: 'fs', timeout: 300)
+  depends: node_programs, suite: ['programs', 'threads', 'extra'], timeout: 300)
 test('cluster workers', bash, args: files('workers.sh'), env: python_environment + {'WALRUSFS': walrusfs.full_path()},
-  depends: node_programs, suite: 'fs', timeout: 300)
+  depends: node_programs, suite: ['programs', 'threads', 'extra'], timeout: 300)

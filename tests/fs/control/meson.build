@@ -1,10 +1,10 @@
 mount_tests += {
-  'backup': [files('backup.sh'), 'asan'],
-  'backup reading': [files('backup_reading.sh'), 'asan'],
-  'backup restart': [files('backup_restart.sh'), 'asan'],
-  'socket': [files('socket.sh'), 'asan'],
-  'ways': [files('ways.sh'), 'asan'],
+  'backup': [files('backup.sh'), 'programs'],
+  'backup reading': [files('backup_reading.sh'), 'programs'],
+  'backup restart': [files('backup_restart.sh'), 'programs'],
+  'socket': [files('socket.sh'), 'programs'],
+  'ways': [files('ways.sh'), 'programs'],
 }
 
-test('mount both ways', python, args: [files('both_ways.py')], env: fs_environment, depends: [walrusfs, walrus_tool], suite: 'long',
+test('mount both ways', python, args: [files('both_ways.py')], env: fs_environment, depends: [walrusfs, walrus_tool], suite: 'plain',
   timeout: 300)

@@ -1,10 +1,10 @@
 mount_tests += {
-  'append_only': [files('append_only.sh'), 'asan'],
-  'attributes': [files('attributes.sh'), 'asan'],
-  'namespace': [files('namespace.sh'), 'asan'],
-  'permissions': [files('permissions.sh'), 'asan'],
-  'read_only': [files('read_only.sh'), 'asan'],
-  'read_only_views': [files('read_only_views.sh'), 'asan'],
-  'semantics': [files('semantics.sh'), 'asan'],
-  'trim': [files('trim.sh'), 'fs', 'fs'],
+  'append_only': [files('append_only.sh'), 'programs'],
+  'attributes': [files('attributes.sh'), 'programs'],
+  'namespace': [files('namespace.sh'), 'programs'],
+  'permissions': [files('permissions.sh'), 'programs'],
+  'read_only': [files('read_only.sh'), 'programs'],
+  'read_only_views': [files('read_only_views.sh'), 'programs'],
+  'semantics': [files('semantics.sh'), 'programs'],
+  'trim': [files('trim.sh'), ['programs', 'threads'], ['programs', 'threads']],
 }

@@ -1,23 +1,23 @@
 mount_tests += {
-  'ack': [files('ack.sh'), 'fs'],
-  'consume': [files('consume.sh'), 'fs', 'fs'],
-  'cursor': [files('cursor.sh'), 'asan'],
-  'delays': [files('delays.sh'), 'fs'],
-  'group rules': [files('group_rules.sh'), 'fs'],
-  'groups': [files('groups.sh'), 'fs', 'fs'],
-  'jobs': [files('jobs.sh'), 'fs'],
-  'later': [files('later.sh'), 'fs'],
-  'ordered': [files('ordered.sh'), 'fs'],
-  'overtaken': [files('overtaken.sh'), 'asan'],
-  'peek': [files('peek.sh'), 'fs'],
-  'queue': [files('queue.sh'), 'fs'],
-  'redrive': [files('redrive.sh'), 'fs'],
-  'steering': [files('steering.sh'), 'fs'],
-  'reserve': [files('reserve.sh'), 'fs', 'fs'],
-  'restart consumers': [files('restart.sh'), 'fs'],
-  'shared syncs': [files('shared_syncs.sh'), 'fs'],
-  'waiting': [files('waiting.sh'), 'fs', 'fs'],
-  'work': [files('work.sh'), 'fs', 'long'],
+  'ack': [files('ack.sh'), ['programs', 'threads']],
+  'consume': [files('consume.sh'), ['programs', 'threads'], ['programs', 'threads']],
+  'cursor': [files('cursor.sh'), 'programs'],
+  'delays': [files('delays.sh'), ['programs', 'threads']],
+  'group rules': [files('group_rules.sh'), ['programs', 'threads']],
+  'groups': [files('groups.sh'), ['programs', 'threads'], ['programs', 'threads']],
+  'jobs': [files('jobs.sh'), ['programs', 'threads']],
+  'later': [files('later.sh'), ['programs', 'threads']],
+  'ordered': [files('ordered.sh'), ['programs', 'threads']],
+  'overtaken': [files('overtaken.sh'), 'programs'],
+  'peek': [files('peek.sh'), ['programs', 'threads']],
+  'queue': [files('queue.sh'), ['programs', 'threads']],
+  'redrive': [files('redrive.sh'), ['programs', 'threads']],
+  'steering': [files('steering.sh'), ['programs', 'threads']],
+  'reserve': [files('reserve.sh'), ['programs', 'threads'], ['programs', 'threads']],
+  'restart consumers': [files('restart.sh'), ['programs', 'threads']],
+  'shared syncs': [files('shared_syncs.sh'), ['programs', 'threads']],
+  'waiting': [files('waiting.sh'), ['programs', 'threads'], ['programs', 'threads']],
+  'work': [files('work.sh'), ['programs', 'threads'], 'plain'],
 }
 
 # What is preloaded has no place before a sanitizer's library.
@@ -25,5 +25,5 @@ if get_option('b_sanitize') == 'none'
   held_reply = shared_library('held_reply', 'held_reply.c', include_directories: project_root,
     dependencies: [uring, meson.get_compiler('c').find_library('dl', required: false)])
   test('mount delivery', bash, args: files('delivery.sh'), env: ['WALRUSFS=' + walrusfs.full_path(), 'WALRUS=' + walrus_tool.full_path(),
-    'HELD_REPLY_LIBRARY=' + held_reply.full_path()], depends: [walrusfs, walrus_tool, held_reply], suite: 'long', timeout: 120)
+    'HELD_REPLY_LIBRARY=' + held_reply.full_path()], depends: [walrusfs, walrus_tool, held_reply], suite: 'plain', timeout: 120)
 endif

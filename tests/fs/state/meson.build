@@ -1,11 +1,11 @@
 mount_tests += {
-  'limits': [files('limits.sh'), 'long'],
-  'locks': [files('locks.sh'), 'fs', 'fs'],
-  'long_lines': [files('long_lines.sh'), 'asan'],
-  'responsive': [files('responsive.sh'), 'long', 'by-hand'],
-  'restart_state': [files('restart_state.sh'), 'fs'],
-  'told': [files('told.sh'), 'fs', 'fs'],
-  'writers': [files('writers.sh'), 'fs', 'fs'],
+  'limits': [files('limits.sh'), 'plain'],
+  'locks': [files('locks.sh'), ['programs', 'threads'], ['programs', 'threads']],
+  'long_lines': [files('long_lines.sh'), 'programs'],
+  'responsive': [files('responsive.sh'), 'plain', 'plain'],
+  'restart_state': [files('restart_state.sh'), ['programs', 'threads']],
+  'told': [files('told.sh'), ['programs', 'threads'], ['programs', 'threads']],
+  'writers': [files('writers.sh'), ['programs', 'threads'], ['programs', 'threads']],
 }
 
 foreach name : ['change_times', 'error_list', 'file_lock', 'file_table', 'framing', 'node_table', 'topic_uses']

@@ -1,17 +1,17 @@
 mount_tests += {
-  'with any libfuse': [files('any_libfuse.sh'), 'asan'],
-  'kernel limits': [files('kernel_limits.sh'), 'fs'],
-  'thread order': [files('thread_order.sh'), 'threads', 'threads'],
-  'transport': [files('transport.sh'), 'asan'],
+  'with any libfuse': [files('any_libfuse.sh'), 'programs'],
+  'kernel limits': [files('kernel_limits.sh'), ['programs', 'threads']],
+  'thread order': [files('thread_order.sh'), ['programs', 'threads'], ['programs', 'threads']],
+  'transport': [files('transport.sh'), 'programs'],
 }
 
 test('mount busy poll', bash, args: files('busy_poll.sh'), env: ['WALRUSFS=' + walrusfs.full_path(), 'WALRUS_TEST_TRANSPORT=plain'],
-  depends: walrusfs, suite: 'fs', timeout: 120)
+  depends: walrusfs, suite: ['programs', 'threads'], timeout: 120)
 
 # Alone, since it needs an idle CPU.
 foreach transport : ['plain', 'uring']
   test('mount colocation, ' + transport, bash, args: files('colocation.sh'),
-    env: ['WALRUSFS=' + walrusfs.full_path(), 'WALRUS_TEST_TRANSPORT=' + transport], depends: walrusfs, suite: 'fs', is_parallel: false, timeout: 120)
+    env: ['WALRUSFS=' + walrusfs.full_path(), 'WALRUS_TEST_TRANSPORT=' + transport], depends: walrusfs, suite: ['programs', 'threads'], is_parallel: false, timeout: 120)
 endforeach
 
 test('mount colocation unit', executable('test_colocation', 'test_colocation.c', include_directories: test_includes,

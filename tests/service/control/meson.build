@@ -6,4 +6,4 @@ foreach name : ['control', 'control_fuzz', 'control_handover', 'control_message'
     include_directories: test_includes, dependencies: [service_dep, cmocka]), suite: ['unit', 'threads'], timeout: 120)
 endforeach
 test('service released calls', python, args: ['-B', files('test_released_calls.py'), walrus_tool.full_path()],
-  depends: [walrusfs, walrus_tool], suite: 'tools', timeout: 120)
+  depends: [walrusfs, walrus_tool], suite: 'programs', timeout: 120)

@@ -7,7 +7,7 @@ foreach name, arguments : {
   'once on a cluster': [files('test_once.py'), 'Cluster'],
 }
   test('gateway ' + name, python, args: ['-B', arguments], env: gateway_environment,
-    depends: [walrusfs, walrus_tool, walrus_cli] + node_libraries, suite: 'tools', timeout: 300)
+    depends: [walrusfs, walrus_tool, walrus_cli] + node_libraries, suite: name in ['guards', 'permissions'] ? 'programs' : ['programs', 'extra'], timeout: 300)
 endforeach
 
 # The linker makes the journal's writes fail. That does not work across link-time optimization.

@@ -16,7 +16,7 @@ kafka_tests = {
 }
 foreach name, arguments : kafka_tests
   test('kafka ' + name, debian_python, args: ['-B', arguments], env: kafka_environment,
-    depends: [walrusfs, walrus_tool] + node_libraries, suite: 'tools', timeout: 300)
+    depends: [walrusfs, walrus_tool] + node_libraries, suite: name == 'clients' ? 'programs' : ['programs', 'extra'], timeout: 300)
 endforeach
 
 test('kafka leaders', executable('test_spread', 'test_spread.c', include_directories: test_includes,

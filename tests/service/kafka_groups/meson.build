@@ -5,17 +5,17 @@ test('kafka group protocol', executable('test_group', 'test_group.c', '../../../
 
 # Each has its suite, its file and perhaps a class.
 group_tests = {
-  'calls': ['tools', files('test_calls.py')],
-  'clients': ['tools', files('test_clients.py')],
-  'many': ['campaign', files('test_many.py')],
+  'calls': [['programs', 'extra'], files('test_calls.py')],
+  'clients': [['programs', 'extra'], files('test_clients.py')],
+  'many': [['plain', 'slow'], files('test_many.py')],
 }
 if have_cluster
-  # libfaketime does not work with the sanitizers, so the test that needs it is in the suite 'long'.
+  # libfaketime does not work with the sanitizers, so the test that needs it is in the suite 'plain'.
   group_tests += {
-    'cluster': ['cluster', files('test_cluster.py'), 'Coordinator'],
-    'missed topics': ['cluster', files('test_cluster.py'), 'MissedTopics'],
-    'clock': ['long', files('test_cluster.py'), 'Clock'],
-    'rights': ['tools', files('test_rights.py')],
+    'cluster': [['programs', 'slow'], files('test_cluster.py'), 'Coordinator'],
+    'missed topics': [['programs', 'slow'], files('test_cluster.py'), 'MissedTopics'],
+    'clock': [['plain', 'slow'], files('test_cluster.py'), 'Clock'],
+    'rights': [['programs', 'extra'], files('test_rights.py')],
   }
 endif
 if get_option('mount') and get_option('tools')

@@ -4,7 +4,7 @@ tcp_environment = {
   'WALRUS_HAS_CLUSTER': have_cluster ? '1' : '0',
 }
 test('tcp protocol', python, args: ['-B', files('test_protocol.py')], env: tcp_environment,
-  depends: [walrusfs, walrus_tool, walrus_cli], suite: 'tools', timeout: 300)
+  depends: [walrusfs, walrus_tool, walrus_cli], suite: 'programs', timeout: 300)
 
 if have_cluster
   test('tcp tls', executable('test_tls', 'test_tls.c', link_whole: control_rig, include_directories: test_includes,
@@ -13,5 +13,5 @@ endif
 
 if not have_cluster
   test('tcp without clusters', python, args: files('test_without_cluster.py'), env: tcp_environment,
-    depends: [walrusfs, walrus_tool, walrus_cli], suite: 'tools')
+    depends: [walrusfs, walrus_tool, walrus_cli], suite: 'programs')
 endif

@@ -1,5 +1,5 @@
 tool_tests += {
-  'bench': [files('bench.sh'), 'long'],
+  'bench': [files('bench.sh'), ['plain', 'slow']],
 }
 
 fake_rocksdb = shared_module('fake-rocksdb', 'fake-peers/rocksdb.c', name_prefix: '', dependencies: threads)
@@ -7,23 +7,23 @@ peers_environment = environment()
 peers_environment.set('WALRUS', walrus_tool.full_path())
 peers_environment.set('FAKE_ROCKSDB', fake_rocksdb.full_path())
 test('tools peers', find_program('bash'), args: [files('peers.sh')], env: peers_environment, depends: [walrus_tool, fake_rocksdb],
-  suite: 'long', timeout: 120)
+  suite: ['plain', 'slow'], timeout: 120)
 test('tools peers, real', find_program('bash'), args: [files('peers.sh'), '--real'], env: peers_environment, depends: walrus_tool,
-  suite: 'long', timeout: 120)
+  suite: ['plain', 'slow'], timeout: 120)
 if get_option('mount')
   test('mount bench', bash, args: [files('mount.sh'), have_cluster ? ['--cluster'] : []],
     env: ['WALRUSFS=' + walrusfs.full_path(), 'WALRUS=' + walrus_tool.full_path()],
-    depends: [walrusfs, bench_mounts, walrus_tool], suite: 'asan', timeout: 120)
+    depends: [walrusfs, bench_mounts, walrus_tool], suite: ['programs', 'slow'], timeout: 120)
 endif
 if have_kafka and get_option('mount')
-  test('tools bench kafka', bash, args: files('kafka.sh'), env: tool_environment, depends: [walrus_tool, walrusfs], suite: 'long',
+  test('tools bench kafka', bash, args: files('kafka.sh'), env: tool_environment, depends: [walrus_tool, walrusfs], suite: ['plain', 'slow'],
     timeout: 180)
-  test('tools bench space', bash, args: files('space.sh'), env: tool_environment, depends: [walrus_tool, walrusfs], suite: 'long',
+  test('tools bench space', bash, args: files('space.sh'), env: tool_environment, depends: [walrus_tool, walrusfs], suite: ['plain', 'slow'],
     timeout: 180)
 endif
 if have_cluster and get_option('mount')
-  test('tools bench cluster', bash, args: files('cluster.sh'), env: tool_environment, depends: [walrus_tool, walrusfs], suite: 'long',
+  test('tools bench cluster', bash, args: files('cluster.sh'), env: tool_environment, depends: [walrus_tool, walrusfs], suite: ['plain', 'slow'],
     timeout: 180)
   test('tools bench cluster scale', bash, args: files('cluster_scale.sh'), env: tool_environment, depends: [walrus_tool, walrusfs],
-    suite: 'campaign', timeout: 300)
+    suite: ['plain', 'slow'], timeout: 300)
 endif

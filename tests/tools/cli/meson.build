@@ -1,27 +1,27 @@
 tool_tests += {
-  'cli': [files('cli.sh'), 'tools'],
-  'locked': [files('locked.sh'), 'tools'],
-  'typed input': [files('typed_input.sh'), 'tools'],
-  'for readers': [files('for_readers.sh'), 'tools'],
-  'times': [files('times.sh'), 'tools'],
-  'terminal': [files('terminal.sh'), 'long'],
+  'cli': [files('cli.sh'), 'programs'],
+  'locked': [files('locked.sh'), 'programs'],
+  'typed input': [files('typed_input.sh'), 'programs'],
+  'for readers': [files('for_readers.sh'), 'programs'],
+  'times': [files('times.sh'), 'programs'],
+  'terminal': [files('terminal.sh'), 'plain'],
 }
 
 test('tools pipe input', executable('test_pipe_input', 'test_pipe_input.c', '../../../tools/cli/pipe_input.c',
   dependencies: [service_dep, cmocka], link_args: '-Wl,--wrap=clock_gettime'),
-  suite: 'tools')
+  suite: 'programs')
 
 foreach self : [[], ['--self']]
   test(' '.join(['tools random arguments'] + self), python, args: [files('random_arguments.py')] + self, env: tool_environment,
-    depends: walrus_tool, suite: 'tools', timeout: 180)
+    depends: walrus_tool, suite: 'programs', timeout: 180)
 endforeach
 
 test('tools abbreviations', python, args: [files('abbreviations.py', '../../../tools/cli/option_history.c'), walrus_cli],
-  env: tool_environment, depends: walrus_tool, suite: 'tools', timeout: 120)
+  env: tool_environment, depends: walrus_tool, suite: 'programs', timeout: 120)
 
-test('tools client replies', python, args: [files('client_replies.py'), walrus_cli], suite: 'tools', timeout: 120)
+test('tools client replies', python, args: [files('client_replies.py'), walrus_cli], suite: 'programs', timeout: 120)
 
 if get_option('mount')
   test('tools paths', bash, args: files('paths.sh'), depends: [walrus_tool, walrusfs],
-    env: {'WALRUS': walrus_tool.full_path(), 'WALRUSFS': walrusfs.full_path()}, suite: 'tools', timeout: 120)
+    env: {'WALRUS': walrus_tool.full_path(), 'WALRUSFS': walrusfs.full_path()}, suite: 'programs', timeout: 120)
 endif

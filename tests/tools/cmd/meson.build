@@ -1,13 +1,13 @@
 tool_tests += {
-  'check': [files('check.sh'), 'tools'],
-  'tail': [files('tail.sh'), 'tools'],
-  'repair': [files('repair.sh'), 'tools'],
-  'watch': [files('watch.sh'), 'tools'],
-  'completion': [files('completion.sh'), 'long'],
+  'check': [files('check.sh'), 'programs'],
+  'tail': [files('tail.sh'), 'programs'],
+  'repair': [files('repair.sh'), 'programs'],
+  'watch': [files('watch.sh'), 'programs'],
+  'completion': [files('completion.sh'), 'plain'],
 }
 
 test('tools monitoring', python, args: [files('monitoring.py', '../../../docs/grafana/walrus.json', '../../../docs/monitoring.md')], env: tool_environment,
-  depends: walrus_tool, suite: 'tools', timeout: 120)
+  depends: walrus_tool, suite: 'programs', timeout: 120)
 
 manual_environment = environment()
 manual_environment.set('WALRUS', walrus_tool.full_path())
@@ -22,14 +22,14 @@ if get_option('mount')
   endif
 endif
 test('tools manual', python, args: [files('manual.py'), meson.project_source_root() / 'docs' / 'man', manual_pages],
-  env: manual_environment, depends: manual_depends, suite: 'long', timeout: 120)
+  env: manual_environment, depends: manual_depends, suite: 'plain', timeout: 120)
 
 test('tools json pages', python, args: [files('json_pages.py'), walrus_tool, files('../../../docs/json.md'), '--self'], env: manual_environment,
-  depends: mounting_programs, suite: 'long', timeout: 120)
+  depends: mounting_programs, suite: 'plain', timeout: 120)
 
 if get_option('mount')
-  foreach name, suite : {'backup_destination': 'tools', 'metadata': 'tools', 'partitions': 'tools', 'restore': 'tools',
-    'statistics': 'tools', 'holds': 'tools'} + (have_cluster ? {'cluster_up': 'long', 'cluster_shards': 'cluster'} : {})
+  foreach name, suite : {'backup_destination': 'programs', 'metadata': 'programs', 'partitions': 'programs', 'restore': 'programs',
+    'statistics': 'programs', 'holds': 'programs'} + (have_cluster ? {'cluster_up': 'plain', 'cluster_shards': ['programs', 'slow']} : {})
     test('tools ' + name.replace('_', ' '), bash, args: files(name + '.sh'), env: manual_environment, depends: mounting_programs,
       suite: suite, timeout: 300)
   endforeach
@@ -37,5 +37,5 @@ endif
 
 if get_option('mount') and have_cluster
   test('tools metadata on a cluster', python, args: ['-B', files('metadata_cluster.py')], env: manual_environment,
-    depends: mounting_programs, suite: 'cluster', timeout: 200)
+    depends: mounting_programs, suite: ['programs', 'slow'], timeout: 200)
 endif
