@@ -37,6 +37,7 @@
 #include "fs/revive/ledger.h"
 #include "fs/revive/pending.h"
 #include "service/base/say.h"
+#include "service/base/signals.h"
 #include "service/host/mount_table.h"
 
 #define TIMEOUT_MS_DEFAULT 30000
@@ -99,7 +100,7 @@ static void end_successor(struct restart *restart)
     while (restart->successor > 0 && status != EPIPE) {
         status = receive(restart->channel_fd, &byte, 1, killed ? -1 : 0);
         if (status == ETIMEDOUT) {
-            (void)kill(restart->successor, SIGKILL);
+            (void)signal_process(restart->successor, SIGKILL);
             killed = true;
         }
     }
@@ -432,7 +433,7 @@ static void pass_on_signals(pid_t successor)
     sigpending(&pending);
     for (size_t i = 0; i < sizeof numbers / sizeof numbers[0]; i++) {
         if (sigismember(&pending, numbers[i]) == 1) {
-            (void)kill(successor, numbers[i]);
+            (void)signal_process(successor, numbers[i]);
         }
     }
 }

@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "service/base/say.h"
+#include "service/base/signals.h"
 
 
 #define UNWATCH_SIGNAL SIGRTMIN
@@ -21,7 +22,7 @@ static volatile sig_atomic_t awaited_child;
 
 static void stop_child(int signal_number)
 {
-    kill(awaited_child, SIGTERM);
+    signal_process(awaited_child, SIGTERM);
     raise(signal_number);
 }
 

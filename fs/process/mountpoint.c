@@ -20,6 +20,7 @@
 
 #include "service/base/clock.h"
 #include "service/base/say.h"
+#include "service/base/signals.h"
 #include "service/host/mount_table.h"
 
 #define FUSE_DEVICE "/dev/fuse"
@@ -122,7 +123,7 @@ static bool is_dying(const char *path)
     if (child > 0 && poll(&answer, 1, ANSWER_MS) == 1 && read(ends[0], &dying, 1) == 1) {
         (void)waitpid(child, NULL, 0);
     } else if (child > 0) {
-        (void)kill(child, SIGKILL);
+        (void)signal_process(child, SIGKILL);
     }
     close(ends[0]);
     return dying != 0;

@@ -15,6 +15,7 @@
 #include <unistd.h>
 
 #include "service/base/say.h"
+#include "service/base/signals.h"
 
 #define PIPE_FD 3
 
@@ -62,7 +63,7 @@ int stand_in_run(int fd, pid_t daemon)
             exit_code = message > 0 ? -1 : -message;
         } else if (inputs[1].revents != 0 && read(inputs[1].fd, &received, sizeof received) == sizeof received &&
                    daemon > 0) {
-            (void)kill(daemon, (int)received.ssi_signo);
+            (void)signal_process(daemon, (int)received.ssi_signo);
         }
     }
     if (exit_code < 0) {

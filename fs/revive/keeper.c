@@ -28,6 +28,7 @@
 #include "fs/revive/ledger.h"
 #include "service/base/clock.h"
 #include "service/base/say.h"
+#include "service/base/signals.h"
 #include "service/core/handover.h"
 
 #define FIRST_DELAY_MS 50
@@ -57,7 +58,7 @@ static void take_signal(struct keeper *keeper)
     if (received.ssi_signo != SIGCHLD) {
         keeper->is_stopping = keeper->is_stopping || received.ssi_signo != SIGHUP;
         if (keeper->daemon > 0) {
-            (void)kill(keeper->daemon, (int)received.ssi_signo);
+            (void)signal_process(keeper->daemon, (int)received.ssi_signo);
         }
     }
     for (pid_t child; (child = waitpid(-1, &status, WNOHANG)) > 0;) {
@@ -131,7 +132,7 @@ static int watch(struct keeper *keeper)
         } else if (waitpid(message, NULL, WNOHANG) == 0) { /* else it is dead, and its number may be another's */
             keeper->daemon = message;
             if (keeper->is_stopping) {
-                (void)kill(message, SIGTERM);
+                (void)signal_process(message, SIGTERM);
             }
         }
     }

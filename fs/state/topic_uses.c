@@ -12,6 +12,7 @@
 #include <uthash.h>
 
 #include "service/base/clock.h"
+#include "service/base/signals.h"
 #include "service/core/handover.h"
 
 #define USES_MAX (1u << 16) /* then the oldest go */
@@ -140,7 +141,7 @@ void topic_uses_forget_ended(struct topic_uses *uses)
     for (size_t left = HASH_COUNT(uses->uses); left > 0 && uses->sweep != NULL; left--) {
         struct topic_use *use = uses->sweep;
         uses->sweep = use->hh.next;
-        if (use->key.caller != running && kill(use->key.caller, 0) != 0 && errno == ESRCH) {
+        if (use->key.caller != running && signal_process(use->key.caller, 0) != 0 && errno == ESRCH) {
             forget_locked(uses, use);
         } else {
             running = use->key.caller;

@@ -8,6 +8,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "service/base/signals.h"
 #include "tools/cli/cli.h"
 
 extern char **environ;
@@ -48,7 +49,7 @@ int child_wait(pid_t child)
 
     for (;;) {
         if (cli_stop_signal() != 0)
-            kill(child, cli_stop_signal());
+            signal_process(child, cli_stop_signal());
         if (waitpid(child, &wait_status, 0) == child)
             return wait_status;
         if (errno != EINTR)

@@ -21,6 +21,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "service/base/signals.h"
 #include "service/control/socket_calls.h"
 #include "service/host/mount_table.h"
 #include "service/remote/client/client_nodes.h"
@@ -99,7 +100,7 @@ static bool add_key(struct umount *umount)
     if (answered && child > 0)
         waitpid(child, NULL, 0);
     else if (child > 0)
-        kill(child, SIGKILL);
+        signal_process(child, SIGKILL);
     return answered;
 }
 

@@ -11,6 +11,8 @@
 
 #include <utlist.h>
 
+#include "service/base/signals.h"
+
 #define KILL_POLL_MS 5
 
 /* Fields of /proc/PID/stat, numbered as in proc(5). */
@@ -83,8 +85,11 @@ static bool belongs(const struct job_processes *processes, const struct job_proc
 {
     const struct job_identity *identity = &processes->identity;
 
-    return process->pid == identity->leader || (identity->own_session && process->session == identity->leader) ||
-           is_known(processes, process->parent) || is_known(processes, process->session) ||
+    /* An unknown leader is 0, and so is the session of many unrelated processes, as in a container. */
+    if (identity->leader > 0 &&
+        (process->pid == identity->leader || (identity->own_session && process->session == identity->leader)))
+        return true;
+    return is_known(processes, process->parent) || is_known(processes, process->session) ||
            has_mark(process->pid, identity->mark);
 }
 
@@ -132,9 +137,7 @@ static bool find_more(struct job_processes *processes, DIR *proc, unsigned long 
 /* Without /proc, only the leader and its process group can be reached, and a zombie looks like a running process. */
 static size_t signal_blindly(const struct job_identity *identity, int signal_number)
 {
-    if (identity->leader <= 0)
-        return 0;
-    bool reached = kill(identity->own_session ? -identity->leader : identity->leader, signal_number) == 0;
+    bool reached = (identity->own_session ? signal_group : signal_process)(identity->leader, signal_number) == 0;
     return reached && signal_number != SIGKILL;
 }
 
@@ -158,7 +161,7 @@ size_t job_processes_signal(struct job_processes *processes, int signal_number)
     closedir(proc);
     /* Oldest first: a shell must not see its child die and start the next command. */
     for (const struct job_process *process = processes->known; process != NULL; process = process->next)
-        count += kill(process->pid, signal_number) == 0;
+        count += signal_process(process->pid, signal_number) == 0;
     return count;
 }
 

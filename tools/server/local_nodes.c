@@ -15,6 +15,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
+#include "service/base/signals.h"
 #include "service/control/socket_calls.h"
 #include "service/parse/config_file.h"
 #include "service/remote/client/mistaken_url.h"
@@ -264,8 +265,8 @@ int local_nodes_stop(const struct local_nodes *local, const pid_t processes[LOCA
             continue;
         }
         exited.fd = (int)syscall(SYS_pidfd_open, processes[i], 0);
-        if (exited.fd >= 0 && kill(processes[i], SIGTERM) == 0) {
-            (void)kill(processes[i], SIGCONT);
+        if (exited.fd >= 0 && signal_process(processes[i], SIGTERM) == 0) {
+            (void)signal_process(processes[i], SIGCONT);
             if (poll(&exited, 1, STOP_NOTE_MS) == 0) {
                 cli_note(local->cli, "still waiting for node %u to exit; if it hangs, run `kill -9 %d`", i + 1,
                          (int)processes[i]);

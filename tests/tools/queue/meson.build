@@ -6,6 +6,8 @@ tool_tests += {
   'workers': [files('workers.sh'), 'programs'],
 }
 
+test('tools job guard', executable('test_job_guard', 'test_job_guard.c', dependencies: [tool_dep, cmocka]), suite: 'unit')
+
 test('tools completion quoting', python, args: files('completion_quoting.py'), env: tool_environment,
   depends: walrus_tool, suite: 'plain', timeout: 120)
 

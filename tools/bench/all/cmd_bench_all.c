@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "service/base/clock.h"
+#include "service/base/signals.h"
 #include "tools/cli/bench_program.h"
 #include "tools/cmd/commands.h"
 #include "tools/cli/output.h"
@@ -147,7 +148,7 @@ static int wait_for(pid_t child, struct progress *progress, uint64_t done_s, uns
             return WIFEXITED(ended) ? WEXITSTATUS(ended) : CLI_UNAVAILABLE;
         progress_update(progress, done_s + (seconds < expected_s ? seconds : expected_s));
         if (cli_stop_signal() != 0 && !passed_on) {
-            kill(child, SIGTERM);
+            signal_process(child, SIGTERM);
             passed_on = true;
         }
         usleep(POLL_US);

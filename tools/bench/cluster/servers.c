@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "service/base/clock.h"
+#include "service/base/signals.h"
 #include "tools/bench/compare/wire.h"
 
 /* Returns a socket that keeps the port taken, or -1. */
@@ -87,7 +88,7 @@ int server_start(struct bench *bench, struct server *server, const char *const *
 void server_kill(struct server *server)
 {
     /* A server with a mount gets the chance to unmount, so that its mount point can be removed. */
-    bool unmounts = server->pid > 0 && server->mount[0] != '\0' && kill(server->pid, SIGTERM) == 0;
+    bool unmounts = server->pid > 0 && server->mount[0] != '\0' && signal_process(server->pid, SIGTERM) == 0;
 
     for (unsigned i = 0; unmounts && i < SERVERS_START_S * 200 && !wire_has_ended(server->pid); i++)
         usleep(5000);

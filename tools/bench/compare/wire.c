@@ -15,6 +15,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "service/base/signals.h"
+
 /* ---- the server -------------------------------------------------------------------------------------------------- */
 
 bool wire_find_program(const char *name, char *path, size_t size)
@@ -76,7 +78,7 @@ void wire_stop(pid_t server)
 {
     if (server <= 0)
         return;
-    kill(server, SIGKILL);
+    signal_process(server, SIGKILL);
     while (waitpid(server, NULL, 0) < 0 && errno == EINTR) {
     }
 }

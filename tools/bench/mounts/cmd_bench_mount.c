@@ -17,6 +17,7 @@
 #include <unistd.h>
 
 #include "service/base/clock.h"
+#include "service/base/signals.h"
 #include "tools/cli/bench_program.h"
 #include "tools/cmd/commands.h"
 #include "tools/cli/programs.h"
@@ -153,7 +154,7 @@ static void stop(struct mount_bench *bench)
     if (bench->cluster.path != NULL) {
         cluster_mount_stop(&bench->cluster);
     } else if (bench->server > 0) {
-        kill(bench->server, SIGTERM);
+        signal_process(bench->server, SIGTERM);
         while (waitpid(bench->server, NULL, 0) < 0 && errno == EINTR) {
         }
         rmdir(bench->target);

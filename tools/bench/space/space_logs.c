@@ -2,6 +2,7 @@
 #include <signal.h>
 #include <sys/wait.h>
 
+#include "service/base/signals.h"
 #include "tools/bench/cluster/clients.h"
 #include "tools/bench/space/space.h"
 #include "tools/cli/programs.h"
@@ -26,7 +27,7 @@ int space_stop(struct space *space, struct server *server)
     char last[LAST_MESSAGE_BYTES];
     int result = 0;
 
-    (void)kill(server->pid, SIGTERM);
+    (void)signal_process(server->pid, SIGTERM);
     if (waitpid(server->pid, &result, 0) < 0)
         return CLI_TIMEOUT;
     server->pid = 0;

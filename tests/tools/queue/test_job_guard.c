@@ -1,0 +1,124 @@
+/*
+ * test_job_guard.c - a worker dies before it has told its guard the job's leader. The guard must end only the job.
+ *
+ * The test runs in a PID namespace of its own. There, a process shows session 0 until it starts a session.
+ */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+#include <sched.h>
+#include <signal.h>
+#include <stdio.h>
+#include <sys/mount.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "service/base/signals.h"
+#include "tools/queue/job_guard.h"
+
+#define MARK "1-2"
+
+enum { GUARD, JOB, BYSTANDER, PROCESS_COUNT };
+
+/* Returns once the process has its new environment. */
+static pid_t start_sleeper(char *variable, bool own_session)
+{
+    char byte;
+    int ends[2];
+
+    if (pipe(ends) != 0)
+        _exit(1);
+    pid_t child = fork();
+    if (child == 0) {
+        if (own_session)
+            setsid();
+        dup2(ends[1], STDOUT_FILENO);
+        execve("/bin/sh", (char *[]){"sh", "-c", "echo; exec sleep 1000", NULL}, (char *[]){variable, NULL});
+        _exit(1);
+    }
+    close(ends[1]);
+    if (child < 0 || read(ends[0], &byte, 1) != 1)
+        _exit(1);
+    close(ends[0]);
+    return child;
+}
+
+static _Noreturn void be_the_worker(int report_fd)
+{
+    struct job_guard guard = {0};
+    pid_t pids[PROCESS_COUNT];
+
+    if (job_guard_start(&guard) != 0)
+        _exit(1);
+    job_guard_watch(&guard, &(struct job_identity){.mark = MARK, .own_session = true});
+    pids[GUARD] = guard.pid;
+    pids[JOB] = start_sleeper(JOB_MARK_VARIABLE "=" MARK, true);
+    pids[BYSTANDER] = start_sleeper("OTHER=1", false);
+    _exit(write(report_fd, pids, sizeof(pids)) == sizeof(pids) ? 0 : 1);
+}
+
+static int ending_signal(pid_t pid)
+{
+    int status;
+
+    assert_int_equal(waitpid(pid, &status, 0), pid);
+    return WIFSIGNALED(status) ? WTERMSIG(status) : 0;
+}
+
+static void a_guard_without_a_leader_ends_only_the_job(void **state)
+{
+    pid_t pids[PROCESS_COUNT];
+    int ends[2];
+
+    (void)state;
+    assert_int_equal(pipe(ends), 0);
+    pid_t worker = fork();
+    if (worker == 0)
+        be_the_worker(ends[1]);
+    close(ends[1]);
+    assert_int_equal(read(ends[0], pids, sizeof(pids)), sizeof(pids));
+    close(ends[0]);
+    assert_int_equal(getsid(pids[BYSTANDER]), 0);
+
+    /* This is the first process, so it inherits the worker's children. */
+    assert_int_equal(ending_signal(worker), 0);
+    assert_int_equal(ending_signal(pids[GUARD]), 0);
+    assert_int_equal(signal_process(pids[JOB], SIGTERM), 0);
+    assert_int_equal(signal_process(pids[BYSTANDER], SIGTERM), 0);
+    assert_int_equal(ending_signal(pids[JOB]), SIGKILL);
+    assert_int_equal(ending_signal(pids[BYSTANDER]), SIGTERM);
+}
+
+static void an_unknown_process_gets_no_signal(void **state)
+{
+    (void)state;
+    pid_t other = start_sleeper("OTHER=1", false);
+    for (pid_t pid = -1; pid <= 1; pid++) {
+        assert_int_equal(signal_process(pid, 0), pid == 1 ? 0 : -1);
+        assert_int_equal(signal_group(pid, 0), -1);
+    }
+    assert_int_equal(signal_process(other, SIGTERM), 0);
+    assert_int_equal(ending_signal(other), SIGTERM);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_guard_without_a_leader_ends_only_the_job),
+        cmocka_unit_test(an_unknown_process_gets_no_signal),
+    };
+    int status;
+
+    if (unshare(CLONE_NEWPID | CLONE_NEWNS) != 0 || mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) != 0) {
+        puts("skipped: a PID namespace needs root");
+        return 77;
+    }
+    pid_t first = fork();
+    if (first == 0)
+        return mount("proc", "/proc", "proc", 0, NULL) == 0 ? cmocka_run_group_tests(tests, NULL, NULL) : 99;
+    /* The leak checker runs at exit(), and cannot start its thread once the namespace has ended. */
+    _exit(first > 0 && waitpid(first, &status, 0) == first && WIFEXITED(status) ? WEXITSTATUS(status) : 1);
+}
