@@ -96,9 +96,14 @@ def load(directory):
     targets = {target["id"]: target for target in read("targets")}
     first_sources = {target["filename"][0]: source for target in targets.values()
                      for source in target["target_sources"][0].get("sources", [])[:1]}
+    installed = [name for name, target in targets.items() if target["installed"]]
+    by_file = {target["filename"][0]: name for name, target in targets.items()}
     tests = read("tests")
     for test in tests:
-        test["files"] = [os.path.relpath(file, directory) for name in test["depends"] if name in targets
+        # The programs find each other, and a test may name a file only in its environment.
+        needed = test["depends"] + [by_file.get(word) for word in [*test["cmd"], *test["env"].values()]]
+        needed += [] if "unit" in suites_of(test) else installed
+        test["files"] = [os.path.relpath(file, directory) for name in needed if name in targets
                          for file in targets[name]["filename"]]
         words = (os.path.normpath(os.path.join(TOP, directory, word)) for word in test["cmd"])
         folders = (os.path.relpath(os.path.dirname(first_sources.get(word, word)), TOP) for word in words)

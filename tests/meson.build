@@ -31,9 +31,8 @@ test('test runner', python, args: ['-B', files('structure/test_run.py'), meson.p
 
 test('lint', python, args: [files('lint/run'), '--build', meson.project_build_root()], suite: 'lint', timeout: 1800)
 # The tests' builds optimize less than the one that users get, and gcc finds more to warn of in theirs.
-test('release build has no warnings', find_program('true'), depends: [walrus_shared, get_variable('walrusfs', []),
-  get_variable('walrus_tool', []), get_variable('walrus_cli', []), get_variable('bench_mounts', []), get_variable('example_programs', [])],
-  suite: 'lint')
+# tests/run builds all that is installed before it runs this.
+test('release build has no warnings', find_program('true'), depends: get_variable('example_programs', []), suite: 'lint')
 test('lint self test', bash, args: files('lint/self_test.sh'), suite: 'lint', timeout: 120)
 
 subdir('packaging')
@@ -52,6 +51,9 @@ if get_option('b_sanitize') == 'thread'
     'TSAN_OPTIONS': 'halt_on_error=1:second_deadlock_stack=1:suppressions=' + meson.current_source_dir() / 'cluster/tsan.supp',
   }
 endif
+
+# Any folder may add to this; known_bugs/meson.build says how.
+known_bugs = {}
 
 subdir('engine')
 subdir('service')
@@ -79,3 +81,4 @@ if get_option('mount') and get_option('tools')
     subdir('equivalence')
   endif
 endif
+subdir('known_bugs')

@@ -107,7 +107,6 @@ def run(name, script, programs, judge=lambda output: []):
             (bin_dir / program).symlink_to(path)
         environment = {key: value for key, value in os.environ.items() if not re.match(r"WALRUS|.*_PROXY$", key.upper())}
         environment.update(PATH=f"{bin_dir}:{environment['PATH']}", TMPDIR=folder, LC_ALL="C", TZ="UTC")
-        environment["WALRUS_COMPRESS_DELAY"] = "1d"  # the packer must not begin only in a slow run
         output = pathlib.Path(folder, "output")  # a pipe would stay open in a daemon that is left
         try:
             with output.open("w") as file:

@@ -13,8 +13,6 @@ SERVER=
 FAILURES=0
 FS_TESTS=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 RANDOM=${WALRUS_TEST_SEED:-$RANDOM}
-# The packer must not begin only in a slow run. With a delay of 0 in the environment, a test runs with packs.
-export WALRUS_COMPRESS_DELAY=${WALRUS_COMPRESS_DELAY:-1d}
 
 skip() {
     echo "skipped: $*" >&2

@@ -9,8 +9,6 @@ Needs root (a loop-mounted ext4) and /dev/fuse. WALRUSFS and WALRUS name the pro
 """
 import argparse, collections, errno, multiprocessing, os, random, shutil, signal, subprocess, sys, tempfile, time, zlib
 
-# The packer must not begin only in a slow run. With a delay of 0 in the environment, a test runs with packs.
-os.environ.setdefault("WALRUS_COMPRESS_DELAY", "1d")
 
 multiprocessing.set_start_method('fork')  # the clients inherit the soak's state; Python 3.14 has another default
 

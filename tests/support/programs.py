@@ -15,8 +15,6 @@ from support.checks import PATIENCE_SECONDS
 WALRUS = os.environ.get("WALRUS", "walrus")
 if os.sep in WALRUS:
     WALRUS = os.path.abspath(WALRUS)  # some tests run it in another directory
-# The packer must not begin only in a slow run. With a delay of 0 in the environment, a test runs with packs.
-os.environ.setdefault("WALRUS_COMPRESS_DELAY", "1d")
 
 
 def run(*command, accepted=(0,), **options):

@@ -10,8 +10,6 @@ tmp=$(mktemp -d)
 trap 'rm -rf "$tmp"' EXIT
 unset WALRUS_INSTANCE_KEY WALRUS_FSYNC WALRUS_RETENTION WALRUS_QUIET WALRUS_BACKEND WALRUS_THREADS WALRUS_DURATION
 export WALRUS_DATA_DIR=$tmp/log
-# The packer must not begin only in a slow run. With a delay of 0 in the environment, a test runs with packs.
-export WALRUS_COMPRESS_DELAY=${WALRUS_COMPRESS_DELAY:-1d}
 failures=0
 
 fail() {

@@ -90,7 +90,6 @@ class Runner:
         self.environment = {name: value for name, value in os.environ.items() if not name.startswith("WALRUS_")}
         self.listing = subprocess.run([walrus, "help"], capture_output=True, text=True, check=True).stdout
         self.environment.update(WALRUS_DATA_DIR=os.path.join(folder, "log"), TMPDIR=folder)
-        self.environment["WALRUS_COMPRESS_DELAY"] = "1d"  # the packer must not begin only in a slow run
 
     def run(self, command, *arguments, stdin=b"", code=0, name=None):
         run = subprocess.run([self.walrus, *command.split(), *arguments, "--json"], input=stdin, capture_output=True,
