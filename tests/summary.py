@@ -66,20 +66,30 @@ def results_of(build):
     return [{**test, "build": build, "name": SUITE_PREFIX.sub("", test["name"])} for test in tests]
 
 
-def count_known_bugs(builds):
-    """The tests of the suite known-bug, whether they ran or not."""
+def registered(builds):
+    """The suites of each test that one of the builds has, whether it ran or not."""
     descriptions = (pathlib.Path(f"build-{build}/meson-info/intro-tests.json") for build in builds)
-    return len({test["name"] for path in descriptions if path.exists() for test in json.loads(path.read_text())
-                if any(suite.endswith(":known-bug") for suite in test["suite"])})
+    return {test["name"]: [suite.split(":")[-1] for suite in test["suite"]]
+            for path in descriptions if path.exists() for test in json.loads(path.read_text())}
+
+
+def never_chosen(builds):
+    """A failure for the tests that no step ran, such as one for ASan that only the plain build has."""
+    chosen = {name for build in builds for name in lines_of(pathlib.Path(f"build-{build}/chosen.txt"))}
+    names = "\n".join(sorted(set(registered(builds)) - chosen))
+    failure = {"name": "no step ran these tests", "build": "all", "result": "FAIL", "duration": 0, "stdout": names}
+    return [failure] if names else []
 
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--strict", action="store_true", help="fail a skip that is not in MAY_SKIP")
+    parser.add_argument("--complete", action="store_true", help="fail if a registered test did not run")
     parser.add_argument("--note", action="append", default=[], help="a line to print before the counts")
     parser.add_argument("builds", nargs="+")
     arguments = parser.parse_args()
     tests = [test for build in arguments.builds for test in results_of(build)]
+    tests += never_chosen(arguments.builds) if arguments.complete else []
     by_verdict = collections.defaultdict(list)
     for test in tests:
         by_verdict[verdict(test, arguments.strict)].append(test)
@@ -99,7 +109,7 @@ def main():
         for lines in output_of(test):
             for line in lines[-30:]:
                 print("  ", line[:300])
-    if known := count_known_bugs(arguments.builds):
+    if known := sum("known-bug" in suites for suites in registered(arguments.builds).values()):
         print(f"known bugs: {known}; the tests of {len(by_verdict['known'])} ran, and failed as expected")
     for note in arguments.note:
         print(note)

@@ -44,7 +44,7 @@ def declared_functions(text):
 
 
 def shown(nm, library, dynamic):
-    arguments = [nm, "--defined-only", "-D" if dynamic else "-g", str(library)]
+    arguments = [nm, "--defined-only", "-g", *(["-D"] if dynamic else []), str(library)]
     output = subprocess.run(arguments, check=True, capture_output=True, text=True).stdout
     names = set()
     for line in output.splitlines():

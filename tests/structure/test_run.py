@@ -1,9 +1,11 @@
 #!/usr/bin/env python3
-"""tests/run on a small project: it fails for everything that is wrong, and its sample keeps every kind of check."""
-import importlib.util
-import json
+"""tests/run on a small project: it runs what it should, and fails for everything that is wrong.
+
+test_run.py BUILD    BUILD is a build directory of this project, for the checks of its own tests
+"""
 import os
 import pathlib
+import re
 import shutil
 import subprocess
 import sys
@@ -11,17 +13,24 @@ import tempfile
 import unittest
 
 TESTS = pathlib.Path(__file__).resolve().parents[1]
-# Each test runs the shell commands in its variable. The build runs those of BUILD, except in the tsan build.
+sys.path.insert(0, str(TESTS))
+import choose  # noqa: E402
+
+# Each test runs the shell commands in the variable of its name. Each build runs those of BUILD.
 PROJECT = """project('small', 'c')
-sh = find_program('sh')
-made = custom_target(output: 'made', build_always_stale: true,
-  command: [sh, '-c', get_option('b_sanitize') == 'thread' ? 'true' : 'eval "${BUILD-}"'])
-foreach name, suite : {'FORMAT': 'format', 'UNIT': 'unit', 'THREADS': 'threads', 'LINT': 'lint'}
-  test(name + ': it', sh, args: ['-c', 'eval "${' + name + '-}"'], suite: suite, depends: made)
+made = custom_target(output: 'made', build_always_stale: true, command: ['sh', '-c', 'eval "${BUILD-}"'])
+foreach name, parts : {
+  'UNIT': ['engine/io', 'unit'],
+  'EXTRA': ['engine/io', ['unit', 'extra']],
+  'SLOW': ['engine/io', ['plain', 'slow']],
+  'PLAIN': ['tools/cli', 'plain'],
+  'PROGRAMS': ['tools/cli', ['programs', 'threads']],
+  'LINT': ['lint', 'lint'],
+}
+  test(name, find_program('tests' / parts[0] / 'test.sh'), args: name, suite: parts[1], depends: made)
 endforeach
-foreach number : ['1', '2', '3', '4']
-  test('rig, control, broken ' + number, sh, args: ['-c', 'true'], suite: 'crash')
-endforeach
+test('BUG', find_program('tests/support/known_bug'), args: ['lost', 'sh', '-c', 'eval "${BUG-echo lost; exit 1}"'],
+  should_fail: true, suite: ['plain', 'known-bug'])
 """
 
 
@@ -29,95 +38,123 @@ class Run(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
         cls.top = pathlib.Path(cls.enterClassContext(tempfile.TemporaryDirectory()))
-        (cls.top / "tests").mkdir()
-        for name in ("run", "choose.py", "summary.py"):
-            shutil.copy(TESTS / name, cls.top / "tests")
+        for folder in ("engine/io", "tools/cli", "lint", "support"):
+            (cls.top / folder).mkdir(parents=True)
+            (cls.top / "tests" / folder).mkdir(parents=True)
+            (cls.top / "tests" / folder / "test.sh").write_text('#!/bin/bash\neval "${!1-}"\n')
+            (cls.top / "tests" / folder / "test.sh").chmod(0o755)
+        for name in ("run", "choose.py", "summary.py", "isolate", "support/known_bug"):
+            shutil.copy(TESTS / name, cls.top / "tests" / name)
         (cls.top / "meson.build").write_text(PROJECT)
 
-    def expect(self, status, counts, *arguments, **scripts):
-        done = subprocess.run([self.top / "tests/run", "--no-install", *arguments], env={**os.environ, **scripts},
+    def start(self, *arguments, **variables):
+        inherited = {name: value for name, value in os.environ.items() if not name.startswith("WALRUS_")}
+        return subprocess.run([self.top / "tests/run", "--no-install", *arguments], env=inherited | variables,
                               stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+
+    def expect(self, counts, *arguments, **variables):
+        """Returns the summary."""
+        done = self.start(*arguments, **variables)
         self.assertEqual((done.returncode, done.stdout.splitlines()[-1]),
-                         (status, "{} passed, {} failed, {} skipped".format(*counts)), done.stdout)
+                         (int(counts[1] > 0), "{} passed, {} failed, {} skipped".format(*counts)), done.stdout)
         return done.stdout.split("== the slowest tests")[1]
 
-    def test_only_the_default_is_a_sample(self):
-        self.expect(0, (5, 0, 0))
-        self.expect(0, (5, 0, 0), "release")
+    def ran(self, summary):
+        return ", ".join(sorted(" ".join(found) for found in re.findall(r" s  (\w+) +(\w+)", summary)))
 
-    def test_only_the_default_gives_tests_a_seed_for_their_own_sample(self):
-        say = 'echo "sample=$WALRUS_TEST_SAMPLE."; exit 1'
-        variables = {"LINT": say, "WALRUS_TEST_SEED": "7", "WALRUS_TEST_SAMPLE": "8"}
-        self.assertIn("sample=7.", self.expect(1, (4, 1, 0), **variables))
-        self.assertIn("sample=.", self.expect(1, (0, 1, 0), "checks", **variables))
+    def add(self, line):
+        self.addCleanup((self.top / "meson.build").write_text, PROJECT)
+        (self.top / "meson.build").write_text(PROJECT + line + "\n")
 
-    def test_each_build_can_fail_the_run(self):
-        scripts = {name: f"echo {name} is wrong; exit 1" for name in ("FORMAT", "UNIT", "THREADS", "LINT")}
-        end = self.expect(1, (4, 4, 0), "--all", **scripts)
+    def test_the_fixed_list_has_a_fixed_seed_and_the_defaults(self):
+        summary = self.expect((3, 0, 0), WALRUS_FSYNC="none",
+                              UNIT='[ "$WALRUS_TEST_SEED $MALLOC_PERTURB_ ${WALRUS_FSYNC-unset}" = "1 2 unset" ]')
+        self.assertEqual(self.ran(summary), "plain BUG, plain PLAIN, plain PROGRAMS, plain UNIT")
+        self.assertIn("known bugs: 1; the tests of 1 ran", summary)
+
+    def test_the_further_steps_of_ci(self):
+        self.assertEqual(self.ran(self.expect((2, 0, 0), "--only", "asan", "--only", "lint")), "asan UNIT, lint LINT")
+
+    def test_all_runs_every_test_with_a_new_seed_that_it_prints(self):
+        seeds = set()
+        for _ in range(2):
+            summary = self.expect((6, 1, 0), "--all", SLOW='echo "seed $WALRUS_TEST_SEED."; exit 1')
+            seeds.add(seed := re.search(r"WALRUS_TEST_SEED=(\d+)", summary)[1])
+            self.assertIn(f"seed {seed}.", summary)
+        self.assertEqual(len(seeds), 2)
+        self.assertEqual(self.ran(summary), "asan EXTRA, asan PROGRAMS, asan UNIT, lint LINT, plain BUG, plain PLAIN, "
+                                            "plain SLOW, tsan PROGRAMS")
+
+    def test_a_folder(self):
+        self.assertEqual(self.ran(self.expect((4, 0, 0), "engine/io/")),
+                         "asan EXTRA, asan UNIT, plain EXTRA, plain UNIT")
+        self.assertEqual(self.ran(self.expect((2, 0, 0), "tools")), "plain PLAIN, plain PROGRAMS")
+        self.assertEqual(self.ran(self.expect((3, 0, 0), "--all", "engine")), "asan EXTRA, asan UNIT, plain SLOW")
+
+    def test_a_name(self):
+        self.assertEqual(self.ran(self.expect((2, 0, 0), "SLOW", "EX*")), "plain EXTRA, plain SLOW")
+        self.assertEqual(self.ran(self.expect((1, 0, 0), "--only", "asan", "PROG*")), "asan PROGRAMS")
+
+    def test_a_mistyped_argument_runs_nothing(self):
+        for arguments in (["engine/oi"], ["lint"], ["UNIT", "typo"], ["--only", "release"], ["--quick"]):
+            done = self.start(*arguments)
+            self.assertEqual(done.returncode, os.EX_USAGE, done.stdout)
+            self.assertNotIn(": running", done.stdout)
+
+    def test_each_step_can_fail_the_run(self):
+        scripts = {name: f"echo {name} is wrong; exit 1" for name in ("PLAIN", "UNIT", "PROGRAMS", "LINT")}
+        summary = self.expect((2, 5, 0), "--all", **scripts)
         for name in scripts:
-            self.assertIn(f"{name} is wrong", end)
+            self.assertIn(f"{name} is wrong", summary)
 
     def test_a_failed_build_does_not_pass_with_old_results(self):
-        self.expect(0, (2, 0, 0), "tsan", "asan")
-        self.expect(1, (1, 1, 0), "tsan", "asan", BUILD="exit 1")
-
-    def test_tests_that_did_not_run_fail(self):
-        self.expect(1, (0, 1, 0), "asan", UNIT="kill -9 $PPID")
+        self.expect((3, 0, 0))
+        self.expect((0, 1, 0), BUILD="exit 1")
 
     def test_strict_allows_only_listed_skips(self):
-        self.expect(0, (4, 0, 1), "release", FORMAT="echo 'skipped: no jq'; exit 77")
-        self.expect(1, (4, 1, 0), "release", "--strict", FORMAT="echo 'skipped: no jq'; exit 77")
-        self.expect(0, (4, 0, 1), "release", "--strict", FORMAT="echo 'skipped: no git history'; exit 77")
+        for skip in ("echo 'skipped: no jq'; exit 77", "echo 'skipped: no jq'", "echo '[  SKIPPED ] a_case'",
+                     "echo 'skipped: no jq'; echo 'skipped: no git history'"):
+            self.assertRegex(self.expect((2, 0, 1), PLAIN=skip), "SKIP in plain: PLAIN: .*(no jq|a_case)")
+            self.expect((2, 1, 0), "--strict", PLAIN=skip)
+        self.expect((2, 0, 1), "--strict", PLAIN="echo 'skipped: no git history'; exit 77")
 
-    def test_a_suite_that_no_build_runs_fails(self):
-        self.addCleanup((self.top / "meson.build").write_text, PROJECT)
-        (self.top / "meson.build").write_text(PROJECT + "test('lost', sh, args: ['-c', 'true'], suite: 'typo')\n")
-        self.assertIn("lost", self.expect(1, (1, 1, 0), "tsan"))
+    def test_a_known_bug_must_show_with_its_own_message(self):
+        self.assertIn("did not show", self.expect((3, 1, 0), BUG="true"))
+        self.assertIn("not with the known bug's message", self.expect((3, 1, 0), BUG="echo no mount; exit 1"))
+
+    def test_a_test_that_no_step_would_run_fails(self):
+        self.add("test('lost', find_program('true'), suite: 'typo')")
+        self.assertIn("lost: it must be in exactly one", self.start().stdout)
+        self.add("if get_option('b_sanitize') == 'none'\ntest('lost', find_program('true'), suite: 'unit')\nendif")
+        self.assertRegex(self.expect((7, 1, 0), "--all"), "no step ran these tests\n +lost")
+
+    def test_a_test_that_changes_the_machine_must_run_alone(self):
+        self.add("test('rude', find_program('true'), env: {'WALRUS_TEST_ALONE': '1'}, suite: ['plain', 'slow'])")
+        self.expect((0, 1, 0))
+
+    def test_each_test_has_its_own_namespaces(self):
+        if subprocess.run(["unshare", "--pid", "--net", "--mount", "true"], stderr=subprocess.DEVNULL).returncode != 0:
+            print("skipped: namespaces need root")
+            return
+        compare = (f'[ "$(readlink /proc/self/ns/{kind})" != "{os.readlink(f"/proc/self/ns/{kind}")}" ]'
+                   for kind in ("mnt", "net", "pid"))
+        self.expect((3, 0, 0), PLAIN=" && ".join(compare), UNIT="sleep 7654 & ip link show lo | grep -q UP")
+        self.assertEqual(subprocess.run(["pgrep", "-xf", "sleep 7654"]).returncode, 1)
 
 
-class Sample(unittest.TestCase):
-    """The sample of this project's own tests."""
+class Folders(unittest.TestCase):
+    """FOLDERS against this project's own tests."""
 
-    @classmethod
-    def setUpClass(cls):
-        spec = importlib.util.spec_from_file_location("choose", TESTS / "choose.py")
-        cls.choose = importlib.util.module_from_spec(spec)
-        spec.loader.exec_module(cls.choose)
-        cls.tests = json.loads((BUILD / "meson-info/intro-tests.json").read_text())
+    def test_each_row_names_folders_that_exist(self):
+        for row, folders in choose.FOLDERS.items():
+            for path in (TESTS.parent / row, *(TESTS / folder for folder in folders.split())):
+                self.assertTrue(path.is_dir(), path)
 
-    def names(self, build, seed=None):
-        return {test["name"] for test in self.choose.choose(self.tests, build, seed)}
-
-    def test_each_test_of_the_sanitizers_runs_in_some_build_unless_it_takes_turns(self):
-        sanitized = self.names("asan") | self.names("tsan")
-        for seed in range(10):
-            moved = self.names("release", seed) - self.names("release")
-            kept = self.names("asan", seed) | self.names("tsan", seed)
-            self.assertLessEqual(kept, sanitized - moved)
-            self.assertEqual([name for name in sanitized - moved - kept if not self.choose.turn_pattern(name)], [])
-
-    def test_each_test_has_its_turn_under_asan(self):
-        self.assertEqual(set().union(*(self.names("asan", seed) for seed in range(100))), self.names("asan"))
-
-    def test_each_test_has_its_turn_under_tsan(self):
-        samples = [self.names("tsan", seed) for seed in range(100)]
-        for sample in samples:
-            self.assertGreaterEqual(sample, self.names("tsan") - self.names("asan"))
-            self.assertTrue(any(name.startswith("cluster ") for name in sample))
-        self.assertEqual(set().union(*samples), self.names("tsan"))
-
-    def test_each_family_stays_and_each_member_has_its_turn(self):
-        def families(names):
-            tests = ({"name": name} for name in names)
-            return {self.choose.twin_or_control(test) or self.choose.turn_pattern(test["name"]) or test["name"]
-                    for test in tests}
-
-        everything = self.names("release")
-        samples = [self.names("release", seed) for seed in range(100)]
-        for sample in samples:
-            self.assertLess(sample & everything, everything)
-            self.assertGreaterEqual(families(sample), families(everything))
-        self.assertGreaterEqual(set().union(*samples), everything)
+    def test_each_source_folder_has_tests(self):
+        tests = choose.load(BUILD)
+        for block in ("engine", "service", "fs", "tools"):
+            for folder in {path.parent.relative_to(TESTS.parent) for path in (TESTS.parent / block).rglob("*.[ch]")}:
+                self.assertTrue(choose.matching(tests, str(folder), everything=True), folder)
 
 
 BUILD = pathlib.Path(sys.argv.pop(1))
