@@ -6,22 +6,38 @@ set -euo pipefail
 
 # shellcheck source=tests/format/lib.sh
 . "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
+unset WALRUS_COMPRESS # each log keeps the setting that it has stored
+
+# unpack ARCHIVE: creates `log`, and sets `written` to the time at which the release wrote it.
+unpack() {
+    rm -rf log
+    tar -xzf "$1"
+    if [[ $1 == *-backup.tar.gz ]]; then
+        written=$(stat -c %Y backup)
+        walrus -D backup backup --verify log >/dev/null
+        rm -r backup
+    else
+        written=$(stat -c %Y log)
+    fi
+}
+
+# check_jobs SECONDS ACTION: runs job_state.py, with a command whose clock is that far ahead of the fixture.
+check_jobs() {
+    checks=$((checks + 1))
+    FAKETIME=$(printf %+d $((written + $1 - EPOCHSECONDS))) \
+        python3 -B "$here/fixtures/job_state.py" "$2" ./shifted log log 2>job.txt || fail "$name: $2: $(cat job.txt)"
+}
 
 for archive in "$here"/fixtures/*.tar.gz; do
     name=$(basename "$archive" .tar.gz)
-    rm -rf log
-    tar -xzf "$archive"
-    if [[ $name == *-backup ]]; then
-        walrus -D backup backup --verify log >/dev/null
-        rm -r backup
-    fi
+    unpack "$archive"
     walrus -D log check >check.txt || fail "$name: check fails: $(cat check.txt)"
     case $name in 0.2.[012]-*) options=() ;; *) options=(--queues) ;; esac
-    "$here/fixtures/describe.sh" "$WALRUS" log "${options[@]}" >found.txt
+    python3 "$here/fixtures/describe.py" "$WALRUS" log "${options[@]}" >found.txt
+    cp "${archive%.tar.gz}.txt" expected.txt
     # These logs have the default retention, which versions before 0.2.2 showed as "consumed".
-    sed 's/"retention":"consumed"/"retention":"default"/' "${archive%.tar.gz}.txt" >expected.txt
     # write_log.c asks for "consumed", which only 0.2.0 did not store.
-    case $name in 0.2.1-closed | 0.2.1-killed | 0.2.[23]-*) cp "${archive%.tar.gz}.txt" expected.txt ;; esac
+    case $name in 0.2.0-* | 0.2.1-queue) sed -i 's/"retention":"consumed"/"retention":"default"/' expected.txt ;; esac
     same "$name: contents (< expected, > found)" expected.txt found.txt
     echo appended | walrus -D log produce jobs
     same "$name: append" <(echo appended) <(walrus -D log tail -n 1 jobs)
@@ -29,12 +45,31 @@ for archive in "$here"/fixtures/*.tar.gz; do
 done
 
 # An open for writing moves the acknowledgements of 0.2.0 into the queue file.
-rm -rf log
-tar -xzf "$here/fixtures/0.2.0-closed.tar.gz"
+unpack "$here/fixtures/0.2.0-closed.tar.gz"
 walrus -D log topic create opened >/dev/null
 flip log/queue.state 100
 same "damage in the queue file" <(echo queue.state) \
     <(walrus -D log check --json | jq -r 'select(.verdict == "damaged") | .file')
 walrus -D log check --repair >check.txt || fail "the repair of the queue file fails: $(cat check.txt)"
+
+if ! command -v faketime >/dev/null; then
+    echo "skipped: the packs and jobs of 0.2.4 need faketime"
+    report
+    exit
+fi
+# Python cannot sleep under libfaketime, so only the command gets the other clock.
+cat >shifted <<END
+#!/bin/sh
+LD_PRELOAD='$(faketime -m -f +0 printenv LD_PRELOAD)' FAKETIME_DONT_FAKE_MONOTONIC=1 FAKETIME_FORCE_MONOTONIC_FIX=0 \\
+    NO_FAKE_STAT=1 exec "\$WALRUS" "\$@"
+END
+chmod +x shifted
+for archive in "$here"/fixtures/0.2.4-*.tar.gz; do
+    name=$(basename "$archive" .tar.gz)
+    unpack "$archive"
+    for action in check-packs check-steering check-snoozed; do check_jobs 600 $action; done
+    check_jobs $((2 * 86400)) check-woken
+    walrus -D log check >check.txt || fail "$name: check fails after its jobs: $(cat check.txt)"
+done
 
 report
