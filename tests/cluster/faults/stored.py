@@ -51,6 +51,10 @@ def has_job_state(archive):
     return not archive.name.startswith(("0.2.1", "0.2.2"))
 
 
+def has_level_4_state(archive):
+    return has_job_state(archive) and not archive.name.startswith("0.2.3")
+
+
 def is_backup(archive):
     return archive.name.endswith("-backup.tar.zst")
 
@@ -134,6 +138,9 @@ def describe(cluster, archive):
         del views[0]["cluster"]
     if has_job_state(archive):
         job_state(nodes[2], "check", *PREFIXES)
+    if has_level_4_state(archive):
+        job_state(nodes[0], "check-packs", PREFIXES[0])
+        job_state(nodes[1], "check-steering", *PREFIXES)
     nodes[1].walrus("topic", "restore", "deleted", "--as", "restored")
     return views[0] | {
         "restored": (nodes[2].mount / "restored").read_text().split(),
@@ -185,6 +192,10 @@ def fill(cluster, has_shards):
     two.walrus("consume", "-n", 3, "jobs")
     job_state(one, "write", PREFIXES[0])
     kafka_state(three, "write-configs", PREFIXES[0])
+    job_state(two, "write-history", PREFIXES[0])
+    for node in cluster.nodes:  # each node packs its own copy, and only an image keeps a pack
+        node.walrus("compress", f"{PREFIXES[0]}-history")
+    job_state(two, "write-steering", PREFIXES[0])
     holders = [os.open(node.mount / ".consume" / "@workers" / "jobs", os.O_RDWR) for node in cluster.nodes]
     for holder in holders:
         os.read(holder, 100)
@@ -196,14 +207,16 @@ def fill(cluster, has_shards):
     kafka_state(two, "write")
     job_state(three, "write", PREFIXES[1])
     kafka_state(one, "write-configs", PREFIXES[1])
+    applied = applied_indexes(three)
+    job_state(one, "write-steering", PREFIXES[1])
     (three.mount / ".batch").write_text("jobs\tlate-job\nshop/orders\tlate-order\nlate\tentry\nCOMMIT\n")
     two.walrus("consume", "-g", "audit", "-n", 5, "jobs")
     one.walrus("backup", cluster.root / "backup")
     os.write(holders[2], b"ack\n")
-    applied = applied_indexes(three)
     for node in cluster.nodes:
         node.kill()
-    expect(max(image_indexes(cluster, 1)) < applied[1], "an image came too early; try again")
+    expect(all(max(image_indexes(cluster, shard)) <= index for shard, index in applied.items()),
+           "an image came too early; try again on an idle machine")
 
 
 def write(name, has_shards):

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Checks Kafka's offsets, producers and configs, and jobs for later, in the logs, clusters and backups of releases.
+"""Checks Kafka's offsets, producers and configs, and jobs that wait, in the logs, clusters and backups of releases.
 
 A log forgets producers after a day, and the jobs are due then, so the nodes' clocks are set to the time of the fixture.
 """
@@ -9,12 +9,12 @@ import tarfile
 import time
 import unittest
 
-from stored import (FIXTURES, FLAGS, LOG_FIXTURES, PREFIXES, has_job_state, job_state, kafka_state, open_kafka_ports,
-                    prepare, require_namespaces, unpack)
+from stored import (FIXTURES, FLAGS, LOG_FIXTURES, PREFIXES, has_job_state, has_level_4_state, job_state, kafka_state,
+                    open_kafka_ports, prepare, require_namespaces, unpack)
 from support.nodes import Cluster
 from support.programs import faketime_library, run, run_tests
 
-VERSIONS = ("0.2.2", "0.2.3")
+VERSIONS = ("0.2.2", "0.2.3", "0.2.4")
 DAY_SECONDS = 86_400
 LEVEL_4_CHECKS = FIXTURES.parents[1] / "service" / "kafka_groups" / "by_level.py"
 
@@ -34,11 +34,15 @@ def prepare_in_the_past(cluster, version):
     return nodes
 
 
-def check_configs_and_later_jobs(nodes, version, *prefixes):
+def check_configs_and_later_jobs(nodes, archive, version, *prefixes):
     kafka_state(nodes[-1], "check-configs", *prefixes)
     job_state(nodes[0], "check-early", *prefixes)
+    if has_level_4_state(archive):
+        job_state(nodes[0], "check-snoozed", *prefixes)
     set_clocks(nodes, version, 2 * DAY_SECONDS)
     job_state(nodes[-1], "check-due", *prefixes)
+    if has_level_4_state(archive):
+        job_state(nodes[-1], "check-woken", *prefixes)
 
 
 def check_upgrade_to_level_4(node):
@@ -51,8 +55,8 @@ def check_upgrade_to_level_4(node):
 @unittest.skipUnless(faketime_library(), "needs libfaketime")
 class StoredKafka(unittest.TestCase):
     def test_logs(self):
-        for version, name in itertools.product(VERSIONS, ("kafka", "kafka-backup")):
-            archive = LOG_FIXTURES / f"{version}-{name}.tar.gz"
+        for archive in sorted(LOG_FIXTURES.glob("*-kafka*.tar.gz")):
+            version = archive.name.partition("-")[0]
             with self.subTest(archive.name), Cluster(*FLAGS) as cluster:
                 del prepare_in_the_past(cluster, version)[1:]
                 node = cluster.nodes[0]
@@ -62,7 +66,7 @@ class StoredKafka(unittest.TestCase):
                 kafka_state(node, "check")
                 if has_job_state(archive):
                     job_state(node, "check", "log")
-                    check_configs_and_later_jobs([node], version, "log")
+                    check_configs_and_later_jobs([node], archive, version, "log")
 
     def test_clusters(self):
         for version, kind in itertools.product(VERSIONS, ("", "-backup", "-shards", "-shards-backup")):
@@ -72,7 +76,7 @@ class StoredKafka(unittest.TestCase):
                 nodes = unpack(cluster, archive)
                 kafka_state(nodes[2], "check")
                 if has_job_state(archive):
-                    check_configs_and_later_jobs(nodes, version, *PREFIXES)
+                    check_configs_and_later_jobs(nodes, archive, version, *PREFIXES)
                 if archive.name == "0.2.3.tar.zst":
                     check_upgrade_to_level_4(nodes[0])
 
