@@ -75,6 +75,7 @@ endif
 if get_option('mount') and get_option('tools')
   subdir('fs')
   subdir('docs')
+  subdir('guards')
   subdir('systems')
   if have_cluster
     subdir('cluster')
