@@ -44,7 +44,8 @@ def declared_functions(text):
 
 
 def shown(nm, library, dynamic):
-    arguments = [nm, "--defined-only", "-D" if dynamic else "-g", str(library)]
+    # The linker gold also puts local symbols of thread-local variables into the dynamic table.
+    arguments = [nm, "--defined-only", "--extern-only", *(["--dynamic"] if dynamic else []), str(library)]
     output = subprocess.run(arguments, check=True, capture_output=True, text=True).stdout
     names = set()
     for line in output.splitlines():
