@@ -1,7 +1,9 @@
 #!/bin/bash
 # Each program of examples/ does what its head says, on a log of its own.
 #
-#   examples.sh EXAMPLES_SOURCE_DIR EXAMPLES_BUILD_DIR LIBWALRUS
+#   examples.sh EXAMPLES_SOURCE_DIR EXAMPLES_BUILD_DIR LIBWALRUS [--c++]
+#
+# With --c++ it runs the example in C++, and without it all others.
 source "$(dirname "$0")/lib.sh"
 source_dir=$1 build_dir=$2 libwalrus=$3
 unset WALRUS_DATA_DIR WALRUS_INSTANCE_KEY WALRUS_FSYNC WALRUS_RETENTION WALRUS_BACKEND
@@ -57,13 +59,13 @@ example_follow() {
 }
 
 example_replay() {
-    seq 5 | example produce "$log" replayed >"$scratch/out"
+    command -v faketime >/dev/null || { echo "skipped: replay needs faketime" >&2; return; }
+    seq 5 | DONT_FAKE_MONOTONIC=1 faketime -f -2h "$build_dir/example-produce" "$log-old" replayed >"$scratch/out"
     same replay "$(seq 5 | awk '{print "T " $1 - 1 " " $1}')" \
-        "$(example replay "$log" replayed 3600 2>"$scratch/err" | sed 's/^[0-9]*-[0-9]*-[0-9]*T[0-9:]*Z/T/')"
+        "$(example replay "$log-old" replayed 86400 2>"$scratch/err" | sed 's/^[0-9]*-[0-9]*-[0-9]*T[0-9:]*Z/T/')"
     same 'replay, the count' '5 entries' "$(cat "$scratch/err")"
-    sleep 1.1
-    echo late | example produce "$log" replayed >"$scratch/out"
-    same 'replay: what is late enough' 'late' "$(example replay "$log" replayed 1 2>"$scratch/err" | cut -d' ' -f3)"
+    echo late | example produce "$log-old" replayed >"$scratch/out"
+    same 'replay: what is late enough' 'late' "$(example replay "$log-old" replayed 3600 2>"$scratch/err" | cut -d' ' -f3)"
     example replay "$scratch/none" replayed 1 2>"$scratch/err" && fail 'replay made a log'
 }
 
@@ -80,7 +82,7 @@ example_retention() {
 }
 
 example_raii() {
-    [ -x "$build_dir/example-raii" ] || return # without a C++ compiler
+    [ -x "$build_dir/example-raii" ] || skip "no C++ compiler"
     same raii "$(printf '0: hello\n1: world\n2: the end\nnot found: no topic %sthere/is/no/such/topic%s' "'" "'")" \
         "$(example raii "$log" greetings hello world)"
     same 'raii, an exception' "raii: open log '$scratch/none/log': its parent directory does not exist; create that first" \
@@ -88,15 +90,21 @@ example_raii() {
 }
 
 from_python() {
-    # The Python program is not of the sanitizer's making, and a library that is cannot be loaded into it.
-    if nm -D "$libwalrus" | grep -q '__asan_init\|__tsan_init'; then return; fi
+    if nm -D "$libwalrus" | grep -q '__asan_init\|__tsan_init'; then
+        echo "skipped: Python cannot load a library with a sanitizer" >&2
+        return
+    fi
     same from_python "$(printf '0: a\n1: b c\n2: däöü')" \
         "$(LIBWALRUS=$libwalrus python3 "$source_dir/from_python.py" "$log" python a 'b c' däöü)"
     same 'from_python, an error' "OSError: [Errno 22] '.x' is not a valid name" \
         "$(LIBWALRUS=$libwalrus python3 "$source_dir/from_python.py" "$log" .x a 2>&1 | tail -n1 | cut -d: -f1,2)"
 }
 
-for run in $(declare -F | awk '$3 ~ /^example_/ {print $3}') from_python; do
+if [ "${4-}" = --c++ ]; then
+    example_raii
+    finish
+fi
+for run in $(declare -F | awk '$3 ~ /^example_/ && $3 != "example_raii" {print $3}') from_python; do
     $run
 done
 finish

@@ -2,14 +2,15 @@
 # What an installation gives: a program is built with pkg-config against the installed files, with the shared library and
 # with the static one, and runs; names of the library's own are nobody else's business.
 #
-#   install.sh MESON BUILD_DIR EXAMPLES_SOURCE_DIR CC VERSION
+#   install.sh MESON BUILD_DIR EXAMPLES_SOURCE_DIR CC VERSION [--c++|--system]
+#
+# --c++ only builds the example in C++, and --system only installs into an overlay of /. Nothing of walrus is compiled.
 source "$(dirname "$0")/lib.sh"
-meson=$1 build_dir=$2 source_dir=$3 cc=$4 version=$5
+meson=$1 build_dir=$2 source_dir=$3 cc=$4 version=$5 part=${6-}
 unset WALRUS_DATA_DIR WALRUS_INSTANCE_KEY WALRUS_FSYNC WALRUS_RETENTION WALRUS_BACKEND DESTDIR
 
 if nm "$build_dir/engine/libwalrus.a" | grep -q '__asan_init\|__tsan_init\|__tsan_func_entry'; then
-    echo "a sanitizer's library is not what is installed"
-    exit 77
+    skip "a sanitizer's library is not what is installed"
 fi
 
 root=$scratch/root
@@ -18,6 +19,45 @@ root=$scratch/root
 pc=$(find "$root" -name walrus.pc)
 export PKG_CONFIG_PATH=${pc%/*} PKG_CONFIG_SYSROOT_DIR=$root PKG_CONFIG_ALLOW_SYSTEM_CFLAGS=1
 libdir=$(dirname "${pc%/*}")
+
+# Installed into the system (over which a file system in memory lies here): the loader knows the library from then on.
+in_the_system() {
+    mount -t tmpfs none "$1" && mkdir "$1/upper" "$1/work" "$1/all" &&
+        mount -t overlay none -o "lowerdir=/,upperdir=$1/upper,workdir=$1/work" "$1/all" || return 77
+    for directory in /proc /dev "$2" "$3"; do
+        mount --rbind "$directory" "$1/all$directory" || return 77
+    done
+    chroot "$1/all" "$4" install -C "$2" --no-rebuild >/dev/null && chroot "$1/all" ldconfig -p | grep -o '^\s*libwalrus.so.0 '
+}
+if [ "$part" = --system ]; then
+    [ "$(id -u)" = 0 ] && [[ ${libdir#"$root"} == /usr/* ]] || skip "needs root, and a prefix in /usr"
+    mkdir "$scratch/system"
+    known=$(export -f in_the_system && unshare --mount bash -c 'in_the_system "$@"' - "$scratch/system" "$build_dir" "$(cd "$source_dir/.." && pwd)" "$meson")
+    [ $? != 77 ] || skip "no overlay of / here"
+    same 'the loader knows it' libwalrus.so.0 "$(xargs <<<"$known")"
+    finish
+fi
+
+# docs/embedding.md, as it stands: its program, and its command lines. pkg-config finds what was installed here.
+page=$source_dir/../docs/embedding.md
+blocks() { # LANGUAGE NUMBER: that block of the page
+    awk -v fence="\`\`\`$1" -v wanted="$2" '$0 == fence { inside = ++count == wanted; next } /^```/ { inside = 0 } inside' "$page"
+}
+mkdir "$scratch/bin" "$scratch/app"
+cat >"$scratch/bin/pkg-config" <<WRAPPER
+#!/bin/sh
+$(command -v pkg-config) "\$@" | sed "s|$root/usr/include|/usr/include|g; s|$root/usr/lib|/usr/lib|g"
+WRAPPER
+chmod +x "$scratch/bin/pkg-config"
+run_block() { # NUMBER
+    (cd "$scratch/app" && PATH=$scratch/bin:$PATH bash -eu -c "$(blocks sh "$1")") || fail "the command lines $1 of embedding.md"
+}
+if [ "$part" = --c++ ]; then
+    command -v c++ >/dev/null || skip "no C++ compiler"
+    cp "$source_dir/raii.cpp" "$scratch/app"
+    run_block 2
+    finish
+fi
 
 same 'version of the package' "$version" "$(pkg-config --modversion walrus)"
 same 'headers' \
@@ -75,37 +115,9 @@ if [ -e /etc/debian_version ] || ! flags --static --libs | grep -q -e -lzstd; th
     try own-zstd "$scratch/own-zstd"
 fi
 
-# Installed into the system (over which a file system in memory lies here): the loader knows the library from then on.
-in_the_system() {
-    mount -t tmpfs none "$1" && mkdir "$1/upper" "$1/work" "$1/all" &&
-        mount -t overlay none -o "lowerdir=/,upperdir=$1/upper,workdir=$1/work" "$1/all" || return 77
-    for directory in /proc /dev "$2" "$3"; do
-        mount --rbind "$directory" "$1/all$directory" || return 77
-    done
-    chroot "$1/all" "$4" install -C "$2" --no-rebuild >/dev/null && chroot "$1/all" ldconfig -p | grep -o '^\s*libwalrus.so.0 '
-}
-if [ "$(id -u)" = 0 ] && [[ ${libdir#"$root"} == /usr/* ]]; then
-    mkdir "$scratch/system"
-    known=$(export -f in_the_system && unshare --mount bash -c 'in_the_system "$@"' - "$scratch/system" "$build_dir" "$(cd "$source_dir/.." && pwd)" "$meson")
-    [ $? = 77 ] && echo "note: no overlay of / here" || same 'the loader knows it' libwalrus.so.0 "$(xargs <<<"$known")"
-fi
-
-# docs/embedding.md, as it stands: its program, and its command lines. pkg-config finds what was installed here.
-page=$source_dir/../docs/embedding.md
-blocks() { # LANGUAGE NUMBER: that block of the page
-    awk -v fence="\`\`\`$1" -v wanted="$2" '$0 == fence { inside = ++count == wanted; next } /^```/ { inside = 0 } inside' "$page"
-}
-mkdir "$scratch/bin" "$scratch/app"
-cat >"$scratch/bin/pkg-config" <<WRAPPER
-#!/bin/sh
-$(command -v pkg-config) "\$@" | sed "s|$root/usr/include|/usr/include|g; s|$root/usr/lib|/usr/lib|g"
-WRAPPER
-chmod +x "$scratch/bin/pkg-config"
+# The program of docs/embedding.md.
 blocks c 1 >"$scratch/app/app.c"
-cp "$source_dir/raii.cpp" "$scratch/app"
-compile=$(blocks sh 1)
-command -v c++ >/dev/null && compile+=$'\n'$(blocks sh 2)
-(cd "$scratch/app" && PATH=$scratch/bin:$PATH bash -eu -c "$compile") || fail 'the command lines of embedding.md'
+run_block 1
 for kind in shared static; do
     same "embedding.md, $kind" 'entry 0' "$(cd "$scratch/app" && WALRUS_DATA_DIR=log-$kind LD_LIBRARY_PATH=$libdir ./app-$kind)"
 done

@@ -16,6 +16,11 @@ same() {
     diff <(printf '%s\n' "$2") <(printf '%s\n' "$3") >&2
 }
 
+skip() {
+    echo "skipped: $*" >&2
+    exit 77
+}
+
 finish() {
     [ $failures = 0 ] && echo ok
     exit $((failures > 0))

@@ -25,12 +25,16 @@ if add_languages('cpp', required: false, native: false)
 endif
 
 if get_option('examples')
-  test('examples', bash, args: [files('examples.sh'), meson.project_source_root() / 'examples',
-    meson.project_build_root() / 'examples', walrus_shared], depends: example_programs, suite: 'plain', timeout: 120)
+  example_arguments = [files('examples.sh'), meson.project_source_root() / 'examples', meson.project_build_root() / 'examples', walrus_shared]
+  test('examples', bash, args: example_arguments, depends: example_programs, suite: 'plain', timeout: 120)
+  test('examples, C++', bash, args: example_arguments + '--c++', depends: example_programs, suite: ['plain', 'extra'])
 endif
-test('install', bash, args: [files('install.sh'), find_program('meson').full_path(), meson.project_build_root(),
-  meson.project_source_root() / 'examples', compiler.cmd_array()[-1], meson.project_version()], depends: walrus_static,
-  suite: 'plain', timeout: 120, is_parallel: false)
+# These install what is built already. tests/run builds everything that is installed before it starts a test.
+install_arguments = [files('install.sh'), find_program('meson').full_path(), meson.project_build_root(),
+  meson.project_source_root() / 'examples', compiler.cmd_array()[-1], meson.project_version()]
+test('install', bash, args: install_arguments, depends: walrus_static, suite: 'plain', timeout: 120)
+test('install, C++', bash, args: install_arguments + '--c++', depends: walrus_static, suite: ['plain', 'extra'], timeout: 120)
+test('install into the system', bash, args: install_arguments + '--system', depends: walrus_static, suite: ['plain', 'extra'], timeout: 120)
 test('C in the pages', python, args: [files('test_pages.py'), compiler.cmd_array()[-1], header_dir,
   files('../../docs/library.md', '../../docs/embedding.md') + get_variable('function_templates', [])], suite: 'plain')
 
@@ -41,5 +45,7 @@ if probes
   probed = get_option('mount') ? [walrusfs] : []
   probed += [walrus_shared, walrus_static] + (get_option('tools') ? [walrus_tool] : [])
   test('probes', python, args: [files('probes.py')] + probe_arguments + probed, suite: 'plain', timeout: 60)
+  test('probes, with bpftrace', python, args: [files('probes.py'), '--bpftrace'] + probe_arguments + probed, suite: ['plain', 'slow'],
+    timeout: 60)
   test('probes self test', python, args: [files('probes.py'), '--self'] + probe_arguments + walrus_shared, suite: 'plain')
 endif

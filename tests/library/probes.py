@@ -3,9 +3,7 @@
 
 probes.py READELF PAGE SCRIPT_DIR FILE...       each FILE: a library or program with the probes in it
 probes.py --self READELF PAGE SCRIPT_DIR FILE   the same with a probe renamed on the page, and in a script: must be found
-
-Scripts are also given to bpftrace -d, which checks and compiles them and attaches nothing, where it is installed and
-the user is root.
+probes.py --bpftrace READELF PAGE SCRIPT_DIR FILE...   bpftrace -d checks and compiles the scripts, and attaches nothing
 """
 import os
 import pathlib
@@ -49,48 +47,47 @@ def check_script(page, name, text):
 
 
 def compile_script(script, path):
-    """None: it could not be tried."""
-    if not shutil.which("bpftrace") or os.geteuid() != 0:
-        return None
     done = subprocess.run(["bpftrace", "-d", str(script), str(path)], capture_output=True, text=True)
     return [] if done.returncode == 0 else [f"{script.name}: bpftrace -d ends with {done.returncode}\n{done.stderr}"]
 
 
 def check(readelf, page, scripts, paths):
-    problems, tried = [], 0
+    problems = []
     for path in paths:
         found, odd = in_the_file(readelf, path)
         problems += odd + compare(page, path, found)
     for script in scripts:
         problems += check_script(page, script.name, script.read_text())
-        compiled = compile_script(script, paths[0])
-        tried += compiled is not None
-        problems += compiled or []
-    return problems, tried
+    return problems
 
 
 def self_test(readelf, page, scripts, paths):
     renamed = {("append_start" if name == "append_begin" else name): count for name, count in page.items()}
     fewer = dict(page, sync_end=page["sync_end"] - 1)
-    wrong = [("a probe renamed on the page", check(readelf, renamed, [], paths)[0]),
-             ("an argument too few on the page", check(readelf, fewer, [], paths)[0]),
+    wrong = [("a probe renamed on the page", check(readelf, renamed, [], paths)),
+             ("an argument too few on the page", check(readelf, fewer, [], paths)),
              ("a script with an unknown probe", check_script(page, "x", "usdt:$1:walrus:sync_ends { }"))]
     return [f"not found: {what}" for what, problems in wrong if not problems]
 
 
 def main():
     arguments = sys.argv[1:]
-    own = arguments[0] == "--self"
-    readelf, page_path, script_dir, *paths = arguments[own:]
+    option = arguments.pop(0) if arguments[0].startswith("--") else None
+    readelf, page_path, script_dir, *paths = arguments
     page = on_the_page(pathlib.Path(page_path).read_text())
     scripts = sorted(pathlib.Path(script_dir).glob("*.bt"))
-    if own:
+    if option == "--bpftrace":
+        if not shutil.which("bpftrace") or os.geteuid() != 0:
+            print("skipped: needs bpftrace and root", file=sys.stderr)
+            return 77
+        problems = [problem for script in scripts for problem in compile_script(script, paths[0])]
+    elif option == "--self":
         problems = self_test(readelf, page, scripts, paths)
     else:
-        problems, tried = check(readelf, page, scripts, paths)
+        problems = check(readelf, page, scripts, paths)
         if len(scripts) < 2:
             problems.append(f"{len(scripts)} scripts")
-        print(f"{len(page)} probes, {len(scripts)} scripts, {tried} of them compiled by bpftrace")
+        print(f"{len(page)} probes, {len(scripts)} scripts")
     print("\n".join(problems), file=sys.stderr)
     return bool(problems)
 
