@@ -105,7 +105,7 @@ def run(name, script, programs, judge=lambda output: []):
         work.mkdir()
         for program, path in programs.items():
             (bin_dir / program).symlink_to(path)
-        environment = {key: value for key, value in os.environ.items() if not re.match(r"WALRUS|.*_PROXY$", key.upper())}
+        environment = {key: value for key, value in os.environ.items() if not re.match(r"WALRUS(?!_COMPRESS_DELAY$)|.*_PROXY$", key.upper())}
         environment.update(PATH=f"{bin_dir}:{environment['PATH']}", TMPDIR=folder, LC_ALL="C", TZ="UTC")
         output = pathlib.Path(folder, "output")  # a pipe would stay open in a daemon that is left
         try:

@@ -504,7 +504,7 @@ class Soak:
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument('--minutes', type=float, default=30)
-    parser.add_argument('--seed', type=int, default=random.randrange(1 << 30))
+    parser.add_argument('--seed', type=int, default=os.environ.get('WALRUS_TEST_SEED') or random.randrange(1 << 30))
     parser.add_argument('--consistency', default='at-least-once:10')
     parser.add_argument('--dir', default=os.environ.get('TMPDIR', '/tmp'))
     arguments = parser.parse_args()
