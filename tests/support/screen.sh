@@ -10,13 +10,20 @@ screen_tmux() {
     tmux -S "$screens/tmux" -f /dev/null "$@"
 }
 
-# The server of the terminal before may be about to end, and takes this one for its own.
-screen_begin() {
-    local tries=40
-    until screen_tmux new-session -d -x 110 -y 24 "$1" 2>/dev/null; do
-        [ $((tries -= 1)) -gt 0 ] || return 1
+# screen_wait COMMAND...: waits until it succeeds. False after a minute.
+screen_wait() {
+    local until=$((SECONDS + 60))
+    until "$@"; do
+        [ "$SECONDS" -lt "$until" ] || return 1
         sleep 0.05
     done
+}
+
+# Each terminal gets a new server, because the previous one may be about to exit.
+screen_begin() {
+    screen_kill
+    rm -f "$screens/tmux"
+    screen_tmux new-session -d -x 110 -y 24 "$1"
 }
 
 # screen_run COMMAND...: in a new terminal, which ends with it. Its exit code goes to $screens/code.
@@ -43,31 +50,27 @@ screen_text() {
     screen_tmux capture-pane -p 2>/dev/null
 }
 
-# screen_shows PATTERN: within a minute (it says that something never comes; how fast is no test's matter), on one line (an extended regular expression).
+screen_has() {
+    screen_text | grep -qE -- "$1"
+}
+
+screen_lacks() {
+    ! screen_has "$1"
+}
+
+# screen_shows PATTERN: waits until a line matches the extended regular expression.
 screen_shows() {
-    local tries=1200
-    until screen_text | grep -qE -- "$1"; do
-        [ $((tries -= 1)) -gt 0 ] || { echo "the screen shows no '$1':" >&2; screen_text >&2; cat "$screens/err" >&2; return 1; }
-        sleep 0.05
-    done
+    screen_wait screen_has "$1" || { echo "the screen shows no '$1':" >&2; screen_text >&2; cat "$screens/err" >&2; return 1; }
 }
 
-# screen_hides PATTERN: within a minute no line has it.
+# screen_hides PATTERN: waits until no line matches.
 screen_hides() {
-    local tries=1200
-    while screen_text | grep -qE -- "$1"; do
-        [ $((tries -= 1)) -gt 0 ] || { echo "the screen still shows '$1':" >&2; screen_text >&2; return 1; }
-        sleep 0.05
-    done
+    screen_wait screen_lacks "$1" || { echo "the screen still shows '$1':" >&2; screen_text >&2; return 1; }
 }
 
-# screen_ended CODE: the command ends, within a minute, with that code.
+# screen_ended CODE: waits until the command has exited, and compares its exit code.
 screen_ended() {
-    local tries=1200
-    until [ -s "$screens/code" ]; do
-        [ $((tries -= 1)) -gt 0 ] || { echo "it does not end" >&2; screen_text >&2; return 1; }
-        sleep 0.05
-    done
+    screen_wait test -s "$screens/code" || { echo "it does not end" >&2; screen_text >&2; return 1; }
     [ "$(cat "$screens/code")" = "$1" ] || { echo "it ended with $(cat "$screens/code"), not $1" >&2; return 1; }
 }
 
