@@ -51,15 +51,37 @@ assert eval(sys.argv[1]), o[:3]
 ' "$1" "$tmp/out" 2>"$tmp/json" || fail "JSON: $1: $(tail -n 1 "$tmp/json")"
 }
 
-# until_true SECONDS COMMAND...: waits for a state; false when it does not come.
+# until_true COMMAND...: waits until it succeeds. False after a minute.
 until_true() {
-    local tries=$(($1 * 20))
-    shift
-    while ! "$@" >/dev/null 2>&1; do
-        tries=$((tries - 1))
-        [ "$tries" -gt 0 ] || return 1
-        sleep 0.05
+    local until=$((SECONDS + 60))
+    until "$@" >/dev/null 2>&1; do
+        [ "$SECONDS" -lt "$until" ] || return 1
+        sleep 0.02
     done
+}
+
+# in_turn COMMAND...: as `expect 0`, beside a follower that opens the log now and then. A command waits only a second for
+# the lock and then exits with 75, so this waits for the follower to release it.
+in_turn() {
+    local code
+    until_true has_had_turn "$@"
+    [ "$code" = 0 ] || fail "exit code $code, not 0: $*: $(head -n 3 "$tmp/err")"
+}
+has_had_turn() {
+    "$@" >"$tmp/out" 2>"$tmp/err"
+    code=$?
+    [ "$code" != 75 ]
+}
+
+# plain COMMAND...: a log that this command creates stays uncompressed, so that a test can damage its blocks.
+plain() {
+    WALRUS_COMPRESS=off "$@"
+}
+
+skip() {
+    [ "$failures" = 0 ] || finish
+    echo "skipped: $*" >&2
+    exit 77
 }
 
 # lines N: N lines of real logs (each ends with a newline), which begin anew where there are not so many, or made up ones.

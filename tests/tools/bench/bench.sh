@@ -7,7 +7,7 @@ left_over() {
     [ -z "$(ls -A "$tmp/bench")" ] || fail "$1 left $(ls "$tmp/bench")"
 }
 plots=
-command -v gnuplot >/dev/null && plots=yes
+command -v gnuplot >/dev/null && plots=yes || echo "skipped: no gnuplot, so no pictures are drawn" >&2
 # drawn FILE TEXT...: an SVG that shows each of these
 drawn() {
     local file=$1 text

@@ -14,16 +14,24 @@ json 'all(row.get("entries_per_second", row.get("value")) > 0 for row in o)'
 if command -v nats-server >/dev/null; then
     expect 0 "$WALRUS" bench cluster "${few[@]}" pipelined
     json 'o[2]["side"].startswith("NATS") and o[2]["ratio"] > 0'
+else
+    echo "skipped: no nats-server (tools/install-packages peers)" >&2
 fi
 if [ -w /dev/fuse ]; then
     expect 0 "$WALRUS" bench cluster "${few[@]}" --no-nats --csv="$tmp/jobs.csv" jobs-single
     [ "$(grep -c '"walrus .work",jobs per second' "$tmp/jobs.csv")" = 3 ] || fail "the CSV file lacks a rate"
     json '[row["threads"] for row in o if row["side"] == "walrus .work"] == [1, 8, 64]'
     json 'all(row["entries_per_second"] > 0 for row in o)'
-    ! command -v redis-server >/dev/null || json 'sum(row["side"].startswith("Redis") for row in o) == 3'
+    if command -v redis-server >/dev/null; then
+        json 'sum(row["side"].startswith("Redis") for row in o) == 3'
+    else
+        echo "skipped: no redis-server (tools/install-packages peers)" >&2
+    fi
     expect 0 "$WALRUS" bench cluster "${few[@]}" --delay=2ms remote
     json '[row["what"][15:] for row in o[4:]] == ["ls -l", "sed", "cat", "one job", "eight workers"]'
     json 'o[4]["value"] >= 100 and o[7]["value"] >= 2' # no run can be faster than its round trips
+else
+    echo "skipped: the rows with a mount need /dev/fuse" >&2
 fi
 expect 64 "$WALRUS" bench cluster --delay=2ms single
 expect 64 "$WALRUS" bench cluster --delay=2s remote

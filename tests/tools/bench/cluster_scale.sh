@@ -2,10 +2,10 @@
 # The rows scale and jobs of `walrus bench cluster`, small. Stored bytes do not depend on the machine, so they are judged.
 # shellcheck disable=SC2154 source=tests/tools/lib.sh
 . "$(dirname "$0")/../lib.sh"
-[ -w /dev/fuse ] || exit 77
+[ -w /dev/fuse ] || skip "no access to /dev/fuse"
 mkdir "$tmp/bench"
 picture=()
-command -v gnuplot >/dev/null && picture=(--plot="$tmp/scale.svg")
+command -v gnuplot >/dev/null && picture=(--plot="$tmp/scale.svg") || echo "skipped: no gnuplot, so no picture is drawn" >&2
 
 expect 64 "$WALRUS" bench cluster --nodes=2 scale
 expect 64 "$WALRUS" bench cluster --csv="$tmp/scale.csv" single

@@ -19,7 +19,7 @@ rows=(cat-drain sed-drain)
 "$WALRUS" --json bench mount --runs=1 --size=1M --lines="$WORK/lines" --dir="$WORK" "${rows[@]}" >"$WORK/out" || fail "the rows with --lines"
 expect "their sides" $((2 * ${#rows[@]})) "$(wc -l <"$WORK/out")"
 plot=()
-! command -v gnuplot >/dev/null || plot=(--plot="$WORK/picture.svg")
+command -v gnuplot >/dev/null && plot=(--plot="$WORK/picture.svg") || echo "skipped: no gnuplot, so no picture is drawn" >&2
 "$WALRUS" --json bench mount --runs=1 --duration=250ms --size=1M --lines="$WORK/lines" --dir="$WORK" "${plot[@]}" \
     sustained-cat-in sustained-cat-out >"$WORK/out" || fail "the sustained rows"
 expect "their sides" 4 "$(wc -l <"$WORK/out")"

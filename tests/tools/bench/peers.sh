@@ -18,6 +18,7 @@ if [ "${1-}" = --real ]; then
     { command -v nats-server || [ -x /usr/sbin/nats-server ]; } >/dev/null && real+=(nats)
     ls /usr/lib/*/librocksdb.so.7.8 >/dev/null 2>&1 && real+=(rocksdb)
     [ ${#real[@]} -gt 0 ] || { echo "skipped: none of the peers is installed (tools/install-packages peers)" >&2; exit 77; }
+    [ ${#real[@]} = 3 ] || echo "skipped: all peers but ${real[*]} (tools/install-packages peers)" >&2
     for peer in "${real[@]}"; do
         expect 0 "$WALRUS" bench peers "${few[@]}" --peer "$peer" --json
         json 'all(row["entries_per_second"] > 0 and row["max_ns"] > 0 for row in o)'

@@ -144,7 +144,7 @@ mkfifo "$tmp/fifo"
 "$WALRUS" produce trickle <"$tmp/fifo" &
 exec 7>"$tmp/fifo"
 echo first-drop >&7
-until_true 10 sh -c "'$WALRUS' dump --payload | grep -q first-drop" || fail "a trickling line was held back"
+until_true sh -c "'$WALRUS' dump --payload | grep -q first-drop" || fail "a trickling line was held back"
 exec 7>&-
 wait
 
@@ -228,7 +228,7 @@ mkfifo "$tmp/batch-fifo"
 holder=$!
 exec 7>"$tmp/batch-fifo"
 printf 'bt\tinterrupted\n' >&7
-until_true 10 grep -q "SigCgt:.*[4-7c-f]...$" "/proc/$holder/status" || fail "batch catches no SIGTERM"
+until_true grep -q "SigCgt:.*[4-7c-f]...$" "/proc/$holder/status" || fail "batch catches no SIGTERM"
 kill -TERM "$holder"
 wait "$holder"
 [ $? = 143 ] || fail "batch did not end by SIGTERM"
@@ -282,55 +282,6 @@ expect 66 "$WALRUS" trim nothing-there 1
 expect 0 "$WALRUS" stat --json
 [ "$(jq -r 'select(.type == "log") | .retention' "$tmp/out")" = default ] || fail "stat --json: $(head -n 1 "$tmp/out")"
 expect 0 "$WALRUS" topic rm trimmed
-
-# ---- bench, small: it runs, verifies what it wrote, and leaves nothing behind
-mkdir "$tmp/bench"
-small=(--threads 2 --runs 1 --entries 2000 --dir "$tmp/bench")
-expect 0 "$WALRUS" bench writes "${small[@]}" --fsync none,each --duration 1s --csv "$tmp/csv" --json
-json 'len(o) == 4 and all(s["entries_per_second"] > 0 for s in o)'
-grep -q '^timestamp,elapsed_seconds,writes_per_second,' "$tmp/csv" || fail "no CSV header"
-grep -q '^#summary,writes,walrus append,' "$tmp/csv" || fail "no CSV summary"
-expect 0 "$WALRUS" bench batch "${small[@]}" --batch 100
-expect 0 "$WALRUS" bench reads "${small[@]}" --duration 1s --json
-json 'len(o) == 14'
-[ -z "$(ls -A "$tmp/bench")" ] || fail "bench left $(ls "$tmp/bench")"
-expect 64 env WALRUS_THREADS=many "$WALRUS" bench writes
-
-# ---- bench open, bench topics: each opening is told of, and nothing is left
-expect 0 "$WALRUS" bench open --bytes 8M --since 4M --topics 2 --rounds 2 --dir "$tmp" --json
-[ "$(jq -r .what "$tmp/out" | xargs)" = \
-    "written open after a kill open after a close open after a kill open after a close" ] || fail "bench open: $(cat "$tmp/out")"
-[ "$(jq -s '[.[] | select(.what == "open after a close")] | map(.detail | contains(" walked 0.0 MiB")) | all' "$tmp/out")" = true ] ||
-    fail "an open after a close walked something: $(cat "$tmp/out")"
-[ "$(jq -s '.[1].detail | contains(" walked 0.0 ")' "$tmp/out")" = false ] || fail "nothing was walked after a kill"
-expect 0 "$WALRUS" bench topics --topics 300 --rounds 1 --dir "$tmp" --json
-[ "$(jq -s '[.[] | .value > 0] | all and length == 6' "$tmp/out")" = true ] || fail "bench topics: $(cat "$tmp/out")"
-[ -z "$(find "$tmp" -maxdepth 1 -name 'walrus-bench-*')" ] || fail "bench open or topics left something"
-expect 64 "$WALRUS" bench topics --topics 0
-
-# ---- bench --plot: throughput over time and latency of most threads, and how it scales
-if command -v gnuplot >/dev/null; then
-    expect 0 "$WALRUS" bench writes -t 1-2 --runs 1 --entries 0 --duration 200ms --fsync none --dir "$tmp/bench" --plot "$tmp/writes.svg"
-    for words in 'throughput over time' 'p99.9' 'scaling' 'walrus append, sync none, 2 threads' 'pwrite per entry, sync none, 2 threads'; do
-        grep -q "$words" "$tmp/writes.svg" || fail "the picture has no '$words'"
-    done
-    expect 0 "$WALRUS" bench batch "${small[@]}" --plot "$tmp/batch.png"
-    [ "$(head -c 4 "$tmp/batch.png" | tail -c 3)" = PNG ] || fail "bench batch --plot drew no PNG"
-    expect 69 "$WALRUS" bench batch "${small[@]}" --plot "$tmp/no/such/place.svg"
-    err_has "did not draw"
-fi
-
-# ---- bench scale: a row for each size of each axis, in all three forms
-expect 0 "$WALRUS" bench scale --bytes 10M --topics 10 --groups 1 --dir "$tmp/bench" --csv "$tmp/csv" --json
-[ "$(jq -s '[.[] | select(.axis == "bytes" and .operation == "append") | .size] | join(" ")' -r "$tmp/out")" = "1048576 10485760" ] ||
-    fail "bench scale: $(head -n 3 "$tmp/out")"
-[ "$(jq -s '[.[] | select(.ns <= 0)] | length' "$tmp/out")" = 0 ] || fail "bench scale: something cost nothing"
-[ "$(grep -c '^topics,10,' "$tmp/csv")" -ge 4 ] || fail "bench scale --csv: $(head -n 3 "$tmp/csv")"
-[ -z "$(ls -A "$tmp/bench")" ] || fail "bench scale left $(ls "$tmp/bench")"
-if command -v gnuplot >/dev/null; then
-    expect 0 "$WALRUS" bench scale --bytes 0 --topics 10 --groups 0 --dir "$tmp/bench" --plot "$tmp/plot.svg"
-    grep -q '<svg' "$tmp/plot.svg" || fail "bench scale --plot drew no SVG"
-fi
 
 # --- help on a group of commands ---
 for asked in "topic --help" "topic -h" "help topic"; do

@@ -8,28 +8,30 @@ expect 0 "$WALRUS" produce t "$tmp/lines"
 # who only waits for more leaves the log to others, who may append what he waits for
 "$WALRUS" consume --follow t >"$tmp/followed" 2>"$tmp/holder-err" &
 follower=$!
-until_true 10 cmp "$tmp/followed" "$tmp/lines" || fail "consume --follow did not deliver"
+until_true cmp "$tmp/followed" "$tmp/lines" || fail "consume --follow did not deliver"
 echo more | expect 0 "$WALRUS" produce t
-until_true 10 grep -qx more "$tmp/followed" || fail "consume --follow does not go on"
-"$WALRUS" consume --follow --peek -n 11 t >"$tmp/peeked" 2>/dev/null &
-peeker=$!
-sleep 0.5
-for more in 1 2; do
-    echo "$more" | expect 0 "$WALRUS" produce t
-    sleep 0.5 # the log is opened anew in between
-done
-kill "$peeker"
-wait "$peeker"
-[ "$(sort "$tmp/peeked" | uniq -d)" = "" ] || fail "consume --peek --follow shows entries twice"
-expect 0 "$WALRUS" topic rm t
+until_true grep -qx more "$tmp/followed" || fail "consume --follow does not go on"
+in_turn "$WALRUS" topic rm t
 wait "$follower"
 [ $? = 66 ] || fail "consume --follow of a topic that was deleted"
 grep -q "no topic\|deleted\|no such" "$tmp/holder-err" || fail "it said: $(cat "$tmp/holder-err")"
 
+# a follower that peeks opens the log anew after each append, and goes on where it was
+echo 1 | expect 0 "$WALRUS" produce peeked
+"$WALRUS" consume --follow --peek peeked >"$tmp/peeked" 2>/dev/null &
+peeker=$!
+for last in 1 2 3; do
+    [ $last = 1 ] || echo $last | expect 0 "$WALRUS" produce peeked
+    until_true grep -qx $last "$tmp/peeked" || fail "consume --peek --follow does not show $last"
+done
+kill "$peeker"
+wait "$peeker"
+[ "$(xargs <"$tmp/peeked")" = "1 2 3" ] || fail "consume --peek --follow shows $(xargs <"$tmp/peeked")"
+
 expect 0 "$WALRUS" produce t "$tmp/lines"
-"$WALRUS" consume --exec "touch '$tmp/has'; exec sleep 100" t 2>"$tmp/holder-err" &
+"$WALRUS" consume --exec "touch '$tmp/has'; exec sleep 1000" t 2>"$tmp/holder-err" &
 holder=$!
-until_true 10 test -e "$tmp/has" || fail "no holder"
+until_true test -e "$tmp/has" || fail "no holder"
 
 for command in "produce t" "cat t" "topic rm t" check "consume t"; do # each waits a second for the lock
     # shellcheck disable=SC2086
@@ -49,12 +51,13 @@ grep -q "entry 0 was given back" "$tmp/holder-err" || fail "the holder said: $(c
 expect 0 "$WALRUS" consume t
 out_is "$tmp/lines"
 
-# who is about to let go of it is waited for
-sh -c 'exec 9<>"$0"; flock 9; echo >"$1"; sleep 0.3' "$WALRUS_DATA_DIR/lock" "$tmp/held" &
-holder=$!
-until_true 10 test -e "$tmp/held" || fail "no holder"
-expect 0 "$WALRUS" check
-wait "$holder"
+# a command waits for a holder that is about to release the log; here the first three attempts find it locked
+if command -v strace >/dev/null; then
+    expect 0 env ASAN_OPTIONS=detect_leaks=0 strace -o "$tmp/calls" -e trace=flock -e inject=flock:error=EAGAIN:when=1..3 "$WALRUS" check
+    [ "$(grep -c INJECTED "$tmp/calls")" = 3 ] || fail "check did not try again: $(cat "$tmp/calls")"
+else
+    echo "skipped: no strace, to refuse the lock for a moment" >&2
+fi
 
 # both ends of a pipeline may need the log, which each has for itself: nothing is lost between them
 lines 30000 >"$tmp/many"
@@ -75,39 +78,44 @@ out_is "$tmp/many"
 # who has the log waits for this command: there is nothing to wait for
 lines 3 >"$tmp/three"
 expect 0 "$WALRUS" produce jobs "$tmp/three"
-expect 69 timeout 4 "$WALRUS" consume --exec "cat | '$WALRUS' produce done" jobs
+expect 69 "$WALRUS" consume --exec "cat | '$WALRUS' produce done" jobs
 err_has "held by process"
+! grep -E 'buffering the input|waiting for it' "$tmp/err" || fail "a job waited for its own worker"
 
 # Ctrl-C ends both, and what one has passed on the other still appends
 expect 0 "$WALRUS" produce endless "$tmp/many"
 printf '"%s" consume --follow endless | "%s" produce caught\n' "$WALRUS" "$WALRUS" >"$tmp/both"
-setsid bash "$tmp/both" 2>/dev/null &
+TMPDIR=$tmp setsid bash "$tmp/both" 2>/dev/null &
 both=$!
-until_true 10 sh -c "\"$WALRUS\" dump --json --topic endless >/dev/null && [ \"\$(ps -o comm= -s $both | grep -c walrus)\" = 2 ]" || fail "no pipeline"
-sleep 1
+has_passed_some() { compgen -G "$tmp/walrus-input-*" || "$WALRUS" dump --topic caught | grep -q '^entry'; }
+until_true has_passed_some || fail "nothing passes the pipeline"
 kill -INT -- "-$both"
 wait "$both"
-until_true 10 sh -c "[ \"\$('$WALRUS' cat caught | wc -l)\" -gt 0 ]" || fail "nothing came over"
+until_true sh -c "[ \"\$('$WALRUS' cat caught | wc -l)\" -gt 0 ]" || fail "nothing came over"
 "$WALRUS" cat caught >"$tmp/caught"
 "$WALRUS" peek endless >>"$tmp/caught"
 cmp "$tmp/caught" "$tmp/many" || fail "Ctrl-C lost or repeated something"
 
 # who waits for input leaves the log to others
 mkfifo "$tmp/fifo"
-"$WALRUS" produce waiting <"$tmp/fifo" &
+"$WALRUS" produce waiting <"$tmp/fifo" 2>"$tmp/waiting-err" &
 waiting=$!
 exec 9>"$tmp/fifo"
-until_true 10 "$WALRUS" topic info waiting || fail "no topic yet"
+# hold_lock: another process has the log until $tmp/held is removed
+hold_lock() {
+    flock "$WALRUS_DATA_DIR/lock" sh -c 'echo >"$0"; while [ -e "$0" ]; do sleep 0.05; done' "$tmp/held" 9>&- &
+    holder=$!
+    until_true test -e "$tmp/held" || fail "no holder"
+}
+until_true "$WALRUS" topic info waiting || fail "no topic yet"
 expect 0 "$WALRUS" check
-rm -f "$tmp/held" # also once it has read what it had to keep while somebody else had the log
-sh -c 'exec 8<>"$0"; flock 8; echo >"$1"; sleep 1.5' "$WALRUS_DATA_DIR/lock" "$tmp/held" 9>&- &
-holder=$!
-until_true 10 test -e "$tmp/held" || fail "no holder"
+hold_lock # also once it has read what it had to keep while somebody else had the log
 echo kept >&9
+until_true grep -q "holds the log" "$tmp/waiting-err" || fail "produce does not wait"
+rm "$tmp/held"
 wait "$holder"
-until_true 10 sh -c "'$WALRUS' dump --topic waiting | grep -q '^entry'" || fail "what was kept is not there"
-sleep 0.3
-expect 0 "$WALRUS" check
+until_true sh -c "'$WALRUS' dump --topic waiting | grep -q '^entry'" || fail "what was kept is not there"
+in_turn "$WALRUS" check
 echo late >&9
 exec 9>&-
 wait "$waiting" || fail "produce did not end well"
@@ -117,21 +125,18 @@ expect 0 "$WALRUS" cat waiting
 # who waits for the log with input that is nowhere else can be stopped, and leaves all of it in a file
 # shellcheck disable=SC2059
 stopped_while_waiting() { # COMMAND FIRST SECOND: what it left is in $tmp/out
-    rm -f "$tmp/held"
     # shellcheck disable=SC2086
     TMPDIR=$tmp "$WALRUS" $1 <"$tmp/fifo" 2>"$tmp/waiting-err" &
     waiting=$!
     exec 9>"$tmp/fifo"
     printf "$2" >&9
-    until_true 10 sh -c "'$WALRUS' cat stopped | grep -q '${1%% *}'" || fail "$1 has appended nothing"
-    flock "$WALRUS_DATA_DIR/lock" sh -c 'echo >"$0"; while [ -e "$0" ]; do sleep 0.05; done' "$tmp/held" 9>&- &
-    holder=$!
-    until_true 10 test -e "$tmp/held" || fail "no holder"
+    until_true sh -c "'$WALRUS' cat stopped | grep -q '${1%% *}'" || fail "$1 has appended nothing"
+    hold_lock
     printf "$3" >&9
-    until_true 10 grep -q "holds the log" "$tmp/waiting-err" || fail "$1 does not wait"
+    until_true grep -q "holds the log" "$tmp/waiting-err" || fail "$1 does not wait"
     printf 'kept\n' >&9
-    until_true 10 sh -c "ls '$tmp'/walrus-input-*" || fail "$1 keeps nothing"
-    until_true 10 eval '! kill -TERM "$waiting"' || fail "$1 cannot be stopped"
+    until_true sh -c "ls '$tmp'/walrus-input-*" || fail "$1 keeps nothing"
+    until_true eval '! kill -TERM "$waiting"' || fail "$1 cannot be stopped"
     exec 9>&-
     rm "$tmp/held"
     wait "$holder"
@@ -147,13 +152,13 @@ out_is <(printf 'stopped =3\none\nCOMMIT\nstopped\tkept\n')
 
 # another key is another log
 echo job | expect 0 "$WALRUS" -k one produce t
-"$WALRUS" -k one consume --exec 'exec sleep 3' t &
+"$WALRUS" -k one consume --exec "touch '$tmp/has one'; exec sleep 1000" t &
 holder=$!
-until_true 10 sh -c "! '$WALRUS' -k one topic ls" || fail "no holder"
+until_true test -e "$tmp/has one" || fail "no holder"
 expect 0 "$WALRUS" -k two topic create t
 kill -9 "$holder"
 wait "$holder" 2>/dev/null
-expect 0 "$WALRUS" -k one topic ls
+in_turn "$WALRUS" -k one topic ls
 
 # After an upgrade the daemon is the old one until the log is mounted anew: one that knows nothing but the greeting.
 "$python" - "$WALRUS_DATA_DIR/control.sock" <<'PY' &
@@ -174,7 +179,7 @@ while True:
     client.close()
 PY
 holder=$!
-until_true 10 test -S "$WALRUS_DATA_DIR/control.sock" || fail "no old daemon"
+until_true test -S "$WALRUS_DATA_DIR/control.sock" || fail "no old daemon"
 for command in metrics stat "topic rm t"; do
     # shellcheck disable=SC2086
     expect 69 "$WALRUS" $command

@@ -4,7 +4,7 @@ tool_tests += {
   'typed input': [files('typed_input.sh'), 'programs'],
   'for readers': [files('for_readers.sh'), 'programs'],
   'times': [files('times.sh'), 'programs'],
-  'terminal': [files('terminal.sh'), 'plain'],
+  'terminal': [files('terminal.sh'), ['plain', 'extra']],
 }
 
 test('tools pipe input', executable('test_pipe_input', 'test_pipe_input.c', '../../../tools/cli/pipe_input.c',
@@ -13,7 +13,7 @@ test('tools pipe input', executable('test_pipe_input', 'test_pipe_input.c', '../
 
 foreach self : [[], ['--self']]
   test(' '.join(['tools random arguments'] + self), python, args: [files('random_arguments.py')] + self, env: tool_environment,
-    depends: walrus_tool, suite: 'programs', timeout: 180)
+    depends: walrus_tool, suite: self == [] ? 'programs' : ['programs', 'extra'], timeout: 180)
 endforeach
 
 test('tools abbreviations', python, args: [files('abbreviations.py', '../../../tools/cli/option_history.c'), walrus_cli],

@@ -100,7 +100,7 @@ expect "the same report" "$(./walrus topic info --json ./mnt/open | timeless)" \
 
 # ---- names in a directory of everybody's; a large entry; groups
 mkdir -m 1777 mnt/all
-head -c 3000000 /dev/urandom >large
+python3 -c 'import os, random, sys; sys.stdout.buffer.write(random.Random(os.environ.get("WALRUS_TEST_SEED")).randbytes(3000000))' >large
 other produce --whole-file ./mnt/all/my/blobs large || fail "produce a file"
 expect "a new topic" "4242 644 framing=write" "$(stat -c '%u %a' mnt/all/my/blobs) $(grep framing mnt/.config/all/my/blobs)"
 same "cat" large <(other cat ./mnt/all/my/blobs)
@@ -116,6 +116,8 @@ expect "a missing topic" 66 "$(code_of other cat ./mnt/none)"
 if unshare -m true 2>/dev/null; then
     expect "in a container" 1 "$(unshare -m sh -c 'mount -t tmpfs -o mode=700 none data &&
         echo other | ./walrus -D data -k second produce jobs 2>/dev/null && ./walrus cat -n 1 ./mnt/jobs')"
+else
+    echo "skipped: the container needs a mount namespace" >&2
 fi
 
 # ---- dead letters

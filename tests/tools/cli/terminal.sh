@@ -1,7 +1,6 @@
 #!/bin/bash
 # What is only for a terminal: how far long work has come. None of it elsewhere.
 . "$(dirname "$0")/../lib.sh"
-export WALRUS_COMPRESS=off # it damages plain blocks
 . "$(dirname "$0")/../../support/screen.sh"
 screens=$tmp
 trap 'screen_kill; rm -rf "$tmp"' EXIT
@@ -13,29 +12,29 @@ slow=(bench writes -t 1 --fsync=none --entries=0 --duration=300ms --runs=4 --dir
 expect 0 "$WALRUS" "${slow[@]}"
 [ ! -s "$tmp/err" ] || fail "a benchmark said: $(cat "$tmp/err")"
 
-screen_is_there || { [ "$failures" = 0 ] || finish; echo "skipped: no tmux" >&2; exit 77; }
+screen_is_there || skip "no tmux"
 shell() { # COMMAND: in a terminal, its output away; the exit code goes to $tmp/code
     rm -f "$tmp/code"
-    screen_shell sh -c "$1 >$tmp/out; echo \$? >$tmp/code; echo it has ended; sleep 100"
+    screen_shell sh -c "$1 >$tmp/out; echo \$? >$tmp/code; echo it has ended; sleep 1000"
 }
 
 # ---- steps: how many of how many, and the time that is left
-shell "'$WALRUS' ${slow[*]}"
-screen_shows '^writes: [2-7] of 8, [2-8][0-9]%, [0-9.]+(s|ms) left$' || fail "the progress of a benchmark"
+# Each line shows only for a moment, so script(1) records them all.
+screen_shell sh -c "script -qefc \"'$WALRUS' ${slow[*]} >$tmp/out\" $tmp/screen; echo \$? >$tmp/code; echo it has ended; sleep 1000"
 screen_shows 'it has ended' || fail "the benchmark does not end"
+sed 's/\x1b\[[0-9;?]*[a-zA-Z]//g' "$tmp/screen" | tr '\r' '\n' | grep -qE '^writes: [2-7] of 8, [2-8][0-9]%, [0-9.]+(s|ms) left$' ||
+    fail "the progress of a benchmark: $(cat -v "$tmp/screen")"
 screen_hides 'left' || fail "the line stays"
 [ "$(cat "$tmp/code")" = 0 ] || fail "the benchmark ended with $(cat "$tmp/code")"
 screen_kill
 
 # ---- bytes: how many, and how fast; of how many nobody knows, for it is a pipe
+rm "$tmp/screen"
 mkfifo "$tmp/fifo"
 shell "'$WALRUS' produce t <$tmp/fifo"
 exec 7>"$tmp/fifo"
-for ((i = 0; i < 100; i++)); do
-    seq 10000 >&7
-    screen_text | grep -q '^produce:' && break
-    sleep 0.05
-done
+feed_until_shown() { seq 10000 >&7 && screen_has '^produce:'; }
+until_true feed_until_shown
 screen_shows '^produce: [0-9.]+[KM], [0-9.]+[KM]?B/s$' || fail "the progress of produce"
 exec 7>&-
 screen_shows 'it has ended' || fail "produce does not end"
@@ -43,7 +42,8 @@ screen_hides 'B/s' || fail "the line of produce stays"
 screen_kill
 
 # ---- check: how much of the log is behind it; it waits here for who reads what it lists
-seq 50000 | "$WALRUS" produce long && "$WALRUS" dump | awk '$1 == "entry" && ++n % 20 == 0' >"$tmp/places" || fail "no log to check"
+export WALRUS_DATA_DIR=$tmp/damaged
+seq 50000 | plain "$WALRUS" produce long && "$WALRUS" dump | awk '$1 == "entry" && ++n % 20 == 0' >"$tmp/places" || fail "no log to check"
 "$python" - "$tmp/places" "$WALRUS_DATA_DIR" <<'DAMAGE'
 import sys
 for line in open(sys.argv[1]):
@@ -65,14 +65,7 @@ wait $!
 tr '\r' '\n' <"$tmp/screen" | grep -m 1 'check:' | grep -qE ' of [0-9.]+M, [1-8]?[0-9]%, [0-9.]+[KM]?B/s, [0-9.]+(ms|s|m[0-9]+s|h[0-9]+m) left' ||
     fail "the progress of check: $(cat "$tmp/screen")"
 
-# ---- the rate, drawn while it runs
-if command -v gnuplot >/dev/null; then
-    shell "env -u DISPLAY -u WAYLAND_DISPLAY '$WALRUS' ${slow[*]} --peer=none --runs=1 --duration=1s --live"
-    screen_shows 'writes: walrus append, [0-9.]+[kM]?/s' || fail "the live plot"
-    screen_shows 'it has ended' || fail "the benchmark with --live does not end"
-    [ "$(cat "$tmp/code")" = 0 ] || fail "the benchmark with --live ended with $(cat "$tmp/code")"
-    screen_kill
-fi
+# ---- the rate cannot be drawn without a terminal
 expect 0 env -u DISPLAY -u WAYLAND_DISPLAY "$WALRUS" "${slow[@]}" --live
 err_has "no window and no terminal"
 

@@ -78,7 +78,7 @@ mkfifo "$tmp/fifo"
 producer=$!
 exec 7>"$tmp/fifo"
 printf 'whole\nhal' >&7
-until_true 60 sh -c "'$WALRUS' dump --payload --topic cut | grep -q whole" || fail "the first line was not appended"
+until_true sh -c "'$WALRUS' dump --payload --topic cut | grep -q whole" || fail "the first line was not appended"
 kill -TERM "$producer"
 exec 7>&-
 wait "$producer"

@@ -1,7 +1,6 @@
 #!/bin/bash
 # Damage in the middle is reported with its exact place and can be gone past; a torn tail is no damage.
 . "$(dirname "$0")/../lib.sh"
-export WALRUS_COMPRESS=off # it damages plain blocks
 export WALRUS_RETENTION=all # it reads again what was consumed
 
 # place SEQUENCE: file, offset and length of an entry of topic t, as dump has them.
@@ -46,16 +45,20 @@ if [ "$(id -u)" = 0 ] && mkdir "$tmp/ro" && mount -t tmpfs none "$tmp/ro" 2>/dev
         expect 0 "$WALRUS" -D "$tmp/open" cat t
         out_is "$tmp/lines"
         umount "$tmp/open"
+    else
+        echo "skipped: no overlay file system" >&2
     fi
     umount "$tmp/above"
     umount "$tmp/ro"
+else
+    echo "skipped: a read-only file system needs the right to mount" >&2
 fi
 
 # ---- a byte in the middle, among entries appended one by one and among those of a batch
 for how in "--each" ""; do
     rm -rf "$WALRUS_DATA_DIR"
     # shellcheck disable=SC2086
-    expect 0 "$WALRUS" produce t $how "$tmp/lines"
+    expect 0 plain "$WALRUS" produce t $how "$tmp/lines"
     expect 0 "$WALRUS" check
     read -r file offset bytes < <(place 500)
     complement "$file" $((offset + bytes / 2)) 1
@@ -95,7 +98,7 @@ for how in "--each" ""; do
 done
 
 rm -rf "$WALRUS_DATA_DIR"
-expect 0 "$WALRUS" produce t --each "$tmp/lines"
+expect 0 plain "$WALRUS" produce t --each "$tmp/lines"
 read -r file offset bytes < <(place 0)
 complement "$file" $((offset + bytes / 2)) 1
 read -r file offset bytes < <(place 700)
@@ -110,11 +113,11 @@ for tear in zeros garbage half; do
     rm -rf "$WALRUS_DATA_DIR"
     rm -f "$tmp/fifo"
     mkfifo "$tmp/fifo"
-    WALRUS_FSYNC=no-fsync "$WALRUS" produce t --each <"$tmp/fifo" &
+    WALRUS_COMPRESS=off WALRUS_FSYNC=no-fsync "$WALRUS" produce t --each <"$tmp/fifo" & # the tail of a plain block is torn
     writer=$!
     exec 7>"$tmp/fifo"
     head -n 100 "$tmp/lines" >&7
-    until_true 10 sh -c "'$WALRUS' dump --topic t | grep -q 'seq=99 '" || fail "no entry 99"
+    until_true sh -c "'$WALRUS' dump --topic t | grep -q 'seq=99 '" || fail "no entry 99"
     kill -9 "$writer"
     wait "$writer" 2>/dev/null
     exec 7>&-
@@ -141,7 +144,7 @@ done
 
 # --- files that are gone: said until somebody mends it, and no sequence is used twice ---
 rm -rf "$WALRUS_DATA_DIR"
-expect 0 "$WALRUS" produce t < <(seq 100)
+expect 0 plain "$WALRUS" produce t < <(seq 100)
 expect 0 "$WALRUS" consume t -n 5
 rm "$WALRUS_DATA_DIR"/segment-* # the clean mark knows how far the topic went
 expect 65 "$WALRUS" check
@@ -157,7 +160,7 @@ expect 0 "$WALRUS" topic info t --json
 json "o[0]['next_sequence'] == 101"
 
 rm -rf "$WALRUS_DATA_DIR"
-expect 0 "$WALRUS" produce t < <(seq 100)
+expect 0 plain "$WALRUS" produce t < <(seq 100)
 expect 0 "$WALRUS" consume t -n 5
 rm "$WALRUS_DATA_DIR"/{segment-*,mark} # then the cursor is all that knows
 expect 65 "$WALRUS" check

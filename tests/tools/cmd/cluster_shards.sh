@@ -3,7 +3,6 @@
 # shellcheck disable=SC2317 # `eventually` calls the functions
 # shellcheck source=tests/cluster/lib.sh
 . "$(dirname "$0")/../../cluster/lib.sh"
-export WALRUS_COMPRESS=off # it damages plain blocks
 docs=$(realpath "$(dirname "$0")/../../../docs")
 setup
 cd "$WORK" || exit 99
@@ -39,6 +38,7 @@ ports=$(cat c/ports)
 grow --nodes 4 --shards 3
 expect "the ports of the first nodes" "$ports" "$(head -n 5 c/ports)"
 expect "fewer nodes than before" 64 "$(code_of cluster up --nodes 3 c)"
+"$WALRUS" -D c/data1 compress --off >/dev/null || fail "compress --off" # a step below damages a plain block
 for topic in a b c; do
     echo "entry of $topic" >>"c/mnt1/$topic"
 done
@@ -66,6 +66,7 @@ PY
 expect "verify with damage" 0 "$(code_of -D c cluster verify)"
 expect "the repair" "shard $shard: node $asked sound, node $second repaired, node $third sound" "$(grep repaired shown)"
 reports "$second" "walrus_shard_repairs_total{shard=\"$shard\"} 1" || fail "the repair is not counted"
+"$WALRUS" -D c/data1 compress --on >/dev/null || fail "compress --on"
 
 # A letter cannot be forwarded to a directory, so it stays on its shard.
 "$WALRUS" -D c/data1 group create failing --max-deliveries 1 --dead-letter letters || fail "group create"

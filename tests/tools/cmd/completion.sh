@@ -1,9 +1,6 @@
 #!/bin/bash
-# Completion: what `walrus complete-words` offers, and that bash, zsh and fish show it when the key is pressed.
+# Completion: what `walrus complete-words` offers.
 . "$(dirname "$0")/../lib.sh"
-. "$(dirname "$0")/../../support/screen.sh"
-screens=$tmp
-trap 'screen_kill; rm -rf "$tmp"' EXIT
 
 for topic in orders "order book" logs/nginx logs/sshd; do expect 0 "$WALRUS" produce "$topic" <<<x; done
 expect 0 "$WALRUS" group create billing "bill's"
@@ -63,10 +60,9 @@ expect 64 "$WALRUS" completion tcsh
 expect 64 "$WALRUS" completion
 
 # ---- a log that somebody has for himself: its names all the same
-mkfifo "$tmp/held" # a file to complete, further below
 echo job | expect 0 "$WALRUS" produce orders
-"$WALRUS" consume --exec 'exec sleep 100' orders 2>/dev/null &
-until_true 10 sh -c '! "$0" topic ls' "$WALRUS" || fail "nobody holds the log"
+"$WALRUS" consume --exec "touch '$tmp/has'; exec sleep 1000" orders 2>/dev/null &
+until_true test -e "$tmp/has" || fail "nobody holds the log"
 offers "order book,orders," cat or
 offers "billing," consume -g billi
 kill $!
@@ -77,70 +73,5 @@ seq -f 'many/t%g	x' 10000 11999 | "$WALRUS" -D "$tmp/many" batch || fail "no 2,0
 "$WALRUS" complete-words 4 walrus -D "$tmp/many" cat many/t >"$tmp/out"
 [ "$(wc -l <"$tmp/out")" = 1000 ] && [ "$(sed -n '1p;$p' "$tmp/out" | cut -f1 | tr '\n' ,)" = many/t10000,many/t11999, ] ||
     fail "of 2,000 topics $(wc -l <"$tmp/out") are offered: $(sed -n '1p;$p' "$tmp/out")"
-
-# ---- the shells, as their users press keys
-program=$tmp/bin
-mkdir "$program"
-ln -s "$WALRUS" "$program/walrus"
-export PATH=$program:$PATH
-
-# press NAME KEYS PATTERN: types KEYS and Tab, and waits for the pattern; the line is taken back.
-press() {
-    screen_keys -l "$2"
-    screen_keys Tab
-    sleep 0.1
-    screen_keys Tab
-    screen_shows "$3" || fail "$1: '$2' does not become '$3'"
-    screen_keys C-u C-l
-    screen_hides "walrus" || fail "$1: no new line"
-}
-
-shell_session() { # NAME
-    press "$1" 'walrus topi' '> walrus topic$'
-    press "$1" 'walrus topic cr' '> walrus topic create'
-    press "$1" 'walrus cat ord' '> walrus cat order$'
-    press "$1" 'walrus cat logs/ng' '> walrus cat logs/nginx'
-    press "$1" 'walrus consume -g billi' '> walrus consume -g billing'
-    press "$1" 'walrus consume --group=billi' '> walrus consume --group=billing'
-    press "$1" 'walrus consume --ack=m' '> walrus consume --ack=manual'
-    press "$1" "walrus produce orders $tmp/hel" "> walrus produce orders $tmp/held"
-    press "$1" "walrus -D $WALRUS_DATA_DIR cat order\\ b" '> walrus -D .* cat order\\ book'
-}
-
-if screen_is_there; then
-    { echo "PS1='> '"; "$WALRUS" completion bash; } >"$tmp/rc.bash"
-    screen_shell bash --noprofile --rcfile "$tmp/rc.bash" -i
-    screen_shows '^>' || fail "no bash"
-    shell_session bash
-    screen_kill
-else
-    echo "note: no tmux, so no keys were pressed" >&2
-fi
-if screen_is_there && command -v zsh >/dev/null; then
-    mkdir "$tmp/zsh"
-    printf 'PROMPT="> "\nautoload -U compinit\ncompinit -u -D\nunsetopt list_beep\nsource <("%s" completion zsh)\n' "$WALRUS" >"$tmp/zsh/.zshrc"
-    screen_shell env ZDOTDIR="$tmp/zsh" zsh -d -i
-    screen_shows '^>' || fail "no zsh"
-    shell_session zsh
-    screen_kill
-else
-    echo "note: no zsh" >&2
-fi
-if command -v fish >/dev/null; then
-    fish_offers() { # WANTED LINE
-        local got
-        got=$(fish --no-config -c "walrus completion fish | source; complete -C $(printf '%q' "$2")" 2>&1 | cut -f1 | sort | tr '\n' ',')
-        [ "$got" = "$1" ] || fail "fish: '$2' offers $got"
-    }
-    fish_offers "tail,top,topic,trim," "walrus t"
-    fish_offers "config,create,grow,info,ls,purge,restore,rm," "walrus topic "
-    fish_offers "logs/,order book,orders," "walrus cat "
-    fish_offers "logs/nginx,logs/sshd," "walrus cat logs/"
-    fish_offers "billing," "walrus consume -g billi"
-    fish_offers "--group=billing," "walrus consume --group=billi"
-    fish_offers "$tmp/held," "walrus produce orders $tmp/hel"
-else
-    echo "note: no fish" >&2
-fi
 
 finish

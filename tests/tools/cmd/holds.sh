@@ -1,8 +1,10 @@
 #!/bin/bash
 # The metrics show the groups that hold back retention=consumed without a cursor.
+# With --promtool, Prometheus also checks the format of the metrics.
 # shellcheck source=tests/fs/lib.sh
 . "$(dirname "$0")/../../fs/lib.sh"
 : "${WALRUS:=walrus}"
+[ "${1-}" != --promtool ] || command -v promtool >/dev/null || skip "no promtool"
 setup
 walrus() { "$WALRUS" -D "$DATA" "$@"; }
 of_mount() { sed -n "s/^walrus_$1//p" "$MNT/.walrus/metrics" | sort | tr -d '"' | xargs; }
@@ -34,7 +36,7 @@ expect_series "their lag" "missing_cursor_lag_entries " 5
 expect_series "an unused group" unused_group_lag_entries "{group=idle} 9"
 expect_series "its bytes" unused_group_lag_bytes "{group=idle} 18"
 expect "the table for scripts" 1 "$(walrus group describe idle | wc -l)"
-if command -v promtool >/dev/null; then
+if [ "${1-}" = --promtool ]; then
     promtool check metrics <"$MNT/.walrus/metrics" || fail "promtool refuses the metrics"
 fi
 

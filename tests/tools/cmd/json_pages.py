@@ -3,6 +3,7 @@
 
 json_pages.py WALRUS docs/json.md           needs an empty directory to work in ($TMPDIR)
 json_pages.py WALRUS docs/json.md --self    takes fields out of the page, and puts some in, which must be noticed
+json_pages.py WALRUS docs/json.md --quick   without the reports of a cluster and of the benchmarks
 """
 import json
 import os
@@ -11,7 +12,8 @@ import re
 import subprocess
 import sys
 import tempfile
-import time
+
+from support.checks import wait_until
 
 sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../import"))
 from crate_writer import HEADER, Crate
@@ -23,7 +25,8 @@ NOTHING = {"mount", "umount", "help", "completion", "group config", "metrics", "
 # Only a mount can delete a topic so that it can be restored.
 MOUNTS = "WALRUSFS" in os.environ and os.access("/dev/fuse", os.W_OK)
 UNSEEN = set() if MOUNTS else {"topic restore", "deleted topic", "holder"}
-CLUSTERS = MOUNTS and "WALRUS_TEST_CLUSTER" in os.environ
+QUICK = "--quick" in sys.argv[3:]
+CLUSTERS = MOUNTS and not QUICK and "WALRUS_TEST_CLUSTER" in os.environ
 UNSEEN |= set() if CLUSTERS else {"cluster up", "cluster status", "bench cluster", "local node", "cluster", "node", "cluster topic"}
 UNSEEN |= set() if CLUSTERS else {"credential show", "credential"}
 UNSEEN |= set() if CLUSTERS else {"cluster verify", "verified node", "cluster upgrade", "cluster level"}
@@ -87,7 +90,7 @@ class Runner:
         self.walrus, self.folder = walrus, folder
         self.outputs = {}  # command: objects
         self.found = []
-        self.environment = {name: value for name, value in os.environ.items() if not name.startswith("WALRUS_")}
+        self.environment = {name: value for name, value in os.environ.items() if not re.match("WALRUS_(?!COMPRESS_DELAY$)", name)}
         self.listing = subprocess.run([walrus, "help"], capture_output=True, text=True, check=True).stdout
         self.environment.update(WALRUS_DATA_DIR=os.path.join(folder, "log"), TMPDIR=folder)
 
@@ -130,6 +133,12 @@ def run_undo(runner):
     runner.run("topic restore", "t", "-D", data)
 
 
+def has_no_leader(runner):
+    runner.run("cluster status", "cluster")
+    status = runner.outputs["cluster status"][-1]
+    return all(group["leader"] is None for group in (status, *status["shards"]))
+
+
 def run_cluster(runner):
     try:
         runner.run("cluster up", "cluster")
@@ -147,12 +156,7 @@ def run_cluster(runner):
         runner.run("cluster restore", "sharded", "--shards", "0,2", "-D", "restored-node")
         for node in (2, 3):
             runner.run("umount", f"cluster/mnt{node}")
-        for _ in range(300):
-            runner.run("cluster status", "cluster")
-            status = runner.outputs["cluster status"][-1]
-            if all(group["leader"] is None for group in (status, *status["shards"])):
-                break
-            time.sleep(0.1)
+        wait_until(lambda: has_no_leader(runner), "the last node knows no leader")
         runner.run("cluster recover", "cluster")
     finally:
         runner.run("cluster down", "cluster")
@@ -171,7 +175,6 @@ def run_all(runner):
     if CLUSTERS:
         run_cluster(runner)
     run("produce", "t", stdin=b"one\ntwo\n\xff\xfe\nfour\n")
-    run("produce", "--sync", "bad", stdin=b"first\nspoil me\nlast\n")
     run("batch", stdin=b"t\tfive\nu\tsix\n")
     run("batch", stdin=b"@key\tk\n@header\ta=b\n@header\tc\n@time\t@5\n@null\nt\t\n@key\t\xff\n@header\t\xff=\xff\nt\tx\n")
     run("cat", "t")
@@ -194,7 +197,8 @@ def run_all(runner):
     run("cursor rm", "--damaged")
     run("trim", "t", "1")
     run("compress", "t")
-    run("compress", "--off")  # a later step damages a plain block
+    run("compress", "--off")  # a later step damages a plain block of "bad"
+    run("produce", "--sync", "bad", stdin=b"first\nspoil me\nlast\n")
     run("topic create", "split", "--partitions", "2")
     run("topic grow", "split", "--partitions", "3")
     run("produce", "split", stdin=b"one\ntwo\n")
@@ -234,6 +238,12 @@ def run_all(runner):
     run("check", code=65)
     run("check", "--repair", "--dry-run", code=65, name="check --repair")
     run("check", "--repair", name="check --repair")
+    if not QUICK:
+        run_benchmarks(runner)
+
+
+def run_benchmarks(runner):
+    run = runner.run
     small = ["--dir", runner.folder]
     for what in ("writes", "reads", "batch"):
         run("bench " + what, "-t", "1", "--entries=500", "--runs=1", "--duration=1s", *small)
@@ -248,10 +258,12 @@ def run_all(runner):
 def compare(page, runner):
     objects, printed = read_page(page)
     found, seen = list(runner.found), {}
+    benchmarks = {command for command in printed if QUICK and command.startswith("bench")}
+    unseen = UNSEEN | benchmarks | {name for command in benchmarks for name in printed[command]}
     for command in re.findall(r"^  (\S+(?: \S+)?)  ", runner.listing, re.M):
         if command not in printed and command not in NOTHING:
             found.append(f"the page has no object from `{command}`")
-        if command in printed and command not in runner.outputs and command not in {"bench mount", "bench peers", "bench kafka", "bench space"} | UNSEEN:  # which want what may be missing
+        if command in printed and command not in runner.outputs and command not in {"bench mount", "bench peers", "bench kafka", "bench space"} | unseen:  # which want what may be missing
             found.append(f"`{command}` printed nothing")
     for command, things in runner.outputs.items():
         names = printed.get(command, []) + (printed.get("check", []) if command.startswith("check") else [])
@@ -267,7 +279,7 @@ def compare(page, runner):
         missing = [key for key in fields if key not in seen.get(name, set())]
         if name in ("error", "cursor", "header", "appended", "consumer", "holder", "node", "cluster topic", "shard", "copy", "recovered group", "mount side", "imported", "left out"):  # within others, whose types were compared; wants a mount
             continue
-        if missing and name not in UNSEEN:
+        if missing and name not in unseen:
             found.append(f"no '{name}' was seen with {missing}")
     return found
 
@@ -278,6 +290,8 @@ def main():
         runner = Runner(walrus, folder)
         run_all(runner)
     found = compare(page, runner)
+    if not MOUNTS and "WALRUSFS" in os.environ:
+        print("skipped: the reports of a mount and a cluster need /dev/fuse", file=sys.stderr)
     if "--self" in sys.argv[3:] and not found:
         rows = [row for row in ITEM.finditer(page) if re.match("string|integer|number|boolean", row.group(2))]
         tried = 0

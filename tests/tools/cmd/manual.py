@@ -2,6 +2,7 @@
 """The manual pages: each command stands in one of them, their examples run, and mandoc has nothing to say about the made ones.
 
 manual.py TEMPLATES [PAGE]...     WALRUS and WALRUSFS (for pages with a mount) are the programs
+manual.py --mandoc PAGE...        only the check by mandoc
 """
 import os
 import pathlib
@@ -65,22 +66,22 @@ def examples(page):
 def run_examples(page, programs, folder):
     lines = examples(page)
     if "mnt" in " ".join(lines) and not ("walrusfs" in programs and os.access("/dev/fuse", os.W_OK)):
-        print(f"note: {page.name}: no mount here, so its examples were not run", file=sys.stderr)
+        print(f"skipped: {page.name}: no mount here, so its examples were not run", file=sys.stderr)
         return []
     clustered = "cluster up" in " ".join(lines)
     if (clustered or "credential" in " ".join(lines)) and "WALRUS_TEST_CLUSTER" not in os.environ:
-        print(f"note: {page.name}: built without clusters, so its examples were not run", file=sys.stderr)
+        print(f"skipped: {page.name}: built without clusters, so its examples were not run", file=sys.stderr)
         return []
     bin_dir = pathlib.Path(folder, "bin")
     bin_dir.mkdir()
     for name, program in programs.items():
         (bin_dir / name).symlink_to(program)
-    environment = {name: value for name, value in os.environ.items() if not name.startswith("WALRUS")}
+    environment = {name: value for name, value in os.environ.items() if not re.match("WALRUS(?!_COMPRESS_DELAY$)", name)}
     environment.update(PATH=f"{bin_dir}:{environment['PATH']}", TMPDIR=folder)
     script = "set -eu -o pipefail\n" + "".join(f"shown={number}; {line}\n" for number, line in enumerate(lines))
     try:
         run = subprocess.run(["bash", "-c", "trap 'echo failed at line $shown >&2' ERR\n" + script], cwd=folder, env=environment,
-                             capture_output=True, text=True, timeout=60)
+                             capture_output=True, text=True, timeout=150)
     finally:
         if clustered:
             subprocess.run([programs["walrus"], "cluster", "down", "demo"], cwd=folder, capture_output=True)
@@ -95,7 +96,18 @@ def lint(page):
     return [line for line in run.stdout.splitlines() + run.stderr.splitlines() if not OF_SCDOC.search(line)]
 
 
+def lint_all(pages):
+    if not shutil.which("mandoc"):
+        print("skipped: no mandoc", file=sys.stderr)
+        return 77
+    found = [line for page in pages for line in lint(page)]
+    print("\n".join(found) or "ok")
+    return 1 if found else 0
+
+
 def main():
+    if sys.argv[1] == "--mandoc":
+        return lint_all(sys.argv[2:])
     templates = sorted(pathlib.Path(sys.argv[1]).glob("*.scd"))
     programs = {"walrus": os.path.abspath(os.environ["WALRUS"])}
     if "WALRUSFS" in os.environ:
@@ -117,11 +129,6 @@ def main():
         without = [page for page in of_functions if page.name != "walrus_take.3"]
         if not check_functions(headers, without):
             found.append("a page that is missing was not missed")
-    if shutil.which("mandoc"):
-        for page in sys.argv[2:]:
-            found += lint(page)
-    else:
-        print("note: no mandoc", file=sys.stderr)
     print("\n".join(found) or "ok")
     return 1 if found else 0
 

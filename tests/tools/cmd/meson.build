@@ -6,6 +6,11 @@ tool_tests += {
   'completion': [files('completion.sh'), 'plain'],
 }
 
+foreach shell : ['bash', 'zsh', 'fish']
+  test('tools completion in ' + shell, bash, args: [files('completion_keys.sh'), shell], env: tool_environment, depends: walrus_tool,
+    suite: shell == 'bash' ? 'plain' : ['plain', 'extra'], timeout: 120)
+endforeach
+
 test('tools monitoring', python, args: [files('monitoring.py', '../../../docs/grafana/walrus.json', '../../../docs/monitoring.md')], env: tool_environment,
   depends: walrus_tool, suite: 'programs', timeout: 120)
 
@@ -23,15 +28,28 @@ if get_option('mount')
 endif
 test('tools manual', python, args: [files('manual.py'), meson.project_source_root() / 'docs' / 'man', manual_pages],
   env: manual_environment, depends: manual_depends, suite: 'plain', timeout: 120)
+test('tools manual, with mandoc', python, args: [files('manual.py'), '--mandoc', manual_pages], suite: ['plain', 'extra'])
 
-test('tools json pages', python, args: [files('json_pages.py'), walrus_tool, files('../../../docs/json.md'), '--self'], env: manual_environment,
-  depends: mounting_programs, suite: 'plain', timeout: 120)
+json_arguments = [files('json_pages.py'), walrus_tool, files('../../../docs/json.md')]
+test('tools json pages', python, args: json_arguments + '--quick', env: manual_environment, depends: mounting_programs, suite: 'plain',
+  timeout: 120)
+test('tools json pages, in full', python, args: json_arguments + '--self', env: manual_environment, depends: mounting_programs,
+  suite: ['plain', 'extra'], timeout: 300)
 
 if get_option('mount')
-  foreach name, suite : {'backup_destination': 'programs', 'metadata': 'programs', 'partitions': 'programs', 'restore': 'programs',
-    'statistics': 'programs', 'holds': 'programs'} + (have_cluster ? {'cluster_up': 'plain', 'cluster_shards': ['programs', 'slow']} : {})
+  foreach name, suite : {'backup_destination': 'programs', 'metadata': 'programs', 'restore': 'programs',
+    'statistics': 'programs', 'holds': 'programs'} + (have_cluster ? {'cluster_up': ['plain', 'extra'], 'cluster_shards': ['programs', 'slow']} : {})
     test('tools ' + name.replace('_', ' '), bash, args: files(name + '.sh'), env: manual_environment, depends: mounting_programs,
       suite: suite, timeout: 300)
+  endforeach
+  foreach name : ['statistics', 'holds']
+    test('tools ' + name + ', with promtool', bash, args: [files(name + '.sh'), '--promtool'], env: manual_environment,
+      depends: mounting_programs, suite: ['plain', 'extra'], timeout: 120)
+  endforeach
+  # The first three run the commands of the part 'served' on the other ways to a log.
+  foreach part : ['alone', 'other_user'] + (have_cluster ? ['remote'] : []) + ['served', 'growth', 'mount']
+    test('tools partitions, ' + part.replace('_', ' '), bash, args: [files('partitions.sh'), part], env: manual_environment,
+      depends: mounting_programs, suite: part in ['served', 'growth', 'mount'] ? 'programs' : ['programs', 'extra'], timeout: 120)
   endforeach
 endif
 

@@ -1,5 +1,7 @@
 #!/bin/bash
 # Partitioned topics: every command on each way to a log, followers of a growing topic, and the mount.
+#
+#   partitions.sh alone|other_user|served|remote|growth|mount
 # shellcheck source=tests/fs/lib.sh
 # shellcheck disable=SC2016,SC2317 # jobs expand their own commands; functions are called by name
 . "$(dirname "$0")/../../fs/lib.sh"
@@ -154,21 +156,26 @@ change_and_remove() {
     expect "$t: rm" "0 66" "$(code_of walrus topic rm "$t") $(code_of walrus topic info "$t")"
 }
 
+# Without a daemon, a command exits with 75 if a follower keeps the log for more than a second.
+has_had_turn() { [ "$(code_of walrus "$@")" != 75 ]; }
+
 # The followers run from before the topic grows until it is deleted.
 follow_growth() {
     local t=$1 tail consumer
     walrus topic create "${@:2}" --retention all "$t"
     seq 2 | walrus produce "$t"
+    rm -f tailed consumed
     "${WAY[@]}" tail -f "$t" >tailed 2>&1 &
     tail=$!
+    eventually has_lines 2 tailed
     "${WAY[@]}" consume --follow "$t" >consumed 2>&1 &
     consumer=$!
-    eventually has_lines 2 tailed && eventually has_lines 2 consumed
-    walrus topic grow --partitions 3 "$t"
+    eventually has_lines 2 consumed
+    eventually has_had_turn topic grow --partitions 3 "$t"
     seq 3 14 | walrus produce "$t/2"
     eventually has_lines 14 tailed && eventually has_lines 14 consumed
     expect "$t: followed" "$(seq 14 | xargs), $(seq 14 | xargs)" "$(sorted <tailed), $(sorted <consumed)"
-    walrus topic rm "$t"
+    eventually has_had_turn topic rm "$t"
     wait "$tail"
     expect "$t: tail after the deletion" 66 $?
     wait "$consumer"
@@ -183,14 +190,19 @@ everything() {
     grow_plain "$1"
 }
 
-WAY=(./walrus -D "$DATA")
-everything alone
-follow_growth alone --partitions 2
-follow_growth alone
-walrus topic create plain
-expect "counts" "64 64" "$(code_of walrus topic create --partitions 0 x) $(code_of walrus topic create --partitions 1025 x)"
+set_count() { python3 -c 'import os, sys; os.setxattr(sys.argv[1], "user.walrus.partitions", sys.argv[2].encode())' "$@"; }
 
-if [ "$(id -u)" -eq 0 ] && command -v setpriv >/dev/null; then
+part_alone() {
+    everything alone
+    follow_growth alone --partitions 2
+    follow_growth alone
+    expect "counts" "64 64" "$(code_of walrus topic create --partitions 0 x) $(code_of walrus topic create --partitions 1025 x)"
+}
+
+part_other_user() {
+    if [ "$(id -u)" -ne 0 ] || ! command -v setpriv >/dev/null; then
+        skip "needs root and setpriv, to be somebody else"
+    fi
     start -o undo=1h,allow_other,transport=plain
     mkdir -m 777 mnt/shared
     WAY=(setpriv --reuid 4242 --regid 4242 --clear-groups ./walrus -D mnt)
@@ -201,95 +213,14 @@ if [ "$(id -u)" -eq 0 ] && command -v setpriv >/dev/null; then
     expect "another's topic" "77 77" "$(code_of walrus topic rm shared/roots) $(code_of walrus topic grow --partitions 3 shared/roots)"
     ./walrus topic create -m 666 ./mnt/shared/file
     expect "another's file" 77 "$(code_of walrus topic grow --partitions 3 shared/file)"
-else
-    start -o undo=1h,transport=plain
-fi
-WAY=(./walrus -D "$DATA")
-everything served
-follow_growth served --partitions 2
-follow_growth served
-dead_letter_topic_grows served
-worker_waits_after_growth waiting
-files_outlast_growth opened true
-files_outlast_growth restarted ./walrus restart mnt
+}
 
-# ---- a name that can take no dead letters is refused as a setting
-walrus topic create space/file
-for name in space space/file/x served-dead served-dead/1024 served-dead/x served-dead/1/0; do
-    expect "letters to $name" "64 64" \
-        "$(code_of walrus group create picky --dead-letter "$name") $(code_of walrus group config default --dead-letter "$name")"
-    grep -q "cannot use '$name' as the dead-letter topic" said || fail "the reason for $name: $(cat said)"
-done
-walrus group create picky --dead-letter space/file || fail "a refusal left the group behind"
-for name in space/file/0 served-dead/2; do
-    expect "letters to the future partition $name" 0 "$(code_of walrus group config picky --dead-letter "$name")"
-    grep -q "dead letters cannot go to '$name' until" said || fail "the warning for $name: $(cat said)"
-done
-for name in served-dead/1 space/new/deep later; do
-    expect "letters to $name" 0 "$(code_of walrus group config picky --dead-letter "$name")$(cat said)"
-done
-mkdir mnt/later
-walrus group config picky --job-timeout 1m || fail "the dead-letter topic stops a change of another setting"
-walrus group rm picky
+part_served() {
+    start
+    everything served
+}
 
-# ---- a running producer notices growth
-# The input never pauses, because an idle producer opens its topic again.
-busy_input() { until [ -e enough ]; do echo x && sleep 0.02; done; }
-walrus topic create --partitions 1 growing
-busy_input | walrus produce growing &
-producers=($!)
-busy_input | walrus produce splitting &
-producers+=($!)
-eventually test -s mnt/growing/0 -a -s mnt/splitting
-walrus topic grow --partitions 2 growing
-walrus topic grow --partitions 2 splitting
-eventually test -s mnt/growing/1 -a -s mnt/splitting/1
-touch enough
-for producer in "${producers[@]}"; do wait "$producer" || fail "a producer failed when its topic grew"; done
-
-# ---- a job that is given back for later is awaited in any partition
-walrus topic create --partitions 3 jobs
-seq 3 | walrus produce jobs
-walrus consume --exec 'false' --max-deliveries 2 --backoff 50ms --dead-letter failed jobs 2>said
-expect "dead letters" "1 2 3" "$(sorted <mnt/failed)"
-expect "notes name the partition" 3 "$(grep -c '^walrus consume: jobs/[0-2]: entry 0 was moved' said)"
-
-# ---- the mount
-set_count() { python3 -c 'import os, sys; os.setxattr(sys.argv[1], "user.walrus.partitions", sys.argv[2].encode())' "$@"; }
-mkdir mnt/orders
-set_count mnt/orders 4
-echo retention=age:1h,bytes:1M >mnt/.config/orders/3
-expect "both limits" "retention=age:1h,bytes:1048576 retention age:1h,bytes:1048576" \
-    "$(grep -h '^retention[= ]' mnt/.config/orders/3 mnt/.stat/orders/3 | xargs)"
-echo x >>mnt/orders/3
-seq 2 >>mnt/orders/1
-expect "cat" "1 2 x" "$(cat mnt/orders/* | xargs)"
-expect ".drain" x "$(cat mnt/.drain/orders/3)"
-refused "Invalid argument" set_count mnt/orders 3
-refused "Invalid argument" set_count mnt/orders 5x
-set_count mnt/plain 2
-expect "a file becomes a directory" "0 1" "$(cd mnt/plain && echo *)"
-refused "Operation not permitted" touch mnt/orders/4
-refused "Operation not permitted" mkdir mnt/orders/sub
-explained "holds only the partitions 0 to 3"
-refused "Operation not permitted" rm mnt/orders/3
-refused "Operation not permitted" rm mnt/orders/*
-refused "Operation not permitted" find mnt/orders -name 2 -delete
-explained "cannot remove a single partition"
-refused "Directory not empty" rmdir mnt/orders
-refused "Directory not empty" rm -d mnt/orders
-explained "use rm -r"
-rm -ri mnt/orders 2>/dev/null < <(printf '%s\n' y y n y y y)
-expect "an rm that spares one partition" "0 1 2 3, 1 2 x" "$(cd mnt/orders && echo *), $(cat mnt/orders/* | xargs)"
-expect "rm -r" "0 gone" "$(code_of rm -r mnt/orders) $([ -e mnt/orders ] || echo gone)"
-expect "restore" "orders: restored with 3 entries" "$(walrus topic restore orders)"
-expect "after the restore" "4 1 2" "$(walrus topic info --json orders | jq .partitions) $(walrus consume orders | xargs)"
-rm -r mnt/orders
-expect "purge" "4 66" "$(walrus topic purge --json orders | jq .purged) $(code_of walrus topic restore orders)"
-stop
-
-# ---- over the network
-if [ -n "${WALRUS_TEST_CLUSTER-}" ]; then
+part_remote() {
     WALRUS_TEST_REMOTE=1 start
     WAY=(./walrus -D "walrus://127.0.0.1:$(sed -n 's/.*listening for clients on [^ ]*:\([0-9]*\).*/\1/p' server)" --credential credential)
     everything remote
@@ -300,5 +231,94 @@ if [ -n "${WALRUS_TEST_CLUSTER-}" ]; then
     refused "Operation not permitted" rm mnt/far/0
     rm -r mnt/far
     expect "undo after a remote mount" "far: restored with 4 entries" "$(walrus topic restore far)"
-fi
+}
+
+part_growth() {
+    start -o transport=plain
+    follow_growth served --partitions 2
+    follow_growth served
+    dead_letter_topic_grows served
+    worker_waits_after_growth waiting
+    files_outlast_growth opened true
+    files_outlast_growth restarted ./walrus restart mnt
+
+    # A name that can take no dead letters is refused as a setting.
+    walrus topic create space/file
+    for name in space space/file/x served-dead served-dead/1024 served-dead/x served-dead/1/0; do
+        expect "letters to $name" "64 64" \
+            "$(code_of walrus group create picky --dead-letter "$name") $(code_of walrus group config default --dead-letter "$name")"
+        grep -q "cannot use '$name' as the dead-letter topic" said || fail "the reason for $name: $(cat said)"
+    done
+    walrus group create picky --dead-letter space/file || fail "a refusal left the group behind"
+    for name in space/file/0 served-dead/2; do
+        expect "letters to the future partition $name" 0 "$(code_of walrus group config picky --dead-letter "$name")"
+        grep -q "dead letters cannot go to '$name' until" said || fail "the warning for $name: $(cat said)"
+    done
+    for name in served-dead/1 space/new/deep later; do
+        expect "letters to $name" 0 "$(code_of walrus group config picky --dead-letter "$name")$(cat said)"
+    done
+    mkdir mnt/later
+    walrus group config picky --job-timeout 1m || fail "the dead-letter topic stops a change of another setting"
+    walrus group rm picky
+
+    # A running producer notices growth. The input never pauses, because an idle producer opens its topic again.
+    busy_input() { until [ -e enough ]; do echo x && sleep 0.02; done; }
+    walrus topic create --partitions 1 growing
+    busy_input | walrus produce growing &
+    producers=($!)
+    busy_input | walrus produce splitting &
+    producers+=($!)
+    eventually test -s mnt/growing/0 -a -s mnt/splitting
+    walrus topic grow --partitions 2 growing
+    walrus topic grow --partitions 2 splitting
+    eventually test -s mnt/growing/1 -a -s mnt/splitting/1
+    touch enough
+    for producer in "${producers[@]}"; do wait "$producer" || fail "a producer failed when its topic grew"; done
+
+    # A job that is given back for later is awaited in any partition.
+    walrus topic create --partitions 3 jobs
+    seq 3 | walrus produce jobs
+    walrus consume --exec 'false' --max-deliveries 2 --backoff 50ms --dead-letter failed jobs 2>said
+    expect "dead letters" "1 2 3" "$(sorted <mnt/failed)"
+    expect "notes name the partition" 3 "$(grep -c '^walrus consume: jobs/[0-2]: entry 0 was moved' said)"
+}
+
+part_mount() {
+    start -o undo=1h
+    walrus topic create plain
+    mkdir mnt/orders
+    set_count mnt/orders 4
+    echo retention=age:1h,bytes:1M >mnt/.config/orders/3
+    expect "both limits" "retention=age:1h,bytes:1048576 retention age:1h,bytes:1048576" \
+        "$(grep -h '^retention[= ]' mnt/.config/orders/3 mnt/.stat/orders/3 | xargs)"
+    echo x >>mnt/orders/3
+    seq 2 >>mnt/orders/1
+    expect "cat" "1 2 x" "$(cat mnt/orders/* | xargs)"
+    expect ".drain" x "$(cat mnt/.drain/orders/3)"
+    refused "Invalid argument" set_count mnt/orders 3
+    refused "Invalid argument" set_count mnt/orders 5x
+    set_count mnt/plain 2
+    expect "a file becomes a directory" "0 1" "$(cd mnt/plain && echo *)"
+    refused "Operation not permitted" touch mnt/orders/4
+    refused "Operation not permitted" mkdir mnt/orders/sub
+    explained "holds only the partitions 0 to 3"
+    refused "Operation not permitted" rm mnt/orders/3
+    refused "Operation not permitted" rm mnt/orders/*
+    refused "Operation not permitted" find mnt/orders -name 2 -delete
+    explained "cannot remove a single partition"
+    refused "Directory not empty" rmdir mnt/orders
+    refused "Directory not empty" rm -d mnt/orders
+    explained "use rm -r"
+    rm -ri mnt/orders 2>/dev/null < <(printf '%s\n' y y n y y y)
+    expect "an rm that spares one partition" "0 1 2 3, 1 2 x" "$(cd mnt/orders && echo *), $(cat mnt/orders/* | xargs)"
+    expect "rm -r" "0 gone" "$(code_of rm -r mnt/orders) $([ -e mnt/orders ] || echo gone)"
+    expect "restore" "orders: restored with 3 entries" "$(walrus topic restore orders)"
+    expect "after the restore" "4 1 2" "$(walrus topic info --json orders | jq .partitions) $(walrus consume orders | xargs)"
+    rm -r mnt/orders
+    expect "purge" "4 66" "$(walrus topic purge --json orders | jq .purged) $(code_of walrus topic restore orders)"
+}
+
+WAY=(./walrus -D "$DATA")
+declare -F "part_$1" >/dev/null || exit 99
+"part_$1"
 finish

@@ -1,7 +1,6 @@
 #!/bin/bash
 # walrus check --repair: whole afterwards, the second one changes nothing, and what was dropped is kept beside the log.
 . "$(dirname "$0")/../lib.sh"
-export WALRUS_COMPRESS=off # it damages plain blocks
 export WALRUS_RETENTION=all
 
 # item FILTER: file, offset and length of the first item of dump for which the Python expression over `i` is true.
@@ -36,7 +35,7 @@ repaired() {
 }
 
 lines 1000 >"$tmp/lines"
-expect 0 "$WALRUS" produce t "$tmp/lines"
+expect 0 plain "$WALRUS" produce t "$tmp/lines"
 seq 100 | expect 0 "$WALRUS" produce u
 expect 0 "$WALRUS" group create g
 expect 0 "$WALRUS" consume -g g u -n 30
@@ -79,9 +78,10 @@ expect 0 "$WALRUS" check
 
 # ---- one taken and acknowledged at a time
 rm -rf "$WALRUS_DATA_DIR" && mv "$tmp/other" "$WALRUS_DATA_DIR"
-expect 0 "$WALRUS" consume t -e --exec 'cat >/dev/null'
+expect 0 "$WALRUS" cursor set t 490
+expect 0 "$WALRUS" consume t -n 20 --exec 'cat >/dev/null'
 expect 0 "$WALRUS" group describe default --json
-json 'o[0]["cursor"] == 1000 and o[0]["lag"] == 0'
+json 'o[0]["cursor"] == 511 and o[0]["lag"] == 489'
 
 # ---- a block's header
 again
@@ -149,9 +149,9 @@ export WALRUS_RETENTION=all
 
 # ---- refused while somebody has it
 again
-"$WALRUS" consume --exec 'exec sleep 100' t >/dev/null 2>&1 &
+"$WALRUS" consume --exec 'exec sleep 1000' t >/dev/null 2>&1 &
 other=$!
-until_true 10 grep -qw "$other" "$WALRUS_DATA_DIR/lock" # who had it before stands there, too
+until_true grep -qw "$other" "$WALRUS_DATA_DIR/lock" # who had it before stands there, too
 expect 75 "$WALRUS" check --repair
 kill "$other"
 wait "$other" 2>/dev/null

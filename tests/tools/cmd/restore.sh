@@ -2,7 +2,6 @@
 # topic ls --deleted, topic restore and topic purge, through the daemon and without it.
 # shellcheck source=tests/fs/lib.sh
 . "$(dirname "$0")/../../fs/lib.sh"
-export WALRUS_COMPRESS=off # it measures plain blocks
 : "${WALRUS:=walrus}"
 setup
 unset WALRUS_RETENTION

@@ -1,9 +1,10 @@
 #!/bin/bash
 # The mount and the command line report the same statistics and metrics, with names escaped in the same way.
+# With --promtool, Prometheus also checks the format of the metrics.
 # shellcheck source=tests/fs/lib.sh
 . "$(dirname "$0")/../../fs/lib.sh"
-export WALRUS_COMPRESS=off # it measures plain blocks
 : "${WALRUS:=walrus}"
+[ "${1-}" != --promtool ] || command -v promtool >/dev/null || skip "no promtool"
 setup
 walrus() { "$WALRUS" -D "$DATA" "$@"; }
 start -o sync=each
@@ -12,6 +13,7 @@ topic=$'caf\xc3\xa9 "\\\xff\xc2\x9b'
 seq 5 | walrus produce "$topic"
 walrus group create 'a.b c%'
 printf 'nack\nack\n' | walrus consume -g 'a.b c%' --ack=manual -n 2 "$topic" >/dev/null 2>&1
+walrus compress >/dev/null # else the packer could change the sizes between two reports
 
 walrus metrics >"$WORK/of-command"
 cat "$MNT/.walrus/metrics" >"$WORK/of-mount"
@@ -22,7 +24,7 @@ for metric in topic_next_sequence topic_durable_sequence group_overtaken_entries
     group_in_flight_entries group_oldest_in_flight_age_seconds disk_free_bytes undo_bytes; do
     grep -q "^walrus_${metric}[ {]" "$WORK/of-mount" || fail "no walrus_$metric"
 done
-if command -v promtool >/dev/null; then
+if [ "${1-}" = --promtool ]; then
     promtool check metrics <"$WORK/of-command" || fail "promtool refuses walrus metrics"
     promtool check metrics <"$WORK/of-mount" || fail "promtool refuses .walrus/metrics"
 fi
@@ -37,6 +39,8 @@ expect "values compared" 24 "$(wc -l <"$WORK/wanted")"
 expect "values that .stat lacks" "" "$(grep -vxFf "$MNT/.stat/$topic" "$WORK/wanted")"
 if command -v getfattr >/dev/null; then
     expect "attribute" 1 "$(getfattr --absolute-names --only-values -n user.walrus.group.a.b%20c%25.redeliveries "$MNT/$topic")"
+else
+    echo "skipped: no getfattr" >&2
 fi
 stop
 finish

@@ -27,11 +27,11 @@ expect 64 "$WALRUS" tail
 "$WALRUS" tail -f -n 1 t >"$tmp/followed" 2>"$tmp/tail-err" &
 tail=$!
 echo 30 >"$tmp/wanted"
-until_true 10 cmp "$tmp/followed" "$tmp/wanted" || fail "tail -f shows: $(cat "$tmp/followed")"
+until_true cmp "$tmp/followed" "$tmp/wanted" || fail "tail -f shows: $(cat "$tmp/followed")"
 for i in 31 32 33; do
     expect 0 "$WALRUS" produce t <<<$i
     echo $i >>"$tmp/wanted"
-    until_true 10 cmp "$tmp/followed" "$tmp/wanted" || fail "tail -f shows: $(cat "$tmp/followed")"
+    until_true cmp "$tmp/followed" "$tmp/wanted" || fail "tail -f shows: $(cat "$tmp/followed")"
 done
 kill -TERM "$tail"
 wait "$tail"
@@ -53,12 +53,12 @@ for command in "tail -f" "consume --peek --follow"; do
     "$WALRUS" $command anew >"$tmp/followed" 2>"$tmp/tail-err" &
     tail=$!
     seq 3 >"$tmp/wanted"
-    until_true 10 cmp "$tmp/followed" "$tmp/wanted" || fail "$command shows: $(cat "$tmp/followed")"
-    until_true 10 while_stopped "$WALRUS" topic rm anew || fail "$command never lets go of the log"
+    until_true cmp "$tmp/followed" "$tmp/wanted" || fail "$command shows: $(cat "$tmp/followed")"
+    until_true while_stopped "$WALRUS" topic rm anew || fail "$command never lets go of the log"
     seq 11 20 | expect 0 "$WALRUS" produce anew
     kill -CONT "$tail"
     seq 11 20 >>"$tmp/wanted"
-    until_true 10 cmp "$tmp/followed" "$tmp/wanted" || fail "$command shows: $(xargs <"$tmp/followed")"
+    until_true cmp "$tmp/followed" "$tmp/wanted" || fail "$command shows: $(xargs <"$tmp/followed")"
     kill -TERM "$tail"
     wait "$tail"
     expect 0 "$WALRUS" topic rm anew
@@ -76,13 +76,13 @@ for trial in "1 tail -f" "1 consume --peek --follow" "7 tail -f" "7 consume --pe
     "$WALRUS" $command t >"$tmp/followed" 2>"$tmp/tail-err" &
     tail=$!
     seq 6 >"$tmp/wanted"
-    until_true 10 cmp "$tmp/followed" "$tmp/wanted" || fail "$command shows: $(cat "$tmp/followed")"
-    until_true 10 while_stopped "$WALRUS" topic ls || fail "$command never lets go of the log"
+    until_true cmp "$tmp/followed" "$tmp/wanted" || fail "$command shows: $(cat "$tmp/followed")"
+    until_true while_stopped "$WALRUS" topic ls || fail "$command never lets go of the log"
     rm -r "$tmp/restored"
     mv "$tmp/older" "$tmp/restored"
     seq -f new%g "${trial%% *}" | tee -a "$tmp/wanted" | expect 0 "$WALRUS" produce t
     kill -CONT "$tail"
-    until_true 10 cmp "$tmp/followed" "$tmp/wanted" || fail "$command shows: $(xargs <"$tmp/followed")"
+    until_true cmp "$tmp/followed" "$tmp/wanted" || fail "$command shows: $(xargs <"$tmp/followed")"
     grep -q "no longer has entries" "$tmp/tail-err" || fail "$command said: $(cat "$tmp/tail-err")"
     kill -TERM "$tail"
     wait "$tail"
@@ -92,7 +92,7 @@ done
 
 # ---- it goes away with its reader
 "$WALRUS" tail -f t 2>"$tmp/err" | head -n 2 >"$tmp/part" &
-until_true 10 test -s "$tmp/part" || fail "nothing through a pipe"
+until_true test -s "$tmp/part" || fail "nothing through a pipe"
 wait $!
 [ "$(wc -l <"$tmp/part")" = 2 ] || fail "not two lines"
 
@@ -101,12 +101,14 @@ lines 5000 >"$tmp/wanted"
 expect 0 "$WALRUS" produce slow "$tmp/wanted"
 for command in cat consume; do
     expect 0 "$python" - "$WALRUS" "$command" <<'PY'
-import os, subprocess, sys, time
+import os, select, subprocess, sys, time
 reader, writer = os.pipe()
 os.set_blocking(writer, False)
 command = subprocess.Popen([sys.argv[1], sys.argv[2], 'slow'], stdout=writer)
 os.close(writer)
-time.sleep(0.3)
+# The command has met the full pipe when it waits in poll(2), or has exited.
+while command.poll() is None and not (select.select([reader], [], [], 0)[0] and 'poll' in open(f'/proc/{command.pid}/wchan').read()):
+    time.sleep(0.02)
 with os.fdopen(reader, 'rb') as pipe:
     sys.stdout.buffer.write(pipe.read())
 sys.exit(command.wait())

@@ -30,16 +30,16 @@ json 'len(o) == 6 and [x["in_per_second"] for x in o] == [None] * 3 + [0] * 3 an
 "$WALRUS" stat --watch=100ms --json >"$tmp/watched" 2>"$tmp/watch-err" &
 watch=$!
 rates() { jq -es "any(.topic == \"busy\" and ($1))" "$tmp/watched"; }
-until_true 10 test -s "$tmp/watched" || fail "nothing is shown"
+until_true test -s "$tmp/watched" || fail "nothing is shown"
 expect 0 "$WALRUS" produce busy < <(seq 5000)
-until_true 10 rates '.in_per_second > 100 and .in_bytes_per_second > 400' || fail "no rates in: $(tail -n 3 "$tmp/watched")"
-expect 0 "$WALRUS" consume -g billing busy
-until_true 10 rates '.out_per_second > 100' || fail "no rates out: $(tail -n 3 "$tmp/watched")"
+until_true rates '.in_per_second > 100 and .in_bytes_per_second > 400' || fail "no rates in: $(tail -n 3 "$tmp/watched")"
+in_turn "$WALRUS" consume -g billing busy
+until_true rates '.out_per_second > 100' || fail "no rates out: $(tail -n 3 "$tmp/watched")"
 expect 0 "$WALRUS" produce fresh < <(seq 5000)
-until_true 10 grep -q '"topic":"fresh"' "$tmp/watched" || fail "no new topic"
+until_true grep -q '"topic":"fresh"' "$tmp/watched" || fail "no new topic"
 jq -es 'map(select(.topic == "fresh"))[0] | .in_per_second > 100 and .in_bytes_per_second > 400' "$tmp/watched" >"$tmp/fresh" ||
     fail "the first entries of a new topic are not counted: $(jq -c 'select(.topic == "fresh") | [.in_per_second, .next_sequence]' "$tmp/watched" | head -n 1)"
-expect 0 "$WALRUS" topic rm fresh
+in_turn "$WALRUS" topic rm fresh
 kill -INT "$watch"
 wait "$watch"
 [ $? = 130 ] || fail "stat --watch did not end by SIGINT"
@@ -52,15 +52,15 @@ rounds() { [ "$(grep -c 'TOPIC$' "$1")" -ge "$2" ]; }
 watch=$!
 "$WALRUS" tail -f calm >"$tmp/followed" 2>"$tmp/follow-err" &
 follow=$!
-until_true 10 rounds "$tmp/watched" 1 && until_true 10 grep -q 10 "$tmp/followed" || fail "nothing is shown"
-until_true 10 expect 0 "$WALRUS" produce calm <<<eleven || fail "both keep the log"
-until_true 10 grep -q eleven "$tmp/followed" || fail "tail -f does not go on"
+until_true rounds "$tmp/watched" 1 && until_true grep -q 10 "$tmp/followed" || fail "nothing is shown"
+in_turn "$WALRUS" produce calm <<<eleven
+until_true grep -q eleven "$tmp/followed" || fail "tail -f does not go on"
 is_left_alone() {
     local before
     before=$(opened)
-    until_true 10 rounds "$tmp/watched" "$(($(grep -c 'TOPIC$' "$tmp/watched") + 20))" && [ "$(opened)" = "$before" ]
+    until_true rounds "$tmp/watched" "$(($(grep -c 'TOPIC$' "$tmp/watched") + 20))" && [ "$(opened)" = "$before" ]
 }
-until_true 60 is_left_alone || fail "a log that nobody writes to is opened again and again"
+until_true is_left_alone || fail "a log that nobody writes to is opened again and again"
 kill "$watch" "$follow"
 wait "$watch" "$follow"
 
@@ -68,16 +68,17 @@ wait "$watch" "$follow"
 rm "$tmp/watched" # what is there is to be new
 "$WALRUS" stat --watch=50ms >"$tmp/watched" 2>"$tmp/watch-err" &
 watch=$!
-until_true 10 test -s "$tmp/watched" || fail "nothing is shown"
+until_true test -s "$tmp/watched" || fail "nothing is shown"
 mkfifo "$tmp/held"
 "$WALRUS" produce busy <"$tmp/held" &
 exec 7>"$tmp/held"
-echo held >&7 # where nothing is written, there is nothing new to look at
-until_true 10 grep -q 'waiting for it' "$tmp/watch-err" || fail "it does not say who has the log"
+# An idle producer releases the log, so it gets more input until the watcher has met it.
+feed_until() { echo held >&7 && "$@"; }
+until_true feed_until grep -q 'waiting for it' "$tmp/watch-err" || fail "it does not say who has the log"
 exec 7>&-
 wait $!
-expect 0 "$WALRUS" topic create late
-until_true 10 grep -q 'late$' "$tmp/watched" || fail "it did not go on"
+in_turn "$WALRUS" topic create late
+until_true grep -q 'late$' "$tmp/watched" || fail "it did not go on"
 kill "$watch"
 wait "$watch"
 "$WALRUS" stat --watch=50ms | head -n 1 >"$tmp/out"
@@ -85,13 +86,9 @@ wait "$watch"
 
 # ---- top says where it cannot be, and what to do
 expect 69 "$WALRUS" top
-if grep -q 'without ncurses' "$tmp/err"; then
-    echo "skipped: the program was built without ncurses" >&2
-    [ "$failures" = 0 ] || finish
-    exit 77
-fi
+! grep -q 'without ncurses' "$tmp/err" || skip "the program was built without ncurses"
 err_has "stat --watch"
-screen_is_there || { [ "$failures" = 0 ] || finish; echo "skipped: no tmux" >&2; exit 77; }
+screen_is_there || skip "no tmux"
 screen_run env TERM=dumb "$WALRUS" top
 screen_ended 69 || fail "top on a dumb terminal"
 grep -q 'stat --watch' "$tmp/err" || fail "it does not say what to use on a dumb terminal"
@@ -107,7 +104,7 @@ until [ -e "$tmp/enough" ] || ! seq 1000 | "$WALRUS" produce busy; do :; done &
 screen_shows '^ +[1-9][0-9.]*[kM]? +[1-9][0-9.]*[KM] .* busy' || fail "top's rates"
 touch "$tmp/enough"
 wait $!
-expect 0 "$WALRUS" consume -g billing -n 100000 busy
+in_turn "$WALRUS" consume -g billing -n 100000 busy
 screen_keys g
 screen_shows 'billing +- busy' || fail "top's groups"
 screen_keys g
@@ -115,9 +112,9 @@ screen_hides 'billing +- busy' || fail "top's groups went not away"
 order() { screen_text | sed -n '5,7s/.* //p' | tr '\n' ' '; }
 [ "$(order)" = "busy calm late " ] || fail "by name: $(order)"
 screen_keys d d
-until_true 10 sh -c "tmux -S '$tmp/tmux' capture-pane -p | sed -n 7p | grep -q busy" || fail "by disk, turned round: $(order)"
+until_true sh -c "tmux -S '$tmp/tmux' capture-pane -p | sed -n 7p | grep -q busy" || fail "by disk, turned round: $(order)"
 screen_keys l
-until_true 10 sh -c "tmux -S '$tmp/tmux' capture-pane -p | sed -n 5p | grep -q busy" || fail "by lag: $(order)"
+until_true sh -c "tmux -S '$tmp/tmux' capture-pane -p | sed -n 5p | grep -q busy" || fail "by lag: $(order)"
 screen_keys / c a l m Enter
 screen_hides ' busy$' || fail "the filter hides nothing"
 screen_shows ' calm$' || fail "the filter hides what it should show"
@@ -128,19 +125,18 @@ screen_shows 'OUT/s +entries consumed' || fail "no help"
 screen_keys '?'
 
 # ---- 60 columns: one row per topic, each with its name, and a long name is clipped
-expect 0 "$WALRUS" topic create "b$(printf '%0100d' 0)"
+in_turn "$WALRUS" topic create "b$(printf '%0100d' 0)"
 screen_keys n
 screen_tmux resize-window -x 60
 narrow() { screen_text | sed -n '4,9{s/.* //;s/00*$//;p}' | tr '\n' ' '; }
 is_tidy() { [ "$(narrow)" = "*TOPIC b busy calm late  " ] && ! screen_text | grep -q UNSYNCED; }
-until_true 60 is_tidy || fail "at 60 columns: $(screen_text)"
+until_true is_tidy || fail "at 60 columns: $(screen_text)"
 screen_tmux resize-window -x 110
 
 # ---- somebody has the log for himself: told on the screen, which goes on afterwards
 "$WALRUS" produce busy <"$tmp/held" &
 exec 7>"$tmp/held"
-echo held >&7
-screen_shows 'held by process' || fail "top does not say who has the log"
+until_true feed_until screen_has 'held by process' || fail "top does not say who has the log"
 exec 7>&-
 wait $!
 screen_hides 'held by process' || fail "top does not go on"
@@ -159,7 +155,7 @@ screen_keys q
 screen_ended 0 || fail "top does not end"
 
 # ---- a signal leaves the terminal as it was
-screen_run sh -c "sh -c 'echo \$\$ >$tmp/pid; exec \"$WALRUS\" top'; stty -a; sleep 100"
+screen_run sh -c "sh -c 'echo \$\$ >$tmp/pid; exec \"$WALRUS\" top'; stty -a; sleep 1000"
 screen_shows 'walrus top' || fail "top begins"
 kill -TERM "$(cat "$tmp/pid")"
 screen_shows ' echo ' || fail "the terminal stays without echo"

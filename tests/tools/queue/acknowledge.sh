@@ -86,7 +86,7 @@ os.execv(sys.argv[1], sys.argv[1:])' "$WALRUS" consume --exec true supervised
 new stops
 "$WALRUS" consume --exec "echo \$\$ >'$tmp/pid'; exec sleep 1000" stops 2>"$tmp/err" &
 consumer=$!
-until_true 10 test -s "$tmp/pid" || fail "no command ran"
+until_true test -s "$tmp/pid" || fail "no command ran"
 kill -TERM "$consumer"
 wait "$consumer"
 [ $? = 143 ] || fail "not ended by SIGTERM"

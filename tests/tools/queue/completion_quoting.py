@@ -1,4 +1,7 @@
-"""Types into real shells: a completed name reaches walrus unchanged in every quoting context, and runs nothing."""
+"""Types into a real shell: a completed name reaches walrus unchanged in every quoting context, and runs nothing.
+
+The argument names the shell: bash, zsh or fish.
+"""
 import os
 import pty
 import select
@@ -81,8 +84,11 @@ def main(work):
     assert offers('cat', 'z') == [], 'a name with a control character is offered'
     assert b'--json' not in offers('cat', ''), 'a name is offered where it would be an option'
     assert offers('cat', '--', '-') == [b'--json']
-    return [finding for name in SHELLS if shutil.which(name) for finding in check_shell(name)]
+    return check_shell(sys.argv[1])
 
 
+if not shutil.which(sys.argv[1]):
+    print(f'skipped: no {sys.argv[1]}', file=sys.stderr)
+    sys.exit(77)
 with tempfile.TemporaryDirectory() as directory:
     sys.exit('\n'.join(main(directory)) or 0)

@@ -15,6 +15,11 @@ for line in open(sys.argv[1], "rb"):
 ' "$1"
 }
 
+# is_blocked PID: the process waits for room in its output, in write(2) or in poll(2).
+is_blocked() {
+    grep -q 'pipe_write\|poll' "/proc/$1/wchan"
+}
+
 # ---- one after the other
 expect 0 "$WALRUS" produce t "$tmp/lines"
 : >"$tmp/taken"
@@ -44,7 +49,7 @@ expect 0 "$WALRUS" consume --json p
 json '[(e["sequence"], e["data"]) for e in o] == [(1, "two"), (2, "three")]'
 expect 1 "$WALRUS" consume p
 expect 1 "$WALRUS" consume -p p
-expect 1 timeout 20 "$WALRUS" consume --follow -e p
+expect 1 "$WALRUS" consume --follow -e p
 expect 124 "$WALRUS" consume --timeout 100ms p
 expect 66 "$WALRUS" consume nothing
 expect 64 "$WALRUS" consume -n 0 p
@@ -75,14 +80,13 @@ killed() { # TOPIC CONSISTENCY: leaves sequences in $tmp/first and $tmp/rest
     local consumer=$!
     exec 8<"$tmp/fifo"
     head -c 100000 <&8 >"$tmp/part"
-    # the pipe is full again when it sleeps in pipe_write
-    until_true 2 grep -q pipe "/proc/$consumer/wchan" || sleep 0.3
+    until_true is_blocked "$consumer" || fail "the consumer does not fill the pipe"
     kill -9 "$consumer"
     wait "$consumer" 2>/dev/null
     cat <&8 >>"$tmp/part"
     exec 8<&-
     sequences "$tmp/part" >"$tmp/first"
-    "$WALRUS" consume --json --consistency "$2" "$1" >"$tmp/part"
+    "$WALRUS" consume --json --consistency at-least-once:1000 "$1" >"$tmp/part" # with few syncs
     sequences "$tmp/part" >"$tmp/rest"
 }
 
@@ -122,7 +126,17 @@ done
 # ---- SIGTERM while the reader is slow: entries are whole, here and there
 seq -f 'padding padding padding %.0f' 10000 >"$tmp/padded"
 expect 0 "$WALRUS" produce padded "$tmp/padded"
-timeout 0.5 "$WALRUS" consume padded | (sleep 1; cat) >"$tmp/first"
+"$WALRUS" consume padded >"$tmp/fifo" &
+consumer=$!
+exec 8<"$tmp/fifo"
+head -c 1 <&8 >"$tmp/first"
+until_true is_blocked "$consumer" || fail "the consumer does not fill the pipe"
+kill -TERM "$consumer"
+until_true grep -q '^ShdPnd:.0*$' "/proc/$consumer/status" || fail "the consumer does not take the signal"
+cat <&8 >>"$tmp/first"
+exec 8<&-
+wait "$consumer"
+[ $? = 143 ] || fail "not ended by SIGTERM"
 "$WALRUS" consume padded >"$tmp/rest"
 cat "$tmp/first" "$tmp/rest" | cmp - "$tmp/padded" || fail "an entry was cut in two by SIGTERM"
 
@@ -134,9 +148,9 @@ mkfifo "$tmp/fifo"
 consumer=$!
 exec 8<"$tmp/fifo"
 head -c 100000 <&8 >"$tmp/part"
-until_true 2 grep -q pipe "/proc/$consumer/wchan" || sleep 0.3
+until_true is_blocked "$consumer" || fail "the consumer does not fill the pipe"
 kill -TERM "$consumer"
-until_true 10 sh -c "! kill -0 $consumer" || { fail "SIGTERM did not end it"; kill -9 "$consumer"; }
+until_true sh -c "! kill -0 $consumer" || { fail "SIGTERM did not end it"; kill -9 "$consumer"; }
 wait "$consumer"
 [ $? = 143 ] || fail "not ended by SIGTERM"
 cat <&8 >>"$tmp/part"

@@ -5,7 +5,7 @@
 . "$(dirname "$0")/../lib.sh"
 cd "$tmp" || exit 99
 
-head -c 3000000 /dev/urandom >large
+"$python" -c 'import os, random, sys; sys.stdout.buffer.write(random.Random(os.environ.get("WALRUS_TEST_SEED")).randbytes(3000000))' >large
 add_large() { expect 0 "$WALRUS" produce --whole-file "$1" large; }
 child_named() { pgrep -P "$1" -x "$2"; }
 is_gone() { ! grep -qv '^[0-9]* (.*) Z' "/proc/$1/stat" 2>/dev/null; }
@@ -38,7 +38,7 @@ expect 1 "$WALRUS" peek unread
 add_large behind
 expect 0 "$WALRUS" consume --exec 'exec 3<&0; (until [ -e go ]; do sleep 0.02; done; cat <&3 >rest; touch got) &' behind
 touch go
-until_true 30 test -e got || fail "the background process did not reach the end"
+until_true test -e got || fail "the background process did not reach the end"
 cmp rest large || fail "the background process got a part"
 
 # Starts a job that reads only once the file `go` exists, and sets worker, guard, feeder and job.
@@ -47,8 +47,8 @@ start_slow_job() {
     add_large "$1"
     "$WALRUS" consume --exec 'echo $$ >pid; until [ -e go ]; do sleep 0.02; done; cat >copy; touch ended' "$1" 2>err &
     worker=$!
-    until_true 30 test -s pid || fail "the job did not start"
-    until_true 30 child_named "$worker" job-feeder || fail "no feeder"
+    until_true test -s pid || fail "the job did not start"
+    until_true child_named "$worker" job-feeder || fail "no feeder"
     job=$(cat pid) guard=$(child_named "$worker" job-guard) feeder=$(child_named "$worker" job-feeder)
 }
 
@@ -57,7 +57,7 @@ start_slow_job orphan
 kill -9 "$guard" "$worker"
 wait "$worker" 2>/dev/null
 touch go
-until_true 30 test -e ended || fail "the job did not reach the end"
+until_true test -e ended || fail "the job did not reach the end"
 cmp copy large || fail "the job of a killed worker got a part"
 
 # ---- without the feeder, the job is ended and the entry stays
@@ -76,11 +76,11 @@ start_slow_job alone
 kill -STOP "$worker"
 kill -9 "$guard" "$feeder" "$worker"
 wait "$worker" 2>/dev/null
-until_true 30 is_gone "$feeder"
+until_true is_gone "$feeder"
 touch go
 waits_in_read() { [ -s copy ] && grep -q pipe "/proc/$(child_named "$job" cat)/wchan"; }
 has_read_all() { [ -e ended ] || waits_in_read; }
-until_true 30 has_read_all || fail "the job does not read"
+until_true has_read_all || fail "the job does not read"
 [ ! -e ended ] || fail "the job saw an end inside the entry"
 kill -9 "$job" "$(child_named "$job" cat)"
 

@@ -8,8 +8,10 @@ tool_tests += {
 
 test('tools job guard', executable('test_job_guard', 'test_job_guard.c', dependencies: [tool_dep, cmocka]), suite: 'unit')
 
-test('tools completion quoting', python, args: files('completion_quoting.py'), env: tool_environment,
-  depends: walrus_tool, suite: 'plain', timeout: 120)
+foreach shell : ['bash', 'zsh', 'fish']
+  test('tools completion quoting in ' + shell, python, args: [files('completion_quoting.py'), shell], env: tool_environment,
+    depends: walrus_tool, suite: shell == 'bash' ? 'plain' : ['plain', 'extra'], timeout: 120)
+endforeach
 
 if get_option('mount')
   foreach name : ['daemon_loss', 'dead_letter_readers'] + (have_cluster ? ['outage'] : [])

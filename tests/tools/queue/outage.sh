@@ -44,7 +44,7 @@ kill -CONT "${pids[1]}" "${pids[2]}"
 
 eventually has slow "1 2 3 4"
 for topic in idle busy late; do
-    until append $topic 2 2 2>/dev/null; do sleep 0.1; done
+    eventually append $topic 2 2
     eventually has $topic "$(xargs <c/mnt1/$topic)"
 done
 is_settled() { "$WALRUS" stat --json | jq -se 'all(.[] | select(.topic); .lag == 0)'; }

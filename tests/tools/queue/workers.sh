@@ -49,7 +49,7 @@ expect 64 "$WALRUS" consume --exec false --backoff never stays
 # ---- SIGTERM ends a pause at once, and gives the entry back
 "$WALRUS" consume --exec false --retries 5 --backoff 1h --dead-letter never stays 2>"$tmp/err" &
 consumer=$!
-until_true 10 grep -q 'retry 1 of' "$tmp/err" || fail "it does not pause"
+until_true grep -q 'retry 1 of' "$tmp/err" || fail "it does not pause"
 kill -TERM "$consumer"
 wait "$consumer"
 [ $? = 143 ] || fail "not ended by SIGTERM"
@@ -74,11 +74,11 @@ expect 0 "$WALRUS" batch -- true
 # ---- a signal stops the command, too
 "$WALRUS" batch -- sh -c "echo \$\$ >'$tmp/pid'; printf 'b\tthree\n'; exec sleep 1000" 2>"$tmp/err" &
 batch=$!
-until_true 10 test -s "$tmp/pid" || fail "no command ran"
+until_true test -s "$tmp/pid" || fail "no command ran"
 kill -TERM "$batch"
 wait "$batch"
 [ $? = 143 ] || fail "batch did not end by SIGTERM"
-until_true 10 sh -c "! kill -0 $(cat "$tmp/pid") 2>/dev/null" || fail "the command still runs"
+until_true sh -c "! kill -0 $(cat "$tmp/pid") 2>/dev/null" || fail "the command still runs"
 [ "$("$WALRUS" cat b | tr '\n' ' ')" = "one two " ] || fail "the batch of a command that was stopped was appended"
 
 finish
