@@ -18,7 +18,7 @@ PARTIAL_SKIP = re.compile(r"^(skipped: |\[  SKIPPED \] |OK \(.*skipped=)")
 # The skips that --strict allows, as patterns for the test's name and for the reason that it prints.
 MAY_SKIP = [
     ("^mount colocation", "no CPU is idle here|no colocation here"),
-    ("^tools peers, real$", "none of the peers is installed"),
+    ("^tools (peers, real|bench)", "none of the peers is installed|install-packages peers"),
     ("", "no FUSE-over-io_uring here"),  # needs Linux 6.14
     ("", "skipped: .*git history"),  # a test builds a released commit, which a tarball or a shallow clone lacks
 ]

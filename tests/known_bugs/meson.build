@@ -1,7 +1,7 @@
 # Each known bug has an ordinary test that demands the right behaviour, and so fails today:
 #
 #   known_bugs += {'what a user sees': {
-#     'command': [bash, files('script.sh'), 'case'],
+#     'command': [bash.full_path(), files('script.sh'), 'case'],
 #     'shows': 'the failure that the test prints',   # an extended regular expression
 #     'suite': 'slow',                               # optional, as are 'env', 'depends' and 'timeout'
 #   }}
