@@ -1,8 +1,9 @@
 #!/usr/bin/env python3
-"""Chooses the tests for one step of tests/run, from meson's description of that step's build.
+"""Chooses the tests for the steps of tests/run, from meson's description of each step's build.
 
-It prints their names in the order in which to start them. README.md explains the suites.
-Exit status: 1 if a test is registered wrongly, 64 if a folder or a name matches no test.
+It writes their names to build-STEP/chosen.txt, in the order in which to start them, and what ninja must build for them
+to files.txt. It prints the argument of tools/install-packages that they need. README.md explains the suites.
+Exit status: 1 if a test is registered wrongly, 64 if a folder or a name selects no test.
 """
 import argparse
 import fnmatch
@@ -52,7 +53,7 @@ FOLDERS = {
     "service/request": "service/control service/released guards",
     "service/rules": "service/core service/conformance",
     "service/tcp": "service/tcp",
-    "fs/daemon": "fs/process fs/control",
+    "fs/daemon": "fs/process fs/control soak",
     "fs/jobs": "fs/queue known_bugs/jobs guards",
     "fs/ops": "fs/ops fs/views known_bugs/files guards",
     "fs/process": "fs/process known_bugs/files",
@@ -72,16 +73,16 @@ FOLDERS = {
     "tools/trace": "library",
     "debian": "packaging",
     "docs": "docs structure",
-    "examples": "library docs",
+    "examples": "library docs fs/queue",
 }
-
-
-class NoMatch(Exception):
-    pass
 
 
 def suites_of(test):
     return {suite.split(":")[-1] for suite in test["suite"]}
+
+
+def is_fixed(test):
+    return suites_of(test).isdisjoint({"extra", "slow"})
 
 
 def is_within(path, folder):
@@ -106,7 +107,10 @@ def load(directory):
         test["files"] = [os.path.relpath(file, directory) for name in needed if name in targets
                          for file in targets[name]["filename"]]
         words = (os.path.normpath(os.path.join(TOP, directory, word)) for word in test["cmd"])
-        folders = (os.path.relpath(os.path.dirname(first_sources.get(word, word)), TOP) for word in words)
+        paths = [first_sources.get(word, word) for word in words]
+        # A program without sources of its own counts for the folder that defines it.
+        paths += [targets[name]["defined_in"] for name in test["depends"] if name in targets]
+        folders = (os.path.relpath(os.path.dirname(path), TOP) for path in paths)
         test["folder"] = next((folder for folder in folders if is_within(folder, "tests")
                                and folder != "tests/support"), "tests/support")
     return tests
@@ -159,40 +163,51 @@ def place_in_order(test):
     return not test["is_parallel"], "unit" in suites_of(test), -test["timeout"], test["name"]
 
 
-def choose(tests, step, everything=False, words=()):
+def choose(tests, step, everything, words):
     """`words` are folders and names of tests. Without them, the choice is the fixed list, or else every test."""
-    chosen = {}
-    for word in words:
-        found = matching(tests, word, everything)
-        # A sanitizer's build lacks some tests.
-        if not found and step == "plain":
-            raise NoMatch(f"'{word}' has only slow tests; add --all" if is_folder(word) and matching(tests, word, True)
-                          else f"'{word}' is neither a folder with tests nor the name of a test")
-        chosen |= {test["name"]: test for test in found if runs_in(step, test, everything, not is_folder(word))}
-    if not words:
-        chosen = {test["name"]: test for test in tests if runs_in(step, test, everything, False)
-                  and (everything or suites_of(test).isdisjoint({"extra", "slow"}))}
-    return sorted(chosen.values(), key=place_in_order)
+    if words:
+        chosen = {test["name"]: test for word in words for test in matching(tests, word, everything)
+                  if runs_in(step, test, everything, not is_folder(word))}.values()
+    else:
+        chosen = [test for test in tests if runs_in(step, test, everything, False) and (everything or is_fixed(test))]
+    return sorted(chosen, key=place_in_order)
+
+
+def refusal(builds, word, everything):
+    """Why a folder or a name selects no test, or None."""
+    if any(choose(tests, step, everything, [word]) for step, tests in builds.items()):
+        return None
+    if any(matching(tests, word, everything) for tests in builds.values()):
+        return f"no test of '{word}' runs in {' or '.join(builds)}; --only chooses another step"
+    if any(matching(tests, word, True) for tests in builds.values()):
+        return f"'{word}' has only slow tests; add --all"
+    return f"'{word}' is neither a folder with tests nor the name of a test"
+
+
+def write_lines(path, lines):
+    path.write_text("".join(f"{line}\n" for line in dict.fromkeys(lines)))
 
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--all", action="store_true")
-    parser.add_argument("--files", action="store_true", help="print the files that these tests need instead")
-    parser.add_argument("step", choices=("plain", "asan", "tsan", "lint"))
+    parser.add_argument("--step", action="append", required=True, choices=("plain", "asan", "tsan", "lint"))
     parser.add_argument("words", nargs="*", metavar="FOLDER|NAME")
-    arguments = parser.parse_intermixed_args()
-    tests = load(TOP / f"build-{arguments.step}")
-    if wrong := list(mistakes(tests)):
+    arguments = parser.parse_args()
+    builds = {step: load(TOP / f"build-{step}") for step in arguments.step}
+    if wrong := sorted({mistake for tests in builds.values() for mistake in mistakes(tests)}):
         sys.exit("\n".join(wrong))
-    try:
-        chosen = choose(tests, arguments.step, arguments.all, arguments.words)
-    except NoMatch as error:
-        print(f"tests/run: {error}", file=sys.stderr)
-        sys.exit(os.EX_USAGE)
-    lines = [file for test in chosen for file in test["files"]] if arguments.files else [t["name"] for t in chosen]
-    for line in dict.fromkeys(lines):
-        print(line)
+    for word in arguments.words:
+        if reason := refusal(builds, word, arguments.all):
+            print(f"tests/run: {reason}", file=sys.stderr)
+            sys.exit(os.EX_USAGE)
+    only_fixed = True
+    for step, tests in builds.items():
+        chosen = choose(tests, step, arguments.all, arguments.words)
+        write_lines(TOP / f"build-{step}/chosen.txt", (test["name"] for test in chosen))
+        write_lines(TOP / f"build-{step}/files.txt", (file for test in chosen for file in test["files"]))
+        only_fixed &= all(map(is_fixed, chosen))
+    print("all-tests" if not only_fixed else "lint" if "lint" in builds else "test")
 
 
 if __name__ == "__main__":

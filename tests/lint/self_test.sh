@@ -1,6 +1,6 @@
 #!/bin/bash
 # tests/lint/run fails on a fault that each linter must find, and its list of exempt files follows moves and cannot grow.
-# Its sample has every new or changed file.
+# Without --all, clang-tidy still reads every new or changed file.
 set -eu
 unset WALRUS_TEST_ALL
 top=$(cd "$(dirname "$0")/../.." && pwd)

@@ -96,7 +96,8 @@ class Run(unittest.TestCase):
         self.assertEqual(self.ran(self.expect((1, 0, 0), "--only", "asan", "PROG*")), "asan PROGRAMS")
 
     def test_a_mistyped_argument_runs_nothing(self):
-        for arguments in (["engine/oi"], ["lint"], ["UNIT", "typo"], ["--only", "release"], ["--quick"]):
+        for arguments in (["engine/oi"], ["lint"], ["UNIT", "typo"], ["--only", "release"], ["--quick"],
+                          ["--only", "asan", "UNIT", "PLAIN"], ["LINT", "UNIT"]):
             done = self.start(*arguments)
             self.assertEqual(done.returncode, os.EX_USAGE, done.stdout)
             self.assertNotIn(": running", done.stdout)
@@ -130,7 +131,21 @@ class Run(unittest.TestCase):
 
     def test_a_test_that_changes_the_machine_must_run_alone(self):
         self.add("test('rude', find_program('true'), env: {'WALRUS_TEST_ALONE': '1'}, suite: ['plain', 'slow'])")
-        self.expect((0, 1, 0))
+        done = self.start()
+        self.assertEqual(done.returncode, 1)
+        self.assertIn("rude: it changes the whole machine", done.stdout)
+
+    def test_a_second_run_in_the_same_tree_is_refused(self):
+        self.expect((3, 0, 0), UNIT=f"'{self.top}/tests/run' --no-install; [ $? = 75 ]")
+
+    def test_only_further_tests_get_further_packages(self):
+        installer = self.top / "tools/install-packages"
+        installer.write_text('#!/bin/sh\necho "installing $1"\n')
+        installer.chmod(0o755)
+        for arguments, wanted in ((["UNIT"], ["test"]), (["EXTRA"], ["test", "all-tests"]),
+                                  (["--only", "lint"], ["test", "lint"])):
+            output = subprocess.check_output([self.top / "tests/run", *arguments], stderr=subprocess.STDOUT, text=True)
+            self.assertEqual(re.findall(r"installing (\S+)", output), wanted)
 
     def test_each_test_has_its_own_namespaces(self):
         if subprocess.run(["unshare", "--pid", "--net", "--mount", "true"], stderr=subprocess.DEVNULL).returncode != 0:

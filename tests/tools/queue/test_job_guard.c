@@ -113,7 +113,7 @@ int main(void)
     int status;
 
     if (unshare(CLONE_NEWPID | CLONE_NEWNS) != 0 || mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) != 0) {
-        puts("skipped: a PID namespace needs root");
+        puts("skipped: a PID namespace needs root, and a / that is a mount point");
         return 77;
     }
     pid_t first = fork();
