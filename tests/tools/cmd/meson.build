@@ -46,7 +46,7 @@ if get_option('mount')
     test('tools ' + name + ', with promtool', bash, args: [files(name + '.sh'), '--promtool'], env: manual_environment,
       depends: mounting_programs, suite: ['plain', 'extra'], timeout: 120)
   endforeach
-  # The first three run the commands of the part 'served' on the other ways to a log.
+  # 'alone', 'other_user' and 'remote' repeat the commands of 'served', but reach the log in another way.
   foreach part : ['alone', 'other_user'] + (have_cluster ? ['remote'] : []) + ['served', 'growth', 'mount']
     test('tools partitions, ' + part.replace('_', ' '), bash, args: [files('partitions.sh'), part], env: manual_environment,
       depends: mounting_programs, suite: part in ['served', 'growth', 'mount'] ? 'programs' : ['programs', 'extra'], timeout: 120)

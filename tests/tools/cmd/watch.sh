@@ -70,7 +70,7 @@ rm "$tmp/watched" # what is there is to be new
 watch=$!
 until_true test -s "$tmp/watched" || fail "nothing is shown"
 mkfifo "$tmp/held"
-"$WALRUS" produce busy <"$tmp/held" &
+"$WALRUS" produce calm <"$tmp/held" & # the number of lines varies, and a step below checks the lag of busy
 exec 7>"$tmp/held"
 # An idle producer releases the log, so it gets more input until the watcher has met it.
 feed_until() { echo held >&7 && "$@"; }

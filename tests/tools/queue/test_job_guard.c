@@ -23,7 +23,7 @@
 
 enum { GUARD, JOB, BYSTANDER, PROCESS_COUNT };
 
-/* Returns once the process has its new environment. */
+/* Returns once the process has its new environment. The shell stays, because an execve() would hide that briefly. */
 static pid_t start_sleeper(char *variable, bool own_session)
 {
     char byte;
@@ -36,7 +36,7 @@ static pid_t start_sleeper(char *variable, bool own_session)
         if (own_session)
             setsid();
         dup2(ends[1], STDOUT_FILENO);
-        execve("/bin/sh", (char *[]){"sh", "-c", "echo; exec sleep 1000", NULL}, (char *[]){variable, NULL});
+        execve("/bin/sh", (char *[]){"sh", "-c", "echo; sleep 1000; exit", NULL}, (char *[]){variable, NULL});
         _exit(1);
     }
     close(ends[1]);
