@@ -42,6 +42,7 @@ tail_follows_drain() {
 
 tail_reads_a_long_line_once() {
     local before bytes
+    [ -e /proc/self/io ] || skip "the kernel has no /proc/self/io"
     start -o compress=off # so that the bytes which the daemon reads show its work
     printf 'first\n%01000000d\n' 0 >lines
     require cp lines mnt/t

@@ -13,7 +13,7 @@ count_jobs() {
     "$WALRUS" job ls --json "$@" | wc -l
 }
 
-# A group reads the letters to notify somebody. The topic marker is consumed later, so retention frees it later.
+# A group reads the letters to notify somebody. It then reads the topic `marker`, which shows when retention has run.
 letters_outlast_an_alerting_group() {
     start -o undo=0
     require "$WALRUS" group create mail --dead-letter failed

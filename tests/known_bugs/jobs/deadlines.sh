@@ -24,7 +24,7 @@ hanging_job_becomes_a_dead_letter() {
 frozen_worker_loses_its_job() {
     local worker
     start
-    require "$WALRUS" group config default --job-timeout 1s --max-deliveries 100 --dead-letter failed
+    require "$WALRUS" group config default --job-timeout 20s --max-deliveries 100 --dead-letter failed
     touch mnt/t
     "$WALRUS" consume --follow --exec 'xargs kill -STOP' t &
     worker=$!
@@ -66,7 +66,7 @@ due_time_is_exact() {
 
 # The second worker takes its job later, so the report that names it must find the first one overdue too.
 hanging_worker_is_named_after_a_restart() {
-    require "$WALRUSFS" data mnt
+    require "$WALRUSFS" data mnt -o transport=plain # a mount on io_uring cannot be restarted
     echo job | tee -a mnt/early >>mnt/late
     exec 5<>mnt/.work/early
     require read -r _ <&5

@@ -49,8 +49,10 @@ ssize_t __wrap_pread64(int fd, void *buffer, size_t size, off_t offset)
 
 size_t __wrap_ZSTD_compressCCtx(ZSTD_CCtx *context, void *to, size_t room, const void *from, size_t size, int level)
 {
+    /* Asked first, because a close by root raises the thread's priority. */
+    bool is_starved = starves_idle_threads && is_idle_thread();
     has_begun_encoding = true;
-    if (starves_idle_threads && is_idle_thread())
+    if (is_starved)
         starve_until_closed();
     return __real_ZSTD_compressCCtx(context, to, room, from, size, level);
 }
