@@ -11,13 +11,28 @@ DATA=
 DAEMON=
 SERVER=
 FAILURES=0
+PATIENCE=${WALRUS_TEST_PATIENCE:-90} # the seconds after which a wait fails
+SWITCH_BEFORE=
 FS_TESTS=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 RANDOM=${WALRUS_TEST_SEED:-$RANDOM}
 
+# skip REASON: ends the test. A check that has already failed still counts.
 skip() {
     echo "skipped: $*" >&2
+    [ "$FAILURES" -eq 0 ] || exit 1
     exit 77
 }
+
+# leave_out REASON: reports a part that cannot run. It returns 1, for `if is_root || leave_out "X needs root"; then`.
+leave_out() {
+    echo "skipped: $*" >&2
+    return 1
+}
+
+is_root() { [ "$EUID" = 0 ]; }
+
+# has_linux VERSION: the kernel is at least that new.
+has_linux() { printf '%s\n' "$1" "$(uname -r)" | sort -C -V; }
 
 fail() {
     echo "FAILED: $*" >&2
@@ -42,23 +57,35 @@ refused() {
     [[ $message == *"$wanted"* ]] || fail "'$*': wanted '$wanted', got '$message'"
 }
 
-# eventually COMMAND...: waits until it succeeds, for a minute at most.
-eventually() {
-    local until=$((SECONDS + 60))
+# holds_in_time COMMAND...: waits until the command succeeds. Returns 1 after $PATIENCE seconds.
+holds_in_time() {
+    local until=$((SECONDS + PATIENCE))
     until "$@" >/dev/null 2>&1; do
-        [ "$SECONDS" -lt "$until" ] || { fail "waited for: $*"; return 1; }
+        [ "$SECONDS" -lt "$until" ] || return 1
         sleep 0.02
     done
 }
 
+# eventually COMMAND...: the same, but the test fails if the command never succeeds.
+eventually() {
+    holds_in_time "$@" || { fail "waited for: $*"; return 1; }
+}
+
+# process_has_exited PID: also true of a zombie.
+process_has_exited() { ! grep -qs '^State:.[^Z]' "/proc/$1/status"; }
+
+# waits_in_open_file PID: the process has opened its first file, and waits for an answer of a mount.
+waits_in_open_file() { [[ $(<"/proc/$1/wchan") == *request_wait* ]] && [ -L "/proc/$1/fd/3" ]; }
+
 # freeze PID: stops a process with SIGSTOP. All its threads go on until one of them has taken the signal, so wait for that.
 freeze() {
     kill -STOP "$1"
-    eventually grep -q '^State:.T' "/proc/$1"/task/*/status
+    holds_in_time grep -q '^State:.T' "/proc/$1"/task/*/status || fail "process $1 does not stop"
 }
 
 cleanup() {
     trap - EXIT
+    restore_switch
     [ -n "$MNT" ] && fusermount3 -u -z -q "$MNT" 2>/dev/null
     [ -n "$DAEMON" ] && kill -9 "$DAEMON" 2>/dev/null
     [ -n "$SERVER" ] && kill -9 "$SERVER" 2>/dev/null
@@ -82,22 +109,34 @@ setup() {
 
 URING_SWITCH=/sys/module/fuse/parameters/enable_uring
 
+restore_switch() {
+    [ -z "$SWITCH_BEFORE" ] || echo "$SWITCH_BEFORE" >"$URING_SWITCH"
+    SWITCH_BEFORE=
+}
+
 # with_switch Y|N COMMAND...: runs it with FUSE-over-io_uring switched on or off in the kernel, and puts the switch back. A mount that is
-# made meanwhile keeps what it has.
+# made meanwhile keeps what it has. The switch also affects the mounts of other tests, so the test must be registered to run alone.
 with_switch() {
-    local before status wanted=$1
+    local status wanted=$1
     shift
+    if [ -z "${WALRUS_TEST_ALONE-}" ]; then
+        echo "FAILED: $URING_SWITCH affects the whole machine; only a test with WALRUS_TEST_ALONE may change it" >&2
+        exit 99
+    fi
     [ -w "$URING_SWITCH" ] || skip "no FUSE-over-io_uring here, or nobody who may switch it on"
-    exec 99>/tmp/walrusfs-test.uring.lock
+    exec 99>/tmp/walrusfs-test.uring.lock # tests/systems/campaign.py takes it too
     flock 99
-    before=$(cat "$URING_SWITCH")
-    echo "$wanted" >"$URING_SWITCH" || skip "cannot switch FUSE-over-io_uring on"
+    SWITCH_BEFORE=$(cat "$URING_SWITCH")
+    echo "$wanted" >"$URING_SWITCH" || skip "no FUSE-over-io_uring here: cannot switch it on"
     "$@" 99>&-
     status=$?
-    echo "$before" >"$URING_SWITCH"
+    restore_switch
     exec 99>&-
     return $status
 }
+
+# True in the test "NAME through io_uring", which the third column of mount_tests registers to run alone.
+is_uring_twin() { [ "${WALRUS_TEST_TRANSPORT-}" = uring ]; }
 
 # Whether there can be a mount through io_uring: neither the switch nor io_uring itself is out of reach.
 has_uring() {
@@ -117,16 +156,18 @@ with_uring() {
 # start [OPTION...]: mounts, in the foreground of a job of ours so that its process id is known. WALRUS_TEST_TRANSPORT=uring: through
 # io_uring.
 start() {
-    if [ "${WALRUS_TEST_TRANSPORT-}" = uring ]; then
+    if is_uring_twin; then
         with_uring start_here -o transport=uring "$@"
     else
         start_here "$@"
     fi
 }
 
+server_is_up_or_gone() { grep -q "^walrusfs: serving" "$WORK/server" || ! kill -0 "$SERVER"; }
+
 # WALRUS_TEST_REMOTE=1: `walrus serve` holds the log, and the mount is a remote one. Both get the options, except -d.
 start_server() {
-    local i port option options=()
+    local port option options=()
     for option; do
         [ "$option" = -d ] || options+=("$option")
     done
@@ -137,11 +178,7 @@ start_server() {
     : >"$WORK/server"
     RUST_LOG=info "$WALRUS" serve -D "$DATA" --port 0 --cluster-key "$WORK/key" "${options[@]}" 2> >(tee -a "$WORK/server" | grep --line-buffered -v "^walrusfs: serving" >>"$WORK/stderr") &
     SERVER=$!
-    for ((i = 0; i < 1200; i++)); do
-        grep -q "^walrusfs: serving" "$WORK/server" && break
-        kill -0 "$SERVER" 2>/dev/null || break
-        sleep 0.05
-    done
+    holds_in_time server_is_up_or_gone
     port=$(sed -n 's/.*listening for clients on [^ ]*:\([0-9]*\).*/\1/p' "$WORK/server")
     SOURCE=("walrus://127.0.0.1:$port" -o "credential=$WORK/credential")
 }
@@ -152,33 +189,44 @@ stop_server() {
     SERVER=
 }
 
+# daemon_is_up_or_gone COUNT: sets is_up once the daemon has said more than COUNT times that it serves.
+daemon_is_up_or_gone() {
+    [ "$(grep -c "^walrusfs: serving" "$WORK/stderr")" -gt "$1" ] && mountpoint -q "$MNT" && is_up=yes || ! kill -0 "$DAEMON"
+}
+
 start_here() {
-    local before SOURCE=("$DATA")
+    local before is_up=no SOURCE=("$DATA")
     stop_server TERM
     [ -z "${WALRUS_TEST_REMOTE-}" ] || start_server "$@"
     before=$(grep -c "^walrusfs: serving" "$WORK/stderr" 2>/dev/null)
     "$WALRUSFS" "${SOURCE[@]}" "$MNT" -f "$@" 2>>"$WORK/stderr" &
     DAEMON=$!
-    local i
-    for ((i = 0; i < 1200; i++)); do
-        mountpoint -q "$MNT" 2>/dev/null && [ "$(grep -c "^walrusfs: serving" "$WORK/stderr")" -gt "${before:-0}" ] && return 0
-        kill -0 "$DAEMON" 2>/dev/null || break
-        sleep 0.05
-    done
+    holds_in_time daemon_is_up_or_gone "${before:-0}"
+    [ $is_up = no ] || return 0
     cat "$WORK/stderr" >&2
     echo "FAILED: the mount did not come up" >&2
     exit 1
 }
 
-# Tries for two seconds, because an inotify event makes a mount busy for a moment (semantics.md).
+# Sets `said` and `status` of when_idle().
+finds_mount_idle() {
+    said=$(LC_ALL=C "$@" 2>&1)
+    status=$?
+    [[ $said != *" busy"* ]]
+}
+
+# when_idle COMMAND...: runs a command that unmounts, and repeats it while it fails with EBUSY.
+# This wait exists only for the known bug "an inotify event makes an unmount fail" (process/unmount_during_event.sh).
+when_idle() {
+    local said status
+    holds_in_time finds_mount_idle "$@"
+    [ -z "$said" ] || echo "$said" >&2
+    return "$status"
+}
+
 # A mount that stays busy fails the test and is detached.
 unmount() {
-    local i
-    for ((i = 0; i < 20; i++)); do
-        fusermount3 -u -q "$MNT" && return
-        sleep 0.1
-    done
-    fusermount3 -u "$MNT" && return
+    when_idle fusermount3 -u "$MNT" && return
     fail "unmount, called from line ${BASH_LINENO[*]}"
     fusermount3 -u -z -q "$MNT"
     return 1

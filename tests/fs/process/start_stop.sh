@@ -1,7 +1,6 @@
 #!/bin/bash
 # Starting, refusing to start, ending.
 . "$(dirname "$0")/../lib.sh"
-export WALRUS_COMPRESS=off # packing would free space on a disk that must stay full
 setup
 
 # refused CODE MESSAGE ARGUMENT...: walrusfs ends with the code and one line that holds the message.
@@ -16,6 +15,37 @@ refused() {
 }
 
 not_mounted() { ! mountpoint -q "$MNT"; }
+not_listed() { ! grep -q " $MNT " /proc/self/mountinfo; }
+
+# Starts while the killed daemon is still on its way out, which takes it longer with io_uring.
+restart_at_once() {
+    local i
+    for ((i = 0; i < 5; i++)); do
+        kill -9 "$(grep -o '[0-9]*' "$DATA/lock" | head -n 1)"
+        "$WALRUSFS" "$DATA" "$MNT" 2>"$WORK/message" || fail "start right after kill -9: $(cat "$WORK/message")"
+    done
+}
+
+# With auto_unmount, and root's daemon, the dead mount goes by itself.
+goes_by_itself() {
+    unmount
+    "$WALRUSFS" "$DATA" "$MNT" -o auto_unmount || fail "start with auto_unmount"
+    kill -9 "$(grep -o '[0-9]*' "$DATA/lock" | head -n 1)"
+    eventually not_listed
+    "$WALRUSFS" "$DATA" "$MNT" || fail "start after auto_unmount"
+}
+
+if is_uring_twin; then
+    with_uring "$WALRUSFS" "$DATA" "$MNT" -o transport=uring || fail "start through io_uring"
+    echo before >>"$MNT/topic"
+    with_uring restart_at_once
+    for _ in {1..10}; do # its rings end one by one, and the mount may be asked in between
+        with_uring goes_by_itself
+    done
+    expect "after the crashes" before "$(cat "$MNT/topic")"
+    "${WALRUS:?}" umount "$MNT" || fail "umount"
+    finish
+fi
 
 : >"$WORK/file"
 mkdir "$WORK/other"
@@ -45,7 +75,8 @@ expect "what a refused start leaves" thesis.txt "$(ls -A "$WORK/home")"
 refused 64 "unknown option 'snyc'" "$DATA" "$MNT" -o snyc=each
 refused 64 "" "$DATA" "$MNT" -o key=../up
 # Without /dev/fuse, and without the right to use it: in a mount namespace of our own, so that nobody else is without.
-if [ "$(id -u)" = 0 ] && command -v setpriv >/dev/null && unshare -m true 2>/dev/null; then
+if is_root && command -v setpriv >/dev/null && unshare -m true 2>/dev/null ||
+    leave_out "a start without /dev/fuse needs root, setpriv and a mount namespace"; then
     chmod 755 "$WORK" && mkdir "$WORK/theirs" "$WORK/bin" && cp "$WALRUSFS" "$WORK/bin" && chown 65534 "$WORK/theirs" "$MNT"
     in_private() { # CODE MESSAGE COMMANDS
         local message code
@@ -81,7 +112,7 @@ cd "$WORK" && unmount || fail "fusermount3 -u"
 
 # Started without stdin, stdout and stderr, as a script may that wants nobody to wait for it.
 without_standard() {
-    timeout 20 "$WALRUSFS" "$WORK/other" "$WORK/full" <&- >&- 2>&- || return 1
+    timeout "$PATIENCE" "$WALRUSFS" "$WORK/other" "$WORK/full" <&- >&- 2>&- || return 1
     echo one >"$WORK/full/topic"
     MNT=$WORK/full unmount
 }
@@ -184,33 +215,12 @@ ls "$MNT" 2>/dev/null && fail "the mount outlived its daemon"
 grep -q "replaced the mount" "$WORK/message" || fail "said nothing of the dead mount"
 expect "after the crash" "lazy before" "$(tail -n2 "$MNT/topic" | xargs)"
 
-# Also right after the kill, while the old daemon is still on its way out, which takes it longer with io_uring.
-restart_at_once() {
-    local i
-    for ((i = 0; i < 5; i++)); do
-        kill -9 "$(grep -o '[0-9]*' "$DATA/lock" | head -n 1)"
-        "$WALRUSFS" "$DATA" "$MNT" 2>"$WORK/message" || fail "start right after kill -9: $(cat "$WORK/message")"
-    done
-}
+# Also right after the kill.
 restart_at_once
-! has_uring || with_uring restart_at_once
 expect "after more crashes" "lazy before" "$(tail -n2 "$MNT/topic" | xargs)"
 
-# With auto_unmount, and root's daemon, the dead mount goes by itself.
-goes_by_itself() {
-    unmount
-    "$WALRUSFS" "$DATA" "$MNT" -o auto_unmount || fail "start with auto_unmount"
-    kill -9 "$(grep -o '[0-9]*' "$DATA/lock" | head -n 1)"
-    eventually not_listed
-    "$WALRUSFS" "$DATA" "$MNT" || fail "start after auto_unmount"
-}
-goes_each_time() { # its rings end one by one, and the mount may be asked in between
-    for _ in {1..10}; do goes_by_itself; done
-}
-not_listed() { ! grep -q " $MNT " /proc/self/mountinfo; }
-if [ "$(id -u)" = 0 ]; then
+if is_root || leave_out "auto_unmount needs root"; then
     goes_by_itself
-    ! has_uring || with_uring goes_each_time
 fi
 
 # Started while the one before it is ending: that does not answer any more, and its end is no answer either.
@@ -218,7 +228,14 @@ daemon=$(grep -o '[0-9]*' "$DATA/lock" | head -n 1)
 freeze "$daemon"
 "$WALRUSFS" "$DATA" "$MNT" 2>"$WORK/message" &
 next=$!
-sleep 0.5
+asks_the_mount() { # the new daemon itself, or the child that it starts for this
+    local pid
+    for pid in $next $(pgrep -P $next); do
+        grep -q request_wait "/proc/$pid/wchan" && return
+    done
+    return 1
+}
+eventually asks_the_mount
 kill -9 "$daemon"
 wait $next || fail "start beside a daemon that ends: $(cat "$WORK/message")"
 expect "after it" "lazy before" "$(tail -n2 "$MNT/topic" | xargs)"
@@ -231,7 +248,10 @@ done
 expect "after restarts" "lazy before" "$(tail -n2 "$MNT/topic" | xargs)"
 
 # Nobody gets into the directory below while the dead mount is replaced: what is acknowledged is in the log.
-if [ "$(id -u)" = 0 ] && chattr +i "$WORK" 2>/dev/null && chattr -i "$WORK"; then
+if is_root && chattr +i "$WORK" 2>/dev/null && chattr -i "$WORK" || leave_out "the guard needs root and chattr +i"; then
+    acknowledged() { cat "$WORK"/acknowledged.* 2>/dev/null | wc -l; }
+    has_acknowledged() { [ "$(acknowledged)" -ge "$1" ]; }
+    writers_go_on() { eventually has_acknowledged $(($(acknowledged) + 100)); }
     writers=()
     for writer in 1 2 3 4; do
         (
@@ -244,11 +264,11 @@ if [ "$(id -u)" = 0 ] && chattr +i "$WORK" 2>/dev/null && chattr -i "$WORK"; the
         writers+=($!)
     done
     for _ in 1 2 3; do
-        sleep 0.3
+        writers_go_on
         kill -9 "$(grep -o '[0-9]*' "$DATA/lock" | head -n 1)"
         "$WALRUSFS" "$DATA" "$MNT" 2>/dev/null || fail "restart under writers"
     done
-    sleep 0.3
+    writers_go_on
     : >"$WORK/enough"
     wait "${writers[@]}"
     sort "$WORK"/acknowledged.* >"$WORK/wanted"
@@ -261,7 +281,8 @@ mkdir "$MNT/still-writable" || fail "the guard was left behind"
 rmdir "$MNT/still-writable"
 
 # What a guard leaves that is killed with its daemon goes at the next start. What somebody else made immutable stays so.
-if [ "$(id -u)" = 0 ] && setfattr -n trusted.walrusfs.guarded "$MNT" 2>/dev/null && chattr +i "$MNT" 2>/dev/null; then
+if is_root && setfattr -n trusted.walrusfs.guarded "$MNT" 2>/dev/null && chattr +i "$MNT" 2>/dev/null ||
+    leave_out "the remains of a guard need root, setfattr and chattr +i"; then
     start
     stop
     mkdir "$MNT/writable-again" || fail "what a killed guard left is still there"

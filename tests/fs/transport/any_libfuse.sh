@@ -15,7 +15,7 @@ C
 cc -shared -fPIC -o "$WORK/mute.so" -x c - <<<'void fuse_session_process_buf(void) {}' || exit 99
 
 maps_shared() {
-    [ "$(printf '6.6\n%s\n' "$(uname -r)" | sort -V | head -n1)" = 6.6 ] || return 0
+    has_linux 6.6 || leave_out "a shared mapping needs Linux 6.6" || return 0
     expect "$1: a shared mapping" "$1" "$(python3 -c 'import mmap, sys
 with open(sys.argv[1], "rb") as topic:
     print(mmap.mmap(topic.fileno(), 0, access=mmap.ACCESS_READ)[:].decode())' "$MNT/$1")"
@@ -31,7 +31,7 @@ survives() {
     : >>"$MNT/$name"
     head -n1 "$MNT/.follow/$name" >"$WORK/got" &
     reader=$!
-    eventually grep -q 'fuse\|request_wait' "/proc/$reader/wchan"
+    eventually waits_in_open_file "$reader"
     "$@" || fail "$name: '$*' failed"
     echo "$name" >>"$MNT/$name"
     wait "$reader"
@@ -39,6 +39,14 @@ survives() {
     [ "$(daemon_of_mount)" != "$before" ] || fail "$name: the daemon is still the same"
     maps_shared "$name"
 }
+
+if is_uring_twin; then
+    LD_PRELOAD=$WORK/stock.so with_uring start_here -o transport=uring
+    echo uring >>"$MNT/uring"
+    maps_shared uring
+    expect "through io_uring" uring "$(cat "$MNT/.drain/uring")"
+    finish
+fi
 
 LD_PRELOAD=$WORK/stock.so start_here -o transport=plain
 survives restart "${WALRUS:?}" restart "$MNT"
@@ -48,15 +56,7 @@ LD_PRELOAD=$WORK/stock.so start_here -o revive
 survives revive kill -9 "$(daemon_of_mount)"
 stop
 
-if has_uring; then
-    LD_PRELOAD=$WORK/stock.so with_uring start_here -o transport=uring
-    echo uring >>"$MNT/uring"
-    maps_shared uring
-    expect "through io_uring" uring "$(cat "$MNT/.drain/uring")"
-    stop
-fi
-
 # If the replies of a libfuse do not reach the transport, the start fails and leaves no mount.
-LD_PRELOAD=$WORK/mute.so refused "did not reply through the writev()" timeout 60 "$WALRUSFS" "$DATA" "$MNT" -f
+LD_PRELOAD=$WORK/mute.so refused "did not reply through the writev()" timeout "$PATIENCE" "$WALRUSFS" "$DATA" "$MNT" -f
 grep -q " $MNT " /proc/mounts && fail "a mount was left"
 finish

@@ -29,5 +29,5 @@ stop
 looks
 [ "$LOOKS" -gt 0 ] || fail "the loop never looks"
 expect "switched on" "busy_poll=yes" "$(grep '^busy_poll=' "$MNT/.walrus/options")"
-timeout 30 sh -c 'until grep -q "^State:.S" "/proc/$0/status"; do sleep 0.01; done' "$DAEMON" || fail "the loop never sleeps"
+holds_in_time grep -q '^State:.S' "/proc/$DAEMON/status" || fail "the loop never sleeps"
 finish

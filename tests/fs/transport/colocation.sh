@@ -11,8 +11,7 @@ stop
 start
 if ! chrt --idle 0 chrt --other 0 true 2>/dev/null; then
     expect "without the right" "colocation=no" "$(grep '^colocation=' "$MNT/.walrus/options")"
-    stop
-    finish
+    skip "no colocation here: leaving SCHED_IDLE needs CAP_SYS_NICE"
 fi
 expect "with the right" "colocation=yes" "$(grep '^colocation=' "$MNT/.walrus/options")"
 idle_seconds() { awk -v hz="$(getconf CLK_TCK)" 'NR == 1 { print int(($5 + $6) / hz) }' /proc/stat; }
@@ -30,9 +29,9 @@ with_idle_cpu() {
 }
 
 BUSY=no
-with_idle_cpu "a lone writer" python3 - "$DAEMON" "$MNT/t" <<'PY'
+with_idle_cpu "a lone writer" python3 - "$DAEMON" "$MNT/t" "$PATIENCE" <<'PY'
 import os, sys, time
-daemon, topic = sys.argv[1:]
+daemon, topic, patience = sys.argv[1:]
 
 def idle_threads():
     def is_idle(thread):
@@ -43,8 +42,8 @@ def idle_threads():
             return False
     return sum(map(is_idle, os.listdir(f'/proc/{daemon}/task')))
 
-def until(condition, step):
-    end = time.monotonic() + 10
+def until(seconds, condition, step):
+    end = time.monotonic() + seconds
     while time.monotonic() < end:
         if condition():
             return True
@@ -52,9 +51,9 @@ def until(condition, step):
     return False
 
 file = os.open(topic, os.O_WRONLY | os.O_APPEND | os.O_CREAT)
-if not until(idle_threads, lambda: [os.write(file, b'line\n') for _ in range(100)]):
+if not until(10, idle_threads, lambda: [os.write(file, b'line\n') for _ in range(100)]):
     sys.exit(124)  # as timeout(1) does
-if not until(lambda: not idle_threads() and os.sched_getaffinity(int(daemon)) == os.sched_getaffinity(0), lambda: time.sleep(0.01)):
+if not until(int(patience), lambda: not idle_threads() and os.sched_getaffinity(int(daemon)) == os.sched_getaffinity(0), lambda: time.sleep(0.01)):
     sys.exit('a thread keeps SCHED_IDLE, or stays pinned')
 PY
 
@@ -64,7 +63,7 @@ kill -STOP "$mounter"
 [ $BUSY = yes ] || with_idle_cpu "a mounter that was stopped is not noticed" timeout 30 sh -c \
     'until grep -qx colocation=no "$0/.walrus/options"; do yes | dd of="$0/t" bs=2 count=2000 oflag=append conv=notrunc status=none; done' "$MNT"
 unmount
-timeout 60 flock "$DATA/lock" true || fail "the log stays open"
+timeout "$PATIENCE" flock "$DATA/lock" true || fail "the log stays open"
 kill -CONT "$mounter"
 wait "$DAEMON"
 expect "exit code of the daemon" 0 $?

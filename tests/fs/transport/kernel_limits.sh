@@ -45,14 +45,28 @@ assert os.read(reader, 9) == b"1\n"
 PY
 }
 
+create_whole() {
+    : >>"$MNT/whole"
+    echo framing=write >"$MNT/.config/whole"
+}
+
+if is_uring_twin; then
+    echo 256 >$SETTINGS/max_pages_limit
+    echo 1 >$SETTINGS/max_request_timeout
+    with_uring start_here -o transport=uring
+    create_whole
+    expect "the documented largest write" 1044480 "$(write_once 1044480)"
+    waits_expire
+    finish
+fi
+
 page_bytes=$(getconf PAGESIZE)
 echo 8 >$SETTINGS/max_pages_limit
 echo 2 >$SETTINGS/max_request_timeout
 start_here -o transport=plain
 grep -q "set fs.fuse.max_pages_limit to" "$WORK/stderr" || fail "no message about the size of requests"
 grep -q "fs.fuse.max_request_timeout to 0" "$WORK/stderr" || fail "no message about the timeout"
-: >>"$MNT/whole"
-echo framing=write >"$MNT/.config/whole"
+create_whole
 # The kernel keeps the limits with which the mount was made, and so must a successor.
 echo 256 >$SETTINGS/max_pages_limit
 echo 0 >$SETTINGS/max_request_timeout
@@ -62,16 +76,9 @@ expect "a write that the kernel splits" EMSGSIZE "$(write_once $((30 * page_byte
 expect "entries" 1 "$(wc -l <"$MNT/.records/whole")"
 stop
 
-echo 1 >$SETTINGS/max_request_timeout
-if has_uring; then
-    with_uring start_here -o transport=uring
-    expect "the documented largest write" 1044480 "$(write_once 1044480)"
-    waits_expire
-    stop
-fi
-
 # A remote mount without remote_timeout waits for its server.
-if "$WALRUS" serve --help 2>&1 | grep -q -- --cluster-key; then
+echo 1 >$SETTINGS/max_request_timeout
+if "$WALRUS" serve --help 2>&1 | grep -q -- --cluster-key || leave_out "built without remote mounts"; then
     WALRUS_TEST_REMOTE=1 start_here
     freeze "$SERVER"
     refused "Interrupted system call" stat "$MNT/whole"

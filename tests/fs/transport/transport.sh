@@ -1,9 +1,8 @@
 #!/bin/bash
 # How requests come: FUSE-over-io_uring or the device; whatever fails on the way, the mount answers or is not there.
+# All that needs the kernel's switch runs only in the twin.
 . "$(dirname "$0")/../lib.sh"
-command -v cc >/dev/null || skip "no C compiler, to make things fail"
 setup
-[ "$(id -u)" -eq 0 ] || skip "not root, who may switch FUSE-over-io_uring on"
 export ASAN_OPTIONS=${ASAN_OPTIONS:+$ASAN_OPTIONS:}verify_asan_link_order=0
 
 # How the mount that was started last is served.
@@ -15,45 +14,46 @@ through() {
 works() {
     local i pids=()
     for i in 1 2 3 4 5 6 7 8; do
-        timeout 20 bash -c "for n in 1 2 3 4 5; do echo $1 >>'$MNT/works' || exit 1; done; ls '$MNT' >/dev/null" &
+        timeout "$PATIENCE" bash -c "for n in 1 2 3 4 5; do echo $1 >>'$MNT/works' || exit 1; done; ls '$MNT' >/dev/null" &
         pids+=($!)
     done
     for i in "${pids[@]}"; do
         wait "$i" || fail "$1: the mount does not answer"
     done
-    expect "$1: lines" 40 "$(timeout 20 grep -c "^$1\$" "$MNT/works")"
+    expect "$1: lines" 40 "$(timeout "$PATIENCE" grep -c "^$1\$" "$MNT/works")"
 }
 
 # --- without it ---
-start -o transport=plain
+start_here -o transport=plain
 expect "asked for" "/dev/fuse (-o transport=plain)" "$(through)"
 works plain
 stop
-if [ -w "$URING_SWITCH" ]; then
-    with_switch N start_here
-    [[ $(through) == "/dev/fuse (switched off: $URING_SWITCH is N); only io_uring is off" ]] || fail "switched off: $(through)"
-    works off
-    stop
-    with_switch N timeout 20 "$WALRUSFS" "$DATA" "$MNT" -o transport=uring 2>"$WORK/message"
-    expect "demanded, and switched off" 69 $?
-    grep -q "transport=uring: switched off" "$WORK/message" || fail "message: $(cat "$WORK/message")"
-    mountpoint -q "$MNT" && fail "mounted all the same"
-fi
-timeout 20 "$WALRUSFS" "$DATA" "$MNT" -o transport=pigeon 2>/dev/null
+timeout "$PATIENCE" "$WALRUSFS" "$DATA" "$MNT" -o transport=pigeon 2>/dev/null
 expect "no such transport" 64 $?
+is_uring_twin || finish
+
+command -v cc >/dev/null || skip "no C compiler, to make things fail"
+with_switch N start_here
+[[ $(through) == "/dev/fuse (switched off: $URING_SWITCH is N); only io_uring is off" ]] || fail "switched off: $(through)"
+works off
+stop
+with_switch N timeout "$PATIENCE" "$WALRUSFS" "$DATA" "$MNT" -o transport=uring 2>"$WORK/message"
+expect "demanded, and switched off" 69 $?
+grep -q "transport=uring: switched off" "$WORK/message" || fail "message: $(cat "$WORK/message")"
+mountpoint -q "$MNT" && fail "mounted all the same"
 
 # --- with it ---
-none_in_iowait() { timeout "$1" sh -c 'until grep -qx "procs_blocked 0" /proc/stat; do sleep 0.01; done'; }
+none_in_iowait() { holds_in_time grep -qx "procs_blocked 0" /proc/stat; }
 others_wait=no
-none_in_iowait 1 || others_wait=yes
+none_in_iowait || others_wait=yes
 with_uring start_here
 [[ $(through) == "io_uring, "* ]] || fail "switched on: $(through)"
 works uring
 refused "mount with -o transport=plain" "${WALRUS:?}" restart "$MNT"
 works refused
 # Waiting for requests is not waiting for a disk: top would show 100 % iowait. Linux 6.14 cannot be told so.
-if [ $others_wait = no ] && [ "$(printf '6.15\n%s\n' "$(uname -r)" | sort -V | head -n1)" = 6.15 ]; then
-    none_in_iowait 30 || fail "an idle mount counts as iowait"
+if [ $others_wait = no ] && has_linux 6.15 || leave_out "the check of iowait needs Linux 6.15 and an idle disk"; then
+    none_in_iowait || fail "an idle mount counts as iowait"
 fi
 resident=$(awk '/^VmRSS/ { print $2 }' "/proc/$DAEMON/status")
 echo "resident: $resident KiB"
@@ -76,7 +76,9 @@ for ((i = 0; i < 300; i++)); do
     flock "$MNT/lock" true 8>&- &
     pids+=($!)
 done
-sleep 1
+for pid in "${pids[@]}"; do
+    eventually waits_in_open_file "$pid" || break
+done
 works waiting
 exec 8>&-
 for pid in "${pids[@]}"; do
@@ -85,48 +87,38 @@ done
 stop
 
 # --- ends under load: nobody hangs ---
+# The topic's directory exists only in the mount, so each client exits when the mount is gone.
+topic=$MNT/load/t
 for how in TERM KILL unmount abort; do
     with_uring start_here -o sync=every:10ms
-    : >"$MNT/t"
+    mkdir "$MNT/load"
+    : >"$topic"
     pids=()
     for ((i = 0; i < 12; i++)); do
         case $((i % 4)) in
-        0) bash -c "while echo x >>'$MNT/t'; do :; done" 2>/dev/null & ;;
-        1) dd if=/dev/zero of="$MNT/t" bs=300k oflag=append conv=notrunc status=none 2>/dev/null & ;;
-        2) bash -c "while cat '$MNT/t'; do :; done" >/dev/null 2>&1 & ;;
-        3) bash -c "while dd if=/dev/zero of='$MNT/t' bs=100 count=20 oflag=append,dsync conv=notrunc; do :; done" 2>/dev/null & ;;
+        0) bash -c "while echo x >>'$topic'; do :; done" 2>/dev/null & ;;
+        1) dd if=/dev/zero of="$topic" bs=300k oflag=append conv=notrunc status=none 2>/dev/null & ;;
+        2) bash -c "while cat '$topic'; do :; done" >/dev/null 2>&1 & ;;
+        3) bash -c "while dd if=/dev/zero of='$topic' bs=100 count=20 oflag=append,dsync conv=notrunc; do :; done" 2>/dev/null & ;;
         esac
         pids+=($!)
     done
-    sleep 1
+    eventually test -s "$topic"
+    sleep 1 # of load
     case $how in
     TERM) kill -TERM $DAEMON ;;
     KILL) kill -KILL $DAEMON ;;
     unmount) fusermount3 -u -z "$MNT" && kill -TERM $DAEMON ;;
     abort) { echo 1 >"/sys/fs/fuse/connections/$(stat -c %d "$MNT")/abort"; } 2>/dev/null || kill -TERM $DAEMON ;;
     esac
-    for ((i = 0; i < 300; i++)); do
-        kill -0 $DAEMON 2>/dev/null || break
-        sleep 0.1
-    done
-    kill -0 $DAEMON 2>/dev/null && fail "$how: the daemon goes on"
+    holds_in_time process_has_exited $DAEMON || { fail "$how: the daemon goes on"; kill -KILL $DAEMON; }
     wait $DAEMON
     status=$?
     [ $how = KILL ] || expect "$how: exit code" 0 $status
     DAEMON=
     fusermount3 -u -z -q "$MNT" 2>/dev/null
-    for ((i = 0; i < 100; i++)); do
-        kill -0 "${pids[@]}" 2>/dev/null || break
-        sleep 0.1
-    done
-    # Those that can only be ended by a signal have an unmounted directory to write into, and no mount.
-    kill -KILL "${pids[@]}" 2>/dev/null
-    for ((i = 0; i < 100; i++)); do
-        kill -0 "${pids[@]}" 2>/dev/null || break
-        sleep 0.1
-    done
     for pid in "${pids[@]}"; do
-        kill -0 "$pid" 2>/dev/null && fail "$how: a client hangs"
+        holds_in_time process_has_exited "$pid" || { fail "$how: a client hangs"; kill -KILL "${pids[@]}"; }
     done
     wait "${pids[@]}" 2>/dev/null
     rm -rf "$DATA" "$MNT"
@@ -223,23 +215,23 @@ if cc -shared -fPIC -O1 -o "$WORK/broken.so" "$WORK/broken.c" 2>"$WORK/cc"; then
         works "$how"
         rm -f "$MNT/works"
         stop
-        LD_PRELOAD="$WORK/broken.so" with_uring timeout 30 "$WALRUSFS" "$DATA" "$MNT" -o transport=uring 2>"$WORK/message"
+        LD_PRELOAD="$WORK/broken.so" with_uring timeout "$PATIENCE" "$WALRUSFS" "$DATA" "$MNT" -o transport=uring 2>"$WORK/message"
         status=$?
         [ $status -ne 0 ] && [ $status -ne 124 ] || [[ $how == *second ]] || fail "$how: demanded, exit code $status"
         fusermount3 -u -q "$MNT" 2>/dev/null
         mountpoint -q "$MNT" && fail "$how: a mount was left"
     done
-    if [ "$(nproc)" -ge 2 ]; then
+    if [ "$(nproc)" -ge 2 ] || leave_out "a late second ring needs two CPUs"; then
         # There is no safe way on: the mount goes, and says so.
         export BREAK=late
-        LD_PRELOAD="$WORK/broken.so" with_uring timeout 60 "$WALRUSFS" "$DATA" "$MNT" 2>"$WORK/message"
+        LD_PRELOAD="$WORK/broken.so" with_uring timeout "$PATIENCE" "$WALRUSFS" "$DATA" "$MNT" 2>"$WORK/message"
         status=$?
         [ $status -ne 0 ] && [ $status -ne 124 ] || fail "late: exit code $status"
         grep -q "registered" "$WORK/message" || fail "late: $(cat "$WORK/message")"
         mountpoint -q "$MNT" && fail "late: a mount was left"
     fi
     export BREAK=refused-later
-    LD_PRELOAD="$WORK/broken.so" with_uring timeout 60 "$WALRUSFS" -f "$DATA" "$MNT" 2>"$WORK/message"
+    LD_PRELOAD="$WORK/broken.so" with_uring timeout "$PATIENCE" "$WALRUSFS" -f "$DATA" "$MNT" 2>"$WORK/message"
     expect "exit code after an entry was refused later" 71 $?
     grep -q "refused a ring entry" "$WORK/message" || fail "refused later: $(cat "$WORK/message")"
     mountpoint -q "$MNT" && fail "refused later: a mount was left"
@@ -251,7 +243,7 @@ if cc -shared -fPIC -O1 -o "$WORK/broken.so" "$WORK/broken.c" 2>"$WORK/cc"; then
     done
     unset BREAK
 else
-    echo "note: cannot build against liburing: $(head -n1 "$WORK/cc")" >&2
+    leave_out "cannot build against liburing: $(head -n1 "$WORK/cc")"
 fi
 
 # Forbidden by seccomp, in the two ways that are met.
