@@ -19,12 +19,15 @@ class Revive(MountTest):
     consumer = ["head", "-n1", "mnt/.consume/t"]
 
     def start(self, options="", **more):
+        self.start_empty(options, **more)
+        (self.mnt / "t").touch()
+
+    def start_empty(self, options, **more):
         self.messages = self.work / "messages"
         with open(self.messages, "wb") as messages:
             self.keeper = self.spawn(*self.mount_command("-f", "-o", "revive,revive_reset=0,transport=auto," + options),
                                      stderr=messages, **more)
         self.await_message("serving")
-        (self.mnt / "t").touch()
 
     def await_message(self, text, count=1):
         wait_until(lambda: self.messages.read_text().count(text) >= count, f"the daemon says {text!r}")
@@ -232,20 +235,17 @@ class Revive(MountTest):
         self.kill()
         self.assertEqual(os.listdir(self.mnt), ["t"])
 
-    def try_to_unmount(self):
-        """A daemon that has just taken over raises inotify events, and each makes the mount busy for a moment."""
-        return subprocess.run(["fusermount3", "-u", "-q", self.mnt], check=False).returncode == 0
-
     def test_each_way_to_end_the_mount_works_with_and_without_a_daemon(self):
+        """The log has no topic, so no inotify event is raised. unmount_during_event.sh tests that case."""
         ways = {"signal": lambda: self.keeper.terminate(),
                 "force": lambda: self.assertEqual(self.walrus("umount", "--force", "mnt").returncode, 0),
-                "unmount": lambda: wait_until(self.try_to_unmount, "the mount to be idle")}
+                "unmount": lambda: subprocess.run(["fusermount3", "-u", self.mnt], check=True)}
         for name, end in ways.items():
             for has_daemon in True, False:
                 with self.subTest(name, has_daemon=has_daemon):
                     self.program.unlink()
                     self.program.symlink_to(WALRUSFS)
-                    self.start("revive_limit=1000")
+                    self.start_empty("revive_limit=1000")
                     self.crash()
                     if not has_daemon:
                         self.break_program()
