@@ -10,16 +10,17 @@ import subprocess
 import sys
 import tempfile
 import unittest
+import unittest.mock
 from typing import Any
 
-from support.checks import wait_until
+from support.checks import PATIENCE_SECONDS, wait_until
 from support.programs import WALRUS, is_running
 
 WALRUSFS = os.path.abspath(os.environ["WALRUSFS"])
 
 
 def request(port: int, path: str, method: str = "GET") -> tuple[int, str]:
-    with contextlib.closing(http.client.HTTPConnection("127.0.0.1", port, timeout=90)) as connection:
+    with contextlib.closing(http.client.HTTPConnection("127.0.0.1", port, timeout=PATIENCE_SECONDS)) as connection:
         connection.request(method, path)
         answer = connection.getresponse()
         return answer.status, answer.read().decode()
@@ -48,6 +49,10 @@ class MountTest(unittest.TestCase):
             with child:
                 child.kill()
 
+    def set_environment(self, **variables: str) -> None:
+        """For the programs that this one test starts."""
+        self.enterContext(unittest.mock.patch.dict(os.environ, variables))
+
     def spawn(self, *command: Any, **more: Any) -> "subprocess.Popen[bytes]":
         self.children.append(subprocess.Popen(command, cwd=self.work, **more))
         return self.children[-1]
@@ -75,4 +80,7 @@ def run_mount_tests() -> None:
     if not os.access("/dev/fuse", os.W_OK) or not shutil.which("fusermount3"):
         print("skipped: no /dev/fuse or no fusermount3", file=sys.stderr)
         sys.exit(77)
-    unittest.main(module="__main__")
+    result = unittest.main(module="__main__", exit=False).result
+    for _, reason in result.skipped:
+        print(f"skipped: {reason}", file=sys.stderr)
+    sys.exit(0 if result.wasSuccessful() else 1)

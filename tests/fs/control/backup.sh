@@ -3,7 +3,6 @@
 # shellcheck disable=SC2119,SC2153,SC2317 # lib.sh sets WALRUS and calls functions by name
 # shellcheck source=tests/fs/lib.sh
 . "$(dirname "$0")/../lib.sh"
-export WALRUS_COMPRESS=off # it measures plain blocks
 command -v jq >/dev/null || skip "no jq"
 setup
 start
@@ -28,6 +27,8 @@ expect "the repair keeps what is there" "1 2 3" "$("$WALRUS" -D mixed cat a | he
 
 # ---- backups while batches are written
 seq 100000 >>"$MNT/large"
+# Random bytes do not shrink, so the packer leaves them where the first backup has found them.
+python3 -c 'import random, sys; sys.stdout.buffer.write(random.Random(sys.argv[1]).randbytes(4000000))' "$RANDOM" >>"$MNT/noise"
 head -n 3 "$MNT/.drain/large" >/dev/null
 cursor=$(cat "$MNT/.cursor/large")
 (number=5; while [ ! -e stop ] && batch "$number"; do number=$((number + 1)); done) &

@@ -3,7 +3,6 @@
 # shellcheck disable=SC2119,SC2153,SC2317 # lib.sh sets WALRUS and calls functions by name
 # shellcheck source=tests/fs/lib.sh
 . "$(dirname "$0")/../lib.sh"
-export WALRUS_COMPRESS=off # it damages plain blocks
 command -v jq >/dev/null || skip "no jq"
 setup
 start -o transport=plain
@@ -15,7 +14,8 @@ mkdir copy
 exec 5<copy && flock 5
 "$WALRUS" -D "$DATA" backup copy >/dev/null 2>said 5<&- &
 backup=$!
-until [ -e copy/lock ] || ! kill -0 "$backup"; do :; done
+has_opened_or_exited() { [ -e copy/lock ] || ! kill -0 "$backup"; }
+eventually has_opened_or_exited
 kill -STOP "$backup"
 exec 5<&-
 "$WALRUS" restart "$MNT" 2>/dev/null || fail "restart"
@@ -25,7 +25,13 @@ kill -CONT "$backup"
 wait "$backup"
 expect "exit code and message of the backup" "0 " "$? $(cat said)"
 same "the backup" <(seq 100001 200001) <("$WALRUS" -D copy cat t)
+stop
 
+# The damage must hit the text of an entry, so this step has a log of plain blocks.
+rm -r "$DATA" copy
+start -o compress=off
+seq 100001 200001 >>"$MNT/t"
+"$WALRUS" -D "$DATA" backup copy >/dev/null || fail "backup"
 segment=copy/segment-0000000000000001
 printf XXXXXX | dd of="$segment" bs=1 conv=notrunc status=none seek="$(grep -abo -m 1 150000 "$segment" | head -n 1 | cut -d : -f 1)"
 refused damaged "$WALRUS" -D copy check

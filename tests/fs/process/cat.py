@@ -23,8 +23,6 @@ from support.checks import wait_until
 from support.plain_mount import MountTest, run_mount_tests
 from support.programs import WALRUS, is_running
 
-os.environ["WALRUS_COMPRESS"] = "off"  # packing would free space on a disk that must stay full
-
 SEED = int(os.environ.get("WALRUS_TEST_SEED", random.randrange(1 << 32)))
 LINE_BYTES = 100
 BUFFER_BYTES = 128 << 10
@@ -107,19 +105,29 @@ class Local(MountTest):
     def same(self, got, wanted):
         self.assertTrue(got == wanted, f"got {len(got)} bytes or items, wanted {len(wanted)} other ones")
 
-    def test_every_cat_needs_few_reads(self):
+    def needs_few_reads(self, *commands):
         self.start(text := lines(20000))
-        cats = [["cat"]]
-        for binary in filter(None, map(shutil.which, ["busybox", "coreutils"])):
-            link = self.work / os.path.basename(binary) / "cat"
-            link.parent.mkdir()
-            link.symlink_to(binary)
-            cats += [[binary, "cat"], [link]]
-        for number, command in enumerate(cats):
+        for number, command in enumerate(commands):
             with self.subTest(command):
                 got, reads = self.cat(*command, name=self.group(f"g{number}"))
                 self.same(got, text)
                 self.assertLess(reads, 5000)
+
+    def cats_of(self, name):
+        """The two ways to run the cat of a multi-call binary."""
+        if not (binary := shutil.which(name)):
+            self.skipTest(f"no multi-call binary {name}")
+        (link := self.work / "cat").symlink_to(binary)
+        return [binary, "cat"], [link]
+
+    def test_cat_needs_few_reads(self):
+        self.needs_few_reads(["cat"])
+
+    def test_the_cat_of_busybox_needs_few_reads(self):
+        self.needs_few_reads(*self.cats_of("busybox"))
+
+    def test_the_cat_of_uutils_needs_few_reads(self):
+        self.needs_few_reads(*self.cats_of("coreutils"))
 
     def test_other_readers_take_only_what_they_need(self):
         self.start(lines(9000))
@@ -127,6 +135,8 @@ class Local(MountTest):
                    (f"{sys.executable} -c 'import sys; [sys.stdin.readline() for _ in range(1500)]'", 1500)]
         if shutil.which("busybox"):
             readers.append(("busybox head -n 1500", 1500))
+        else:
+            print("skipped: no busybox", file=sys.stderr)
         for command, count in readers:
             before = self.cursor()
             subprocess.run(f"{command} <mnt/.drain/t >/dev/null", shell=True, cwd=self.work, check=True)
@@ -413,7 +423,7 @@ class Local(MountTest):
             self.skipTest("needs root, for a small tmpfs")
         self.addCleanup(subprocess.run, ["umount", "-l", self.log], check=True)
         self.addCleanup(self.stop_everything)
-        self.start(text := lines(20000))
+        self.start(text := lines(20000), "-o", "compress=off")  # packing would free space on the disk
         with self.assertRaises(OSError):
             (self.log / "filler").write_bytes(bytes(16 << 20))
         self.same(self.cat("cat")[0], text)

@@ -10,8 +10,7 @@ from support.checks import wait_until
 from support.plain_mount import MountTest, run_mount_tests
 from support.programs import WALRUS
 
-# A delay of an hour leaves all packing to the commands under test.
-os.environ.update(WALRUS_COMPRESS="", WALRUS_COMPRESS_DELAY="1h", WALRUS_RETENTION="all")
+os.environ["WALRUS_RETENTION"] = "all"
 
 LINES = "".join(f"10.0.0.{number % 50} GET /shop/item/{number} 200\n" for number in range(20000))
 LOCKED_OUT = "versions before 0.2.4 cannot open it"
@@ -27,6 +26,10 @@ class Compress(MountTest):
                                   text=True, check=False, env=os.environ | variables)
         self.assertEqual(done.returncode, code, (arguments, done.stderr))
         return done
+
+    def pack_only_on_request(self):
+        """For a test that must see plain blocks in a compressed log."""
+        self.set_environment(WALRUS_COMPRESS_DELAY="1h")
 
     def report(self, *arguments):
         return json.loads(self.tool(*arguments, "--json").stdout.splitlines()[0])
@@ -45,6 +48,7 @@ class Compress(MountTest):
         return {key: int(value) for key, value in (line.split(" ", 1) for line in lines) if value.isdigit()}
 
     def test_a_new_log_of_the_command_is_compressed(self):
+        self.pack_only_on_request()
         self.assertNotIn(LOCKED_OUT, self.tool("produce", "t", given=LINES).stderr)
         self.tool("produce", "other", given=LINES)
         self.tool("topic", "create", "--partitions=2", "parts")
@@ -89,6 +93,7 @@ class Compress(MountTest):
         self.assertEqual(self.tool("cat", "t").stdout, LINES + "more\nlast\n")
 
     def test_a_short_command_packs_what_is_due(self):
+        self.pack_only_on_request()
         self.tool("produce", "t", given=LINES)
         self.assertEqual(self.report("stat")["packed_bytes"], 0)
         self.tool("produce", "other", given="more\n", WALRUS_COMPRESS_DELAY="0")
@@ -105,11 +110,13 @@ class Compress(MountTest):
             os.pwrite(segment.fileno(), bytes([os.pread(segment.fileno(), 1, offset)[0] ^ 1]), offset)
 
     def test_a_damaged_block_is_not_counted_as_packed(self):
+        self.pack_only_on_request()
         self.tool("produce", "t", given=LINES)
         self.flip_bit("segment-*", max(self.log.glob("segment-*")).read_bytes().index(b"item/10000 "))
         self.assertRegex(self.tool("compress").stdout, r"^the log now takes .*\n.*M bytes stay uncompressed")
 
     def test_a_wrong_bit_in_a_pack_is_told_as_harmless(self):
+        self.pack_only_on_request()
         self.tool("produce", "t", given=LINES)
         self.tool("backup", "copy")
         self.assertNotIn("stay uncompressed", self.tool("compress").stdout)
@@ -141,6 +148,7 @@ class Compress(MountTest):
         self.assertNotIn(LOCKED_OUT, self.messages())
 
     def test_a_running_mount_is_turned_on_and_off(self):
+        self.pack_only_on_request()
         self.mount_logged("compress=off")
         (self.mnt / "t").write_text(LINES)
         self.assertEqual(self.walrus("umount", "mnt").returncode, 0)
@@ -175,6 +183,7 @@ class Compress(MountTest):
         self.assertFalse(self.locks_out_older_versions())
 
     def test_a_read_only_mount_neither_stores_the_option_nor_packs(self):
+        self.pack_only_on_request()
         self.tool("produce", "t", given=LINES, WALRUS_COMPRESS="off")
         self.mount("-o", "ro,compress=on")
         self.tool("compress", "--on", code=77)

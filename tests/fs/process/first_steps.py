@@ -15,8 +15,6 @@ from support.checks import wait_until
 from support.plain_mount import MountTest, run_mount_tests
 from support.programs import WALRUS, is_running, reserve_port
 
-os.environ["WALRUS_COMPRESS"] = "off"  # in a compressed log, keys and partitions lock out no further version
-
 SERVE = ("serve", "--background", "-o", "config=none", "--port=0")
 EVENT = r"\d{4}-\d\d-\d\dT[\d:.]+Z (ERROR|WARN|INFO) "
 BOM = b"\xef\xbb\xbf"
@@ -32,6 +30,10 @@ class Tool(MountTest):
                               check=False, env=os.environ | variables)
         self.assertEqual(done.returncode, code, (arguments, done.stderr))
         return done
+
+    def use_the_oldest_format(self):
+        """In a compressed log, keys and partitions lock out no further version, so there is nothing to announce."""
+        self.set_environment(WALRUS_COMPRESS="off")
 
     def credential(self):
         self.tool("cluster", "key", "key")
@@ -72,6 +74,7 @@ class Server(Tool):
                          "".join(table.read_text() for table in pathlib.Path("/proc/net").glob("tcp6")))
 
     def test_a_quiet_one_does_not_announce_a_new_format(self):
+        self.use_the_oldest_format()
         pid = int(self.tool(*SERVE, "--log-file=messages", WALRUS_QUIET="1").stdout)
         self.tool("topic", "create", "--partitions=2", "t")
         os.kill(pid, signal.SIGTERM)
@@ -79,6 +82,7 @@ class Server(Tool):
         self.assertEqual((self.work / "messages").read_text(), "")
 
     def test_its_log_has_one_format_and_announces_a_new_format_while_it_runs(self):
+        self.use_the_oldest_format()
         log = self.work / "messages"
         self.tool("topic", "create", "old")
         done = self.tool(*SERVE, "--log-file=messages")
@@ -256,6 +260,7 @@ class Files(Tool):
         self.assertEqual(self.keys(), b"ann=1\r;ann=1\r;=2;cy=3;b\r=4;")
 
     def test_a_new_format_is_announced_once(self):
+        self.use_the_oldest_format()
         for log in "data", "quiet":
             self.tool("-D", log, "produce", "t", given=b"a\n")
         keyed = ("produce", "--entry-key=a", "t")
@@ -264,12 +269,14 @@ class Files(Tool):
         self.assertEqual(self.tool("-D", "quiet", *keyed, given=b"a\n", WALRUS_QUIET="1").stderr, b"")
 
     def test_a_mount_that_created_the_log_does_not_announce_it(self):
+        self.use_the_oldest_format()
         self.mount("-o", f"log_file={self.work}/messages")
         (self.mnt / ".batch").write_text("@key\ta\nt\t1\nCOMMIT\n")
         self.tool("umount", "mnt")
         self.assertNotIn("before 0.2.2", (self.work / "messages").read_text())
 
     def test_a_mount_announces_it_while_it_runs(self):
+        self.use_the_oldest_format()
         self.tool("topic", "create", "old")
         self.mount("-o", f"log_file={self.work}/messages")
         (self.mnt / ".batch").write_text("@key\ta\nt\t1\nCOMMIT\n")

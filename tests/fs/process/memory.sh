@@ -1,7 +1,7 @@
 #!/bin/bash
 # What a busy moment took is given back: a mount at rest is as small as before, and its reclaiming thread sleeps.
+# With the argument `quick`, it ends after the first rush.
 . "$(dirname "$0")/../lib.sh"
-export WALRUS_COMPRESS=off # it counts threads and memory, and packing would begin at any time
 setup
 
 status_of() { awk -v key="$1:" '$1 == key { print $2 }' "${2:-/proc/$DAEMON}/status"; }
@@ -22,31 +22,30 @@ rush() {
 
 seq -f '%099g' 40000 >"$WORK/lines"
 bytes=$(stat -c %s "$WORK/lines")
-start -o sync=none,undo=1s # a deleted topic stays in memory while it can be restored
+# A deleted topic stays in memory while it can be restored. A read of a pack fills a cache that is never given back, so
+# the rushes need plain blocks, and a later step packs them.
+start -o sync=none,undo=1s,compress_delay=1h
 # The request that the loop receives into, what a ring keeps of its entries, and the heap: 1 MiB each.
 allowed=$(($(status_of RssAnon) + 2048 + 1024 * $(threads_named 'walrus-uring.*' | wc -l)))
 is_small() { [ "$(status_of RssAnon)" -le $allowed ] && [ "$(worker_count)" -eq 3 ]; }
 comes_to_rest() {
-    local i
     echo "after $1: $(status_of RssAnon) KiB, $(worker_count) workers"
-    for ((i = 0; i < 300; i++)); do
-        is_small && return
-        sleep 0.1
-    done
+    holds_in_time is_small && return
     fail "long after $1: $(status_of RssAnon) KiB of $allowed, $(worker_count) workers for three queues"
     finish
 }
 for round in 0 1; do
     rush $round
     comes_to_rest "a rush"
+    [ "${1-}" != quick ] || finish
 done
+"${WALRUS:?}" -D "$DATA" compress >/dev/null || fail "compress"
+comes_to_rest "packing"
 
 # Topics that come and go, made by a process that goes on. In their views too, if the kernel can be told to forget.
 views=()
-if [ "$(printf '6.18\n%s\n' "$(uname -r)" | sort -V | head -n1)" = 6.18 ]; then
+if has_linux 6.18 || leave_out "forgetting the views of deleted topics needs Linux 6.18"; then
     views=(.stat .config .peek .records)
-else
-    echo "left out before Linux 6.18: the views of deleted topics"
 fi
 coproc churn {
     exec python3 -c '
@@ -67,18 +66,28 @@ select.select([daemon], [], [])' "$DAEMON" "$MNT" "${views[@]}"
 read -r -u "${churn[0]}" || fail "making and deleting topics"
 comes_to_rest "topics came and went"
 
+# The cache of decoded packs holds 16 MiB. Its five decoders and a spare frame take at most 1 MiB each.
+for i in 0 1 2 3; do
+    cmp "$MNT/t$i" <(cat "$WORK/lines" "$WORK/lines") || fail "packed topic $i"
+done
+allowed=$((allowed + (16 + 6) * 1024))
+comes_to_rest "reading packs"
+
 # Programs such as mkfs.xfs stat every mount, and a request wakes the thread. So the mount is detached and held open.
 exec 5<"$MNT"
 fusermount3 -u -z "$MNT"
 thread=$(dirname "$(threads_named walrus-reclaim)")
+# True if the thread waits without a timeout, which is the fourth argument of futex(2).
+has_no_round_to_come() { [ "$(cut -d ' ' -f 5 "$thread/syscall")" = 0x0 ]; }
+# True if nothing wakes it for longer than a round, which takes two seconds.
 sleeps() {
     local before
+    has_no_round_to_come || return
     before=$(status_of voluntary_ctxt_switches "$thread")
     sleep 2.5
-    [ -n "$before" ] && [ "$(status_of voluntary_ctxt_switches "$thread")" = "$before" ]
+    has_no_round_to_come && [ -n "$before" ] && [ "$(status_of voluntary_ctxt_switches "$thread")" = "$before" ]
 }
-# Its last round may be still to come.
-sleeps || sleeps || sleeps || sleeps || fail "the thread that gives memory back goes on waking"
+holds_in_time sleeps || fail "the thread that gives memory back goes on waking"
 exec 5<&-
 wait "$DAEMON" || fail "exit code of the daemon: $?"
 DAEMON=

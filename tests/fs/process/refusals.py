@@ -8,8 +8,6 @@ import subprocess
 
 from support.plain_mount import MountTest, run_mount_tests
 
-os.environ["WALRUS_COMPRESS"] = "off"  # these tests measure plain blocks
-
 LIBC = ctypes.CDLL(None, use_errno=True)
 APPEND = os.O_WRONLY | os.O_APPEND
 KEEP_SIZE, PUNCH = 1, 3
@@ -85,6 +83,8 @@ class Refusals(MountTest):
 
     def test_each_refusal_is_explained(self):
         self.assertEqual(self.errors(), [])
+        if os.getuid() != 0:
+            print("skipped: some refusals need root")
         for mistake, name, path, advice in MISTAKES + (MISTAKES_OF_ROOT if os.getuid() == 0 else []):
             with self.subTest(path=path, advice=advice):
                 before = self.errors()
