@@ -6,7 +6,7 @@
 setup
 cd "$WORK" || exit 99
 
-sums() { (cd "$1" && find . -type f -print0 | sort -z | xargs -0 sha256sum); }
+sums() { (cd "$1" && find . -type f -print0 | sort -z | xargs -0 cksum); }
 unchanged() { expect "$DATA after $1" "$before" "$(sums "$DATA")"; }
 reads() {
     WALRUS_RETENTION=$([ "$1" = stat ] || echo "$WALRUS_RETENTION") "$WALRUS" -D "$DATA" "$@" >/dev/null || fail "walrus $* on $DATA"
@@ -57,7 +57,7 @@ unset WALRUS_RETENTION
 same "entries after stat stored a retention" <(seq 20000) <("$WALRUS" -D "$DATA" cat audit)
 
 # Retention starts when the mount becomes writable.
-if [ "$(id -u)" = 0 ]; then
+if is_root || leave_out "a remount needs root"; then
     has_freed() { [ "$(head -n 1 "$MNT/audit")" != 1 ]; }
     start -o ro
     "$WALRUSFS" "$DATA" "$MNT" -o remount,rw || fail "remount"

@@ -3,19 +3,24 @@
 
 WALRUSFS and WALRUS are the programs; what is in the arguments is for walrusfs. V=1 in the environment shows all that is compared.
 """
-import json, os, re, shutil, subprocess, sys, tempfile, time
+import json, os, re, shutil, subprocess, sys, tempfile
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), '../..'))
+from support.checks import PATIENCE_SECONDS, wait_until
 W = os.environ['WALRUS']
 FS = os.environ['WALRUSFS']
 if not os.access('/dev/fuse', os.R_OK | os.W_OK):
+    print('skipped: no access to /dev/fuse')
     sys.exit(77)
 T = tempfile.mkdtemp(prefix='walrus-both.')
 os.mkdir(T + '/mnt')
+for name in ('one', 'two'):
+    with open(f'{T}/{name}', 'w') as file:
+        file.write(f'{name}\n' * 5)
 env = dict(os.environ, LC_ALL='C.UTF-8', TZ='America/New_York')
-[env.pop(k, None) for k in list(env) if k.startswith('WALRUS')]
-env['WALRUS_COMPRESS_DELAY'] = '1d'  # the two logs would be packed at different times
+[env.pop(k, None) for k in list(env) if k.startswith('WALRUS') and k != 'WALRUS_COMPRESS_DELAY']
 
 def run(data, args, stdin=b''):
-    p = subprocess.run(['timeout', '20', W, *args], input=stdin, capture_output=True, env=dict(env, WALRUS_DATA_DIR=data))
+    p = subprocess.run([W, *args], input=stdin, timeout=PATIENCE_SECONDS, capture_output=True, env=dict(env, WALRUS_DATA_DIR=data))
     return (p.returncode, p.stdout, p.stderr)
 
 def norm(b, data):
@@ -24,11 +29,8 @@ def norm(b, data):
     t = re.sub('(?m)^(id|created|last entry|durable sequence) .*', '\\1', t)
     return re.sub('\\d{4}-\\d\\d-\\d\\dT[0-9TZ:.-]{9,}', 'TIME', t)
 alone, served = (T + '/alone', T + '/served')
-daemon = subprocess.Popen(['timeout', '600', FS, served, T + '/mnt', '-f', *sys.argv[1:]], stderr=open(T + '/daemon.err', 'w'), env=env)
-for _ in range(100):
-    if os.path.exists(served + '/control.sock') and os.path.ismount(T + '/mnt'):
-        break
-    time.sleep(0.05)
+daemon = subprocess.Popen([FS, served, T + '/mnt', '-f', *sys.argv[1:]], stderr=open(T + '/daemon.err', 'w'), env=env)
+wait_until(lambda: os.path.exists(served + '/control.sock') and os.path.ismount(T + '/mnt'), 'the daemon serves')
 run(alone, ['topic', 'create', 'first'])
 run(served, ['topic', 'create', 'first'])
 count = bad = 0
@@ -135,8 +137,8 @@ try:
     both('batch', '/')
     both('produce', 'x', '/nosuch')
     both('produce', 'x', '/')
-    both('produce', 'x', '/etc/passwd', '-', '/etc/group', stdin=b'i\n')
-    both('produce', '--whole-file', 'y', '/etc/passwd', '/etc/group')
+    both('produce', 'x', T + '/one', '-', T + '/two', stdin=b'i\n')
+    both('produce', '--whole-file', 'y', T + '/one', T + '/two')
     both('group', 'create', 'g', 'g')
     both('group', 'config', 'g', '--consistency', 'log')
     both('group', 'config', 'nosuch', '--consistency', 'log')
@@ -172,7 +174,7 @@ try:
     state()
 finally:
     subprocess.run([W, 'umount', T + '/mnt'], env=env)
-    daemon.wait(20)
+    daemon.wait(PATIENCE_SECONDS)
 a, s = (run(alone, ['dump', '--payload', '--json']), run(served, ['dump', '--payload', '--json']))
 entry = lambda o: [(x['topic'], x['sequence'], x.get('data'), x.get('base64')) for x in map(json.loads, o.splitlines()) if x.get('kind') == 'entry' and x['verdict'] == 'ok']
 ea, es = (sorted(map(str, entry(a[1]))), sorted(map(str, entry(s[1]))))

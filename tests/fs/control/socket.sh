@@ -8,9 +8,13 @@ screens=$WORK
 trap 'screen_kill; cleanup' EXIT
 unset WALRUS_INSTANCE_KEY WALRUS_FSYNC WALRUS_RETENTION WALRUS_QUIET WALRUS_BACKEND
 ALONE=$WORK/alone
+WITHOUT_SPACE='s/"(blocks|(disk|packed|pack_saved|pack_waiting)_bytes)": ?[0-9]+/"\1":0/g
+    s/^(blocks|bytes on disk|bytes in packs|bytes saved|bytes to pack) .*/\1/
+    s/^( +[0-9]+ +[0-9]+) +[0-9]+ /\1 /' # the last is the column DISK of ls -l
 
 # both NAME COMMAND...: on the log of the mount and on one that nobody holds, with the same input (stdin); same exit code, output and
-# messages. Times differ, and how much is durable: the log of the mount stays open.
+# messages. Times differ, and how much is durable: the log of the mount stays open. So does the space on disk, because each log
+# is packed at its own time; the step "space" compares that.
 both() {
     local name=$1 input=$WORK/input alone served
     shift
@@ -22,12 +26,23 @@ both() {
     expect "exit code of $name" "$alone" "$served"
     sed -i -E 's/"(created_ns|appended_ns|checkpointed_ns|time_ns|durable_sequence|durable)": ?[0-9]+/"\1":0/g; s/^(created|last entry|durable sequence) .*/\1/; s/[0-9TZ:.-]{20,}//g' \
         "$WORK/alone.out" "$WORK/served.out"
+    [[ $name == space* ]] || sed -i -E "$WITHOUT_SPACE" "$WORK/alone.out" "$WORK/served.out"
     sed -i '/created a new log/d' "$WORK/alone.err" # the mount has created the other one
     same "output of $name" "$WORK/alone.out" "$WORK/served.out"
     same "messages of $name" "$WORK/alone.err" "$WORK/served.err"
 }
 
 find_logs
+
+# Only plain blocks take the same space in both logs.
+start -o compress=off
+WALRUS_COMPRESS=off both "space, produce" produce t <"${LOGS[0]}"
+both "space in ls" topic ls --json </dev/null
+both "space in ls -l" topic ls -l </dev/null
+both "space in info" topic info t </dev/null
+stop
+rm -r "$DATA" "$ALONE"
+
 start
 [ -S "$DATA/control.sock" ] || fail "no socket in the data directory"
 expect "mode of the socket" 600 "$(stat -c %a "$DATA/control.sock")"
@@ -70,8 +85,7 @@ both "tail" tail -n 3 two </dev/null
 WALRUS_DATA_DIR=$DATA "$WALRUS" tail -f -n 1 two >"$WORK/followed" 2>"$WORK/tail.err" &
 tail=$!
 both "produce behind a tail -f" produce two <<<"and one more"
-tries=0
-until [ "$(tail -n 1 "$WORK/followed")" = "and one more" ] || [ $((tries += 1)) -gt 100 ]; do sleep 0.1; done
+holds_in_time grep -qx "and one more" "$WORK/followed"
 expect "tail -f beside the daemon" "and one more" "$(tail -n 1 "$WORK/followed")"
 kill "$tail"
 wait "$tail"
@@ -126,22 +140,26 @@ echo from the mount >>"$MNT/two"
 expect "the mount's entry" "from the mount" "$("$WALRUS" cat -o -1 two)"
 tail -n0 -f "$MNT/two" >"$WORK/followed" &
 tail=$!
-for ((i = 0; i < 100; i++)); do
+follows() { # tail shows only what comes after its start
     echo tick | "$WALRUS" produce two
-    [ -s "$WORK/followed" ] && break
-    sleep 0.05
-done
-[ -s "$WORK/followed" ] || fail "tail -f did not see what came through the socket"
+    [ -s "$WORK/followed" ]
+}
+holds_in_time follows || fail "tail -f did not see what came through the socket"
 kill $tail
 wait $tail 2>/dev/null
 
 # Figures, again and again: rates, and how long syncs take, which only who holds the log knows.
-until [ -e "$WORK/enough" ] || ! seq 1000 | "$WALRUS" produce rates --sync; do :; done &
-"$WALRUS" stat --watch=200ms -n 5 --json >"$WORK/watched" || fail "stat --watch beside the daemon"
-jq -es 'any(.topic == "rates" and .in_per_second > 0) and any(.type == "log" and .syncs_per_second > 0 and .sync_p99_ns > 0)' \
-    "$WORK/watched" >/dev/null || fail "stat --watch beside the daemon: $(tail -n 3 "$WORK/watched")"
+until [ -e "$WORK/enough" ] || ! seq 1000 | "$WALRUS" produce rates --sync; do sleep 0.02; done &
+producer=$!
+"$WALRUS" stat --watch=50ms -n 2 --json >/dev/null || fail "stat --watch -n 2 beside the daemon"
+"$WALRUS" stat --watch=200ms --json >"$WORK/watched" &
+watcher=$!
+holds_in_time jq -es 'any(.topic == "rates" and .in_per_second > 0) and any(.type == "log" and .syncs_per_second > 0 and .sync_p99_ns > 0)' \
+    "$WORK/watched" || fail "stat --watch beside the daemon: $(tail -n 3 "$WORK/watched")"
+kill $watcher
+wait $watcher
 "$WALRUS" top 2>"$WORK/top.err" </dev/null
-if screen_is_there && ! grep -q 'without ncurses' "$WORK/top.err"; then
+if screen_is_there && ! grep -q 'without ncurses' "$WORK/top.err" || leave_out "walrus top needs tmux and ncurses"; then
     screen_run "$WALRUS" top -i 200ms
     screen_shows 'served by a mount' || fail "top beside the daemon"
     screen_shows 'syncs [1-9][0-9.]*k?/s, p99 [1-9]' || fail "syncs beside the daemon"
@@ -150,7 +168,7 @@ if screen_is_there && ! grep -q 'without ncurses' "$WORK/top.err"; then
     screen_ended 0 || fail "top beside the daemon does not end"
 fi
 touch "$WORK/enough"
-wait $!
+wait $producer
 
 # An entry that is larger than what one read hands out, and one call for many.
 head -c 5000000 /dev/urandom >"$WORK/large"
@@ -165,7 +183,7 @@ expect "topics of a batch" 20 "$("$WALRUS" topic ls batch | wc -l)"
 seq -f 'namespace/with/a/long/name/so/that/a/list/has/parts/%g' 2000 | xargs "$WALRUS" topic create || fail "2000 topics"
 expect "a long list" 2000 "$("$WALRUS" topic ls namespace | wc -l)"
 # Figures of many topics come in few replies, however many there are.
-if strace -V >/dev/null 2>&1; then
+if strace -V >/dev/null 2>&1 || leave_out "no strace, to count the requests of stat"; then
     ASAN_OPTIONS=detect_leaks=0 strace -f -e trace=sendmsg -o "$WORK/requests" "$WALRUS" stat >"$WORK/figures" || fail "stat of 2000 topics"
     expect "figures of many topics" 2000 "$(grep -c ' namespace/with' "$WORK/figures")"
     [ "$(grep -c 'sendmsg(' "$WORK/requests")" -lt 50 ] || fail "stat asks the daemon $(grep -c 'sendmsg(' "$WORK/requests") times"
@@ -173,11 +191,16 @@ fi
 
 # For Prometheus, the same as from the mount: names, kinds and words; and the figures of topics and groups.
 "$WALRUS" topic create 'quo"te\d' || fail "a name to be escaped"
-"$WALRUS" metrics >"$WORK/metrics" || fail metrics
-cp "$MNT/.walrus/metrics" "$WORK/mount-metrics"
+of_topics() { grep '^walrus_\(topic\|group\)_' "$1" | grep -v durable | sort; }
+# The packer and retention change these numbers in the background. True if they have not done so during the command.
+read_both_at_rest() {
+    cat "$MNT/.walrus/metrics" >"$WORK/mount-metrics"
+    "$WALRUS" metrics >"$WORK/metrics" || fail metrics
+    cmp -s <(of_topics "$WORK/mount-metrics") <(of_topics "$MNT/.walrus/metrics")
+}
+eventually read_both_at_rest
 same "words for Prometheus" <(grep '^#' "$WORK/mount-metrics" | grep -v 'start_time\|open_files' | sort) <(grep '^#' "$WORK/metrics" | sort)
-same "topics for Prometheus" <(grep '^walrus_\(topic\|group\)_' "$WORK/mount-metrics" | grep -v durable | sort) \
-    <(grep '^walrus_\(topic\|group\)_' "$WORK/metrics" | grep -v durable | sort)
+same "topics for Prometheus" <(of_topics "$WORK/mount-metrics") <(of_topics "$WORK/metrics")
 grep -q '^walrus_group_lag_entries{topic="many",group="default"} 0' "$WORK/metrics" || fail "no group in the metrics"
 grep -qF 'walrus_topic_entries{topic="quo\"te\\d"} 0' "$WORK/metrics" || fail "a name that is not escaped"
 
@@ -219,35 +242,6 @@ done
 (cd "$MNT/space" && echo lost | env -u WALRUS_DATA_DIR "$WALRUS" produce t 2>/dev/null)
 expect "exit code in a mount" 64 $?
 expect "nothing was made there" "" "$(ls -A "$MNT/space")"
-stop
-
-# Who reads while others write gets whole lines; and what a pipeline has taken arrives, though it is interrupted.
-start
-export WALRUS_DATA_DIR=$DATA
-seq -f 'line %.0f end' 1000000 | "$WALRUS" produce growing &
-producer=$!
-until "$WALRUS" topic info growing >/dev/null 2>&1; do :; done
-while kill -0 $producer 2>/dev/null; do
-    "$WALRUS" cat growing | grep -vE '^line [0-9]+ end$' >>"$WORK/cut"
-done
-expect "lines that cat cut in two" "" "$(head -n 3 "$WORK/cut")"
-setsid bash -c "'$WALRUS' consume growing | '$WALRUS' produce taken" 2>/dev/null &
-pipeline=$!
-for _ in $(seq 200); do
-    [ -n "$("$WALRUS" cat -n 1 taken 2>/dev/null)" ] && break
-    sleep 0.05
-done
-kill -INT -- -$pipeline 2>/dev/null
-wait $pipeline
-until_same() { # the last one may still be at it
-    for _ in $(seq 50); do
-        [ "$("$WALRUS" cursor get growing)" = "$("$WALRUS" cat taken | wc -l)" ] && return
-        sleep 0.1
-    done
-    fail "taken $("$WALRUS" cursor get growing), arrived $("$WALRUS" cat taken | wc -l)"
-}
-until_same
-unset WALRUS_DATA_DIR
 stop
 
 # Each instance has its own.

@@ -7,14 +7,6 @@ setup
 trap : PIPE # of a command that gave up; what it says is looked at in the end
 export WALRUS_DATA_DIR=$DATA WALRUS_RETENTION=all
 cd "$WORK" || exit 99
-until_true() {
-    local i
-    for ((i = 0; i < 300; i++)); do
-        "$@" 2>/dev/null && return
-        sleep 0.05
-    done
-    fail "never: $*"
-}
 has() { # TOPIC WORDS: its entries
     [ "$("$WALRUS" cat "$1" | xargs)" = "$2" ]
 }
@@ -41,19 +33,19 @@ exec 5>lines.in 6>batches.in
 
 echo one >&5
 printf 'batches\tone\nCOMMIT\n' >&6
-until_true has lines one
-until_true has batches one
-until_true shows followed one
-until_true rounds 1
+eventually has lines one
+eventually has batches one
+eventually shows followed one
+eventually rounds 1
 
 stop # each opens the log for itself, and only as long as it needs it
 echo two >&5
 printf 'batches\ttwo\nCOMMIT\n' >&6
-until_true has lines "one two"
-until_true has batches "one two"
-until_true shows followed "one two"
+eventually has lines "one two"
+eventually has batches "one two"
+eventually shows followed "one two"
 : >watched
-until_true rounds 1
+eventually rounds 1
 
 start 5>&- 6>&-
 echo three >&5
@@ -65,9 +57,9 @@ wait $batch
 expect "batch" 0 $?
 has lines "one two three" || fail "lines: $("$WALRUS" cat lines | xargs)"
 has batches "one two three" || fail "batches: $("$WALRUS" cat batches | xargs)"
-until_true shows followed "one two three"
+eventually shows followed "one two three"
 : >watched
-until_true rounds 2
+eventually rounds 2
 kill $tail $stat
 wait $tail
 expect "tail -f" 143 $?
@@ -86,7 +78,7 @@ listener.listen()
 listener.accept()[0].close()
 os.unlink(sys.argv[1])
 PY
-until_true test -S "$DATA/control.sock"
+eventually test -S "$DATA/control.sock"
 expect "beside a daemon that just ends" "batches lines" "$("$WALRUS" topic ls 2>&1 | xargs)"
 wait $!
 
@@ -97,11 +89,11 @@ echo first | "$WALRUS" produce large
 "$WALRUS" produce --whole-file large large || fail "produce a large entry"
 expect "before the large one" first "$("$WALRUS" consume -n 1 large)"
 if (ulimit -v 50000 && "$WALRUS" topic ls) >/dev/null 2>&1; then # not with a sanitizer
-    (ulimit -v 50000 && exec timeout -k 1 10 "$WALRUS" consume --consistency at-least-once:1 large) >/dev/null 2>message
+    (ulimit -v 50000 && exec timeout -k 1 "$PATIENCE" "$WALRUS" consume --consistency at-least-once:1 large) >/dev/null 2>message
     expect "without memory" 69 $?
     grep -q "out of memory" message || fail "without memory: $(cat message)"
     is_back() { [ "$("$WALRUS" cursor get large)" = 1 ]; }
-    until_true is_back # once the daemon has seen the client go
+    eventually is_back # once the daemon has seen the client go
     expect "is still there" 1 "$("$WALRUS" cursor get large)"
 fi
 finish

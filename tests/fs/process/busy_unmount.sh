@@ -5,9 +5,6 @@
 : "${WALRUS:?}"
 setup
 
-# shellcheck disable=SC2317 # called through eventually
-has_exited() { ! grep -qs '^State:.[^Z]' "/proc/$1/status"; }
-
 # replace_killed [OPTION...]: sets REQUESTS to the number that the mounter of a killed daemon sends to the next mount.
 replace_killed() {
     local mounter
@@ -18,7 +15,7 @@ replace_killed() {
     : >"$WORK/stderr"
     start -d
     kill -CONT "$mounter"
-    eventually has_exited "$mounter"
+    eventually process_has_exited "$mounter"
     stat -f "$MNT" >/dev/null
     grep -q 'opcode: STATFS .*pid: ' "$WORK/stderr" || fail "-d does not show the requests"
     REQUESTS=$(grep -c "opcode: .*pid: $mounter\$" "$WORK/stderr")
@@ -27,7 +24,7 @@ replace_killed() {
 
 replace_killed
 expect "requests of the old mounter" 0 "$REQUESTS"
-if [ "$(id -u)" -eq 0 ]; then
+if is_root || leave_out "auto_unmount needs root"; then
     replace_killed -o auto_unmount
     expect "requests of the old mounter with auto_unmount" 1 "$REQUESTS"
 fi

@@ -17,14 +17,10 @@ refused() {
     expect "lines of the message with $*" 1 "$(wc -l <<<"$message")"
 }
 setting() { WALRUS_DATA_DIR=$DATA "$WALRUS" stat | sed -n "s/^$1 \+\([^ ;]*\).*/\1/p"; }
+has_said() { [ "$(grep -cF -- "$2" "$WORK/stderr")" -ge "$1" ]; }
 # said COUNT TEXT: waits until the daemon has said it so many times.
 said() {
-    local i
-    for ((i = 0; i < 100; i++)); do
-        [ "$(grep -cF -- "$2" "$WORK/stderr")" -ge "$1" ] && return 0
-        sleep 0.05
-    done
-    fail "the daemon did not say '$2' $1 times: $(tail -n3 "$WORK/stderr")"
+    holds_in_time has_said "$@" || fail "the daemon did not say '$2' $1 times: $(tail -n3 "$WORK/stderr")"
 }
 
 refused "1: sync: " "sync = sometimes"
@@ -80,11 +76,8 @@ said 1 "changed now: sync, retention, nonblock; needs a new mount: nothing"
 grep -q "EINVAL.*$CONF:2: sync: .*maybe.*nothing was changed" "$MNT/.walrus/errors" || fail "the error is not in .walrus/errors: $(cat "$MNT/.walrus/errors")"
 expect "sync once more" each "$(setting sync)"
 expect "retention since SIGHUP" bytes:1024 "$(setting retention)"
-for ((i = 0; i < 200; i++)); do
-    [ "$(head -n1 "$MNT/much")" != 1 ] && break
-    sleep 0.05
-done
-[ "$i" -lt 200 ] || fail "nothing is freed by the retention that SIGHUP brought"
+has_freed() { [ "$(head -n1 "$MNT/much")" != 1 ]; }
+holds_in_time has_freed || fail "nothing is freed by the retention that SIGHUP brought"
 expect "consumes again" "2 3" "$(for i in 1 2; do dd if="$MNT/t" iflag=nonblock bs=2 count=1 status=none; done | xargs)"
 stop
 start -o "config=$CONF,backend=mmap"
@@ -97,7 +90,7 @@ start -o config=none
 kill -HUP "$DAEMON"
 said 1 "config=none: no configuration file to reload; changed now: nothing"
 stop
-if [ ! -e /etc/walrus/walrusfs.conf ]; then
+if [ ! -e /etc/walrus/walrusfs.conf ] || leave_out "this machine has /etc/walrus/walrusfs.conf"; then
     start
     kill -HUP "$DAEMON"
     said 1 "/etc/walrus/walrusfs.conf does not exist; changed now: nothing"
@@ -110,16 +103,13 @@ expect "by a relative path" each "$(setting sync)"
 printf 'showctl\n' >"$CONF"
 DAEMON=$(grep -o '[0-9]*' "$DATA/lock" | head -n1)
 kill -HUP "$DAEMON" || fail "no daemon"
-for ((i = 0; i < 100; i++)); do
-    [ -n "$(ls -A "$MNT" | grep -x .batch)" ] && break
-    sleep 0.05
-done
-[ "$i" -lt 100 ] || fail "SIGHUP in the background"
+shows_control_files() { ls -A "$MNT" | grep -qx .batch; }
+holds_in_time shows_control_files || fail "SIGHUP in the background"
 DAEMON=
 unmount
 
 # The file that docs/configuration.md shows.
-if [ "$(id -u)" = 0 ]; then
+if is_root || leave_out "the configuration of configuration.md needs root"; then
     sed -n '/^# \/etc\/walrus\/walrusfs.conf/,/^```/{/^```/d;p}' "$(dirname "$0")/../../../docs/configuration.md" >"$WORK/conf"
     "$WALRUSFS" "$DATA" "$MNT" -o "config=$WORK/conf" || fail "the configuration of configuration.md"
     expect "a setting of configuration.md" "each age:7d" "$(setting sync) $(setting retention)"
@@ -145,7 +135,7 @@ expect "exit code of an option that is libfuse's only" 64 $?
 expect "what it says" "walrusfs: unknown option 'max_read' (see walrusfs --help)" "$(cat "$WORK/message")"
 
 # And by mount(8) itself, which looks for its helpers in /sbin only: a copy of that with the helper in it, for us alone.
-if [ "$(id -u)" = 0 ] && unshare -m true 2>/dev/null; then
+if is_root && unshare -m true 2>/dev/null || leave_out "mount(8) needs root and a mount namespace"; then
     cp -a /usr/sbin "$WORK/sbin"
     printf '#!/bin/sh\nWALRUSFS=%q exec sh %q "$@"\n' "$WALRUSFS" "$MOUNT_HELPER" >"$WORK/sbin/mount.walrusfs"
     chmod 755 "$WORK/sbin/mount.walrusfs"
@@ -153,13 +143,14 @@ if [ "$(id -u)" = 0 ] && unshare -m true 2>/dev/null; then
     sed -n "s|^/var/lib/walrus/main  */srv/walrus[a-z/]* |$DATA $MNT |p" "$(dirname "$0")/../../../docs/running.md" >"$WORK/fstab"
     expect "lines for fstab in running.md" 1 "$(wc -l <"$WORK/fstab")"
     cat >"$WORK/inside" <<END
+. "$FS_TESTS/lib.sh"
 mount --bind "$WORK/sbin" /usr/sbin || exit 77
 mount -t walrusfs "$DATA" "$MNT" -o rw || exit 1
 echo by mount >>"$MNT/fstab" || exit 2
-umount "$MNT" || exit 3
+when_idle umount "$MNT" || exit 3
 mount -T "$WORK/fstab" "$MNT" || exit 4
 echo by its mount point >>"$MNT/fstab" || exit 5
-umount "$MNT" || exit 6
+when_idle umount "$MNT" || exit 6
 mount -a -T "$WORK/fstab" || exit 7
 echo with all others >>"$MNT/fstab" || exit 8
 mount -a -T "$WORK/fstab" || exit 9
@@ -168,7 +159,7 @@ mount -T "$WORK/fstab" -o remount,ro "$MNT" || exit 11
 grep -q " $MNT fuse.walrusfs ro" /proc/self/mounts || exit 12
 mount -T "$WORK/fstab" -o remount "$MNT" || exit 13 # as fstab says
 grep -q " $MNT fuse.walrusfs rw" /proc/self/mounts || exit 14
-umount "$MNT"
+when_idle umount "$MNT"
 END
     unshare -m --propagation private bash "$WORK/inside"
     expect "mount -t walrusfs, mount MOUNTPOINT, mount -a" 0 $?

@@ -2,8 +2,8 @@
 # docs/containers.md: what it runs in plain namespaces, as it stands there.
 source "$(dirname "$0")/../lib.sh"
 page=$(dirname "$0")/../../../docs/containers.md
-[ "$(id -u)" = 0 ] || { echo 'only root may make these namespaces'; exit 77; }
-unshare --user --map-root-user --mount true 2>/dev/null || { echo 'no user namespaces here'; exit 77; }
+[ "$(id -u)" = 0 ] || skip "only root may make these namespaces"
+unshare --user --map-root-user --mount true 2>/dev/null || skip "no user namespaces here"
 
 place=$(mktemp -d)
 leave() {

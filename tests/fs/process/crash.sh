@@ -4,13 +4,23 @@
 . "$(dirname "$0")/../lib.sh"
 setup
 SEED=${SEED:-$RANDOM}
-ROUNDS=${ROUNDS:-2}
+if [ -n "${WALRUS_TEST_ALL-}" ]; then
+    ROUNDS=${ROUNDS:-2} LONGEST_MS=900
+else
+    ROUNDS=${ROUNDS:-1} LONGEST_MS=200
+fi
 RANDOM=$SEED
 echo "SEED=$SEED ROUNDS=$ROUNDS"
 
-# A moment within the next second.
+# wait_a_little FILE...: until a random moment after each of these files shows that its client is at work.
+# A subshell would not follow the seed, so only this shell reads $RANDOM.
 wait_a_little() {
-    sleep "$(printf '0.%03d' $((RANDOM % 900 + 50)))"
+    local file pause
+    for file; do
+        eventually test -s "$file"
+    done
+    printf -v pause '0.%03d' $((RANDOM % LONGEST_MS))
+    sleep "$pause"
 }
 
 # Every second crash leaves the dead mount for walrusfs itself to take away.
@@ -27,6 +37,7 @@ path, acknowledged, seed, synced = sys.argv[1], sys.argv[2], int(sys.argv[3]), s
 random.seed(seed)
 name = os.path.basename(acknowledged)
 lines = 0
+out = os.open(acknowledged, os.O_WRONLY | os.O_CREAT, 0o644)
 try:
     f = os.open(path, os.O_WRONLY | os.O_APPEND | os.O_CREAT | (os.O_SYNC if synced else 0), 0o644)
     while True:
@@ -43,8 +54,7 @@ try:
             # The second write completes the line that the first one cut.
             os.write(f, data[cut:data.index(b'\n', cut) + 1])
             lines += 1
-        with open(acknowledged, 'w') as out:
-            out.write(str(lines))
+        os.pwrite(out, b'%d' % lines, 0)
 except OSError:
     pass
 PY
@@ -92,18 +102,18 @@ for policy in each every:20ms none; do
         start -o sync="$policy"
         pids=()
         for writer in a b; do
-            python3 "$WORK/writer.py" "$MNT/shared" "$WORK/acknowledged/$writer" $RANDOM plain &
+            seed=$RANDOM
+            python3 "$WORK/writer.py" "$MNT/shared" "$WORK/acknowledged/$writer" $seed plain &
             pids+=($!)
         done
-        python3 "$WORK/writer.py" "$MNT/synced" "$WORK/acknowledged/s" $RANDOM synced &
+        seed=$RANDOM
+        python3 "$WORK/writer.py" "$MNT/synced" "$WORK/acknowledged/s" $seed synced &
         pids+=($!)
-        wait_a_little
+        wait_a_little "$WORK"/acknowledged/{a,b,s}
         crash
         wait "${pids[@]}"
         clear_dead_mount
         start -o sync="$policy"
-        [ -e "$MNT/shared" ] || : >>"$MNT/shared"
-        [ -e "$MNT/synced" ] || : >>"$MNT/synced"
         python3 "$WORK/verify.py" "$MNT/shared" "$WORK/acknowledged" a b || fail "sync=$policy, round $round"
         python3 "$WORK/verify.py" "$MNT/synced" "$WORK/acknowledged" s || fail "sync=$policy, O_SYNC, round $round"
         echo after >>"$MNT/shared" || fail "no append after recovery"
@@ -125,12 +135,11 @@ for ((round = 1; round <= ROUNDS; round++)); do
         done
     ) 2>/dev/null &
     writer=$!
-    wait_a_little
+    wait_a_little "$WORK/committed"
     crash
     wait $writer
     clear_dead_mount
     start
-    [ -e "$MNT/batch" ] || : >"$MNT/batch"
     sed 's/\.[0-9]*$//' "$MNT/batch" | uniq -c >"$WORK/batches"
     expect "batches that are not whole" 0 "$(grep -vc '^ *500 ' "$WORK/batches")"
     last=$(cat "$WORK/committed")
@@ -160,7 +169,7 @@ except OSError:
     pass
 " "$MNT/.drain/queue" "$WORK/first" &
         reader=$!
-        wait_a_little
+        wait_a_little "$WORK/first"
         crash
         wait $reader
         clear_dead_mount

@@ -3,7 +3,7 @@
 # shellcheck source=tests/fs/lib.sh
 . "$(dirname "$0")/../lib.sh"
 [ "$(id -u)" -eq 0 ] || skip "needs root, to mount beneath a mount"
-[ "$(printf '6.5\n%s\n' "$(uname -r)" | sort -V | head -n1)" = 6.5 ] || skip "needs Linux 6.5, to mount beneath a mount"
+has_linux 6.5 || skip "needs Linux 6.5, to mount beneath a mount"
 setup
 
 mounts_there() { awk -v place="$MNT" '$5 == place { $1 = $2 = $3 = ""; sub(/ (shared|master):[0-9]+/, ""); print }' /proc/self/mountinfo; }

@@ -1,8 +1,7 @@
 #!/bin/bash
-# What hostile people try: files planted in the data directory, names, another user's process, descriptors that run out,
-# a hundred thousand opens; and what the daemon has given up before it serves them.
+# What hostile people try: files planted in the data directory, names, another user's process, descriptors that run out;
+# and what the daemon has given up before it serves them.
 . "$(dirname "$0")/../lib.sh"
-export WALRUS_COMPRESS=off # it damages plain blocks
 setup
 : "${WALRUS:?set WALRUS to the path of the walrus command}"
 
@@ -18,10 +17,10 @@ for file in catalog cursors mark segment-0000000000000001; do
         rm -f "$WORK/planted/$file"
         # shellcheck disable=SC2086 # no word when empty
         ln $kind "$WORK/victim" "$WORK/planted/$file"
-        echo two | timeout 20 "$WALRUS" -D "$WORK/planted" produce t 2>/dev/null
-        timeout 20 "$WALRUS" -D "$WORK/planted" check --repair >/dev/null 2>&1
+        echo two | timeout "$PATIENCE" "$WALRUS" -D "$WORK/planted" produce t 2>/dev/null
+        timeout "$PATIENCE" "$WALRUS" -D "$WORK/planted" check --repair >/dev/null 2>&1
         [ "$(cat "$WORK/victim")" = "not a log" ] || fail "a ${kind:-hard} link as $file: what it leads to was written"
-        [ "$file" = mark ] || [ -z "$kind" ] || ! timeout 20 "$WALRUSFS" "$WORK/planted" "$MNT" -f 2>/dev/null || fail "mounted with a symbolic link as $file"
+        [ "$file" = mark ] || [ -z "$kind" ] || ! timeout "$PATIENCE" "$WALRUSFS" "$WORK/planted" "$MNT" -f 2>/dev/null || fail "mounted with a symbolic link as $file"
     done
 done
 for file in lock catalog.new mark.new repair-1.report control.sock; do
@@ -29,14 +28,14 @@ for file in lock catalog.new mark.new repair-1.report control.sock; do
     cp -a "$DATA" "$WORK/planted"
     rm -f "$WORK/planted/$file"
     ln -s "$WORK/victim" "$WORK/planted/$file"
-    echo two | timeout 20 "$WALRUS" -D "$WORK/planted" produce t 2>/dev/null
-    timeout 20 "$WALRUS" -D "$WORK/planted" check --repair >/dev/null 2>&1
+    echo two | timeout "$PATIENCE" "$WALRUS" -D "$WORK/planted" produce t 2>/dev/null
+    timeout "$PATIENCE" "$WALRUS" -D "$WORK/planted" check --repair >/dev/null 2>&1
     [ "$(cat "$WORK/victim")" = "not a log" ] || fail "a link as $file: what it leads to was written"
 done
 
 # ---- a directory that everybody may write to: others could delete the log's files
 chmod 777 "$DATA"
-timeout 20 "$WALRUSFS" "$DATA" "$MNT" -f 2>"$WORK/refusal"
+timeout "$PATIENCE" "$WALRUSFS" "$DATA" "$MNT" -f 2>"$WORK/refusal"
 expect "exit code with a data directory for everybody" 77 $?
 grep -q "chmod go-w '$DATA'" "$WORK/refusal" || fail "with a data directory for everybody: $(cat "$WORK/refusal")"
 echo two | "$WALRUS" -D "$DATA" produce t 2>/dev/null && fail "an append in a directory for everybody"
@@ -71,7 +70,8 @@ PYTHON
 
 # ---- the data directory and its socket are the owner's
 expect "mode of the data directory" 700 "$(stat -c %a "$DATA")"
-if [ "$(id -u)" = 0 ] && command -v setpriv >/dev/null && [ -x /usr/bin/python3 ]; then
+if is_root && command -v setpriv >/dev/null && [ -x /usr/bin/python3 ] ||
+    leave_out "a second user needs root, setpriv and /usr/bin/python3"; then
     chmod 755 "$WORK"
     setpriv --reuid=65534 --regid=65534 --clear-groups -- /usr/bin/python3 - "$DATA" <<'PYTHON' || fail "another user came to the control socket"
 import os, socket, sys
@@ -85,50 +85,23 @@ for path in [os.path.join(sys.argv[1], name) for name in ("control", "control.so
 PYTHON
 fi
 
-# ---- a hundred thousand opens, and as many at once as a process may have
-seq 10 >>t
-before=$(ls "/proc/$DAEMON/fd" | wc -l)
-python3 - <<'PYTHON' || fail "opens"
-import os, resource
-for i in range(100000):
-    os.close(os.open("t", os.O_RDONLY))
-soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
-resource.setrlimit(resource.RLIMIT_NOFILE, (min(hard, 20000), hard))
-held = []
-try:
-    while len(held) < 19000:
-        held.append(os.open("t", os.O_RDONLY))
-except OSError:
-    pass
-assert len(held) > 500, len(held)
-assert os.read(held[-1], 100).startswith(b"one\n1\n")
-fd = os.open("t", os.O_WRONLY | os.O_APPEND)
-os.write(fd, b"beside them\n")
-PYTHON
-expect "an append beside many opens" "beside them" "$(tail -n 1 t)"
-for _ in $(seq 100); do # the releases come in the kernel's time
-    [ "$(ls "/proc/$DAEMON/fd" | wc -l)" -gt $((before + 4)) ] || break
-    sleep 0.05
-done
-[ "$(ls "/proc/$DAEMON/fd" | wc -l)" -le $((before + 4)) ] || fail "descriptors left: $before before, $(ls "/proc/$DAEMON/fd" | wc -l) now"
-
 # ---- what the daemon has given up
 grep -q '^sandbox=try$' .walrus/options || fail "options: $(grep sandbox .walrus/options)"
 filters_here=$(awk '/^Seccomp_filters/ { print $2 }' /proc/self/status) # of a container
-if [ "$(id -u)" = 0 ]; then
+if is_root || leave_out "the checks of the sandbox need root"; then
     grep -q '^sandbox_in_force=capabilities' .walrus/options || fail "options: $(grep sandbox .walrus/options)"
     for thread in /proc/"$DAEMON"/task/*; do
         [ $((0x$(awk '/^CapEff/ { print $2 }' "$thread/status") & ~2)) = 0 ] || fail "capabilities of a thread: $(grep Cap "$thread/status")"
         [ $((0x$(awk '/^CapBnd/ { print $2 }' "$thread/status") & ~2)) = 0 ] || fail "bounding set of a thread: $(grep Cap "$thread/status")"
         grep -q '^NoNewPrivs:.1' "$thread/status" || fail "no_new_privs of a thread"
-        if ! grep -q 'built without libseccomp' .walrus/options; then
+        if ! grep -q 'built without libseccomp' .walrus/options || leave_out "built without libseccomp"; then
             expect "filters of a thread" "2 $((filters_here + 1))" "$(awk '/^Seccomp/ { print $2 }' "$thread/status" | xargs)"
         fi
     done
 fi
 cd /
 stop
-if [ "$(id -u)" = 0 ]; then
+if is_root; then
     start -o sandbox=off
     grep -q '^sandbox_in_force=no: switched off' "$MNT/.walrus/options" || fail "sandbox=off"
     [ $((0x$(awk '/^CapEff/ { print $2 }' "/proc/$DAEMON/status") & ~2)) != 0 ] || fail "sandbox=off gives up capabilities"
@@ -141,7 +114,7 @@ if [ "$(id -u)" = 0 ]; then
     # Where the kernel refuses, as an old one does: a mount that says so, or none. (Without seccomp(2) there is prctl(2) for the filter.)
     real=$WALRUSFS
     for refused in "capset 1" "capset 38" "prctl 1" "prctl 38" "seccomp 38" "landlock_create_ruleset 38" "landlock_create_ruleset 95" "landlock_restrict_self 1"; do
-        command -v cc >/dev/null || break
+        command -v cc >/dev/null || leave_out "no C compiler, to forbid system calls" || break
         # shellcheck disable=SC2086
         forbid $refused
         WALRUSFS=$WORK/forbidden
@@ -156,22 +129,19 @@ if [ "$(id -u)" = 0 ]; then
         landlock*:*", no files elsewhere: "*) ;;
         *) fail "$refused: $in_force" ;;
         esac
-        timeout 20 "$WORK/forbidden" "$DATA" "$MNT" -f -o sandbox=on 2>"$WORK/message"
+        timeout "$PATIENCE" "$WORK/forbidden" "$DATA" "$MNT" -f -o sandbox=on 2>"$WORK/message"
         expect "$refused: demanded" 69 $?
         grep -q "sandbox=on: ${in_force#*=}" "$WORK/message" || fail "$refused: $(cat "$WORK/message")"
         mountpoint -q "$MNT" && fail "$refused: mounted all the same"
     done
 fi
-timeout 20 "$WALRUSFS" "$DATA" "$MNT" -o sandbox=box 2>/dev/null
+timeout "$PATIENCE" "$WALRUSFS" "$DATA" "$MNT" -o sandbox=box 2>/dev/null
 expect "sandbox=box" 64 $?
 
 # ---- a daemon without descriptors: what it cannot do fails, and it goes on
 (ulimit -n 40; exec "$WALRUSFS" "$DATA" "$MNT" -f) 2>>"$WORK/stderr" &
 DAEMON=$!
-for _ in $(seq 200); do
-    mountpoint -q "$MNT" && break
-    sleep 0.05
-done
+eventually mountpoint -q "$MNT"
 for i in $(seq 60); do
     "$WALRUS" -D "$DATA" topic ls >/dev/null 2>&1 &
 done

@@ -5,11 +5,18 @@ mount_tests += {
   'dead_mount': [files('dead_mount.sh'), 'programs'],
   'guard': [files('guard.sh'), 'programs'],
   'hostile': [files('hostile.sh'), 'programs'],
+  'many_opens': [files('many_opens.sh'), ['programs', 'extra']],
   'options': [files('options.sh'), 'programs'],
   'owner': [files('owner.sh'), 'programs'],
   'service': [files('service.sh'), 'programs'],
-  'start_stop': [files('start_stop.sh'), 'programs'],
+  'service_unit': [files('service_unit.sh'), ['plain', 'extra']],
+  'start_stop': [files('start_stop.sh'), 'programs', 'programs'],
 }
+
+known_bugs += {'an inotify event makes an unmount fail': {
+  'command': [bash.full_path(), files('unmount_during_event.sh')],
+  'shows': 'failed to unmount .*: Device or resource busy',
+}}
 
 # What is preloaded has no place before a sanitizer's library.
 if get_option('b_sanitize') == 'none'
@@ -20,10 +27,10 @@ if get_option('b_sanitize') == 'none'
     dependencies: meson.get_compiler('c').find_library('dl', required: false))
   test('mount revive_close', python, args: ['-B', files('revive_close.py'), kill_at_worker], env: fs_environment,
     depends: [walrusfs, walrus_tool, kill_at_worker], suite: 'plain', timeout: 120)
-  foreach transport : ['plain', 'uring'] # nor is a sanitizer's memory that of the daemon
-    test('mount memory, ' + transport, bash, args: files('memory.sh'),
-      env: ['WALRUSFS=' + walrusfs.full_path(), 'WALRUS_TEST_TRANSPORT=' + transport], depends: walrusfs, suite: 'plain', timeout: 120)
-  endforeach
+  # Nor is a sanitizer's memory that of the daemon.
+  mount_tests += {'memory': [files('memory.sh'), ['plain', 'extra'], 'plain']}
+  test('mount memory after one rush', bash, args: [files('memory.sh'), 'quick'], env: fs_environment,
+    depends: [walrusfs, walrus_tool], suite: 'plain', timeout: 120)
 endif
 test('mount containers', bash, args: files('containers.sh'), env: fs_environment, depends: [walrusfs, walrus_tool], suite: 'plain', timeout: 120)
 test('mount call_filter unit', executable('test_call_filter', 'test_call_filter.c', include_directories: test_includes,
@@ -35,18 +42,51 @@ test('mount notify_sandbox unit', executable('test_notify_sandbox', 'test_notify
 test('mount workers unit', executable('test_workers', 'test_workers.c', include_directories: test_includes,
   dependencies: [fs_dep, cmocka]), suite: ['unit', 'threads'], timeout: 120)
 test('mount restart', python, args: ['-B', files('restart.py')], env: fs_environment, depends: [walrusfs, walrus_tool], suite: ['programs', 'threads'], timeout: 180)
-foreach name : ['revive', 'revive_campaign']
-  test('mount ' + name, python, args: ['-B', files(name + '.py')], env: fs_environment, depends: [walrusfs, walrus_tool],
-    suite: ['programs', 'threads'], timeout: 180)
+
+# NAME: [script, classes or cases, suites]. Of a long script, the fixed list has only some cases.
+python_tests = {
+  'revive': ['revive.py', [], ['programs', 'threads']],
+  'revive_campaign': ['revive_campaign.py', [], ['programs', 'threads', 'extra']],
+  'cat': ['cat.py', [
+    'Local.test_cat_needs_few_reads',
+    'Local.test_a_pipe_that_nobody_reads_costs_its_size_and_one_entry',
+    'Local.test_a_reader_that_inherits_the_descriptor_gets_one_entry',
+    'Local.test_a_cat_that_ends_gives_back_the_rest_of_its_batch',
+    'Local.test_a_restart_loses_and_repeats_nothing',
+    'Local.test_a_kill_of_the_daemon_loses_at_most_the_read_that_fails',
+  ], 'programs'],
+  'cat, all cases': ['cat.py', ['Local'], ['programs', 'extra']],
+}
+if have_cluster
+  python_tests += {
+    'cat remotely': ['cat.py', ['Remote'], ['plain', 'extra']],
+    'revive_remote': ['revive_remote.py', [
+      'Remote.test_a_line_goes_on_and_the_crash_is_reported',
+      'Remote.test_a_held_job_is_given_back',
+      'Remote.test_a_late_append_of_the_dead_daemon_is_not_applied',
+      'Remote.test_callers_wait_for_a_node_and_signals_end_their_wait',
+      'Remote.test_a_new_credential_is_used_and_a_revoked_one_ends_the_mount',
+      'Remote.test_a_restart_keeps_lines_batches_and_jobs',
+      'Remote.test_another_user_may_not_restart',
+    ], 'programs'],
+    'revive_remote, all cases': ['revive_remote.py', ['Remote'], ['programs', 'slow']],
+    'revive_remote_campaign': ['revive_remote.py', ['RemoteCampaign'], ['programs', 'extra']],
+  }
+endif
+if microhttpd.found()
+  python_tests += {
+    'metrics over HTTP': ['metrics_http.py', ['Server'], 'programs'],
+    'metrics with Prometheus': ['metrics_http.py', ['Prometheus'], ['programs', 'extra']],
+  }
+  if have_cluster
+    python_tests += {'node unit': ['node_unit.py', [], ['plain', 'extra']]} # needs systemd
+  endif
+endif
+foreach name, entry : python_tests
+  test('mount ' + name, python, args: ['-B', files(entry[0]), entry[1]], env: fs_environment, depends: [walrusfs, walrus_tool],
+    suite: entry[2], timeout: 180)
 endforeach
-foreach name, cases : {'cat': ['Local']} + (have_cluster ? {'cat remotely': ['Remote']} : {})
-  test('mount ' + name, python, args: ['-B', files('cat.py')] + cases, env: fs_environment, depends: [walrusfs, walrus_tool],
-    suite: name == 'cat' ? 'programs' : ['plain', 'extra'], timeout: 180)
-endforeach
-foreach name, cases : have_cluster ? {'revive_remote': ['Remote'], 'revive_remote_campaign': ['RemoteCampaign']} : {}
-  test('mount ' + name, python, args: ['-B', files('revive_remote.py')] + cases, env: fs_environment,
-    depends: [walrusfs, walrus_tool], suite: 'programs', timeout: 180)
-endforeach
+
 test('mount metrics_pages unit', executable('test_metrics_pages', 'test_metrics_pages.c', include_directories: test_includes,
   dependencies: [fs_dep, cmocka]), suite: 'unit', timeout: 120)
 foreach name : ['log_file', 'refusals', 'settings', 'successor_names']
@@ -60,12 +100,4 @@ if have_cluster and have_kafka
     depends: [walrusfs, walrus_tool], suite: ['programs', 'threads'], timeout: 180)
   test('mount first_steps, 512 connections', python, args: ['-B', files('first_steps.py'), 'Connections'], env: fs_environment,
     depends: [walrusfs, walrus_tool], suite: ['plain', 'slow'], timeout: 600)
-endif
-if microhttpd.found()
-  test('mount metrics over HTTP', python, args: ['-B', files('metrics_http.py')], env: fs_environment, depends: [walrusfs, walrus_tool],
-    suite: 'programs', timeout: 180)
-  if have_cluster
-    test('mount node unit', python, args: ['-B', files('node_unit.py')], env: fs_environment, depends: [walrusfs, walrus_tool],
-      suite: 'plain', timeout: 180)
-  endif
 endif

@@ -16,7 +16,6 @@ from support.programs import reserve_port
 
 DOCS = pathlib.Path(__file__).resolve().parents[3] / "docs"
 RULES = DOCS / "prometheus/walrus.rules.yml"
-needs_prometheus = unittest.skipUnless(shutil.which("promtool") and shutil.which("prometheus"), "no Prometheus")
 
 # For each alert: series that raise it after 90 minutes, and series that must not.
 DISK = {"walrus_undo_bytes": "0x90", "walrus_disk_size_bytes": "1000x90"}
@@ -77,7 +76,7 @@ def names(text):
     return set(re.findall(r"^(walrus_\w+)", text, re.M))
 
 
-class Metrics(MountTest):
+class MetricsTest(MountTest):
     def setUp(self):
         super().setUp()
         self.port = reserve_port()
@@ -88,6 +87,8 @@ class Metrics(MountTest):
         (self.mnt / 'a "b\\').write_text("1\n2\n3\n")
         self.assertEqual(self.walrus("-D", "data", "consume", "-n", "1", 'a "b\\').stdout, "1\n")
 
+
+class Server(MetricsTest):
     def test_paths_and_bad_requests(self):
         self.mount_with_lag()
         (self.mnt / ".config" / 'a "b\\').write_text("retention=consumed\n")
@@ -166,11 +167,13 @@ class Metrics(MountTest):
                 self.assertIn(message, done.stderr)
                 self.assertFalse(self.mnt.is_mount())
 
+
+@unittest.skipUnless(shutil.which("promtool") and shutil.which("prometheus"), "no Prometheus")
+class Prometheus(MetricsTest):
     def promtool(self, *arguments, text=None):
         done = subprocess.run(["promtool", *arguments], input=text, capture_output=True, text=True, check=False)
         self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
 
-    @needs_prometheus
     def test_each_alert_fires_only_when_it_should(self):
         self.assertEqual(set(re.findall(r"alert: (\w+)", RULES.read_text())), set(ALERTS))
         tests = [{"name": alert, "interval": "1m",
@@ -183,7 +186,6 @@ class Metrics(MountTest):
         self.promtool("check", "rules", RULES)
         self.promtool("test", "rules", self.work / "tests.yml")
 
-    @needs_prometheus
     def test_prometheus_scrapes_with_the_documented_configuration(self):
         self.mount_with_lag()
         self.promtool("check", "metrics", text=request(self.port, "/metrics")[1])

@@ -20,6 +20,7 @@ from support.plain_mount import MountTest, run_mount_tests
 from support.programs import WALRUS
 
 KILLS = int(os.environ.get("WALRUS_TEST_KILLS", "60"))
+SEED = int(os.environ.get("WALRUS_TEST_SEED", random.randrange(1 << 32)))
 forks = multiprocessing.get_context("fork")
 enough = forks.RawValue("i", 0)
 lock_holder = forks.RawValue("i", 0)
@@ -42,9 +43,9 @@ def opened(path, flags):
     return fd
 
 
-def numbers(pause=0.0005):
+def numbers(pause=0.0005, may_end=lambda: True):
     number = 0
-    while not enough.value:
+    while not (enough.value and may_end()):
         yield number
         number += 1
         time.sleep(pause)
@@ -58,7 +59,7 @@ def write_lines(mnt, topic, name):
     """Returns the numbers of the lines whose every call succeeded."""
     flags = os.O_WRONLY | os.O_APPEND | (os.O_DSYNC if name == "synced" else 0)
     fd, stored = opened(mnt / topic, flags), []
-    for number in numbers({"long": 0.05, "job": 0.004}.get(name, 0.0005)):
+    for number in numbers({"long": 0.05, "job": 0.004}.get(name, 0.0005), lambda: stored):
         line = line_of(name, number)
         if name == "closed":
             own = opened(mnt / topic, flags)
@@ -156,6 +157,8 @@ class Campaign(MountTest):
                     os.kill(int(pid), signal.SIGKILL)
 
     def kill_often(self, keeper):
+        print("seed", SEED, file=sys.stderr)
+        random.seed(SEED)
         for _ in range(KILLS):
             time.sleep(random.uniform(0, 0.06))
             restart = None

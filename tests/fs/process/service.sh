@@ -15,14 +15,10 @@ with open(sys.argv[2], "w", buffering=1) as out:
     while True:
         out.write(s.recv(4096).decode().replace("\n", " ") + "\n")
 END
+was_told() { [ "$(grep -cE -- "$2" "$WORK/told")" -ge "$1" ]; }
 # told COUNT TEXT: waits until systemd has been told so many times.
 told() {
-    local i
-    for ((i = 0; i < 200; i++)); do
-        [ "$(grep -cE -- "$2" "$WORK/told")" -ge "$1" ] && return 0
-        sleep 0.05
-    done
-    fail "systemd was not told '$2' $1 times: $(cat "$WORK/told")"
+    holds_in_time was_told "$@" || fail "systemd was not told '$2' $1 times: $(cat "$WORK/told")"
 }
 for socket in "$WORK/notify" "@walrusfs-test-$$"; do
     : >"$WORK/told"
@@ -61,52 +57,37 @@ unmount
 : >"$WORK/stderr"
 JOURNAL_STREAM=$(stat -Lc %d:%i "$WORK/stderr") "$WALRUSFS" "$DATA" "$MNT" -f -o config=none 2>>"$WORK/stderr" &
 DAEMON=$!
-for ((i = 0; i < 200; i++)); do
-    grep -q "^<5>serving" "$WORK/stderr" && break
-    sleep 0.05
-done
-[ "$i" -lt 200 ] || fail "no priority: $(cat "$WORK/stderr")"
+holds_in_time grep -q "^<5>serving" "$WORK/stderr" || fail "no priority: $(cat "$WORK/stderr")"
 JOURNAL_STREAM=$(stat -Lc %d:%i "$WORK/stderr") "$WALRUSFS" "$DATA" "$WORK" -o config=none 2>>"$WORK/stderr"
 grep -q "^<3>.*must not contain each other" "$WORK/stderr" || fail "no priority of a failure: $(cat "$WORK/stderr")"
 stop
 JOURNAL_STREAM=1:2 "$WALRUSFS" "$DATA" "$WORK" 2>"$WORK/message"
 grep -q "^walrusfs: " "$WORK/message" || fail "a stderr that is not the journal got a priority"
 
-# In the background, messages go to the system log; here is none, so the test is it.
-if [ "$(id -u)" = 0 ] && [ ! -e /dev/log ]; then
+# In the background, messages go to the system log. The daemon gets a /dev of its own, in which that is a socket of the test.
+if is_root && unshare --mount true 2>/dev/null || leave_out "a system log needs root and a mount namespace"; then
     mkdir "$WORK/dev"
     : >"$WORK/told"
     python3 "$WORK/listen.py" "$WORK/dev/log" "$WORK/told" &
     listener=$!
     told 1 listening
-    ln -sf "$WORK/dev/log" /dev/log
     printf 'nonblock = off\n' >"$WORK/conf"
-    "$WALRUSFS" "$DATA" "$MNT" -o "config=$WORK/conf" || fail "start in the background"
+    unshare --mount --propagation private sh -c 'mount -t tmpfs none /dev && mknod /dev/fuse c 10 229 && mknod /dev/null c 1 3 &&
+        ln -s "$0" /dev/log && exec "$@"' "$WORK/dev/log" "$WALRUSFS" "$DATA" "$MNT" -o "config=$WORK/conf" ||
+        fail "start in the background"
+    daemon=$(grep -o '[0-9]*' "$DATA/lock" | head -n1)
     echo "nonsense = 1" >"$WORK/conf"
-    kill -HUP "$(grep -o '[0-9]*' "$DATA/lock" | head -n1)"
+    kill -HUP "$daemon"
     told 1 "^<27>.*walrusfs\[[0-9]*\]: $WORK/conf:1: unknown setting 'nonsense'"
-    rm /dev/log
-    unmount
+    kill "$daemon"
+    eventually process_has_exited "$daemon"
     kill $listener
     wait $listener 2>/dev/null
 fi
 
-# The unit is one that systemd understands; and with what it takes away, root can still mount, serve and unmount.
+# With what the unit takes away, root can still mount, serve and unmount. service_unit.sh shows the unit to systemd's tools.
 grep -q "^Type=notify" "$SYSTEMD_UNIT" || fail "no unit"
-if command -v systemd-analyze >/dev/null; then
-    sed "s|^ExecStart=[^ ]*|ExecStart=$WALRUSFS|" "$SYSTEMD_UNIT" >"$WORK/walrusfs@.service"
-    message=$(systemd-analyze --man=no verify "$WORK/walrusfs@.service" 2>&1) || fail "systemd-analyze verify: $message"
-    grep "walrusfs@" <<<"$message" && fail "systemd-analyze verify has something to say of the unit"
-fi
-# What docs/running.md does with it, as far as no manager runs here: enabled below a directory, reloaded by SIGHUP.
-if systemctl --version >/dev/null 2>&1; then
-    mkdir -p "$WORK/root/usr/lib/systemd/system"
-    cp "$SYSTEMD_UNIT" "$WORK/root/usr/lib/systemd/system/walrusfs@.service"
-    enable=$(sed -n 's/^systemctl enable --now walrusfs/walrusfs/p' "$(dirname "$0")/../../../docs/running.md")
-    systemctl --root="$WORK/root" enable "$enable" 2>"$WORK/message" || fail "systemctl enable $enable: $(cat "$WORK/message")"
-    [ -L "$WORK/root/etc/systemd/system/multi-user.target.wants/$enable.service" ] || fail "$enable is not enabled"
-    grep -q '^ExecReload=.*-HUP' "$SYSTEMD_UNIT" || fail "nothing to reload by"
-fi
+grep -q '^ExecReload=.*-HUP' "$SYSTEMD_UNIT" || fail "nothing to reload by"
 # It starts again after a crash while somebody has a topic open, so that the dead mount stays where it is.
 unit_commands() { # KEY: of the unit, for our directories
     sed -n "s/^$1=//p" "$SYSTEMD_UNIT" | sed "s|/var/lib/walrus/%i|$DATA|g; s|/srv/walrus/%i|$MNT|g; s|/srv/walrus|$WORK|g"
@@ -130,7 +111,8 @@ echo one >&7 || fail "the unit does not revive its daemon"
 revived=$(grep -o '[0-9]*' "$DATA/lock" | head -n1)
 crash # the keeper
 kill -9 "$revived"
-while stat -f "$MNT" >/dev/null 2>&1; do sleep 0.01; done
+is_dead() { ! stat -f "$MNT"; }
+eventually is_dead
 run_unit ExecStop
 ls "$MNT" >/dev/null 2>&1 && fail "the test does not test: no dead mount is there"
 start_unit
@@ -138,7 +120,7 @@ echo two >>"$MNT/access"
 expect "after a crash" "one two" "$(xargs <"$MNT/access")"
 exec 7>&-
 stop
-if [ "$(id -u)" = 0 ] && command -v setpriv >/dev/null; then
+if is_root && command -v setpriv >/dev/null || leave_out "the capabilities of the unit need root and setpriv"; then
     allowed=$(sed -n 's/^CapabilityBoundingSet=//p' "$SYSTEMD_UNIT" | tr 'A-Z' 'a-z' | sed 's/cap_/+/g; s/ /,/g')
     chown -R 65534 "$DATA" # not root's own
     limited=(setpriv --no-new-privs --bounding-set "-all,$allowed")
@@ -146,7 +128,7 @@ if [ "$(id -u)" = 0 ] && command -v setpriv >/dev/null; then
     grep -q '^sandbox_in_force=capabilities .*, files elsewhere$' "$MNT/.walrus/options" ||
         fail "with the capabilities of the unit: $(grep sandbox_in "$MNT/.walrus/options")"
     echo limited >>"$MNT/limited" && chown 1:1 "$MNT/limited" || fail "append and chown with those capabilities"
-    "${limited[@]}" fusermount3 -u "$MNT" || fail "unmount with those capabilities"
+    when_idle "${limited[@]}" fusermount3 -u "$MNT" || fail "unmount with those capabilities"
 fi
 
 # walrus mount and umount.
@@ -166,17 +148,10 @@ printf '#!/bin/sh\nkill -STOP %s\nexec %s "$@"\n' "$daemon" "$(command -v fuserm
 chmod 755 "$WORK/bin/fusermount3"
 PATH=$WORK/bin:$PATH "$WALRUS" umount "$MNT" 2>"$WORK/message" &
 unmounting=$!
-for ((i = 0; i < 500; i++)); do
-    mountpoint -q "$MNT" || break
-    sleep 0.01
-done
-mountpoint -q "$MNT" && fail "walrus umount left it mounted"
+not_listed() { ! grep -q " $MNT " /proc/self/mountinfo; }
+holds_in_time not_listed || fail "walrus umount left it mounted"
 # It says what it waits for.
-for ((i = 0; i < 1000; i++)); do
-    grep -q "kill -CONT $daemon" "$WORK/message" && break
-    sleep 0.01
-done
-grep -q "kill -CONT $daemon" "$WORK/message" || fail "walrus umount says nothing of a daemon that is stopped: $(cat "$WORK/message")"
+holds_in_time grep -q "kill -CONT $daemon" "$WORK/message" || fail "walrus umount says nothing of a daemon that is stopped: $(cat "$WORK/message")"
 kill -0 $unmounting 2>/dev/null || fail "walrus umount did not wait for the daemon"
 kill -CONT "$daemon"
 wait $unmounting || fail "walrus umount"
@@ -192,13 +167,14 @@ for end in true 'kill -9 $(grep -o "[0-9]*" "$DATA/lock" | head -n1)'; do
     mountpoint -q "$MNT" && fail "walrus umount of a link left it mounted"
 done
 # One that answers nothing, while somebody uses the mount: --force ends both, and what was written is there.
-"$WALRUS" -D "$DATA" -k inst mount -o config=none "$MNT" || fail "walrus mount"
+"$WALRUS" -D "$DATA" -k inst mount -o config=none,retention=all "$MNT" || fail "walrus mount"
 echo two >>"$MNT/t"
 daemon=$(grep -o '[0-9]*' "$DATA/inst/lock" | head -n1)
 cat "$MNT/.consume/t" >/dev/null 2>&1 &
 reader=$!
+eventually waits_in_open_file $reader
 freeze "$daemon"
-timeout 60 "$WALRUS" umount --force "$MNT" 2>"$WORK/message" || fail "walrus umount --force: $(cat "$WORK/message")"
+timeout "$PATIENCE" "$WALRUS" umount --force "$MNT" 2>"$WORK/message" || fail "walrus umount --force: $(cat "$WORK/message")"
 wait $reader && fail "a reader of a mount that was taken away by force ended well"
 mountpoint -q "$MNT" && fail "walrus umount --force left it mounted"
 grep -q "does not answer" "$WORK/message" || fail "walrus umount --force: $(cat "$WORK/message")"
