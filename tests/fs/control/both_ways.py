@@ -51,6 +51,7 @@ def both(*args, stdin=b''):
         print(args, na[0], repr(na[1][:100]), repr(na[2][:200]))
 
 def state():
+    assert json.loads(run(served, ['stat', '--json'])[1].splitlines()[0])['pack_waiting_bytes'] == 0, 'a block may be packed at any time'
     both('topic', 'ls', '--json')
     both('group', 'ls', '--json')
     both('group', 'describe', '--json')
@@ -64,6 +65,7 @@ try:
     both('produce', '--whole-file', 'ew', stdin=b'')
     both('produce', 'n', stdin=b'\n\n\n')
     both('produce', 't', stdin=b''.join((b'%d\n' % i for i in range(100))))
+    both('compress', 't')  # else each log would pack it at its own time; the other topics are too small to be packed
     for name in ('.a', '@a', 'a//b', '/a', 'a/', 'a' * 256, 'a' * 255, '/'.join(['b' * 255] * 8), '/'.join(['b' * 255] * 20), '..', 'a/../b', '', 'p', 'p/0/x', 'ä', 't t', 'a\nb'):
         for c in (['produce'], ['topic', 'create'], ['topic', 'info'], ['topic', 'rm'], ['cat'], ['consume'], ['tail'], ['peek'], ['topic', 'ls'], ['topic', 'config'], ['cursor', 'get'], ['cursor', 'rm'], ['group', 'rm'], ['group', 'create'], ['group', 'describe'], ['group', 'config']):
             both(*c, name, stdin=b'x\n')
