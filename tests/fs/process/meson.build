@@ -59,7 +59,7 @@ python_tests = {
 }
 if have_cluster
   python_tests += {
-    'cat remotely': ['cat.py', ['Remote'], ['plain', 'extra']],
+    'cat remotely': ['cat.py', ['Remote'], ['plain', 'slow']],
     'revive_remote': ['revive_remote.py', [
       'Remote.test_a_line_goes_on_and_the_crash_is_reported',
       'Remote.test_a_held_job_is_given_back',
