@@ -1,0 +1,57 @@
+# Sourced instead of lib.sh by the tests that wait for other processes, or that may leave out a part.
+# shellcheck shell=bash
+# shellcheck source=tests/fs/lib.sh
+. "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
+
+# A script's Python code waits with wait_until() of support.checks.
+export PYTHONPATH=$FS_TESTS/.. PYTHONDONTWRITEBYTECODE=1
+
+# leave_out REASON: reports that a part of the test does not run, and returns false.
+leave_out() {
+    echo "skipped: $*" >&2
+    return 1
+}
+
+has_root() { [ "$(id -u)" -eq 0 ] || leave_out "a part needs root"; }
+has_tool() { command -v "$1" >/dev/null || leave_out "a part needs $1"; }
+
+# Conditions for `eventually`.
+# prints WORDS COMMAND...: the command prints these words, on any number of lines.
+prints() { [ "$("${@:2}" | xargs)" = "$1" ]; }
+# has_lines COUNT FILE...: together the files have at least that many lines.
+has_lines() { [ "$(cat "${@:2}" | wc -l)" -ge "$1" ]; }
+
+# threads_of PID...: the status files of the threads of these processes and their children.
+threads_of() {
+    local IFS=$',\n' pid
+    for pid in "$@" $(pgrep -P "$*"); do
+        [ ! -d "/proc/$pid" ] || printf '%s\n' "/proc/$pid"/task/*/status
+    done
+}
+
+# are_asleep PID...: there was an instant at which no thread of these processes and their children had work.
+# Each thread is asleep in two passes, and has not run between them. The encoder of packs does not count, because it
+# runs only on an idle processor.
+are_asleep() {
+    local threads
+    threads=$(threads_of "$@")
+    # shellcheck disable=SC2086
+    awk '/^Name:/ { counts = $2 != "walrus-encoder" }
+        counts && /^State:/ && $2 != "S" && $2 != "Z" { exit 1 }
+        counts && /^voluntary_ctxt_switches:/ {
+            if (FILENAME in switches && switches[FILENAME] != $2) exit 1
+            switches[FILENAME] = $2
+        }' $threads $threads </dev/null && [ "$threads" = "$(threads_of "$@")" ]
+}
+
+# settled PID...: waits until each process has exited or sleeps, and the daemon has done all that it can for them.
+settled() { eventually are_asleep "$@" "$DAEMON" ${SERVER:+"$SERVER"}; }
+
+# blocked PID...: as `settled`, but no process may have exited. So each waits in a call, and the daemon knows of it.
+blocked() {
+    local pid
+    settled "$@" || return
+    for pid; do
+        grep -qs '^State:.[^Z]' "/proc/$pid/status" || fail "line ${BASH_LINENO[0]}: process $pid has exited instead of waiting"
+    done
+}
