@@ -1,6 +1,6 @@
 #!/bin/bash
 # .consume opened for reading and writing: an entry is its reader's until it says `ack`, and comes back if it goes without.
-. "$(dirname "$0")/../lib.sh"
+. "$(dirname "$0")/../waits.sh"
 export WALRUS_RETENTION=all
 setup
 chmod 755 "$WORK"
@@ -18,10 +18,7 @@ read -r job <&5
 expect "next" 3 "$job"
 exec 5<&-
 # The kernel tells of the last close in its own time.
-for ((i = 0; i < 500; i++)); do
-    [ "$(head -n1 .peek/jobs)" = 3 ] && break
-    sleep 0.01
-done
+eventually prints 3 head -n1 .peek/jobs
 expect "closed without" 3 "$(head -n1 .consume/jobs)"
 expect "in dash" "4 5" "$(dash -c 'exec 5<>.consume/jobs; read -r a <&5; echo ack >&5; read -r b <&5; printf ack >&5; echo $a $b')"
 expect "on" 6 "$(head -n1 .consume/jobs)"
@@ -29,7 +26,7 @@ refused "Operation not permitted" bash -c 'echo ack >.consume/jobs'
 refused "Operation not permitted" bash -c 'echo ack >>.consume/jobs'
 
 # --- stdio seeks between reading and writing, as C wants it, and reads at the beginning of a block for that ---
-if command -v cc >/dev/null; then
+if has_tool cc; then
     cat >"$WORK/stdio.c" <<'C'
 #include <stdio.h>
 int main(void)
@@ -47,13 +44,14 @@ int main(void)
 C
     seq 20 >stdio
     cc -o "$WORK/stdio" "$WORK/stdio.c" || fail "cannot build a worker"
-    expect "stdio gets each" "1 2 3 4 5" "$(timeout 20 "$WORK/stdio" | xargs)"
+    expect "stdio gets each" "1 2 3 4 5" "$(timeout 60 "$WORK/stdio" | xargs)"
     expect "and no other is gone" 6 "$(head -n1 .drain/stdio)"
 fi
 
 # --- several in one, ends, errors ---
 timeout 60 python3 - <<'PY' || fail "acknowledging"
-import errno, os, select, subprocess, sys, time
+import errno, os, select, subprocess, sys
+from support.checks import wait_until
 RW = os.O_RDWR
 def fill(topic, *entries):
     with open(topic, 'ab') as out:
@@ -79,13 +77,10 @@ fails(errno.ENODATA, os.write, f, b'nack')
 fails(errno.EINVAL, os.write, f, b'acknowledge')
 assert os.read(f, 100) == b'3\n'
 os.close(f)                          # gives 3 back, and only that
-deadline = time.monotonic() + 20
-while True:
-    again = os.open('.peek/t', os.O_RDONLY)
-    if os.read(again, 2) == b'3\n' or time.monotonic() > deadline:
-        break
-    os.close(again)
-    time.sleep(0.01)
+def first_peeked():
+    with open('.peek/t', 'rb') as peek:
+        return peek.readline()
+wait_until(lambda: first_peeked() == b'3\n', 'the close has given its entry back')
 h = os.open('.consume/t', RW)
 assert os.read(h, 100) == b'3\n'
 assert os.read(h, 100) == b'4\n'
@@ -112,7 +107,7 @@ for i in range(9, 20):
 fails(errno.EAGAIN, os.read, other, 100)
 assert not select.select([other], [], [], 0)[0]
 os.close(k)
-assert select.select([other], [], [], 30)[0]
+assert select.select([other], [], [], 60)[0]
 assert os.read(other, 100) == b'9\n'
 # The cursor is moved: what was taken is the taker's no more.
 with open('.cursor/t', 'w') as c:
@@ -172,7 +167,7 @@ for worker in 1 2 3; do
     pids+=($!)
 done
 seq 3 >>work
-for ((i = 0; i < 1000 && $(cat "$WORK"/took.? | wc -l) < 3; i++)); do sleep 0.01; done
+eventually has_lines 3 "$WORK"/took.{1,2,3}
 expect "three have taken one each" 3 "$(cat "$WORK"/took.? | wc -l)"
 expect "nobody else gets them" "" "$(cat .peek/work | head -n0)$(dd if=.consume/work iflag=nonblock bs=100 count=1 status=none 2>/dev/null)"
 kill -9 "${pids[@]}"
@@ -184,9 +179,9 @@ for worker in 1 2; do
     pids+=($!)
 done
 seq 4 200 >>work
-for ((i = 0; i < 2000 && $(cat "$WORK"/done.? | wc -l) < 200; i++)); do sleep 0.01; done
+eventually has_lines 200 "$WORK"/done.{1,2}
 expect "all done, each once" "$(seq 200)" "$(cat "$WORK"/done.? | sort -n)"
-for ((i = 0; i < 500 && $(cat .cursor/work) < 200; i++)); do sleep 0.01; done
+eventually prints 200 cat .cursor/work
 kill "${pids[@]}"
 wait "${pids[@]}" 2>/dev/null
 
@@ -203,7 +198,7 @@ fusermount3 -u -z "$MNT"
 start
 expect "after a crash" "2 3 4 5" "$(xargs <"$MNT/.drain/crashed")"
 
-if [ "$(id -u)" -eq 0 ] && command -v setpriv >/dev/null; then
+if has_root; then
     cd "$MNT" || exit 99
     refused "Permission denied" setpriv --reuid 4242 --regid 4242 --clear-groups bash -c 'exec 5<>.consume/jobs'
     cd /

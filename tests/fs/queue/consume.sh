@@ -1,6 +1,6 @@
 #!/bin/bash
 # Taking entries: each goes to exactly one reader, none is taken that was not asked for.
-. "$(dirname "$0")/../lib.sh"
+. "$(dirname "$0")/../waits.sh"
 export WALRUS_RETENTION=all # it reads again what was consumed
 setup
 find_logs
@@ -65,7 +65,8 @@ cat .drain/nosuch 2>/dev/null && fail ".drain of an unknown topic"
 
 # --- small buffers, seeking, guards ---
 python3 - "$MNT" <<'PY' || fail "reads"
-import fcntl, os, sys, time
+import fcntl, os, sys
+from support.checks import wait_until
 os.chdir(sys.argv[1])
 bad = 0
 def expect(name, wanted, got):
@@ -88,11 +89,7 @@ g = os.open('claim', NB)
 expect('nothing for another meanwhile', b'', os.read(g, 100))
 os.close(f)
 # The kernel tells of the last close in its own time, after close(2) has returned.
-for _ in range(200):
-    given_back = os.read(g, 100)
-    if given_back:
-        break
-    time.sleep(0.01)
+given_back = wait_until(lambda: os.read(g, 100), 'the close has given its entry back')
 expect('not consumed by half', b'0123456789\nab\ncd\n\n', given_back)
 expect('end', b'', os.read(g, 100))
 os.close(g)
@@ -134,18 +131,8 @@ PY
 # --- tools that open with O_NONBLOCK only so as not to hang consume nothing: tail -F of what is there again, gzip, xz, grep, tar, file, blkid ---
 timeout 120 tail -s 0.1 -F "$MNT/later" >"$WORK/later" 2>"$WORK/later.message" &
 tail=$!
-seen() { # WHAT
-    local i
-    for ((i = 0; i < 1000; i++)); do
-        [ "$(xargs <"$WORK/later")" = "$1" ] && return
-        sleep 0.01
-    done
-    fail "tail -F saw '$(xargs <"$WORK/later")', not '$1'"
-}
-for ((i = 0; i < 500; i++)); do
-    [ -s "$WORK/later.message" ] && break
-    sleep 0.01
-done
+seen() { eventually prints "$1" cat "$WORK/later" || fail "tail -F saw '$(xargs <"$WORK/later")'"; }
+eventually test -s "$WORK/later.message"
 echo one >>later
 seen one
 cd /
@@ -166,8 +153,8 @@ tar chf "$WORK/tar" later large || fail "tar -h"
 tar rhf "$WORK/tar" later || fail "tar -r -h"
 tar xOf "$WORK/tar" large | cmp -s - "$WORK/large" || fail "tar -h has something else in its archive"
 expect "tar -h" "one two one two" "$(tar xOf "$WORK/tar" later | xargs)"
-command -v file >/dev/null && expect "file" "ASCII text" "$(file -b later)"
-if command -v blkid >/dev/null; then
+has_tool file && expect "file" "ASCII text" "$(file -b later)"
+if has_tool blkid; then
     seq 1000 >numbers
     blkid -p numbers
     expect "blkid" 0 "$(cat .cursor/numbers)"

@@ -1,6 +1,6 @@
 #!/bin/bash
 # .cursor: where a group stands, as a number that can be written.
-. "$(dirname "$0")/../lib.sh"
+. "$(dirname "$0")/../waits.sh"
 export WALRUS_RETENTION=all # cursors move back
 setup
 chmod 755 "$WORK"
@@ -71,7 +71,7 @@ refused "No such file" bash -c 'echo 1 >.cursor/@nosuch/t'
 [ -e nosuch ] && fail "a topic made by writing its cursor"
 
 # --- times ---
-sleep 0.01
+sleep 0.01 # so that the earlier entries are older than this time
 middle=$(date +%s.%N)
 echo late >>t
 move "@$middle"
@@ -91,11 +91,8 @@ grep -q " \.cursor/@billing/t: '99' is out of range" .walrus/errors || fail "no 
 expect "of the default group" 20 "$(at)"
 expect "read from there" "entry 3" "$(head -n1 .drain/@billing/t)"
 move end
-timeout 20 head -n1 .consume/t >"$WORK/got" &
-for ((i = 0; i < 300; i++)); do
-    [[ "$(readlink /proc/"$(pgrep -P $! head)"/fd/* 2>/dev/null)" == *.consume/t* ]] && break
-    sleep 0.01
-done
+timeout 60 head -n1 .consume/t >"$WORK/got" &
+blocked $!
 move 9
 wait $!
 expect "a reader that waited" "entry 9" "$(cat "$WORK/got")"
@@ -165,7 +162,7 @@ echo b | "$WALRUS" produce --delay 2d ./brief 2>&1 | grep -q "may never run" || 
 echo c | "$WALRUS" produce --delay 1h ./small 2>&1 | grep -q "size limit" || fail "no warning of the size limit"
 
 # --- whoever may not write a topic may not move cursors on it ---
-if [ "$(id -u)" -eq 0 ] && command -v setpriv >/dev/null; then
+if has_root; then
     as() { setpriv --reuid 4242 --regid 4242 --clear-groups "$@"; }
     chmod 644 t
     expect "may look" "$(at)" "$(as cat .cursor/t)"

@@ -1,7 +1,7 @@
 #!/bin/bash
 # At least once, with several readers: what was on its way to one of them when the daemon is killed comes again, whatever the others
-# got meanwhile. HELD_REPLY_LIBRARY (held_reply.c) keeps the answer back. .drain, O_NONBLOCK and the control socket, over both transports.
-. "$(dirname "$0")/../lib.sh"
+# got meanwhile. HELD_REPLY_LIBRARY (held_reply.c) keeps the answer back. .drain, O_NONBLOCK and the control socket.
+. "$(dirname "$0")/../waits.sh"
 setup
 
 drain() { cat "$MNT/.drain/t"; }
@@ -16,38 +16,27 @@ on_cpu() {
     "$@"
 }
 
-wait_for_first() {
-    until [ -e "$DATA/held" ]; do
-        kill -0 "$DAEMON" 2>/dev/null || { cat "$WORK/stderr" >&2; exit 1; }
-        sleep 0.01
-    done
-}
-
-# loses_nothing TRANSPORT FIRST SECOND: how the two read.
+# loses_nothing FIRST SECOND: how the two read.
 loses_nothing() {
-    local transport=$1 first second
-    local -a how=(-o "consistency=at-least-once:1,transport=$transport")
+    local first second
+    local -a how=(-o "consistency=at-least-once:1,transport=${WALRUS_TEST_TRANSPORT:-plain}")
     rm -rf "$DATA"
     export HELD_REPLY=held-on HELD_REPLY_FILE=$DATA/held
-    LD_PRELOAD=$HELD_REPLY_LIBRARY start_on "$transport" "${how[@]}"
+    LD_PRELOAD=$HELD_REPLY_LIBRARY start "${how[@]}"
     printf 'held-on\nanother\n' >"$WORK/two"
     cat "$WORK/two" >>"$MNT/t"
-    on_cpu "${CPUS[0]}" "$2" >/dev/null 2>&1 &
+    on_cpu "${CPUS[0]}" "$1" >/dev/null 2>&1 &
     first=$!
-    wait_for_first
-    on_cpu "${CPUS[1]}" "$3" >"$WORK/second" 2>/dev/null &
+    eventually test -e "$DATA/held" || { cat "$WORK/stderr" >&2; exit 1; }
+    on_cpu "${CPUS[1]}" "$2" >"$WORK/second" 2>/dev/null &
     second=$!
-    # It gets nothing, which takes no time to find out; a daemon that lets it go on answers within a moment.
-    for _ in $(seq 15); do
-        [ -s "$WORK/second" ] && break
-        sleep 0.02
-    done
-    sleep 0.05 # what it got is acknowledged with its next call
+    # It should get nothing. If it does get an entry, its next call acknowledges that one.
+    settled "$second"
     crash
     wait "$first" "$second" 2>/dev/null
     fusermount3 -u -z "$MNT"
     unset HELD_REPLY
-    start_on "$transport" "${how[@]}"
+    start "${how[@]}"
     drain >"$WORK/again"
     cat "$WORK/second" "$WORK/again" | sort -u >"$WORK/got"
     sort "$WORK/two" >"$WORK/wanted"
@@ -55,25 +44,11 @@ loses_nothing() {
     stop
 }
 
-start_on() {
-    local transport=$1
-    shift
-    if [ "$transport" = uring ]; then
-        with_uring start_here "$@"
-    else
-        start_here "$@"
-    fi
-}
-
 mapfile -t CPUS < <(python3 -c 'import os; print(*sorted(os.sched_getaffinity(0)), sep="\n")')
+[ "${WALRUS_TEST_TRANSPORT-}" != uring ] || [ "${#CPUS[@]}" -gt 1 ] || skip "needs two processors"
 CPUS+=("${CPUS[0]}")
 for second in drain nonblock socket; do
-    loses_nothing plain drain "$second"
+    loses_nothing drain "$second"
 done
-loses_nothing plain nonblock drain
-if has_uring && [ "${#CPUS[@]}" -gt 2 ]; then
-    for second in drain nonblock socket; do
-        loses_nothing uring drain "$second"
-    done
-fi
+loses_nothing nonblock drain
 finish

@@ -1,7 +1,7 @@
 #!/bin/bash
 # The queue settings of a group as consumers of the mount meet them, and what `group describe` reports.
-# shellcheck source=tests/fs/lib.sh
-. "$(dirname "$0")/../lib.sh"
+# shellcheck source=tests/fs/waits.sh
+. "$(dirname "$0")/../waits.sh"
 : "${WALRUS:?}"
 export WALRUS_RETENTION=all
 setup
@@ -58,7 +58,7 @@ exec 5>&- 6>&-
 expect "lag" 0 "$(field hasty hung 'c["lag"]')"
 
 # ---- The dead-letter topic gives nobody a right to write.
-if [ "$(id -u)" -eq 0 ] && command -v setpriv >/dev/null; then
+if has_root; then
     fail_job() {
         setpriv --reuid 4242 --regid 4242 --clear-groups bash -c 'exec 5<>.consume/@p/open; read -r job <&5 && echo nack >&5'
     }

@@ -1,6 +1,6 @@
 #!/bin/bash
 # Groups are directories of the control directories: each consumes everything once, and none comes into being by a slip.
-. "$(dirname "$0")/../lib.sh"
+. "$(dirname "$0")/../waits.sh"
 export WALRUS_RETENTION=all # it reads the topics again
 setup
 chmod 755 "$WORK"
@@ -76,7 +76,7 @@ exec 5<&-
 expect "made anew" "1 2" "$(head -n2 .drain/@billing/orders | xargs)"
 
 # What a user may not write, he may not consume, whoever he says he is; and groups are made where topics are.
-if [ "$(id -u)" -eq 0 ] && command -v setpriv >/dev/null; then
+if has_root; then
     as() { setpriv --reuid 4242 --regid 4242 --clear-groups "$@"; }
     refused "Permission denied" as cat .drain/@billing/orders
     refused "Permission denied" as mkdir .drain/@theirs

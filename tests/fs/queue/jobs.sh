@@ -10,18 +10,10 @@ start -o sync=each
 export WALRUS_DATA_DIR=$DATA
 cd "$WORK" || exit 99
 
-await() {
-    local tries
-    for ((tries = 0; tries < 6000; tries++)); do
-        "$@" && return 0
-        sleep 0.01
-    done
-    fail "never true: $*"
-}
 waiting() {
     xargs <"$MNT/.peek/$1"
 }
-# shellcheck disable=SC2317 # await calls it
+# shellcheck disable=SC2317 # called by `eventually`
 is_waiting() {
     [ "$(waiting "$1")" = "$2" ]
 }
@@ -42,7 +34,7 @@ for signal in TERM HUP KILL; do
     echo one >>"$MNT/$signal"
     "$WALRUS" consume --kill-after 50ms --exec 'sh family; true' $signal 2>message &
     worker=$!
-    await test -e began
+    eventually test -e began
     "$WALRUS" consume --follow -n 1 --exec 'flock -n lock echo "$WALRUS_ENTRY_DELIVERY"' $signal >delivery &
     next=$!
     kill -s $signal $worker
@@ -67,16 +59,16 @@ printf 'a\nb\n' >>"$MNT/finish"
 rm -f began
 "$WALRUS" consume --follow --stop-timeout 10m --exec 'touch began; until [ -e go ]; do sleep 0.01; done' finish 2>message &
 worker=$!
-await test -e began
+eventually test -e began
 kill $worker
-await grep -q 'waiting up to' message
+eventually grep -q 'waiting up to' message
 touch go
 wait $worker
 expect "after the job" "143 b" "$? $(waiting finish)"
 rm began
 "$WALRUS" consume --stop-timeout 10ms --exec 'touch began; sleep 600' finish 2>message &
 worker=$!
-await test -e began
+eventually test -e began
 kill $worker
 wait $worker
 expect "a job that outlasts --stop-timeout" "143 b" "$? $(waiting finish)"
@@ -97,12 +89,12 @@ work() {
         --exec 'read -r job; echo "$job:$WALRUS_ENTRY_DELIVERY" >>trace; [ $job != poison ] || kill -9 $PPID; [ $job = good ]'
 } 2>message
 work
-await is_waiting poison "poison fails good"
+eventually is_waiting poison "poison fails good"
 crash
 fusermount3 -u -z "$MNT"
 start -o sync=each
 work
-await is_waiting poison "poison fails good"
+eventually is_waiting poison "poison fails good"
 work || fail "the last worker: $(cat message)"
 expect "deliveries" "poison:1 poison:2 fails:1 fails:2 good:1" "$(xargs <trace)"
 expect "dead letters" "poison fails" "$(xargs <"$MNT/dead")"

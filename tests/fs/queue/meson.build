@@ -1,8 +1,12 @@
 mount_tests += {
   'ack': [files('ack.sh'), ['programs', 'threads']],
   'consume': [files('consume.sh'), ['programs', 'threads'], ['programs', 'threads']],
+  'crowd': [[files('crowd.sh'), '1000'], ['programs', 'threads']],
+  'crowd of 10000': [[files('crowd.sh'), '10000'], ['programs', 'threads', 'extra'], ['programs', 'threads']],
   'cursor': [files('cursor.sh'), 'programs'],
   'delays': [files('delays.sh'), ['programs', 'threads']],
+  'example workers': [[files('example_workers.sh'), 'shell', 'python'], ['programs', 'threads'], 'plain'],
+  'example workers, other languages': [[files('example_workers.sh'), 'node', 'java', 'go'], ['plain', 'extra']],
   'group rules': [files('group_rules.sh'), ['programs', 'threads']],
   'groups': [files('groups.sh'), ['programs', 'threads'], ['programs', 'threads']],
   'jobs': [files('jobs.sh'), ['programs', 'threads']],
@@ -24,6 +28,11 @@ mount_tests += {
 if get_option('b_sanitize') == 'none'
   held_reply = shared_library('held_reply', 'held_reply.c', include_directories: project_root,
     dependencies: [uring, meson.get_compiler('c').find_library('dl', required: false)])
-  test('mount delivery', bash, args: files('delivery.sh'), env: ['WALRUSFS=' + walrusfs.full_path(), 'WALRUS=' + walrus_tool.full_path(),
-    'HELD_REPLY_LIBRARY=' + held_reply.full_path()], depends: [walrusfs, walrus_tool, held_reply], suite: 'plain', timeout: 120)
+  delivery_environment = {'WALRUSFS': walrusfs.full_path(), 'WALRUS': walrus_tool.full_path(),
+    'HELD_REPLY_LIBRARY': held_reply.full_path()}
+  test('mount delivery', bash, args: files('delivery.sh'), env: delivery_environment,
+    depends: [walrusfs, walrus_tool, held_reply], suite: 'plain', timeout: 120)
+  test('mount delivery through io_uring', bash, args: files('delivery.sh'),
+    env: delivery_environment + {'WALRUS_TEST_TRANSPORT': 'uring', 'WALRUS_TEST_ALONE': '1'},
+    depends: [walrusfs, walrus_tool, held_reply], suite: ['plain', 'slow'], is_parallel: false, timeout: 120)
 endif

@@ -1,7 +1,7 @@
 #!/bin/bash
 # Workers beside a mount (walrus consume --follow --exec), and what happens around them: the daemon goes and comes, the topic is deleted,
 # the group is moved.
-. "$(dirname "$0")/../lib.sh"
+. "$(dirname "$0")/../waits.sh"
 : "${WALRUS:=walrus}"
 command -v jq >/dev/null || skip "no jq"
 export WALRUS_DATA_DIR
@@ -9,15 +9,6 @@ setup
 WALRUS_DATA_DIR=$DATA
 start
 cd "$WORK" || exit 99
-
-until_true() { # COMMAND...
-    local i
-    for ((i = 0; i < 400; i++)); do
-        "$@" >/dev/null 2>&1 && return
-        sleep 0.05
-    done
-    return 1
-}
 
 # A job whose daemon ends between its output and its acknowledgement comes again, as it has to.
 all_acknowledged() {
@@ -29,16 +20,19 @@ echo job1 >>"$MNT/jobs"
 while [ ! -e "$WORK/enough" ]; do "$WALRUS" consume --follow --exec 'cat >>done' jobs 2>>workers || sleep 0.1; done &
 "$WALRUS" consume --follow --served --exec 'cat >>done' jobs 2>>workers & # outlives each daemon
 served=$!
-until_true grep -q job1 done || fail "no worker"
+eventually grep -q job1 done || fail "no worker"
 for how in stop crash; do
-    until_true all_acknowledged || fail "not acknowledged before $how"
+    eventually all_acknowledged || fail "not acknowledged before $how"
     $how
-    sleep 1
+    echo "away-$how" | "$WALRUS" produce jobs
+    eventually grep -q "away-$how" done || fail "no worker without a daemon"
+    eventually all_acknowledged || fail "not acknowledged without a daemon"
     start || fail "the daemon did not get its log back"
     echo "$how" >>"$MNT/jobs"
-    until_true grep -q "$how" done || fail "no worker after $how"
+    eventually grep -qx "$how" done || fail "no worker after $how"
 done
-expect "each once" "job1 stop crash" "$(xargs <done)"
+expect "each once" "job1 away-stop stop away-crash crash" "$(xargs <done)"
+eventually all_acknowledged
 [ -z "$("$WALRUS" peek jobs)" ] || fail "jobs are left"
 kill -0 $served || fail "the worker that waits for the daemon has ended: $(cat workers)"
 stop
@@ -50,15 +44,15 @@ start
 
 # --- the group is moved while a worker is at it: it goes on from there ---
 seq 3 >>"$MNT/moved"
-"$WALRUS" consume --timeout 5 --exec 'read -r n; echo "$n" >>moved; [ -e again ] || { touch again; sleep 1; }' moved 2>message &
+"$WALRUS" consume --follow --exec 'read -r n; echo "$n" >>moved; until [ -e go ]; do sleep 0.01; done' moved 2>message &
 worker=$!
-until_true test -e again || fail "no worker on it"
+eventually test -s moved || fail "no worker on it"
 "$WALRUS" cursor set moved 0
-four_jobs() { [ "$(wc -l <moved)" = 4 ]; }
-until_true four_jobs
-rm "$MNT/jobs" # ends the other workers, too
+: >go
+eventually prints 3 "$WALRUS" cursor get moved
+rm "$MNT/moved" "$MNT/jobs" # ends the other workers, too
 wait $worker
-expect "went on" "124 1 1 2 3" "$? $(xargs <moved)"
+expect "went on" "66 1 1 2 3" "$? $(xargs <moved)"
 grep -q "entry 0 is no longer held by this consumer" message || fail "said: $(cat message)"
 
 # --- what could not be passed on is not given back once the group was moved past it ---
@@ -74,7 +68,7 @@ for command in "consume --follow" "tail -f"; do
     # shellcheck disable=SC2086
     "$WALRUS" $command gone >got 2>message &
     follower=$!
-    until_true grep -q one got || fail "$command shows nothing"
+    eventually grep -q one got || fail "$command shows nothing"
     rm "$MNT/gone"
     wait $follower
     expect "$command of a topic that is deleted" 66 $?

@@ -1,8 +1,7 @@
 #!/bin/bash
 # A fast strict reader of single entries shares its syncs. A kill of the daemon neither loses nor repeats an entry.
-# shellcheck source=tests/fs/lib.sh
-. "$(dirname "$0")/../lib.sh"
-export WALRUS_COMPRESS=off # packing would free space on a disk that must stay full
+# shellcheck source=tests/fs/waits.sh
+. "$(dirname "$0")/../waits.sh"
 : "${WALRUS:?}"
 setup
 settings="retention=all,transport=${WALRUS_TEST_TRANSPORT:-plain}"
@@ -23,6 +22,7 @@ os.write(1, b"".join(lines))' "$MNT/.drain/t" "$1" "$DAEMON" >>"$WORK/got"
 read_and_kill 3000
 case $(stat -f -c %T "$DATA") in
 ext2/ext3 | xfs | btrfs | f2fs | tmpfs) [[ -e $DATA/.positions ]] || fail "the reader has reserved nothing" ;;
+*) leave_out "a part needs TMPDIR on ext4, XFS, Btrfs, F2FS or tmpfs" ;;
 esac
 expect "the cursor of the closed log" 3000 "$("$WALRUS" -D "$DATA" cursor get t)"
 "$WALRUS" -D "$DATA" check >/dev/null || fail "the check after a kill"

@@ -1,8 +1,8 @@
 #!/bin/bash
 # Consumers go on across `walrus restart`: held entries, half-read entries and blocked readers.
 # With WALRUSFS_RELEASED, the daemon of an earlier release, the restarts alternate between the two versions.
-# shellcheck source=tests/fs/lib.sh
-. "$(dirname "$0")/../lib.sh"
+# shellcheck source=tests/fs/waits.sh
+. "$(dirname "$0")/../waits.sh"
 : "${WALRUS:?}"
 export WALRUS_RETENTION=all
 setup
@@ -14,6 +14,7 @@ ln -s "${WALRUSFS_RELEASED:-$WALRUSFS}" "$PROGRAM"
 timeout 100 python3 - "$MNT" <<'PY' || fail "across a restart"
 import errno, json, os, subprocess, sys
 from concurrent.futures import ThreadPoolExecutor
+from support.checks import wait_until
 mount = sys.argv[1]
 
 def walrus(*arguments):
@@ -60,8 +61,7 @@ halves = [opened('.drain/strict'), opened('.consume/@loose/part'), opened('piece
 assert [os.read(half, 2) for half in halves] == [b'fi'] * 4
 late, heir = opened('.consume/@hasty/timed', os.O_RDWR), opened('.consume/@hasty/timed', os.O_RDWR)
 assert os.read(late, 99) == b'first\n'
-while described('hasty', 'timed')['in_flight'] > 0:
-    pass
+wait_until(lambda: described('hasty', 'timed')['in_flight'] == 0, 'the job has timed out')
 walrus('group', 'config', 'hasty', '--job-timeout', '1h')
 assert os.read(heir, 99) == b'first\n'
 cursor, orphan = opened('.cursor/peeked', os.O_RDWR), opened('.consume/@gone/held', os.O_RDWR)

@@ -3,7 +3,6 @@
 # partitions asks about them together.
 # shellcheck source=tests/fs/lib.sh
 . "$(dirname "$0")/../lib.sh"
-export WALRUS_COMPRESS=off # it counts syncs
 : "${WALRUS:?}"
 strace -V >/dev/null 2>&1 || skip "no strace"
 setup

@@ -1,7 +1,7 @@
 #!/bin/bash
 # An operator lists jobs, cancels and reschedules them, and pauses their group.
-# shellcheck source=tests/fs/lib.sh
-. "$(dirname "$0")/../lib.sh"
+# shellcheck source=tests/fs/waits.sh
+. "$(dirname "$0")/../waits.sh"
 : "${WALRUS:?}"
 setup
 start -o retention=all
@@ -58,7 +58,8 @@ refused "is paused" "$WALRUS" consume jobs
 grep -qx 'group.default.paused yes' "$MNT/.stat/jobs" || fail "the pause in .stat: $(cat "$MNT/.stat/jobs")"
 exec 7<>"$MNT/.work/jobs"
 if read -rt 0 -u 7; then fail "poll says that a paused group has a job"; fi
-exec 6< <(timeout 20 dd bs=4096 count=1 status=none <&7)
+exec 6< <(timeout 60 dd bs=4096 count=1 status=none <&7)
+blocked $!
 "$WALRUS" group describe default | grep -q paused || fail "the pause in group describe"
 "$WALRUS" group resume default
 expect "after the pause" remind "$(cat <&6)"

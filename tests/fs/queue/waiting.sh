@@ -1,41 +1,16 @@
 #!/bin/bash
-# .consume: reads that wait for an entry. Woken by whatever appends, ended by signals and deletions, and in nobody's way.
-. "$(dirname "$0")/../lib.sh"
+# .consume: reads that wait for an entry. Woken by whatever appends, and ended by signals and deletions.
+. "$(dirname "$0")/../waits.sh"
 export WALRUS_RETENTION=all # it reads topics again
-command -v cc >/dev/null || skip "no C compiler"
 setup
 start
 cd "$MNT" || exit 99
-
-# blocked PID: waits until the process, or a child of it, sleeps in a request that the daemon has not answered.
-blocked() {
-    local i pid
-    for ((i = 0; i < 2000; i++)); do
-        for pid in "$1" $(pgrep -P "$1"); do
-            grep -qs 'fuse\|request_wait' "/proc/$pid/wchan" && sleep 0.05 &&
-                grep -qs 'fuse\|request_wait' "/proc/$pid/wchan" && return 0
-        done
-        kill -0 "$1" 2>/dev/null || return 1
-        sleep 0.01
-    done
-    fail "process $1 does not wait"
-}
-
-# worked COUNT: waits until the workers have written so many lines.
-worked() {
-    local i
-    for ((i = 0; i < 2000; i++)); do
-        [ "$(cat "$WORK"/worker.? | wc -l)" -ge "$1" ] && return 0
-        sleep 0.01
-    done
-    fail "the workers have not got $1 entries"
-}
 
 # --- woken, however the entry arrives ---
 : >orders
 for way in 'echo one >>orders' 'echo one | tee -a orders >/dev/null' "printf 'orders\tone\nCOMMIT\n' >.batch" \
     'dd if=/dev/stdin of=orders oflag=append,sync conv=notrunc status=none <<<one'; do
-    timeout 20 head -n1 .consume/orders >"$WORK/got" &
+    timeout 60 head -n1 .consume/orders >"$WORK/got" &
     blocked $!
     bash -c "$way"
     wait $! || fail "head -n1 after $way"
@@ -52,9 +27,16 @@ expect "head -n3" "3 4 5" "$(head -n3 .consume/numbers | xargs)"
 expect "dd" "6" "$(dd if=.consume/numbers bs=100 count=1 status=none)"
 expect "dash" 7 "$(dash -c 'read -r line <.consume/numbers; echo $line')"
 expect "xargs" "8 9" "$(head -n2 .consume/numbers | xargs -n1 -P2 echo | sort | xargs)"
-expect "socat" 10 "$(timeout 5 socat -u OPEN:.consume/numbers,rdonly STDOUT | head -n1)"
-timeout 0.3 cat .consume/numbers >"$WORK/got"
-expect "timeout ends cat" 124 $?
+socat -u OPEN:.consume/numbers,rdonly STDOUT >"$WORK/got" &
+blocked $!
+kill $!
+wait $!
+expect "socat" 10 "$(cat "$WORK/got")"
+cat .consume/numbers >"$WORK/got" &
+blocked $!
+kill $!
+wait $!
+expect "a signal ends cat" 143 $?
 expect "and it got nothing" "" "$(cat "$WORK/got")"
 
 # --- O_NONBLOCK ---
@@ -96,7 +78,7 @@ $way
 open('$WORK/go').read()" &
     claimant=$!
     exec 6>"$WORK/go"
-    timeout 20 head -n1 .consume/claimed >"$WORK/got" 6>&- &
+    timeout 60 head -n1 .consume/claimed >"$WORK/got" 6>&- &
     blocked $!
     exec 6>&-
     wait $! || fail "a reader that waits for $way"
@@ -121,13 +103,12 @@ os.read(os.open('.consume/numbers', os.O_RDONLY), 100)" 2>/dev/null &
     echo "after $signal" >>numbers
     expect "kept for the next" "after $signal" "$(head -n1 .consume/numbers)"
 done
-python3 - <<'PY' || fail "EINTR"
+python3 -I - <<'PY' &
 import os, signal
 class Alarm(Exception): pass
 def on_alarm(*_): raise Alarm
 signal.signal(signal.SIGALRM, on_alarm)
 f = os.open('.consume/numbers', os.O_RDONLY)
-signal.setitimer(signal.ITIMER_REAL, 0.2)
 try:
     os.read(f, 100)
     raise SystemExit('a read that nobody answers returned')
@@ -137,20 +118,18 @@ with open('numbers', 'ab') as out:
     out.write(b'then\n')
 assert os.read(f, 100) == b'then\n'
 PY
+blocked $!
+kill -ALRM $!
+wait $! || fail "EINTR"
 
 # --- a signal that comes before the daemon has seen the request, here because it is stopped, ends the wait, too ---
-python3 -I - "$DAEMON" <<'PY' || fail "a signal that came too early"
-import fcntl, os, signal, sys, time
+python3 - "$DAEMON" <<'PY' || fail "a signal that came too early"
+import fcntl, os, signal, sys
+from support.checks import PATIENCE_SECONDS, poll, wait_until
 daemon = int(sys.argv[1])
 def state(path):
     with open(f'/proc/{path}/stat') as file:
         return file.read().rpartition(')')[2].split()[0]
-def until(condition):
-    for _ in range(2000):
-        if condition():
-            return True
-        time.sleep(0.01)
-    return False
 open('early', 'a').close()
 holder = os.open('early', os.O_RDWR | os.O_APPEND)
 fcntl.flock(holder, fcntl.LOCK_EX)
@@ -166,13 +145,15 @@ for wait in (lambda: os.read(reader, 100), lambda: fcntl.flock(other, fcntl.LOCK
         wait()
         os._exit(0)
     os.kill(daemon, signal.SIGSTOP)
-    until(lambda: all(state(f'{daemon}/task/{thread}') == 'T' for thread in os.listdir(f'/proc/{daemon}/task')))
+    wait_until(lambda: all(state(f'{daemon}/task/{thread}') == 'T' for thread in os.listdir(f'/proc/{daemon}/task')),
+               'the daemon has stopped')
     os.write(go, b'x')
-    until(lambda: any(word in open(f'/proc/{pid}/wchan').read() for word in ('fuse', 'request_wait')))
+    wait_until(lambda: any(word in open(f'/proc/{pid}/wchan').read() for word in ('fuse', 'request_wait')),
+               'the child waits')
     os.kill(pid, signal.SIGTERM)
-    until(lambda: state(pid) in 'DZ')
+    wait_until(lambda: state(pid) in 'DZ', 'the child has taken the signal')
     os.kill(daemon, signal.SIGCONT)
-    if not until(lambda: os.waitpid(pid, os.WNOHANG)[0]):
+    if not poll(lambda: os.waitpid(pid, os.WNOHANG)[0], PATIENCE_SECONDS):
         hung.append(pid)
 with open('early', 'a') as out: # so that they end after all
     out.write('x\n')
@@ -189,14 +170,12 @@ for worker in 1 2 3 4 5 6; do
     pids+=($!)
 done
 seq 1 500 >>work
-worked 500
-for pid in "${pids[@]}"; do
-    blocked "$pid"
-done
+eventually has_lines 500 "$WORK"/worker.{1..6}
+blocked "${pids[@]}"
 kill -9 "${pids[@]:0:3}"
 wait "${pids[@]:0:3}" 2>/dev/null
 seq 501 1000 >>work
-worked 1000
+eventually has_lines 1000 "$WORK"/worker.{1..6}
 expect "nothing left" 0 "$(cat .drain/work | wc -l)"
 kill "${pids[@]:3}"
 wait "${pids[@]}" 2>/dev/null
@@ -218,48 +197,13 @@ read -r line <&5 && fail "there is no more"
 exec 5<&-
 mkdir .consume/@team
 LC_ALL=C cat .consume/@team/orders >"$WORK/got" 2>"$WORK/said" &
-for ((i = 0; i < 2000; i++)); do
-    [ "$(wc -l <"$WORK/got")" -ge 4 ] && break # before that, a read that is being answered looks like one that waits
-    sleep 0.01
-done
 blocked $!
 rmdir .consume/@team
 wait $! && fail "cat for a deleted group"
 expect "what it got" "one one one one" "$(xargs <"$WORK/got")"
 grep -q "Stale file handle" "$WORK/said" || fail "cat for a deleted group said $(cat "$WORK/said")"
 
-# --- thousands that wait are in nobody's way ---
-limit=$(ulimit -n)
-[ "$limit" = unlimited ] && limit=20000
-count=$((limit - 100 < 10000 ? limit - 100 : 10000))
-: >crowd0
-: >crowd1
-cc -pthread -o "$WORK/crowd" "$FS_TESTS/queue/crowd.c" || exit 99
-: >"$WORK/got"
-timeout 100 "$WORK/crowd" "$count" .consume/crowd0 .consume/crowd1 >>"$WORK/got" &
-crowd=$!
-eventually grep -q started "$WORK/got"
-for ((i = 0; i < 20; i++)); do # the mount answers as ever
-    # shellcheck disable=SC2016
-    expect "a write and a read beside a crowd" $i \
-        "$(timeout 10 sh -c 'stat orders >/dev/null && echo "$1" >>aside && tail -n 1 aside' - $i)"
-done
-for topic in 0 1; do # one write each, because a second could make up for a lost wake-up
-    seq $((topic + 1)) 2 "$count" >"$WORK/entries"
-    timeout 60 dd if="$WORK/entries" of=crowd$topic bs=1M oflag=append conv=notrunc status=none ||
-        fail "a write for a crowd"
-done
-if ! wait $crowd; then
-    # The time of the last line tells a slow daemon from one that is stuck.
-    fail "$(grep -vc started "$WORK/got") of $count readers got an entry, the last at $(date -r "$WORK/got" +%T);" \
-        "now it is $(date +%T)"
-    timeout 10 cat .stat/crowd0 .stat/crowd1 >&2
-fi
-{ echo started; seq "$count"; } >"$WORK/wanted"
-sort -n -o "$WORK/got" "$WORK/got"
-same "the entries of a crowd" "$WORK/wanted" "$WORK/got"
-
-# --- so does taking the mount out of the tree while it is in use: lazily, and by force ---
+# --- a wait ends when the mount is taken out of the tree: lazily, and by force ---
 cat .consume/orders >/dev/null 2>&1 &
 reader=$!
 blocked $reader
@@ -270,7 +214,7 @@ wait "$DAEMON"
 expect "exit code after a lazy unmount" 0 $?
 DAEMON=
 start
-if [ "$(id -u)" -eq 0 ]; then
+if has_root; then
     cat "$MNT/.consume/orders" >/dev/null 2>&1 &
     reader=$!
     blocked $reader

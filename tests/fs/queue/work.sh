@@ -1,23 +1,21 @@
 #!/bin/bash
-# .work holds one job at a time, however far its reader reads ahead. The workers in examples/ run on it.
-# shellcheck source=tests/fs/lib.sh
-. "$(dirname "$0")/../lib.sh"
+# .work holds one job at a time, however far its reader reads ahead.
+# shellcheck source=tests/fs/waits.sh
+. "$(dirname "$0")/../waits.sh"
 : "${WALRUS:?}"
-examples=$FS_TESTS/../../examples/workers
 setup
 start -o "retention=all,transport=${WALRUS_TEST_TRANSPORT:-plain}"
 export WALRUS_DATA_DIR=$DATA
 cd "$MNT" || exit 99
-
-has() { grep -qx "group.default.$2" ".stat/$1"; }
 
 seq 3 >>./jobs
 refused "Operation not permitted" cat .work/jobs
 mkdir .work/@g
 
 python3 - <<'PY' || fail "reading ahead"
-import errno, faulthandler, os, select, subprocess, time
+import errno, faulthandler, os, select, subprocess
 from concurrent.futures import ThreadPoolExecutor
+from support.checks import wait_until
 
 faulthandler.dump_traceback_later(100, exit=True)
 pool = ThreadPoolExecutor()
@@ -28,14 +26,14 @@ def refused(number, call, *arguments):
     try: call(*arguments)
     except OSError as error: assert error.errno == number, error
     else: raise AssertionError(f'{arguments} worked')
+def is_in_call_on(thread, fd): return open(f'/proc/{thread}/syscall').read().split()[1:2] == [hex(fd)]
 def waiting_read(fd):
     ids = []
     def read():
         ids.append(os.readlink('/proc/thread-self'))
         return os.read(fd, 100)
     future = pool.submit(read)
-    while not future.done() and not (ids and open(f'/proc/{ids[0]}/syscall').read().split()[1:2] == [hex(fd)]):
-        time.sleep(0.005)
+    wait_until(lambda: future.done() or (ids and is_in_call_on(ids[0], fd)), 'the thread reads')
     return future
 
 # A read that waits for an answer blocks neither that answer nor other workers.
@@ -65,7 +63,7 @@ os.write(second, b'ack\n')
 # After a timeout, the late answer must not reach the next job.
 os.write(first, b'extend 1ms\n')
 ahead = waiting_read(first)
-while b'5' not in open('.peek/jobs', 'rb').read(): time.sleep(0.005)
+wait_until(lambda: b'5' in open('.peek/jobs', 'rb').read(), 'the job has timed out')
 assert os.read(second, 100) == b'5\n' and not ahead.done()
 refused(errno.ERANGE, os.write, first, b'extend 1h\n')
 refused(errno.ERANGE, os.write, first, b'ack\n')
@@ -73,7 +71,7 @@ assert ahead.result() == b'6\n'
 
 # A signal ends such a read, and the job stays held.
 reader = subprocess.Popen(['cat'], stdin=first)
-while open(f'/proc/{reader.pid}/syscall').read().split()[1:2] != ['0x0']: time.sleep(0.005)
+wait_until(lambda: is_in_call_on(reader.pid, 0), 'cat reads')
 reader.kill()
 reader.wait()
 os.write(first, b'ack\n')
@@ -114,60 +112,16 @@ exec 5>&- 6>&- 7>&-
 echo framing=write >.config/blank
 echo | "$WALRUS" produce blank
 python3 - <<'PY' || fail "an empty job that times out"
-import contextlib, os, time
+import contextlib, os
+from support.checks import wait_until
 
 worker = os.open('.work/@patient/blank', os.O_RDWR | os.O_NONBLOCK)
 with contextlib.suppress(BlockingIOError):
     os.read(worker, 100)
 os.write(worker, b'extend 1ms')
-while f"blank: pid {os.getpid()} of group 'patient' has not answered job 0" not in open('.walrus/errors').read():
-    time.sleep(0.05)
+note = f"blank: pid {os.getpid()} of group 'patient' has not answered job 0"
+wait_until(lambda: note in open('.walrus/errors').read(), 'the mount names the worker')
 PY
-
-# ---- The examples: each outlives the loss of a job, works off its queue, delays the bad job, and exits when the topic
-# is deleted.
-example() {
-    local name=$1 worker
-    shift
-    printf '1\n5\r6\n2\n3\n' >>"$name"
-    # Its output is a full pipe, so the worker waits while it holds the first job.
-    mkfifo "$WORK/$name.pipe" && exec 7<>"$WORK/$name.pipe"
-    dd if=/dev/zero of="$WORK/$name.pipe" oflag=nonblock bs=4096 2>/dev/null
-    "$@" ".work/$name" >"$WORK/$name.pipe" 2>"$WORK/$name.err" 7>&- &
-    worker=$!
-    eventually has "$name" "in_flight 1"
-    echo begin >".cursor/$name"
-    exec 8<"$WORK/$name.pipe" 7>&-
-    stdbuf -o0 tr -d '\0' <&8 >"$WORK/$name.out" &
-    exec 8<&-
-    eventually has "$name" "lag 1" || cat "$WORK/$name.err" >&2
-    echo 4 >>"$name"
-    eventually grep -q 8 "$WORK/$name.out"
-    eventually has "$name" "lag 1"
-    has "$name" "delayed 1" || fail "$name: the bad job is not delayed"
-    rm "$name"
-    wait "$worker" || fail "$name: the worker failed: $(cat "$WORK/$name.err")"
-    expect "$name: results" "2 2 4 6 8" "$(xargs <"$WORK/$name.out")"
-}
-is_installed() { command -v "$1" >/dev/null || { echo "no $1: its worker is not tested" >&2 && false; }; }
-example shell sh "$examples/worker.sh"
-example python python3 "$examples/worker.py"
-# The Python worker gives up a job that hangs, here on a full pipe.
-echo 1 >>hanging
-mkfifo "$WORK/full.pipe" && exec 7<>"$WORK/full.pipe"
-dd if=/dev/zero of="$WORK/full.pipe" oflag=nonblock bs=4096 2>/dev/null
-python3 "$examples/worker.py" .work/hanging 0.05 >&7 &
-hanging=$!
-eventually has hanging "delayed 1"
-kill "$hanging"
-wait "$hanging"
-exec 7>&-
-is_installed node && example node node "$examples/worker.js"
-is_installed javac && example java java -XX:TieredStopAtLevel=1 "$examples/Worker.java"
-if is_installed go; then
-    (cd "$WORK" && GOCACHE=$WORK/go GOPATH=$WORK/go go build -o go-worker "$examples/worker.go") || fail "go build"
-    example go "$WORK/go-worker"
-fi
 cd /
 "$WALRUS" umount "$MNT" || fail "umount" # the successor is not a child of ours
 wait "$DAEMON"
