@@ -1,12 +1,11 @@
 #!/bin/bash
 # What one user can make the daemon keep is bounded, says so where it ends, and leaves room for others: lines without their end,
 # batches, listings, open files.
-. "$(dirname "$0")/../lib.sh"
-export WALRUS_COMPRESS=off # it measures plain blocks
+. "$(dirname "$0")/../waits.sh"
 setup
 : "${WALRUS:?set WALRUS to the path of the walrus command}"
 options=()
-[ "$(id -u)" -eq 0 ] && options=(-o allow_other)
+has_root && options=(-o allow_other)
 
 # noted ERRNO WORDS: .walrus/errors has it.
 noted() {
@@ -14,7 +13,8 @@ noted() {
 }
 
 # ---- lines without their end: 32 MiB and batch_bytes for who is alone
-start -o batch_bytes=16777216 "${options[@]}"
+# The packer waits here, because its buffers would count in the daemon's memory.
+start -o batch_bytes=16777216,compress_delay=1d "${options[@]}"
 chmod 777 "$MNT"
 python3 - "$MNT" "$DAEMON" <<'PYTHON' || fail "unfinished lines"
 import errno, os, sys
@@ -107,14 +107,14 @@ noted ENOMEM ".batch: .*raise -o batch_bytes"
 stop
 
 # ---- open files count, too, and what was made up to be read: 4 KiB each of 32 MiB
+DATA=$WORK/files
 start -o batch_bytes=1 "${options[@]}"
-python3 - "$MNT" <<'PYTHON' || fail "open files"
+: >"$MNT/t"
+if (ulimit -n 10000 2>/dev/null) || leave_out "a part needs 10000 open files"; then
+    python3 - "$MNT" <<'PYTHON' || fail "open files"
 import errno, os, resource, sys
 os.chdir(sys.argv[1])
-soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
-if hard < 10000:
-    sys.exit(0)
-resource.setrlimit(resource.RLIMIT_NOFILE, (10000, hard))
+resource.setrlimit(resource.RLIMIT_NOFILE, (10000, 10000))
 
 def open_until_refused(name, flags, use=lambda f: None):
     held = []
@@ -137,8 +137,9 @@ count, error = open_until_refused('.', os.O_RDONLY | os.O_DIRECTORY, os.listdir)
 assert error == errno.ENOMEM and 20 < count < 80, (count, error)
 assert len(os.listdir('.')) > 1900
 PYTHON
-noted ENFILE "limit of open files .*raise -o batch_bytes"
-noted ENOMEM "cannot list a directory: .*raise -o batch_bytes"
+    noted ENFILE "limit of open files .*raise -o batch_bytes"
+    noted ENOMEM "cannot list a directory: .*raise -o batch_bytes"
+fi
 stop
 
 # ---- topics and directories, however they are made

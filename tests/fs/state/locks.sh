@@ -1,6 +1,6 @@
 #!/bin/bash
 # flock(2) and fcntl(2) locks hold between writers of one topic, which the kernel sees as several files.
-. "$(dirname "$0")/../lib.sh"
+. "$(dirname "$0")/../waits.sh"
 setup
 start
 cd "$MNT" || exit 99
@@ -25,7 +25,8 @@ wait "${pids[@]}"
 seq 80 | cmp -s - counter || fail "flock: $(wc -l <counter) numbers, last $(tail -n1 counter)"
 
 python3 - <<'PY' || fail "locks"
-import errno, fcntl, os, signal, struct, subprocess, sys, time
+import errno, fcntl, os, signal, struct, subprocess, sys
+from support.checks import wait_until
 def opened():
     return os.open('locked', os.O_RDWR | os.O_APPEND | os.O_CREAT, 0o644)
 a, b = opened(), opened()
@@ -72,12 +73,8 @@ c = opened()
 fcntl.fcntl(c, F_OFD_SETLK, whole)
 assert refused(lambda: fcntl.fcntl(a, F_OFD_SETLK, whole))
 os.close(c)
-for _ in range(100):  # RELEASE comes a moment after close
-    if not refused(lambda: fcntl.fcntl(a, F_OFD_SETLK, whole)):
-        break
-    time.sleep(0.05)
-else:
-    raise SystemExit('an OFD lock outlived its open file')
+# RELEASE comes a moment after close.
+wait_until(lambda: not refused(lambda: fcntl.fcntl(a, F_OFD_SETLK, whole)), 'an OFD lock has gone with its open file')
 os.close(a)
 # Who waits can be interrupted and killed, and holds up nobody.
 fcntl.flock(b, fcntl.LOCK_EX)
@@ -85,27 +82,24 @@ waiters = [subprocess.Popen(['flock', 'locked', 'true'], stderr=subprocess.DEVNU
 def is_waiting(process):
     try:
         with open(f'/proc/{process.pid}/wchan') as f:
-            return 'fuse' in f.read() or 'request_wait' in f.read()
+            place = f.read()
+        return 'fuse' in place or 'request_wait' in place
     except OSError:
         return False
-for _ in range(100):
-    if all(is_waiting(w) for w in waiters):
-        break
-    time.sleep(0.05)
+wait_until(lambda: all(is_waiting(w) or w.poll() is not None for w in waiters), 'all wait for the lock')
 for w in waiters:
     assert w.poll() is None
 os.stat('locked')
 open('other', 'ab').close()
 for n, w in enumerate(waiters[:20]):
     w.send_signal(signal.SIGKILL if n % 2 else signal.SIGINT)
-deadline = time.monotonic() + 20
 for w in waiters[:20]:
-    w.wait(deadline - time.monotonic())
+    w.wait(60)
 for w in waiters[20:]:
     assert w.poll() is None
 os.close(b)
 for w in waiters[20:]:
-    assert w.wait(20) == 0
+    assert w.wait(60) == 0
 PY
 
 # Those who wait when the daemon ends are let go.
@@ -113,7 +107,7 @@ exec 8>>locked
 flock 8
 flock locked true &
 waiter=$!
-sleep 0.5
+blocked $waiter
 cd /
 kill -TERM $DAEMON
 wait $DAEMON

@@ -10,9 +10,9 @@ cd "$MNT" || exit 99
 entries() { sed -n 's/^entries //p' ".stat/$1"; }
 
 # A line of 24 MiB between short ones, by tools with buffers from 4 KiB to the whole.
-python3 - "$WORK/wanted" <<'PY'
+python3 - "$WORK/wanted" "$RANDOM" <<'PY'
 import random, sys
-random.seed(1)
+random.seed(int(sys.argv[2]))
 line = random.randbytes(24 << 20).replace(b'\n', b'_')
 open(sys.argv[1], 'wb').write(b'short\n' + line + b'\nshort\n\n')
 PY

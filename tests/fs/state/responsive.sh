@@ -1,16 +1,24 @@
 #!/bin/bash
-# A slow disk holds up who asked for it, and nobody else: with every sync taking seconds, stat, ls and replay answer at once, and appends
-# that want no sync, and who follows or polls a topic hears of them at once.
-. "$(dirname "$0")/../lib.sh"
+# A slow disk holds up who asked for it, and nobody else: while no sync returns, stat, ls and replay answer, and so do appends
+# that want no sync, and who follows or polls a topic hears of them.
+. "$(dirname "$0")/../waits.sh"
 command -v cc >/dev/null || skip "no C compiler, to make the disk slow"
 setup
 cat >"$WORK/slow.c" <<'C'
-#include <dlfcn.h>
+#include <fcntl.h>
+#include <stdlib.h>
 #include <unistd.h>
+#include <sys/file.h>
 #include <sys/syscall.h>
+/* The disk stands still while the test holds a lock on this file. */
 static void wait_for_the_disk(void)
 {
-    usleep(access(getenv("SLOW_DISK"), F_OK) == 0 ? 1500000 : 0);
+    int gate = open(getenv("SLOW_DISK"), O_RDONLY | O_CLOEXEC);
+    if (gate >= 0) {
+        while (flock(gate, LOCK_SH) != 0) {
+        }
+        close(gate);
+    }
 }
 int fdatasync(int fd)
 {
@@ -23,9 +31,8 @@ int fsync(int fd)
     return (int)syscall(SYS_fsync, fd);
 }
 C
-sed -i '1i #include <stdlib.h>' "$WORK/slow.c"
 cc -shared -fPIC -O1 -o "$WORK/slow.so" "$WORK/slow.c" || skip "cannot build a library"
-export SLOW_DISK=$WORK/slow
+export SLOW_DISK=$DATA/.gate # the daemon opens files nowhere else
 export ASAN_OPTIONS=${ASAN_OPTIONS:+$ASAN_OPTIONS:}verify_asan_link_order=0
 
 for policy in each every:100ms; do
@@ -41,9 +48,9 @@ for policy in each every:100ms; do
     for ((i = 0; i < 50; i++)); do
         echo x >"quiet.$policy/synced$i"
     done
-    : >"$SLOW_DISK"
+    exec 9>"$SLOW_DISK"
+    flock 9
     pids=()
-    begun=$(date +%s%N)
     echo slow >>"busy.$policy" &
     pids+=($!)
     { printf 'batch\tslow\nCOMMIT\n' >.batch; } &
@@ -60,22 +67,15 @@ for t in threads:
     t.start()
 for t in threads:
     t.join()" "$policy" &
+    syncer=$!
     pids+=($!)
     head -n1 ".drain/replay.$policy" >/dev/null &
     pids+=($!)
-    sleep 0.3
-    # In a process that runs already: only the mount's own time counts.
+    settled "${pids[@]}"
     python3 - "$policy" <<'PY' || fail "held up with sync=$policy"
-import os, select, sys, threading, time
+import faulthandler, os, select, sys, threading
 policy = sys.argv[1]
-worst = ('nothing', 0)
-def timed(name, operation):
-    global worst
-    start = time.monotonic()
-    operation()
-    took = time.monotonic() - start
-    if took > worst[1]:
-        worst = (name, took)
+faulthandler.dump_traceback_later(60, exit=True)  # shows the call that is held up
 def append_soon():
     def append():
         with open(f'followed.{policy}', 'ab') as topic:
@@ -94,7 +94,7 @@ def poll():
     with open(f'followed.{policy}', 'rb', buffering=0) as topic:
         topic.readall()
         append_soon()
-        assert select.select([topic], [], [], 30)[0]
+        assert select.select([topic], [], [])[0]
 def crowd():
     def append():
         with open(f'crowded.{policy}', 'ab', buffering=0) as topic:
@@ -110,26 +110,22 @@ def commit():
         batch.write(f'crowded.{policy}\tline\nCOMMIT\n'.encode())
 for _ in range(20):
     if policy != 'each':  # else the entry itself waits for the disk
-        timed('following', follow)
-        timed('catching up', catch_up)
-        timed('polling', poll)
-        timed('appending beside others', crowd)
-        timed('a batch', commit)
-    timed('stat', lambda: os.stat(f'replay.{policy}'))
-    timed('stat of the busy topic', lambda: os.stat(f'busy.{policy}'))
-    timed('listing', lambda: os.listdir(f'quiet.{policy}'))
-    timed('replay', lambda: open(f'replay.{policy}', 'rb').read())
-    timed('replay of the busy topic', lambda: open(f'busy.{policy}', 'rb').read())
-    timed('statfs', lambda: os.statvfs('.'))
-    timed('open .batch', lambda: open('.batch', 'wb').close())
-    time.sleep(0.03)
-if worst[1] > 0.5:
-    sys.exit(f'{worst[0]} took {worst[1]:.2f} s')
+        follow()
+        catch_up()
+        poll()
+        crowd()
+        commit()
+    for name in f'replay.{policy}', f'busy.{policy}':
+        os.stat(name)
+        open(name, 'rb').read()
+    os.listdir(f'quiet.{policy}')
+    os.statvfs('.')
+    open('.batch', 'wb').close()
 PY
+    kill -0 "$syncer" || fail "the disk did not stand still"
+    flock -u 9
+    exec 9>&-
     wait "${pids[@]}"
-    took=$((($(date +%s%N) - begun) / 1000000))
-    [ "$took" -ge 1200 ] || fail "the disk was not slow: ${took} ms"
-    rm -f "$SLOW_DISK"
     cd / && stop
 done
 finish

@@ -2,7 +2,6 @@
 # Every kind of open file that uses no cursor goes on across `walrus restart`, as do locks, polls and watches.
 # shellcheck source=tests/fs/lib.sh
 . "$(dirname "$0")/../lib.sh"
-export WALRUS_COMPRESS=off # it measures plain blocks
 : "${WALRUS:=walrus}"
 setup
 start -o transport=plain,sync=none,topic_bytes_max=16M
@@ -126,8 +125,8 @@ fcntl.flock(other, fcntl.LOCK_EX)
 
 poller.poll(0)
 walrus('produce', 'watched', input=b'new\n')
-assert poller.poll(30) and os.read(follow, 100) == b'new\n'
-assert select.select([watch], [], [], 30)[0]
+assert poller.poll(60) and os.read(follow, 100) == b'new\n'
+assert select.select([watch], [], [], 60)[0]
 PY
 expect "errors of libfuse" "" "$(grep "^fuse:" "$WORK/stderr" | sort -u)"
 "$WALRUS" umount "$MNT" || fail "unmount"

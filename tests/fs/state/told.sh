@@ -1,25 +1,16 @@
 #!/bin/bash
 # Who is told what: sizes and names are right at once however they changed, watchers hear of what goes through the mount, and nobody
 # learns through a control file what the modes keep from him.
-. "$(dirname "$0")/../lib.sh"
+. "$(dirname "$0")/../waits.sh"
 : "${WALRUS:=walrus}"
 command -v "$WALRUS" >/dev/null || skip "no walrus; set WALRUS"
 export WALRUS_RETENTION=all
 setup
 chmod 755 "$WORK"
 options=()
-[ "$(id -u)" -eq 0 ] && options=(-o allow_other)
+has_root && options=(-o allow_other)
 start "${options[@]}"
 cd "$MNT" || exit 99
-wait_for() { # wait_for NAME COMMAND...
-    local i name=$1
-    shift
-    for ((i = 0; i < 150; i++)); do
-        "$@" && return
-        sleep 0.1
-    done
-    fail "$name"
-}
 
 # --- changes by another way than the mount: the command line, through the daemon's socket ---
 produce() { "$WALRUS" -D "$DATA" produce "$1" || fail "produce to $1"; }
@@ -27,7 +18,7 @@ produce() { "$WALRUS" -D "$DATA" produce "$1" || fail "produce to $1"; }
 echo one | produce new
 expect "a topic made elsewhere" "4 one" "$(stat -c %s new) $(cat new)"
 exec 9<new
-timeout 60 tail -n +1 -f new >"$WORK/follow" &
+timeout 60 tail -s 0.05 -n +1 -f new >"$WORK/follow" &
 follow=$!
 ls -l >/dev/null
 for n in 2 3 4; do
@@ -39,7 +30,7 @@ for n in 2 3 4; do
     expect ".stat" $n "$(sed -n 's/^entries //p' .stat/new)"
     expect "wc" $size "$(wc -c <new)"
 done
-wait_for "tail -f" grep -q "line 4" "$WORK/follow"
+eventually grep -q "line 4" "$WORK/follow"
 kill $follow
 wait $follow 2>/dev/null
 exec 9<&-
@@ -121,22 +112,21 @@ for number in range(40):
 PY
 
 # --- inotify ---
-if command -v inotifywait >/dev/null; then
+if has_tool inotifywait; then
     inotifywait -m -q -e modify,create,delete --format '%e %f' . >"$WORK/events" 2>/dev/null &
     watcher=$!
-    wait_for "inotifywait starts" bash -c "echo probe >>probe; [ -s '$WORK/events' ]"
+    eventually bash -c "echo probe >>probe; [ -s '$WORK/events' ]"
     echo x >>watched
     echo y >>watched
     rm watched
-    wait_for "events of the directory" grep -q "DELETE watched" "$WORK/events"
+    eventually grep -q "DELETE watched" "$WORK/events"
     kill $watcher
     # The kernel makes one of events that are the same.
     expect "events" "CREATE watched MODIFY watched DELETE watched" "$(grep watched "$WORK/events" | uniq | xargs)"
 fi
 
 # --- two users ---
-[ "$(id -u)" -eq 0 ] || finish
-command -v setpriv >/dev/null || finish
+has_root || { cd / && finish; }
 as() { setpriv --reuid 4242 --regid 4242 --clear-groups "$@"; }
 refused() {
     local got
@@ -154,7 +144,7 @@ for topic in private closed/topic; do
     for view in . .stat .records .config .cursor .peek .follow .consume .drain; do
         refused cat "$view/$topic"
     done
-    command -v getfattr >/dev/null && refused getfattr --only-values -n user.walrus.entries "$topic"
+    has_tool getfattr && refused getfattr --only-values -n user.walrus.entries "$topic"
 done
 for view in . .stat .records .config .cursor .peek .follow .drain; do
     refused ls "$view/closed"

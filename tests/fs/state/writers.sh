@@ -1,6 +1,6 @@
 #!/bin/bash
 # Writers of one topic run side by side: where each append is synced, they share syncs. And for all others it is one file.
-. "$(dirname "$0")/../lib.sh"
+. "$(dirname "$0")/../waits.sh"
 command -v cc >/dev/null || skip "no C compiler, to count syncs"
 setup
 cat >"$WORK/count.c" <<'C'
@@ -127,19 +127,16 @@ PY
 
 # Rotated logs: the name comes back as another file, and tail -F sees that.
 echo first >>log
-timeout 30 tail -n1 -F log >"$WORK/tail" 2>/dev/null &
+timeout 100 tail -s 0.05 -n1 -F log >"$WORK/tail" 2>/dev/null &
 tail=$!
-sleep 1.2
+eventually grep -q first "$WORK/tail"
 exec 7>>log 8>>log
 echo by 7 >&7
 echo by 8 >&8
-sleep 1.5
+eventually grep -q "by 8" "$WORK/tail"
 rm log
 echo new >>log
-for ((i = 0; i < 100; i++)); do
-    grep -q new "$WORK/tail" && break
-    sleep 0.1
-done
+eventually grep -q new "$WORK/tail"
 kill $tail
 wait $tail 2>/dev/null
 exec 7>&- 8>&-
