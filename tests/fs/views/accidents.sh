@@ -1,8 +1,7 @@
 #!/bin/bash
 # Ordinary use loses nothing: refused writes, typed batches, changed framing, and programs that consume by accident.
-# shellcheck source=tests/fs/lib.sh
-. "$(dirname "$0")/../lib.sh"
-export WALRUS_COMPRESS=off # it measures plain blocks
+# shellcheck source=tests/fs/waits.sh
+. "$(dirname "$0")/../waits.sh"
 : "${WALRUS:=walrus}"
 setup
 start -o topic_bytes_max=256K,batch_bytes=1K
@@ -11,7 +10,9 @@ walrus() { "$WALRUS" -D "$DATA" "$@"; }
 noted() { grep -q -- "$1" .walrus/errors || fail "'$1' is not in the errors: $(cat .walrus/errors)"; }
 
 # A refused write leaves no shortened entry, whether the writer stops or goes on.
-yes "$(printf '%01000d' 0)" | head -n 1000 >"$WORK/lines"
+# The lines exceed the limit even when they are compressed.
+python3 -c 'import random, sys; sys.stdout.buffer.write(random.Random(sys.argv[1]).randbytes(750000))' "$RANDOM" |
+    base64 -w 1000 >"$WORK/lines"
 refused "Disk quota exceeded" dd if="$WORK/lines" of=stops bs=32768 oflag=append conv=notrunc status=none
 expect "lengths after a refusal" 1000 "$(awk '{ print length }' stops | sort -u | xargs)"
 python3 - <<'PY' || fail "a writer that goes on"
@@ -103,7 +104,7 @@ expect "undo in stat" "undo consumed entries and deleted topics can be recovered
     "$(walrus stat | grep '^undo' | xargs)"
 
 # chmod and chown through two nodes of one topic do not undo each other.
-if [ "$(id -u)" = 0 ]; then
+if has_root; then
     python3 - <<'PY' || fail "chmod beside chown"
 import os
 from concurrent.futures import ThreadPoolExecutor
@@ -139,7 +140,7 @@ stop
 submissions() { awk '/^SqTail/ { sum += $2 } END { print sum + 0 }' /proc/"$DAEMON"/fdinfo/* 2>/dev/null; }
 for choice in uring auto; do
     start -o "batch_io=$choice,sync=none,transport=plain"
-    if ! grep -q '^io_uring=no' "$MNT/.walrus/options"; then
+    if ! grep -q '^io_uring=no' "$MNT/.walrus/options" || leave_out "a part needs io_uring"; then
         printf 'ring\ta\nCOMMIT\n' >"$MNT/.batch"
         before=$(submissions)
         printf 'ring\ta\nCOMMIT\n' >"$MNT/.batch"
@@ -151,7 +152,7 @@ for choice in uring auto; do
 done
 
 # A daemon that cannot read its callers' names says so once.
-if unshare --pid --fork true 2>/dev/null; then
+if unshare --pid --fork true 2>/dev/null || leave_out "a part needs a PID namespace"; then
     printf '#!/bin/sh\nexec unshare --pid --fork --kill-child "%s" "$@"\n' "$(command -v "$WALRUSFS")" >"$WORK/apart"
     chmod +x "$WORK/apart"
     WALRUSFS=$WORK/apart start

@@ -1,6 +1,6 @@
 #!/bin/bash
 # .batch: all or nothing, only with COMMIT.
-. "$(dirname "$0")/../lib.sh"
+. "$(dirname "$0")/../waits.sh"
 setup
 find_logs
 start
@@ -19,11 +19,7 @@ expect "two batches" 2000 "$(wc -l <orders)"
 # A last line without its newline swallows the COMMIT: nothing is written, and .walrus/errors says why (the last close comes some time
 # after it).
 { printf 'nothing\tone\nnothing\ttwo'; echo COMMIT; } >.batch || fail "no newline"
-for ((i = 0; i < 500; i++)); do
-    grep -q 'ECANCELED.*2 entries dropped; the last entry ends in COMMIT' .walrus/errors && break
-    sleep 0.01
-done
-grep -q 'ECANCELED.*2 entries dropped; the last entry ends in COMMIT' .walrus/errors || fail "no word of a COMMIT that was none: $(cat .walrus/errors)"
+eventually grep -q 'ECANCELED.*2 entries dropped; the last entry ends in COMMIT' .walrus/errors || fail "no word of a COMMIT that was none: $(cat .walrus/errors)"
 [ -e nothing ] && fail "written without a line COMMIT"
 
 { { seq 2001 | sed 's/^/nothing\t/'; echo COMMIT; } >.batch; } 2>/dev/null && fail "2,001 entries"
@@ -53,10 +49,11 @@ cat <"$WORK/fifo" >.batch &
 writer=$!
 exec 6>"$WORK/fifo"
 printf 'nothing\tx\n' >&6
-sleep 0.3
+blocked $writer
 kill -9 $writer
 wait $writer 2>/dev/null
 exec 6>&-
+eventually grep -q 'ECANCELED.* 1 entry dropped' .walrus/errors
 [ -e nothing ] && fail "written by a killed writer"
 
 exec 5<>.batch

@@ -1,10 +1,9 @@
 #!/bin/bash
 # A damaged entry: what is before it is read, then the read fails and says where; nothing wrong is ever handed out.
 . "$(dirname "$0")/../lib.sh"
-export WALRUS_COMPRESS=off # it damages plain blocks
 export WALRUS_RETENTION=all
 setup
-start
+start -o compress_delay=1d # the entry must still be in a plain block when it is damaged
 cd "$MNT" || exit 99
 seq -f 'entry number %g' 1000 >>topic
 seq -f 'entry number %g' 1000 >"$WORK/wanted"

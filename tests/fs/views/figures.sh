@@ -2,7 +2,6 @@
 # What the mount tells: figures of a topic as extended attributes, of the log as df. They are right, can only be read, and asking for
 # other attributes, as the kernel does, costs no requests for each write.
 . "$(dirname "$0")/../lib.sh"
-export WALRUS_COMPRESS=off # it measures plain blocks
 : "${WALRUS:=walrus}"
 export WALRUS_RETENTION=all
 setup
@@ -11,6 +10,23 @@ start -o sync=each
 cd "$MNT" || exit 99
 
 figure() { getfattr --absolute-names --only-values -n "user.walrus.$1" "$2" 2>/dev/null; }
+df_of() { df --block-size=1 --output="$1" "$2" | tail -n1 | xargs; }
+stat_bytes() { echo $(($(stat -c %b "$1") * 512)); }
+disk_bytes() { figure disk_bytes "$1"; }
+du_bytes() { du -s --block-size=1 "$1" | cut -f1; }
+df_bytes() { echo $(($(df_of used "$MNT") + $(stat_bytes "$1"))); }
+# agree FIRST SECOND PATH: two measures of space are equal, at a time when the packer and the janitor change nothing.
+agree() {
+    local first second
+    eventually measure "$@" && expect "$2 of $3" "$first" "$second"
+}
+measure() { first=$("$1" "$3") && second=$("$2" "$3") && [ "$first" = "$("$1" "$3")" ]; }
+# Other programs change the free space between the two looks, so this is a condition to wait for.
+available_agrees() {
+    local difference=$(($(df_of avail "$MNT") - $(df_of avail "$DATA")))
+    [ "${difference#-}" -lt $((256 << 20)) ]
+}
+
 seq 1000 >>topic
 mkdir space && echo x >>space/other
 touch empty
@@ -24,7 +40,7 @@ expect "in a namespace" 1 "$(figure entries space/other)"
 expect "empty" "0 0" "$(figure entries empty) $(figure bytes empty)"
 for topic in topic empty space/other; do
     expect "st_size of $topic" "$(stat -c %s $topic)" "$(figure bytes $topic)"
-    expect "st_blocks of $topic" "$(($(stat -c %b $topic) * 512))" "$(figure disk_bytes $topic)"
+    agree disk_bytes stat_bytes $topic
 done
 expect "all that are listed can be read" "" "$(getfattr -d -m - topic 2>&1 | grep -v '^# file: \|^user\.walrus\.[a-z_.]*="[^"]*"$' | xargs)"
 expect "unknown" "No such attribute" "$(getfattr -n user.walrus.nothing topic 2>&1 | sed 's/.*: //')"
@@ -60,11 +76,12 @@ PY
 expect "out and back, without a word of them" "" "$(mv topic "$WORK/out" 2>&1 && mv "$WORK/out" topic 2>&1)"
 
 # df: what the log uses, and what is free below.
-df_of() { df --block-size=1 --output="$1" "$2" | tail -n1 | xargs; }
-expect "used" "$(du -s --block-size=1 "$DATA" | cut -f1)" "$(($(df_of used "$MNT") + $(stat -c %b "$DATA") * 512))"
+agree du_bytes df_bytes "$DATA"
+"$WALRUS" -D "$DATA" compress >/dev/null || fail "compress"
+agree du_bytes df_bytes "$DATA"
+agree disk_bytes stat_bytes topic
 [ "$(df_of avail "$MNT")" -gt 0 ] || fail "nothing is available"
-difference=$(($(df_of avail "$MNT") - $(df_of avail "$DATA")))
-[ "${difference#-}" -lt $((256 << 20)) ] || fail "available: it differs by $difference from what is below"
+eventually available_agrees
 expect "topics and namespaces" 4 "$(df_of iused "$MNT")"
 [ "$(df_of iavail "$MNT")" -gt 1000 ] || fail "room for topics"
 cd / && stop
@@ -85,6 +102,5 @@ asked=$(grep -c 'opcode: GETXATTR' "$WORK/stderr")
 # Of an instance in a sub-directory, too.
 start -o key=one
 seq 1000 >>"$MNT/topic"
-expect "used by an instance" "$(du -s --block-size=1 "$DATA/one" | cut -f1)" \
-    "$(($(df_of used "$MNT") + $(stat -c %b "$DATA/one") * 512))"
+agree du_bytes df_bytes "$DATA/one"
 finish

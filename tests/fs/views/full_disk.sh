@@ -2,7 +2,6 @@
 # A full disk: the writer is told, each write is all or nothing, everything acknowledged stays readable, appends resume. And space can be
 # given back on it: by trimming, consuming, another retention and rm.
 . "$(dirname "$0")/../lib.sh"
-export WALRUS_COMPRESS=off # packing would free space on a disk that must stay full
 [ "$(id -u)" -eq 0 ] || skip "needs root, for a small tmpfs"
 setup
 mkdir "$DATA"
@@ -17,10 +16,16 @@ cleanup_disk() {
     DAEMON=
     cleanup
 }
+# The lines are random, so that the packer leaves them as they are and the disk stays full.
+python3 - "$RANDOM" >"$WORK/much" <<'PY'
+import random, sys
+dice = random.Random(sys.argv[1])
+sys.stdout.buffer.writelines(dice.randbytes(1000).replace(b'\n', b' ') + b'\n' for _ in range(6300))
+PY
 start
 cd "$MNT" || exit 99
-python3 - "$DATA" <<'PY' || fail "full disk"
-import errno, os, sys
+python3 - "$DATA" "$RANDOM" <<'PY' || fail "full disk"
+import errno, os, random, sys
 def content():
     with open('topic', 'rb') as f:
         return f.read()
@@ -33,8 +38,9 @@ number = 0
 held = b''
 refusals = 0
 while refusals < 3:
-    # Ten lines, and a part of one that the next write completes.
-    lines = b''.join(b'line %d %s\n' % (number + i, b'x' * 2000) for i in range(10))
+    # Ten lines, and a part of one that the next write completes. A refused write is repeated with the same bytes.
+    dice = random.Random(f'{sys.argv[2]} {number}')
+    lines = b''.join(b'line %d %s\n' % (number + i, dice.randbytes(2000).replace(b'\n', b' ')) for i in range(10))
     tail = b'tail %d ' % number
     data = lines + tail
     try:
@@ -67,8 +73,10 @@ assert content() == wanted
 with open(sys.argv[1] + '.wanted', 'wb') as out:
     out.write(wanted)
 PY
-# What a shell sees.
-head -c 6m /dev/zero | tr '\0' 'z' | fold -w 1000 >"$WORK/much"
+# What a shell sees. The packer waits in this step, because rm_while_packing.sh shows a known bug of rm beside it.
+cd / && stop
+start -o compress_delay=1d
+cd "$MNT" || exit 99
 cat "$WORK/much" >>second 2>"$WORK/message" && fail "cat onto a full disk succeeded"
 grep -q "No space left" "$WORK/message" || fail "cat: $(cat "$WORK/message")"
 # And what the mount remembers of it, while the disk is still full.
@@ -133,7 +141,8 @@ for ((i = 0; i < 2000; i++)); do
     mkdir "$MNT/name-$i" 2>"$WORK/message" || break
 done
 grep -q "No space left" "$WORK/message" || fail "names without end on a full disk: $(cat "$WORK/message")"
-refused "No space left" mkdir "$MNT/.consume/@g"
+# The name is long, because a short record may fit into what the last namespace has left of the catalog.
+refused "No space left" mkdir "$MNT/.consume/@$(printf %0200d 0)"
 # A line may still fit into the last block, but not many.
 cat "$WORK/much" >>"$MNT/one" 2>/dev/null && fail "appends go on"
 python3 - "$MNT/one" <<'PY' || fail "trim on a full disk"

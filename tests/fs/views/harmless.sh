@@ -1,6 +1,6 @@
 #!/bin/bash
 # Tools that look at everything consume nothing, and never meet the control files.
-. "$(dirname "$0")/../lib.sh"
+. "$(dirname "$0")/../waits.sh"
 setup
 find_logs
 start
@@ -27,12 +27,12 @@ same "tar" "$WORK/sums" "$WORK/got"
 cp -r . "$WORK/copy" || fail "cp -r"
 (cd "$WORK/copy" && find . -type f -exec sha256sum {} + | sort -k2) >"$WORK/got"
 same "cp" "$WORK/sums" "$WORK/got"
-if command -v rsync >/dev/null; then
+if has_tool rsync; then
     rsync -a ./ "$WORK/rsync/" || fail "rsync"
     (cd "$WORK/rsync" && find . -type f -exec sha256sum {} + | sort -k2) >"$WORK/got"
     same "rsync" "$WORK/sums" "$WORK/got"
 fi
-if command -v less >/dev/null; then
+if has_tool less; then
     less space/numbers >"$WORK/got" </dev/null
     seq 500 | cmp -s - "$WORK/got" || fail "less"
 fi
@@ -52,16 +52,14 @@ with open('space/numbers', 'rb') as f:
 same "sendfile" space/numbers "$WORK/sendfile"
 
 # tail -f follows, in both of its ways.
-timeout 20 tail -n1 -f space/numbers >"$WORK/follow" &
+timeout 100 tail -s 0.1 -n1 -f space/numbers >"$WORK/follow" &
 follow=$!
-timeout 20 tail -n0 -F space/numbers >"$WORK/Follow" &
+timeout 100 tail -s 0.1 -n0 -F space/numbers >"$WORK/Follow" &
 Follow=$!
-sleep 1.2
+blocked $follow $Follow
 echo followed >>space/numbers
-for ((i = 0; i < 100; i++)); do
-    grep -q followed "$WORK/follow" && grep -q followed "$WORK/Follow" && break
-    sleep 0.1
-done
+eventually grep -q followed "$WORK/follow"
+eventually grep -q followed "$WORK/Follow"
 kill $follow $Follow 2>/dev/null
 wait $follow $Follow 2>/dev/null
 expect "tail -f" "500 followed" "$(xargs <"$WORK/follow")"

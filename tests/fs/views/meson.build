@@ -5,7 +5,10 @@ mount_tests += {
   'figures': [files('figures.sh'), 'programs'],
   'full_disk': [files('full_disk.sh'), 'programs'],
   'harmless': [files('harmless.sh'), 'programs'],
+  'imfile': [files('imfile.sh'), ['programs', 'threads', 'extra']],
   'poll': [files('poll.sh'), ['programs', 'threads'], ['programs', 'threads']],
+  'records': [[files('records.sh'), '20', '4'], 'programs', 'programs'],
+  'records, many readers': [[files('records.sh'), '300', '80'], ['programs', 'extra']],
   'shippers': [files('shippers.sh'), ['programs', 'threads']],
   'views': [files('views.sh'), 'programs', 'programs'],
   'write': [files('write.sh'), ['programs', 'threads'], ['programs', 'threads']],
@@ -14,7 +17,7 @@ uring_cat = executable('uring_cat', 'uring_cat.c', dependencies: uring)
 test('mount page cache', python, args: ['-B', files('page_cache.py')], depends: [walrusfs, walrus_tool, uring_cat],
   env: {'WALRUSFS': walrusfs.full_path(), 'WALRUS': walrus_tool.full_path(), 'URING_CAT': uring_cat.full_path()},
   suite: ['programs', 'threads'], timeout: 180)
-foreach setup, suite : {'Local': 'programs', 'Remote': 'programs', 'Cluster': ['programs', 'slow']}
+foreach setup, suite : {'Local': 'programs', 'Remote': ['programs', 'extra'], 'Cluster': ['programs', 'slow']}
   if setup == 'Local' or have_cluster
     test('mount open files, ' + setup.to_lower(), python, args: ['-B', files('open_file.py'), setup], env: fs_environment,
       depends: [walrusfs, walrus_tool], suite: suite, timeout: 180)

@@ -21,8 +21,6 @@ from support.checks import wait_until
 from support.plain_mount import MountTest, run_mount_tests
 from support.programs import is_running
 
-os.environ["WALRUS_COMPRESS"] = "off"  # these tests damage plain blocks
-
 SEED = int(os.environ.get("WALRUS_TEST_SEED") or random.getrandbits(48))
 EPISODES = int(os.environ.get("WALRUS_TEST_EPISODES", "4"))
 STEPS = 150
@@ -128,10 +126,14 @@ class Episode:
         if self.descriptors and not self.test.repairs_under_open_files:
             return
         self.gaps.append(len(self.starts) - 1 + len(self.gaps))
+        # The entry must stay in a plain block. The first command waits for a round of the packer that is under way.
+        self.run_command("-D", str(self.test.log), "compress")
+        self.run_command("-D", str(self.test.log), "compress", "--off")
         with open(self.path, "ab") as topic:
             topic.write(DAMAGED)
         self.append(20)
         self.test.repair(DAMAGED)
+        self.run_command("-D", str(self.test.log), "compress", "--on")
         self.unprotected = self.head()
         for descriptor in self.descriptors:
             descriptor.is_outdated = True
@@ -335,6 +337,7 @@ class Local(MountTest):
 
     def test_a_seek_finds_the_end_while_inotify_events_are_raised(self):
         """Each event takes the inode's lock, which lseek(2) holds."""
+        dice = random.Random(SEED)
         self.writer_path("t").write_bytes(b"entry\n")
         with open(self.mnt / "t", "rb", buffering=0) as topic, tempfile.TemporaryFile() as sink:
             with mmap.mmap(topic.fileno(), 0, mmap.MAP_PRIVATE, mmap.PROT_READ) as mapping:
@@ -342,7 +345,7 @@ class Local(MountTest):
             for count in range(2, 40):
                 with open(self.mnt / "t", "ab") as writer:
                     writer.write(b"entry\n")
-                time.sleep(random.random() / 20)  # around the time of the event
+                time.sleep(dice.random() / 20)  # around the time of the event
                 self.assertEqual(topic.seek(0, os.SEEK_END), 6 * count)
                 self.assertEqual(os.sendfile(sink.fileno(), topic.fileno(), 0, 1000), 6 * count)
             self.assertEqual(os.pread(sink.fileno(), 1 << 20, 0).replace(b"entry\n", b""), b"")

@@ -11,8 +11,6 @@ from support.checks import wait_until
 from support.plain_mount import MountTest, run_mount_tests
 from support.programs import WALRUS
 
-os.environ["WALRUS_COMPRESS"] = "off"  # these tests damage plain blocks
-
 
 def lines(first, end):
     return b"".join(b"%099d\n" % number for number in range(first, end))
@@ -111,6 +109,7 @@ class Mappings(Case):
         self.assertEqual(self.topic.read_bytes(), b"one\n")
 
     def test_a_splice_stops_with_an_error_at_damage(self):
+        self.assertEqual(self.walrus("-D", "data", "compress", "--off").returncode, 0)  # it damages a plain block
         self.fill(1000)
         self.assertEqual(self.walrus("umount", "mnt").returncode, 0)
         for segment in self.log.glob("segment-*"):

@@ -1,6 +1,6 @@
 #!/bin/bash
 # .follow, .peek, and poll, select and epoll on what can wait.
-. "$(dirname "$0")/../lib.sh"
+. "$(dirname "$0")/../waits.sh"
 export WALRUS_RETENTION=all # it reads topics again
 setup
 start
@@ -23,22 +23,10 @@ expect "none" "" "$(: >empty && cat .peek/empty)"
 # --- .follow: from the end on, by several, consuming nothing ---
 pids=()
 for reader in 1 2 3; do
-    timeout 30 head -n3 .follow/numbers >"$WORK/followed.$reader" &
+    timeout 60 head -n3 .follow/numbers >"$WORK/followed.$reader" &
     pids+=($!)
 done
-opened() { # each says it has the file open
-    local i n
-    for ((i = 0; i < 500; i++)); do
-        n=0
-        for pid in "${pids[@]}"; do
-            [[ "$(readlink /proc/"$(pgrep -P "$pid" head)"/fd/* 2>/dev/null)" == *".follow/numbers"* ]] && n=$((n + 1))
-        done
-        [ "$n" = "${#pids[@]}" ] && return 0
-        sleep 0.01
-    done
-    fail "the followers have not opened the file"
-}
-opened
+blocked "${pids[@]}"
 echo eleven >>numbers
 printf 'numbers\ttwelve\nnumbers\tthirteen\nCOMMIT\n' >.batch
 wait "${pids[@]}"
@@ -47,22 +35,25 @@ for reader in 1 2 3; do
 done
 expect "nothing consumed" 3 "$(head -n1 .drain/numbers)"
 : >gone
-timeout 30 cat .follow/gone >"$WORK/got" &
+timeout 60 cat .follow/gone >"$WORK/got" &
 pids=($!)
-for ((i = 0; i < 500; i++)); do
-    [[ "$(readlink /proc/"$(pgrep -P "$!" cat)"/fd/* 2>/dev/null)" == *".follow/gone"* ]] && break
-    sleep 0.01
-done
+blocked $!
 echo last >>gone
 rm gone
 wait "${pids[@]}" || fail "following a topic that is deleted"
 expect "what was in it" last "$(cat "$WORK/got")"
-timeout 0.2 cat .follow/numbers
-expect "a signal ends it" 124 $?
+cat .follow/numbers &
+blocked $!
+kill $!
+wait $!
+expect "a signal ends it" 143 $?
 
 # --- poll, select, epoll ---
-timeout 60 python3 - <<'PY' || fail "polls"
-import errno, os, select, subprocess, threading, time
+# The polls have no time limits of their own, because a poll that times out looks once more, and so hides a lost wake-up.
+python3 - <<'PY' || fail "polls"
+import errno, faulthandler, os, select, subprocess, threading
+from support.checks import await_step
+faulthandler.dump_traceback_later(90, exit=True)
 RD = os.O_RDONLY
 def append(topic, data):
     with open(topic, 'ab') as out:
@@ -71,18 +62,22 @@ def polled(f, ms, events=select.POLLIN):
     p = select.poll()
     p.register(f, events)
     return [e for _, e in p.poll(ms)]
-def later(what):
-    """Does it from another thread once this one is asleep in a poll."""
-    def run():
-        for _ in range(200):
-            time.sleep(0.01)
-            with open(f'/proc/self/task/{main}/wchan') as w:
-                if 'poll' in w.read():
-                    break
-        what()
-    thread = threading.Thread(target=run)
-    thread.start()
-    return thread
+def is_polling():
+    with open(f'/proc/self/task/{main}/wchan') as w:
+        place = w.read()
+    return 'poll' in place or 'select' in place
+class later(threading.Thread):
+    """Does it from another thread once this one is asleep in a poll, or has got past it."""
+    def __init__(self, what):
+        super().__init__()
+        self.what, self.is_past = what, False
+        self.start()
+    def run(self):
+        await_step(lambda: self.is_past or is_polling(), 'the main thread polls')
+        self.what()
+    def join(self):
+        self.is_past = True
+        super().join()
 main = threading.get_native_id()
 WAYS = (lambda t: append(t, b'more\n'),
         lambda t: subprocess.run(['tee', '-a', t], input=b'more\n', stdout=subprocess.DEVNULL, check=True),
@@ -102,9 +97,7 @@ for name in ('plain', '.follow/plain', '.consume/plain'):
     for way in WAYS:
         assert polled(f, 0) == [], name
         thread = later(lambda: way('plain'))
-        begun = time.monotonic()
-        assert polled(f, 30000) == [select.POLLIN], name
-        assert time.monotonic() - begun < 20
+        assert polled(f, None) == [select.POLLIN], name
         thread.join()
         assert os.read(f, 1000) == b'more\n'
         if name == 'plain':
@@ -114,7 +107,7 @@ for name in ('plain', '.follow/plain', '.consume/plain'):
         e.register(f, select.EPOLLIN)
         assert e.poll(0) == []
         thread = later(lambda: append('plain', b'again\n'))
-        assert e.poll(30) == [(f, select.EPOLLIN)]
+        assert e.poll() == [(f, select.EPOLLIN)]
         thread.join()
         assert os.read(f, 1000) == b'again\n'
         if name == 'plain':
@@ -138,7 +131,7 @@ for name in ('edge', '.follow/edge', '.consume/edge'):
         for way in WAYS:
             e.poll(0) # the kernel may tell once more of what was read already
             thread = later(lambda: way('edge'))
-            assert e.poll(30) == [(f, select.EPOLLIN)], (name, 'edge-triggered')
+            assert e.poll() == [(f, select.EPOLLIN)], (name, 'edge-triggered')
             thread.join()
             read_all()
     os.close(f)
@@ -147,7 +140,7 @@ for t in ('.consume/pair',):
     open('pair', 'wb').close()
     files = [os.open(t, RD | os.O_NONBLOCK) for _ in range(2)]
     thread = later(lambda: append('pair', b'one\n'))
-    ready, _, _ = select.select(files, [], [], 30)
+    ready, _, _ = select.select(files, [], [])
     thread.join()
     assert ready
     got = []
@@ -165,7 +158,7 @@ for t in ('.consume/doomed', '.follow/doomed', 'doomed'):
     if t == 'doomed':
         assert os.read(f, 1) == b''
     thread = later(lambda: os.unlink('doomed'))
-    assert polled(f, 30000) == [select.POLLIN], t
+    assert polled(f, None) == [select.POLLIN], t
     thread.join()
     assert os.read(f, 100) == b''
     os.close(f)
@@ -186,7 +179,7 @@ assert os.read(f, 100) == b'so\n'
 # It is a file of its own: what was read since the open can be read again.
 assert os.pread(f, 100, 1) == b'o\n'
 PY
-expect "socat ends at the end" "$(cat plain)" "$(timeout 10 socat -u OPEN:plain,rdonly STDOUT)"
+expect "socat ends at the end" "$(cat plain)" "$(timeout 60 socat -u OPEN:plain,rdonly STDOUT)"
 
 # --- a mount that is taken away while somebody polls: told, so that the daemon can end ---
 cd / || exit 99
@@ -200,7 +193,6 @@ for t in ('.consume/plain', '.follow/plain'):
             pass
     except BlockingIOError:
         pass
-print('polling', file=open(sys.argv[1] + '.polls', 'w'), flush=True)
 for f in files:
     p = select.poll()
     p.register(f, select.POLLIN)
@@ -208,10 +200,7 @@ for f in files:
     assert events & select.POLLHUP, events
 PY
 poller=$!
-for ((i = 0; i < 1000; i++)); do
-    grep -qs polling "$MNT.polls" && [[ "$(cat /proc/$poller/wchan)" == *poll* ]] && break
-    sleep 0.01
-done
+blocked $poller
 fusermount3 -u -z "$MNT" || fail "lazy unmount"
 wait $poller || fail "who polls a mount that has gone"
 wait "$DAEMON"

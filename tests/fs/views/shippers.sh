@@ -1,7 +1,7 @@
 #!/bin/bash
-# Programs that follow a topic: inotify watchers, rsyslog's imfile, readers of .absolute, and pv.
-# shellcheck source=tests/fs/lib.sh
-. "$(dirname "$0")/../lib.sh"
+# Programs that follow a topic: inotify watchers, readers of .absolute, and pv.
+# shellcheck source=tests/fs/waits.sh
+. "$(dirname "$0")/../waits.sh"
 : "${WALRUS:=walrus}"
 setup
 start -o sync=none
@@ -18,7 +18,7 @@ def watch(path):
     return fd
 
 def hears(fd, path):
-    assert select.select([fd], [], [], 30)[0], f'no event on {path}'
+    assert select.select([fd], [], [], 60)[0], f'no event on {path}'
     assert struct.unpack_from('iI', os.read(fd, 4096))[1] == IN_MODIFY, path
 
 def walrus(*words, **more):
@@ -35,6 +35,8 @@ writers = {name: os.open(name, os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o600)
 if os.getuid() == 0:
     os.chown('private/owned', 65534, 65534)
     os.chown('private', 65534, 65534)
+else:
+    print('skipped: a part needs root', file=sys.stderr)
 watches = {path: watch(path) for name in writers for path in (name, f'.absolute/{name}')}
 os.write(writers['held'], b'x\n')
 os.write(writers['private/owned'], b'x\n')
@@ -55,7 +57,7 @@ PY
 status=/proc/$(pgrep -P "$DAEMON" walrus-notify)/status
 expect "no new privileges" 1 "$(awk '/^NoNewPrivs/ { print $2 }' "$status")"
 [[ $(awk '/^CapPrm/ { print $2 }' "$status") =~ ^0+[08ac]$ ]] || fail "capabilities: $(grep ^Cap "$status")"
-if grep -q '^sandbox_in_force=.*, system calls' .walrus/options; then
+if grep -q '^sandbox_in_force=.*, system calls' .walrus/options || leave_out "a part needs seccomp"; then
     expect "a filter of system calls" 2 "$(awk '/^Seccomp:/ { print $2 }' "$status")"
 fi
 
@@ -107,41 +109,10 @@ for framing, written, shown in ('nul', b'a\0', b'\0\0a\0'), ('write', b'a', b'\0
     assert open(f'.absolute/{framing}', 'rb').read() == shown, framing
 PY
 
-if command -v pv >/dev/null; then
+if has_tool pv; then
     seq 5 >>short
-    timeout 30 pv -q short >"$WORK/copy"
+    timeout 60 pv -q short >"$WORK/copy"
     expect "pv ends" "0 1 2 3 4 5" "$? $(xargs <"$WORK/copy")"
-fi
-
-shipped() { # LINES: waits until rsyslog has shipped them
-    local i
-    for ((i = 0; i < 600; i++)); do
-        [ "$(xargs <"$WORK/shipped")" = "$1" ] && return
-        sleep 0.05
-    done
-    fail "imfile: wanted '$1', got '$(xargs <"$WORK/shipped")'"
-}
-if command -v rsyslogd >/dev/null; then
-    : >"$WORK/shipped"
-    cat >"$WORK/rsyslog.conf" <<CONF
-global(workDirectory="$WORK")
-module(load="imfile")
-template(name="plain" type="string" string="%msg%\n")
-input(type="imfile" File="$MNT/.absolute/log" Tag="log" ruleset="ship")
-ruleset(name="ship") { action(type="omfile" file="$WORK/shipped" template="plain") }
-action(type="omfile" file="$WORK/own")
-CONF
-    echo old >>log
-    (cd / && exec rsyslogd -n -f "$WORK/rsyslog.conf" -i "$WORK/rsyslog.pid") &
-    rsyslog=$!
-    shipped old
-    echo socket | "$WALRUS" -D "$DATA" produce log
-    shipped "old socket"
-    "$WALRUS" -D "$DATA" trim log 2 >/dev/null
-    echo trimmed >>log
-    shipped "old socket trimmed"
-    kill "$rsyslog"
-    wait "$rsyslog"
 fi
 cd / || exit 99
 finish
