@@ -1,7 +1,7 @@
 #!/bin/bash
 # What an append-only file refuses. The oracle is a file with chattr +a (ext4, as root); without one, the table of what
 # it was seen to answer.
-. "$(dirname "$0")/../lib.sh"
+. "$(dirname "$0")/../waits.sh"
 setup
 start
 
@@ -97,7 +97,7 @@ if chattr +a "$WORK/oracle/topic" 2>/dev/null; then
     chattr -a "$WORK/oracle/topic"
     same "the table and chattr +a" "$WORK/seen" "$WORK/wanted"
 else
-    echo "note: no chattr +a here, its table stands in" >&2
+    leave_out "a part needs chattr +a in TMPDIR"
 fi
 echo first >"$MNT/topic" || fail "making a topic by >"
 python3 "$WORK/table.py" "$MNT" >"$WORK/got"

@@ -5,6 +5,7 @@ mount_tests += {
   'permissions': [files('permissions.sh'), 'programs'],
   'read_only': [files('read_only.sh'), 'programs'],
   'read_only_views': [files('read_only_views.sh'), 'programs'],
-  'semantics': [files('semantics.sh'), 'programs'],
+  'semantics': [[files('semantics.sh'), 'common'], 'programs'],
+  'semantics, extra tools': [[files('semantics.sh'), 'extra'], ['programs', 'extra']],
   'trim': [files('trim.sh'), ['programs', 'threads'], ['programs', 'threads']],
 }

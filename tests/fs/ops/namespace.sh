@@ -1,6 +1,6 @@
 #!/bin/bash
 # Names, directories, owners and modes, big listings.
-. "$(dirname "$0")/../lib.sh"
+. "$(dirname "$0")/../waits.sh"
 setup
 : >"$WORK/before"
 start
@@ -56,12 +56,13 @@ expect "made anew" new "$(cat topic)"
 expect "nothing of the old one to consume" new "$(cat .drain/topic)"
 
 # stat
+: >"$WORK/earlier"
 seq 1000 >sized
 expect "the root is as old as the log" yes "$([ "$(stat -c %Y .)" -ge "$(stat -c %Y "$WORK/before")" ] && [ "$(stat -c %Y .)" -le "$(date +%s)" ] && echo yes)"
 expect "st_size" 3893 "$(stat -c %s sized)"
 [ "$(stat -c %b sized)" -gt 0 ] || fail "st_blocks"
-before=$(stat -c %Y sized)
-expect "the time of the last append" yes "$([ $(($(date +%s) - before)) -le 5 ] && echo yes)"
+appended=$(stat -c %Y sized)
+((appended >= $(stat -c %Y "$WORK/earlier") && appended <= $(date +%s))) || fail "the time of the last append is $appended"
 expect "df" "fuse.walrusfs" "$(df --output=fstype . | tail -n1)"
 expect "type and source" "fuse.walrusfs $DATA" "$(findmnt -n -o FSTYPE,SOURCE "$MNT" 2>/dev/null | xargs || echo "fuse.walrusfs $DATA")"
 
@@ -69,7 +70,7 @@ expect "type and source" "fuse.walrusfs $DATA" "$(findmnt -n -o FSTYPE,SOURCE "$
 (umask 027 && echo x >masked && mkdir maskeddir)
 expect "umask" "640 750" "$(stat -c %a masked maskeddir | xargs)"
 chmod 604 masked && chmod 705 maskeddir || fail "chmod"
-if [ "$(id -u)" -eq 0 ]; then
+if has_root; then
     chown 12:34 masked maskeddir || fail "chown"
     mkdir shared && chgrp 77 shared && chmod 2775 shared
     echo x >shared/inherits && mkdir shared/sub
@@ -113,15 +114,18 @@ expect "after a remount: the newest of what is there" "$kept" "$(changed)"
 # Many topics: made, listed and looked at in linear time.
 count=12000
 mkdir "$MNT/many"
-python3 - "$MNT/many" $count <<'PY' || fail "many topics"
-import os, sys, time
+python3 - "$MNT/many" $count "$DAEMON" <<'PY' || fail "many topics"
+import os, sys
 os.chdir(sys.argv[1])
 count = int(sys.argv[2])
 for i in range(count):
     os.close(os.open(f't{i}', os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o644))
-start = time.monotonic()
+def daemon_cpu_seconds():
+    user, system = open(f'/proc/{sys.argv[3]}/stat').read().rpartition(')')[2].split()[11:13]
+    return (int(user) + int(system)) / os.sysconf('SC_CLK_TCK')
+start = daemon_cpu_seconds()
 names = os.listdir('.')
-listed = time.monotonic() - start
+listed = daemon_cpu_seconds() - start
 assert len(names) == count and len(set(names)) == count, len(names)
 assert listed < 2, listed
 with os.scandir('.') as entries:

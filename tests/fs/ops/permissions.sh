@@ -80,7 +80,20 @@ expect "its owner" "4242 4242 644" "$(stat -c '%u %g %a' open/batched)"
 [ -e new ] || [ -e closed/new ] && fail "made all the same"
 
 # Who opened .batch counts, not who writes into it.
-as bash -c 'exec 9>.batch; exec 8<>/dev/null; sleep 0.1; printf "private\tx\nCOMMIT\n" >&9' 2>/dev/null && fail "batch"
+python3 - <<'PY' || fail "root writes into the .batch of another user"
+import os
+os.setgroups([])
+os.setegid(4242)
+os.seteuid(4242)
+batch = os.open('.batch', os.O_WRONLY)
+os.seteuid(0)
+os.setegid(0)
+try:
+    os.write(batch, b'private\tx\nCOMMIT\n')
+    raise SystemExit('the batch was committed')
+except PermissionError:
+    pass
+PY
 expect "private" ours "$(cat private)"
 cd /
 finish

@@ -1,6 +1,6 @@
 #!/bin/bash
 # -o ro: nothing that is asked for changes the log, neither what the kernel refuses nor what it takes for reading.
-. "$(dirname "$0")/../lib.sh"
+. "$(dirname "$0")/../waits.sh"
 : "${WALRUS:?}"
 export WALRUS_RETENTION=all
 setup
@@ -36,7 +36,11 @@ expect "O_NONBLOCK" "1 2 3 4 5" "$(dd if=t iflag=nonblock status=none | xargs)"
 expect "and again" "1 2 3 4 5" "$(dd if=t iflag=nonblock status=none | xargs)"
 expect ".peek" "2 3 4 5" "$(xargs <.peek/t)"
 expect ".cursor" 1 "$(cat .cursor/t)"
-expect ".follow" "" "$(timeout 0.2 cat .follow/t 2>&1)"
+cat .follow/t >"$WORK/followed" 2>&1 &
+blocked $!
+kill $!
+wait $!
+expect ".follow" "" "$(cat "$WORK/followed")"
 
 # The control socket.
 ro() { # what `walrus ARGUMENT...` says, and with which code it ends
@@ -72,22 +76,13 @@ start -o ro,rw
 expect "consumed after" 2 "$(head -n1 "$MNT/.drain/t")"
 
 # Made read-only and writable while it is mounted: the daemon follows what the kernel was told, a moment later.
-if [ "$(id -u)" = 0 ]; then
-    follows() { # follows yes|no
-        for ((i = 0; i < 500; i++)); do
-            grep -qx "ro=$1" "$MNT/.walrus/options" && return
-            sleep 0.01
-        done
-        fail "the daemon does not follow a remount: ro=$1"
-    }
+if has_root; then
+    follows() { eventually grep -qx "ro=$1" "$MNT/.walrus/options"; }
     exec 5>>"$MNT/t"
     refused "files are open there for writing" "$WALRUSFS" "$DATA" "$MNT" -o remount,ro
     exec 5>&-
-    # The kernel hears of the last close some time after it.
-    for ((i = 0; i < 500; i++)); do
-        "$WALRUSFS" "$DATA" "$MNT" -o remount,ro 2>"$WORK/message" && break
-        sleep 0.01
-    done
+    settled # the daemon hears of the last close some time after it
+    "$WALRUSFS" "$DATA" "$MNT" -o remount,ro || fail "remount,ro"
     follows yes
     refused "Read-only file system" bash -c "echo x >>'$MNT/t'"
     refused "Read-only file system" cat "$MNT/.drain/t"
@@ -101,7 +96,7 @@ fi
 refused "no log is mounted there" "$WALRUSFS" "$DATA" "$WORK" -o remount
 
 # A log that was killed, on a file system that takes no write: a snapshot.
-if [ "$(id -u)" = 0 ]; then
+if has_root; then
     crash
     mount -o bind,ro "$DATA" "$DATA" || fail "no read-only view of the log"
     refused "use -o ro to read the log" "$WALRUSFS" "$DATA" "$MNT"

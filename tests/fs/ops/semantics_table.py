@@ -1,7 +1,9 @@
 """What real tools see on the mount, row by row; semantics.sh mounts and runs it.
 
-semantics_table.py PAGE TESTS              checks that the page and the tests know of each other
-semantics_table.py PAGE TESTS MNT [ORACLE] also runs every case in a directory of its own under MNT
+semantics_table.py PAGE TESTS                   checks that the page and the tests know of each other
+semantics_table.py PAGE TESTS PART MNT [ORACLE] also runs each case of PART in a directory of its own under MNT
+
+PART is `extra` for the cases that need one of EXTRA_TOOLS, and `common` for the others.
 
 A case that says `same` is defined by ext4 with chattr +a: where ORACLE (a directory on ext4, as root) is given, the same
 command runs there on an append-only file, and what it prints, and its exit status, must be the same, and as recorded here.
@@ -17,6 +19,8 @@ import sys
 
 Case = collections.namedtuple('Case', 'name tools command expected same')
 CASES = []
+EXTRA_TOOLS = {'nginx', 'parallel', 'rotatelogs', 'rsyslogd', 'vim'}  # `tools/install-packages test` lacks them
+EVENTUALLY = 'eventually() { until "$@"; do sleep 0.02; done; }; '  # the case's time limit ends it
 
 
 def case(name, tools, command, expected, same=True):
@@ -163,10 +167,11 @@ print(f.read(), os.fstat(f.fileno()).st_nlink)'''), f"b'x\\n' 0|0|{KEPT}")
 # ---- loggers and servers ----
 case('socat_append', 'socat', 'echo x | socat -u - OPEN:topic,append', f'0|{KEPT} x')
 case('socat_listen', 'socat', '''
-socat -u UNIX-LISTEN:/tmp/semantics.$$,fork OPEN:topic,append 2> >(grep -v 'W exiting on signal 15') &
-for i in 1 2 3; do echo message $i | socat -u - UNIX-CONNECT:/tmp/semantics.$$,retry=200,interval=0.05; done
-for i in $(seq 100); do [ $(wc -l <topic) = 5 ] && break; sleep 0.05; done
-kill $!; wait $!; rm -f /tmp/semantics.$$; tail -n3 topic | sort''', 'message 1 message 2 message 3|0|*')
+D=$(mktemp -d)
+socat -u UNIX-LISTEN:$D/socket,fork OPEN:topic,append 2> >(grep -v 'W exiting on signal 15') &
+for i in 1 2 3; do echo message $i | socat -u - UNIX-CONNECT:$D/socket,forever,interval=0.05; done
+for i in 1 2 3; do eventually grep -q "message $i" topic; done
+kill $!; wait $!; rm -r $D; tail -n3 topic | sort''', 'message 1 message 2 message 3|0|*')
 case('parallel', 'parallel', 'parallel -j4 echo {} ">>topic" ::: $(seq 50) 2>/dev/null; sort -n topic | tail -n50 | md5sum',
      '5d634700c6211755a05f842011801338  -|0|*')
 case('xargs_append', 'xargs', 'seq 50 | xargs -P4 -I{} sh -c "echo {} >>topic"; sort -n topic | tail -n50 | md5sum',
@@ -182,9 +187,9 @@ template(name="plain" type="string" string="%msg:::drop-last-lf%\\n")
 action(type="omfile" file="$PWD/topic" template="plain")
 X
 rsyslogd -n -f $D/conf -i $D/pid >$D/out 2>&1 &
-for i in $(seq 100); do [ -S $D/socket ] && break; sleep 0.05; done
+eventually [ -S $D/socket ]
 for i in 1 2 3; do logger -u $D/socket "message $i"; done
-for i in $(seq 200); do grep -q "message 3" topic && break; sleep 0.05; done
+eventually grep -q "message 3" topic
 kill $(cat $D/pid); wait
 grep -o "message ." topic
 rm -r $D''', 'message 1 message 2 message 3|0|*')
@@ -204,7 +209,7 @@ http {
 X
 sed -i 's/log_format plain .*/log_format plain "\\$request \\$status";/' $D/conf
 nginx -p $D -c $D/conf >$D/out 2>&1 &
-for i in $(seq 100); do [ -s $D/pid ] && break; sleep 0.05; done
+eventually [ -s $D/pid ]
 python3 -c "
 import socket, sys
 for i in range(3):
@@ -213,7 +218,7 @@ for i in range(3):
     s.sendall(b'GET /%d HTTP/1.0\\r\\n\\r\\n' % i)
     s.recv(1000)
 " $D/socket
-for i in $(seq 100); do grep -q /2 topic && break; sleep 0.05; done
+eventually grep -q /2 topic
 kill $!; wait
 rm -r $D''', f'0|{KEPT} GET /0 HTTP/1.0 204 GET /1 HTTP/1.0 204 GET /2 HTTP/1.0 204')
 case('nginx_serves', 'nginx python3', '''
@@ -231,7 +236,7 @@ http {
 }
 X
 nginx -p $D -c $D/conf >$D/out 2>&1 &
-for i in $(seq 100); do [ -s $D/pid ] && break; sleep 0.05; done
+eventually [ -s $D/pid ]
 python3 -c "
 import socket, sys
 s = socket.socket(socket.AF_UNIX)
@@ -261,7 +266,7 @@ case('df', 'df', 'df --output=fstype . | tail -n1', f'fuse.walrusfs|0|{KEPT}', s
 
 def shown(directory, command, root):
     """What a command prints, its exit status, and what the topic holds then, in one line without what differs by place."""
-    run = subprocess.run(['bash', '-c', command], cwd=directory, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
+    run = subprocess.run(['bash', '-c', EVENTUALLY + command], cwd=directory, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
                          stderr=subprocess.STDOUT, timeout=60,
                          env={'PATH': '/usr/sbin:/usr/bin:/sbin:/bin', 'LC_ALL': 'C', 'HOME': '/nonexistent',
                               'ROOT': str(root), 'NAME': directory.name, 'NO_COLOR': '1'})
@@ -326,14 +331,16 @@ def check_page(page, tests):
     return complaints
 
 
-def main(page, tests, root=None, oracle=None):
+def main(page, tests, part=None, root=None, oracle=None):
     complaints = check_page(pathlib.Path(page), pathlib.Path(tests))
-    skipped = collections.Counter()
+    cases = [case for case in CASES if part == ('common' if EXTRA_TOOLS.isdisjoint(case.tools) else 'extra')]
+    if root and not cases:
+        complaints.append(f'there is no part {part}')
     done = 0
-    for case in CASES if root else []:
+    for case in cases:
         missing = [tool for tool in case.tools if shutil.which(tool, path='/usr/sbin:/usr/bin:/sbin:/bin') is None]
         if missing:
-            skipped.update(missing)
+            print(f'skipped: a part needs {missing[0]}', file=sys.stderr)
             continue
         done += 1
         try:
@@ -341,8 +348,7 @@ def main(page, tests, root=None, oracle=None):
         except subprocess.TimeoutExpired:
             complaints.append(f'{case.name}: hangs')
     if root:
-        print(f'{done} cases, {sum(c.same for c in CASES)} of them defined by chattr +a' + ('' if oracle else ' (not at hand)') +
-              (f'; skipped for want of {dict(skipped)}' if skipped else ''))
+        print(f'{done} cases')
     for complaint in complaints:
         print(complaint, file=sys.stderr)
     return 1 if complaints else 0

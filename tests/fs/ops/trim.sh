@@ -1,7 +1,7 @@
 #!/bin/bash
 # A hole punched at the head of a topic trims it: whole entries, for good, and nothing else can be punched. For the rest of
 # fallocate(2) the oracle is a file with chattr +a (ext4, as root); without one, what it was seen to answer.
-. "$(dirname "$0")/../lib.sh"
+. "$(dirname "$0")/../waits.sh"
 export WALRUS_RETENTION=all
 setup
 start
@@ -45,6 +45,8 @@ for mode in $COLLAPSE $ZERO $INSERT; do
     if chattr +a "$WORK/oracle/topic" 2>/dev/null; then
         wanted=$(fallocate_of "$WORK/oracle/topic" $mode 0 4096)
         chattr -a "$WORK/oracle/topic"
+    else
+        leave_out "a part needs chattr +a in TMPDIR"
     fi
     got=$(fallocate_of topic $mode 0 4096)
     # Modes that the kernel keeps from a FUSE daemon.
@@ -121,19 +123,13 @@ assert os.read(h, 100) == b''
 os.write(w, b'2001\n')
 assert os.read(h, 100) == b'2001\n'
 PY
-timeout 30 tail -n1 -f overtaken >"$WORK/follow" 2>&1 &
+timeout 100 tail -s 0.05 -n1 -f overtaken >"$WORK/follow" 2>&1 &
 follow=$!
-for ((i = 0; i < 100; i++)); do
-    grep -q 2001 "$WORK/follow" && break
-    sleep 0.1
-done
+eventually grep -q 2001 "$WORK/follow"
 for n in 2002 2003; do
     echo $n >>overtaken
     expect "a trim under tail -f" ok "$(fallocate_of overtaken $PUNCH 0 5)"
-    for ((i = 0; i < 100; i++)); do
-        grep -q $n "$WORK/follow" && break
-        sleep 0.1
-    done
+    eventually grep -q $n "$WORK/follow"
 done
 kill $follow 2>/dev/null
 wait $follow 2>/dev/null
@@ -182,6 +178,7 @@ PY
 # Who follows a topic and has not read what is gone waits for what comes: that is no end.
 python3 - <<'PY' || fail ".follow of what is trimmed before it is read"
 import ctypes, os, threading
+from support.checks import wait_until
 libc = ctypes.CDLL(None, use_errno=True)
 w = os.open('followed', os.O_RDWR | os.O_APPEND | os.O_CREAT, 0o644)
 files = [os.open('.follow/followed', os.O_RDONLY | flags) for flags in (os.O_NONBLOCK, 0)]
@@ -194,9 +191,12 @@ except BlockingIOError:
 got = []
 reader = threading.Thread(target=lambda: got.append(os.read(files[1], 100)), daemon=True)
 reader.start()
-reader.join(0.2) # passes either way if that is too short
+def is_reading():
+    with open(f'/proc/self/task/{reader.native_id}/syscall') as call:
+        return call.read().split()[1:2] == [hex(files[1])]
+wait_until(lambda: got or is_reading(), 'the thread reads')
 os.write(w, b'new\n')
-reader.join(20)
+reader.join(60)
 assert got == [b'new\n'], got
 assert os.read(files[0], 100) == b'new\n'
 PY
