@@ -23,3 +23,15 @@ foreach setup, suite : {'Local': 'programs', 'Remote': ['programs', 'extra'], 'C
       depends: [walrusfs, walrus_tool], suite: suite, timeout: 180)
   endif
 endforeach
+
+# A sanitizer's library must come before anything that is preloaded.
+if get_option('b_sanitize') == 'none'
+  slow_zstd = shared_library('slow_zstd', 'slow_zstd.c',
+    dependencies: [dependency('libzstd'), meson.get_compiler('c').find_library('dl', required: false)])
+  known_bugs += {'rm on a full disk frees nothing while the topic is being packed': {
+    'command': [bash.full_path(), files('rm_while_packing.sh')],
+    'shows': 'the space of a deleted topic is not available',
+    'env': {'WALRUSFS': walrusfs.full_path(), 'SLOW_ZSTD_LIBRARY': slow_zstd.full_path()},
+    'depends': [walrusfs, slow_zstd],
+  }}
+endif
