@@ -16,6 +16,8 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "support/comes_true.h"
+
 #define IMAGE_BYTES ((off_t)320 << 20) /* the least that mkfs.xfs takes is 300 MB; the file is sparse */
 #define SHUTDOWN_IOCTL _IOR('X', 125, uint32_t)
 #define SHUTDOWN_LOG_FLUSHED 1u
@@ -94,14 +96,8 @@ static bool mount_it(struct cut_disk *disk, char why[200])
 /* A process that was killed lets go of its files a little later, if io_uring used them. */
 static bool unmount(struct cut_disk *disk, char why[200])
 {
-    for (int i = 0; disk->mounted && i < 2000; i++) {
-        if (umount2(disk->where, 0) == 0)
-            disk->mounted = false;
-        else if (errno != EBUSY)
-            break;
-        else
-            nanosleep(&(struct timespec){.tv_nsec = 5000000}, NULL);
-    }
+    if (disk->mounted)
+        (void)COMES_TRUE(!(disk->mounted = umount2(disk->where, 0) != 0) || errno != EBUSY);
     if (disk->mounted)
         return failed(why, "umount");
     /* Another process's new mount namespace keeps a copy of the mount, until the mount point is removed. */

@@ -17,7 +17,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#define PATIENCE_MS 20000
+#include "support/comes_true.h"
 
 static void sleep_ms(long ms)
 {
@@ -52,7 +52,7 @@ static void end(pid_t *process)
 static bool appears(const char *path, pid_t *maker, bool wants_size, char why[200])
 {
     struct stat st;
-    for (int i = 0; i < PATIENCE_MS; i++, sleep_ms(1)) {
+    for (unsigned i = 0; i < WAIT_LIMIT_MS; i++, sleep_ms(1)) {
         if (stat(path, &st) == 0 && (!wants_size || st.st_size > 0))
             return true;
         if (*maker == 0 || waitpid(*maker, NULL, WNOHANG) == *maker) {
@@ -74,8 +74,7 @@ static bool start_nbdfuse(struct cut_volatile *disk, char why[200])
 static void end_nbdfuse(struct cut_volatile *disk)
 {
     end(&disk->nbdfuse);
-    for (int i = 0; i < 1000 && umount2(disk->file, 0) != 0 && errno == EBUSY; i++)
-        sleep_ms(5);
+    (void)COMES_TRUE(umount2(disk->file, 0) == 0 || errno != EBUSY);
     (void)umount2(disk->file, MNT_DETACH);
 }
 

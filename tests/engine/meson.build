@@ -3,8 +3,13 @@ support_sources = files(
   '../support/memory_disk_names.c', '../support/memory_disk_save.c', '../support/memory_image.c')
 support = static_library('test-support', support_sources, include_directories: test_includes,
   dependencies: [threads, walrus_dep])
-temp_log = static_library('test-temp-log', 'support/temp_files.c', 'support/temp_log.c', 'support/temp_process.c',
+temp_log = static_library('test-temp-log',
+  'support/background.c', 'support/temp_files.c', 'support/temp_log.c', 'support/temp_process.c',
   include_directories: test_includes, link_with: support, dependencies: [threads, walrus_dep, cmocka])
+
+# MALLOC_PERTURB_ fills the large buffers of each open, which can double the time of a test that opens thousands of logs.
+many_opens = {'MALLOC_PERTURB_': '0'}
+with_many_opens = ['clean_mark', 'damage_met', 'recovery', 'recovery_files', 'repair', 'repair_packs']
 
 # Each folder lists its tests. The loops below say what each list means.
 plain_tests = {}
@@ -38,9 +43,9 @@ test('gathering', executable('test_gathering', 'files/test_gathering.c', include
 test('overtaken', executable('test_overtaken', 'retain/test_overtaken.c', include_directories: test_includes, link_with: temp_log,
   link_args: '-Wl,--wrap=pthread_mutex_lock', dependencies: [walrus_dep, cmocka]), suite: 'unit', timeout: 120)
 test('catalog tail', executable('test_catalog_tail', 'files/test_catalog_tail.c', include_directories: test_includes,
-  link_with: support, dependencies: [walrus_dep, cmocka]), suite: 'unit', timeout: 120)
+  link_with: support, dependencies: [walrus_dep, cmocka]), env: many_opens, suite: 'unit', timeout: 120)
 test('memory disk', executable('test_memory_disk', 'io/test_memory_disk.c', include_directories: test_includes,
-  link_with: support, dependencies: [walrus_dep, cmocka]), suite: 'unit', timeout: 120)
+  link_with: support, dependencies: [walrus_dep, cmocka]), suite: ['unit', 'extra'], timeout: 120)
 test('crash model', executable('test_crash_model', 'sweeps/test_crash_model.c', '../crash/crash_model.c',
   include_directories: test_includes, link_with: [support, temp_log], dependencies: [walrus_dep, cmocka]),
   suite: 'unit', timeout: 120)
@@ -50,11 +55,12 @@ faults = executable('test_faults', 'sweeps/test_faults.c', fault_sources, includ
 sweeps = {'faults': faults}
 
 # The engine's allocations fail, those of the test do not (allocation_faults.h).
+real_allocations = ['-Dmalloc=real_malloc', '-Dcalloc=real_calloc', '-Drealloc=real_realloc', '-Dstrdup=real_strdup']
 only_the_engine = static_library('test-allocations', 'sweeps/allocation_faults.c', fault_sources, support_sources, 'sweeps/file_work.c',
-  'sweeps/test_allocations.c',
   include_directories: [test_includes, include_directories('../../engine/include')], pic: false, build_by_default: false,
-  c_args: ['-Dmalloc=real_malloc', '-Dcalloc=real_calloc', '-Drealloc=real_realloc', '-Dstrdup=real_strdup'])
-sweeps += {'allocations': executable('test_allocations', link_whole: only_the_engine, include_directories: test_includes,
+  c_args: real_allocations)
+sweeps += {'allocations': executable('test_allocations', 'sweeps/test_allocations.c', c_args: real_allocations,
+  link_whole: only_the_engine, include_directories: test_includes,
   link_args: ['-Wl,--wrap=malloc', '-Wl,--wrap=calloc', '-Wl,--wrap=realloc', '-Wl,--wrap=strdup'],
   dependencies: [walrus_dep, cmocka])}
 
@@ -71,13 +77,14 @@ sweeps += {'system calls': executable('test_syscalls', 'sweeps/test_syscalls.c',
 # All places take minutes. The seed chooses which fifth of them the short form tries.
 foreach name, program : sweeps
   test(name, program, suite: ['unit', 'slow'], timeout: 900)
-  test(name + ', some', program, env: {'WALRUS_TEST_EVERY': '5'}, suite: 'unit', timeout: 240)
+  test(name + ', some', program, env: many_opens + {'WALRUS_TEST_EVERY': '5'},
+    suite: ['unit'] + (name == 'system calls' ? ['extra'] : []), timeout: 240)
 endforeach
 
 # One test body, every backend (temp_log.h): 'batch on memory', suite on-memory.
 backends = ['fd', 'fd-no-uring', 'mmap', 'memory']
 # The fixed list runs each body on the simulated disk, and these also on real files.
-fixed_on_fd = ['append_read', 'batch', 'cursor', 'packs', 'recovery_files', 'trim']
+fixed_on_fd = ['append_read', 'batch', 'clean_mark_files', 'cursor', 'packs', 'space', 'trim', 'undo']
 programs = {}
 foreach name, entry : on_backends
   source = entry[0]
@@ -98,7 +105,8 @@ foreach name, entry : on_backends
     if is_twin or (backend == 'fd' and name not in fixed_on_fd)
       suites_here += 'extra'
     endif
-    test(name + ' on ' + backend, program, env: {'WALRUS_TEST_BACKEND': backend},
+    more_env = backend == 'memory' and name in with_many_opens ? many_opens : {}
+    test(name + ' on ' + backend, program, env: more_env + {'WALRUS_TEST_BACKEND': backend},
       suite: suites_here + ['on-' + backend], timeout: 180)
   endforeach
 endforeach
@@ -123,7 +131,7 @@ foreach name, source : on_memory
   program = executable('test_' + name, source, include_directories: test_includes, link_with: temp_log,
     dependencies: [walrus_dep, cmocka])
   programs += {name: program}
-  test(name + ' on memory', program, env: {'WALRUS_TEST_BACKEND': 'memory'},
+  test(name + ' on memory', program, env: (name in with_many_opens ? many_opens : {}) + {'WALRUS_TEST_BACKEND': 'memory'},
     suite: ['unit', 'on-memory'] + (name in ['ordered', 'reserve'] ? ['threads'] : []), timeout: 120)
 endforeach
 # Each sync of the simulated disk takes time in proportion to the file, so a million would take too long.
@@ -131,8 +139,10 @@ test('300000 jobs passed over', programs['many_passed'], env: {'WALRUS_TEST_BACK
   suite: ['plain', 'slow'], timeout: 1800)
 
 # io_uring refused by the kernel: by the tests' own filters, and the bodies above with it refused from the beginning.
-test('io_uring denied', executable('test_uring_denied', 'io/test_uring_denied.c', include_directories: test_includes,
-  link_with: temp_log, dependencies: [walrus_dep, cmocka]), env: {'WALRUS_TEST_ALONE': '1'}, suite: ['unit', 'slow'],
+uring_denied = executable('test_uring_denied', 'io/test_uring_denied.c', include_directories: test_includes,
+  link_with: temp_log, dependencies: [walrus_dep, cmocka])
+test('io_uring denied', uring_denied, suite: 'unit', timeout: 120)
+test('io_uring denied by the sysctl', uring_denied, args: 'sysctl', env: {'WALRUS_TEST_ALONE': '1'}, suite: ['unit', 'slow'],
   is_parallel: false, timeout: 120)
 test('file systems', executable('test_file_systems', 'io/test_file_systems.c', include_directories: test_includes,
   link_with: temp_log, dependencies: [walrus_dep, cmocka]), env: {'WALRUS_TEST_BACKEND': 'fd'}, suite: 'unit', timeout: 120)

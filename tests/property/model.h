@@ -18,6 +18,7 @@
 
 #include <walrus/walrus.h>
 
+#include "../support/comes_true.h"
 #include "../support/memory_disk.h"
 #include "../support/random.h"
 
@@ -30,7 +31,6 @@
 #define BATCH_MAX 300u
 #define NOBODY HANDLES
 #define PROMISES_MAX 64u
-#define PATIENCE_MS 20000u
 
 /* One entry. */
 struct place {

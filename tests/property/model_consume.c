@@ -445,12 +445,8 @@ static void refuse(struct run *run, const struct grip *grip)
  */
 static void await_slot(struct run *run, const struct grip *grip)
 {
-    for (unsigned waited_ms = 0; cursor_state_slot_is_due(grip->handle->cursor); waited_ms++) {
-        if (waited_ms == PATIENCE_MS)
-            differ(run, "%s, group '%s': the slot does not follow", name_of(run, grip->topic),
-                   group_names[grip->group]);
-        usleep(1000);
-    }
+    if (!COMES_TRUE(!cursor_state_slot_is_due(grip->handle->cursor)))
+        differ(run, "%s, group '%s': the slot does not follow", name_of(run, grip->topic), group_names[grip->group]);
 }
 
 static void acknowledge_by(struct run *run, struct grip grip, size_t at, size_t count)

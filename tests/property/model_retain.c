@@ -188,10 +188,7 @@ static bool has_too_much(const struct run *run, const struct model_topic *topic,
 
 static void look_at_one(struct run *run, struct model_topic *topic, uint64_t limit)
 {
-    for (unsigned waited_ms = 0; run->threads && waited_ms < PATIENCE_MS && has_too_much(run, topic, limit);
-         waited_ms++)
-        usleep(1000);
-    if (has_too_much(run, topic, limit))
+    if (run->threads ? !COMES_TRUE(!has_too_much(run, topic, limit)) : has_too_much(run, topic, limit))
         differ(run, "%s: a block before entry %" PRIu64 " is still there (retention %u %" PRIu64 ")",
                name_of(run, topic), limit, in_force(run, topic).mode, in_force(run, topic).limit);
     learn_first(run, topic);

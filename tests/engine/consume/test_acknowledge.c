@@ -278,20 +278,23 @@ static void a_lease_ends(void **state)
     append_keyed(topic, 10, 20);
     struct walrus_cursor *a = open_cursor(topic, &strict), *b = open_cursor(topic, &strict);
     OK(walrus_watch_create(topic, count_wake, &wakes, &watch, &failure));
-    take_expect(a, 6, 50, 0, 6);
+    take_expect(a, 6, 3600000, 0, 6);
     take_expect(a, 2, 3600000, 6, 2);
     take_expect(b, 12, 0, 8, 12);
     take_expect(b, 10, 0, 0, 0); /* nothing yet */
-    EVENTUALLY(atomic_load(&wakes) > 0);
+    OK(walrus_cursor_give_back(a, 0, 6, &failure));
+    unsigned before = atomic_load(&wakes);
+    take_expect(a, 6, 20, 0, 6);
+    EVENTUALLY(atomic_load(&wakes) > before);
     take_expect(b, 2, 0, 0, 2);
     refused(a, 0, 2);
     refused(a, 1, 5);
-    acknowledge(a, 2, 1);        /* nobody took it meanwhile */
-    take_expect(a, 1, 30, 3, 1); /* its own again */
+    acknowledge(a, 2, 1);             /* nobody took it meanwhile */
+    take_expect(a, 1, 3600000, 3, 1); /* its own again */
     acknowledge(a, 3, 1);
+    before = atomic_load(&wakes);
     take_expect(b, 10, 20, 4, 2);
     refused(a, 4, 1);
-    unsigned before = atomic_load(&wakes);
     EVENTUALLY(atomic_load(&wakes) > before);
     acknowledge(b, 0, 2);
     acknowledge(b, 4, 1);
@@ -334,7 +337,7 @@ static void a_lease_of_what_is_gone_is_not_looked_at(void **state)
     append_keyed(topic, 10, 5);
     struct walrus_cursor *busy = open_cursor(other, &strict);
     struct walrus_cursor *a = open_cursor(topic, &strict), *b = open_cursor(topic, &strict);
-    struct group_cursor *in_use = occupy_worker(temp, busy);
+    struct group_cursor *in_use = occupy_worker(busy);
     take_expect(a, 5, 1, 0, 5);
     usleep(2000);
     take_expect(b, 5, 0, 0, 5);
@@ -363,7 +366,7 @@ static void whoever_finds_the_end_of_a_lease_tells_others(void **state)
     append_keyed(topic, 10, 5);
     struct walrus_cursor *busy = open_cursor(other, &strict);
     struct walrus_cursor *a = open_cursor(topic, &strict), *b = open_cursor(topic, &strict);
-    struct group_cursor *in_use = occupy_worker(temp, busy);
+    struct group_cursor *in_use = occupy_worker(busy);
     struct walrus_watch *watching = watch(topic, count_wake, &wakes);
     for (unsigned way = 0; way < 4; way++) {
         take_expect(a, 1, 1, 0, 1);

@@ -198,11 +198,11 @@ static void nonblocking_reads_do_not_checkpoint(void **state)
     FAILS(WALRUS_E_WOULD_BLOCK, walrus_cursor_read(cursor, &one, WALRUS_NONBLOCK, &entries, &failure));
     pthread_mutex_unlock(&cursor->shared->lock);
     read_expect(cursor, &one, WALRUS_NONBLOCK, 3, 1);
-    for (uint64_t next = 4, tries = 0; next < 10; tries++) { /* who tries again gets on all the same */
-        enum walrus_code code = walrus_cursor_read(cursor, &one, WALRUS_NONBLOCK, &entries, &failure);
-        assert_true(tries < 10000 && (code == WALRUS_OK || code == WALRUS_E_WOULD_BLOCK));
-        assert_true(code != WALRUS_OK || (entries.count == 1 && entries.items[0].sequence == next++));
-        usleep(1000);
+    for (uint64_t next = 4; next < 10; next++) { /* who tries again gets on all the same */
+        enum walrus_code code;
+        EVENTUALLY((code = walrus_cursor_read(cursor, &one, WALRUS_NONBLOCK, &entries, &failure)) !=
+                   WALRUS_E_WOULD_BLOCK);
+        assert_true(code == WALRUS_OK && entries.count == 1 && entries.items[0].sequence == next);
     }
     /* Of a call that fails nothing is left that could be taken for its result. */
     assert_int_equal(entries.count, 1);

@@ -136,12 +136,9 @@ static void read_until_it_fails(struct temp_log *temp, unsigned flags)
     struct walrus_cursor *cursor = open_cursor(topic, &ten);
     read_expect(cursor, 10, 0, 10);
     memory_disk_fail(temp->disk, MEMORY_DISK_WRITE, 1, EIO, MEMORY_FAULT_FOR_GOOD);
-    for (unsigned tries = 0; (code == WALRUS_OK || code == WALRUS_E_WOULD_BLOCK) && next < 100 && tries < 5000;
-         tries++) {
-        code = walrus_cursor_read(cursor, &one, flags, &entries, &failure);
+    while (code == WALRUS_OK && next < 100) {
+        EVENTUALLY((code = walrus_cursor_read(cursor, &one, flags, &entries, &failure)) != WALRUS_E_WOULD_BLOCK);
         next += entries.count;
-        if (code == WALRUS_E_WOULD_BLOCK)
-            usleep(1000);
     }
     assert_int_equal(code, WALRUS_E_IO);
     assert_true(next <= 30);

@@ -52,7 +52,7 @@ static void all_that_wait_get_their_checkpoints(void **state)
     append_keyed(consumers.topic, 10, 2 * INTERVAL);
     for (size_t i = 0; i < CURSORS; i++)
         read_expect(consumers.cursors[i], 1, 0, 1); /* makes the cursor, durably */
-    struct group_cursor *in_use = occupy_worker(temp, busy);
+    struct group_cursor *in_use = occupy_worker(busy);
     for (size_t i = 0; i < CURSORS; i++) {
         read_expect(consumers.cursors[i], INTERVAL * 3 / 4, 1, INTERVAL * 3 / 4);
         read_expect(consumers.cursors[i], 1, 1 + INTERVAL * 3 / 4, 1); /* asks */

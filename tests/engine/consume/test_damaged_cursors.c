@@ -83,10 +83,10 @@ static bool is_damaged(struct walrus_topic *topic, const char *group)
 }
 
 /* `default` passes everything; nothing goes for that. */
-static void assert_held(struct walrus_topic *topic, uint64_t first)
+static void assert_held(struct temp_log *temp, struct walrus_topic *topic, uint64_t first)
 {
     move(topic, NULL, 55);
-    usleep(150000); /* long enough for the janitor to do what it should not */
+    run_janitor(temp);
     assert_int_equal(info_of(topic).first_sequence, first);
     assert_keyed(topic, first, ENTRIES);
 }
@@ -140,10 +140,10 @@ static void what_a_damaged_cursor_had_not_read_stays(void **state)
         struct walrus_topic *topic = line_topic(temp, "t");
         assert_true(is_damaged(topic, "slow"));
         assert_false(is_damaged(topic, "default"));
-        assert_held(topic, 9);
+        assert_held(temp, topic, 9);
         topic = reopen(temp, topic); /* and it is remembered */
         assert_true(is_damaged(topic, "slow"));
-        assert_held(topic, 9);
+        assert_held(temp, topic, 9);
 
         struct walrus_topic *other = line_topic(temp, "other");
         move(other, NULL, 55); /* another topic is free to go on */
@@ -172,7 +172,7 @@ static void a_handle_that_only_looks_ends_nothing(void **state)
     OK(walrus_cursor_open(topic, "slow", NULL, &cursor, &failure));
     assert_int_equal(cursor_position(cursor), 9);
     OK(walrus_cursor_close(cursor, &failure));
-    assert_held(topic, 9);
+    assert_held(temp, topic, 9);
     assert_true(is_damaged(topic, "slow"));
     walrus_topic_close(topic);
     temp_log_close(temp);
@@ -186,13 +186,13 @@ static void a_slot_that_may_be_anybodys_holds_everything(void **state)
     temp_log_open(temp);
     struct walrus_topic *topic = line_topic(temp, "t");
     assert_int_equal(log_info_of(temp).damaged_cursors, 1);
-    assert_held(topic, 9);
+    assert_held(temp, topic, 9);
     topic = reopen(temp, topic);
     assert_int_equal(log_info_of(temp).damaged_cursors, 1);
     move(topic, "slow", 30); /* who knows whether it is this one */
-    assert_held(topic, 9);
+    assert_held(temp, topic, 9);
     struct walrus_topic *other = line_topic(temp, "other");
-    assert_held(other, 9);
+    assert_held(temp, other, 9);
 
     uint64_t forgotten = 0;
     OK(walrus_cursors_forget_damaged(temp->log, &forgotten, &failure));
@@ -233,8 +233,8 @@ static void a_slot_that_may_be_one_of_two_holds_everything(void **state)
         assert_false(is_damaged(topic, "slow") || is_damaged(topic, "idle") || is_damaged(other, "slow"));
         OK(walrus_group_delete(temp->log, "slow", &failure)); /* then these hold nothing back themselves */
         OK(walrus_group_delete(temp->log, "idle", &failure));
-        assert_held(topic, 9);
-        assert_held(other, 9);
+        assert_held(temp, topic, 9);
+        assert_held(temp, other, 9);
         walrus_topic_close(other);
         walrus_topic_close(topic);
         temp_log_close(temp);
@@ -250,10 +250,10 @@ static void a_lost_cursor_file_holds_everything(void **state)
     struct walrus_topic *topic = line_topic(temp, "t");
     uint64_t first = info_of(topic).first_sequence;
     assert_true(log_info_of(temp).recovered_damages > 0);
-    assert_held(topic, first);
+    assert_held(temp, topic, first);
     topic = reopen(temp, topic);
     assert_int_equal(log_info_of(temp).damaged_cursors, 1);
-    assert_held(topic, first);
+    assert_held(temp, topic, first);
     OK(walrus_cursors_forget_damaged(temp->log, NULL, &failure));
     OK(walrus_group_delete(temp->log, "slow", &failure)); /* a group that stands nowhere holds, too */
     EVENTUALLY(info_of(topic).first_sequence == 54);
@@ -275,10 +275,10 @@ static void a_loss_that_finds_no_room_is_remembered(void **state)
     assert_false(file_exists(temp, "cursors"));
     struct walrus_topic *topic = line_topic(temp, "t");
     uint64_t first = info_of(topic).first_sequence;
-    assert_held(topic, first); /* by a cursor of its own */
+    assert_held(temp, topic, first); /* by a cursor of its own */
     topic = reopen(temp, topic);
     assert_int_equal(log_info_of(temp).damaged_cursors, 1);
-    assert_held(topic, first);
+    assert_held(temp, topic, first);
     OK(walrus_cursors_forget_damaged(temp->log, NULL, &failure));
     topic = reopen(temp, topic);
     struct wanted wanted = {.group = "default"};

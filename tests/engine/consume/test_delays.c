@@ -5,6 +5,8 @@
 
 #include <walrus/walrus_replica.h>
 
+#include "base/clock.h"
+
 #define HOUR_MS 3600000U
 #define MS_NS UINT64_C(1000000)
 
@@ -60,12 +62,15 @@ static void a_delay_outlasts_its_handle_and_wakes_the_next(void **state)
     take_expect(jobs.cursor, 2, 0, 0, 2);
     FAILS(WALRUS_E_RANGE, walrus_cursor_delay(jobs.cursor, 1, 2, 1, NULL, NULL, &failure));
     delay(jobs.cursor, 0, HOUR_MS);
+    uint64_t earliest_end_ns = clock_monotonic_ns() + 200 * MS_NS;
     delay(jobs.cursor, 1, 200);
     close_cursor(jobs.cursor);
+    /* On a busy machine the delay can end before the close, and then nothing is left to wake the next handle for. */
+    bool has_outlasted = clock_monotonic_ns() < earliest_end_ns;
     _Atomic unsigned wakes = 0;
     struct walrus_watch *watcher = watch(jobs.topic, count_wake, &wakes);
     jobs.cursor = open_cursor(jobs.topic, &strict);
-    EVENTUALLY(wakes > 0);
+    EVENTUALLY(has_outlasted ? wakes > 0 : backlog_of(jobs.topic).delayed_entries == 1);
     take_job(jobs.cursor, NULL, 1, 2);
     take_job(jobs.cursor, NULL, 2, 1);
     assert_int_equal(queue_of(jobs.topic).waiting_again, 0);
@@ -220,8 +225,7 @@ static void many_delays_cost_the_other_jobs_nothing(void **state)
     enum { DELAYED = 100000, MORE = 40 };
     struct temp_log *temp = *state;
     const char *backend = getenv("WALRUS_TEST_BACKEND");
-    if (backend != NULL && strcmp(backend, "fd") != 0)
-        skip(); /* it takes seconds, and the queue file is the same on every back end */
+    ONLY_IF(!backend || strcmp(backend, "fd") == 0, "it takes seconds, and the queue file is the same on each");
     struct jobs jobs = open_jobs(temp, 0);
     struct walrus_entries entries = {0};
     const struct walrus_read_limits thousand = {.max_bytes = SIZE_MAX, .max_entries = 1000};

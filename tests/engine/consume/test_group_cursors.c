@@ -452,8 +452,7 @@ static void a_place_that_is_freed_meanwhile_is_out_of_range(void **state)
     pthread_mutex_lock(&mover.cursor->shared->lock);
     uint64_t reads = memory_disk_operations(disk, MEMORY_DISK_READ);
     assert_int_equal(pthread_create(&thread, NULL, move_cursor, &mover), 0);
-    while (memory_disk_operations(disk, MEMORY_DISK_READ) == reads)
-        usleep(100);
+    EVENTUALLY(memory_disk_operations(disk, MEMORY_DISK_READ) > reads && other_threads_sleep());
     OK(walrus_topic_trim(topic, 8, &failure));
     /* What the lock was held for: somebody who found that the topic begins elsewhere. */
     group_cursor_settle_locked(mover.cursor->shared);

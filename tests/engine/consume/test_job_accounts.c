@@ -523,8 +523,7 @@ static void a_reader_that_cannot_wait_keeps_the_count_too(void **state)
     OK(walrus_cursor_set(reader, 2, &failure));
     OK(walrus_topic_trim(jobs.topic, 100, &failure));
     enum walrus_code code;
-    while ((code = walrus_cursor_read(reader, &one, WALRUS_NONBLOCK, &entries, &failure)) == WALRUS_E_WOULD_BLOCK)
-        usleep(1000);
+    EVENTUALLY((code = walrus_cursor_read(reader, &one, WALRUS_NONBLOCK, &entries, &failure)) != WALRUS_E_WOULD_BLOCK);
     OK(code);
     walrus_entries_free(&entries);
     struct memory_disk *left = memory_disk_crash(temp->disk, 1);

@@ -50,7 +50,7 @@ static void what_was_kept_is_given_back(void **state)
         keep_expect(a, each, 0, each);
         read_expect(b, each, each, each);
         FAILS(WALRUS_E_RANGE, walrus_cursor_give_back(b, each, 1, &failure));
-        usleep(20000); /* retention has had its time */
+        run_janitor(temp);
         assert_int_equal(info_of(topic).first_sequence, 0);
         OK(walrus_cursor_give_back(a, each / 2, each - each / 2, &failure));
         FAILS(WALRUS_E_RANGE, walrus_cursor_give_back(a, each / 2, 1, &failure));
@@ -121,7 +121,7 @@ static void a_read_that_fails_lets_nothing_go(void **state)
         FAILS(WALRUS_E_WOULD_BLOCK, walrus_cursor_read(a, &ten, flags, &entries, &failure));
         assert_int_equal(entries.count, 0);
     }
-    usleep(20000); /* retention has had its time */
+    run_janitor(temp);
     assert_int_equal(info_of(topic).first_sequence, 0);
     OK(walrus_cursor_give_back(a, 0, 30, &failure));
     keep_expect(a, 30, 0, 30);

@@ -68,12 +68,10 @@ static void lose_record_of_emptied_file(const struct temp_log *temp)
     free(bytes);
 }
 
-/* On the simulated disk at once, else by a thread. */
 static void empty_second_file(struct temp_log *temp)
 {
     REQUIRE(walrus_topic_delete(temp->log, "gone", &failure) == WALRUS_OK);
-    for (unsigned waited_ms = 0; log_info_of(temp).segment_count > 1 && waited_ms < 10000; waited_ms++)
-        usleep(1000);
+    run_janitor(temp);
     REQUIRE(log_info_of(temp).segment_count == 1);
 }
 

@@ -59,10 +59,8 @@ static void without_holes_deleting_makes_room(void **state)
     struct temp_log *temp = *state;
     temp_limit_disk(temp, DISK_BYTES);
     int rc = deny_syscall(SYS_fallocate, EOPNOTSUPP); /* for ever: only tests like this one may follow */
-    if (rc < 0) {
-        print_message("no seccomp filter: %s\n", strerror(-rc));
-        skip();
-    }
+    if (rc < 0)
+        SKIP("no seccomp filter: %s", strerror(-rc));
     temp->options.retention.mode = WALRUS_RETAIN_ALL;
     temp_log_open(temp);
     for (unsigned round = 0; round < 3; round++) {
@@ -94,8 +92,10 @@ static void without_fallocate_space_is_reserved_by_writing(void **state)
     struct io_file *file;
     uint64_t size;
     temp_limit_disk(temp, DISK_BYTES);
-    if (deny_syscall(SYS_fallocate, EOPNOTSUPP) < 0 || !has_direct_io(temp))
-        skip();
+    if (deny_syscall(SYS_fallocate, EOPNOTSUPP) < 0)
+        SKIP("no seccomp filter");
+    if (!has_direct_io(temp))
+        SKIP("tmpfs has no O_DIRECT before Linux 6.6");
     assert_int_equal(io_fd_open(temp->dir, NULL, true, false, &io), 0);
     assert_int_equal(io->ops->open(io, "file", IO_CREATE, &file), 0);
     memset(wanted, 'x', KEPT_BYTES);

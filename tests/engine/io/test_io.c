@@ -455,10 +455,8 @@ static void a_ring_reads_and_writes_only(void **state)
     static const uint8_t forbidden[] = {IORING_OP_NOP, IORING_OP_OPENAT, IORING_OP_UNLINKAT, IORING_OP_SOCKET};
     int failed = 0, pipes[2];
     struct io_uring *ring = uring_ring_create(&failed);
-    if (!ring) {
-        print_message("no io_uring here: %s\n", strerror(failed));
-        skip();
-    }
+    if (!ring)
+        SKIP("no io_uring here: %s", strerror(failed));
     assert_int_equal(pipe(pipes), 0);
     for (size_t i = 0; i <= sizeof(forbidden); i++) {
         struct iovec iov = {.iov_base = "x", .iov_len = 1};

@@ -309,7 +309,7 @@ static void what_is_made_is_the_directorys_owners(void **state)
     struct temp_log *temp = *state;
     char holder[100], path[600], name[60];
     if (geteuid() != 0)
-        skip();
+        SKIP("needs root, to give files away");
     for (size_t i = 0; i + 1 < BACKENDS; i++) {
         static const char *const names[] = {"", "/made", "/lock"};
         struct memory_disk *disk;

@@ -243,7 +243,7 @@ static void a_hole_without_space_is_a_full_disk(void **state)
 {
     int status = in_child_process(write_to_a_full_disk, *state);
     if (WIFEXITED(status) && WEXITSTATUS(status) == CANNOT)
-        skip();
+        SKIP("cannot mount a small tmpfs");
     assert_int_equal(status, 0);
 }
 

@@ -409,21 +409,26 @@ static void a_second_opener_is_told_who_holds_the_log(void **state)
 static void a_held_lock_is_waited_for(void **state)
 {
     struct temp_log *temp = *state;
-    int ready[2], status = 0;
+    int ready[2], may_end[2], status = 0;
     char byte;
     assert_int_equal(pipe(ready), 0);
+    assert_int_equal(pipe(may_end), 0);
     fflush(NULL);
     pid_t child = fork();
     if (child == 0) {
         REQUIRE(walrus_open(&temp->options, &temp->log, &failure) == WALRUS_OK);
         REQUIRE(write(ready[1], "x", 1) == 1);
-        usleep(150000);
+        close(may_end[1]);
+        REQUIRE(read(may_end[0], &byte, 1) == 0);
+        usleep(150000); /* the parent begins to wait */
         _exit(0);
     }
     assert_int_equal(read(ready[0], &byte, 1), 1);
     temp->options.lock_wait_ms = 0;
     FAILS(WALRUS_E_BUSY, walrus_open(&temp->options, &temp->log, &failure));
-    temp->options.lock_wait_ms = 20000;
+    close(may_end[0]);
+    close(may_end[1]);
+    temp->options.lock_wait_ms = WAIT_LIMIT_MS;
     temp_log_open(temp);
     temp_log_close(temp);
     assert_int_equal(waitpid(child, &status, 0), child);

@@ -21,7 +21,7 @@ struct rig {
 static void rig_open(struct rig *rig, const struct temp_log *temp, uint64_t file_bytes, uint64_t reserved_bytes)
 {
     if (madvise(NULL, 0, MADV_POPULATE_WRITE) != 0)
-        skip();
+        SKIP("no MADV_POPULATE_WRITE before Linux 5.14");
     rig->file = (struct populated_file){.fd = open(temp->dir, O_RDWR | O_TMPFILE | O_CLOEXEC, 0600)};
     assert_int_equal(ftruncate(rig->file.fd, (off_t)file_bytes), 0);
     rig->view = mmap(NULL, VIEW_BYTES, PROT_READ | PROT_WRITE, MAP_SHARED, rig->file.fd, 0);

@@ -13,6 +13,13 @@
 #define SYSCTL "/proc/sys/kernel/io_uring_disabled"
 #define SKIPPED 77
 
+/* Ends a child, whose parent then skips the test. */
+static _Noreturn void skip_in_child(const char *what, const char *why)
+{
+    fprintf(stderr, "skipped: %s: %s\n", what, why);
+    _exit(SKIPPED);
+}
+
 static void require_ok(enum walrus_code code, const struct walrus_error *error)
 {
     if (code != WALRUS_OK)
@@ -95,7 +102,7 @@ static void run_in_child(struct temp_log *temp, void (*body)(struct temp_log *te
     }
     assert_int_equal(waitpid(child, &status, 0), child);
     if (WIFEXITED(status) && WEXITSTATUS(status) == SKIPPED)
-        skip();
+        skip(); /* the child has printed the reason */
     assert_true(WIFEXITED(status) && WEXITSTATUS(status) == 0);
 }
 
@@ -111,10 +118,17 @@ static void assert_all_there(struct temp_log *temp)
 static void deny(long number, int error)
 {
     int rc = deny_syscall(number, error);
-    if (rc < 0) {
-        fprintf(stderr, "no seccomp filter: %s\n", strerror(-rc));
-        _exit(SKIPPED);
-    }
+    if (rc < 0)
+        skip_in_child("no seccomp filter", strerror(-rc));
+}
+
+static struct walrus_log *child_open_with_ring(const struct temp_log *temp)
+{
+    struct walrus_log *log = child_open(temp);
+    struct walrus_log_info info = child_info(log);
+    if (!info.io_uring_active)
+        skip_in_child("no io_uring here", info.io_uring_reason);
+    return log;
 }
 
 static void without_setup(struct temp_log *temp, int error)
@@ -129,11 +143,7 @@ static void without_setup(struct temp_log *temp, int error)
 
 static void without_enter(struct temp_log *temp, int error)
 {
-    struct walrus_log *log = child_open(temp);
-    if (!child_info(log).io_uring_active) {
-        fprintf(stderr, "io_uring does not work here anyway: %s\n", child_info(log).io_uring_reason);
-        _exit(SKIPPED);
-    }
+    struct walrus_log *log = child_open_with_ring(temp);
     deny(SYS_io_uring_enter, error);
     child_works(log, "t");
     child_expects_none(log, "io_uring_enter", error);
@@ -143,9 +153,7 @@ static void without_enter(struct temp_log *temp, int error)
 /* It worked before: the batches of that time, and rings that are in use. */
 static void without_enter_later(struct temp_log *temp, int error)
 {
-    struct walrus_log *log = child_open(temp);
-    if (!child_info(log).io_uring_active)
-        _exit(SKIPPED);
+    struct walrus_log *log = child_open_with_ring(temp);
     child_works(log, "before");
     REQUIRE(child_info(log).io_uring_active);
     deny(SYS_io_uring_enter, error);
@@ -157,11 +165,9 @@ static void without_enter_later(struct temp_log *temp, int error)
 /* The kernel has no memory for requests: that may pass, so it is no reason to do without. */
 static void without_memory(struct temp_log *temp, int error)
 {
-    struct walrus_log *log = child_open(temp);
-    if (!child_info(log).io_uring_active)
-        _exit(SKIPPED);
+    struct walrus_log *log = child_open_with_ring(temp);
     deny(SYS_io_uring_enter, error);
-    alarm(60); /* rather than trying for ever */
+    alarm(WAIT_LIMIT_MS / 1000); /* rather than trying for ever */
     child_works(log, "t");
     REQUIRE(child_info(log).io_uring_active);
     child_close(log);
@@ -204,10 +210,8 @@ static void a_ring_that_takes_nothing_for_now(void **state)
 static void write_sysctl(const char *value)
 {
     int fd = open(SYSCTL, O_WRONLY | O_CLOEXEC);
-    if (fd < 0 || write(fd, value, strlen(value)) != (ssize_t)strlen(value)) {
-        fprintf(stderr, "%s cannot be set: %s\n", SYSCTL, strerror(errno));
-        _exit(SKIPPED);
-    }
+    if (fd < 0 || write(fd, value, strlen(value)) != (ssize_t)strlen(value))
+        skip_in_child("cannot set " SYSCTL, strerror(errno));
     close(fd);
 }
 
@@ -219,13 +223,13 @@ static void with_sysctl(struct temp_log *temp, int value)
     struct walrus_options options = temp->options;
     char dir[] = "/tmp/walrus-uring-XXXXXX";
     if (!mkdtemp(dir) || (value == 1 && chown(dir, 65534, 65534) != 0))
-        _exit(SKIPPED);
+        skip_in_child("cannot create a directory for another user", strerror(errno));
     options.data_dir = dir;
     snprintf(text, sizeof(text), "%d", value);
     write_sysctl(text);
     if (value == 1 &&
         (setgroups(0, NULL) != 0 || setresgid(65534, 65534, 65534) != 0 || setresuid(65534, 65534, 65534) != 0))
-        _exit(SKIPPED);
+        skip_in_child("cannot become another user", strerror(errno));
     struct walrus_log *log = NULL;
     struct walrus_error error;
     require_ok(walrus_open(&options, &log, &error), &error);
@@ -239,10 +243,8 @@ static void forbidden_by_sysctl(struct temp_log *temp, int value)
 {
     char before[8] = {0};
     int fd = open(SYSCTL, O_RDWR | O_CLOEXEC), status;
-    if (fd < 0 || read(fd, before, sizeof(before) - 1) < 1) {
-        print_message("%s cannot be set: %s\n", SYSCTL, strerror(errno));
-        skip();
-    }
+    if (fd < 0 || read(fd, before, sizeof(before) - 1) < 1)
+        SKIP("cannot set %s: %s", SYSCTL, strerror(errno));
     pid_t child = fork();
     assert_true(child >= 0);
     if (child == 0) {
@@ -253,7 +255,7 @@ static void forbidden_by_sysctl(struct temp_log *temp, int value)
     assert_int_equal(pwrite(fd, before, strlen(before), 0), (ssize_t)strlen(before)); /* whatever became of the child */
     close(fd);
     if (WIFEXITED(status) && WEXITSTATUS(status) == SKIPPED)
-        skip();
+        skip(); /* the child has printed the reason */
     assert_true(WIFEXITED(status) && WEXITSTATUS(status) == 0);
 }
 
@@ -267,16 +269,21 @@ static void the_sysctl_forbids_it_to_most(void **state)
     forbidden_by_sysctl(*state, 1);
 }
 
-int main(void)
+/* The sysctl applies to the whole machine, so its tests run only with the argument "sysctl". */
+int main(int argc, char **argv)
 {
-    const struct CMUnitTest tests[] = {
+    const struct CMUnitTest by_filter[] = {
         LOG_TEST(no_ring_can_be_made),
         LOG_TEST(a_ring_that_takes_nothing),
         LOG_TEST(a_ring_that_takes_nothing_any_more),
         LOG_TEST(a_ring_that_takes_nothing_for_now),
+    };
+    const struct CMUnitTest by_sysctl[] = {
         LOG_TEST(the_sysctl_forbids_it_to_all),
         LOG_TEST(the_sysctl_forbids_it_to_most),
     };
     setenv("WALRUS_TEST_BACKEND", "fd", 1); /* about io_uring on real files */
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    if (argc > 1 && strcmp(argv[1], "sysctl") == 0)
+        return cmocka_run_group_tests(by_sysctl, NULL, NULL);
+    return cmocka_run_group_tests(by_filter, NULL, NULL);
 }

@@ -227,8 +227,7 @@ static void open_told(struct temp_log *temp)
 static void a_write_back_covers_only_unsynced_segments(void **state)
 {
     struct temp_log *temp = *state;
-    if (temp->disk)
-        skip(); /* a simulated disk takes everything at once */
+    NEEDS_FILES(temp, "a simulated disk takes everything at once");
     open_told(temp);
     walrus_write_back(temp->log);
     assert_int_equal(told.pieces, 1);
@@ -244,8 +243,7 @@ static void a_write_back_covers_only_unsynced_segments(void **state)
 static void what_a_mark_covers_goes_out_in_pieces(void **state)
 {
     struct temp_log *temp = *state;
-    if (temp->disk)
-        skip(); /* a simulated disk takes everything at once */
+    NEEDS_FILES(temp, "a simulated disk takes everything at once");
     open_told(temp);
     OK(clean_mark_write(temp->log, false, &failure));
     assert_true(told.pieces > 1);
@@ -282,8 +280,7 @@ static void fail_a_piece(struct temp_log *temp, int error, enum walrus_code want
 static void a_mark_whose_pieces_find_no_room_is_none(void **state)
 {
     struct temp_log *temp = *state;
-    if (temp->disk)
-        skip();
+    NEEDS_FILES(temp, "a simulated disk takes everything at once");
     fail_a_piece(temp, ENOSPC, WALRUS_E_NO_SPACE, true);
 }
 
@@ -291,8 +288,7 @@ static void a_mark_whose_pieces_find_no_room_is_none(void **state)
 static void a_mark_whose_pieces_do_not_settle_ends_all_acknowledgement(void **state)
 {
     struct temp_log *temp = *state;
-    if (temp->disk)
-        skip();
+    NEEDS_FILES(temp, "a simulated disk takes everything at once");
     fail_a_piece(temp, EIO, WALRUS_E_IO, false);
 }
 

@@ -69,7 +69,7 @@ static void assert_nothing_goes(struct temp_log *temp)
     OK(walrus_cursor_open(topic, NULL, NULL, &cursor, &failure));
     OK(walrus_cursor_set(cursor, 55, &failure));
     OK(walrus_cursor_close(cursor, &failure));
-    usleep(150000); /* long enough for the janitor to do what it should not */
+    run_janitor(temp);
     assert_int_equal(info_of(topic).first_sequence, 0);
     assert_keyed(topic, 0, ENTRIES);
     walrus_topic_close(topic);
@@ -147,7 +147,7 @@ static void nobody_looks_for_ever_at_what_stays(void **state)
     temp_log_open(temp);
     struct walrus_topic *topic = line_topic(temp, "t");
     append_keyed(topic, ENTRY_BYTES, 6);
-    alarm(60);
+    alarm(WAIT_LIMIT_MS / 1000);
     janitor_look(&temp->log->janitor, UINT64_MAX);
     alarm(0);
     assert_int_equal(info_of(topic).first_sequence, 0);

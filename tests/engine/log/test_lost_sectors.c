@@ -74,7 +74,7 @@ static void assert_held(struct temp_log *temp, uint64_t damages)
         OK(walrus_cursor_close(cursor, &failure));
         move(topic, group, ENTRIES);
     }
-    usleep(150000); /* long enough for the janitor to do what it should not */
+    run_janitor(temp);
     assert_int_equal(info_of(topic).first_sequence, 0);
     walrus_topic_close(topic);
     temp_log_close(temp);

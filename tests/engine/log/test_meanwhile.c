@@ -119,7 +119,7 @@ static void nothing_goes_once_all_is_to_be_kept(void **state)
         struct head_move move = begin_freeing(change.topic, 60);
         pthread_t thread;
         assert_int_equal(pthread_create(&thread, NULL, keep_all_from_now_on, &change), 0);
-        usleep(50000); /* long enough to come back too soon */
+        EVENTUALLY(other_threads_sleep());
         end_freeing(change.topic, &move);
         pthread_join(thread, NULL);
         assert_int_equal(change.first_sequence, 60);

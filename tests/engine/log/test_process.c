@@ -369,12 +369,12 @@ static void a_forked_child_may_close(void **state)
     struct walrus_topic *topic = line_topic(temp, "t");
     append_keyed(topic, 10, 3);
     EVENTUALLY(log_info_of(temp).syncs > 0);
-    usleep(20000); /* until they wait for more to do */
+    EVENTUALLY(other_threads_sleep());
     fflush(NULL);
     pid_t child = fork();
     assert_true(child >= 0);
     if (child == 0) {
-        alarm(20);
+        alarm(WAIT_LIMIT_MS / 1000);
         walrus_topic_close(topic);
         _exit(walrus_close(temp->log, &failure) == WALRUS_OK ? 0 : 1);
     }
@@ -426,13 +426,32 @@ static size_t count_in(const char *directory)
     return count;
 }
 
+/* A thread is still listed for a moment after it was joined, and those of io_uring come and go by themselves. */
+static size_t count_own_threads(void)
+{
+    size_t count = 0;
+    EVENTUALLY(other_threads_sleep());
+    DIR *threads = opendir("/proc/self/task");
+    assert_non_null(threads);
+    for (const struct dirent *entry; (entry = readdir(threads)) != NULL;) {
+        char path[300], name[32];
+        snprintf(path, sizeof(path), "/proc/self/task/%s/comm", entry->d_name);
+        FILE *file = entry->d_name[0] == '.' ? NULL : fopen(path, "re");
+        count += file && fgets(name, sizeof(name), file) && strncmp(name, "iou-", 4) != 0;
+        if (file)
+            fclose(file);
+    }
+    closedir(threads);
+    return count;
+}
+
 /* What a log takes of the process it gives back, whether its open went well or not. */
 static void nothing_is_left_behind(void **state)
 {
     struct temp_log *temp = *state;
     temp_log_open(temp);
     temp_log_close(temp);
-    size_t descriptors = count_in("/proc/self/fd"), threads = count_in("/proc/self/task");
+    size_t descriptors = count_in("/proc/self/fd"), threads = count_own_threads();
     struct sigaction bus_before, bus_after;
     sigaction(SIGBUS, NULL, &bus_before);
     struct walrus_options options = temp->options;
@@ -456,7 +475,7 @@ static void nothing_is_left_behind(void **state)
     assert_null(log);
     file_write(temp, "catalog", &saved, 1, 0);
     assert_int_equal(count_in("/proc/self/fd"), descriptors);
-    assert_int_equal(count_in("/proc/self/task"), threads);
+    assert_int_equal(count_own_threads(), threads);
     sigaction(SIGBUS, NULL, &bus_after);
     assert_ptr_equal(bus_after.sa_handler, bus_before.sa_handler);
     temp_log_open(temp);
@@ -467,7 +486,6 @@ static void nothing_is_left_behind(void **state)
 static void threads_come_with_their_work(void **state)
 {
     struct temp_log *temp = *state;
-    const struct timespec moment = {.tv_nsec = 1000000};
     temp->options.sync = (struct walrus_sync_policy){.mode = WALRUS_SYNC_EVERY, .interval_ms = 1};
     temp_log_open(temp);
     struct walrus_topic *topic = line_topic(temp, "t");
@@ -475,15 +493,14 @@ static void threads_come_with_their_work(void **state)
     walrus_topic_close(topic);
     temp_log_close(temp);
 
-    size_t before = count_in("/proc/self/task");
+    size_t before = count_own_threads();
     temp_log_open(temp);
     topic = line_topic(temp, "t");
     assert_keyed(topic, 0, 10);
-    assert_int_equal(count_in("/proc/self/task"), before);
+    assert_int_equal(count_own_threads(), before);
     for (int round = 1; round <= 3; round++) { /* the second time the thread is there, and asleep */
         append_keyed(topic, 50, 10);
-        while (info_of(topic).durable_sequence < 10 + 10 * (uint64_t)round)
-            nanosleep(&moment, NULL);
+        EVENTUALLY(info_of(topic).durable_sequence >= 10 + 10 * (uint64_t)round);
     }
     walrus_topic_close(topic);
     temp_log_close(temp);

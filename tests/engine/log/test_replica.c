@@ -179,8 +179,7 @@ static void a_replica_frees_no_aged_block_before_its_first_point(void **state)
 static void a_replica_lists_deleted_topics_over_the_limit(void **state)
 {
     struct temp_log *temp = *state;
-    if (!temp->disk)
-        skip(); /* a real disk takes too long for so many syncs */
+    ONLY_IF(temp->disk, "a real disk takes too long for so many syncs");
     open_replica(temp);
     set_undo(temp, HOUR_MS, WALRUS_UNDO_BYTES_DEFAULT);
     churn_topics(temp, DELETED_TOPICS_DEFAULT + 1);

@@ -142,8 +142,7 @@ static void a_disk_that_fails_for_some_blocks(void **state)
     struct walrus_log_info info;
     struct walrus_entries entries = {0};
     struct walrus_read_limits limits = {.max_bytes = 20000};
-    if (!temp->disk)
-        skip();
+    ONLY_IF(temp->disk, "only the simulated disk counts its reads");
     struct walrus_topic *topic = small_blocks(temp, &info);
     uint64_t before = memory_disk_operations(temp->disk, MEMORY_DISK_REQUEST);
     struct walrus_position position = {0};
@@ -186,8 +185,7 @@ static void short_entries_take_no_more_reads(void **state)
     struct temp_log *temp = *state;
     static uint8_t bytes[32u << 10];
     struct walrus_position position = {0};
-    if (!temp->disk)
-        skip();
+    ONLY_IF(temp->disk, "only the simulated disk counts its reads");
     temp_log_open(temp);
     struct walrus_topic *topic = line_topic(temp, "t");
     append_keyed(topic, 20, 100000);

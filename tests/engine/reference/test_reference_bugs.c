@@ -9,6 +9,7 @@
 #include "base/bytes.h"
 #include "base/checksum.h"
 #include "format/record_header.h"
+#include "store/state/log_state.h"
 
 #define SEGMENT "segment-0000000000000001"
 
@@ -64,11 +65,11 @@ static void a_failed_background_sync_is_told_to_the_next_caller(void **state)
     struct walrus_topic *topic = line_topic(temp, "t");
     append_keyed(topic, 100, 5);
     OK(walrus_topic_sync(topic, &failure));
+    /* A round for the first five entries must not meet the fault while the sixth is appended. */
+    EVENTUALLY(!atomic_load(&temp->log->flusher.due) && other_threads_sleep());
     memory_disk_fail(temp->disk, MEMORY_DISK_SYNC, 1, EIO, MEMORY_FAULT_ONCE);
     append_keyed(topic, 100, 1);
-    for (int i = 0; i < 2000 && log_info_of(temp).sync_failures == 0; i++)
-        usleep(1000);
-    assert_true(log_info_of(temp).sync_failures > 0);
+    EVENTUALLY(log_info_of(temp).sync_failures > 0 && other_threads_sleep());
     FAILS(WALRUS_E_REFUSED, walrus_append(topic, "x", 1, 0, NULL, &failure));
     assert_true(info_of(topic).refuses_appends);
     assert_int_equal(info_of(topic).durable_sequence, 5); /* and never claimed later */
@@ -211,6 +212,9 @@ static void a_kill_in_a_batch_leaves_whole_batches(void **state)
         writer->count = shapes[shape].count;
         atomic_store(&writer->acknowledged, 0);
         for (int round = 0; round < rounds; round++) {
+            /* The topic grows by megabytes, so only the last round reads all of it. */
+            uint64_t first = round + 1 < rounds ? atomic_load(&writer->acknowledged) : 0;
+            first -= first > 0 ? writer->count : 0;
             atomic_store(&writer->started, false);
             in_killed_child(temp, append_batches_until_killed, writer, &writer->started, &seed);
             temp_log_open(temp);
@@ -218,7 +222,7 @@ static void a_kill_in_a_batch_leaves_whole_batches(void **state)
             uint64_t there = info_of(topic).next_sequence, acknowledged = atomic_load(&writer->acknowledged);
             assert_int_equal(there % writer->count, 0);
             assert_true(there == acknowledged || there == acknowledged + writer->count);
-            assert_keyed(topic, 0, there);
+            assert_keyed(topic, first, there);
             walrus_topic_close(topic);
             temp_log_close(temp);
         }

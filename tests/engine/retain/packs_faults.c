@@ -92,17 +92,20 @@ static void cut_at_every_step(struct temp_log *temp, bool has_mark)
 
 static void a_cut_at_any_step_loses_and_leaks_nothing(void **state)
 {
+    NEEDS_FAULTS((struct temp_log *)*state);
     cut_at_every_step(*state, true);
 }
 
 static void a_cut_without_a_mark_loses_and_leaks_nothing(void **state)
 {
+    NEEDS_FAULTS((struct temp_log *)*state);
     cut_at_every_step(*state, false);
 }
 
 static void the_journal_does_not_fill_a_freed_block_again(void **state)
 {
     struct temp_log *temp = *state;
+    NEEDS_FAULTS(temp);
     char text[TEXT_BYTES];
     temp->options.journal_bytes = 60U << 10;
     temp->options.sync.mode = WALRUS_SYNC_EACH;
@@ -130,6 +133,7 @@ static void the_journal_does_not_fill_a_freed_block_again(void **state)
 static void any_amount_of_room_is_safe(void **state)
 {
     struct temp_log *temp = *state;
+    NEEDS_FAULTS(temp);
     struct memory_disk *plain = make_plain_log(temp);
     enum walrus_code code = WALRUS_E_NO_SPACE;
     uint64_t room = 0;
@@ -150,6 +154,7 @@ static void any_amount_of_room_is_safe(void **state)
 static void a_full_disk_at_any_step_loses_and_leaks_nothing(void **state)
 {
     struct temp_log *temp = *state;
+    NEEDS_FAULTS(temp);
     struct memory_disk *plain = make_plain_log(temp);
     bool was_hit = true;
     for (uint64_t nth = 1; was_hit; nth++) {
@@ -177,6 +182,7 @@ static int refuse_holes(struct io_file *file, uint64_t offset, uint64_t length)
 static void without_holes_nothing_is_packed(void **state)
 {
     struct temp_log *temp = *state;
+    NEEDS_FAULTS(temp);
     static struct io_ops ops;
     struct walrus_topic *topic = open_without_threads(temp);
     append_texts(topic, TEXT_BYTES, ENTRIES);
@@ -257,6 +263,7 @@ static void the_twin_with_all_entries_counts(void **state)
         {PLAIN_HEADER | PACK_HEADER | FILE_HEADER, true, true},
     };
     struct temp_log *temp = *state;
+    NEEDS_FAULTS(temp);
     struct block *held = NULL;
     uint64_t end;
     memory_disk_destroy(make_plain_log(temp));
@@ -288,6 +295,7 @@ static void the_twin_with_all_entries_counts(void **state)
 static void one_wrong_bit_costs_no_entry(void **state)
 {
     struct temp_log *temp = *state;
+    NEEDS_FAULTS(temp);
     uint64_t random = random_seed("the bits");
     memory_disk_destroy(make_plain_log(temp));
     struct walrus_topic *topic = open_without_threads(temp);
@@ -350,6 +358,7 @@ static void a_bad_frame_costs_its_entries_and_gives_no_wrong_bytes(void **state)
 {
     enum { LENGTH = 4000, COUNT = 300, FRAMES = 3 };
     struct temp_log *temp = *state;
+    NEEDS_FAULTS(temp);
     struct walrus_slice slices[COUNT];
     static char texts[COUNT][LENGTH];
     struct pack_frame frames[FRAMES];
@@ -392,6 +401,7 @@ static void a_bad_frame_costs_its_entries_and_gives_no_wrong_bytes(void **state)
 static void a_damaged_block_stays_plain(void **state)
 {
     struct temp_log *temp = *state;
+    NEEDS_FAULTS(temp);
     static char text[20000];
     const struct walrus_slice slices[] = {{text, sizeof(text)}, {text, sizeof(text)}};
     struct walrus_topic *topic = open_without_threads(temp);
@@ -410,6 +420,7 @@ static void a_damaged_block_stays_plain(void **state)
 static void a_block_that_could_not_be_read_is_packed_after_the_next_open(void **state)
 {
     struct temp_log *temp = *state;
+    NEEDS_FAULTS(temp);
     struct walrus_topic *topic = open_without_threads(temp);
     append_texts(topic, TEXT_BYTES, 30);
     memory_disk_fail(temp->disk, MEMORY_DISK_READ, 1, EIO, MEMORY_FAULT_ONCE);

@@ -50,6 +50,7 @@ static uint64_t rest_ns(struct pack_pace *pace, uint32_t stream_bytes)
 static void the_encoder_rests_only_while_the_log_is_in_use(void **state)
 {
     struct temp_log *temp = *state;
+    NEEDS_FAULTS(temp);
     struct walrus_topic *topic = open_without_threads(temp);
     const struct walrus_consistency strict = {.mode = WALRUS_STRICTLY_AT_ONCE};
     struct walrus_entries entries = {0};
@@ -75,6 +76,7 @@ static void the_encoder_rests_only_while_the_log_is_in_use(void **state)
 static void the_encoder_rests_only_while_it_is_ahead_of_the_writers(void **state)
 {
     struct temp_log *temp = *state;
+    NEEDS_FAULTS(temp);
     struct walrus_topic *topic = open_without_threads(temp);
     struct pack_pace pace;
     append_texts(topic, TEXT_BYTES, 2000);

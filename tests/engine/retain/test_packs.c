@@ -68,7 +68,7 @@ struct walrus_topic *open_compressed(struct temp_log *temp)
 
 struct walrus_topic *open_without_threads(struct temp_log *temp)
 {
-    NEEDS_FAULTS(temp);
+    assert_non_null(temp->disk);
     memory_disk_knobs(temp->disk)->threads = false;
     temp->options.block_bytes_max = BLOCK_BYTES;
     return open_compressed(temp);
@@ -150,6 +150,7 @@ static void set_topic_time(struct walrus_topic *topic, uint64_t time_ns)
 static void a_block_waits_for_the_delay_and_the_last_one_for_six(void **state)
 {
     struct temp_log *temp = *state;
+    NEEDS_FAULTS(temp);
     struct walrus_topic *topic = open_with_delay(temp);
     const uint64_t start_ns = clock_realtime_ns() + HOUR_NS;
     set_topic_time(topic, start_ns);
@@ -172,6 +173,7 @@ static void a_block_waits_for_the_delay_and_the_last_one_for_six(void **state)
 static void a_trickle_is_not_cut_into_small_packs(void **state)
 {
     struct temp_log *temp = *state;
+    NEEDS_FAULTS(temp);
     struct walrus_topic *topic = open_with_delay(temp);
     const uint64_t start_ns = clock_realtime_ns() + HOUR_NS;
     set_topic_time(topic, start_ns);
@@ -192,6 +194,7 @@ static void a_trickle_is_not_cut_into_small_packs(void **state)
 static void a_growing_topic_is_not_sealed(void **state)
 {
     struct temp_log *temp = *state;
+    NEEDS_FAULTS(temp);
     struct walrus_topic *topic = open_with_delay(temp);
     uint64_t now_ns = clock_realtime_ns() + 24 * HOUR_NS;
     append_texts(topic, TEXT_BYTES, 30);
@@ -208,6 +211,7 @@ static void a_growing_topic_is_not_sealed(void **state)
 static void a_block_of_appends_that_wait_is_packed_after_them(void **state)
 {
     struct temp_log *temp = *state;
+    NEEDS_FAULTS(temp);
     struct walrus_pending pending[2];
     char text[3000];
     const uint64_t now_ns = clock_realtime_ns() + 24 * HOUR_NS;
@@ -230,6 +234,7 @@ static void a_block_of_appends_that_wait_is_packed_after_them(void **state)
 static void a_failed_round_is_tried_again_soon(void **state)
 {
     struct temp_log *temp = *state;
+    NEEDS_FAULTS(temp);
     struct walrus_topic *topic = open_with_delay(temp);
     const uint64_t start_ns = clock_realtime_ns() + HOUR_NS;
     set_topic_time(topic, start_ns);
@@ -246,6 +251,7 @@ static void a_failed_round_is_tried_again_soon(void **state)
 static void the_setting_decides(void **state)
 {
     struct temp_log *temp = *state;
+    NEEDS_FAULTS(temp);
     const uint64_t later_ns = clock_realtime_ns() + 24 * HOUR_NS;
     struct walrus_topic *topic = open_with_delay(temp);
     append_texts(topic, TEXT_BYTES, 200);
@@ -346,6 +352,7 @@ static void the_sums_follow_the_blocks(void **state)
 static void undo_counts_what_the_packs_take(void **state)
 {
     struct temp_log *temp = *state;
+    NEEDS_FAULTS(temp);
     temp->options.retention.mode = WALRUS_RETAIN_CONSUMED;
     struct walrus_topic *topic = open_without_threads(temp);
     set_undo(temp, HOUR_MS, 1U << 30);
@@ -365,6 +372,7 @@ static void undo_counts_what_the_packs_take(void **state)
 static void a_call_for_what_is_due_packs_only_a_part_of_a_backlog(void **state)
 {
     struct temp_log *temp = *state;
+    NEEDS_FAULTS(temp);
     struct walrus_topic *topic = open_without_threads(temp);
     append_texts(topic, 16000, 320);
     walrus_compression_set_delay(temp->log, 0);
@@ -376,6 +384,7 @@ static void a_call_for_what_is_due_packs_only_a_part_of_a_backlog(void **state)
 static void an_unlinked_topic_is_packed_once_it_is_restored(void **state)
 {
     struct temp_log *temp = *state;
+    NEEDS_FAULTS(temp);
     struct walrus_topic *topic = open_without_threads(temp);
     set_undo(temp, HOUR_MS, 1U << 30);
     append_texts(topic, TEXT_BYTES, 200);
@@ -414,15 +423,13 @@ static void more_entries_fit_into_a_quota(void **state)
 
 /* ---- the thread ---- */
 
-/* The encoder has the lowest priority, so only the test's own timeout limits the wait. */
 static void the_thread_packs_by_itself(void **state)
 {
     struct temp_log *temp = *state;
     struct walrus_topic *topic = open_compressed(temp);
     append_texts(topic, TEXT_BYTES, 30);
     walrus_compression_set_delay(temp->log, 1);
-    while (compression_of(temp).space.packed_bytes == 0)
-        usleep(1000);
+    EVENTUALLY(compression_of(temp).space.packed_bytes > 0);
     assert_text(topic, 30);
     close_compressed(temp, topic);
 }

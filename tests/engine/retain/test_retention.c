@@ -11,6 +11,7 @@
 #define ENTRY_BYTES 999u  /* 1,000 with the delimiter */
 #define BLOCK_BYTES 4096u /* three entries each */
 #define BLOCK_ENTRIES 3u
+#define MINUTE_NS UINT64_C(60000000000)
 
 static void open_with(struct temp_log *temp, enum walrus_retention_mode mode, uint64_t limit)
 {
@@ -54,13 +55,6 @@ static void set_retention(struct walrus_topic *topic, enum walrus_retention_mode
     OK(walrus_topic_configure(topic, &settings, WALRUS_SET_RETENTION, &failure));
 }
 
-/* Long enough for the janitor to do what it should not. */
-static void let_it_be(struct temp_log *temp)
-{
-    (void)temp;
-    usleep(150000);
-}
-
 /* ---- each policy ---- */
 
 static void consumed_blocks_go(void **state)
@@ -69,13 +63,13 @@ static void consumed_blocks_go(void **state)
     open_with(temp, WALRUS_RETAIN_CONSUMED, 0);
     struct walrus_topic *topic = line_topic(temp, "t");
     append_keyed(topic, ENTRY_BYTES, 300);
-    let_it_be(temp);
+    run_janitor(temp);
     assert_kept_from(topic, 0, 300); /* nobody consumes: nothing goes */
 
     consume(topic, 1);
     uint64_t full = log_disk_bytes(temp); /* with the space that a consumer sets aside */
     consume(topic, 2);
-    let_it_be(temp);
+    run_janitor(temp);
     assert_kept_from(topic, 0, 300); /* only whole blocks */
     consume(topic, 151);
     EVENTUALLY(first_of(topic) == 150);
@@ -115,7 +109,7 @@ static void an_open_handle_holds_back_what_it_may_read(void **state)
     close_cursor(cursor);
     cursor = open_cursor(topic, NULL);
     read_expect(cursor, 0, 100);
-    let_it_be(temp);
+    run_janitor(temp);
     assert_int_equal(info_of(topic).first_sequence, 0);
     read_expect(billing, 0, 50);
     EVENTUALLY(info_of(topic).first_sequence > 40);
@@ -139,7 +133,7 @@ static void an_open_handle_holds_back_what_it_may_read(void **state)
         OK(walrus_cursor_set(cursor, 200, &failure));
         close_cursor(cursor);
     }
-    let_it_be(temp);
+    run_janitor(temp);
     assert_int_equal(info_of(topic).first_sequence, first);
     close_cursor(onlooker);
     EVENTUALLY(info_of(topic).first_sequence > 190);
@@ -156,10 +150,10 @@ static void all_keeps_all(void **state)
     struct walrus_topic *topic = line_topic(temp, "t");
     append_keyed(topic, ENTRY_BYTES, 100);
     consume(topic, 100);
-    let_it_be(temp);
+    run_janitor(temp);
     assert_kept_from(topic, 0, 100);
     topic = reopen(temp, topic);
-    let_it_be(temp);
+    run_janitor(temp);
     assert_kept_from(topic, 0, 100);
     walrus_topic_close(topic);
     temp_log_close(temp);
@@ -178,7 +172,7 @@ static void the_newest_bytes_stay(void **state)
     open_with(temp, WALRUS_RETAIN_BYTES, 50000);
     struct walrus_topic *topic = line_topic(temp, "t");
     append_keyed(topic, ENTRY_BYTES, 52);
-    let_it_be(temp);
+    run_janitor(temp);
     assert_kept_from(topic, 0, 52); /* 52,000 bytes: without the first three it would be less */
     append_keyed(topic, ENTRY_BYTES, 1);
     EVENTUALLY(first_of(topic) == 3); /* as soon as there are 50,000 without them: no new block was needed for that */
@@ -187,14 +181,14 @@ static void the_newest_bytes_stay(void **state)
     assert_kept_from(topic, 249, 299);
     assert_true(info_of(topic).next_offset - info_of(topic).first_offset >= 50000);
     topic = reopen(temp, topic);
-    let_it_be(temp);
+    run_janitor(temp);
     assert_kept_from(topic, 249, 299);
 
     set_retention(topic, WALRUS_RETAIN_BYTES, 1000);
     EVENTUALLY(first_of(topic) == 297);
     set_retention(topic, WALRUS_RETAIN_INHERIT, 0);
     append_keyed(topic, ENTRY_BYTES, 48);
-    let_it_be(temp);
+    run_janitor(temp);
     assert_kept_from(topic, 297, 347);
     walrus_topic_close(topic);
     temp_log_close(temp);
@@ -209,7 +203,7 @@ static void a_size_limit_works_beside_an_age_limit(void **state)
     struct walrus_topic *topic = line_topic(temp, "t");
     OK(walrus_topic_configure_with_extras(topic, &settings, &extras, WALRUS_SET_RETENTION, &failure));
     append_keyed(topic, ENTRY_BYTES, 52);
-    let_it_be(temp);
+    run_janitor(temp);
     assert_kept_from(topic, 0, 52);
     append_keyed(topic, ENTRY_BYTES, 1); /* it needs no new block, so only the size can start retention */
     EVENTUALLY(first_of(topic) == 3);
@@ -224,7 +218,7 @@ static void what_is_old_goes(void **state)
     struct walrus_topic *topic = line_topic(temp, "t");
     append_keyed(topic, ENTRY_BYTES, 30);
     set_retention(topic, WALRUS_RETAIN_AGE, 3600000);
-    let_it_be(temp);
+    run_janitor(temp);
     assert_kept_from(topic, 0, 30);
     set_retention(topic, WALRUS_RETAIN_AGE, 100);
     EVENTUALLY(first_of(topic) == 30); /* by time alone */
@@ -237,24 +231,15 @@ static void what_is_old_goes(void **state)
     /* Of a block that spans the limit, the newest entry decides: also after a restart, when nobody remembers it. */
     set_retention(topic, WALRUS_RETAIN_ALL, 0);
     append_keyed(topic, ENTRY_BYTES, 2); /* in a block with the next one */
-    usleep(700000);
+    topic->writer.append_ns += 50 * MINUTE_NS;
     append_keyed(topic, ENTRY_BYTES, 1);
     uint64_t written_ns = info_of(topic).appended_ns;
     append_keyed(topic, ENTRY_BYTES, 1); /* the block behind it */
     topic = reopen(temp, topic);
-    set_retention(topic, WALRUS_RETAIN_AGE, 600);
-    EVENTUALLY(first_of(topic) >= 33);
-    while (first_of(topic) == 33) {
-        struct timespec now;
-        clock_gettime(CLOCK_REALTIME, &now);
-        uint64_t now_ns = (uint64_t)now.tv_sec * 1000000000u + (uint64_t)now.tv_nsec;
-        assert_true(now_ns - written_ns < UINT64_C(10000000000));
-        usleep(1000);
-    }
-    struct timespec now;
-    clock_gettime(CLOCK_REALTIME, &now);
-    assert_true((uint64_t)now.tv_sec * 1000000000u + (uint64_t)now.tv_nsec - written_ns >= 600000000);
-    EVENTUALLY(first_of(topic) == 37);
+    set_retention(topic, WALRUS_RETAIN_AGE, 3600000);
+    run_janitor_at(temp, written_ns + 59 * MINUTE_NS);
+    assert_kept_from(topic, 33, 37);
+    run_janitor_at(temp, written_ns + 61 * MINUTE_NS);
     assert_kept_from(topic, 37, 37);
     walrus_topic_close(topic);
     temp_log_close(temp);

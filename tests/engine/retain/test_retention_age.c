@@ -26,13 +26,10 @@ static struct walrus_topic *reopen(struct temp_log *temp, struct walrus_topic *t
     return line_topic(temp, "t");
 }
 
-/* What the janitor does by `time_ns`. Its own thread may have the topic in hand: then once more. */
+/* The first entry that the janitor leaves at `time_ns`. */
 static uint64_t first_at(struct temp_log *temp, struct walrus_topic *topic, uint64_t time_ns)
 {
-    for (unsigned looks = 0; looks < 20; looks++) {
-        janitor_look(&temp->log->janitor, time_ns);
-        usleep(1000);
-    }
+    run_janitor_at(temp, time_ns);
     return info_of(topic).first_sequence;
 }
 
@@ -70,7 +67,7 @@ static void a_quiet_topic_is_emptied(void **state)
 
     assert_int_equal(first_at(temp, topic, written_ns + 61 * MINUTE_NS), 10);
     assert_keyed(topic, 10, 10);
-    EVENTUALLY(log_info_of(temp).freed_blocks == 1);
+    assert_int_equal(log_info_of(temp).freed_blocks, 1);
     for (uint64_t sequence = 0; sequence < 10; sequence++)
         assert_false(is_on_disk(temp, sequence));
     assert_int_equal(info_of(topic).block_count, 1);
@@ -114,7 +111,7 @@ static void so_is_one_that_was_trimmed(void **state)
     OK(walrus_topic_trim(topic, 10, &failure));
     assert_true(is_on_disk(temp, 9));
     first_at(temp, topic, appended_ns(topic) + 61 * MINUTE_NS);
-    EVENTUALLY(log_info_of(temp).freed_blocks == 1);
+    assert_int_equal(log_info_of(temp).freed_blocks, 1);
     assert_false(is_on_disk(temp, 9));
     topic = reopen(temp, topic);
     assert_keyed(topic, 10, 10);
@@ -161,18 +158,6 @@ static void a_group_is_told(void **state)
 
 /* ---- slow ---- */
 
-/* The janitor's own thread has seen the entry, and has the topic in hand no more: an hour of the test's is soon over.
- */
-static bool is_dated(struct temp_log *temp, struct walrus_topic *topic)
-{
-    struct janitor *janitor = &temp->log->janitor;
-    janitor_look(janitor, appended_ns(topic));
-    pthread_mutex_lock(&janitor->worker.lock);
-    bool is_dated = topic->janitor.date != 0 && !topic->janitor.queued;
-    pthread_mutex_unlock(&janitor->worker.lock);
-    return is_dated;
-}
-
 /* An entry every so many minutes, in blocks that never fill: none is there for longer than two lifetimes. */
 static void no_later_entry_keeps_an_old_one(void **state)
 {
@@ -186,7 +171,7 @@ static void no_later_entry_keeps_an_old_one(void **state)
         for (unsigned i = 0; i < 50; i++) {
             append_keyed(topic, ENTRY_BYTES, 1);
             times[count++] = appended_ns(topic);
-            EVENTUALLY(is_dated(temp, topic));
+            run_janitor_at(temp, appended_ns(topic));
             for (uint64_t minute = 1; minute <= steps[s]; minute++) {
                 uint64_t now_ns = times[count - 1] + minute * MINUTE_NS;
                 janitor_look(&temp->log->janitor, now_ns);
@@ -242,9 +227,9 @@ static void a_power_cut_finds_it_empty(void **state)
         struct walrus_topic *topic = line_topic(temp, "t");
         append_keyed(topic, 1000, 10);
         assert_int_equal(first_at(temp, topic, appended_ns(topic) + 61 * MINUTE_NS), 10);
-        EVENTUALLY(log_info_of(temp).freed_blocks == 4);
+        assert_int_equal(log_info_of(temp).freed_blocks, 4);
         append_keyed(topic, length, 1);
-        usleep(10000); /* for what the janitor should not do */
+        run_janitor(temp);
         struct memory_disk *whole = temp->disk;
         struct walrus_log *log = temp->log;
         for (unsigned mode = 0; mode < MEMORY_CRASH_MODES; mode++) {

@@ -122,11 +122,12 @@ static void age_makes_room(void **state)
 {
     struct temp_log *temp = *state;
     temp->options.topic_bytes_max = 32 * KIB; /* one entry's block, and not a byte more for the one that lets it go */
-    temp->options.retention = (struct walrus_retention){WALRUS_RETAIN_AGE, 100};
+    temp->options.retention = (struct walrus_retention){WALRUS_RETAIN_AGE, 3600000};
     temp_log_open(temp);
     struct walrus_topic *topic = line_topic(temp, "t");
     assert_int_equal(fill(topic, 30000, EDQUOT), 1);
-    EVENTUALLY(info_of(topic).first_sequence == 1);
+    run_janitor_at(temp, info_of(topic).appended_ns + UINT64_C(3660000000000));
+    assert_int_equal(info_of(topic).first_sequence, 1);
     append_keyed(topic, 30000, 1);
     walrus_topic_close(topic);
     temp_log_close(temp);

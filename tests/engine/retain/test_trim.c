@@ -159,10 +159,9 @@ static void trim_and_die(struct temp_log *temp, void *context)
     REQUIRE(walrus_topic_info(topic, &before, &failure) == WALRUS_OK);
     REQUIRE(walrus_topic_trim(topic, *sequence, &failure) == WALRUS_OK);
     REQUIRE(walrus_topic_info(topic, &after, &failure) == WALRUS_OK);
-    do {
-        usleep(1000);
-        REQUIRE(walrus_log_info(temp->log, &info, &failure) == WALRUS_OK);
-    } while (info.freed_blocks < before.block_count - after.block_count);
+    run_janitor(temp);
+    REQUIRE(walrus_log_info(temp->log, &info, &failure) == WALRUS_OK);
+    REQUIRE(info.freed_blocks >= before.block_count - after.block_count);
 }
 
 static void it_survives_its_process(void **state)

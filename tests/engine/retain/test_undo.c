@@ -103,8 +103,7 @@ static void the_byte_limit_frees_the_oldest_first(void **state)
 
 static void deleted_topics_are_limited_in_number(void **state)
 {
-    if (!((struct temp_log *)*state)->disk)
-        skip(); /* a real disk takes too long for so many syncs */
+    ONLY_IF(((struct temp_log *)*state)->disk, "a real disk takes too long for so many syncs");
     struct temp_log *temp = undo_log(state, 2048 * MIB);
     struct walrus_topic *consumed = filled_topic(temp, "consumed", 30);
     consume_to(consumed, 30);
@@ -180,7 +179,8 @@ static void restore_as_and_purge(void **state)
     assert_int_equal(purged, 1);
     FAILS(WALRUS_E_NOT_FOUND, walrus_topic_purge(temp->log, "t", 0, NULL, &failure));
     FAILS(WALRUS_E_NOT_FOUND, walrus_topic_restore(temp->log, "t", 0, NULL, &failure));
-    EVENTUALLY(log_info_of(temp).block_count == 7); /* the janitor may still hold the purged topic */
+    run_janitor(temp); /* it may still hold the purged topic */
+    assert_int_equal(log_info_of(temp).block_count, 7);
     reopen(temp);
     assert_int_equal(catalog_features(temp), FORMAT_INCOMPATIBLE);
     reopen(temp);
@@ -226,14 +226,34 @@ static void a_full_disk_takes_what_undo_keeps(void **state)
     struct temp_log *temp = *state;
     struct walrus_topic *topic = overfill_with_undo(state);
     enum walrus_code code;
-    look_after_hours(temp, 0); /* undo keeps nothing that the janitor has not yet seen consumed */
-    while ((code = walrus_append(topic, data, sizeof(data), WALRUS_NONBLOCK, NULL, NULL)) != WALRUS_E_NO_SPACE)
-        assert_true(code == WALRUS_OK || code == WALRUS_E_WOULD_BLOCK);
+    while ((code = walrus_append(topic, data, sizeof(data), 0, NULL, NULL)) != WALRUS_E_NO_SPACE)
+        assert_int_equal(code, WALRUS_OK);
     assert_int_equal(undo_of(temp).consumed_bytes, 0);
     assert_in_range(info_of(topic).first_sequence, 900 - BLOCK_ENTRIES, 900);
     walrus_topic_close(topic);
     (void)unlink_topic(temp, "t");
     walrus_topic_close(filled_topic(temp, "next", 200));
+    temp_log_close(temp);
+}
+
+/* The entries are in undo before the disk fills. test_room_after_consuming.c has the opposite order. */
+static void the_janitor_makes_room_for_an_append_that_cannot_wait(void **state)
+{
+    static const char data[ENTRY_BYTES];
+    temp_limit_disk(*state, MIB / 2);
+    struct temp_log *temp = undo_log(state, 100 * MIB);
+    struct walrus_topic *topic = filled_topic(temp, "t", 90);
+    consume_to(topic, 90);
+    run_janitor(temp);
+    assert_int_equal(undo_of(temp).consumed_bytes, 29 * BLOCK);
+    enum walrus_code code = WALRUS_OK;
+    while (code == WALRUS_OK)
+        EVENTUALLY((code = walrus_append(topic, data, sizeof(data), WALRUS_NONBLOCK, NULL, NULL)) !=
+                   WALRUS_E_WOULD_BLOCK);
+    assert_int_equal(code, WALRUS_E_NO_SPACE);
+    assert_int_equal(undo_of(temp).consumed_bytes, 0);
+    assert_in_range(info_of(topic).first_sequence, 90 - BLOCK_ENTRIES, 90);
+    walrus_topic_close(topic);
     temp_log_close(temp);
 }
 
@@ -426,6 +446,7 @@ int main(void)
         LOG_TEST(restore_as_and_purge),
         LOG_TEST(an_append_takes_little_more_than_it_needs),
         LOG_TEST(a_full_disk_takes_what_undo_keeps),
+        LOG_TEST(the_janitor_makes_room_for_an_append_that_cannot_wait),
         LOG_TEST(nothing_is_kept_while_room_is_made_on_a_full_disk),
         LOG_TEST(a_name_restores_the_newest_topic_that_had_entries),
         LOG_TEST(a_quota_takes_only_from_its_own_topic),

@@ -87,16 +87,14 @@ HELPER uint64_t durable(struct walrus_topic *topic)
 }
 
 /* Has the worker wait for a cursor whose first entry's lease has ended, until its lock is given up. */
-HELPER struct group_cursor *occupy_worker(struct temp_log *temp, struct walrus_cursor *busy)
+HELPER struct group_cursor *occupy_worker(struct walrus_cursor *busy)
 {
     struct group_cursor *in_use = busy->shared;
-    take_expect(busy, 1, 200, 0, 1);
+    take_expect(busy, 1, 1, 0, 1);
+    usleep(2000); /* the lease ends */
     pthread_mutex_lock(&in_use->lock);
-    for (bool waits = true; waits; usleep(1000)) {
-        pthread_mutex_lock(&log_cursor_worker(temp->log)->thread.lock);
-        waits = in_use->has_lease;
-        pthread_mutex_unlock(&log_cursor_worker(temp->log)->thread.lock);
-    }
+    cursor_worker_note_lease(in_use, 1); /* the worker may have come and gone already */
+    EVENTUALLY(other_threads_sleep());
     return in_use;
 }
 

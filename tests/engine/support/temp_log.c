@@ -164,8 +164,7 @@ void temp_limit_disk(struct temp_log *temp, uint64_t bytes)
         temp->mounted = true;
         return;
     }
-    print_message("no file system of a certain size: %s\n", strerror(errno));
-    skip();
+    SKIP("cannot mount a small tmpfs: %s", strerror(errno));
 }
 
 void temp_log_erase(struct temp_log *temp)

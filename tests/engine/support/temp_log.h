@@ -34,6 +34,7 @@
 
 #include <walrus/walrus.h>
 
+#include "support/comes_true.h"
 #include "support/memory_disk.h"
 
 #define HELPER __attribute__((unused)) static
@@ -90,14 +91,19 @@ HELPER void check_call(enum walrus_code got, enum walrus_code wanted, const char
 #define OK(call) (failure_set_aside(), check_call((call), WALRUS_OK, #call, __FILE__, __LINE__))
 #define FAILS(code, call) (failure_set_aside(), check_call((call), (code), #call, __FILE__, __LINE__))
 
-/* For what a thread of the library does: looks again until it has, for at most ten seconds. */
+/* Waits for what another thread does. Threads and child processes use REQUIRE(COMES_TRUE(condition)). */
 #define EVENTUALLY(condition)                                                                                          \
     do {                                                                                                               \
-        bool met = false; /* asked no second time: another thread may be at it again */                                \
-        for (unsigned waited_ms = 0; !(met = (condition)) && waited_ms < 10000; waited_ms++)                           \
-            usleep(1000);                                                                                              \
-        if (!met)                                                                                                      \
+        if (!COMES_TRUE(condition))                                                                                    \
             fail_msg("never: %s", #condition);                                                                         \
+    } while (0)
+
+/* Ends a test for which the machine lacks something. The arguments are those of printf(), and say what. */
+#define SKIP(...)                                                                                                      \
+    do {                                                                                                               \
+        printf("skipped: " __VA_ARGS__);                                                                               \
+        printf("\n");                                                                                                  \
+        skip();                                                                                                        \
     } while (0)
 
 /* For threads and child processes, which cannot end a cmocka test. */
@@ -147,23 +153,20 @@ int temp_log_teardown(void **state);
 
 #define LOG_TEST(function) cmocka_unit_test_setup_teardown(function, temp_log_setup, temp_log_teardown)
 
-/* Ends a test that is about real files when there are none, and says why. */
-#define NEEDS_FILES(temp, why)                                                                                         \
+/*
+ * Returns from a test that is meant for another backend. This is no skip, because the same program is also registered
+ * with that backend. Use it only in the test's own function.
+ */
+#define ONLY_IF(is_right_backend, why)                                                                                 \
     do {                                                                                                               \
-        if ((temp)->disk) {                                                                                            \
-            print_message("not on the simulated disk: %s\n", (why));                                                   \
-            skip();                                                                                                    \
+        if (!(is_right_backend)) {                                                                                     \
+            print_message("runs on another backend: %s\n", (why));                                                     \
+            return;                                                                                                    \
         }                                                                                                              \
     } while (0)
 
-/* Ends a test that makes operations of the disk fail where they cannot be made to. */
-#define NEEDS_FAULTS(temp)                                                                                             \
-    do {                                                                                                               \
-        if (!(temp)->disk) {                                                                                           \
-            print_message("on the simulated disk only: it makes operations fail\n");                                   \
-            skip();                                                                                                    \
-        }                                                                                                              \
-    } while (0)
+#define NEEDS_FILES(temp, why) ONLY_IF(!(temp)->disk, why)
+#define NEEDS_FAULTS(temp) ONLY_IF((temp)->disk, "only the simulated disk fails on request")
 
 /* walrus_open() with temp->options, on whatever the log lies on. */
 enum walrus_code temp_log_try_open(struct temp_log *temp, struct walrus_log **log, struct walrus_error *error);
@@ -223,6 +226,15 @@ HELPER struct walrus_log_info log_info_of(struct temp_log *temp)
     OK(walrus_log_info(temp->log, &info, &failure));
     return info;
 }
+
+/* ---- other threads (background.c) ---- */
+
+/* Does all that the janitor has to do now, or at `now_ns`, and waits for a round that its thread has begun. */
+void run_janitor(struct temp_log *temp);
+void run_janitor_at(struct temp_log *temp, uint64_t now_ns);
+
+/* Whether all other threads of the process are blocked. Wait for this before asserting that a call has not returned. */
+bool other_threads_sleep(void);
 
 /* ---- entries ---- */
 

@@ -40,7 +40,7 @@ HELPER struct walrus_undo_info undo_of(struct temp_log *temp)
 /* Does the janitor's work as if so many hours had passed. */
 HELPER void look_after_hours(struct temp_log *temp, unsigned hours)
 {
-    janitor_look(&temp->log->janitor, clock_realtime_ns() + hours * HOUR_NS);
+    run_janitor_at(temp, clock_realtime_ns() + hours * HOUR_NS);
 }
 
 HELPER void consume_to(struct walrus_topic *topic, uint64_t sequence)

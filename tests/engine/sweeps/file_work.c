@@ -8,6 +8,8 @@
 
 #include "file_work.h"
 
+#include <errno.h>
+#include <ftw.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -43,11 +45,17 @@ void file_work_choose(struct file_work *work, unsigned way)
     work->way = ways[way];
 }
 
+static int remove_one(const char *path, const struct stat *attributes, int type, struct FTW *place)
+{
+    (void)attributes;
+    (void)type;
+    (void)place;
+    return remove(path);
+}
+
 static void remove_all(const char *path)
 {
-    char command[300];
-    snprintf(command, sizeof command, "rm -rf '%s'", path);
-    assert_int_equal(system(command), 0);
+    assert_true(nftw(path, remove_one, 4, FTW_DEPTH | FTW_PHYS) == 0 || errno == ENOENT);
 }
 
 void file_work_forget(struct file_work *work)

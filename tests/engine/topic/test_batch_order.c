@@ -60,7 +60,7 @@ static void who_waits_for_one_is_not_woken_by_another(void **state)
     assert_int_equal(pthread_create(&thread, NULL, await, &waiting), 0);
     batch_order_settle(&order, &tickets[2]);
     batch_order_settle(&order, &tickets[0]);
-    usleep(2000);
+    EVENTUALLY(other_threads_sleep());
     assert_false(atomic_load(&waiting.over));
     batch_order_settle(&order, &tickets[1]);
     pthread_join(thread, NULL);

@@ -51,16 +51,12 @@ static struct walrus_topic *reopen(struct temp_log *temp, struct walrus_topic *t
     return line_topic(temp, "t");
 }
 
-/* What the janitor leaves after so many minutes more. Its own thread may have the topic in hand: then once more. That
- * it finds out by itself when the clock was set back is another test's. */
+/* What the janitor leaves after so many minutes more. nobody_has_to_look() tests that it notices a step by itself. */
 static uint64_t first_after(struct temp_log *temp, struct walrus_topic *topic, int64_t minutes)
 {
     atomic_fetch_add(&passed_ns, minutes * MINUTE_NS);
-    for (unsigned looks = 0; looks < 20; looks++) {
-        janitor_note_topic(&temp->log->janitor, topic);
-        janitor_look(&temp->log->janitor, clock_realtime_ns());
-        usleep(1000);
-    }
+    janitor_note_topic(&temp->log->janitor, topic);
+    run_janitor(temp);
     return info_of(topic).first_sequence;
 }
 
@@ -114,7 +110,7 @@ static void nobody_has_to_look(void **state)
     struct temp_log *temp = *state;
     struct walrus_topic *topic = open_aged(temp, 1000);
     append_keyed(topic, ENTRY_BYTES, 10);
-    usleep(300000);
+    EVENTUALLY(other_threads_sleep());
     atomic_fetch_sub(&set_ns, DAY_NS);
     EVENTUALLY(info_of(topic).first_sequence == 10);
     append_keyed(topic, ENTRY_BYTES, 10);

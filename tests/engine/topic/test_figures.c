@@ -212,7 +212,7 @@ static void a_logs_counts_are_kept(void **state)
             }
         }
     }
-    alarm(60); /* a call that waits for this lock waits for ever */
+    alarm(WAIT_LIMIT_MS / 1000); /* a call that waits for this lock waits for ever */
     pthread_mutex_lock(&topics[0]->lock);
     (void)log_info_of(temp);
     pthread_mutex_unlock(&topics[0]->lock);

@@ -6,6 +6,8 @@
 
 #include <unistd.h>
 
+#include "store/state/log_state.h"
+
 static void configure(struct walrus_topic *topic, const struct walrus_topic_settings *settings, unsigned which)
 {
     OK(walrus_topic_configure(topic, settings, which, &failure));
@@ -132,9 +134,7 @@ static void a_quiet_topic_becomes_durable(void **state)
     configure(never, &(struct walrus_topic_settings){.sync = {WALRUS_SYNC_NONE, 0}}, WALRUS_SET_SYNC);
     for (int i = 0; i < 3; i++)
         OK(walrus_append(topic, "hello", 5, 0, NULL, &failure));
-    for (int i = 0; i < 10000 && info_of(topic).durable_sequence < 3; i++)
-        usleep(1000);
-    assert_int_equal(info_of(topic).durable_sequence, 3);
+    EVENTUALLY(info_of(topic).durable_sequence == 3);
     OK(walrus_topic_configure(topic, &(struct walrus_topic_settings){.sync = {WALRUS_SYNC_EVERY, 3600000}},
                               WALRUS_SET_SYNC, &failure));
     OK(walrus_append(topic, "hello", 5, 0, NULL, &failure));
@@ -153,7 +153,7 @@ static void what_nobody_syncs_is_not_durable(void **state)
     temp_log_open(temp);
     struct walrus_topic *topic = line_topic(temp, "t");
     OK(walrus_append(topic, "hello", 5, 0, NULL, &failure));
-    usleep(20000);
+    assert_false(temp->log->flusher.worker.running); /* so no sync will come later */
     assert_int_equal(info_of(topic).durable_sequence, 0);
     OK(walrus_sync(temp->log, &failure));
     assert_int_equal(info_of(topic).durable_sequence, 1);
@@ -353,7 +353,7 @@ static void a_guest_frees_nothing_that_the_host_keeps(void **state)
     OK(walrus_options_init(&guest, &failure));
     temp->options.retention = guest.retention;
     topic = reopened(temp, topic, "t");
-    usleep(150000); /* long enough for the janitor to do what it should not */
+    run_janitor(temp);
     assert_int_equal(info_of(topic).first_sequence, 0);
     assert_keyed(topic, 0, 30);
     walrus_topic_close(topic);
@@ -461,9 +461,7 @@ static void a_topic_with_a_shorter_interval_is_synced_in_time(void **state)
             configure(topic, &(struct walrus_topic_settings){.sync = {WALRUS_SYNC_EVERY, 20}}, WALRUS_SET_SYNC);
         uint64_t before = log_info_of(temp).syncs;
         append_keyed(topic, 10, 1);
-        for (int i = 0; i < 1000 && log_info_of(temp).syncs == before; i++)
-            usleep(20000);
-        assert_true(log_info_of(temp).syncs > before);
+        EVENTUALLY(log_info_of(temp).syncs > before);
         walrus_topic_close(topic);
         if (round == 0)
             OK(walrus_topic_delete(temp->log, "configured", &failure));

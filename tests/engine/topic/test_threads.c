@@ -385,10 +385,7 @@ static void syncs_are_as_many_as_the_policy_says(void **state)
 
     struct walrus_topic *every = open_topic(temp, "every", WALRUS_FRAMING_LINE, WALRUS_SYNC_EVERY);
     append_keyed(every, 10, 1);
-    before = log_info_of(temp).syncs;
-    for (int i = 0; i < 600 && log_info_of(temp).syncs == before; i++)
-        usleep(10000);
-    assert_true(log_info_of(temp).syncs > before); /* nobody asked: the flusher did it */
+    EVENTUALLY(info_of(every).durable_sequence == 1); /* nobody asked: the flusher did it */
     walrus_topic_close(every);
     temp_log_close(temp);
 }

@@ -236,7 +236,7 @@ static void deleting_ends_waiting(void **state)
     struct wait_call call = {.topic = topic, .sequence = 0, .timeout_ms = UINT32_MAX};
     pthread_t thread;
     assert_int_equal(pthread_create(&thread, NULL, wait_for_it, &call), 0);
-    usleep(20000);
+    EVENTUALLY(other_threads_sleep());
     assert_false(call.returned);
     OK(walrus_topic_delete(temp->log, "a", &failure));
     pthread_join(thread, NULL);
@@ -282,7 +282,7 @@ static void each_waits_for_its_own_sequence(void **state)
         calls[i] = (struct wait_call){.topic = topic, .sequence = i, .timeout_ms = i % 2 ? UINT32_MAX : 600000};
         assert_int_equal(pthread_create(&threads[i], NULL, wait_for_it, &calls[i]), 0);
     }
-    usleep(20000);
+    EVENTUALLY(other_threads_sleep());
     for (size_t i = 0; i < WAITER_COUNT; i++) {
         for (size_t j = i; j < WAITER_COUNT; j++)
             assert_false(calls[j].returned);
@@ -350,7 +350,7 @@ static void destroying_waits_for_the_running_call(void **state)
     assert_int_equal(pthread_create(&appender, NULL, append_one, topic), 0);
     sem_wait(&slow.begun);
     assert_int_equal(pthread_create(&destroyer, NULL, destroy_it, &destroying), 0);
-    usleep(50000);
+    EVENTUALLY(other_threads_sleep());
     assert_false(destroying.returned);
     /* Neither of the two holds anything that others need; the watch that leaves is not called any more. */
     OK(walrus_append(topic, "y", 1, 0, NULL, &failure));

@@ -101,10 +101,7 @@ static void a_failed_sync_fails_all_that_wait_for_it(void **state)
 {
     struct temp_log *temp = *state;
     struct walrus_pending pending[2];
-    if (!temp->disk) {
-        print_message("only the simulated disk fails on request\n");
-        skip();
-    }
+    NEEDS_FAULTS(temp);
     temp_log_open(temp);
     struct walrus_topic *topic = durable_topic(temp);
     append_keyed(topic, 100, 1);

@@ -81,7 +81,7 @@ static void what_is_behind_a_batch_is_shown_after_it(void **state)
     atomic_store(&stopped.may_go_on, true);
     assert_int_equal(pthread_create(&single, NULL, append_durable_single, stopped.topics[1]), 0);
     EVENTUALLY(atomic_load(&stopped.topics[1]->durable_sequence) == 3);
-    usleep(20000); /* it would be shown now, if it did not wait */
+    EVENTUALLY(other_threads_sleep()); /* it would be shown now, if it did not wait */
     assert_int_equal(info_of(stopped.topics[1]).next_sequence, 1);
     pthread_mutex_unlock(&stopped.topics[0]->lock);
     pthread_join(batch, NULL);
