@@ -22,6 +22,7 @@
 #include "crash_script.h"
 #include "cut_break.h"
 #include "support/keep_memory.h"
+#include "support/test_seed.h"
 #include "crash/packing.h"
 #include "sample_metadata.h"
 
@@ -118,7 +119,7 @@ int main(int argc, char **argv)
     struct script_plan plan = {.crashes_per_operation = 4, .fault_percent = 15, .states_max = 100000};
     struct crash_visits visits = {0};
     const char *broken = NULL;
-    uint64_t seed = (uint64_t)time(NULL);
+    uint64_t seed = test_seed();
     uint64_t only_script = 0;
     uint64_t scripts = 0;
     uint64_t operations = 0;

@@ -297,7 +297,7 @@ static bool cut(struct life *life)
     char why[200];
     bool done = true;
     memset(&promise, 0, sizeof(promise));
-    if (disk && !disk->is_volatile && life->one->sync == WALRUS_SYNC_EVERY)
+    if (run->is_timely && disk && !disk->is_volatile && life->one->sync == WALRUS_SYNC_EVERY)
         promise_old_entries(life, &promise);
     cut_life_promise(run->ledger, &promise, disk == NULL);
     if (disk)

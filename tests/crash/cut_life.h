@@ -28,6 +28,7 @@ struct cut_run {
     const char *daemon;             /* program */
     const char *preload;            /* library for it, or NULL */
     bool flusher_off, lazy_cursors; /* as in cut_setup */
+    bool is_timely;                 /* --timely */
     bool reserves_unagreed;         /* likewise */
     bool only_fast_readers;         /* otherwise every eighth life has one; see cut_setup */
     bool packs;                     /* every third life then packs blocks without a delay */

@@ -8,36 +8,42 @@ job_clock = '-Wl,--wrap=clock_gettime'
 
 crash_explorer = executable('crash_explorer', crash_sources, crash_switches, include_directories: test_includes,
   link_with: support, link_args: job_clock, dependencies: [walrus_dep])
-test('crash states', crash_explorer, args: ['--states', '30000', '--seed', '1'], suite: 'plain', timeout: 300)
+test('crash states', crash_explorer, args: ['--states', '30000'],
+  env: many_opens, suite: 'plain', timeout: 300)
 # What it once found: a verdict on a batch that rested on a mark which the same recovery cleared; a number of a segment file used twice;
 # what one power cut had left behind the end of a file, and the next one showed; a namespace that no record told of any more;
 # an entry of a batch whose other topics were deleted, and the records of that gone; a part of a blot, taken for damage.
 foreach script : [['15544375650761950244', '15'], ['13299793395653529934', '15'], ['14238933828367557668', '30'], ['12061631237606453057', '30'],
     ['4074527041058827857', '30'], ['10321215576597467613', '30']]
-  test('crash states, script ' + script[0], crash_explorer, args: ['--script', script[0], '--faults', script[1]], suite: 'plain', timeout: 60)
+  test('crash states, script ' + script[0], crash_explorer, args: ['--script', script[0], '--faults', script[1]],
+    env: many_opens, suite: 'plain', timeout: 60)
 endforeach
 test('crash states, some', crash_explorer, args: ['--states', '4000', '--seed', '2'], suite: 'unit', timeout: 120)
-test('crash states of a work queue', crash_explorer, args: ['--queue', '--states', '8000', '--seed', '1'], suite: 'plain', timeout: 300)
-test('crash states of reserving reads', crash_explorer, args: ['--reserve', '--crashes', '1', '--states', '8000', '--seed', '1'], suite: 'plain',
-  timeout: 300)
-test('crash states of jobs with keys and due times', crash_explorer, args: ['--jobs', '--states', '3000', '--seed', '1'],
-  suite: 'plain', timeout: 300)
+test('crash states of a work queue', crash_explorer, args: ['--queue', '--states', '8000'],
+  env: many_opens, suite: 'plain', timeout: 300)
+test('crash states of reserving reads', crash_explorer, args: ['--reserve', '--crashes', '1', '--states', '8000'],
+  env: many_opens, suite: 'plain', timeout: 300)
+test('crash states of jobs with keys and due times', crash_explorer, args: ['--jobs', '--states', '3000'],
+  env: many_opens, suite: 'plain', timeout: 300)
 foreach name, more : {'': [], ' in a work queue': ['--queue']}
-  test('crash states of metadata' + name, crash_explorer, args: ['--metadata', '--states', '3000', '--seed', '1'] + more,
-    suite: 'plain', timeout: 300)
+  test('crash states of metadata' + name, crash_explorer, args: ['--metadata', '--states', '3000'] + more,
+    env: many_opens, suite: 'plain', timeout: 300)
 endforeach
 foreach name, more : {'': ['--states', '2500', '--faults', '30'], ' and metadata in a work queue': ['--queue', '--metadata', '--states', '1000']}
-  test('crash states of packs' + name, crash_explorer, args: ['--packs', '--crashes', '1', '--seed', '1'] + more, suite: 'plain', timeout: 300)
+  test('crash states of packs' + name, crash_explorer, args: ['--packs', '--crashes', '1'] + more,
+    env: many_opens, suite: 'plain', timeout: 300)
 endforeach
 # An open keeps the remains of a pack, after damage or a failed punch. No clean mark may hide them from the next open.
 foreach script : ['3682196756397362787', '6170257911904827544']
   test('crash states of packs, script ' + script, crash_explorer,
-    args: ['--packs', '--crashes', '1', '--faults', '30', '--script', script], suite: 'plain', timeout: 60)
+    args: ['--packs', '--crashes', '1', '--faults', '30', '--script', script],
+    env: many_opens, suite: 'plain', timeout: 60)
 endforeach
 # Rare states that the model must know: held entries after a clean close, and a cut during a trim of held entries.
 foreach script : [['11101590402538462470', '4'], ['15720711698008698097', '1']]
   test('crash states of a work queue, script ' + script[0], crash_explorer,
-    args: ['--queue', '--faults', '30', '--script', script[0], '--crashes', script[1]], suite: 'plain', timeout: 60)
+    args: ['--queue', '--faults', '30', '--script', script[0], '--crashes', script[1]],
+    env: many_opens, suite: 'plain', timeout: 60)
 endforeach
 
 test('crash states of concurrent workers', executable('crash_workers', 'crash_workers.c', include_directories: test_includes,
@@ -56,7 +62,7 @@ sabotaged_explorer = executable('crash_explorer_sabotaged', crash_switches, obje
   link_with: support, link_args: job_clock, kwargs: sabotaged)
 foreach broken : ['sync', 'sync-first', 'dirsync', 'commit-mark', 'sync-order', 'reorder', 'shared-ring', 'shared-sync', 'clean-state-kept',
     'mark-before-sync', 'group', 'taken', 'read-errors']
-  test('crash states, control, broken ' + broken, sabotaged_explorer, args: ['--break', broken], suite: ['plain', 'slow'], timeout: 60)
+  test('crash states, control, broken ' + broken, sabotaged_explorer, args: ['--break', broken, '--seed', '1'], suite: ['plain', 'slow'], timeout: 60)
 endforeach
 foreach broken : ['gaps', 'move', 'counts']
   test('crash states, control, broken ' + broken, sabotaged_explorer, args: ['--queue', '--break', broken, '--seed', '1'], suite: ['plain', 'slow'],
@@ -93,13 +99,16 @@ if nbdkit.found()
   volatile_module += shared_module('volatile_disk', 'volatile_disk.c', name_prefix: '', dependencies: [nbdkit])
 endif
 cut_daemon = get_option('mount') ? [walrusfs] : []
-test('power cuts', power_cut, args: ['--cuts', '90', '--seconds', '12', '--seed', '1'], depends: cut_daemon, suite: 'plain',
+test('power cuts', power_cut, args: ['--cuts', '90', '--seconds', '12'], depends: cut_daemon, suite: 'plain',
   timeout: 120)
-test('kills', power_cut, args: ['--disk', 'kill', '--cuts', '60', '--seconds', '8', '--seed', '1'], depends: cut_daemon,
+# It has a bound on time, so no other test may keep the disk busy.
+test('power cuts, with syncs in time', power_cut, args: ['--sync', 'every', '--timely', '--cuts', '60', '--seconds', '12'],
+  depends: cut_daemon, suite: ['plain', 'slow'], is_parallel: false, timeout: 120)
+test('kills', power_cut, args: ['--disk', 'kill', '--cuts', '60', '--seconds', '8'], depends: cut_daemon,
   suite: 'plain', timeout: 120)
 test('kills, with nothing to kill', bash, suite: 'plain',
-  args: ['-c', '"$0" --disk kill --through mount --daemon /dev/null/none --seconds 1; [ $? = 77 ]', power_cut])
-test('power cuts of a volatile disk', power_cut, args: ['--disk', 'volatile', '--cuts', '30', '--seconds', '6', '--seed', '1'],
+  args: ['-c', '"$0" --disk kill --through mount --daemon /dev/null/none --seconds 1 >/dev/null; [ $? = 77 ]', power_cut])
+test('power cuts of a volatile disk', power_cut, args: ['--disk', 'volatile', '--cuts', '30', '--seconds', '6'],
   depends: cut_daemon + volatile_module, suite: ['plain', 'extra'], timeout: 120)
 foreach broken : [['sync', 'library', 'ext4'], ['sync-first', 'library', 'xfs'], ['commit-mark', 'library', 'ext4'],
     ['preload-sync', 'mount', 'ext4'], ['lazy-cursors', 'mount', 'kill'], ['sync-retry', 'library', 'volatile'],
@@ -114,7 +123,7 @@ real_disk_programs = get_option('mount') and get_option('tools') and get_option(
 if real_disk_programs.length() > 0
   real_disk_test = {'env': {'WALRUSFS': walrusfs.full_path(), 'WALRUS': walrus_tool.full_path()}, 'depends': real_disk_programs,
     'suite': ['plain', 'slow'], 'timeout': 120}
-  block_log = [files('block_log.py'), '--seed', '1', '--way', 'io_uring']
+  block_log = [files('block_log.py'), '--way', 'io_uring']
   test('block log', python, args: block_log + ['--states', '12'], kwargs: real_disk_test)
-  test('block log, control, broken sync', python, args: block_log + ['--fs', 'ext4', '--break', no_sync], kwargs: real_disk_test)
+  test('block log, control, broken sync', python, args: block_log + ['--seed', '1', '--fs', 'ext4', '--break', no_sync], kwargs: real_disk_test)
 endif

@@ -5,13 +5,16 @@
  *
  *   power_cut [--cuts N] [--seconds T] [--seed S] [--disk ext4|xfs|volatile|kill] [--through library|mount]
  *             [--sync each|every|none] [--way io_uring|posix|mmap] [--daemon WALRUSFS] [--dir DIRECTORY]
- *             [--fail-writes] [--fail-flushes] [--break WHAT]
+ *             [--fail-writes] [--fail-flushes] [--timely] [--break WHAT]
  *
  * Without --disk, --through, --sync, --way all of them take turns (kill and volatile, both file systems on the volatile
  * disk, only when asked for; mmap through the library), and the cuts are shared among them. --fail-writes,
  * --fail-flushes: in some lives the volatile disk fails some, and then the kernel may tell other syncs that all is well
  * (docs/internals/testing.md). --break: one guarantee is broken on purpose, and the loss must be found. The seed decides what
  * each life does and about when it ends; threads and disk do the rest, so a seed does not repeat a run exactly.
+ *
+ * --timely also demands that `every` has synced all entries older than its interval plus about half a second. A busy
+ * disk can miss that bound. Without it, the entries that must survive are those that the log has reported as durable.
  *
  * SIGTERM and SIGINT end it early, with its counts.
  *
@@ -34,6 +37,7 @@
 #include "cut_break.h"
 #include "cut_life.h"
 #include "io/cache_id.h"
+#include "support/test_seed.h"
 
 #define CASES_MAX 64u
 #define TURN_CUTS 25u
@@ -42,7 +46,7 @@ struct plan {
     uint64_t cuts, seed;
     double seconds;
     const char *disk, *through, *sync, *way, *broken, *directory;
-    bool writes_fail, flushes_fail;
+    bool writes_fail, flushes_fail, is_timely;
     char daemon[PATH_MAX], preload[PATH_MAX];
 };
 
@@ -99,6 +103,7 @@ static void parse(struct plan *plan, int argc, char **argv)
         {"break", required_argument, NULL, 'b'},
         {"fail-flushes", no_argument, NULL, 'f'},
         {"fail-writes", no_argument, NULL, 'W'},
+        {"timely", no_argument, NULL, 'i'},
         {NULL, 0, NULL, 0},
     };
     int option;
@@ -120,6 +125,8 @@ static void parse(struct plan *plan, int argc, char **argv)
             plan->seed = number(optarg);
         else if (option == 'f' || option == 'W')
             *(option == 'f' ? &plan->flushes_fail : &plan->writes_fail) = true;
+        else if (option == 'i')
+            plan->is_timely = true;
         else if (option == 'd')
             snprintf(plan->daemon, sizeof(plan->daemon), "%s", optarg);
         else
@@ -143,7 +150,7 @@ static size_t list_cases(const struct plan *plan, struct cut_disk *disks, size_t
     size_t count = 0;
     bool daemon = access(plan->daemon, X_OK) == 0;
     if (!daemon)
-        printf("no daemon at %s: the mount is left out\n", plan->daemon);
+        printf("skipped: the mount, because there is no daemon at %s\n", plan->daemon);
     for (size_t d = 0; d < disk_count || (disk_count == 0 && d == 0); d++) {
         for (int mount = 0; mount < (daemon ? 2 : 1); mount++) {
             for (size_t s = 0; s < 3; s++) {
@@ -232,7 +239,7 @@ static int run_plan(struct plan *plan, const char *directory, bool *keep)
         if (cut_disk_make(&disks[disk_count], where, types[i], is_volatile, why))
             disk_count++;
         else
-            printf("%s: %s\n", types[i], why);
+            printf("skipped: %s: %s\n", types[i], why);
     }
     if (!kills && disk_count == 0)
         skip("no file system whose power could be cut");
@@ -244,6 +251,7 @@ static int run_plan(struct plan *plan, const char *directory, bool *keep)
                           .daemon = plan->daemon,
                           .preload = breaks(plan, "preload-sync") ? plan->preload : NULL,
                           .flusher_off = breaks(plan, "flusher"),
+                          .is_timely = plan->is_timely || breaks(plan, "flusher"),
                           .lazy_cursors = breaks(plan, "lazy-cursors"),
                           .reserves_unagreed = breaks(plan, "reserve-unagreed"),
                           .only_fast_readers = breaks(plan, "positions-trusted") || breaks(plan, "positions-lost") ||
@@ -271,7 +279,7 @@ int main(int argc, char **argv)
 {
     const char *temporary = getenv("TMPDIR");
     struct plan plan = {
-        .cuts = 240, .seconds = 1e9, .seed = (uint64_t)time(NULL), .directory = temporary ? temporary : "/tmp"};
+        .cuts = 240, .seconds = 1e9, .seed = test_seed(), .directory = temporary ? temporary : "/tmp"};
     find_programs(&plan);
     parse(&plan, argc, argv);
     if (plan.broken && !cut_break(plan.broken)) {

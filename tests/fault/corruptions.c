@@ -37,6 +37,7 @@
 #include "corrupt_disk.h"
 #include "sample_reading.h"
 #include "support/keep_memory.h"
+#include "support/test_seed.h"
 #include "store/log/clean_mark.h"
 #include "store/check/inspect.h"
 #include "store/check/repair.h"
@@ -326,7 +327,7 @@ int main(int argc, char **argv)
                                             {"packs", no_argument, NULL, 'p'},
                                             {NULL, 0, NULL, 0}};
     uint64_t count = 10000, only = UINT64_MAX, findings = 0, findings_max = 1, i;
-    struct run run = {.seed = (uint64_t)time(NULL)};
+    struct run run = {.seed = test_seed()};
     static struct sample samples[SAMPLE_COUNT];
     const char *broken = NULL, *keep = NULL;
     double seconds = 1e9, start = now_s();

@@ -25,6 +25,7 @@
 #include "corrupt_disk.h"
 #include "sample_reading.h"
 #include "support/keep_memory.h"
+#include "support/test_seed.h"
 #include "store/check/repair.h"
 
 #define FREE_PAGES_MAX 12u
@@ -228,7 +229,7 @@ int main(int argc, char **argv)
                                             {"packs", no_argument, NULL, 'p'},
                                             {NULL, 0, NULL, 0}};
     uint64_t logs = 10, sites = UINT64_MAX, tried = 0;
-    struct run run = {.seed = 1};
+    struct run run = {.seed = test_seed()};
     bool has_packs = false;
     int option;
     keep_freed_memory();

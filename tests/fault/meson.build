@@ -3,9 +3,10 @@ corruption_sources = files('corrupt_disk.c', 'corrupt_sample.c', 'sample_reading
 corruptions = executable('corruptions', corruption_sources, 'corruptions.c', include_directories: test_includes,
   link_with: support, dependencies: [walrus_dep])
 corruption_objects = corruptions.extract_objects(corruption_sources)
-test('corruptions', corruptions, args: ['--count', '2000', '--seed', '1'], suite: ['plain', 'slow'], timeout: 240)
+test('corruptions', corruptions, args: ['--count', '2000'], suite: ['plain', 'slow'], timeout: 240)
 test('corruptions, some', corruptions, args: ['--count', '250', '--seed', '2'], suite: 'unit', timeout: 240)
-test('corruptions of packs', corruptions, args: ['--packs', '--count', '120', '--seed', '1'], suite: 'unit', timeout: 240)
+test('corruptions of packs', corruptions, args: ['--packs', '--count', '120'], env: many_opens,
+  suite: 'unit', timeout: 240)
 sabotaged_corruptions = executable('corruptions_sabotaged', 'corruptions.c', objects: corruption_objects, link_with: support,
   kwargs: sabotaged)
 foreach broken : ['payload-check', 'repair-greedy']
@@ -17,13 +18,15 @@ endforeach
 interrupted = executable('interrupted_repairs', 'interrupted_repairs.c', objects: corruption_objects,
   include_directories: test_includes, link_with: support, dependencies: [walrus_dep])
 test('interrupted repairs', interrupted, args: ['--logs', '60', '--sites', '30'], suite: ['plain', 'slow'], timeout: 300)
-test('interrupted repairs, some', interrupted, args: ['--logs', '8', '--seed', '2', '--sites', '12'], suite: 'unit', timeout: 240)
-test('interrupted repairs of packs', interrupted, args: ['--packs', '--logs', '2', '--sites', '6'], suite: 'unit', timeout: 240)
+test('interrupted repairs, some', interrupted, args: ['--logs', '8', '--seed', '2', '--sites', '12'], env: many_opens,
+  suite: 'unit', timeout: 240)
+test('interrupted repairs of packs', interrupted, args: ['--packs', '--logs', '2', '--sites', '6'], env: many_opens,
+  suite: 'unit', timeout: 240)
 
 # Real file systems whose disk fails, and a real quota (as root); and the same with a daemon that is careless of it.
 if real_disk_programs.length() > 0
-  test('disk errors', python, args: [files('disk_errors.py'), '--seed', '1'], kwargs: real_disk_test)
-  test('quota', python, args: [files('quota.py'), '--seed', '1'], kwargs: real_disk_test)
+  test('disk errors', python, args: files('disk_errors.py'), kwargs: real_disk_test)
+  test('quota', python, args: files('quota.py'), kwargs: real_disk_test)
   test('copied log on a full disk', python, args: [files('copied_log.py'), '--way', 'posix'], kwargs: real_disk_test)
   foreach mistake, rig : {
       'read_error_is_end': [files('disk_errors.py'), '--fs', 'ext4', '--trial', 'reads'],

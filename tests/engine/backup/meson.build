@@ -20,7 +20,7 @@ test('point capture', executable('test_point_capture', 'test_point_capture.c', l
   env: {'WALRUS_TEST_BACKEND': 'fd'}, suite: 'unit', timeout: 180)
 
 test('point merge', executable('test_merge', 'test_merge.c', include_directories: test_includes,
-  link_with: temp_log, dependencies: [walrus_dep, cmocka]), env: {'WALRUS_TEST_BACKEND': 'fd'}, suite: 'unit', timeout: 180)
+  link_with: temp_log, dependencies: [walrus_dep, cmocka]), env: {'WALRUS_TEST_BACKEND': 'fd'}, suite: ['unit', 'extra'], timeout: 180)
 
 test('points with packs', executable('test_point_packs', 'test_packs.c',
   link_args: ['-Wl,--wrap=pack_builder_write', '-Wl,--wrap=topic_replace_block'],
