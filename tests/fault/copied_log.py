@@ -16,8 +16,6 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / "support
 import real_disk  # noqa: E402
 from real_disk import Daemon, append, expect, run  # noqa: E402
 
-os.environ["WALRUS_COMPRESS"] = "off"  # these tests measure plain blocks
-
 COPIES = {"shared": ["--reflink=always"], "sparse": ["--reflink=never", "--sparse=always"]}
 
 

@@ -21,8 +21,6 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / "support
 import real_disk
 from real_disk import Daemon, append, expect, lines, read_until_error
 
-os.environ["WALRUS_COMPRESS"] = "off"  # these tests damage plain blocks
-
 
 class Rig:
     def __init__(self, work, kind, way, random, preload):
@@ -41,8 +39,8 @@ class Rig:
         real_disk.forget_cached(self.disk)
         return real_disk.mounted(self.disk, self.kind, self.data.parent)
 
-    def daemon(self, policy="none"):
-        return Daemon(self.data, self.mnt, f"retention=all,sync={policy},{real_disk.WAYS[self.way]}", self.preload)
+    def daemon(self, policy="none", more=""):
+        return Daemon(self.data, self.mnt, f"retention=all,sync={policy},{real_disk.WAYS[self.way]}{more}", self.preload)
 
     @contextlib.contextmanager
     def failing(self, request):
@@ -77,7 +75,8 @@ class Rig:
 
 
 def reads(rig):
-    with rig.mounted(), rig.daemon() as daemon:
+    # The packer would read the entries back into the page cache, and then no read would fail.
+    with rig.mounted(), rig.daemon(more=",compress=off") as daemon:
         content = rig.fill()
         daemon.stop()  # pages that it has mapped cannot be forgotten
         daemon.start()

@@ -20,8 +20,6 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / "support
 import real_disk
 from real_disk import Daemon, append, expect, lines, run
 
-os.environ["WALRUS_COMPRESS"] = "off"  # packing would free space on a disk that must stay full
-
 ENDS = ("stays", "closed", "killed")
 LIMIT_BYTES_MAX = 12 << 20
 
@@ -85,7 +83,9 @@ def trial(work, way, end, random, preload):
     real_disk.make_image(work / "image", "btrfs")
     volume, client = work / "fs/volume", Client(work / "mnt", random)
     policy = random.choice(("each", "every:20ms", "none"))
-    daemon = Daemon(volume / "log", client.mnt, f"retention=all,sync={policy},{real_disk.WAYS[way]}", preload)
+    options = f"retention=all,sync={policy},{real_disk.WAYS[way]}"
+    # Client.fill() expects that no more bytes fit than the quota has.
+    daemon = Daemon(volume / "log", client.mnt, options + ",compress=off", preload)
 
     def limit(size):
         # The first subvolume has this id. A command on its own path would need room within the quota.
@@ -110,6 +110,7 @@ def trial(work, way, end, random, preload):
                 daemon.stop()
         read_without_room(daemon, client)
         limit("none")
+        daemon.options = options + ",compress=on"
         with daemon:
             client.go_on()
             expect(daemon.stop() == 0, "the daemon failed at its end")

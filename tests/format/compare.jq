@@ -14,7 +14,7 @@ def findings_of_check:
     | if .file == "cursors" and .verdict == "damaged" then .topic = null | .sequence = 0 else . end
     | [(.verdict | sub("missing"; "damaged")), .file, .file_offset, .topic, .sequence // 0];
 
-def read($kind): $read[] | select(.kind == $kind);
+def read($kind): $compared[] | select(.kind == $kind);
 
 sorted("findings.command"; $check | findings_of_check),
 sorted("findings.reader"; $first_read[] | select(.kind == "finding")

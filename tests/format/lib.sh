@@ -2,14 +2,13 @@
 # docs/internals/format.md alone, finds in a log with what the walrus command says.
 # shellcheck shell=bash
 export LC_ALL=C
-export WALRUS_COMPRESS=off # the tests damage plain blocks, unless they ask for packs
 
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 skip() { echo "skipped: $*"; exit 77; }
 [[ -n ${WALRUS:-} ]] || { echo "set WALRUS to the path of the walrus command" >&2; exit 2; }
 [[ -x $WALRUS ]] || { echo "no command at '$WALRUS'" >&2; exit 2; }
 for tool in python3 jq cmp mktemp; do command -v "$tool" >/dev/null || skip "no $tool"; done
-python3 -c 'import sys; sys.exit(sys.version_info < (3, 8))' || skip "python3 is older than 3.8"
+python3 -c 'import sys; sys.exit(sys.version_info < (3, 9))' || skip "python3 is older than 3.9"
 
 work=$(mktemp -d "${TMPDIR:-/tmp}/walrus-format.XXXXXX")
 writer=
@@ -19,7 +18,21 @@ unset WALRUS_DATA_DIR WALRUS_INSTANCE_KEY
 failures=0 checks=0
 
 walrus() { "$WALRUS" "$@"; }
-reader() { python3 -B "$here/reader.py" "$@"; }
+# plain_log LOG COMMAND...: the command creates the log without compression, and later commands keep that setting
+plain_log() { WALRUS_COMPRESS=off walrus -D "$@"; }
+# eventually COMMAND...: waits until the command succeeds, and ends the test if it never does
+eventually() {
+    local end=$((SECONDS + 120))
+    until "$@"; do
+        [[ $SECONDS -lt $end ]] || { echo "FAIL: never: $*"; exit 1; }
+        sleep 0.01
+    done
+}
+# Python would compile the reader at each of its starts, which takes as long as reading a small log.
+mkdir .reader
+cp "$here"/{reader,packs,checksum}.py .reader
+python3 -m compileall -q .reader
+reader() { PYTHONPATH=$work/.reader python3 -S -m reader "$@"; }
 fail() { echo "FAIL: $*"; failures=$((failures + 1)); }
 # same NAME A B: the files are equal
 same() {
@@ -32,8 +45,9 @@ compare() {
     local name=$1 log=$2 copy=$work/copy topic number kind inputs=()
     shift 2
     walrus -D "$log" check -v --json >check.json || [[ $? == 65 ]]
-    reader "$log" --data >first_read.json || { fail "$name: the reader fails"; return; }
-    cp first_read.json read.json
+    reader "$log" --data >read.json || { fail "$name: the reader fails"; return; }
+    # jq parses slowly, so it gets only the lines that it needs.
+    sed -n '/"kind": "finding"/p' read.json >first_read.json
     # Topics and entries, by a copy: the command may repair a log that it opens.
     rm -rf "$copy"
     cp -r "$log" "$copy"
@@ -52,11 +66,12 @@ compare() {
         reader "$log" --topic "$topic" --raw >stream.reader
         same "$name: stream of $topic" stream.command stream.reader
     done
-    walrus -D "$log" dump --json >dump.json
+    walrus -D "$log" dump --json | sed -n '/"kind":"cursor"/p' >dump.json
+    if [[ $# == 0 ]]; then sed '/"kind": "entry"/d' read.json; else cat read.json; fi >compared.json
     walrus -D "$copy" stat --json >stat.json
     walrus -D "$copy" group ls --json >groups.json
 
-    for kind in check first_read read topics entries dump stat groups; do
+    for kind in check first_read compared topics entries dump stat groups; do
         inputs+=(--slurpfile "$kind" "$kind.json")
     done
     for kind in findings topics cursors retention groups; do

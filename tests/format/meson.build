@@ -1,11 +1,13 @@
 if get_option('tools')
   foreach name : ['format', 'trimmed', 'mark', 'gone', 'metadata', 'fixtures']
-    test(name, bash, args: files('test_' + name + '.sh'), suite: 'plain', depends: walrus_tool, timeout: 120,
-      env: {'WALRUS': walrus_tool.full_path()})
+    test(name, bash, args: files('test_' + name + '.sh'), depends: walrus_tool, timeout: 120,
+      suite: ['plain'] + (name in ['format', 'fixtures'] ? [] : ['extra']), env: {'WALRUS': walrus_tool.full_path()})
   endforeach
+  test('format with damage', bash, args: [files('test_format.sh'), 'damage'], suite: ['plain', 'extra'], depends: walrus_tool,
+    timeout: 180, env: {'WALRUS': walrus_tool.full_path()})
   journaled_log = executable('journaled_log', 'journaled_log.c', dependencies: [walrus_dep])
-  test('journal', bash, args: files('test_journal.sh'), suite: 'plain', depends: walrus_tool, timeout: 120,
-    env: {'WALRUS': walrus_tool.full_path(), 'JOURNALED_LOG': journaled_log.full_path()})
+  test('journal', bash, args: files('test_journal.sh'), suite: 'plain', depends: [walrus_tool, journaled_log],
+    timeout: 120, env: {'WALRUS': walrus_tool.full_path(), 'JOURNALED_LOG': journaled_log.full_path()})
   unlinked_log = executable('unlinked_log', 'unlinked_log.c', dependencies: [walrus_dep])
   test('unlinked', bash, args: files('test_unlinked.sh'), suite: 'plain', depends: [walrus_tool, unlinked_log],
     timeout: 120, env: {'WALRUS': walrus_tool.full_path(), 'UNLINKED_LOG': unlinked_log.full_path()})

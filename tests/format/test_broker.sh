@@ -38,7 +38,7 @@ walrus -D damaged check --repair >/dev/null
 walrus -D damaged stat >/dev/null
 same "the notes are sound again" <(echo 0) <(walrus -D damaged check >/dev/null; echo $?)
 
-walrus -D plain topic create --partitions 2 p
+plain_log plain topic create --partitions 2 p # packs would add a feature
 walrus -D plain topic grow --partitions 3 p
 dumps plain 'namespace created: 2 partitions'
 dumps plain 'attributes changed: 3 partitions'

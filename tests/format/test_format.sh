@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Compares what reader.py, written from docs/internals/format.md alone, finds in logs with what the walrus command says: whole
-# logs, logs of a killed process, and logs with planted damage.
+# logs and logs of a killed process. With the argument "damage", also logs with planted damage.
 # WALRUS: the command. WALRUS_TEST_DATA: a directory with real *.log files (default: made lines).
 set -euo pipefail
 
@@ -17,7 +17,8 @@ else
     lines=(made1.log made2.log made3.log)
 fi
 
-# --- a whole log, closed each time
+# --- a whole log, closed each time. The damage below is planted in plain blocks, so these logs have no compression.
+plain_log whole topic create singles
 for file in "${lines[@]}"; do
     topic=logs/$(basename "$file" .log)
     head -n 250 "$file" >part
@@ -28,7 +29,8 @@ for file in "${lines[@]}"; do
     same "what was appended to $topic" expected stream.command
     last=$topic
 done
-head -c 20000 /dev/urandom >blob
+python3 -c 'import random, sys; sys.stdout.buffer.write(random.Random(sys.argv[1]).randbytes(20000))' \
+    "${WALRUS_TEST_SEED:-1}" >blob
 printf 'x' >one
 : >empty
 walrus -D whole produce --whole-file blobs blob one empty blob
@@ -52,10 +54,17 @@ walrus -D whole topic config nuls --sync each --retention bytes:1G
 mapfile -t topics < <(walrus -D whole topic ls)
 compare whole whole "${topics[@]}"
 clean whole
+cp -r whole packed
+walrus -D packed compress --on >/dev/null
+walrus -D packed compress >/dev/null
+[[ $(du -sk packed | cut -f 1) -lt $(du -sk whole | cut -f 1) ]] || fail "nothing was packed"
+compare packed packed "${topics[@]}"
+clean packed
 
 # --- a log whose process was killed: nothing closed it, and nothing says what is durable
 mkfifo lines
-walrus -D killed topic create --sync=none killed/batches killed/singles
+has_entries() { [[ $(walrus -D killed dump --json --topic="$1" | grep -c '"kind":"entry"') -ge $2 ]]; }
+plain_log killed topic create --sync=none killed/batches killed/singles
 for topic in killed/batches killed/singles; do
     each=
     [[ $topic == killed/batches ]] || each=--each
@@ -64,11 +73,7 @@ for topic in killed/batches killed/singles; do
     exec 9>lines
     for i in 1 2 3 4 5; do
         seq "$((i * 7))" >&9
-        for ((wait = 0; wait < 200; wait++)); do
-            have=$(walrus -D killed dump --json --topic="$topic" | jq -s '[.[] | select(.kind == "entry")] | length')
-            [[ $have -lt $((i * (i + 1) / 2 * 7)) ]] || break
-            sleep 0.01
-        done
+        eventually has_entries "$topic" $((i * (i + 1) / 2 * 7))
     done
     kill -9 "$writer"
     exec 9>&-
@@ -77,9 +82,10 @@ for topic in killed/batches killed/singles; do
 done
 compare killed killed killed/batches killed/singles
 clean killed
+[[ ${1:-} == damage ]] || { report; exit; }
 
 # --- batches over several topics: of a process that was killed, and then with a part missing
-rm -rf shared
+plain_log shared topic create x
 for i in 1 2 3; do
     printf 'x\tbefore %s\n' "$i" | walrus -D shared batch
     seq 4 | awk '{ print (NR % 2 ? "x" : "y") "\t" $0 }' | walrus -D shared batch

@@ -7,7 +7,8 @@ set -euo pipefail
 # shellcheck source=tests/format/lib.sh
 . "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
 
-seq 200 | sed 's/^/a line of some length, number /' | walrus -D whole produce a
+# The damage is planted in plain blocks. test_packs.sh has packs.
+seq 200 | sed 's/^/a line of some length, number /' | plain_log whole produce a
 for number in 1 2 3 4; do printf 'a\tpart %s\nb\tone %s\nb\ttwo\n' "$number" "$number" | walrus -D whole batch; done
 seq 100 | walrus -D whole produce b
 walrus -D whole consume a -n 20 >/dev/null

@@ -6,8 +6,9 @@ set -euo pipefail
 # shellcheck source=tests/format/lib.sh
 . "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
 
-seq 1300 | sed 's/^/a line of some length, so that the topic gets a second block: /' >lines
-for i in 1 2; do walrus -D whole produce a <lines; done
+seq -f '%700.0f' 130 >lines # enough for a second block
+# The offsets below are those of a mark that lists plain blocks.
+for i in 1 2; do plain_log whole produce a <lines; done
 seq 20 | walrus -D whole produce --each b
 walrus -D whole trim b 5 >/dev/null
 seq 3 | walrus -D whole produce gone

@@ -20,7 +20,7 @@ compare_metadata() {
     done
 }
 
-seq 5 | walrus -D whole produce a
+seq 5 | plain_log whole produce a # packs would add a feature, and the damage is planted in plain blocks
 same "features without metadata" <(echo 3) <(features whole)
 printf 'k1:one\n:two\nthree\n\377:\n' | walrus -D whole produce --key-separator : --header h=1 --header h= \
     --producer-time @1769860800.5 --empty-as-null a

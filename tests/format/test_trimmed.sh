@@ -7,12 +7,12 @@ set -euo pipefail
 # shellcheck source=tests/format/lib.sh
 . "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
 
-long() { seq "$1" "$2" | sed "s/^/$3a line of some length, so that the topic gets a second block: /"; }
+long() { seq -f '%700.0f' 130; } # enough for a second block
 
 # --- three topics of two blocks each; the first block of one and of the other are freed
-{ long 1 1300 ''; } | walrus -D whole produce inside
+long | plain_log whole produce inside # the damage is planted in plain blocks
 for topic in p q r; do printf '%s\tfirst\n' "$topic"; done | walrus -D whole batch # a part in p's first block
-long 1 1300 '' | walrus -D whole produce p
+long | walrus -D whole produce p
 printf 'q\tbetween\nr\tbetween\n' | walrus -D whole batch
 for topic in p q r; do printf '%s\tlast\n' "$topic"; done | walrus -D whole batch
 seq 40 | walrus -D whole produce gone
@@ -20,14 +20,14 @@ walrus -D whole group create one two three
 for group in one two three; do
     for topic in p q gone; do walrus -D whole consume -g "$group" "$topic" -n "$((${#group} - 2))" >/dev/null; done
 done
-long 1 1300 '' | walrus -D whole produce inside
+long | walrus -D whole produce inside
 walrus -D whole group rm two
 cp -r whole before
 begin() { walrus -D whole dump --json | jq -r "select(.kind == \"block\" and .topic == \"$1\") | .sequence" | tail -n 1; }
 second=$(begin p)
 [[ $second -gt 1 ]] || fail "p has no second block"
 walrus -D whole trim p "$second" >/dev/null
-walrus -D whole trim inside 700 >/dev/null
+walrus -D whole trim inside 70 >/dev/null
 walrus -D whole trim gone end >/dev/null
 compare trimmed whole inside p q r gone
 but_trimmed trimmed
