@@ -57,7 +57,8 @@ clean whole
 cp -r whole packed
 walrus -D packed compress --on >/dev/null
 walrus -D packed compress >/dev/null
-[[ $(du -sk packed | cut -f 1) -lt $(du -sk whole | cut -f 1) ]] || fail "nothing was packed"
+for topic in "${topics[@]}"; do walrus -D packed topic info --json "$topic"; done >packed.json
+jq -s -e 'any(.packed_bytes > 0)' packed.json >/dev/null || fail "nothing was packed"
 compare packed packed "${topics[@]}"
 clean packed
 
