@@ -138,7 +138,7 @@ static void a_log_is_only_read_until_its_first_change(void **state)
     walrus_log_pause_retention(temp->log, true);
     read_expect(cursor, 7, 3);
     append_keyed(topic, 999, COUNT);
-    EVENTUALLY(other_threads_sleep());
+    EVENTUALLY(other_threads_sleep()); /* a janitor that ignored the pause would be done now */
     assert_keyed(topic, 0, (uint64_t)2 * COUNT);
     walrus_log_pause_retention(temp->log, false);
     EVENTUALLY(!file_exists(temp, "segment-0000000000000001"));

@@ -233,7 +233,10 @@ HELPER struct walrus_log_info log_info_of(struct temp_log *temp)
 void run_janitor(struct temp_log *temp);
 void run_janitor_at(struct temp_log *temp, uint64_t now_ns);
 
-/* Whether all other threads of the process are blocked. Wait for this before asserting that a call has not returned. */
+/*
+ * Whether all other threads of the process are blocked. Wait for this before asserting that a call has not returned.
+ * A thread that waits for a timer counts as blocked, so this proves nothing about work that is due later.
+ */
 bool other_threads_sleep(void);
 
 /* ---- entries ---- */
