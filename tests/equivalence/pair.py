@@ -271,8 +271,6 @@ class Pair:
             is_allowed = rules.is_allowed(self.reference, step._replace(needs="r"))
         if step.kind == "job_list" and not os.path.lexists(f"{self.reference.mount}/{step.topic}"):
             is_allowed = rules.is_allowed(self.reference, step._replace(needs=""))  # it may lack its first dead letter
-        if step.kind == "cat" and results[0] == "" and views.figures(self.reference, step.topic).get("entries") == "0":
-            is_allowed = rules.is_allowed(self.reference, step._replace(needs=""))  # it has read only the figures
         demand(is_allowed or has_failed(results[0]), f"{step.kind} passes a permission", f"it gives {results[0]!r}")
         if moves_letters:
             self.await_letters(may_write)

@@ -164,6 +164,8 @@ static int cat_topic(const struct topic_part *part, void *args)
     else
         status = offset_range_resolve(cat->cli, part, &cat->range, &replay.position.sequence, &to);
     if (status == CLI_OK)
+        status = replay_check_empty(cat->cli, topic, &info);
+    if (status == CLI_OK)
         status = replay_print(&replay, to, printing->count);
     if (printing->count != UINT64_MAX)
         printing->count -= replay.printed;

@@ -101,6 +101,9 @@ static int look_at(struct tail *tail, const struct topic_part *part, bool reopen
     if (service_topic_info(part->topic, &info, &error) != WALRUS_OK)
         return fail(tail, &error);
     if (!place->begun) {
+        int refusal = replay_check_empty(tail->cli, part->topic, &info);
+        if (refusal != CLI_OK)
+            return refusal;
         place->sequence = first_to_print(tail, &info);
     } else if (info.id != place->topic_id) {
         cli_note(tail->cli, "topic '%s' was deleted and created again; continuing at its first entry",

@@ -86,6 +86,18 @@ int replay_print(struct replay *replay, uint64_t to, uint64_t count)
     return CLI_OK;
 }
 
+int replay_check_empty(const struct cli *cli, struct service_topic *topic, const struct walrus_topic_info *info)
+{
+    struct walrus_position position;
+    struct walrus_error error = {0};
+
+    /* A seek needs the same right as a read. Its other failures do not matter, because there is nothing to print. */
+    if (info->first_sequence == info->next_sequence &&
+        service_seek_sequence(topic, info->next_sequence, &position, &error) == WALRUS_E_PERMISSION)
+        return cli_fail(cli, &error, NULL);
+    return CLI_OK;
+}
+
 bool replay_outlasts(struct replay *replay, const struct walrus_error *error)
 {
     if (replay->follows == NULL)

@@ -25,6 +25,12 @@ struct replay {
 int replay_print(struct replay *replay, uint64_t to, uint64_t count);
 void replay_free(struct replay *replay);
 
+/*
+ * Refuses a caller that may not read the topic, if the topic is empty. Otherwise the first read does that. Returns an
+ * exit code, having printed the reason.
+ */
+int replay_check_empty(const struct cli *cli, struct service_topic *topic, const struct walrus_topic_info *info);
+
 /* Whether a follower looks again after this error. Tells the user when an outage begins. */
 bool replay_outlasts(struct replay *replay, const struct walrus_error *error);
 

@@ -116,6 +116,17 @@ class Single(Served):
         self.walrus("produce", "t", input="x\n", rights="read", accepted=[77])
         self.assertEqual(os.listdir(mount), [])
 
+    def test_an_empty_topic_needs_the_right_to_read(self):
+        self.walrus("topic", "create", "empty")
+        self.walrus("topic", "create", "--partitions", "2", "parts")
+        self.walrus("produce", "trimmed", input="x\n")
+        self.walrus("trim", "trimmed", "1")
+        for topic in "empty", "parts", "trimmed":
+            for command in ["cat"], ["cat", "-o", "-2"], ["tail"]:
+                self.walrus(*command, topic, rights="write", accepted=[77])
+                self.assertEqual(self.walrus(*command, topic, rights="read"), "")
+        self.walrus("tail", "-f", "empty", rights="write", accepted=[77])
+
     def test_large_reads_and_writes(self):
         remote = RemoteMount(self.cluster, self.url)
         text = b"".join(b"%d %s\n" % (n, b"x" * (n % 997 if n % 5_000 != 2 else 1_200_000)) for n in range(9_000))
