@@ -1,7 +1,8 @@
 """The few requests of Kafka's protocol that the steps make. A client library would need a second for each."""
 import socket
 import struct
-import time
+
+from support.checks import wait_until
 
 PRODUCE, LIST_OFFSETS, METADATA, OFFSET_COMMIT, OFFSET_FETCH, FIND_COORDINATOR = 0, 2, 3, 8, 9, 10
 DESCRIBE_CONFIGS, INCREMENTAL_ALTER_CONFIGS = 32, 44
@@ -34,15 +35,23 @@ def ask(port, key, version, body):
         return replies.read(struct.unpack(">i", replies.read(4))[0])[4:]
 
 
+def ask_leader(port, key, version, body, code_offset):
+    """Returns the reply from its error code on."""
+    def answer():
+        reply = ask(port, key, version, body)[code_offset:]
+        return struct.unpack_from(">h", reply)[0] not in RETRIABLE and reply
+    return wait_until(answer, "a Kafka request finds a leader")
+
+
 def ask_coordinator(port, group, key, version, body):
     """Returns the reply, which ends with an error code."""
-    while True:
+    def answer():
         found = ask(port, FIND_COORDINATOR, 0, string(group))
-        if found[:2] == b"\0\0":
-            reply = ask(struct.unpack(">i", found[-4:])[0], key, version, string(group) + body)
-            if struct.unpack(">h", reply[-2:])[0] not in RETRIABLE:
-                return reply
-        time.sleep(0.02)
+        if found[:2] != b"\0\0":
+            return None
+        reply = ask(struct.unpack(">i", found[-4:])[0], key, version, string(group) + body)
+        return struct.unpack(">h", reply[-2:])[0] not in RETRIABLE and reply
+    return wait_until(answer, "a Kafka request finds the coordinator")
 
 
 def outcome(code, value):
@@ -56,31 +65,20 @@ def produce(port, topic, partition, value, later_ms=0):
     checked = struct.pack(">hiqqqhii", 0, 0, time_ms, time_ms, -1, -1, -1, 1) + bytes([2 * len(record)]) + record
     batch = struct.pack(">qiibI", 0, len(checked) + 9, -1, 2, crc32c(checked)) + checked
     body = struct.pack(">hhi", -1, -1, 60_000) + one_partition(topic, partition) + struct.pack(">i", len(batch)) + batch
-    while True:
-        code, offset = struct.unpack_from(">hq", ask(port, PRODUCE, 3, body), len(one_partition(topic, partition)))
-        if code not in RETRIABLE:
-            return outcome(code, offset)
-        time.sleep(0.02)
+    return outcome(*struct.unpack_from(">hq", ask_leader(port, PRODUCE, 3, body, len(one_partition(topic, partition)))))
 
 
 def search(port, topic, partition, later_ms):
     head = one_partition(topic, partition)
-    while True:
-        reply = ask(port, LIST_OFFSETS, 1, struct.pack(">i", -1) + head + struct.pack(">q", FUTURE_MS + later_ms))
-        code, time_ms, offset = struct.unpack_from(">hqq", reply, len(head))
-        if code not in RETRIABLE:
-            return outcome(code, [offset, time_ms])
-        time.sleep(0.02)
+    body = struct.pack(">i", -1) + head + struct.pack(">q", FUTURE_MS + later_ms)
+    code, time_ms, offset = struct.unpack_from(">hqq", ask_leader(port, LIST_OFFSETS, 1, body, len(head)))
+    return outcome(code, [offset, time_ms])
 
 
 def ask_about_topic(port, key, topic, rest):
     """Returns the error code, and the reply from there on."""
-    while True:
-        reply = ask(port, key, 0, struct.pack(">ib", 1, 2) + string(topic) + rest)[8:]
-        code, = struct.unpack_from(">h", reply)
-        if code not in RETRIABLE:
-            return code, reply
-        time.sleep(0.02)
+    reply = ask_leader(port, key, 0, struct.pack(">ib", 1, 2) + string(topic) + rest, 8)
+    return struct.unpack_from(">h", reply)[0], reply
 
 
 def alter(port, topic, name, value):

@@ -10,10 +10,9 @@ test('equivalence tables', python, args: files('coverage.py'), env: python_envir
 test('equivalence past differences', python,
   args: [equivalence_run, 'shards', '--shorten=0', '--replay', files('past.steps')],
   env: python_environment, depends: node_programs, suite: ['plain', 'slow'], timeout: 600)
-# The tour, in which each kind of step must succeed, and then one random episode. Each set-up has its seed.
-# The seeds are fixed, because finding new differences is the job of a campaign. The tested side packs every block at once.
-foreach setup, seed : {'server': '464', 'cluster': '313', 'shards': '41', 'remote-shards': '41'}
+# The tour, in which each kind of step must succeed, and then one random episode. The tested side packs every block at once.
+foreach setup : ['server', 'cluster', 'shards', 'remote-shards']
   test('equivalence ' + setup, python,
-    args: [files('coverage.py'), noting_walrusfs, setup, '--seed=' + seed, '--steps=300', '--episode=300'],
+    args: [files('coverage.py'), noting_walrusfs, setup, '--steps=300', '--episode=300'],
     env: python_environment + {'WALRUS_TEST_PACKS': '1'}, depends: node_programs, suite: ['plain', 'slow'], timeout: 600)
 endforeach

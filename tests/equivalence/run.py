@@ -3,7 +3,7 @@
 
 A run consists of episodes. Each begins with an empty log, and has a seed of its own: that of the run, plus its number.
 With --tour, the fixed steps of tour.py come first. With WALRUS_TEST_PACKS=1, the tested side packs every block at
-once, and the reference does not.
+once, and the reference after the default delay.
 """
 import argparse
 import collections
@@ -56,6 +56,7 @@ class Runner:
     def __init__(self, setup, patience_seconds):
         self.setup, self.patience_seconds = setup, patience_seconds
         self.pair = None
+        self.has_differed = False
         self.made, self.succeeded, self.seconds, self.accepted = (collections.Counter() for _ in range(4))
 
     def close(self):
@@ -70,10 +71,15 @@ class Runner:
                 self.pair.patience_seconds = self.patience_seconds
                 return self.timed("(emptying)", self.pair.empty)
             except (Finding, OSError, RuntimeError) as error:
+                if not self.has_differed:
+                    raise
                 print(f"starting anew, because the log cannot be emptied: {error}")
         self.close()
-        self.pair = Pair(self.setup, self.patience_seconds)
-        self.timed("(starting)", self.pair.start)
+        self.pair, self.has_differed = Pair(self.setup, self.patience_seconds), False
+        with contextlib.ExitStack() as after_failure:
+            after_failure.push(self.pair.stack)  # the sides then print their nodes' messages
+            self.timed("(starting)", self.pair.start)
+            after_failure.pop_all()
         self.pair.empty()
 
     def timed(self, name, function, *arguments):
@@ -104,6 +110,7 @@ class Runner:
         except Parted:
             pass
         except Difference as difference:
+            self.has_differed = True
             self.pair.tested.is_spent |= bool(done[-1].during)
             self.pair.forget_files()
             return Failure(difference.sign, str(difference), done)
