@@ -155,6 +155,7 @@ class Calls:
         file = self.files[slot]
         data = os.read(file, READ_BYTES)
         # A node that lags can answer a read of .follow with a part. The rest must come before any EAGAIN (remote.md).
+        # This exception goes with the known bug "a remote read of .follow is short".
         if fcntl.fcntl(file, fcntl.F_GETFL) & os.O_ACCMODE == os.O_RDONLY:
             with contextlib.suppress(BlockingIOError):
                 while 0 < len(data) < READ_BYTES and (rest := os.read(file, READ_BYTES - len(data))):

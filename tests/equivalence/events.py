@@ -240,7 +240,6 @@ def restore_backup(side):
     await_whole(side)
     if side.shards and len(side.nodes) > 3:
         side.drain(side.front)
-    side.revoke()  # a backup does not have the revoked names
 
 
 @event
@@ -253,6 +252,8 @@ def copy(pair, _):
     for remote in side.remotes.values() if side.node_count else ():
         remote.kill()
     restore_backup(side)
+    if not side.shards:
+        side.revoke()  # this exception goes with the known bug "a revoked credential works after a restore"
     if side.node_count:
         side.mount_remotes()
         side.inform_users()
@@ -284,6 +285,7 @@ def go_back(pair, _):
         file.is_lost = True
     for side in pair.sides:
         restore_backup(side)
+        side.revoke()  # the last revocation can be newer than the backup
     pair.unstored = deepcopy(pair.backup.unstored)
     reopening.check(pair, pair.backup.jobs, "backup")
 

@@ -182,6 +182,8 @@ class Pair:
         """Ends the files that append to a deleted topic, if a cluster may restore it under another name.
 
         The reference closes them first, because it would append again. The cluster must refuse their next write.
+        This exception goes with the known bug "an open file cannot append after restore --as on a cluster". So does
+        the difference "new name" in rules.py.
         """
         keys = []
         if self.tested.node_count and step.kind == "undo" and "--as" in step.arguments[0]:

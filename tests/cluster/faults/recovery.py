@@ -81,8 +81,8 @@ class Plain(Case):
             self.fill(cluster)
             cluster_id = long.status()["cluster"]
             self.assertIn("Nothing needs", long.walrus("cluster", "recover", "--yes"))
+            long.lead()  # for a dead leader, see the known bug "a recovery gives up a node although a majority runs"
             short.kill()
-            cluster.leader()  # after a split vote, the election takes longer than the command waits
             self.assertEqual(recover(long, "--yes")["given_up"], [])
             lost[0].lead()
             lost[0].walrus("produce", "t", input="late\n")

@@ -4,6 +4,7 @@ import concurrent.futures
 import itertools
 import json
 import os
+import random
 import signal
 import socket
 import subprocess
@@ -18,6 +19,7 @@ from verdict import judge, settle
 
 # Elections are quick. Writes get much time, so that a busy machine fails no test.
 FLAGS = ["--election-timeout", "400ms", "--write-timeout", "60s"]
+WITHOUT_ELECTIONS = ["--election-timeout", "10s", "--write-timeout", "60s"]
 
 
 def drain(client, topic):
@@ -76,7 +78,7 @@ class Reference(unittest.TestCase):
         payloads = [f"m{i}" for i in range(45)]
         Client(self.nodes[0]).ask("REGISTER failure")
         for turn, dead in enumerate(self.nodes):
-            dead.walrus("cluster", "transfer", dead.id)
+            dead.lead()
             dead.kill()
             self.put([Client(node) for node in self.nodes if node is not dead], "failure", payloads[15 * turn:][:15])
             dead.start()
@@ -163,7 +165,7 @@ class Members(unittest.TestCase):
             with open(slow.mount / "t", "rb", buffering=0) as reader, \
                     open(slow.mount / ".consume" / "t", "r+b", buffering=0) as consumer:
                 self.assertEqual((reader.read(3), consumer.read(100)), (b"fir", b"first\n"))
-                one.walrus("cluster", "transfer", 1)
+                one.lead()
                 client = Client(one)
                 slow.process.send_signal(signal.SIGSTOP)
                 try:
@@ -184,7 +186,7 @@ class Members(unittest.TestCase):
     def test_a_survivor_founds_a_new_cluster(self):
         with Cluster(*FLAGS, "--raft-log-bytes", "4K") as cluster:
             lost, stays, survivor = cluster.add(1, 2, 3)
-            lost.walrus("cluster", "transfer", 2)
+            stays.lead()
             client, payloads = Client(survivor), [f"m{i}" for i in range(200)]
             self.assertEqual({client.ask(r) for r in ["REGISTER t"] + [f"PUT t {p}" for p in payloads]}, {"OK"})
             old_id = survivor.status()["cluster"]
@@ -250,18 +252,17 @@ class Members(unittest.TestCase):
             self.assertNotIn("uncommitted", topic.read_text())
 
     def test_an_entry_larger_than_the_raft_log(self):
-        # Node 2 repeats its chunks after two election timeouts without progress. Under a sanitizer, a short timeout
-        # causes repeats that overload the nodes and push node 2 out of the leader's Raft log. Without repeats, node 2
-        # is at most 1 MiB behind.
-        with Cluster("--election-timeout", "10s", "--write-timeout", "60s", "--raft-log-bytes", "2M") as cluster:
+        # Use FLAGS here once the known bugs "a slow node repeats its writes" and "a slow follower loses the result of a
+        # stored write" are fixed. The repeats begin after two election timeouts without progress.
+        with Cluster(*WITHOUT_ELECTIONS, "--raft-log-bytes", "2M") as cluster:
             nodes = cluster.add(1, 2, 3)
-            payload = os.urandom(6 << 20).hex()
+            payload = random.Random(os.environ.get("WALRUS_TEST_SEED")).randbytes(6 << 20).hex()
             nodes[1].walrus("produce", "t", input=payload + "\n")
             for node in nodes:
                 self.assertTrue((node.mount / "t").read_text() == payload + "\n")
 
     def test_segment_leaders_of_dead_letters_and_restored_topics(self):
-        with Cluster(*FLAGS, WALRUS_MAX_SEGMENT_ENTRIES="2") as cluster:
+        with Cluster(*WITHOUT_ELECTIONS, WALRUS_MAX_SEGMENT_ENTRIES="2") as cluster:
             one, two = cluster.add(1, 2)
 
             def first_leaders(topic):

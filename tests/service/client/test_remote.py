@@ -444,13 +444,13 @@ class RecoveredShards(ThreeNodes):
 
 
 class Failover(ThreeNodes):
-    def setUp(self):
-        super().setUp()
+    def mount_with_one_address(self, port, **options):
         remote_rig.await_addresses(self.nodes, credential(self.cluster).read_text())
+        return RemoteMount(self.cluster, url_of(port), **options)
 
     def test_the_other_nodes_are_learned(self):
         first, second, third = self.nodes
-        remote = RemoteMount(self.cluster, url_of(self.proxy(first).port))
+        remote = self.mount_with_one_address(self.proxy(first).port)
         (remote.mount / "jobs").write_text("job-1\njob-2\n")
         worker = self.open(remote.mount / ".consume" / "jobs", os.O_RDWR)
         self.assertEqual(os.read(worker, 100), b"job-1\n")
@@ -473,7 +473,7 @@ class Failover(ThreeNodes):
         def lose_reply(node, path, is_applied, call, *arguments):
             """Kills the node once it has applied the change. Another node gets the change again."""
             way = self.proxy(node)
-            remote = RemoteMount(self.cluster, url_of(way.port), name=f"remote-{node.id}")
+            remote = self.mount_with_one_address(way.port, name=f"remote-{node.id}")
             descriptor = self.open(remote.mount / path, os.O_RDWR | os.O_APPEND)
             way.loses_replies = True
             result = self.pool.submit(call, descriptor, *arguments)
@@ -493,7 +493,7 @@ class Failover(ThreeNodes):
     def test_a_silent_node_decides_no_unfinished_line_by_an_old_setting(self):
         first, second, _ = self.nodes
         second.lead()
-        remote = RemoteMount(self.cluster, url_of(first.port))
+        remote = self.mount_with_one_address(first.port)
         script = "import sys; f = open(sys.argv[1], 'ab', 0); f.write(b'half'); print(flush=True); input()"
         second.walrus("topic", "create", "kept")
         second.walrus("topic", "config", "kept", "unfinished=drop")

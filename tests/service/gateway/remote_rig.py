@@ -242,7 +242,8 @@ def start_cluster(nodes):
 def await_addresses(nodes, credential):
     """Waits until each node tells its clients of all nodes. A new node announces its address a moment after it votes.
 
-    A client that got one address needs this to survive the loss of that node.
+    A client that got one address needs this to survive the loss of that node. This function and its calls go with the
+    known bug "clients hear late of a new node".
     """
     for node in nodes:
         with contextlib.closing(Client(credential).connect(node)) as client:
