@@ -182,6 +182,8 @@ class Pair:
         """Ends the files that append to a deleted topic, if a cluster may restore it under another name.
 
         The reference closes them first, because it would append again. The cluster must refuse their next write.
+        This exception goes with the known bug "an open file cannot append after restore --as on a cluster". So does
+        the difference "new name" in rules.py.
         """
         keys = []
         if self.tested.node_count and step.kind == "undo" and "--as" in step.arguments[0]:
@@ -271,8 +273,6 @@ class Pair:
             is_allowed = rules.is_allowed(self.reference, step._replace(needs="r"))
         if step.kind == "job_list" and not os.path.lexists(f"{self.reference.mount}/{step.topic}"):
             is_allowed = rules.is_allowed(self.reference, step._replace(needs=""))  # it may lack its first dead letter
-        if step.kind == "cat" and results[0] == "" and views.figures(self.reference, step.topic).get("entries") == "0":
-            is_allowed = rules.is_allowed(self.reference, step._replace(needs=""))  # it has read only the figures
         demand(is_allowed or has_failed(results[0]), f"{step.kind} passes a permission", f"it gives {results[0]!r}")
         if moves_letters:
             self.await_letters(may_write)
