@@ -136,7 +136,7 @@ class Local(MountTest):
         if shutil.which("busybox"):
             readers.append(("busybox head -n 1500", 1500))
         else:
-            print("skipped: no busybox", file=sys.stderr)
+            print("skipped: no busybox")
         for command, count in readers:
             before = self.cursor()
             subprocess.run(f"{command} <mnt/.drain/t >/dev/null", shell=True, cwd=self.work, check=True)
