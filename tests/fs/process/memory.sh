@@ -79,6 +79,10 @@ fusermount3 -u -z "$MNT"
 thread=$(dirname "$(threads_named walrus-reclaim)")
 # True if the thread waits without a timeout, which is the fourth argument of futex(2).
 has_no_round_to_come() { [ "$(cut -d ' ' -f 5 "$thread/syscall")" = 0x0 ]; }
+if ! cat "$thread/syscall" >/dev/null; then
+    leave_out "reading the system call of a thread needs the right to trace it"
+    has_no_round_to_come() { true; }
+fi
 # True if nothing wakes it for longer than a round, which takes two seconds.
 sleeps() {
     local before
