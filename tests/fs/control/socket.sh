@@ -195,10 +195,12 @@ of_topics() { grep '^walrus_\(topic\|group\)_' "$1" | grep -v durable | sort; }
 # The packer and retention change these numbers in the background. True if they have not done so during the command.
 read_both_at_rest() {
     cat "$MNT/.walrus/metrics" >"$WORK/mount-metrics"
-    "$WALRUS" metrics >"$WORK/metrics" || fail metrics
+    "$WALRUS" metrics >"$WORK/metrics" || metrics_code=$?
     cmp -s <(of_topics "$WORK/mount-metrics") <(of_topics "$MNT/.walrus/metrics")
 }
+metrics_code=0
 eventually read_both_at_rest
+expect "exit code of metrics" 0 "$metrics_code"
 same "words for Prometheus" <(grep '^#' "$WORK/mount-metrics" | grep -v 'start_time\|open_files' | sort) <(grep '^#' "$WORK/metrics" | sort)
 same "topics for Prometheus" <(of_topics "$WORK/mount-metrics") <(of_topics "$WORK/metrics")
 grep -q '^walrus_group_lag_entries{topic="many",group="default"} 0' "$WORK/metrics" || fail "no group in the metrics"
