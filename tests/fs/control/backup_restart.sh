@@ -14,9 +14,9 @@ mkdir copy
 exec 5<copy && flock 5
 "$WALRUS" -D "$DATA" backup copy >/dev/null 2>said 5<&- &
 backup=$!
-has_opened_or_exited() { [ -e copy/lock ] || ! kill -0 "$backup"; }
-eventually has_opened_or_exited
-kill -STOP "$backup"
+# It gives up after one second, so this wait starts no process and does not sleep.
+until [ -e copy/lock ] || ! kill -0 "$backup"; do :; done
+freeze "$backup"
 exec 5<&-
 "$WALRUS" restart "$MNT" 2>/dev/null || fail "restart"
 "$WALRUS" -D "$DATA" trim t 100000 >/dev/null || fail "trim"
