@@ -16,6 +16,8 @@ mount_tests += {
 known_bugs += {'an inotify event makes an unmount fail': {
   'command': [bash.full_path(), files('unmount_during_event.sh')],
   'shows': 'failed to unmount .*: Device or resource busy',
+  'env': {'WALRUSFS': walrusfs.full_path(), 'WALRUS': walrus_tool.full_path()},
+  'depends': [walrusfs, walrus_tool],
 }}
 
 # What is preloaded has no place before a sanitizer's library.
