@@ -6,13 +6,7 @@
 # A script's Python code waits with wait_until() of support.checks.
 export PYTHONPATH=$FS_TESTS/.. PYTHONDONTWRITEBYTECODE=1
 
-# leave_out REASON: reports that a part of the test does not run, and returns false.
-leave_out() {
-    echo "skipped: $*" >&2
-    return 1
-}
-
-has_root() { [ "$(id -u)" -eq 0 ] || leave_out "a part needs root"; }
+has_root() { is_root || leave_out "a part needs root"; }
 has_tool() { command -v "$1" >/dev/null || leave_out "a part needs $1"; }
 
 # Conditions for `eventually`.

@@ -123,7 +123,7 @@ assert os.read(h, 100) == b''
 os.write(w, b'2001\n')
 assert os.read(h, 100) == b'2001\n'
 PY
-timeout 100 tail -s 0.05 -n1 -f overtaken >"$WORK/follow" 2>&1 &
+timeout "$PATIENCE" tail -s 0.05 -n1 -f overtaken >"$WORK/follow" 2>&1 &
 follow=$!
 eventually grep -q 2001 "$WORK/follow"
 for n in 2002 2003; do
@@ -178,7 +178,7 @@ PY
 # Who follows a topic and has not read what is gone waits for what comes: that is no end.
 python3 - <<'PY' || fail ".follow of what is trimmed before it is read"
 import ctypes, os, threading
-from support.checks import wait_until
+from support.checks import PATIENCE_SECONDS, wait_until
 libc = ctypes.CDLL(None, use_errno=True)
 w = os.open('followed', os.O_RDWR | os.O_APPEND | os.O_CREAT, 0o644)
 files = [os.open('.follow/followed', os.O_RDONLY | flags) for flags in (os.O_NONBLOCK, 0)]
@@ -196,7 +196,7 @@ def is_reading():
         return call.read().split()[1:2] == [hex(files[1])]
 wait_until(lambda: got or is_reading(), 'the thread reads')
 os.write(w, b'new\n')
-reader.join(60)
+reader.join(PATIENCE_SECONDS)
 assert got == [b'new\n'], got
 assert os.read(files[0], 100) == b'new\n'
 PY

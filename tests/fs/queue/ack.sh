@@ -44,12 +44,12 @@ int main(void)
 C
     seq 20 >stdio
     cc -o "$WORK/stdio" "$WORK/stdio.c" || fail "cannot build a worker"
-    expect "stdio gets each" "1 2 3 4 5" "$(timeout 60 "$WORK/stdio" | xargs)"
+    expect "stdio gets each" "1 2 3 4 5" "$(timeout "$PATIENCE" "$WORK/stdio" | xargs)"
     expect "and no other is gone" 6 "$(head -n1 .drain/stdio)"
 fi
 
 # --- several in one, ends, errors ---
-timeout 60 python3 - <<'PY' || fail "acknowledging"
+timeout "$PATIENCE" python3 - <<'PY' || fail "acknowledging"
 import errno, os, select, subprocess, sys
 from support.checks import wait_until
 RW = os.O_RDWR
@@ -107,7 +107,7 @@ for i in range(9, 20):
 fails(errno.EAGAIN, os.read, other, 100)
 assert not select.select([other], [], [], 0)[0]
 os.close(k)
-assert select.select([other], [], [], 60)[0]
+assert select.select([other], [], [])[0]
 assert os.read(other, 100) == b'9\n'
 # The cursor is moved: what was taken is the taker's no more.
 with open('.cursor/t', 'w') as c:

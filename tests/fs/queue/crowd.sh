@@ -22,18 +22,18 @@ eventually grep -q started "$WORK/got"
 for ((i = 0; i < 20; i++)); do # the mount answers as ever
     # shellcheck disable=SC2016
     expect "a write and a read beside a crowd" "$i" \
-        "$(timeout 60 sh -c 'stat orders >/dev/null && echo "$1" >>aside && tail -n 1 aside' - "$i")"
+        "$(timeout "$PATIENCE" sh -c 'stat orders >/dev/null && echo "$1" >>aside && tail -n 1 aside' - "$i")"
 done
 for topic in 0 1; do # one write each, because a second could make up for a lost wake-up
     seq $((topic + 1)) 2 "$count" >"$WORK/entries"
-    timeout 60 dd if="$WORK/entries" of=crowd$topic bs=1M oflag=append conv=notrunc status=none ||
+    timeout "$PATIENCE" dd if="$WORK/entries" of=crowd$topic bs=1M oflag=append conv=notrunc status=none ||
         fail "a write for a crowd"
 done
 if ! wait $crowd; then
     # The time of the last line tells a slow daemon from one that is stuck.
     fail "$(grep -vc started "$WORK/got") of $count readers got an entry, the last at $(date -r "$WORK/got" +%T);" \
         "now it is $(date +%T)"
-    timeout 60 cat .stat/crowd0 .stat/crowd1 >&2
+    timeout "$PATIENCE" cat .stat/crowd0 .stat/crowd1 >&2
 fi
 { echo started; seq "$count"; } >"$WORK/wanted"
 sort -n -o "$WORK/got" "$WORK/got"

@@ -91,7 +91,7 @@ grep -q " \.cursor/@billing/t: '99' is out of range" .walrus/errors || fail "no 
 expect "of the default group" 20 "$(at)"
 expect "read from there" "entry 3" "$(head -n1 .drain/@billing/t)"
 move end
-timeout 60 head -n1 .consume/t >"$WORK/got" &
+timeout "$PATIENCE" head -n1 .consume/t >"$WORK/got" &
 blocked $!
 move 9
 wait $!

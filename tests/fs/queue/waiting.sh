@@ -10,7 +10,7 @@ cd "$MNT" || exit 99
 : >orders
 for way in 'echo one >>orders' 'echo one | tee -a orders >/dev/null' "printf 'orders\tone\nCOMMIT\n' >.batch" \
     'dd if=/dev/stdin of=orders oflag=append,sync conv=notrunc status=none <<<one'; do
-    timeout 60 head -n1 .consume/orders >"$WORK/got" &
+    timeout "$PATIENCE" head -n1 .consume/orders >"$WORK/got" &
     blocked $!
     bash -c "$way"
     wait $! || fail "head -n1 after $way"
@@ -78,7 +78,7 @@ $way
 open('$WORK/go').read()" &
     claimant=$!
     exec 6>"$WORK/go"
-    timeout 60 head -n1 .consume/claimed >"$WORK/got" 6>&- &
+    timeout "$PATIENCE" head -n1 .consume/claimed >"$WORK/got" 6>&- &
     blocked $!
     exec 6>&-
     wait $! || fail "a reader that waits for $way"

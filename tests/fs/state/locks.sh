@@ -26,7 +26,7 @@ seq 80 | cmp -s - counter || fail "flock: $(wc -l <counter) numbers, last $(tail
 
 python3 - <<'PY' || fail "locks"
 import errno, fcntl, os, signal, struct, subprocess, sys
-from support.checks import wait_until
+from support.checks import PATIENCE_SECONDS, wait_until
 def opened():
     return os.open('locked', os.O_RDWR | os.O_APPEND | os.O_CREAT, 0o644)
 a, b = opened(), opened()
@@ -94,12 +94,12 @@ open('other', 'ab').close()
 for n, w in enumerate(waiters[:20]):
     w.send_signal(signal.SIGKILL if n % 2 else signal.SIGINT)
 for w in waiters[:20]:
-    w.wait(60)
+    w.wait(PATIENCE_SECONDS)
 for w in waiters[20:]:
     assert w.poll() is None
 os.close(b)
 for w in waiters[20:]:
-    assert w.wait(60) == 0
+    assert w.wait(PATIENCE_SECONDS) == 0
 PY
 
 # Those who wait when the daemon ends are let go.

@@ -74,8 +74,9 @@ for t in threads:
     settled "${pids[@]}"
     python3 - "$policy" <<'PY' || fail "held up with sync=$policy"
 import faulthandler, os, select, sys, threading
+from support.checks import PATIENCE_SECONDS
 policy = sys.argv[1]
-faulthandler.dump_traceback_later(60, exit=True)  # shows the call that is held up
+faulthandler.dump_traceback_later(PATIENCE_SECONDS, exit=True)  # shows the call that is held up
 def append_soon():
     def append():
         with open(f'followed.{policy}', 'ab') as topic:

@@ -18,7 +18,7 @@ produce() { "$WALRUS" -D "$DATA" produce "$1" || fail "produce to $1"; }
 echo one | produce new
 expect "a topic made elsewhere" "4 one" "$(stat -c %s new) $(cat new)"
 exec 9<new
-timeout 60 tail -s 0.05 -n +1 -f new >"$WORK/follow" &
+timeout "$PATIENCE" tail -s 0.05 -n +1 -f new >"$WORK/follow" &
 follow=$!
 ls -l >/dev/null
 for n in 2 3 4; do

@@ -127,7 +127,7 @@ PY
 
 # Rotated logs: the name comes back as another file, and tail -F sees that.
 echo first >>log
-timeout 100 tail -s 0.05 -n1 -F log >"$WORK/tail" 2>/dev/null &
+timeout "$PATIENCE" tail -s 0.05 -n1 -F log >"$WORK/tail" 2>/dev/null &
 tail=$!
 eventually grep -q first "$WORK/tail"
 exec 7>>log 8>>log

@@ -52,9 +52,9 @@ with open('space/numbers', 'rb') as f:
 same "sendfile" space/numbers "$WORK/sendfile"
 
 # tail -f follows, in both of its ways.
-timeout 100 tail -s 0.1 -n1 -f space/numbers >"$WORK/follow" &
+timeout "$PATIENCE" tail -s 0.1 -n1 -f space/numbers >"$WORK/follow" &
 follow=$!
-timeout 100 tail -s 0.1 -n0 -F space/numbers >"$WORK/Follow" &
+timeout "$PATIENCE" tail -s 0.1 -n0 -F space/numbers >"$WORK/Follow" &
 Follow=$!
 blocked $follow $Follow
 echo followed >>space/numbers

@@ -23,7 +23,7 @@ expect "none" "" "$(: >empty && cat .peek/empty)"
 # --- .follow: from the end on, by several, consuming nothing ---
 pids=()
 for reader in 1 2 3; do
-    timeout 60 head -n3 .follow/numbers >"$WORK/followed.$reader" &
+    timeout "$PATIENCE" head -n3 .follow/numbers >"$WORK/followed.$reader" &
     pids+=($!)
 done
 blocked "${pids[@]}"
@@ -35,7 +35,7 @@ for reader in 1 2 3; do
 done
 expect "nothing consumed" 3 "$(head -n1 .drain/numbers)"
 : >gone
-timeout 60 cat .follow/gone >"$WORK/got" &
+timeout "$PATIENCE" cat .follow/gone >"$WORK/got" &
 pids=($!)
 blocked $!
 echo last >>gone
@@ -52,8 +52,8 @@ expect "a signal ends it" 143 $?
 # The polls have no time limits of their own, because a poll that times out looks once more, and so hides a lost wake-up.
 python3 - <<'PY' || fail "polls"
 import errno, faulthandler, os, select, subprocess, threading
-from support.checks import await_step
-faulthandler.dump_traceback_later(90, exit=True)
+from support.checks import PATIENCE_SECONDS, await_step
+faulthandler.dump_traceback_later(PATIENCE_SECONDS, exit=True)
 RD = os.O_RDONLY
 def append(topic, data):
     with open(topic, 'ab') as out:
@@ -179,7 +179,7 @@ assert os.read(f, 100) == b'so\n'
 # It is a file of its own: what was read since the open can be read again.
 assert os.pread(f, 100, 1) == b'o\n'
 PY
-expect "socat ends at the end" "$(cat plain)" "$(timeout 60 socat -u OPEN:plain,rdonly STDOUT)"
+expect "socat ends at the end" "$(cat plain)" "$(timeout "$PATIENCE" socat -u OPEN:plain,rdonly STDOUT)"
 
 # --- a mount that is taken away while somebody polls: told, so that the daemon can end ---
 cd / || exit 99

@@ -111,7 +111,7 @@ PY
 
 if has_tool pv; then
     seq 5 >>short
-    timeout 60 pv -q short >"$WORK/copy"
+    timeout "$PATIENCE" pv -q short >"$WORK/copy"
     expect "pv ends" "0 1 2 3 4 5" "$? $(xargs <"$WORK/copy")"
 fi
 cd / || exit 99

@@ -104,7 +104,7 @@ expect "reasons" "configure 'settings': the framing cannot change once a topic h
 
 # Those who wait for entries likewise.
 touch late
-timeout 60 head -c4 .consume/late >"$WORK/late" &
+timeout "$PATIENCE" head -c4 .consume/late >"$WORK/late" &
 waiter=$!
 blocked $waiter
 exec 8<.drain/late
