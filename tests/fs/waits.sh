@@ -15,7 +15,7 @@ prints() { [ "$("${@:2}" | xargs)" = "$1" ]; }
 # has_lines COUNT FILE...: together the files have at least that many lines.
 has_lines() { [ "$(cat "${@:2}" | wc -l)" -ge "$1" ]; }
 
-# threads_of PID...: the status files of the threads of these processes and their children.
+# threads_of PID...: the status files of the threads of these processes and their children, but not of grandchildren.
 threads_of() {
     local IFS=$',\n' pid
     for pid in "$@" $(pgrep -P "$*"); do
@@ -38,10 +38,11 @@ are_asleep() {
         }' $threads $threads </dev/null && [ "$threads" = "$(threads_of "$@")" ]
 }
 
-# settled PID...: waits until each process has exited or sleeps, and the daemon has done all that it can for them.
+# settled PID...: waits until each process has exited or sleeps, and the daemon sleeps too.
+# Work that waits for a timer, such as a periodic sync, may still be undone. Wait for its result with `eventually`.
 settled() { eventually are_asleep "$@" "$DAEMON" ${SERVER:+"$SERVER"}; }
 
-# blocked PID...: as `settled`, but no process may have exited. So each waits in a call, and the daemon knows of it.
+# blocked PID...: as `settled`, but no process may have exited. So each sleeps in some call.
 blocked() {
     local pid
     settled "$@" || return

@@ -58,7 +58,7 @@ refused "is paused" "$WALRUS" consume jobs
 grep -qx 'group.default.paused yes' "$MNT/.stat/jobs" || fail "the pause in .stat: $(cat "$MNT/.stat/jobs")"
 exec 7<>"$MNT/.work/jobs"
 if read -rt 0 -u 7; then fail "poll says that a paused group has a job"; fi
-exec 6< <(timeout "$PATIENCE" dd bs=4096 count=1 status=none <&7)
+exec 6< <(exec timeout "$PATIENCE" dd bs=4096 count=1 status=none <&7)
 blocked $!
 "$WALRUS" group describe default | grep -q paused || fail "the pause in group describe"
 "$WALRUS" group resume default

@@ -28,6 +28,7 @@ expect "dd" "6" "$(dd if=.consume/numbers bs=100 count=1 status=none)"
 expect "dash" 7 "$(dash -c 'read -r line <.consume/numbers; echo $line')"
 expect "xargs" "8 9" "$(head -n2 .consume/numbers | xargs -n1 -P2 echo | sort | xargs)"
 socat -u OPEN:.consume/numbers,rdonly STDOUT >"$WORK/got" &
+eventually grep -qx 10 "$WORK/got"
 blocked $!
 kill $!
 wait $!
@@ -197,6 +198,7 @@ read -r line <&5 && fail "there is no more"
 exec 5<&-
 mkdir .consume/@team
 LC_ALL=C cat .consume/@team/orders >"$WORK/got" 2>"$WORK/said" &
+eventually has_lines 4 "$WORK/got"
 blocked $!
 rmdir .consume/@team
 wait $! && fail "cat for a deleted group"

@@ -49,7 +49,7 @@ assert json.loads(os.pread(f, 1000, len(whole)))['data'] == 'later'
 g = os.open('.records/mixed', os.O_RDONLY)
 os.lseek(g, len(whole), os.SEEK_SET)
 assert json.loads(os.read(g, 1000))['data'] == 'later', 'a place that was never read'
-# Readers in turn. 80 are more than keep their text between two reads.
+# Readers take turns. With 80 of them, the daemon cannot keep the text of each between two reads.
 readers = [(os.open('.records/mixed', os.O_RDONLY), random.randrange(len(whole) - 15000)) for _ in range(reader_count)]
 for step in range(3):
     for f, begin in readers:
