@@ -6,13 +6,7 @@
 # A script's Python code waits with wait_until() of support.checks.
 export PYTHONPATH=$FS_TESTS/.. PYTHONDONTWRITEBYTECODE=1
 
-# leave_out REASON: reports that a part of the test does not run, and returns false.
-leave_out() {
-    echo "skipped: $*" >&2
-    return 1
-}
-
-has_root() { [ "$(id -u)" -eq 0 ] || leave_out "a part needs root"; }
+has_root() { is_root || leave_out "a part needs root"; }
 has_tool() { command -v "$1" >/dev/null || leave_out "a part needs $1"; }
 
 # Conditions for `eventually`.
@@ -21,7 +15,7 @@ prints() { [ "$("${@:2}" | xargs)" = "$1" ]; }
 # has_lines COUNT FILE...: together the files have at least that many lines.
 has_lines() { [ "$(cat "${@:2}" | wc -l)" -ge "$1" ]; }
 
-# threads_of PID...: the status files of the threads of these processes and their children.
+# threads_of PID...: the status files of the threads of these processes and their children, but not of grandchildren.
 threads_of() {
     local IFS=$',\n' pid
     for pid in "$@" $(pgrep -P "$*"); do
@@ -44,10 +38,11 @@ are_asleep() {
         }' $threads $threads </dev/null && [ "$threads" = "$(threads_of "$@")" ]
 }
 
-# settled PID...: waits until each process has exited or sleeps, and the daemon has done all that it can for them.
+# settled PID...: waits until each process has exited or sleeps, and the daemon sleeps too.
+# Work that waits for a timer, such as a periodic sync, may still be undone. Wait for its result with `eventually`.
 settled() { eventually are_asleep "$@" "$DAEMON" ${SERVER:+"$SERVER"}; }
 
-# blocked PID...: as `settled`, but no process may have exited. So each waits in a call, and the daemon knows of it.
+# blocked PID...: as `settled`, but no process may have exited. So each sleeps in some call.
 blocked() {
     local pid
     settled "$@" || return

@@ -10,7 +10,7 @@ cd "$MNT" || exit 99
 : >orders
 for way in 'echo one >>orders' 'echo one | tee -a orders >/dev/null' "printf 'orders\tone\nCOMMIT\n' >.batch" \
     'dd if=/dev/stdin of=orders oflag=append,sync conv=notrunc status=none <<<one'; do
-    timeout 60 head -n1 .consume/orders >"$WORK/got" &
+    timeout "$PATIENCE" head -n1 .consume/orders >"$WORK/got" &
     blocked $!
     bash -c "$way"
     wait $! || fail "head -n1 after $way"
@@ -28,6 +28,7 @@ expect "dd" "6" "$(dd if=.consume/numbers bs=100 count=1 status=none)"
 expect "dash" 7 "$(dash -c 'read -r line <.consume/numbers; echo $line')"
 expect "xargs" "8 9" "$(head -n2 .consume/numbers | xargs -n1 -P2 echo | sort | xargs)"
 socat -u OPEN:.consume/numbers,rdonly STDOUT >"$WORK/got" &
+eventually grep -qx 10 "$WORK/got"
 blocked $!
 kill $!
 wait $!
@@ -78,7 +79,7 @@ $way
 open('$WORK/go').read()" &
     claimant=$!
     exec 6>"$WORK/go"
-    timeout 60 head -n1 .consume/claimed >"$WORK/got" 6>&- &
+    timeout "$PATIENCE" head -n1 .consume/claimed >"$WORK/got" 6>&- &
     blocked $!
     exec 6>&-
     wait $! || fail "a reader that waits for $way"
@@ -197,6 +198,7 @@ read -r line <&5 && fail "there is no more"
 exec 5<&-
 mkdir .consume/@team
 LC_ALL=C cat .consume/@team/orders >"$WORK/got" 2>"$WORK/said" &
+eventually has_lines 4 "$WORK/got"
 blocked $!
 rmdir .consume/@team
 wait $! && fail "cat for a deleted group"
