@@ -19,6 +19,7 @@ PARTIAL_SKIP = re.compile(r"^(skipped: |\[  SKIPPED \] |OK \(.*skipped=)")
 MAY_SKIP = [
     ("^mount colocation", "no CPU is idle here|no colocation here"),
     ("^tools (peers, real|bench)", "none of the peers is installed|install-packages peers"),
+    ("", r"needs Linux \d"),
     ("", "no FUSE-over-io_uring here"),  # needs Linux 6.14
     ("", "skipped: .*git history"),  # a test builds a released commit, which a tarball or a shallow clone lacks
 ]

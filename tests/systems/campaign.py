@@ -105,6 +105,8 @@ class Campaign:
                              "--print-errorlogs", f"--timeout-multiplier={patience}",
                              f"--logbase={results}/meson-logs/testlog", f"--wrapper={SOURCES}/tests/isolate",
                              *(f":{test['name']}" for test in tests)])
+        if run.kernel:
+            script = f"WALRUS_TEST_PATIENCE=300 {script}"
         if run.cat:
             script = f"PATH=/opt/cats/{run.cat}:$PATH {script}"
         if run.kernel:
