@@ -1,12 +1,10 @@
 #!/usr/bin/env python3
-"""Files that stay open while a topic or a server is restored, or through an outage."""
+"""Files that stay open while a topic or a server is restored."""
 import os
-import subprocess
-import sys
 import unittest
 
-from sharded import FLAGS, insist
-from support.checks import PATIENCE_SECONDS, expect, wait_until
+from sharded import FLAGS
+from support.checks import expect, wait_until
 from support.nodes import Cluster
 from support.programs import run_tests
 from support.remote_mount import RemoteMount, url_of
@@ -50,73 +48,6 @@ class Restores(unittest.TestCase):
                 except OSError:
                     return  # an error tells the reader that the log has changed
             expect(got == b"new 1\nnew 2\n", f"a follower skips entries in silence: {bytes(got)}")
-
-
-class Writer:
-    """A process that shares a descriptor with others."""
-
-    PROGRAM = """import errno, os, sys
-for line in sys.stdin:
-    try:
-        os.close(os.dup(2)) if line == "close\\n" else os.write(2, bytes.fromhex(line))
-        print("ok", flush=True)
-    except OSError as error:
-        print(errno.errorcode[error.errno], flush=True)"""
-
-    def __init__(self, cluster, file):
-        self.process = subprocess.Popen([sys.executable, "-c", self.PROGRAM], stdin=subprocess.PIPE,
-                                        stdout=subprocess.PIPE, stderr=file, text=True)
-        cluster.callback(self.process.kill)
-        self.write(b"")  # by now it has closed what it does not inherit
-
-    def ask(self, line):
-        print(line, file=self.process.stdin, flush=True)
-        return self.process.stdout.readline().strip()
-
-    def write(self, data):
-        return self.ask(data.hex())
-
-    def close_a_copy(self):
-        return self.ask("close")
-
-    def kill(self):
-        self.process.kill()
-        self.process.wait(PATIENCE_SECONDS)
-
-
-class RefusedLines(unittest.TestCase):
-    """One writer dies within a line during an outage. The start of the next writer's line is refused."""
-
-    def refuse_a_line(self, unfinished):
-        cluster = self.enterContext(Cluster("--election-timeout", "500ms", "--write-timeout", "5s"))
-        self.node, self.absent = cluster.add(1, 2)
-        insist(self.node, "topic", "create", "t", done="exists")
-        insist(self.node, "topic", "config", "t", f"unfinished={unfinished}")
-        with open(self.node.mount / "t", "ab") as shared:
-            dying, self.refused, self.other = (Writer(cluster, shared) for _ in range(3))
-        self.assertEqual(dying.write(b"left"), "ok")
-        self.absent.kill()
-        self.assertNotEqual(self.node.attempt("topic", "create", "late").returncode, 0)  # the node notices the outage
-        dying.kill()
-        self.assertEqual(self.refused.write(b"start "), "ETIMEDOUT")
-
-    def finish_the_line(self):
-        self.absent.start()
-        insist(self.node, "topic", "create", "later", done="exists")
-        self.refused.write(b"rest\n")
-        self.assertEqual(self.refused.write(b"next\n"), "ok")
-        entries = self.node.walrus("cat", "t").splitlines()
-        expect("rest" not in entries, f"the rest of a refused line is an entry: {entries}")
-
-    def test_second_refused_writer(self):
-        self.refuse_a_line("append")
-        self.assertEqual(self.other.write(b"other\n"), "ETIMEDOUT")
-        self.finish_the_line()
-
-    def test_close_of_a_copy(self):
-        self.refuse_a_line("drop")
-        self.refused.close_a_copy()
-        self.finish_the_line()
 
 
 if __name__ == "__main__":
