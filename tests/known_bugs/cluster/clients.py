@@ -27,7 +27,7 @@ class Clients(unittest.TestCase):
             expect(b":%d\0" % new.port in addresses, "a client does not hear of a node that serves")
 
     def test_address_of_a_new_node(self):
-        """A client needs the address if its own node fails. A busy machine can hide a short delay in a single join."""
+        """A client needs the address if its own node fails. Each join races the new node's announcement."""
         for _ in range(JOINS):
             self.check_address_of_a_new_node()
 

@@ -5,7 +5,7 @@ cluster_bug_environment = {
   'WALRUS_TEST_BUILD': meson.project_build_root(),
 }
 
-# The name, the script, its case, the finding, and further suites.
+# The name, the script, its case, the finding, and further suites. A test that races a timer is `extra`.
 foreach each : [
   ['a restarted node applies its old retention to the cluster', 'facts.py', 'Settings.test_restart_with_an_old_option',
     'a restart has changed the cluster.s retention to age:1h', []],
@@ -28,7 +28,7 @@ foreach each : [
   ['a boot drops entries on the word of a leader without a majority', 'majorities.py',
     'Majorities.test_boot_beside_a_leader_without_a_majority', 'a boot has dropped acknowledged entries', 'extra'],
   ['a slow node repeats its writes', 'slow_nodes.py', 'SlowNodes.test_repeated_write',
-    'a slow node stores a write in its Raft log again', []],
+    'a slow node stores a write in its Raft log again', 'extra'],
   ['a slow follower loses the result of a stored write', 'slow_nodes.py', 'SlowNodes.test_lost_result',
     'a slow follower reports a stored entry as failed', 'extra'],
   ['a remote read of .follow is short', 'slow_nodes.py', 'SlowNodes.test_short_read_of_follow',
@@ -40,7 +40,7 @@ foreach each : [
   ['a follower skips entries after its server is restored', 'open_files.py',
     'Restores.test_follower_after_a_restore_of_the_server', 'a follower skips entries in silence: b.new 2', []],
   ['clients hear late of a new node', 'clients.py', 'Clients.test_address_of_a_new_node',
-    'a client does not hear of a node that serves', []],
+    'a client does not hear of a node that serves', 'extra'],
   ['cursor rm misses a Kafka group of another shard', 'clients.py', 'Clients.test_kafka_group_on_another_shard',
     'the refusal does not say that the cursor is missing: .*no group', []],
 ]
