@@ -20,8 +20,8 @@ def log_figures(node):
 
 def killed_at_rename(number, *command):
     """The words that run a command, and kill it when its main thread begins that rename."""
-    if not shutil.which("strace"):
-        raise unittest.SkipTest("needs strace")
+    if not shutil.which("strace") or subprocess.call(["strace", "-o", "/dev/null", "true"]) != 0:
+        raise unittest.SkipTest("needs strace, and the right to use ptrace")
     return ["strace", "-o", "/dev/null", "-e", "trace=/^rename", "-e", f"inject=/^rename:signal=KILL:when={number}",
             *command]
 
