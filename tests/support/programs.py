@@ -4,6 +4,7 @@ import functools
 import glob
 import os
 import pathlib
+import random
 import signal
 import socket
 import subprocess
@@ -15,6 +16,7 @@ from support.checks import PATIENCE_SECONDS
 WALRUS = os.environ.get("WALRUS", "walrus")
 if os.sep in WALRUS:
     WALRUS = os.path.abspath(WALRUS)  # some tests run it in another directory
+SEED = int(os.environ.get("WALRUS_TEST_SEED") or random.getrandbits(32))
 
 
 def run(*command, accepted=(0,), **options):
@@ -57,14 +59,20 @@ def faketime_library():
     return next((path for pattern in patterns for path in glob.glob(pattern)), None)
 
 
-def run_tests():
-    """The main function of a file of unit tests that mount."""
-    if not os.access("/dev/fuse", os.W_OK):
+def run_tests(needs_fuse=True):
+    """The main function of a file of unit tests. It seeds the module `random`, and prints the reason of each skip."""
+    if needs_fuse and not os.access("/dev/fuse", os.W_OK):
         print(f"skipped: {WALRUS} cannot mount here")
         sys.exit(77)
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # so that the clusters are cleaned up
+    print(f"WALRUS_TEST_SEED={SEED}", flush=True)
+    random.seed(SEED)
     result = unittest.main(warnings="ignore", exit=False).result
-    sys.exit(1 if not result.wasSuccessful() else 77 if result.skipped else 0)
+    for reason in dict.fromkeys(reason for _, reason in result.skipped):
+        print(f"skipped: {reason}")
+    if not result.wasSuccessful():
+        sys.exit(1)
+    sys.exit(77 if len(result.skipped) >= result.testsRun else 0)
 
 
 def numbered(prefix, count):

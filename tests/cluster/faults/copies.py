@@ -13,11 +13,10 @@ from damage import await_sound, copy_directory
 from released import require_release
 from support.checks import wait_until
 from support.nodes import Client, Cluster
-from support.programs import WALRUS, numbered, run, run_tests
+from support.programs import SEED, WALRUS, numbered, run, run_tests
 
 FLAGS = ["--election-timeout", "300ms", "--write-timeout", "60s", "-o", "retention=all"]
 THOROUGH = os.environ.get("WALRUS_TEST_THOROUGH") == "1"
-SEED = int(os.environ.get("WALRUS_TEST_SEED", random.randrange(1 << 32)))
 # Each copies the directory $0 into the directory $1.
 TOOLS = ['cp -a "$0/." "$1"', 'cp -r "$0/." "$1"', 'cp -alf "$0/." "$1"', 'tar -C "$0" -Sc . | tar -C "$1" -x',
          *(f'rsync -a {options} {delete} "$0/" "$1"' for options in ("", "-S", "--inplace")
@@ -34,7 +33,6 @@ def shell(script, source, destination, is_live=False):
 
 
 def sample(ways, count):
-    print(f"WALRUS_TEST_SEED={SEED}")
     return ways if THOROUGH else random.Random(SEED).sample(ways, count)
 
 

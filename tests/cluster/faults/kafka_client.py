@@ -13,6 +13,7 @@ import time
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 
 from kafka_history import GROUP, PARTITIONS, TOPIC, Commit, Fetched, Produced, Seen
+from support.programs import SEED
 
 
 def record(event):
@@ -82,6 +83,7 @@ def watch(settings, _name, goes_on):
 
 
 def main(role, name, brokers, stop_file):
+    random.seed(f"{SEED} {name}")
     parent = os.getppid()
     settings = {"bootstrap.servers": brokers, "client.id": name, "reconnect.backoff.max.ms": 500,
                 "socket.timeout.ms": 3000, "topic.metadata.refresh.interval.ms": 2000}

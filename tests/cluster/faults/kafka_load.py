@@ -1,4 +1,5 @@
 """Idempotent Kafka producers and a consumer group on the nodes of a cluster, and faults for the group's coordinator."""
+import functools
 import importlib.util
 import json
 import os
@@ -15,9 +16,14 @@ from support.checks import PATIENCE_SECONDS, expect, wait_until
 ROLES = ("produce", "produce", "consume", "consume", "watch")
 
 
+@functools.cache
 def has_kafka():
     """WALRUS_TEST_KAFKA=0 is for a build without the port."""
-    return os.environ.get("WALRUS_TEST_KAFKA") != "0" and importlib.util.find_spec("confluent_kafka") is not None
+    if os.environ.get("WALRUS_TEST_KAFKA") == "0":
+        return False
+    if not (is_installed := importlib.util.find_spec("confluent_kafka") is not None):
+        print("skipped: the Kafka clients need python3-confluent-kafka", flush=True)
+    return is_installed
 
 
 def client_command():

@@ -17,6 +17,7 @@ import turns
 from client_files import opened, timed_write
 from history import Delivery, Read, Write
 from support.checks import PATIENCE_SECONDS, expect, wait_until
+from support.programs import SEED
 
 multiprocessing.set_start_method("fork")  # the clients inherit their actions; Python 3.14 has another default
 
@@ -74,7 +75,7 @@ def consume(mount, _names, record, folder=""):
 
 
 def client(actions, mount, name, stop, path):
-    random.seed()
+    random.seed(f"{SEED} {name}")
     os.nice(15)  # on a busy machine, the nodes and the faults come first
     names = (f"{name}-{number}" for number in itertools.count())
     parent = os.getppid()

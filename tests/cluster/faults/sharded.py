@@ -2,7 +2,7 @@
 import collections
 import contextlib
 import json
-import os
+import random
 import re
 
 from damage import expect_running
@@ -140,6 +140,6 @@ def read_when_possible(path):
 
 def fill(node, topic, size):
     """Appends about so many random bytes, and returns them."""
-    content = "".join(f"{os.urandom(5000).hex()}\n" for _ in range(size // 10_000))
+    content = "".join(f"{random.randbytes(5000).hex()}\n" for _ in range(size // 10_000))
     node.walrus("produce", topic, input=content)
     return content.encode()

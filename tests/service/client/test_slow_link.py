@@ -16,7 +16,7 @@ import time
 from released import require_release
 from sharded import convert, insist
 from support.checks import PATIENCE_SECONDS, wait_until
-from support.programs import WALRUS, numbered, run, run_tests
+from support.programs import SEED, WALRUS, numbered, run, run_tests
 from support.remote_mount import RemoteMount, credential, url_of
 from test_remote import APPEND, Case, Replacing
 
@@ -333,9 +333,7 @@ class Modes(Slow):
 
 class Reads(Slow):
     def test_any_sizes_and_seeks_give_the_topic(self):
-        seed = random.randrange(1 << 32)
-        print(f"seed {seed}", file=sys.stderr)
-        choose = random.Random(seed).choice
+        choose = random.Random(SEED).choice
         self.way.delay = 0
         text = b"".join(b"%d%s\n" % (n, b"x" * choose([0] * 200 + [50] * 90 + [5000] * 9 + [300_000]))
                         for n in range(3000))

@@ -72,6 +72,7 @@ static void the_socket_is_for_its_owner(void **state)
     assert_int_equal(stat(path, &st), 0);
     assert_int_equal(st.st_mode & 07777, 0600);
     if (geteuid() != 0) {
+        printf("skipped: needs root to connect as another user\n");
         return;
     }
     /* Even where modes let another user in, the daemon does not. */

@@ -5,12 +5,11 @@ import random
 import socket
 import struct
 import subprocess
-import unittest
 
 from remote_rig import (CHANGES, CODES, HELLO, OPERATE, PING, PUSH_CHANGE, PUSH_END, PUSH_TOPIC, REQUEST, UNWATCH,
                         WATCH, Case, Client, Tls, numbers, operation, row, text)
 from support.checks import wait_until
-from support.programs import WALRUS
+from support.programs import SEED, WALRUS, run_tests
 
 NEXT_SEQUENCE = 15  # in a row of topic info, after its length
 
@@ -187,7 +186,7 @@ class Admission(Case):
 
     def test_altered_requests(self):
         server = self.single()
-        client, chance = self.client(server), random.Random(1)
+        client, chance = self.client(server), random.Random(SEED)
         topic = client.create("t")
         cursor = client.cursor(topic)
         for _ in range(200):
@@ -203,4 +202,4 @@ class Admission(Case):
 
 
 if __name__ == "__main__":
-    unittest.main()
+    run_tests(needs_fuse=False)

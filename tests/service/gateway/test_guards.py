@@ -11,6 +11,7 @@ from guard_rig import OPERATIONS, USER, MountCaller, RemoteCaller, Scene, Socket
 from guard_table import ANY_RIGHT, EVERY_USER, GUARDED, INVISIBLE_CHANGES, UNGUARDED, Need
 from remote_rig import CHANGES, Case
 from support.nodes import Cluster
+from support.programs import run_tests
 
 GUARDS = GUARDED + UNGUARDED
 RIGHTS = ANY_RIGHT.split(",")
@@ -165,4 +166,4 @@ class Mount(Requests):
 
 
 if __name__ == "__main__":
-    unittest.main()
+    run_tests(needs_fuse=False)

@@ -3,10 +3,10 @@ import os
 import re
 import struct
 import subprocess
-import unittest
 
 from remote_rig import BYE, CHANGES, OPERATE, PING, PUSH_END, RETRY, Case, numbers, operation, row, text
 from support.checks import wait_until
+from support.programs import run_tests
 
 os.environ["WALRUS_COMPRESS"] = "off"  # these tests measure plain blocks
 
@@ -403,4 +403,4 @@ class Single(Case):
 
 
 if __name__ == "__main__":
-    unittest.main()
+    run_tests(needs_fuse=False)

@@ -4,11 +4,10 @@ import os
 import signal
 import struct
 import subprocess
-import unittest
 
 from remote_rig import WATCH, Case, Tls, numbers, row, text
 from support.checks import PATIENCE_SECONDS, wait_until
-from support.programs import WALRUS
+from support.programs import WALRUS, run_tests
 
 USER = 1234
 SET_ALL = 7
@@ -177,4 +176,4 @@ class Cluster(Commands):
 
 
 if __name__ == "__main__":
-    unittest.main()
+    run_tests(needs_fuse=False)

@@ -13,7 +13,7 @@ import unittest
 from kafka_rig import Case, entries, kcat, listed_brokers
 from kafka_wire import batch, fetch_request, gzip_batch, produce_request, record, records_of
 from support.checks import PATIENCE_SECONDS, wait_until
-from support.programs import WALRUS
+from support.programs import WALRUS, run_tests
 
 os.environ["WALRUS_COMPRESS"] = "off"  # packing would free space on a disk that must stay full
 
@@ -579,4 +579,4 @@ class Shards(Case):
 
 
 if __name__ == "__main__":
-    unittest.main()
+    run_tests(needs_fuse=False)

@@ -6,12 +6,11 @@ import json
 import os
 import subprocess
 import sys
-import unittest
 
 from kafka_rig import Case
 from kafka_wire import batch, gzip_batch, record
 from support.checks import wait_until
-from support.programs import WALRUS
+from support.programs import WALRUS, run_tests
 
 SET, DELETE, APPEND, SUBTRACT = range(4)
 UNKNOWN_TOPIC, TOO_LARGE, INVALID_TOPIC, INVALID_CONFIG, INVALID_REQUEST, POLICY_VIOLATION = 3, 10, 17, 40, 42, 44
@@ -487,4 +486,4 @@ class Shards(Case):
 
 
 if __name__ == "__main__":
-    unittest.main()
+    run_tests(needs_fuse=False)

@@ -3,12 +3,11 @@ import json
 import os
 import subprocess
 import sys
-import unittest
 
 from kafka_rig import Case
 from kafka_wire import batch, fetch_request, records_of
 from support.checks import PATIENCE_SECONDS, wait_until
-from support.programs import WALRUS
+from support.programs import WALRUS, run_tests
 from test_configs import READER, Admin, walrus
 
 FIXTURE = os.path.join(os.path.dirname(__file__), "../../format/fixtures/0.2.3-kafka.tar.gz")
@@ -134,4 +133,4 @@ class Growth(Case):
 
 
 if __name__ == "__main__":
-    unittest.main()
+    run_tests(needs_fuse=False)

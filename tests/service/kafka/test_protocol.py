@@ -14,13 +14,12 @@ from kafka_rig import Case, entries
 from kafka_wire import (SCHEMAS, Reader, batch, fetch_request, framed, gzip_batch, parse, produce_request, record,
                         records_of, request, seal, varint)
 from support.checks import wait_until
-from support.programs import WALRUS
+from support.programs import SEED, WALRUS, run_tests
 
 os.environ["WALRUS_COMPRESS"] = "off"  # these tests damage plain blocks
 
 OUT_OF_RANGE, CORRUPT, UNKNOWN_TOPIC, INVALID_TOPIC, TOO_LARGE, INVALID_RECORD = 1, 2, 3, 17, 18, 87
 RETRY = 19
-SEED = int(os.environ.get("WALRUS_TEST_SEED", random.getrandbits(32)))
 
 
 def snappy_literal(data):
@@ -85,7 +84,7 @@ class Data(Served):
 
     def test_records_come_back_unchanged(self):
         rows = [(b"a\nb", b"k", [(b"h", b"1"), (b"h", None), (b"", b"")], 5), (None, b"", [], -900), (b"", None, [], 0),
-                (os.urandom(300), os.urandom(200), [], 1 << 40)]
+                (random.randbytes(300), random.randbytes(200), [], 1 << 40)]
         sent = []
         for version in self.versions("Produce"):
             reply = self.kafka.produce("t", seal(b"".join(record(*row) for row in rows), len(rows)), version=version)
@@ -458,7 +457,6 @@ class BadInput(Served):
         self.assertEqual(len(self.kafka.describe("p").parts), 100)
 
     def test_changed_bytes(self):
-        print("seed", SEED)
         chance = random.Random(SEED)
         samples = [
             request("Produce", 9, **produce_request("t", batch(b"a"))),
@@ -544,4 +542,4 @@ class Options(Case):
 
 
 if __name__ == "__main__":
-    unittest.main()
+    run_tests(needs_fuse=False)

@@ -1,8 +1,8 @@
 """The calls that walrus does not offer get a well-formed reply in each version, and the connection goes on."""
-import unittest
 
 from kafka_rig import Case
 from kafka_wire import SCHEMAS, framed, parse, request
+from support.programs import run_tests
 
 UNSUPPORTED, NO_TRANSACTIONS, NO_ACLS, NO_TOKENS = 35, 53, 54, 61
 PARTS = "topics:[name:str parts:[_:i32]]"
@@ -100,4 +100,4 @@ class Unoffered(Case):
 
 
 if __name__ == "__main__":
-    unittest.main()
+    run_tests(needs_fuse=False)

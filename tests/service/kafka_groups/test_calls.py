@@ -12,7 +12,7 @@ import group_rig as rig
 from group_rig import ServerCase
 from group_wire import LAST_VERSIONS, subscription
 from support.checks import wait_until
-from support.programs import run_tests
+from support.programs import SEED, run_tests
 
 
 class Calls(ServerCase):
@@ -375,9 +375,7 @@ class Malformed(ServerCase):
     """A changed byte can create a group of any name, so this test has a server of its own."""
 
     def test_a_malformed_request_ends_only_its_connection(self):
-        seed = int(os.environ.get("WALRUS_TEST_SEED") or random.getrandbits(32))
-        print(f"seed {seed}")
-        chance = random.Random(seed)
+        chance = random.Random(SEED)
         self.topic("malformed")
         bystander = self.wire()
         caller = bystander.form("bystander", session=600_000)

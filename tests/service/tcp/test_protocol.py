@@ -16,7 +16,7 @@ import unittest
 
 from support.checks import PATIENCE_SECONDS, wait_until
 from support.nodes import Cluster
-from support.programs import WALRUS, reserve_port
+from support.programs import SEED, WALRUS, reserve_port, run_tests
 
 WALRUS_CLI = os.environ["WALRUS_CLI"]
 
@@ -137,9 +137,7 @@ class Protocol(ServerCase):
     def test_pipelined_requests_reach_their_own_topics(self):
         """The names have equal lengths, are prefixes of each other, and are more than a session keeps open."""
         names = [b"pa", b"pb", b"qa", b"pA", b"p", b"paa", b"pab"] + [b"many/%02d" % i for i in range(20)]
-        seed = int(os.environ.get("WALRUS_TEST_SEED", random.randrange(1 << 32)))
-        print(f"WALRUS_TEST_SEED={seed}")
-        choices = random.Random(seed)
+        choices = random.Random(SEED)
         queues = {name: collections.deque() for name in names}
         exchanges = [(b"REGISTER " + name, b"OK") for name in names]
 
@@ -320,4 +318,4 @@ class CommandLine(ServerCase):
 if __name__ == "__main__":
     if os.environ.get("WALRUS_HAS_CLUSTER") != "1":
         del ProtocolOfANode
-    unittest.main()
+    run_tests(needs_fuse=False)
