@@ -75,5 +75,10 @@ def run_tests(needs_fuse=True):
     sys.exit(77 if len(result.skipped) >= result.testsRun else 0)
 
 
+def noise(size):
+    """A line of so many bytes and a newline. The packer cannot shrink it, so it takes that much disk space."""
+    return random.randbytes(size).replace(b"\n", b" ") + b"\n"
+
+
 def numbered(prefix, count):
     return "".join(f"{prefix}-{number:03}\n" for number in range(count))

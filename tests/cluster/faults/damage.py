@@ -77,7 +77,7 @@ def damage_file(path, text, harm=flip_bit, before=0):
 
 
 def damage_text(node, kind, text, **how):
-    """In topic data it finds only plain blocks, so a test with larger topics must turn compression off."""
+    """In topic data it finds only plain blocks. A topic's first block of 4 KiB is never packed."""
     expect(any(damage_file(path, text, **how) for path in files_of(node, kind)),
            f"node {node.id} has no {kind} with '{text}'")
 

@@ -15,8 +15,6 @@ from support.checks import wait_until
 from support.nodes import Client, Cluster
 from support.programs import can_unshare, numbered, run_tests
 
-os.environ["WALRUS_COMPRESS"] = "off"  # these tests damage plain blocks
-
 FLAGS = ["--election-timeout", "300ms", "--write-timeout", "60s", "--raft-log-bytes", "128K"]
 THOROUGH = os.environ.get("WALRUS_TEST_THOROUGH") == "1"
 JOBS = numbered("job", 20)
@@ -360,7 +358,8 @@ class CatchUp(unittest.TestCase):
     @unittest.skipUnless(can_unshare("--net"), "needs a network namespace")
     def test_a_node_fetches_about_what_it_lacks(self):
         # The traffic depends on which node leads, so a busy machine must not cause an election.
-        with Cluster(*FLAGS, "--election-timeout", "2s", "-o", "retention=all") as cluster:
+        # In packs, a copy of the whole log would stay below the limits too.
+        with Cluster(*FLAGS, "--election-timeout", "2s", "-o", "retention=all,compress=off") as cluster:
             enter = cluster.private_loopback()
             for node in cluster.prepare_peers(1, 2, 3):
                 node.enter = enter

@@ -19,8 +19,6 @@ from support.checks import PATIENCE_SECONDS, await_step, expect, wait_until
 from support.nodes import Cluster
 from support.programs import numbered, run_tests
 
-os.environ["WALRUS_COMPRESS"] = "off"  # these tests measure plain blocks
-
 IS_THOROUGH = bool(os.environ.get("WALRUS_TEST_THOROUGH"))
 
 

@@ -17,7 +17,7 @@ from sharded import (FLAGS, await_balanced, await_status, convert, fill, folders
                      name_on_each_shard, node_of, places, read_when_possible, shard_in, shards_on, status_of)
 from support.checks import PATIENCE_SECONDS, wait_until
 from support.nodes import Client, Cluster
-from support.programs import WALRUS, can_unshare, faketime_library, numbered, run, run_tests
+from support.programs import WALRUS, can_unshare, faketime_library, noise, numbered, run, run_tests
 
 IMPATIENT = ["--election-timeout", "500ms", "--write-timeout", "3s"]
 DAY_SECONDS = 86_400
@@ -491,9 +491,7 @@ class Clocks(Filled):
 class Space(unittest.TestCase):
     @contextlib.contextmanager
     def small_disks(self, count, size):
-        """Packing would free space on disks that must fill up."""
-        with Cluster(*FLAGS, "--raft-log-bytes", "256K", "-o", "retention=all,undo=0",
-                     WALRUS_COMPRESS="off") as cluster:
+        with Cluster(*FLAGS, "--raft-log-bytes", "256K", "-o", "retention=all,undo=0") as cluster:
             for node in cluster.prepare_peers(*range(1, count + 1)):
                 run("mount", "-t", "tmpfs", "-o", f"size={size}", "none", node.disk)
                 cluster.callback(subprocess.run, ["umount", "-l", node.disk])
@@ -532,7 +530,7 @@ class Space(unittest.TestCase):
         for name in counts:
             with self.assertRaises(OSError) as refusal, open(node.mount / name, "ab", buffering=0) as file:
                 for counts[name] in range(2000):
-                    file.write(b"x" * 100_000 + b"\n")
+                    file.write(noise(100_000))
             self.assertEqual(refusal.exception.errno, errno.ENOSPC)
         return counts
 

@@ -16,7 +16,7 @@ from damage import await_sound
 from sharded import convert, name_on_each_shard
 from support.checks import wait_until
 from support.nodes import Client, Cluster
-from support.programs import can_unshare, faketime_library, numbered, run, run_tests
+from support.programs import can_unshare, faketime_library, noise, numbered, run, run_tests
 
 FLAGS = ["--election-timeout", "300ms", "--write-timeout", "60s"]
 DAY_SECONDS = 86_400
@@ -194,7 +194,7 @@ class Space(unittest.TestCase):
         count = 0
         with self.assertRaises(OSError) as refusal, open(node.mount / topic, "ab", buffering=0) as file:
             for count in range(1000):
-                file.write(b"x" * 250_000 + b"\n")
+                file.write(noise(250_000))
         self.assertEqual(refusal.exception.errno, errno.ENOSPC)
         return count
 
@@ -209,7 +209,8 @@ class Space(unittest.TestCase):
             cluster.found()
             wait_until(lambda: one.attempt("produce", "t", input="old\n").returncode == 0, "the cluster takes writes")
             for _ in range(14):
-                one.attempt("produce", "big", input=("x" * 400_000 + "\n") * 10)
+                one.attempt("produce", "big", input=b"".join(noise(400_000) for _ in range(10)).decode("latin-1"),
+                            encoding="latin-1")
             wait_until(lambda: small.own_status()["health"] == "full", "the status shows the full disk")
             wait_until(lambda: one.attempt("produce", "t", input="new\n").returncode == 0, "the others go on")
             look = small.attempt("cat", "t")

@@ -16,8 +16,6 @@ from support.checks import wait_until
 from support.nodes import Client, Cluster
 from support.programs import WALRUS, numbered, run, run_tests
 
-os.environ["WALRUS_COMPRESS"] = "off"  # these tests damage plain blocks
-
 EXIT_DAMAGED = 65
 
 
@@ -129,6 +127,8 @@ class Backups(unittest.TestCase):
         self.assertGreater(time.monotonic() - began, 0.99)
 
     def test_later_backups_and_verify(self):
+        self.node.walrus("compress", "--off")  # this test counts the bytes of plain blocks, and damages one
+        self.addCleanup(self.node.walrus, "compress", "--on")
         topic = name_on_each_shard(self.node, "later")[3]
         content = fill(self.node, topic, 2_000_000)
         self.assertGreater(self.back_up("later")["copied_bytes"], len(content))
@@ -255,6 +255,7 @@ class Faults(unittest.TestCase):
                     for shard, name in names.items()}
 
     def test_kills_during_the_copy(self):
+        self.node.walrus("compress", "--off")  # begin() finds the middle of the copy by the size of plain blocks
         convert(self.cluster, 3)
         names = name_on_each_shard(self.node, "topic")
         before = {shard: fill(self.node, name, 10_000) for shard, name in names.items()}

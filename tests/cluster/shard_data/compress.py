@@ -12,8 +12,8 @@ from support.programs import WALRUS, numbered, run, run_tests
 from support.remote_mount import RemoteMount, credential, url_of
 
 LINES = numbered("GET /shop/item", 10000)
-# A delay of an hour leaves all packing to the command.
-ENVIRONMENT = {"WALRUS_COMPRESS": "", "WALRUS_COMPRESS_DELAY": "1h"}
+# For a test of which blocks the command packs.
+IDLE_PACKER = {"WALRUS_COMPRESS_DELAY": "1h"}
 
 
 def figures(node, topic):
@@ -39,7 +39,7 @@ def segment_bytes(node):
 
 class Compress(unittest.TestCase):
     def test_a_new_cluster_and_its_shards_are_compressed(self):
-        with Cluster(*FLAGS, **ENVIRONMENT) as cluster:
+        with Cluster(*FLAGS, **IDLE_PACKER) as cluster:
             cluster.flags += ["--cluster-key", cluster.key()]
             one, two, _ = cluster.found()
             self.assertTrue(is_on(two))
@@ -64,7 +64,7 @@ class Compress(unittest.TestCase):
 
     def test_each_node_gets_its_space_back_and_a_new_node_needs_no_more(self):
         lines = numbered("GET /shop/item", 50000)
-        with Cluster(*FLAGS, **ENVIRONMENT) as cluster:
+        with Cluster(*FLAGS, **IDLE_PACKER) as cluster:
             one, two = cluster.found(2)
             one.walrus("produce", "t", input=lines)
             wait_until(lambda: (two.mount / "t").stat().st_size == len(lines), "both nodes have the lines")
@@ -91,7 +91,7 @@ class Compress(unittest.TestCase):
                 self.assertLess(segment_bytes(node), len(lines) // 2)
 
     def test_a_cluster_on_an_existing_log_keeps_its_setting_until_an_operator_changes_it(self):
-        with Cluster(*FLAGS, **ENVIRONMENT) as cluster:
+        with Cluster(*FLAGS) as cluster:
             cluster.flags += ["--cluster-key", cluster.key()]
             node = cluster.prepare(1)
             node.walrus("produce", "t", input=LINES, env={"WALRUS_COMPRESS": "off"})

@@ -11,8 +11,6 @@ from support.programs import WALRUS, can_unshare, numbered, run, run_tests
 from support.remote_mount import RemoteMount, credential, url_of
 from test_remote import APPEND, Case
 
-os.environ["WALRUS_COMPRESS"] = "off"  # packing would free space on a disk that must stay full
-
 try:
     import confluent_kafka.admin
 except ImportError:
@@ -22,7 +20,7 @@ except ImportError:
 @unittest.skipUnless(os.geteuid() == 0 and can_unshare("--mount"), "needs to mount file systems")
 class FullDisk(Case):
     def serve(self, flags=lambda cluster: []):
-        """Starts a server with the topics `jobs` and `old`."""
+        """Starts a server with the topics `jobs` and `old`. No block waits for the packer, which would free space."""
         self.begin()
         self.server = Node(self.cluster, None, "single")
         run("mount", "-t", "tmpfs", "-o", "size=32m", "none", self.server.disk)
@@ -34,6 +32,8 @@ class FullDisk(Case):
         self.url = url_of(self.server.port)
         for name in "jobs", "old":
             self.server.walrus("produce", name, input=numbered(name, 300))
+        if "--compress=off" not in self.cluster.flags:
+            self.server.walrus("compress")
 
     def fill(self):
         """Also takes the room that the log gives back when it finds the disk full."""
@@ -129,7 +129,7 @@ class FullDisk(Case):
         self.check_unnoted_append(tidy_up)
 
     def check_unnoted_append(self, meanwhile):
-        self.serve()
+        self.serve(lambda _: ["--compress=off"])  # on the full disk, the append needs room in a plain block
         way = self.proxy(self.server)
         remote = RemoteMount(self.cluster, url_of(way.port))
         writer = self.open(remote.mount / "old", APPEND)

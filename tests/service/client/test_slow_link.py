@@ -12,6 +12,7 @@ import subprocess
 import sys
 import threading
 import time
+import unittest.mock
 
 from released import require_release
 from sharded import convert, insist
@@ -19,8 +20,6 @@ from support.checks import PATIENCE_SECONDS, wait_until
 from support.programs import SEED, WALRUS, numbered, run, run_tests
 from support.remote_mount import RemoteMount, credential, url_of
 from test_remote import APPEND, Case, Replacing
-
-os.environ["WALRUS_COMPRESS"] = "off"  # these tests damage plain blocks, and give the log to a released server
 
 LINES = b"".join(b"%d\n" % number for number in range(160_000))  # 1 MB
 BLOCK = (b"x" * 9_999 + b"\n") * 100  # likewise
@@ -396,6 +395,7 @@ class Reads(Slow):
         self.assertRaises(OSError, os.read, other, 4096)
 
     def test_a_repaired_topic_reads_as_on_the_server(self):
+        self.server.walrus("compress", "--off")  # so that the entry can be found in the segment
         (self.own / "t").write_bytes(LINES[:30_000] + b"\n")
         self.server.walrus("produce", "t", input="doomed\n")
         os.write(writer := os.open(self.own / "t", APPEND), LINES[:30_000] + b"\n")
@@ -629,6 +629,10 @@ class Jobs(Slow):
 
 
 class Released(Slow):
+    def setUp(self):
+        self.enterContext(unittest.mock.patch.dict(os.environ, WALRUS_COMPRESS="off"))  # 0.2.2 opens the log too
+        super().setUp()
+
     def test_both_versions_read_and_work_together(self):
         old = require_release("0.2.2")
         (self.own / "lines").write_bytes(LINES)

@@ -234,6 +234,7 @@ def record(walrus, directory):
     with Cluster(has_mounts=False, program=walrus) as cluster:
         server = cluster.prepare_single()
         server.data = directory
+        # The recorded replies of 0.2.1 have the sizes of plain blocks.
         server.launch(umask=0o22, env={"PATH": os.environ["PATH"], "WALRUS_RETENTION": "all",
                                        "WALRUS_COMPRESS": "off"})
         server.await_start()

@@ -1,5 +1,6 @@
 """Every change of a remote client is applied once, whenever its server dies."""
 import os
+import random
 import re
 import struct
 import subprocess
@@ -7,8 +8,6 @@ import subprocess
 from remote_rig import BYE, CHANGES, OPERATE, PING, PUSH_END, RETRY, Case, numbers, operation, row, text
 from support.checks import wait_until
 from support.programs import run_tests
-
-os.environ["WALRUS_COMPRESS"] = "off"  # these tests measure plain blocks
 
 CREATE_EXCLUSIVE = 3
 KEPT_BYTES = 4 << 20
@@ -240,7 +239,7 @@ def check_obstacles(case, server):
         return reply
     change("GROUP_CREATE", name="kafka")
     topic, kept = ((change("TOPIC_CREATE", name=name, flags=1).number(), name) for name in ("busy", "kept"))
-    change("APPEND", topic=kept, flags=0, entries=[bytes(KEPT_BYTES)])
+    change("APPEND", topic=kept, flags=0, entries=[random.randbytes(KEPT_BYTES)])  # a pack cannot shrink these
     for client, (opened, group) in zip(silent, ((topic, "kafka"), (topic, "default"), (kept, "default"))):
         change("CURSOR_SET", client, cursor=change("CURSOR_OPEN", client, topic=opened, name=group).number(), start=0)
     for kind, fields in (("GROUP_RESERVE", dict(name="kafka", start=1 << 50, ms=1000)),

@@ -15,8 +15,6 @@ from kafka_wire import batch, fetch_request, gzip_batch, produce_request, record
 from support.checks import PATIENCE_SECONDS, wait_until
 from support.programs import WALRUS, run_tests
 
-os.environ["WALRUS_COMPRESS"] = "off"  # packing would free space on a disk that must stay full
-
 try:
     import confluent_kafka
     import confluent_kafka.admin
@@ -174,7 +172,7 @@ class Clients(Case):
         if subprocess.run(["mount", "-t", "tmpfs", "-o", "size=32m", "tmpfs", disk], capture_output=True).returncode:
             self.skipTest("cannot mount a small disk")
         self.addCleanup(subprocess.run, ["umount", "-l", disk])
-        server = self.broker(name="disk/data").start()
+        server = self.broker("--compress=off", name="disk/data").start()  # packing would free space
         connection, value, outcomes = self.connect(server), b"x" * 900_000, []
         connection.create("t")
         with open(f"{disk}/filler", "wb", buffering=0) as filler, contextlib.suppress(OSError):

@@ -16,8 +16,6 @@ from kafka_wire import (SCHEMAS, Reader, batch, fetch_request, framed, gzip_batc
 from support.checks import wait_until
 from support.programs import SEED, WALRUS, run_tests
 
-os.environ["WALRUS_COMPRESS"] = "off"  # these tests damage plain blocks
-
 OUT_OF_RANGE, CORRUPT, UNKNOWN_TOPIC, INVALID_TOPIC, TOO_LARGE, INVALID_RECORD = 1, 2, 3, 17, 18, 87
 RETRY = 19
 
@@ -163,6 +161,7 @@ class Data(Served):
                      for offset in (0, 1, 499, 500, 1234, 1999)], self.kafka.values("t"),
                     [self.kafka.offset("t", time_ms).offset for time_ms in (-2, 1000, 1002, -1)])
 
+        self.server.walrus("compress", "--off")
         for number in range(4):
             values = [b"GET /shop/item/%d/%d 200" % (number, index) for index in range(500)]
             self.assertEqual(self.kafka.produce("t", batch(*values, time_ms=1000 + number)).error, 0)
