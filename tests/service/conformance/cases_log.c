@@ -10,6 +10,8 @@
 #include <time.h>
 
 #include "service/core/mutation.h"
+#include "tests/service/watched_thread.h"
+#include "tests/support/comes_true.h"
 
 static int count_node(const struct walrus_node *node, void *context)
 {
@@ -321,6 +323,7 @@ static void count_change(const struct mutation *mutation, void *context)
 
 struct slow_listener {
     sem_t entered;
+    struct watched_thread remover;
     atomic_bool returned;
     bool unlisten_waited;
 };
@@ -330,15 +333,17 @@ static void hear_slowly(const struct mutation *mutation, void *context)
     struct slow_listener *listener = context;
     (void)mutation;
     sem_post(&listener->entered);
-    nanosleep(&(struct timespec){.tv_nsec = 50000000}, NULL);
-    listener->returned = true;
+    listener->returned =
+        COMES_TRUE(watched_thread_sleeps_or_has_returned(&listener->remover)) && !listener->remover.has_returned;
 }
 
 static void *unlisten_meanwhile(void *context)
 {
     struct slow_listener *listener = context;
     sem_wait(&listener->entered);
+    watched_thread_enter(&listener->remover);
     service_unlisten(holder_service(), hear_slowly, listener);
+    listener->remover.has_returned = true;
     listener->unlisten_waited = listener->returned;
     return NULL;
 }

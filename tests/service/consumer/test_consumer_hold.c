@@ -3,12 +3,12 @@
 
 #include <errno.h>
 
-#include "service/base/clock.h"
 #include "service/consumer/sequence_runs.h"
 #include "service/core/mutation.h"
 #include "support/random.h"
 #include "tests/service/sample_settings.h"
 #include "support/test_seed.h"
+#include "tests/support/comes_true.h"
 
 #define HOUR_MS 3600000
 
@@ -30,9 +30,7 @@ static uint64_t take_timed(struct consumer *consumer, uint32_t timeout_ms)
 
 static void await_in_flight(uint64_t count)
 {
-    for (unsigned looks = 0; rig_report().queue.in_flight != count && looks < 30000; looks++)
-        sleep_ms(1);
-    assert_int_equal(rig_report().queue.in_flight, count);
+    assert_true(COMES_TRUE(rig_report().queue.in_flight == count));
 }
 
 static uint32_t deliveries_of(struct consumer *consumer, uint64_t sequence)

@@ -8,12 +8,13 @@
 #include <stdatomic.h>
 #include <stdio.h>
 #include <string.h>
-#include <time.h>
 
 #include <walrus/walrus_metadata.h>
 
 #include "service/core/mutation.h"
 #include "tests/service/sample_settings.h"
+#include "tests/service/watched_thread.h"
+#include "tests/support/comes_true.h"
 
 static const struct consumer_room large = {.bytes = 100, .delimiter_length = 1};
 static const struct consumer_room small = {.bytes = 7, .delimiter_length = 1}; /* only the delimiter does not fit */
@@ -106,12 +107,15 @@ static void only_the_same_group_and_topic_wait(void **state)
     OK(consumer_close(reader, NULL));
 }
 
+static struct watched_thread remote_reader;
 static atomic_bool has_read;
 
 static void *read_remotely(void *client)
 {
     struct walrus_entries entries = {0};
+    watched_thread_enter(&remote_reader);
     has_read = consumer_read(client, &(struct walrus_read_limits){0}, 0, &entries, NULL) == WALRUS_OK;
+    remote_reader.has_returned = true;
     walrus_entries_free(&entries);
     return NULL;
 }
@@ -127,8 +131,8 @@ static void the_group_is_locked_until_the_reply(void **state)
     assert_true(consumer_is_sending(reader));
     assert_int_equal(pthread_create(&thread, NULL, read_remotely, client), 0);
     assert_int_equal(consumer_send_one(other, large, false, &rig_entries, NULL), WALRUS_E_WOULD_BLOCK);
-    (void)nanosleep(&(struct timespec){.tv_nsec = 50000000}, NULL); /* time for the thread to do wrong */
-    assert_false(has_read);
+    assert_true(COMES_TRUE(watched_thread_sleeps_or_has_returned(&remote_reader)));
+    assert_false(remote_reader.has_returned);
     consumer_sent(reader, true);
     pthread_join(thread, NULL);
     assert_true(has_read);

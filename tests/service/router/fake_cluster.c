@@ -13,6 +13,7 @@
 #include "service/remote/client/client.h"
 #include "service/core/local.h"
 #include "service/remote/gateway/gateway.h"
+#include "tests/support/comes_true.h"
 
 #define UNITS_MAX 256
 #define PATIENCE_MS 60000
@@ -363,8 +364,7 @@ void fake_close(struct service *router)
     require(service_close(router, NULL) == WALRUS_OK);
     for (uint64_t id = 0; id <= FAKE_SHARDS; id++) {
         gateway_remove_shard(hosts[id].gateway, id);
-        while (fake.shards[id].connections > 0)
-            sleep_ms(1);
+        require(COMES_TRUE(fake.shards[id].connections == 0));
         require(service_close(fake.shards[id].service, NULL) == WALRUS_OK);
         gateway_free(hosts[id].gateway);
         close(hosts[id].directory_fd);

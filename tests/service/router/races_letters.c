@@ -3,11 +3,11 @@
 #include <string.h>
 
 #include "races.h"
-#include "service/base/clock.h"
 #include "service/cluster/shards/directory.h"
 #include "service/cluster/shards/letter_courier.h"
 #include "service/cluster/shards/letters.h"
 #include "service/core/broker.h"
+#include "tests/support/comes_true.h"
 
 #define JOBS "abcdefghijk" /* more than twice what a target remembers of a producer */
 #define ROUNDS_MAX 20
@@ -397,8 +397,7 @@ static bool denies_setback(void)
     near->copies[1].replica.leading_term = 1;
     courier_send(&near->node, &near->copies[1].replica, &courier);
     assert_non_null(courier);
-    while (!question.has_asked)
-        sleep_ms(1);
+    assert_true(COMES_TRUE(question.has_asked));
     courier_end(&courier);
     question.only_asks = false;
     return question.says_no;
@@ -444,8 +443,7 @@ void test_letters_arrive_after_their_transit_topic_was_deleted(void **state)
     near->copies[1].replica.leading_term = 1;
     courier_send(&near->node, &near->copies[1].replica, &courier);
     assert_non_null(courier);
-    while (!is_deleted)
-        sleep_ms(1);
+    assert_true(COMES_TRUE(is_deleted));
     courier_end(&courier);
 
     fail_jobs(near, "z");

@@ -4,11 +4,11 @@
 #include <walrus/walrus_shard.h>
 
 #include "races.h"
-#include "service/base/clock.h"
 #include "service/cluster/monitor/upkeep.h"
 #include "service/cluster/shards/shared_retention.h"
 #include "service/consumer/partitions.h"
 #include "service/core/broker.h"
+#include "tests/support/comes_true.h"
 
 #define CONSUMED 10
 #define NO_SHARD UINT64_MAX
@@ -32,8 +32,7 @@ static uint64_t run_round(void)
     trimmed = 0;
     shared_retention_tend(&near->node, &near->copies[1].replica, &retention);
     assert_true(retention.has_thread);
-    while (!retention.has_ended)
-        sleep_ms(1);
+    assert_true(COMES_TRUE(retention.has_ended));
     shared_retention_end(&retention);
     return trimmed;
 }

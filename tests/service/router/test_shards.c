@@ -14,10 +14,10 @@
 
 #include "tests/service/conformance/cases.h"
 #include "tests/service/sample_settings.h"
+#include "tests/service/watched_thread.h"
+#include "tests/support/comes_true.h"
 
-#define EVENTUALLY(condition)                                                                                          \
-    for (uint64_t end_ms = monotonic_ms() + 30000; !(condition); sleep_ms(1))                                          \
-    assert_true(monotonic_ms() < end_ms)
+#define EVENTUALLY(condition) assert_true(COMES_TRUE(condition))
 
 #define FAILS_WITH(code, number, call)                                                                                 \
     do {                                                                                                               \
@@ -752,10 +752,12 @@ static void test_reads_leave_a_failed_replica_before_its_cursors(void **state)
     service_topic_close(topic);
 }
 
-static void *detach(void *has_ended)
+static void *detach(void *context)
 {
+    struct watched_thread *thread = context;
+    watched_thread_enter(thread);
     router_detach(service, 2);
-    *(atomic_bool *)has_ended = true;
+    thread->has_returned = true;
     return NULL;
 }
 
@@ -768,32 +770,36 @@ static bool holds_changes(uint64_t id)
     return holds;
 }
 
-static void *append_second(void *unused)
+static void *append_second(void *context)
 {
+    struct watched_thread *thread = context;
+    watched_thread_enter(thread);
     (void)service_append(topic, "2", 1, 0, NULL, NULL);
-    return unused;
+    thread->has_returned = true;
+    return NULL;
 }
 
-/* The pause only gives a fault time to show. */
 static void test_a_move_waits_for_pending_appends(void **state)
 {
     const struct walrus_slice first = {"1", 1};
     struct walrus_pending pending;
     pthread_t writer;
-    atomic_bool has_ended = false;
     pthread_t mover;
+    struct watched_thread writing = {0};
+    struct watched_thread moving = {0};
     (void)state;
     create_on(2, "t", "");
     topic = open_topic("t", 0);
     fake.shards[2].parks = true;
     OK(service_append_start(topic, &first, 1, 0, &pending, NULL, &error));
     assert_true(pending.waits);
-    assert_int_equal(pthread_create(&mover, NULL, detach, &has_ended), 0);
+    assert_int_equal(pthread_create(&mover, NULL, detach, &moving), 0);
     EVENTUALLY(holds_changes(2));
-    assert_int_equal(pthread_create(&writer, NULL, append_second, NULL), 0);
-    sleep_ms(200);
+    assert_int_equal(pthread_create(&writer, NULL, append_second, &writing), 0);
+    EVENTUALLY(watched_thread_sleeps_or_has_returned(&writing) && watched_thread_sleeps_or_has_returned(&moving));
     expect_stream(topic, ""); /* reads go on */
-    assert_false(has_ended);
+    assert_false(moving.has_returned);
+    assert_false(writing.has_returned);
     fake_complete(&fake.shards[2]);
     pthread_join(writer, NULL);
     OK(service_append_complete(topic, &pending, &error));

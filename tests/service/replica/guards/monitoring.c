@@ -8,6 +8,7 @@
 #include "service/cluster/monitor/file_keeper.h"
 #include "service/cluster/monitor/monitor_thread.h"
 #include "service/cluster/monitor/status.h"
+#include "tests/support/comes_true.h"
 
 #define OBSTACLE ".shard-1/identity.copy.new"
 
@@ -75,8 +76,7 @@ static void a_generation_is_owed_until_it_is_stored(void **state)
     await(is_given_up);
     const bool is_owed_meanwhile = file_keeper_owes_generation(keeper);
     pthread_mutex_unlock(&replica->identity_mutex);
-    while (file_keeper_owes_generation(keeper))
-        sleep_ms(1);
+    assert_true(COMES_TRUE(!file_keeper_owes_generation(keeper)));
     file_keeper_stop(keeper);
     assert_true(is_owed_at_once && is_owed_meanwhile);
     assert_int_equal(replica->stored_identity.given_up_by, giving_up.given_up_by);
