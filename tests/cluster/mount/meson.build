@@ -4,5 +4,5 @@ test('cluster mount through io_uring', bash, args: files('everything.sh'), env: 
   depends: [walrusfs, walrus_tool], suite: ['plain', 'slow'], is_parallel: false, timeout: 300)
 test('cluster delays', bash, args: files('delays.sh'), env: python_environment + {'WALRUSFS': walrusfs.full_path()},
   depends: node_programs, suite: ['programs', 'threads', 'extra'], timeout: 300)
-test('cluster workers', bash, args: files('workers.sh'), env: python_environment + {'WALRUSFS': walrusfs.full_path()},
+test('cluster workers', python, args: files('workers.py'), env: python_environment,
   depends: node_programs, suite: ['programs', 'threads', 'extra'], timeout: 300)
