@@ -83,24 +83,43 @@ simulation_wraps = custom_target('simulation_wraps', input: simulation_sources, 
 simulate = executable('simulate', simulation_sources, link_args: '-Wl,@' + simulation_wraps.full_path(),
   link_depends: simulation_wraps, include_directories: include_directories('../../engine'), dependencies: service_dep)
 
-test('cluster simulation', simulate, args: ['--seed', '1', '--seeds', '60'], suite: 'plain', timeout: 600)
-test('cluster simulation repeats', simulate, args: ['--seed', '100', '--seeds', '8', '--twice'], suite: ['plain', 'extra'], timeout: 600)
-foreach scenario : ['shards', 'recovery']
-  test('cluster simulation of ' + scenario, simulate, args: ['--scenario', scenario, '--seed', '1', '--seeds', '12'],
-    suite: 'plain', timeout: 600)
+# Each scenario with its number of seeds, which begin at WALRUS_TEST_SEED. A seed takes about half a second. The slow
+# tests run more seeds of those scenarios that the mix chooses seldom or never.
+simulation_scenarios = {
+  'damage': {'seeds': 4},
+  'difference': {'seeds': 3},
+  'faults': {'seeds': 16},
+  'full-disks': {'seeds': 3, 'name': 'full disks'},
+  'given-up': {'seeds': 2, 'name': 'given-up nodes', 'more_seeds': 12},
+  'letters': {'seeds': 3},
+  'lost-consumers': {'seeds': 3, 'name': 'lost consumers'},
+  'members': {'seeds': 4},
+  'puppets': {'seeds': 2},
+  'recovery': {'seeds': 6, 'more_seeds': 24},
+  'remote': {'seeds': 4, 'name': 'remote clients', 'more_seeds': 16},
+  'replaced-peers': {'seeds': 3, 'name': 'replaced peers', 'more_seeds': 12},
+  'rollback': {'seeds': 2, 'more_seeds': 12},
+  'shards': {'seeds': 6, 'more_seeds': 24},
+  # With MALLOC_PERTURB_, malloc() and free() overwrite each block. The situations create thousands of large buffers
+  # that they do not use, so a seed would take eight times as long, and could pass the limit for a run that does not end.
+  'situations': {'seeds': 1, 'more_seeds': 4, 'env': {'MALLOC_PERTURB_': '0'}},
+  'slow-copy': {'seeds': 2, 'name': 'a slow copy', 'more_seeds': 8},
+  'stalled-disks': {'seeds': 3, 'name': 'stalled disks'},
+  'strangers': {'seeds': 2, 'more_seeds': 12},
+  'wrong-clocks': {'seeds': 3, 'name': 'wrong clocks'},
+}
+foreach scenario, plan : simulation_scenarios
+  name = 'cluster simulation of ' + plan.get('name', scenario)
+  test(name, simulate, args: ['--scenario', scenario, '--seeds', plan['seeds'].to_string()], env: plan.get('env', {}),
+    suite: 'plain', timeout: 300)
+  if 'more_seeds' in plan
+    test(name + ', more seeds', simulate, args: ['--scenario', scenario, '--seeds', plan['more_seeds'].to_string()],
+      env: plan.get('env', {}), suite: ['plain', 'slow'], timeout: 600)
+  endif
 endforeach
-# Meson makes malloc() and free() overwrite each block. The situations create thousands of large buffers that they do not
-# use, so a seed would take eight times as long, and could pass the limit for a run that does not end.
-test('cluster simulation of situations', simulate, args: ['--scenario', 'situations', '--seed', '1', '--seeds', '2'],
-  env: {'MALLOC_PERTURB_': '0'}, suite: 'plain', timeout: 600)
-test('cluster simulation of remote clients', simulate, args: ['--scenario', 'remote', '--seed', '1', '--seeds', '8'],
-  suite: 'plain', timeout: 600)
-test('cluster simulation of puppets', simulate, args: ['--scenario', 'puppets', '--seed', '1', '--seeds', '2'],
-  suite: 'plain', timeout: 600)
-test('cluster simulation of a slow copy', simulate, args: ['--scenario', 'slow-copy', '--seed', '1', '--seeds', '4'],
-  suite: 'plain', timeout: 600)
-test('cluster simulation of replaced peers', simulate, args: ['--scenario', 'replaced-peers', '--seed', '1', '--seeds', '6'],
-  suite: 'plain', timeout: 600)
+test('cluster simulation', simulate, args: ['--seeds', '150'], suite: ['plain', 'slow'], timeout: 900)
+
+test('cluster simulation repeats', simulate, args: ['--seed', '100', '--seeds', '8', '--twice'], suite: ['plain', 'extra'], timeout: 600)
 # About one seed in fifteen finds the split, and the test ends there.
 test('cluster simulation finds the split', simulate, args: ['--scenario', 'members', '--seeds', '1000', '--control'],
   suite: ['plain', 'slow'], timeout: 900)
