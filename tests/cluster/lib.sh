@@ -78,22 +78,20 @@ has_voters() {
 cluster_start() {
     local node block lock
     trap cluster_cleanup EXIT
-    # Below the range from which the kernel takes the ports of outgoing connections. The lock keeps other tests out of
-    # the block while a node is down.
+    # Below the range from which the kernel takes the ports of outgoing connections. Without a network namespace, the
+    # lock keeps other tests out of the block while a node is down.
     for ((block = 20000; block < 30000; block += 100)); do
         exec {lock}>"/tmp/walrus-test-ports.$UID.$block"
         flock -n "$lock" && break
         exec {lock}>&-
     done
     mapfile -t PORTS < <(python3 - "$((2 * $1))" "$block" <<'PY'
-import random, socket, sys
-bound = []
-while len(bound) < int(sys.argv[1]):
-    try:
-        bound.append(socket.create_server(('127.0.0.1', int(sys.argv[2]) + random.randrange(100))))
-        print(bound[-1].getsockname()[1])
-    except OSError:
-        pass
+import contextlib, socket, sys
+free = []
+for port in range(int(sys.argv[2]), int(sys.argv[2]) + 100):
+    with contextlib.suppress(OSError), socket.create_server(('127.0.0.1', port)):
+        free.append(port)
+print(*free[:int(sys.argv[1])], sep='\n')
 PY
     )
     for ((node = 1; node <= $1; node++)); do

@@ -286,6 +286,9 @@ class Placement(unittest.TestCase):
     def test_3_a_node_keeps_its_copy_while_its_successor_hangs(self):
         status = await_balanced(self.cluster)
         old, new = sorted(self.cluster.nodes[2:], key=lambda node: -len(shards_on(status, node)))
+        new.stop()
+        new.start("--move-rate", "1K")  # so that the copy cannot end before the signal
+        await_balanced(self.cluster)
         has_begun = says([new], "this node gets a copy")
         in_background(self.one, "cluster", "drain", old.id, "--no-wait")
         await_step(has_begun, "a copy has begun")
@@ -297,7 +300,9 @@ class Placement(unittest.TestCase):
             self.assertTrue(folders_of(old))
         finally:
             new.process.send_signal(signal.SIGCONT)
-        self.one.walrus("cluster", "drain", old.id, "--cancel")
+        new.stop()
+        new.start()
+        insist(self.one, "cluster", "drain", old.id, "--cancel")
         self.assertEqual(self.zones(), {"abc"})
 
     def test_4_a_new_node_takes_shards_and_a_removed_one_hands_them_on(self):

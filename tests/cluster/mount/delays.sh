@@ -3,6 +3,7 @@
 # shellcheck source=tests/cluster/lib.sh
 . "$(dirname "$0")/../lib.sh"
 setup
+NODE_FLAGS=(--write-timeout 60s)
 cluster_start 3
 
 # shellcheck disable=SC2317 # called by `eventually`

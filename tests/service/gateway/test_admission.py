@@ -5,6 +5,7 @@ import random
 import socket
 import struct
 import subprocess
+import time
 
 from remote_rig import (CHANGES, CODES, HELLO, OPERATE, PING, PUSH_CHANGE, PUSH_END, PUSH_TOPIC, REQUEST, UNWATCH,
                         WATCH, Case, Client, Tls, numbers, operation, row, text)
@@ -102,6 +103,7 @@ class Admission(Case):
     def test_revoking_and_expiring(self):
         server = self.single()
         brief = self.client(None, "brief", "read", "--expires=1s")
+        expiry = time.time() + 1
         client, other = self.client(server, "app", "read,write"), self.client(server)
         topic = client.create("t")
         client.append(topic, b"x")
@@ -115,6 +117,7 @@ class Admission(Case):
         server.kill()
         self.assertIn(b"was revoked", client.refusal(server.start()))
         self.assertIn("was revoked", self.cli(server, "app", "put", "t", "y"))
+        wait_until(lambda: time.time() > expiry + 1, "the second of the expiry has passed")
         self.assertIn(b"has expired", brief.refusal(server))
 
     def test_a_command_beyond_the_limit_on_connections(self):

@@ -45,8 +45,8 @@ def listed_brokers(server):
 
 
 def kcat(server, *arguments, given="", check=True):
-    done = subprocess.run(["kcat", "-b", server.kafka_address, *arguments], input=given, capture_output=True, text=True,
-                          timeout=PATIENCE_SECONDS)
+    done = subprocess.run(["kcat", "-b", server.kafka_address, "-m", str(PATIENCE_SECONDS), *arguments], input=given,
+                          capture_output=True, text=True, timeout=PATIENCE_SECONDS)
     assert not check or done.returncode == 0, done.stderr + server.messages()
     return done
 

@@ -1,6 +1,6 @@
 # Debian installs its Kafka clients for its own Python.
 debian_python = find_program('/usr/bin/python3', 'python3')
-kafka_environment = {'WALRUS': walrus_tool.full_path(), 'SANITIZED': get_option('b_sanitize') != 'none' ? 'yes' : ''} + node_variables
+kafka_environment = {'WALRUS': walrus_tool.full_path()} + node_variables
 kafka_tests = {
   'data': [files('test_protocol.py'), 'Data'],
   'administration and options': [files('test_protocol.py'), 'Administration', 'Options'],
@@ -10,6 +10,7 @@ kafka_tests = {
   'configs on shards': [files('test_configs.py'), 'Shards'],
   'growth': [files('test_growth.py'), 'Growth'],
   'clients': [files('test_clients.py'), 'Clients'],
+  'and rsyslog': [files('test_clients.py'), 'Rsyslog'],
   'logins': [files('test_clients.py'), 'Logins'],
   'on a cluster': [files('test_clients.py'), 'Cluster'],
   'on shards': [files('test_clients.py'), 'Shards'],
@@ -18,6 +19,9 @@ foreach name, arguments : kafka_tests
   test('kafka ' + name, debian_python, args: ['-B', arguments], env: kafka_environment,
     depends: [walrusfs, walrus_tool] + node_libraries, suite: name == 'clients' ? 'programs' : ['programs', 'extra'], timeout: 300)
 endforeach
+# A sanitizer's own memory would hide the server's.
+test('kafka memory', debian_python, args: ['-B', files('test_protocol.py'), 'Memory'], env: kafka_environment,
+  depends: [walrusfs, walrus_tool], suite: ['plain', 'extra'], timeout: 300)
 
 test('kafka leaders', executable('test_spread', 'test_spread.c', include_directories: test_includes,
   dependencies: [service_dep, cmocka]), suite: 'unit')

@@ -1,5 +1,6 @@
 """Debian's Kafka clients with their default settings, logins, and a cluster."""
 import contextlib
+import glob
 import itertools
 import json
 import os
@@ -26,7 +27,12 @@ if not shutil.which("kcat"):
     print("skipped: install kcat")
     sys.exit(77)
 
-DENIED = 29
+DENIED, TOPIC_EXISTS = 29, 36
+
+
+def settings_for(server):
+    """By default, kafka-python gives a broker only two seconds to tell its version."""
+    return {"bootstrap_servers": server.kafka_address, "api_version_auto_timeout_ms": PATIENCE_SECONDS * 1000}
 
 
 def lines(count):
@@ -152,14 +158,14 @@ class Clients(Case):
 
     def test_kafka_python(self):
         server = self.broker().start()
-        admin = kafka.KafkaAdminClient(bootstrap_servers=server.kafka_address)
+        admin = kafka.KafkaAdminClient(**settings_for(server))
         admin.create_topics([kafka.admin.NewTopic("p", 5, 1)])
         admin.close()
-        producer = kafka.KafkaProducer(bootstrap_servers=server.kafka_address, compression_type="gzip")
+        producer = kafka.KafkaProducer(**settings_for(server), compression_type="gzip")
         sent = producer.send("p", b"paid", b"customer-7", [("trace", b"a1")]).get(PATIENCE_SECONDS)
         producer.close()
         server.attempt("produce", "--entry-key", "customer-7", "p", input="shipped\n")
-        consumer = kafka.KafkaConsumer("p", bootstrap_servers=server.kafka_address, auto_offset_reset="earliest",
+        consumer = kafka.KafkaConsumer("p", **settings_for(server), auto_offset_reset="earliest",
                                        consumer_timeout_ms=PATIENCE_SECONDS * 1000)
         self.assertEqual([(row.partition, row.offset, row.value, row.headers)
                           for row in (next(consumer), next(consumer))],
@@ -181,23 +187,28 @@ class Clients(Case):
         error = wait_until(lambda: connection.produce("t", gzip_batch(record(value), 1)).error, "it is full")
         self.assertEqual(error, 19)
         stored, refusals = connection.offset("t", -1).offset, server.messages().count("refused Produce")
-        first = kafka.KafkaProducer(bootstrap_servers=server.kafka_address, retries=10000,
-                                    request_timeout_ms=PATIENCE_SECONDS * 1000)
+        first = kafka.KafkaProducer(**settings_for(server), retries=10000, request_timeout_ms=PATIENCE_SECONDS * 1000)
         sent = first.send("t", value)
         wait_until(lambda: sent.is_done or server.messages().count("refused Produce") > refusals + 2,
                    "kafka-python retries")
-        second = confluent_kafka.Producer({"bootstrap.servers": server.kafka_address, "enable.idempotence": True})
+        sent_counts = [0]
+        second = confluent_kafka.Producer({
+            "bootstrap.servers": server.kafka_address, "enable.idempotence": True, "statistics.interval.ms": 20,
+            "stats_cb": lambda text: sent_counts.append(json.loads(text)["txmsgs"])})
         for _ in range(3):
             second.produce("t", value, on_delivery=lambda error, _: outcomes.append(error))
-        self.assertEqual(second.flush(0.5), 3)
+        wait_until(lambda: second.poll(0) and (outcomes or sent_counts[-1] > 3), "librdkafka retries")
+        self.assertEqual(outcomes, [])
         os.unlink(f"{disk}/filler")
         sent.get(PATIENCE_SECONDS)
         first.close()
         self.assertEqual((second.flush(PATIENCE_SECONDS), outcomes), (0, [None] * 3))
         self.assertEqual(connection.offset("t", -1).offset, stored + 4)
 
-    @unittest.skipUnless(shutil.which("rsyslogd", path="/usr/sbin"), "needs rsyslog-kafka")
-    def test_rsyslog(self):
+
+@unittest.skipUnless(glob.glob("/usr/lib/*/rsyslog/omkafka.so"), "needs rsyslog-kafka")
+class Rsyslog(Case):
+    def test_it_ships_a_file(self):
         server = self.broker().start()
         with open(f"{self.work}/app.log", "w") as log, open(f"{self.work}/rsyslog.conf", "w") as config:
             log.write(lines(100))
@@ -349,13 +360,17 @@ class Logins(Case):
 
     def test_a_node_without_a_majority_calls_no_login_wrong(self):
         """Clients take a refused login for final, so the node closes the connection."""
-        *others, node = self.cluster("--write-timeout=2s")
+        def logs_in():
+            with contextlib.suppress(ConnectionError):  # on a busy machine, the short timeout can end a login
+                return self.login(node, "app", "read")
+            return None
+
+        *others, node = self.cluster()
         user = self.user("app", "read")
         node.stop()
         node.serve_kafka()
-        node.flags += self.tls_flags
-        node.start()
-        self.login(node, "app", "read")
+        node.start(*self.tls_flags, "--write-timeout=2s")
+        wait_until(logs_in, "the node admits a client")
         with suspended(others):
             wait_until(lambda: node.attempt("produce", "t", input="x\n").returncode != 0, "the node has no majority")
             self.assertRaises(ConnectionError, self.attempt, node, *user)
@@ -363,8 +378,14 @@ class Logins(Case):
     def test_beyond_loopback(self):
         """In a network namespace of its own, so that no other machine can reach the port."""
         def serve(*flags, then=""):
-            script = f'''ip link set lo up; "$@" 2>{self.work}/log & until grep -q "for clients" {self.work}/log; do
-                kill -0 $! || {{ wait $!; exit; }}; sleep 0.02; done; {then} kill $!; wait $!'''
+            script = f'''ip link set lo up; "$@" 2>{self.work}/log & server=$!
+                says() {{
+                    until grep -q "$1" {self.work}/log; do
+                        kill -0 $server || {{ wait $server; exit; }}
+                        sleep 0.02
+                    done
+                }}
+                says "for clients"; {then} kill $server; wait $server'''
             open(f"{self.work}/log", "w").close()
             done = subprocess.run([
                 "unshare", "-n", "sh", "-c", script, "sh", WALRUS, "serve", "-D", f"{self.work}/data",
@@ -377,10 +398,10 @@ class Logins(Case):
         for flags in [], self.tls_flags, ["--cluster-key", self.key]:
             code, said = serve(*flags)
             self.assertEqual((code, "other machines can reach the Kafka port" in said), (64, True), said)
-        self.assertEqual(serve("--insecure", then="kcat -b 127.0.0.1 -L -m 50 || { kill $!; exit 1; };")[0], 0)
+        self.assertEqual(serve("--insecure", then="kcat -b 127.0.0.1 -L -m 50 || { kill $server; exit 1; };")[0], 0)
         code, said = serve(*self.tls_flags, "--cluster-key", self.key,
-                           then=f"kcat -b 127.0.0.1 -L -m 2 -X security.protocol=SSL "
-                           f"-X ssl.ca.location={self.certificate};")
+                           then=f"kcat -b 127.0.0.1 -L -m 50 -X security.protocol=SSL "
+                           f"-X ssl.ca.location={self.certificate} & says 'must log in'; kill $!;")
         self.assertEqual((code, "must log in with SASL first" in said), (0, True), said)
         os.chmod(self.private, 0o644)
         self.assertEqual(serve(*self.tls_flags)[0], 77)
@@ -399,7 +420,7 @@ def suspended(nodes):
 
 class Cluster(Case):
     def test_any_node_serves_and_a_cut_off_node_does_not(self):
-        nodes = self.brokers("--write-timeout=2s")
+        nodes = self.brokers("--write-timeout=60s")
         connections = [self.connect(node) for node in nodes]
         self.assertEqual(connections[0].create("p", 24).error, 0)
         described = [connection.call("Metadata", 12, topics=None) for connection in connections]
@@ -419,6 +440,9 @@ class Cluster(Case):
         moved = [part.leader for part in wait_until(lambda: kafka.describe("p").parts, "the topic has leaders")]
         self.assertTrue(all(new == old or old == 3 != new for old, new in zip(leaders, moved)), moved)
         self.assertEqual(kafka.fetch("p", 30).error, 0)
+        nodes[0].stop()
+        kafka = self.connect(nodes[0].start("--write-timeout=2s"))
+        end = wait_until(lambda: kafka.produce("p", batch(b"a")).offset + 1, "the impatient node takes a write")
         nodes[1].kill()
         reply = kafka.produce("p", batch(b"b"))
         self.assertEqual((reply.error, reply.offset), (7, -1))
@@ -429,15 +453,15 @@ class Cluster(Case):
                           kafka.fetch("missing", 0).error,
                           kafka.offset("p", -1).error], [6, 6, 6])
         self.assertEqual(kafka.fetch(None, 0, version=13, uuid=b"u" * 16).error, 6)
-        wait_until(lambda: kafka.fetch("p", 30, wait=20, min=1).error == 6, "a waiting consumer is sent away")
+        wait_until(lambda: kafka.fetch("p", end, wait=20, min=1).error == 6, "a waiting consumer is sent away")
         self.assertIsNone(listed_brokers(nodes[0]))
 
     def test_a_follower_that_was_just_cut_off_calls_no_offset_out_of_range(self):
         nodes = self.brokers("--write-timeout=1s", "--election-timeout=1s")
         follower = next(node for number, node in enumerate(nodes, 1) if node.status()["leader"] != number)
         kafka = self.connect(follower)
-        kafka.create("t")
-        self.assertEqual(kafka.fetch("t", 5).error, 1)
+        wait_until(lambda: kafka.create("t").error in (0, TOPIC_EXISTS), "the topic exists")
+        wait_until(lambda: kafka.fetch("t", 5).error == 1, "the follower answers within its short timeout")
         with suspended(node for node in nodes if node is not follower):
             self.assertEqual(kafka.fetch("t", 5).error, 6)
 
@@ -448,7 +472,7 @@ class Cluster(Case):
         def send(name, number):
             return kafka.produce(name, batch(b"%d" % number, producer=(7, 0, number))).error
         for name in "t", "filler":
-            kafka.create(name)
+            wait_until(lambda: kafka.create(name).error in (0, TOPIC_EXISTS), "the topic exists")
             wait_until(lambda: kafka.produce(name, batch(b"x")).error == 0, "the topic is open")
         with suspended(nodes[1:]):
             # With so much in flight, the node does not send the first batch, and drops it at the timeout.
@@ -464,8 +488,8 @@ class Cluster(Case):
     def test_a_producer_goes_on_through_the_death_of_its_leader(self):
         nodes = self.brokers("--write-timeout=2s")
         connection = self.connect(nodes[0])
-        connection.create("t")
-        leader = nodes.pop(connection.describe("t").parts[0].leader - 1)
+        wait_until(lambda: connection.create("t").error in (0, TOPIC_EXISTS), "the topic exists")
+        leader = nodes.pop(wait_until(lambda: connection.describe("t").parts, "it has a leader")[0].leader - 1)
         producer, offsets = confluent_kafka.Producer(
             {"bootstrap.servers": leader.kafka_address, "enable.idempotence": True, "log_level": 0,
              "batch.num.messages": 20}), []

@@ -1,9 +1,7 @@
 """Each call in each version, and bad input, with a client that sends exactly what the test says."""
 import json
-import os
 import random
 import resource
-import select
 import socket
 import struct
 import subprocess
@@ -18,6 +16,7 @@ from support.programs import SEED, WALRUS, run_tests
 
 OUT_OF_RANGE, CORRUPT, UNKNOWN_TOPIC, INVALID_TOPIC, TOO_LARGE, INVALID_RECORD = 1, 2, 3, 17, 18, 87
 RETRY = 19
+BELOW_LONGEST_WAIT_SECONDS = 29  # a fetch that nothing wakes ends by itself after 30 seconds
 
 
 def snappy_literal(data):
@@ -176,10 +175,13 @@ class Data(Served):
     def test_a_fetch_waits(self):
         self.assertEqual(self.kafka.fetch("t", 0, wait=50, min=1).records, b"")
         other = self.connect(self.server)
-        self.kafka.socket.settimeout(20)
-        self.kafka.send("Fetch", 12, **fetch_request("t", 0, wait=30000, min=500))
+        began = time.monotonic()
+        self.kafka.send("Fetch", 12, **fetch_request("t", 0, wait=300, min=500))
         other.produce("t", batch(b"small"))
-        self.assertEqual(select.select([self.kafka.socket], [], [], 0.1)[0], [])
+        self.kafka.receive()
+        self.assertGreater(time.monotonic() - began, 0.29, "too few bytes have ended the wait")
+        self.kafka.socket.settimeout(BELOW_LONGEST_WAIT_SECONDS)
+        self.kafka.send("Fetch", 12, **fetch_request("t", 0, wait=30000, min=500))
         self.server.attempt("produce", "t", input="x" * 500 + "\n")
         self.assertEqual(len(records_of(self.kafka.receive().topics[0].parts[0].records)), 2)
         self.kafka.send("Fetch", 12, **fetch_request("t", 2, wait=30000, min=1))
@@ -300,7 +302,7 @@ class Data(Served):
         self.kafka.send("Fetch", 12, **fetch_request("t", 1, wait=30000, min=1))
         self.connect(self.server).socket.sendall(b"\0\0\1\0half a request")
         self.server.process.terminate()
-        self.assertEqual(self.server.process.wait(20), 0)
+        self.assertEqual(self.server.process.wait(BELOW_LONGEST_WAIT_SECONDS), 0)
 
 
 class Administration(Served):
@@ -481,7 +483,9 @@ class BadInput(Served):
         self.assertEqual(self.kafka.produce("t", batch(b"a")).error, 0)
         self.assertTrue(all(hog.has_ended() for hog in hogs))
         self.assertEqual(self.kafka.produce("t", gzip_batch(record(bytes(60 << 20)), 1)).error, 0)
-        self.assertGreater(len(self.kafka.fetch("t", 1).records), 60 << 20)
+        self.server.stop()  # the short timeout would limit the time for the large reply too
+        patient = self.connect(self.server.start("--request-timeout=1h"))
+        self.assertGreater(len(patient.fetch("t", 1).records), 60 << 20)
 
 
 class Options(Case):
@@ -503,12 +507,15 @@ class Options(Case):
             broker = self.connect(server).call("Metadata", 0).brokers[0]
             self.assertEqual((broker.host, broker.port), (host, port or server.kafka_port))
 
-    def test_limits_of_connections(self):
-        server = self.broker("--max-connections=2", "--idle-timeout=1s").start()
-        first, second, third = [self.connect(server) for _ in range(3)]
+    def test_the_limit_on_connections(self):
+        server = self.broker("--max-connections=2").start()
+        *admitted, third = [self.connect(server) for _ in range(3)]
         self.assertTrue(third.has_ended())
         wait_until(lambda: "too many connections" in server.messages(), "the server says why")
-        self.assertTrue(first.has_ended() and second.has_ended())
+        self.assertEqual([each.call("ApiVersions", 0).error for each in admitted], [0, 0])
+
+    def test_an_idle_connection_ends(self):
+        self.assertTrue(self.connect(self.broker("--idle-timeout=100ms").start()).has_ended())
 
     def test_a_read_only_log(self):
         server = self.broker().start()
@@ -524,9 +531,9 @@ class Options(Case):
         ], [29, 29, UNKNOWN_TOPIC, 29])
         self.assertEqual(kafka.values("t"), [b"a"])
 
-    @unittest.skipIf(
-        os.environ.get("SANITIZED") or resource.getrlimit(resource.RLIMIT_NOFILE)[1] < 8192,
-        "cannot measure memory here")
+
+class Memory(Case):
+    @unittest.skipIf(resource.getrlimit(resource.RLIMIT_NOFILE)[1] < 8192, "needs a limit of 8192 open files")
     def test_idle_connections_keep_no_large_buffers(self):
         def resident():
             with open(f"/proc/{server.process.pid}/status") as status:

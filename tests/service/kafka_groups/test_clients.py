@@ -139,10 +139,11 @@ class Clients(ServerCase):
 
     def test_kafka_python_and_its_administration(self):
         self.topic("python", partitions=2)
-        consumer = kafka.KafkaConsumer("python", bootstrap_servers=self.address, group_id="python", client_id="mine",
+        settings = {"bootstrap_servers": self.address, "api_version_auto_timeout_ms": PATIENCE_SECONDS * 1000}
+        consumer = kafka.KafkaConsumer("python", **settings, group_id="python", client_id="mine",
                                        auto_offset_reset="earliest", consumer_timeout_ms=PATIENCE_SECONDS * 1000)
         self.addCleanup(consumer.close)
-        admin = kafka.KafkaAdminClient(bootstrap_servers=self.address)
+        admin = kafka.KafkaAdminClient(**settings)
         self.addCleanup(admin.close)
         self.assertEqual(sorted(next(consumer).value.decode() for _ in range(20)), values_of("python", 2, 10))
         consumer.commit()

@@ -8,7 +8,7 @@ import unittest
 
 import group_rig as rig
 from group_wire import Wire, subscription
-from support.checks import poll, wait_until
+from support.checks import wait_until
 from support.nodes import Cluster
 from support.programs import faketime_library, run_tests
 
@@ -239,23 +239,32 @@ class MissedTopics(Case):
         self.node.lead()
         status = first.status()
         holders = {shard["id"]: shard["nodes"][0]["id"] for shard in status["shards"]}
-        self.topic, holder = next((topic["topic"], holders[topic["shard"]]) for topic in status["topics"]
-                                  if holders[topic["shard"]] != self.node.id)
-        self.holder = next(node for node in self.nodes if node.id == holder)
+        topics = {holders[topic["shard"]]: topic["topic"] for topic in status["topics"]}
+        (self.holder, self.topic), self.elsewhere, *_ = ((node, topics[node.id]) for node in self.others(self.node)
+                                                         if node.id in topics)
 
         self.options = dict(session=600_000, rebalance=600_000, protocols=subscription(self.topic))
         self.client = self.wire(self.node)
         self.complete = self.client.form("complete", **self.options)
-        joined = self.client.join("partial", **self.options)
-        self.partial = dict(group="partial", generation=joined.generation, member=joined.member)
-        self.holder.kill()
-        wait_until(lambda: self.client.describe(self.topic).error == LEADER_NOT_AVAILABLE, "the topic is unavailable")
-        self.assertEqual(self.client.ask("SyncGroup", **self.partial, assignments=[]).error, 0)
+        self.partial = self.form_without_topic("partial", self.holder, self.topic)
+
+    def form_without_topic(self, group, holder, topic):
+        joined = self.client.join(group, **self.options | {"protocols": subscription(topic)})
+        caller = dict(group=group, generation=joined.generation, member=joined.member)
+        holder.kill()
+        wait_until(lambda: self.client.describe(topic).error == LEADER_NOT_AVAILABLE, "the topic is unavailable")
+        self.assertEqual(self.client.ask("SyncGroup", **caller, assignments=[]).error, 0)
+        return caller
+
+    def bring_back(self, holder, caller):
+        holder.start()
+        wait_until(lambda: self.client.ask("Heartbeat", **caller).error == rig.REBALANCING, "a rebalance begins")
 
     def test_the_group_rebalances_when_the_topic_is_back(self):
-        self.assertFalse(poll(lambda: self.client.ask("Heartbeat", **self.partial).error, 3), "it rebalances too early")
-        self.holder.start()
-        wait_until(lambda: self.client.ask("Heartbeat", **self.partial).error == rig.REBALANCING, "a rebalance begins")
+        # The coordinator checks the missed topics in their order, so the return of a later one shows a whole round.
+        self.bring_back(self.elsewhere[0], self.form_without_topic("later", *self.elsewhere))
+        self.assertEqual(self.client.ask("Heartbeat", **self.partial).error, 0, "it rebalances too early")
+        self.bring_back(self.holder, self.partial)
         self.assertEqual(self.client.ask("Heartbeat", **self.complete).error, 0)
 
         again = self.client.form("partial", member=self.partial["member"], **self.options)

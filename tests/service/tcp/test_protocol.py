@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """The TCP protocol of `walrus serve`, byte for byte, and walrus-cli. WALRUS and WALRUS_CLI name the programs."""
 import collections
+import contextlib
 import itertools
 import json
 import os
@@ -229,7 +230,8 @@ class Timeouts(ServerCase):
         for _ in range(PATIENCE_SECONDS * 20):
             if select.select([client.socket], [], [], 0.05)[0]:
                 return
-            client.socket.sendall(b"x")
+            with contextlib.suppress(ConnectionError):  # the server may have closed the connection just now
+                client.socket.sendall(b"x")
         self.fail("each byte gave the request more time")
 
     def test_client_that_reads_no_replies(self):
