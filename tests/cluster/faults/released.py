@@ -1,34 +1,48 @@
+#!/usr/bin/env python3
 """The programs of the released versions with a cluster, built from the git history.
 
-WALRUS_TEST_RELEASED may name a finished build directory of 0.2.1, and WALRUS_TEST_RELEASED_0_2_2 and
-WALRUS_TEST_RELEASED_0_2_3 those of the later versions. Otherwise the build is kept below WALRUS_TEST_BUILD, or the
-current directory.
+    released.py [VERSION]...   builds them ahead of the tests; by default all versions
+
+WALRUS_TEST_RELEASED may name a finished build directory of 0.2.1, and WALRUS_TEST_RELEASED_0_2_2 and so on those of the
+later versions. Otherwise the build is kept below WALRUS_TEST_BUILD, or the current directory.
 """
 import fcntl
 import os
 import pathlib
+import shutil
 import subprocess
+import sys
 import unittest
 
 RELEASES = {"0.2.1": ("be0dd80", "WALRUS_TEST_RELEASED"), "0.2.2": ("047bfb3a", "WALRUS_TEST_RELEASED_0_2_2"),
-            "0.2.3": ("0cc4f60a", "WALRUS_TEST_RELEASED_0_2_3")}
+            "0.2.3": ("0cc4f60a", "WALRUS_TEST_RELEASED_0_2_3"), "0.2.4": ("e0a24877", "WALRUS_TEST_RELEASED_0_2_4")}
 SOURCE = pathlib.Path(__file__).resolve().parents[3]
 TARGETS = ("fs/walrusfs", "tools/walrus", "tools/client/walrus-cli")
 OPTIONS = ("-Doptimization=0", "-Ddebug=false", "-Dwerror=false", "-Dtests=false", "-Dexamples=false",
            "-Dman=disabled", "-Dtop=disabled", "-Dcluster=enabled")
 
 
-def build(commit, folder):
-    """Returns False if the history lacks the commit."""
+def archive_of(commit):
+    """None if the history lacks the commit."""
     try:
-        archive = subprocess.run(["git", "-C", SOURCE, "archive", commit], capture_output=True, check=True).stdout
+        return subprocess.run(["git", "-C", SOURCE, "archive", commit], capture_output=True, check=True).stdout
     except (OSError, subprocess.CalledProcessError):
-        return False
+        return None
+
+
+def build(archive, folder):
+    """Starts afresh, because a test may have been killed in the middle of an earlier build."""
+    shutil.rmtree(folder, ignore_errors=True)
+    folder.mkdir()
     subprocess.run(["tar", "-x", "-C", folder], input=archive, check=True)
-    if not (folder / "build" / "build.ninja").exists():
-        subprocess.run(["meson", "setup", "build", *OPTIONS], cwd=folder, stdout=subprocess.DEVNULL, check=True)
-    subprocess.run(["ninja", "--quiet", "-C", folder / "build", *TARGETS], check=True)
-    return True
+    # Other tests run meanwhile. Ninja would start more jobs than there are processors, and MALLOC_PERTURB_ slows gcc.
+    environment = {name: value for name, value in os.environ.items() if name not in ("MALLOC_PERTURB_", "LD_PRELOAD")}
+    jobs = len(os.sched_getaffinity(0))
+    for command in ["meson", "setup", "build", *OPTIONS], ["ninja", "--quiet", f"-j{jobs}", "-C", "build", *TARGETS]:
+        done = subprocess.run(command, cwd=folder, env=environment, stdout=subprocess.PIPE, text=True)
+        if done.returncode != 0:
+            raise RuntimeError(f"cannot build {folder.name}: {done.stdout[-4000:]}")
+    (folder / "complete").touch()
 
 
 def released_walrus(version="0.2.1"):
@@ -37,12 +51,14 @@ def released_walrus(version="0.2.1"):
     if ready := os.environ.get(variable):
         return os.path.join(ready, "tools", "walrus")
     folder = pathlib.Path(os.environ.get("WALRUS_TEST_BUILD", ".")).resolve() / f"released-{commit}"
-    folder.mkdir(exist_ok=True)
-    with open(folder / "lock", "w") as lock:
-        fcntl.flock(lock, fcntl.LOCK_EX)
-        if not (folder / "complete").exists() and not build(commit, folder):
-            return None
-        (folder / "complete").touch()
+    if not (folder / "complete").exists():
+        # All versions share the lock, so only one compiles at a time.
+        with open(folder.with_name("released.lock"), "w") as lock:
+            fcntl.flock(lock, fcntl.LOCK_EX)
+            if not (folder / "complete").exists():
+                if not (archive := archive_of(commit)):
+                    return None
+                build(archive, folder)
     return str(folder / "build" / "tools" / "walrus")
 
 
@@ -51,3 +67,8 @@ def require_release(version):
     if not (program := released_walrus(version)):
         raise unittest.SkipTest(f"needs the git history, or {RELEASES[version][1]}")
     return program
+
+
+if __name__ == "__main__":
+    for name in sys.argv[1:] or RELEASES:
+        print(f"{name}: {released_walrus(name) or 'not in the git history'}", flush=True)

@@ -166,6 +166,10 @@ class From023(From022):
     version, level = "0.2.3", 3
 
 
+class From024(From022):
+    version, level = "0.2.4", 4
+
+
 class From021(unittest.TestCase):
     def setUp(self):
         self.old = require_release("0.2.1")
