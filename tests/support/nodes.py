@@ -199,6 +199,8 @@ class Cluster(contextlib.ExitStack):
         for node in self.nodes if error else []:
             print(f"-- {node}:", *node.messages().splitlines()[-25:], sep="\n")
             print(*sorted(path.name for path in node.data.glob(".shard-1/raft/*")))
+        for log in self.root.glob("log-remote*") if error else []:
+            print("-- the remote mount:", *log.read_text(errors="replace").splitlines()[-25:], sep="\n")
         if error and (keep := os.environ.get("WALRUS_TEST_KEEP")):
             os.makedirs(kept := os.path.join(keep, self.root.name))
             print(f"the messages are in {kept}")
