@@ -28,7 +28,7 @@ foreach each : [
   ['surroundings.py', 'all clocks', ['AllClocks'], 'plain'],
 ]
   test('cluster ' + each[1], python, args: files(each[0]) + each[2], env: python_environment, depends: node_programs,
-    suite: [each[3], 'slow'], timeout: 200)
+    suite: [each[3], each[1] in ['damage', 'votes', 'catch-up'] ? 'extra' : 'slow'], timeout: 200)
 endforeach
 foreach each : [
   ['recovery', 'Plain', 'programs'],

@@ -13,7 +13,7 @@ if have_cluster
   # libfaketime does not work with the sanitizers, so the test that needs it is in the suite 'plain'.
   group_tests += {
     'cluster': [['programs', 'slow'], files('test_cluster.py'), 'Coordinator'],
-    'missed topics': [['programs', 'slow'], files('test_cluster.py'), 'MissedTopics'],
+    'missed topics': [['programs', 'extra'], files('test_cluster.py'), 'MissedTopics'],
     'clock': [['plain', 'slow'], files('test_cluster.py'), 'Clock'],
     'rights': [['programs', 'extra'], files('test_rights.py')],
   }
