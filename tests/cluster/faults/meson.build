@@ -28,7 +28,7 @@ foreach each : [
   ['surroundings.py', 'all clocks', ['AllClocks'], 'plain'],
 ]
   test('cluster ' + each[1], python, args: files(each[0]) + each[2], env: python_environment, depends: node_programs,
-    suite: [each[3], 'slow'], timeout: 200)
+    suite: [each[3], each[1] in ['damage', 'votes', 'catch-up'] ? 'extra' : 'slow'], timeout: 200)
 endforeach
 foreach each : [
   ['recovery', 'Plain', 'programs'],
@@ -46,6 +46,8 @@ endforeach
 foreach each : [
   ['upgrade.py', 'upgrade', ['From022.test_without_shards'], 'plain'],
   ['upgrade.py', 'upgrade with shards', ['From022.test_with_shards'], 'plain'],
+  ['upgrade.py', 'upgrade from 0.2.4', ['From024.test_without_shards'], 'plain'],
+  ['upgrade.py', 'upgrade from 0.2.4 with shards', ['From024.test_with_shards'], 'plain'],
   ['upgrade.py', 'upgrade from 0.2.3', ['From023'], 'plain'],
   ['upgrade.py', 'upgrade from 0.2.1', ['From021'], 'plain'],
   ['levels.py', 'levels with shards', ['Levels.test_a_mixed_cluster_gets_shards_at_its_level'], 'plain'],

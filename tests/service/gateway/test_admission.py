@@ -5,12 +5,12 @@ import random
 import socket
 import struct
 import subprocess
-import unittest
+import time
 
 from remote_rig import (CHANGES, CODES, HELLO, OPERATE, PING, PUSH_CHANGE, PUSH_END, PUSH_TOPIC, REQUEST, UNWATCH,
                         WATCH, Case, Client, Tls, numbers, operation, row, text)
 from support.checks import wait_until
-from support.programs import WALRUS
+from support.programs import SEED, WALRUS, run_tests
 
 NEXT_SEQUENCE = 15  # in a row of topic info, after its length
 
@@ -103,6 +103,7 @@ class Admission(Case):
     def test_revoking_and_expiring(self):
         server = self.single()
         brief = self.client(None, "brief", "read", "--expires=1s")
+        expiry = time.time() + 1
         client, other = self.client(server, "app", "read,write"), self.client(server)
         topic = client.create("t")
         client.append(topic, b"x")
@@ -116,6 +117,7 @@ class Admission(Case):
         server.kill()
         self.assertIn(b"was revoked", client.refusal(server.start()))
         self.assertIn("was revoked", self.cli(server, "app", "put", "t", "y"))
+        wait_until(lambda: time.time() > expiry + 1, "the second of the expiry has passed")
         self.assertIn(b"has expired", brief.refusal(server))
 
     def test_a_command_beyond_the_limit_on_connections(self):
@@ -187,7 +189,7 @@ class Admission(Case):
 
     def test_altered_requests(self):
         server = self.single()
-        client, chance = self.client(server), random.Random(1)
+        client, chance = self.client(server), random.Random(SEED)
         topic = client.create("t")
         cursor = client.cursor(topic)
         for _ in range(200):
@@ -203,4 +205,4 @@ class Admission(Case):
 
 
 if __name__ == "__main__":
-    unittest.main()
+    run_tests(needs_fuse=False)

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """The TCP protocol of `walrus serve`, byte for byte, and walrus-cli. WALRUS and WALRUS_CLI name the programs."""
 import collections
+import contextlib
 import itertools
 import json
 import os
@@ -16,7 +17,7 @@ import unittest
 
 from support.checks import PATIENCE_SECONDS, wait_until
 from support.nodes import Cluster
-from support.programs import WALRUS, reserve_port
+from support.programs import SEED, WALRUS, reserve_port, run_tests
 
 WALRUS_CLI = os.environ["WALRUS_CLI"]
 
@@ -137,9 +138,7 @@ class Protocol(ServerCase):
     def test_pipelined_requests_reach_their_own_topics(self):
         """The names have equal lengths, are prefixes of each other, and are more than a session keeps open."""
         names = [b"pa", b"pb", b"qa", b"pA", b"p", b"paa", b"pab"] + [b"many/%02d" % i for i in range(20)]
-        seed = int(os.environ.get("WALRUS_TEST_SEED", random.randrange(1 << 32)))
-        print(f"WALRUS_TEST_SEED={seed}")
-        choices = random.Random(seed)
+        choices = random.Random(SEED)
         queues = {name: collections.deque() for name in names}
         exchanges = [(b"REGISTER " + name, b"OK") for name in names]
 
@@ -231,7 +230,8 @@ class Timeouts(ServerCase):
         for _ in range(PATIENCE_SECONDS * 20):
             if select.select([client.socket], [], [], 0.05)[0]:
                 return
-            client.socket.sendall(b"x")
+            with contextlib.suppress(ConnectionError):  # the server may have closed the connection just now
+                client.socket.sendall(b"x")
         self.fail("each byte gave the request more time")
 
     def test_client_that_reads_no_replies(self):
@@ -320,4 +320,4 @@ class CommandLine(ServerCase):
 if __name__ == "__main__":
     if os.environ.get("WALRUS_HAS_CLUSTER") != "1":
         del ProtocolOfANode
-    unittest.main()
+    run_tests(needs_fuse=False)
