@@ -1,6 +1,7 @@
-test('meson wrap', bash, args: files('wrap.sh'), suite: ['plain', 'slow'], timeout: 600)
-test('Debian packages', bash, args: files('debian.sh'), suite: ['plain', 'slow'], timeout: 600)
-test('build without optional features', bash, args: files('features.sh'), suite: ['plain', 'slow'], timeout: 600)
+# These compile, so they run alone.
+test('meson wrap', bash, args: files('wrap.sh'), suite: ['plain', 'slow'], is_parallel: false, timeout: 600)
+test('Debian packages', bash, args: files('debian.sh'), suite: ['plain', 'slow'], is_parallel: false, timeout: 600)
+test('build without optional features', bash, args: files('features.sh'), suite: ['plain', 'slow'], is_parallel: false, timeout: 600)
 
 if have_raft_crc
   test('raft CRC', executable('test_raft_crc', 'test_raft_crc.c', include_directories: test_includes,

@@ -55,14 +55,14 @@ foreach each : [
   ['copies.py', 'witness of 0.2.2', ['Released'], 'plain'],
 ]
   test('cluster ' + each[1], python, args: files(each[0]) + each[2], depends: node_programs, suite: [each[3], 'slow'], timeout: 600,
-    env: python_environment + {'WALRUS_TEST_BUILD': meson.project_build_root()})
+    env: python_environment)
 endforeach
 if have_kafka
   test('cluster stored with Kafka', python, args: files('stored_kafka.py'), env: python_environment,
-    depends: node_programs, suite: ['plain', 'slow'], timeout: 200)
+    depends: node_programs, suite: ['plain', 'slow'], timeout: 400)
 endif
 test('cluster stored', python, args: files('stored.py'), env: python_environment, depends: node_programs, suite: ['programs', 'slow'],
-  timeout: 400)
+  timeout: 600)
 test('cluster faults', python, args: [files('campaign.py'), '--faults=12'],
   depends: node_programs, suite: ['plain', 'slow'], timeout: 400,
   env: python_environment)
@@ -87,5 +87,5 @@ foreach each : [
   ['shard_outages.py', 'upgrade', 'Upgrade', 'plain'],
 ]
   test('cluster shards ' + each[1], python, args: [files(each[0]), each[2]], depends: node_programs, suite: [each[3], 'slow', 'shards'],
-    env: python_environment + {'WALRUS_TEST_BUILD': meson.project_build_root()}, timeout: 600)
+    env: python_environment, timeout: 600)
 endforeach

@@ -4,7 +4,7 @@
     released.py [VERSION]...   builds them ahead of the tests; by default all versions
 
 WALRUS_TEST_RELEASED may name a finished build directory of 0.2.1, and WALRUS_TEST_RELEASED_0_2_2 and so on those of the
-later versions. Otherwise the build is kept below WALRUS_TEST_BUILD, or the current directory.
+later versions. Otherwise the build is kept in build-releases, at the top of the tree.
 """
 import fcntl
 import os
@@ -50,10 +50,11 @@ def released_walrus(version="0.2.1"):
     commit, variable = RELEASES[version]
     if ready := os.environ.get(variable):
         return os.path.join(ready, "tools", "walrus")
-    folder = pathlib.Path(os.environ.get("WALRUS_TEST_BUILD", ".")).resolve() / f"released-{commit}"
+    folder = SOURCE / "build-releases" / commit
     if not (folder / "complete").exists():
+        folder.parent.mkdir(exist_ok=True)
         # All versions share the lock, so only one compiles at a time.
-        with open(folder.with_name("released.lock"), "w") as lock:
+        with open(folder.with_name("lock"), "w") as lock:
             fcntl.flock(lock, fcntl.LOCK_EX)
             if not (folder / "complete").exists():
                 if not (archive := archive_of(commit)):

@@ -11,7 +11,7 @@ import unittest
 from sharded import await_balanced, convert, name_on_each_shard, places
 from support.checks import expect, wait_until
 from support.nodes import NEWEST_LEVEL, Cluster
-from support.programs import can_unshare, run
+from support.programs import can_unshare, run, run_tests
 
 FIXTURES = pathlib.Path(__file__).resolve().parent.parent / "fixtures"
 LOG_FIXTURES = FIXTURES.parents[1] / "format" / "fixtures"
@@ -301,4 +301,4 @@ if __name__ == "__main__":
         write(sys.argv[2], has_shards=False)
         write(f"{sys.argv[2]}-shards", has_shards=True)
     else:
-        unittest.main(warnings="ignore")
+        run_tests()

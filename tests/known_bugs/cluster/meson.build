@@ -2,7 +2,6 @@ cluster_bug_environment = {
   'PYTHONDONTWRITEBYTECODE': '1',
   'PYTHONPATH': ':'.join([meson.project_source_root() / 'tests/cluster/faults',
     meson.project_source_root() / 'tests/service/gateway', meson.project_source_root() / 'tests/equivalence']),
-  'WALRUS_TEST_BUILD': meson.project_build_root(),
 }
 
 # The name, the script, its case, the finding, and further suites. A test that races a timer is `extra`.

@@ -91,7 +91,8 @@ remote_mount_counts_redeliveries() {
     require "$WALRUS" group config default --max-deliveries 2 --job-timeout 1h --dead-letter failed
     require "$WALRUS" topic create --mode 666 t failed
     seq 2 >>mnt/t
-    export -f eventually fail
+    export PATIENCE
+    export -f eventually holds_in_time fail
     require as_other_user bash -ec '
         exec 5<>mnt/.work/t
         for _ in 1 2; do

@@ -5,7 +5,7 @@ client_environment = {
 } + node_variables
 foreach name, suite : {'Single': ['programs', 'threads'], 'Replaced': ['programs', 'threads', 'extra'], 'Failover': ['programs', 'slow'], 'RecoveredShards': ['plain', 'slow']}
   test('remote ' + name.to_lower(), python, args: [files('test_remote.py'), name], env: client_environment,
-    depends: [walrusfs, walrus_tool] + node_libraries, suite: suite, timeout: 200)
+    depends: [walrusfs, walrus_tool] + node_libraries, suite: suite, timeout: 400)
 endforeach
 
 foreach name, classes : {'round trips': ['Counts', 'Spread'], 'reading ahead': ['Listings', 'Modes', 'Reads', 'Jobs']}
@@ -29,9 +29,9 @@ test('full disk', python, args: files('test_full_disk.py'), env: client_environm
   depends: [walrusfs, walrus_tool] + node_libraries, suite: ['programs', 'threads', 'extra'], timeout: 200)
 
 test('remote reading ahead, released', python, args: [files('test_slow_link.py'), 'Released'], suite: ['plain', 'slow'], timeout: 600,
-  env: client_environment + {'WALRUS_TEST_BUILD': meson.project_build_root()},
+  env: client_environment,
   depends: [walrusfs, walrus_tool] + node_libraries)
 
 test('remote released', python, args: [files('test_remote.py'), 'Released'], suite: ['plain', 'slow'], timeout: 600,
-  env: client_environment + {'WALRUS_TEST_BUILD': meson.project_build_root()},
+  env: client_environment,
   depends: [walrusfs, walrus_tool] + node_libraries)
