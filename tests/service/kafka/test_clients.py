@@ -401,7 +401,7 @@ class Logins(Case):
         self.assertEqual(serve("--insecure", then="kcat -b 127.0.0.1 -L -m 50 || { kill $server; exit 1; };")[0], 0)
         code, said = serve(*self.tls_flags, "--cluster-key", self.key,
                            then=f"kcat -b 127.0.0.1 -L -m 50 -X security.protocol=SSL "
-                           f"-X ssl.ca.location={self.certificate} & says 'must log in'; kill $!;")
+                           f"-X ssl.ca.location={self.certificate} & says 'must log in'; kill -KILL $!;")
         self.assertEqual((code, "must log in with SASL first" in said), (0, True), said)
         os.chmod(self.private, 0o644)
         self.assertEqual(serve(*self.tls_flags)[0], 77)
