@@ -35,7 +35,7 @@ def build(archive, folder):
     shutil.rmtree(folder, ignore_errors=True)
     folder.mkdir()
     subprocess.run(["tar", "-x", "-C", folder], input=archive, check=True)
-    # Other tests run meanwhile. Ninja would start more jobs than there are processors, and MALLOC_PERTURB_ slows gcc.
+    # Tests may run meanwhile. Ninja would start more jobs than there are processors, and MALLOC_PERTURB_ slows gcc.
     environment = {name: value for name, value in os.environ.items() if name not in ("MALLOC_PERTURB_", "LD_PRELOAD")}
     jobs = len(os.sched_getaffinity(0))
     for command in ["meson", "setup", "build", *OPTIONS], ["ninja", "--quiet", f"-j{jobs}", "-C", "build", *TARGETS]:

@@ -20,7 +20,7 @@ except ImportError:
 @unittest.skipUnless(os.geteuid() == 0 and can_unshare("--mount"), "needs to mount file systems")
 class FullDisk(Case):
     def serve(self, flags=lambda cluster: []):
-        """Starts a server with the topics `jobs` and `old`. No block waits for the packer, which would free space."""
+        """Starts a server with the topics `jobs` and `old`, and packs them, so that the packer frees no space later."""
         self.begin()
         self.server = Node(self.cluster, None, "single")
         run("mount", "-t", "tmpfs", "-o", "size=32m", "none", self.server.disk)

@@ -1,5 +1,4 @@
 """The calls that walrus does not offer get a well-formed reply in each version, and the connection goes on."""
-
 from kafka_rig import Case
 from kafka_wire import SCHEMAS, framed, parse, request
 from support.programs import run_tests
