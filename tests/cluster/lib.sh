@@ -10,9 +10,9 @@ PORTS=()       # Raft and client port of node N at 2N-2 and 2N-1
 
 # eventually WHAT COMMAND...: repeats the command until it succeeds.
 eventually() {
-    local what=$1 i
+    local what=$1 until=$((SECONDS + PATIENCE))
     shift
-    for ((i = 0; i < 1200; i++)); do
+    while [ "$SECONDS" -lt "$until" ]; do
         "$@" && return 0
         sleep 0.05
     done

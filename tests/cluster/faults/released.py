@@ -23,11 +23,13 @@ OPTIONS = ("-Doptimization=0", "-Ddebug=false", "-Dwerror=false", "-Dtests=false
 
 
 def archive_of(commit):
-    """None if the history lacks the commit."""
-    try:
-        return subprocess.run(["git", "-C", SOURCE, "archive", commit], capture_output=True, check=True).stdout
-    except (OSError, subprocess.CalledProcessError):
-        return None
+    """None in a tarball or a shallow clone. Any other failure is an error, or the tests would be skipped unnoticed."""
+    done = (SOURCE / ".git").exists() and subprocess.run(["git", "-C", SOURCE, "archive", commit], capture_output=True)
+    if done and done.returncode == 0:
+        return done.stdout
+    if done and not (SOURCE / ".git/shallow").exists():
+        raise RuntimeError(f"cannot read commit {commit}: {done.stderr.decode()}")
+    return None
 
 
 def build(archive, folder):

@@ -5,6 +5,7 @@ foreach name, row : {
   'due_ns is not the time that was set': ['deadlines.sh', 'due_time_is_exact', 'the due times: .* got \'[0-9]{19}'],
   'a hanging worker is not named after a restart': ['deadlines.sh', 'hanging_worker_is_named_after_a_restart', 'restart is not named', 'extra'],
   'a cancelled command runs on': ['workers.sh', 'cancelled_command_ends_before_its_key_goes_on', 'next job starts: .* got \'running\''],
+  'a job outlives a worker that dies while starting it': ['workers.sh', 'job_of_a_killed_worker_ends', 'the job runs on without its worker'],
   'a worker as the first process leaves zombies': ['workers.sh', 'first_process_leaves_no_zombies', 'have left [0-9]+ zombies'],
   'job ls names pid 1 for a worker in a container': ['workers.sh', 'held_job_names_its_own_worker', 'worker.s pid: .* got \'1\''],
   'a mistyped command empties the queue': ['workers.sh', 'mistyped_command_blames_no_job', 'jobs that wait after ./missing: .* got \'\''],

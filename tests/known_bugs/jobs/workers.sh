@@ -27,6 +27,25 @@ END
     expect "the cancelled command when the next job starts" ended "$(<seen)"
 }
 
+# strace holds the worker in the call that starts the job, so the guard can know the job only by its environment.
+job_of_a_killed_worker_ends() {
+    local tracer worker guard
+    needs_root "a worker that is killed"
+    strace -o /dev/null true || skip "needs strace, and the right to use ptrace"
+    start
+    echo job >>mnt/t
+    strace -o /dev/null -e trace=clone3,vfork -e inject=clone3,vfork:delay_exit=80s \
+        "$WALRUS" -D mnt consume --exec 'exec env -i /bin/sh -c "echo \$\$ >job; exec sleep 600"' t &
+    tracer=$!
+    require eventually test -s job
+    worker=$(pgrep -P "$tracer" -x walrus)
+    guard=$(require pgrep -P "$worker" -x job-guard) || exit
+    require kill -9 "$worker" "$tracer"
+    has_ended() { ! grep -qs '^State:.[^Z]' "/proc/$1/status"; }
+    require eventually has_ended "$guard"
+    has_ended "$(<job)" || { fail "the job runs on without its worker"; kill -9 "$(<job)"; }
+}
+
 # Each job leaves an orphan, and waits until that has closed its output. Then it counts the zombies.
 first_process_leaves_no_zombies() {
     needs_root "a PID namespace"
