@@ -62,6 +62,12 @@ if ! { "${inside[@]}" mount -t tmpfs none "$WORK/dev" && "${inside[@]}" mknod -m
     "${inside[@]}" mount --bind "$WORK/dev/fuse" /dev/fuse; }; then
     skip "cannot prepare a mount namespace"
 fi
+# fusermount3 needs /etc/mtab to unmount for a user, and a system that has never booted lacks it.
+if [ ! -e /etc/mtab ]; then
+    # shellcheck disable=SC2016  # the inner shell expands it
+    "${inside[@]}" sh -ec 'cd "$0"; cp -a /etc etc; ln -sf /proc/self/mounts etc/mtab; mount --bind etc /etc' "$WORK/dev" ||
+        fail "cannot provide /etc/mtab"
+fi
 user=("${inside[@]}" setpriv --reuid 65534 --regid 65534 --clear-groups)
 chown 65534 "$MNT"
 chmod 775 "$MNT"
