@@ -16,6 +16,11 @@ on_cpu() {
     "$@"
 }
 
+# With io_uring, the daemon polls until the first answer has arrived, so it never stays asleep.
+has_come_to_rest() {
+    are_asleep "$1" "$DAEMON" || grep -qs nanosleep "/proc/$DAEMON"/task/*/wchan
+}
+
 # loses_nothing FIRST SECOND: how the two read.
 loses_nothing() {
     local first second
@@ -31,7 +36,7 @@ loses_nothing() {
     on_cpu "${CPUS[1]}" "$2" >"$WORK/second" 2>/dev/null &
     second=$!
     # It should get nothing. If it does get an entry, its next call acknowledges that one.
-    settled "$second"
+    eventually has_come_to_rest "$second"
     crash
     wait "$first" "$second" 2>/dev/null
     fusermount3 -u -z "$MNT"
