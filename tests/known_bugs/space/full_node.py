@@ -31,12 +31,13 @@ def has_stored_everything(node):
 @unittest.skipUnless(os.geteuid() == 0 and can_unshare("--mount"), "needs to mount file systems")
 class FullNode(unittest.TestCase):
     def test_a_trim_gives_its_space_back(self):
-        with Cluster("--election-timeout", "400ms", "--write-timeout", "60s", "-o", "undo=0") as cluster:
+        # With compression the bug shows only in some runs, even if the entries cannot be packed.
+        flags = "--election-timeout", "400ms", "--write-timeout", "60s", "-o", "undo=0", "--compress=off"
+        with Cluster(*flags) as cluster:
             node, = cluster.prepare_peers(1)
             run("mount", "-t", "tmpfs", "-o", "size=200m", "none", node.disk)
             cluster.callback(subprocess.run, ["umount", "-l", node.disk])
             cluster.found()
-            # Packing cannot shrink these bytes, so it frees no space in the meantime.
             node.walrus("topic", "create", "--retention", "all", "noise")
             with open(node.mount / "noise", "ab", buffering=0) as topic:
                 for number in range(TOPIC_MIB):
