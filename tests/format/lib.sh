@@ -22,7 +22,7 @@ walrus() { "$WALRUS" "$@"; }
 plain_log() { WALRUS_COMPRESS=off walrus -D "$@"; }
 # eventually COMMAND...: waits until the command succeeds, and ends the test if it never does
 eventually() {
-    local end=$((SECONDS + 120))
+    local end=$((SECONDS + ${WALRUS_TEST_PATIENCE:-90}))
     until "$@"; do
         [[ $SECONDS -lt $end ]] || { echo "FAIL: never: $*"; exit 1; }
         sleep 0.01

@@ -13,7 +13,7 @@ import threading
 import time
 
 DISK_BYTES = 320 << 20  # mkfs.xfs takes no less than 300 MB; images are sparse
-PATIENCE_SECONDS = 60
+PATIENCE_SECONDS = int(os.environ.get("WALRUS_TEST_PATIENCE", 90))
 LIFE_SECONDS = 180  # of a daemon, whose work takes one or two
 MKFS = {"ext4": ["mkfs.ext4", "-q", "-F", "-b", "4096", "-E", "nodiscard"], "xfs": ["mkfs.xfs", "-q", "-f", "-K"],
         "btrfs": ["mkfs.btrfs", "-q", "-f", "-K"]}

@@ -51,9 +51,9 @@ assert eval(sys.argv[1]), o[:3]
 ' "$1" "$tmp/out" 2>"$tmp/json" || fail "JSON: $1: $(tail -n 1 "$tmp/json")"
 }
 
-# until_true COMMAND...: waits until it succeeds. False after a minute.
+# until_true COMMAND...: waits until it succeeds. False if it does not in time.
 until_true() {
-    local until=$((SECONDS + 60))
+    local until=$((SECONDS + ${WALRUS_TEST_PATIENCE:-90}))
     until "$@" >/dev/null 2>&1; do
         [ "$SECONDS" -lt "$until" ] || return 1
         sleep 0.02

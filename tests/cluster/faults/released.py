@@ -24,12 +24,12 @@ OPTIONS = ("-Doptimization=0", "-Ddebug=false", "-Dwerror=false", "-Dtests=false
 
 def archive_of(commit):
     """None in a tarball or a shallow clone. Any other failure is an error, or the tests would be skipped unnoticed."""
-    done = (SOURCE / ".git").exists() and subprocess.run(["git", "-C", SOURCE, "archive", commit], capture_output=True)
-    if done and done.returncode == 0:
-        return done.stdout
-    if done and not (SOURCE / ".git/shallow").exists():
-        raise RuntimeError(f"cannot read commit {commit}: {done.stderr.decode()}")
-    return None
+    git = ["git", "-C", SOURCE]
+    if not (SOURCE / ".git").exists():
+        return None
+    is_shallow = subprocess.check_output([*git, "rev-parse", "--is-shallow-repository"]) == b"true\n"
+    done = subprocess.run([*git, "archive", commit], stdout=subprocess.PIPE, check=not is_shallow)
+    return done.stdout if done.returncode == 0 else None
 
 
 def build(archive, folder):

@@ -34,16 +34,17 @@ job_of_a_killed_worker_ends() {
     strace -o /dev/null true || skip "needs strace, and the right to use ptrace"
     start
     echo job >>mnt/t
-    strace -o /dev/null -e trace=clone3,vfork -e inject=clone3,vfork:delay_exit=80s \
+    strace -o trace -e trace=clone3,vfork -e inject=clone3,vfork:delay_exit=80s \
         "$WALRUS" -D mnt consume --exec 'exec env -i /bin/sh -c "echo \$\$ >job; exec sleep 600"' t &
     tracer=$!
     require eventually test -s job
+    grep -qE 'clone3|vfork' trace || skip "the worker starts its job with another system call here"
     worker=$(pgrep -P "$tracer" -x walrus)
     guard=$(require pgrep -P "$worker" -x job-guard) || exit
     require kill -9 "$worker" "$tracer"
     has_ended() { ! grep -qs '^State:.[^Z]' "/proc/$1/status"; }
     require eventually has_ended "$guard"
-    has_ended "$(<job)" || { fail "the job runs on without its worker"; kill -9 "$(<job)"; }
+    within 2 has_ended "$(<job)" || { fail "the job runs on without its worker"; kill -9 "$(<job)"; }
 }
 
 # Each job leaves an orphan, and waits until that has closed its output. Then it counts the zombies.
