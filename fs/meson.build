@@ -5,6 +5,7 @@ fs_sources = files(
   'stale_nodes.c',
   'state/refusal.c',
 )
+subdir('line')
 subdir('process')
 subdir('revive')
 subdir('transport')

@@ -21,6 +21,11 @@ subdir('views')
 subdir('queue')
 subdir('ops')
 subdir('control')
+subdir('cache')
+subdir('surroundings')
+subdir('rename')
+subdir('everyday')
+subdir('line')
 foreach name, entry : mount_tests
   test('mount ' + name, bash, args: entry[0], env: fs_environment, depends: [walrusfs, walrus_tool], suite: entry[1], timeout: 120)
   if entry.length() > 2
