@@ -118,6 +118,7 @@ void fs_save_file(struct open_file *file, bool is_lost, struct handover *state)
     }
     handover_put_number(state, "uses_cursor", file->consuming != NULL);
     handover_put_number(state, "consumer_is_noted", file->consumer_is_noted);
+    tail_save(&file->tail, state);
     if (!handover_is_brief(state)) { /* else see replay_keep() */
         replay_save(atomic_load(&file->replay), state);
     }
@@ -195,6 +196,7 @@ static int restore_contents(struct fs *fs, struct open_file *file, const struct 
     file->consumer_is_noted = handover_number(record, "consumer_is_noted") != 0;
     atomic_store(&file->read_end, handover_number(record, "read_end"));
     atomic_store(&file->reader, (pid_t)handover_number(record, "reader"));
+    tail_restore(&file->tail, &fs->tail_count, record);
     if (status == 0 && file->kind->restore != NULL) {
         status = file->kind->restore(fs, file, node, record);
     }

@@ -84,6 +84,16 @@ static void keep_file(struct open_file *file)
     store_file(file);
 }
 
+void fs_revival_keep_again(struct open_file *file)
+{
+    if (ledger_is_on() && pthread_mutex_trylock(&file->mutex) == 0) {
+        if (file->kept.block != NULL) {
+            store_file(file);
+        }
+        pthread_mutex_unlock(&file->mutex);
+    }
+}
+
 static uint64_t on_received(void *context, const struct fuse_in_header *header)
 {
     struct fs *fs = context;

@@ -17,4 +17,6 @@ fs_sources += files(
   'operations.c',
   'page_cache.c',
   'root_lock.c',
+  'tail_events.c',
+  'tail_reader.c',
 )

@@ -8,6 +8,7 @@
 #include <sys/eventfd.h>
 #include <unistd.h>
 
+#include "fs/ops/tail_events.h"
 #include "fs/state/fs_state.h"
 #include "fs/state/node_size.h"
 #include "fs/transport/request.h"
@@ -17,6 +18,7 @@
 
 #define GATHER_MS 100 /* appends within this time share one event */
 #define CLOSE_MS 100  /* for short-lived readers to close their files */
+#define REPEAT_MS 150 /* before GATHER_MS, while a tail needs events without appends */
 #define RECENT_SLOTS 1024u
 
 struct notifier {
@@ -55,7 +57,7 @@ static void remove_repeats(struct node_ids *ids)
 void notifier_note(struct notifier *notifier, uint64_t topic_id)
 {
     _Atomic uint64_t *slot = &notifier->recent[topic_id % RECENT_SLOTS];
-    if (atomic_load_explicit(slot, memory_order_relaxed) == topic_id) {
+    if (topic_id != 0 && atomic_load_explicit(slot, memory_order_relaxed) == topic_id) {
         return;
     }
     pthread_mutex_lock(&notifier->mutex);
@@ -171,12 +173,16 @@ static void *notifier_main(void *argument)
 {
     struct notifier *notifier = argument;
     bool goes_on = true;
+    bool must_repeat = false;
     pthread_setname_np(pthread_self(), "walrus-notifier");
-    while (goes_on && wait_for(notifier, notifier->wake_fd, -1) && wait_for(notifier, -1, GATHER_MS)) {
+    while (goes_on && wait_for(notifier, notifier->wake_fd, must_repeat ? REPEAT_MS : -1) &&
+           wait_for(notifier, -1, GATHER_MS)) {
         eventfd_t wakes;
         (void)eventfd_read(notifier->wake_fd, &wakes);
         struct node_ids topics = take_changed(notifier);
-        goes_on = tell_watchers(notifier, &topics);
+        int status = tail_events_raise(notifier->fs, &topics, notifier->stop_fd, &must_repeat);
+        note_failure(notifier, status);
+        goes_on = status != ECANCELED && tell_watchers(notifier, &topics);
         free(topics.items);
     }
     return NULL;

@@ -16,6 +16,7 @@
 #include "fs/state/fs_state.h"
 #include "fs/ops/operations.h"
 #include "fs/ops/root_lock.h"
+#include "fs/ops/tail_reader.h"
 #include "fs/state/last_known.h"
 #include "fs/process/notify_process.h"
 #include "fs/state/partition_names.h"
@@ -44,6 +45,9 @@ static bool reply_attributes(struct request *request, const struct node *node, b
     listing_walk_ask(request);
     int status = attributes_of_request(request, node, &st);
     listing_walk_note(request, status == 0 ? &st : NULL);
+    if (status == 0 && !tail_reader_tell_size(request, node, &st, may_wait)) {
+        return false;
+    }
     if (status == 0 && !page_cache_tell_size(request, node, &st, may_wait)) {
         return false;
     }
@@ -124,6 +128,9 @@ void op_getattr(fuse_req_t req, fuse_ino_t node_id, struct fuse_file_info *file_
     struct request *request = operation_begin_on_file(req, node_id, file_info);
     if (request == NULL) {
         return;
+    }
+    if (open_file_of(request) != NULL) {
+        tail_reader_check(request, open_file_of(request));
     }
     operation_look(request, handle_getattr);
 }

@@ -7,6 +7,7 @@
 #include "fs/state/open_files.h"
 #include "fs/ops/late_close.h"
 #include "fs/ops/operations.h"
+#include "fs/ops/tail_reader.h"
 #include "fs/state/refusal.h"
 #include "fs/transport/request.h"
 #include "fs/views/file_requests.h"
@@ -77,6 +78,10 @@ void op_read(fuse_req_t req, fuse_ino_t node_id, size_t size, off_t offset, stru
     if (is_repeated_by_io_uring(request, file, size)) {
         fuse_reply_err(req, refusal(request, NULL, EIO,
                                     "this kernel repeats bytes in reads through io_uring; use read(2) instead"));
+        return;
+    }
+    if (tail_reader_note_read(request, file)) {
+        fuse_reply_buf(req, NULL, 0);
         return;
     }
     if (atomic_load(&file->polled)) {

@@ -150,7 +150,7 @@ static bool handle_lookup(struct request *request, bool may_wait)
 {
     (void)may_wait;
     struct node *parent = node_table_find(&request->fs->nodes, request->node_id);
-    if (parent != NULL && view_of(parent)->shape == VIEW_DIRECTORY &&
+    if (parent != NULL && view_of(parent)->shape == VIEW_DIRECTORY && view_find(parent, request->name) == VIEW_NONE &&
         notify_process_is(fuse_req_ctx(request->req)->pid)) {
         reply_node_by_id(request);
     } else if (parent != NULL) {

@@ -20,6 +20,7 @@
 #include "fs/ops/late_close.h"
 #include "fs/ops/operations.h"
 #include "fs/ops/root_lock.h"
+#include "fs/ops/tail_reader.h"
 #include "fs/transport/request.h"
 #include "fs/views/kinds.h"
 #include "fs/ops/page_cache.h"
@@ -124,6 +125,10 @@ static void reply_open(struct request *request, const struct node *node, struct 
     describe_to_kernel(request, file, node);
     if (wants_read(request)) {
         atomic_store(&file->reader, fuse_req_ctx(request->req)->pid);
+    }
+    /* That is how `tail -F` opens a name again. It then reads only if the size says so. */
+    if ((request->file_info.flags & O_NONBLOCK) != 0 && view_of(node)->size == NULL) {
+        tail_reader_check(request, file);
     }
     attributes_withdraw(request->fs, request->node_id);
     if ((file->kind->is_stream ? reply_stream(request) : fuse_reply_open(request->req, &request->file_info)) != 0) {

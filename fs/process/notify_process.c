@@ -1,6 +1,6 @@
 /*
- * notify_process.c - the daemon sends a node id in one packet. The child sets the mtime of .walrus/ID through the
- * mount, which raises the inotify event, and answers with an errno.
+ * notify_process.c - the daemon sends a path in the mount as one packet. The child sets the mtime of that file,
+ * which raises the inotify event, and answers with an errno.
  *
  * That call is a request to the daemon, so a thread that serves requests may wait for the answer only for a time. A
  * wait can be cancelled, and the next call then waits for the late answer before its own.
@@ -16,6 +16,7 @@
 #include <pthread.h>
 #include <signal.h>
 #include <stdio.h>
+#include <string.h>
 #include <sys/prctl.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
@@ -33,26 +34,35 @@ static struct {
     unsigned owed_answers; /* more than one after a call that was cancelled */
 } child = {.fd = -1, .start_errno = ESRCH, .turn = PTHREAD_MUTEX_INITIALIZER};
 
-/* Follows no symbolic link below the mount point, because the daemon that answers lacks CAP_FOWNER. */
-static int touch(const char *directory, uint64_t node_id)
+/* Never leaves the mount by a symbolic link or by "..", because the daemon that answers lacks CAP_FOWNER. */
+static int touch(const char *mountpoint, char *path)
 {
     const struct timespec only_mtime[2] = {{.tv_nsec = UTIME_OMIT}, {.tv_nsec = UTIME_NOW}};
-    char name[24];
-    int fd = open(directory, NOTIFY_OPEN_FLAGS);
-    if (fd < 0) {
-        return errno;
+    int fd = open(mountpoint, NOTIFY_OPEN_FLAGS);
+    int status = fd < 0 ? errno : 0;
+    while (status == 0 && path != NULL) {
+        const char *name = strsep(&path, "/");
+        if (strcmp(name, "..") == 0) {
+            status = EINVAL;
+        } else if (path == NULL) {
+            status = utimensat(fd, name, only_mtime, AT_SYMLINK_NOFOLLOW) == 0 ? 0 : errno;
+        } else {
+            int parent = fd;
+            fd = openat(parent, name, NOTIFY_OPEN_FLAGS);
+            status = fd < 0 ? errno : 0;
+            close(parent);
+        }
     }
-    (void)snprintf(name, sizeof name, "%" PRIu64, node_id);
-    int status = utimensat(fd, name, only_mtime, AT_SYMLINK_NOFOLLOW) == 0 ? 0 : errno;
-    close(fd);
+    if (fd >= 0) {
+        close(fd);
+    }
     return status;
 }
 
 static _Noreturn void serve(const char *mountpoint, int socket_fd, enum sandbox_choice sandbox)
 {
-    char directory[PATH_MAX + sizeof "/.walrus"];
-    uint64_t node_id;
-    (void)snprintf(directory, sizeof directory, "%s/.walrus", mountpoint);
+    char path[PATH_MAX];
+    ssize_t length;
     (void)setsid();
     (void)signal(SIGHUP, SIG_IGN);
     (void)signal(SIGINT, SIG_IGN);
@@ -66,8 +76,9 @@ static _Noreturn void serve(const char *mountpoint, int socket_fd, enum sandbox_
     if (sandbox != SANDBOX_OFF && notify_sandbox_enter() != 0 && sandbox == SANDBOX_ON) {
         _exit(1);
     }
-    while (recv(STDIN_FILENO, &node_id, sizeof node_id, 0) == sizeof node_id) {
-        int status = touch(directory, node_id);
+    while ((length = recv(STDIN_FILENO, path, sizeof path - 1, 0)) > 0) {
+        path[length] = '\0';
+        int status = touch(mountpoint, path);
         (void)send(STDIN_FILENO, &status, sizeof status, MSG_NOSIGNAL);
     }
     _exit(0);
@@ -99,14 +110,14 @@ bool notify_process_is(pid_t pid)
     return pid != 0 && pid == child.pid;
 }
 
-static int ask_child(uint64_t node_id, int stop_fd, int timeout_ms)
+static int ask_child(const char *path, int stop_fd, int timeout_ms)
 {
     struct pollfd events[] = {{.fd = child.fd, .events = POLLIN}, {.fd = stop_fd, .events = POLLIN}};
     int status = 0;
     if (child.fd < 0) {
         return child.start_errno;
     }
-    if (send(child.fd, &node_id, sizeof node_id, MSG_NOSIGNAL | MSG_DONTWAIT) != sizeof node_id) {
+    if (send(child.fd, path, strlen(path), MSG_NOSIGNAL | MSG_DONTWAIT) < 0) {
         return errno == EAGAIN ? EBUSY : ESRCH;
     }
     for (child.owed_answers++; child.owed_answers > 0; child.owed_answers--) {
@@ -125,13 +136,25 @@ static int ask_child(uint64_t node_id, int stop_fd, int timeout_ms)
     return status;
 }
 
-int notify_process_touch(uint64_t node_id, int stop_fd, int timeout_ms)
+static int take_turn(const char *path, int stop_fd, int timeout_ms)
 {
     const struct timespec end = timespec_of(realtime_ns() + (uint64_t)timeout_ms * 1000000);
     if ((timeout_ms < 0 ? pthread_mutex_lock(&child.turn) : pthread_mutex_timedlock(&child.turn, &end)) != 0) {
         return ECANCELED;
     }
-    int status = ask_child(node_id, stop_fd, timeout_ms);
+    int status = ask_child(path, stop_fd, timeout_ms);
     pthread_mutex_unlock(&child.turn);
     return status;
+}
+
+int notify_process_touch(uint64_t node_id, int stop_fd, int timeout_ms)
+{
+    char path[sizeof ".walrus/" + 20];
+    (void)snprintf(path, sizeof path, ".walrus/%" PRIu64, node_id);
+    return take_turn(path, stop_fd, timeout_ms);
+}
+
+int notify_process_touch_path(const char *path, int stop_fd)
+{
+    return take_turn(path, stop_fd, -1);
 }

@@ -27,4 +27,7 @@ bool notify_process_is(pid_t pid);
  */
 int notify_process_touch(uint64_t node_id, int stop_fd, int timeout_ms);
 
+/* The same for a path that starts in the mount's root, so that a watch on its directory gets the event too. */
+int notify_process_touch_path(const char *path, int stop_fd);
+
 #endif

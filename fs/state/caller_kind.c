@@ -5,9 +5,11 @@
 #include <stddef.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "fs/state/fs_state.h"
+#include "fs/state/tail_arguments.h"
 #include "service/base/clock.h"
 
 #define NAMES_MAX 24
@@ -33,7 +35,7 @@ static const struct {
     {CALLER_NEVER_HANGS | CALLER_REPLACES | CALLER_MOVES,
      {"tar", "gzip", "gunzip", "xz", "xzcat", "unxz", "lzma", "lzcat", "unlzma"}},
     {CALLER_READS_BACKWARDS, {"tac"}},
-    {CALLER_NEVER_HANGS | CALLER_READS_BACKWARDS, {"tail"}},
+    {CALLER_NEVER_HANGS | CALLER_READS_BACKWARDS | CALLER_MAY_FOLLOW, {"tail", "gnutail", "uu-tail"}},
     {CALLER_REMOVES_TREES, {"rm", "walrus"}},
     {CALLER_READS_ALL, {"cat", "gnucat", "uu-cat"}},
 };
@@ -80,26 +82,24 @@ static unsigned kinds_of_name(const char *name)
     return 0;
 }
 
-unsigned caller_kinds_of(fuse_req_t req)
-{
-    char name[32];
-    caller_name_of(req, name, sizeof name);
-    return kinds_of_name(name);
-}
-
 static const char *last_component(const char *path)
 {
     const char *slash = strrchr(path, '/');
     return slash != NULL ? slash + 1 : path;
 }
 
+static FILE *open_command_line(pid_t thread_id)
+{
+    char path[64];
+    snprintf(path, sizeof path, "/proc/%ld/cmdline", (long)thread_id);
+    return fopen(path, "re");
+}
+
 /* A multi-call binary runs the command that argv[0] names, or argv[1] if argv[0] is the binary's own name. */
 static unsigned kinds_of_command(pid_t thread_id, const char *binary)
 {
-    char path[64];
     char words[PATH_MAX] = {0};
-    snprintf(path, sizeof path, "/proc/%ld/cmdline", (long)thread_id);
-    FILE *file = fopen(path, "re");
+    FILE *file = open_command_line(thread_id);
     if (file == NULL) {
         return 0;
     }
@@ -109,11 +109,40 @@ static unsigned kinds_of_command(pid_t thread_id, const char *binary)
     return kinds_of_name(strcmp(command, binary) == 0 ? words + strlen(words) + 1 : command);
 }
 
-bool caller_reads_all(struct fs *fs, pid_t thread_id)
+static unsigned kinds_of_thread(struct fs *fs, pid_t thread_id)
 {
     char name[32];
     read_name(fs, thread_id, name, sizeof name);
     bool is_multi_call = strcmp(name, "busybox") == 0 || strcmp(name, "coreutils") == 0 ||
                          strcmp(name, "uu-coreutils") == 0 || strcmp(name, "toybox") == 0;
-    return ((is_multi_call ? kinds_of_command(thread_id, name) : kinds_of_name(name)) & CALLER_READS_ALL) != 0;
+    return is_multi_call ? kinds_of_command(thread_id, name) : kinds_of_name(name);
+}
+
+unsigned caller_kinds_of(fuse_req_t req)
+{
+    return kinds_of_thread(fuse_req_userdata(req), fuse_req_ctx(req)->pid);
+}
+
+bool caller_reads_all(struct fs *fs, pid_t thread_id)
+{
+    return (kinds_of_thread(fs, thread_id) & CALLER_READS_ALL) != 0;
+}
+
+bool caller_follows(struct fs *fs, pid_t thread_id)
+{
+    FILE *file = (kinds_of_thread(fs, thread_id) & CALLER_MAY_FOLLOW) != 0 ? open_command_line(thread_id) : NULL;
+    if (file == NULL) {
+        return false;
+    }
+    bool follows = tail_arguments_follow(file);
+    fclose(file);
+    return follows;
+}
+
+bool caller_has_threads(pid_t thread_id)
+{
+    char path[64];
+    struct stat st;
+    snprintf(path, sizeof path, "/proc/%ld/task", (long)thread_id);
+    return stat(path, &st) == 0 && st.st_nlink > 3; /* two links, and one for each thread */
 }

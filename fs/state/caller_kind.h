@@ -19,14 +19,21 @@ enum caller_kind {
     CALLER_READS_BACKWARDS = 8, /* from where lseek(2) finds the end; only where that fails it reads to the end first */
     CALLER_REMOVES_TREES = 16,  /* lists a directory only to remove all of it */
     CALLER_READS_ALL = 32,      /* reads each file to its end, and passes on all of it */
+    CALLER_MAY_FOLLOW = 64,     /* follows a file if its arguments say so */
 };
 
 /* The flags of who makes the request. Where its name cannot be read, which is in another PID namespace, there are none.
- */
+ * A multi-call binary counts as its command, as in `busybox cat`. */
 unsigned caller_kinds_of(fuse_req_t req);
 
-/* True if the thread is CALLER_READS_ALL, also as a command of a multi-call binary such as `busybox cat`. May wait. */
+/* True if the thread is CALLER_READS_ALL. */
 bool caller_reads_all(struct fs *fs, pid_t thread_id);
+
+/* True if the thread is a tail with -f, -F or --follow. */
+bool caller_follows(struct fs *fs, pid_t thread_id);
+
+/* True if the thread is not the only one of its process. */
+bool caller_has_threads(pid_t thread_id);
 
 /* The caller's name as `ps` shows it. Empty if it cannot be read, which .walrus/errors says once. */
 void caller_name_of(fuse_req_t req, char *name, size_t size);

@@ -12,6 +12,7 @@
 void error_list_init(struct error_list *list)
 {
     list->added = 0;
+    list->last_serial = 0;
     pthread_mutex_init(&list->mutex, NULL);
 }
 
@@ -38,10 +39,12 @@ void error_list_add(struct error_list *list, uint64_t time_ns, uint64_t topic_id
         .time_ns = time_ns, .count = 1, .topic_id = topic_id, .uid = uid, .error_number = error_number};
     escape_string(text, item.text, sizeof item.text);
     pthread_mutex_lock(&list->mutex);
+    item.serial = ++list->last_serial;
     struct error_item *last = list->added > 0 ? item_locked(list, list->added - 1) : NULL;
     if (last != NULL && is_same(last, &item)) {
         last->count++;
         last->time_ns = time_ns;
+        last->serial = item.serial;
     } else {
         *item_locked(list, list->added++) = item;
     }
@@ -64,17 +67,19 @@ static void write_item(const struct error_item *item, struct buffer *text)
     buffer_printf(text, " %s\n", item->text);
 }
 
-void error_list_write(struct error_list *list, uid_t uid, bool all, struct buffer *text)
+uint64_t error_list_write(struct error_list *list, uid_t uid, bool all, uint64_t first, struct buffer *text)
 {
     pthread_mutex_lock(&list->mutex);
-    uint64_t first = list->added > ERROR_LIST_LENGTH ? list->added - ERROR_LIST_LENGTH : 0;
-    for (uint64_t i = first; i < list->added; i++) {
+    uint64_t oldest = list->added > ERROR_LIST_LENGTH ? list->added - ERROR_LIST_LENGTH : 0;
+    for (uint64_t i = oldest; i < list->added; i++) {
         const struct error_item *item = item_locked(list, i);
-        if (all || item->uid == uid) {
+        if (item->serial >= first && (all || item->uid == uid)) {
             write_item(item, text);
         }
     }
+    uint64_t next = list->last_serial + 1;
     pthread_mutex_unlock(&list->mutex);
+    return next;
 }
 
 bool error_list_of_topic(struct error_list *list, uint64_t topic_id, struct error_item *item)

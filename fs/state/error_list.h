@@ -19,6 +19,7 @@ struct buffer;
 struct error_item {
     uint64_t time_ns;  /* of the last time */
     uint64_t count;    /* how often it came in a row */
+    uint64_t serial;   /* of the last time, from 1 on; 0 if an earlier daemon saw it */
     uint64_t topic_id; /* 0: none in particular */
     uid_t uid;         /* whose request it was */
     int error_number;
@@ -29,6 +30,7 @@ struct error_list {
     pthread_mutex_t mutex;                      /* guards the rest */
     struct error_item items[ERROR_LIST_LENGTH]; /* a ring */
     uint64_t added;
+    uint64_t last_serial;
 };
 
 void error_list_init(struct error_list *list);
@@ -41,8 +43,9 @@ void error_list_add(struct error_list *list, uint64_t time_ns, uint64_t topic_id
 /*
  * Adds a line for each, the oldest first: time, name of the errno, uid=, times= if it came more than once, words.
  * Without `all`, those of requests by `uid` only: errors name topics that others need not know of.
+ * It begins at the serial `first`, and returns the one that the next error will get.
  */
-void error_list_write(struct error_list *list, uid_t uid, bool all, struct buffer *text);
+uint64_t error_list_write(struct error_list *list, uid_t uid, bool all, uint64_t first, struct buffer *text);
 
 /* Name of an errno, "?" if it has none. */
 const char *error_number_name(int error_number);

@@ -62,6 +62,7 @@ struct fs {
     struct waiting_list waitings;
     struct error_list *errors;   /* constant; what it points to has a lock of its own */
     atomic_uint consuming_count; /* open files that have a consumer */
+    atomic_uint tail_count;      /* open files that a tail follows */
     bool abandoning;             /* files are closed for a restart: closing must not change the log */
     atomic_uint records_held;    /* open .records files with memory for text */
     atomic_bool names_are_unknown; /* a caller's name could not be read, and that was reported */

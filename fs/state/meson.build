@@ -18,6 +18,8 @@ fs_sources += files(
   'partition_names.c',
   'replay.c',
   'root_cache.c',
+  'tail_arguments.c',
+  'tail_state.c',
   'topic_uses.c',
   'waiting.c',
 )

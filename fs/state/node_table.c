@@ -390,6 +390,7 @@ bool node_table_copy_names(struct node_table *table, uint64_t node_id, struct no
     pthread_mutex_lock(&table->mutex);
     const struct node_entry *entry = node_entry_find_locked(table, node_id);
     if (entry != NULL) {
+        names->view = entry->node.view;
         names->id = entry->node.id;
         names->group_id = entry->node.group_id;
         snprintf(names->name, sizeof names->name, "%s", entry->node.name);

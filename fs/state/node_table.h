@@ -57,6 +57,7 @@ struct node_place {
 
 /* Of a node, for those who have no request that names it. */
 struct node_names {
+    unsigned view;
     uint64_t id;
     uint64_t group_id;
     char name[WALRUS_NAME_MAX + 1];

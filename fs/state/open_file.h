@@ -16,6 +16,7 @@
 
 #include "service/host/budget.h"
 #include "fs/revive/kept_file.h"
+#include "fs/state/tail_state.h"
 #include "fs/state/waiting.h"
 
 struct consuming;
@@ -48,6 +49,8 @@ struct file_kind {
     /* For polls: whether a read would not wait. Called with the file locked. NULL: it never would. */
     bool (*ready)(struct request *request, struct open_file *file);
     bool ready_waits; /* may wait for the disk: it runs on a worker */
+    /* Of kinds that consume without an answer: whether a read would get bytes or fail. The file is locked. May wait. */
+    bool (*has_next)(struct open_file *file);
     bool (*flush)(struct request *request, bool may_wait);
     bool (*sync)(struct request *request, bool may_wait);
     /* Gives up the first `size` bytes from `offset` on. */
@@ -107,6 +110,7 @@ struct open_file {
     _Atomic bool polled;     /* somebody polls or has polled it: `waiting` is there and stays */
     struct waiting_poll poll;
     _Atomic uint64_t last_writer; /* on a remote mount: the lock owner of the last write that has arrived */
+    struct tail_state tail;
     struct kept_file kept;
 };
 

@@ -58,7 +58,7 @@ static void end_or_wait(struct request *request)
     int status = file_topic_rest(request->fs, file, (uint64_t)request->offset, request->read_mode, &rest);
     if (status != 0) {
         fuse_reply_err(request->req, status);
-    } else if (rest.bytes == 0 && rest.deleted) {
+    } else if ((rest.bytes == 0 && rest.deleted) || tail_is(&file->tail, fuse_req_ctx(request->req)->pid)) {
         fuse_reply_buf(request->req, NULL, 0);
     } else if ((request->file_info.flags & O_NONBLOCK) != 0) {
         fuse_reply_err(request->req, EAGAIN);

@@ -13,7 +13,7 @@
  * The file is a stream, and `read_end` stands in for the position.
  *
  * When nothing is there, .drain ends; the others wait (waiting.h), or with O_NONBLOCK say EAGAIN. A topic that is
- * deleted ends all of them, once its entries are read.
+ * deleted ends all of them, once its entries are read. A tail that follows never waits (fs/ops/tail_reader.h).
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -188,6 +188,11 @@ static bool serve(struct waiting_read *read)
     return status != NOTHING_THERE;
 }
 
+static bool is_from_tail(const struct request *request)
+{
+    return tail_is(&open_file_of(request)->tail, fuse_req_ctx(request->req)->pid);
+}
+
 /* False: not without waiting. */
 static bool read_now(struct request *request, struct open_file *file, bool may_wait)
 {
@@ -198,7 +203,7 @@ static bool read_now(struct request *request, struct open_file *file, bool may_w
         return false;
     }
     if (status == NOTHING_THERE) {
-        status = file->waiting != NULL ? EAGAIN : 0;
+        status = file->waiting != NULL && !is_from_tail(request) ? EAGAIN : 0;
     }
     if (status != 0) {
         fuse_reply_err(request->req, status);
@@ -217,7 +222,8 @@ static bool overtakes_nobody(const struct open_file *file)
 static bool handle_read(struct request *request, bool may_wait)
 {
     struct open_file *file = open_file_of(request);
-    bool waits_for_entries = file->waiting != NULL && (request->file_info.flags & O_NONBLOCK) == 0;
+    bool is_tail = is_from_tail(request);
+    bool waits_for_entries = file->waiting != NULL && (request->file_info.flags & O_NONBLOCK) == 0 && !is_tail;
     if (!open_file_lock_or_answer(request, may_wait)) {
         return may_wait;
     }
@@ -228,6 +234,9 @@ static bool handle_read(struct request *request, bool may_wait)
         fuse_reply_err(request->req, refusal(request, NULL, EINVAL,
                                              "cannot read at another offset: a consuming file can seek only within its "
                                              "last entry; read the topic or .peek instead"));
+        done = true;
+    } else if (takes && is_tail && tail_ends_round(&file->tail, offset)) {
+        fuse_reply_buf(request->req, NULL, 0);
         done = true;
     } else if (!takes || (may_wait && !waits_for_entries)) {
         done = read_now(request, file, true);
@@ -294,16 +303,23 @@ static int open_waiting(struct request *request, struct open_file *file, const s
     return attach_waiting(request->fs, file, node, &worker, NULL);
 }
 
+static bool has_next(struct open_file *file)
+{
+    bool found = false;
+    if (atomic_load(&file->read_end) < file->consuming->last_end) {
+        return true;
+    }
+    enum walrus_code code = consumer_has_next(file->consuming->consumer, &found, NULL);
+    return code == WALRUS_OK ? found : code != WALRUS_E_DELETED;
+}
+
 /* An error is for the read to report. */
 static bool ready(struct request *request, struct open_file *file)
 {
-    bool found = false;
     if (awaits_answer(file)) {
         return false;
     }
-    return atomic_load(&file->read_end) < file->consuming->last_end ||
-           consumer_has_next(file->consuming->consumer, &found, NULL) != WALRUS_OK || found ||
-           status_at_end(request->fs, file, request->read_mode) != NOTHING_THERE;
+    return has_next(file) || status_at_end(request->fs, file, request->read_mode) != NOTHING_THERE;
 }
 
 static void close_plain(struct fs *fs, struct open_file *file)
@@ -320,6 +336,7 @@ const struct file_kind file_kind_drain = {
     .save = consuming_save,
     .restore = consuming_restore,
     .read = handle_read,
+    .has_next = has_next,
     .sync = file_topic_sync,
     .unlocking = consuming_unlocking,
     .close_waits = open_file_close_waits,
@@ -334,6 +351,7 @@ const struct file_kind file_kind_take = {
     .read = handle_read,
     .ready_waits = true,
     .ready = ready,
+    .has_next = has_next,
     .sync = file_topic_sync,
     .unlocking = consuming_unlocking,
     .close_waits = open_file_close_waits,

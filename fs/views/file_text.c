@@ -13,6 +13,8 @@ struct text_file {
     text_file_fill *fill;
     struct buffer text; /* guarded by the open file's mutex, as the next */
     bool filled;
+    uint64_t start; /* of the text in the file; 0 unless a tail has followed it */
+    uint64_t next;
     size_t counted_bytes; /* of the text, in the file's share */
 };
 
@@ -25,6 +27,11 @@ int text_file_open(struct open_file *file, text_file_fill *fill)
     state->fill = fill;
     file->state = state;
     return 0;
+}
+
+uint64_t *text_file_next(const struct open_file *file)
+{
+    return &((struct text_file *)file->state)->next;
 }
 
 static int fill(struct request *request, struct open_file *file, struct text_file *state)
@@ -52,19 +59,25 @@ bool text_file_read(struct request *request, bool may_wait)
     if (!open_file_lock_or_answer(request, may_wait)) {
         return may_wait;
     }
-    if (request->offset == 0 || !state->filled) {
+    uint64_t offset = (uint64_t)request->offset;
+    bool starts_anew = offset == 0 || offset < state->start || !state->filled;
+    bool goes_on = state->next != 0 && offset == state->start + state->text.length &&
+                   tail_is(&file->tail, fuse_req_ctx(request->req)->pid);
+    if (starts_anew || goes_on) {
         if (!may_wait) {
             open_file_unlock(file);
             return false;
         }
+        state->start = starts_anew ? 0 : offset;
+        state->next = starts_anew ? 0 : state->next;
         status = fill(request, file, state);
     }
     if (status != 0) {
         fuse_reply_err(request->req, status);
     } else {
-        size_t start = (uint64_t)request->offset < state->text.length ? (size_t)request->offset : state->text.length;
+        size_t start = offset - state->start < state->text.length ? (size_t)(offset - state->start) : state->text.length;
         size_t left = state->text.length - start;
-        file->read_end = start + (left < request->size ? left : request->size);
+        file->read_end = state->start + start + (left < request->size ? left : request->size);
         fuse_reply_buf(request->req, left > 0 ? state->text.chars + start : NULL,
                        left < request->size ? left : request->size);
     }
@@ -86,6 +99,8 @@ void text_file_save(struct open_file *file, struct handover *state)
 {
     const struct text_file *text_file = file->state;
     handover_put_number(state, "text_filled", text_file->filled);
+    handover_put_number(state, "text_start", text_file->start);
+    handover_put_number(state, "text_grows", text_file->next != 0);
     handover_put_bytes(state, "text", text_file->text.bytes, text_file->text.length);
 }
 
@@ -98,6 +113,8 @@ int text_file_restore(struct open_file *file, text_file_fill *fill_text, const s
     }
     struct text_file *state = file->state;
     state->filled = handover_number(record, "text_filled") != 0;
+    state->start = handover_number(record, "text_start");
+    state->next = handover_number(record, "text_grows");
     if (length > 0) {
         buffer_append(&state->text, bytes, length);
     }

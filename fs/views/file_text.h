@@ -7,6 +7,7 @@
 #define WALRUSFS_FILE_TEXT_H
 
 #include <stdbool.h>
+#include <stdint.h>
 
 struct fs;
 struct handover;
@@ -20,6 +21,12 @@ typedef int text_file_fill(struct request *request, const struct open_file *file
 
 /* For the `open` of a kind: the file's text comes from `fill`. 0 or ENOMEM. */
 int text_file_open(struct open_file *file, text_file_fill *fill);
+
+/*
+ * For a `fill` whose text grows: where it goes on. That is 0 for the whole text, and 1 after a restart. If it sets the
+ * number, it is called again whenever a tail that follows has read all.
+ */
+uint64_t *text_file_next(const struct open_file *file);
 
 /* `read` and `close` of such a kind. */
 bool text_file_read(struct request *request, bool may_wait);

@@ -119,9 +119,9 @@ static int fill_options(struct request *request, const struct open_file *file, s
 /* To root and to whoever runs the mount all of them, to others their own: errors name topics. */
 static int fill_errors(struct request *request, const struct open_file *file, struct buffer *text)
 {
-    (void)file;
     uid_t uid = fuse_req_ctx(request->req)->uid;
-    error_list_write(request->fs->errors, uid, uid == 0 || uid == getuid(), text);
+    uint64_t *next = text_file_next(file);
+    *next = error_list_write(request->fs->errors, uid, uid == 0 || uid == getuid(), *next, text);
     return 0;
 }
 

@@ -177,15 +177,28 @@ bool view_list(const struct node *directory, bool (*visit)(unsigned number, cons
     return true;
 }
 
+void view_path(unsigned number, const char *group, const char *name, char path[PATH_MAX])
+{
+    const struct view *view = &views[number];
+    if (number == VIEW_TOPICS) {
+        (void)snprintf(path, PATH_MAX, "%s", name);
+    } else if (view->directory != NULL) {
+        (void)snprintf(path, PATH_MAX, "%s/%s", view->directory, view->name);
+    } else if (group != NULL) {
+        (void)snprintf(path, PATH_MAX, "%s/@%s/%s", view->name, group, name);
+    } else {
+        (void)snprintf(path, PATH_MAX, "%s/%s", view->name, name);
+    }
+}
+
 bool view_is_read_only_for_caller(const struct request *request)
 {
     const struct node *node = node_table_find(&request->fs->nodes, request->node_id);
-    char path[PATH_MAX];
+    char path[1 + PATH_MAX] = "/";
     if (node == NULL) {
         return false;
     }
-    (void)snprintf(path, sizeof path, "%s%s%s%s/%s", node->view != VIEW_TOPICS ? "/" : "", view_of(node)->name,
-                   node->group != NULL ? "/@" : "", node->group != NULL ? node->group : "", node->name);
+    view_path(node->view, node->group, node->name, path + 1);
     return caller_mounts_are_read_only(fuse_req_ctx(request->req)->pid, path);
 }
 

@@ -11,6 +11,7 @@
 #ifndef WALRUSFS_VIEW_H
 #define WALRUSFS_VIEW_H
 
+#include <limits.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -82,6 +83,9 @@ bool view_holds_groups(const struct node *directory);
 
 /* True for the node of the mount's own root directory. */
 bool view_is_root(const struct node *node);
+
+/* The path of a topic's file or of a file of .walrus, from the mount's root on. `group` may be NULL. */
+void view_path(unsigned number, const char *group, const char *name, char path[PATH_MAX]);
 
 /* True if the caller reaches the request's node only through read-only mounts (service/host/caller_mounts.h). */
 bool view_is_read_only_for_caller(const struct request *request);

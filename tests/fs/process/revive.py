@@ -87,6 +87,26 @@ class Revive(MountTest):
         self.assertEqual(self.messages.read_text().count("killed by signal 9"), 2)
         self.assertEqual(self.walrus("-D", "data", "cat", "t").stdout, "one\ntwo\nthree\n")
 
+    def test_a_tail_goes_on_following_control_files(self):
+        self.start()
+        fd = self.open("t", os.O_WRONLY | os.O_APPEND | os.O_CREAT)
+        views = (".follow", ".peek", ".consume")
+        tails = []
+        for view in views:
+            tails.append(self.spawn("tail", "-f", "-s", "0.1", f"mnt/{view}/t", stdout=subprocess.PIPE,
+                                    stderr=subprocess.STDOUT))
+            wait_until(lambda: os.path.exists(f"/proc/{tails[-1].pid}/fd/3") and
+                       "nanosleep" in pathlib.Path(f"/proc/{tails[-1].pid}/wchan").read_text(), "tail has begun")
+        for line in b"before\n", b"after\n":
+            os.write(fd, line)
+            self.assertEqual([tail.stdout.readline() for tail in tails], [line] * len(views))
+            for tail in tails:  # a request that the crash interrupts may fail
+                tail.send_signal(signal.SIGSTOP)
+                wait_until(lambda: "State:\tT" in pathlib.Path(f"/proc/{tail.pid}/status").read_text(), "tail stops")
+            self.crash()
+            for tail in tails:
+                tail.send_signal(signal.SIGCONT)
+
     def test_a_line_that_a_close_has_ended_is_stored_once(self):
         self.start()
         fd = self.open("t", os.O_WRONLY | os.O_APPEND)

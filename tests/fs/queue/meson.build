@@ -20,6 +20,8 @@ mount_tests += {
   'reserve': [files('reserve.sh'), ['programs', 'threads'], ['programs', 'threads']],
   'restart consumers': [files('restart.sh'), ['programs', 'threads']],
   'shared syncs': [files('shared_syncs.sh'), ['programs', 'threads']],
+  'tail': [[files('tail.sh'), 'tail', 'busybox tail'], ['programs', 'threads']],
+  'tail of uutils': [[files('tail.sh'), 'coreutils tail'], ['programs', 'threads', 'extra'], 'plain'],
   'waiting': [files('waiting.sh'), ['programs', 'threads'], ['programs', 'threads']],
   'work': [files('work.sh'), ['programs', 'threads'], 'plain'],
 }

@@ -32,7 +32,7 @@ static int tear_down(void **state)
 static void expect(uid_t uid, bool all, const char *wanted)
 {
     struct buffer text = {0};
-    error_list_write(&list, uid, all, &text);
+    error_list_write(&list, uid, all, 0, &text);
     buffer_append(&text, "", 1);
     assert_string_equal(text.chars, wanted);
     buffer_free(&text);
@@ -68,7 +68,7 @@ static void the_last_ones_are_kept(void **state)
     assert_true(error_list_of_topic(&list, 6, &item));
     assert_string_equal(item.text, "later");
     struct buffer text = {0};
-    error_list_write(&list, 0, true, &text);
+    error_list_write(&list, 0, true, 0, &text);
     size_t lines = 0;
     for (size_t i = 0; i < text.length; i++) {
         lines += text.bytes[i] == '\n';

@@ -1,0 +1,109 @@
+#include "fs/ops/tail_reader.h"
+
+#include "fs/ops/fs_revival.h"
+#include "fs/ops/notifier.h"
+#include "fs/state/caller_kind.h"
+#include "fs/state/fs_state.h"
+#include "fs/transport/request.h"
+#include "fs/views/view.h"
+
+/* GNU tail reads up to the size or the end of the file, so this only has to exceed any entry. */
+#define MORE_BYTES (UINT64_C(1) << 32)
+
+static bool is_on_control_file(const struct request *request)
+{
+    const struct node *node = node_table_find(&request->fs->nodes, request->node_id);
+    return node != NULL && view_of(node)->size == NULL;
+}
+
+void tail_reader_check(struct request *request, struct open_file *file)
+{
+    struct fs *fs = request->fs;
+    pid_t caller = fuse_req_ctx(request->req)->pid;
+    if (file->uses != NODE_READS || tail_is(&file->tail, caller) || !caller_follows(fs, caller)) {
+        return;
+    }
+    bool is_control_file = is_on_control_file(request);
+    if (caller_has_threads(caller)) { /* the second one waits for the events */
+        tail_start(&file->tail, &fs->tail_count, caller, is_control_file ? TAIL_REGULARLY : TAIL_AFTER_APPENDS);
+        notifier_note(fs->notifier, file->topic_id);
+    } else if (is_control_file) {
+        tail_start(&file->tail, &fs->tail_count, caller, TAIL_POLLS);
+    }
+    fs_revival_keep_again(file);
+}
+
+bool tail_reader_note_read(struct request *request, struct open_file *file)
+{
+    struct tail_state *tail = &file->tail;
+    if (!atomic_load_explicit(&tail->is_checked, memory_order_relaxed)) {
+        tail->is_checked = true;
+        if (is_on_control_file(request)) {
+            tail_reader_check(request, file);
+        }
+    }
+    if (!tail_is(tail, fuse_req_ctx(request->req)->pid)) {
+        return false;
+    }
+    tail->read_mark = tail->offered_mark; /* once it reads, it reads to the end */
+    return !atomic_exchange(&tail->has_begun, true) && file->kind->has_next != NULL;
+}
+
+struct tail_search {
+    uint64_t node_id;
+    pid_t caller;
+    uint64_t position;
+    struct open_file *locked; /* NULL if somebody else has the lock */
+};
+
+/* A close waits for the file's lock, so the lock keeps the file after the search. */
+static bool lock_if_followed(struct open_file *file, void *context)
+{
+    struct tail_search *search = context;
+    if (!tail_is(&file->tail, search->caller) || file->node_id != search->node_id) {
+        return false;
+    }
+    search->position = file->read_end;
+    search->locked = pthread_mutex_trylock(&file->mutex) == 0 ? file : NULL;
+    return true;
+}
+
+/* A wrong yes costs one read. But `tail -F` looks at the name again only while the answer is no. */
+static bool may_have_more(struct open_file *file)
+{
+    struct walrus_topic_info info;
+    if (file->kind->has_next != NULL) {
+        return file->kind->has_next(file);
+    }
+    if (file->topic == NULL || service_topic_info(file->topic, &info, NULL) != WALRUS_OK) {
+        return true;
+    }
+    file->tail.offered_mark = info.next_sequence + 1;
+    return file->tail.offered_mark != file->tail.read_mark;
+}
+
+static uint64_t bytes_ahead(struct open_file *file)
+{
+    /* A tail that has yet to find its last lines would search a large file backwards. */
+    if (!file->tail.has_begun) {
+        return 1;
+    }
+    return may_have_more(file) ? MORE_BYTES : 0;
+}
+
+bool tail_reader_tell_size(struct request *request, const struct node *node, struct stat *st, bool may_wait)
+{
+    struct fs *fs = request->fs;
+    struct tail_search search = {.node_id = node->node_id, .caller = fuse_req_ctx(request->req)->pid};
+    if (fs->tail_count == 0 || node->open_count == 0 || view_of(node)->size != NULL ||
+        open_file_of(request) != NULL || !file_table_any(&fs->files, lock_if_followed, &search)) {
+        return true;
+    }
+    uint64_t ahead = 1;
+    if (search.locked != NULL) {
+        ahead = may_wait ? bytes_ahead(search.locked) : 0;
+        pthread_mutex_unlock(&search.locked->mutex);
+    }
+    st->st_size = (off_t)(search.position + ahead);
+    return may_wait;
+}

@@ -1,0 +1,51 @@
+/* tail_state.h - the part of an open file that a `tail -f` reads. fs/ops/tail_reader.h explains it. */
+#ifndef WALRUSFS_TAIL_STATE_H
+#define WALRUSFS_TAIL_STATE_H
+
+#include <stdatomic.h>
+#include <stdbool.h>
+#include <stdint.h>
+#include <sys/types.h>
+
+struct handover;
+struct handover_record;
+
+/* When the tail needs an inotify event. Other versions read these numbers. */
+enum tail_events {
+    TAIL_POLLS = 0,
+    TAIL_AFTER_APPENDS = 1,
+    TAIL_REGULARLY = 2, /* a control file can get bytes without an append, as when a job becomes due */
+};
+
+/* Zero-initialize. */
+struct tail_state {
+    atomic_bool is_checked;  /* the file's first reader was looked at */
+    _Atomic pid_t thread_id; /* 0: no tail follows the file */
+    _Atomic enum tail_events events;
+    atomic_bool has_begun; /* it has read once */
+    /* The topic's next sequence plus one: at tail's last fstat(2), and at the last one that a read has followed. */
+    _Atomic uint64_t offered_mark;
+    _Atomic uint64_t read_mark;
+    uint64_t round_start; /* guarded by the file's mutex */
+};
+
+static inline bool tail_is(const struct tail_state *tail, pid_t thread_id)
+{
+    return thread_id != 0 && atomic_load_explicit(&tail->thread_id, memory_order_relaxed) == thread_id;
+}
+
+/* `count` has the number of followed files. */
+void tail_start(struct tail_state *tail, atomic_uint *count, pid_t thread_id, enum tail_events events);
+void tail_end(struct tail_state *tail, atomic_uint *count);
+
+/*
+ * True if a read that would consume at `position` must find the end of the file instead. A tail that waits for events
+ * prints nothing before that, so it would hold a whole queue in memory, and lose it when it is interrupted.
+ */
+bool tail_ends_round(struct tail_state *tail, uint64_t position);
+
+/* For a restart. */
+void tail_save(const struct tail_state *tail, struct handover *state);
+void tail_restore(struct tail_state *tail, atomic_uint *count, const struct handover_record *record);
+
+#endif

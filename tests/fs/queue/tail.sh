@@ -1,0 +1,179 @@
+#!/bin/bash
+# tail -f and tail -F on each view. The arguments are the tails to try, such as "busybox tail".
+# The tails of one step run side by side, each on its own topic, because some cannot poll more than once a second.
+# shellcheck disable=SC2317 # `each` and `eventually` call the functions
+# shellcheck source=tests/fs/waits.sh
+. "$(dirname "$0")/../waits.sh"
+: "${WALRUS:?}"
+for tail; do
+    command -v "${tail%% *}" >/dev/null || skip "no $tail"
+done
+setup
+start -o transport="${WALRUS_TEST_TRANSPORT:-plain}"
+cd "$WORK" || exit 99
+mkdir mnt/ns mnt/.consume/@g
+tails=("$@")
+declare -A pids
+
+# each FUNCTION ARGUMENT...: calls it for each tail, with $tail and a topic $t of its own.
+each() {
+    local number
+    for number in "${!tails[@]}"; do
+        tail=${tails[number]} t=ns/$step-$number
+        "$@"
+    done
+}
+
+# follow FILE OPTION...: starts $tail. Its output goes to a file that is named after $t.
+follow() {
+    # shellcheck disable=SC2086
+    $tail "${@:2}" "mnt/$1" >"${t#*/}.out" 2>"${t#*/}.err" &
+    pids[$t]=$!
+}
+
+append() { seq "$@" | "$WALRUS" produce -D mnt "$t"; } # not through the file, so the kernel raises no event itself
+printed() { eventually prints "$1" cat "${t#*/}.out" || echo "$tail printed: $(xargs <"${t#*/}.out")" >&2; }
+stop_tail() { kill "${pids[$t]}" && wait "${pids[$t]}"; }
+has_opened() { readlink "/proc/${pids[$t]}"/fd/* | grep -q "/$t"; }
+
+ends_quietly() {
+    stop_tail
+    expect "$tail on $t: complaints" "" "$(<"${t#*/}.err")"
+}
+
+# for_rows FUNCTION: calls it for each tail and each of these files.
+rows=(".consume -f" ".consume -F" ".consume -n 0 -f" ".consume -c 3 -f" ".drain -f" ".drain -n +1 -F" ".drain/@g -n 2 -f")
+for_rows() {
+    local number row
+    for number in "${!rows[@]}"; do
+        read -ra row <<<"${rows[number]}"
+        step=takes$number
+        each "$1" "${row[@]}"
+    done
+}
+
+# ---- It prints each entry that it consumes, whatever -n says, also across a restart.
+begin_consuming() { append 30 && follow "$1/$t" "${@:2}"; }
+got_old_entries() { printed "$(seq -s ' ' 30)" && append 31 33; }
+got_new_entries() { printed "$(seq -s ' ' 33)"; }
+append_last() { append 34 34; }
+end_consuming() {
+    local group=
+    [[ $1 != *@g ]] || group=@g/
+    printed "$(seq -s ' ' 34)"
+    expect "$tail on $t: the cursor" 34 "$(<"mnt/.cursor/$group$t")"
+    ends_quietly
+}
+for_rows begin_consuming
+for_rows got_old_entries
+for_rows got_new_entries
+is_uring_twin || "$WALRUS" restart mnt >/dev/null || fail "the restart"
+for_rows append_last
+for_rows end_consuming
+
+# ---- The other views show new entries, and consume nothing.
+rows=(". -n 1 -f" ".absolute -n 1 -F" ".peek -n 1 -f" ".peek -n 1 -F")
+begin_reading() { t=$t-read && append 3 && follow "$1/$t" "${@:2}"; }
+got_last_entry() { t=$t-read && printed 3 && append 4 5; }
+end_reading() {
+    t=$t-read
+    printed "3 4 5"
+    expect "$tail on $t: the cursor" 0 "$(<"mnt/.cursor/$t")"
+    ends_quietly
+}
+for_rows begin_reading
+for_rows got_last_entry
+for_rows end_reading
+
+step=follow
+each append 3
+begin_follow() { follow ".follow/$t" -f; }
+append_once_open() { eventually has_opened && append 4 5; }
+each begin_follow
+each append_once_open
+each printed "4 5"
+each append 6 6
+each printed "4 5 6"
+each ends_quietly
+
+step=records
+begin_records() { append 2 && follow ".records/$t" -n 1 -f; }
+got_records() { eventually prints "$1" jq -r .data "${t#*/}.out"; }
+each begin_records
+each got_records 2
+each append 3 4
+each got_records "2 3 4"
+each ends_quietly
+
+step=errors
+begin_errors() { append 1 && follow .walrus/errors -n 1 -f; }
+cause_error() { truncate -s 0 "mnt/$1" 2>/dev/null; }
+got_errors() { eventually prints "$1" grep -o 'error-[0-9]' "${t#*/}.out"; }
+echo x | tee mnt/error-{1,2,3} >/dev/null
+cause_error error-1
+each begin_errors
+each got_errors error-1
+cause_error error-2
+each got_errors "error-1 error-2"
+cause_error error-3
+each got_errors "error-1 error-2 error-3"
+each ends_quietly
+
+# ---- Entries also come without an append, and a long one comes whole.
+step=back
+begin_queue() { follow ".consume/$t" -f; }
+rewind() { echo start >"mnt/.cursor/$t"; }
+append_long() { printf '%0300000d\nend\n' 0 >>"mnt/$t"; }
+got_long() { eventually prints "1 1 1 1 300000 3" awk '{ print length }' "${t#*/}.out"; }
+each append 2
+each begin_queue
+each printed "1 2"
+each rewind
+each printed "1 2 1 2"
+each append_long
+each got_long
+each ends_quietly
+
+# ---- A tail whose output is blocked does not empty the queue. Nor does it disturb the size that others see.
+step=blocked
+begin_blocked() {
+    seq -f '%01000.0f' 3000 >>"mnt/$t"
+    mkfifo "${t#*/}.out"
+    exec {reader}<>"${t#*/}.out"
+    follow ".drain/$t" -f
+    eventually grep -q 'pipe_write' "/proc/${pids[$t]}/wchan"
+    [ "$(<"mnt/.cursor/$t")" -le 400 ] || fail "$tail has consumed $(<"mnt/.cursor/$t") entries for a full pipe"
+    expect "$tail: the size for others" 0 "$(stat -c %s "mnt/.drain/$t")"
+    expect "$tail: the whole queue" "$(seq -f '%01000.0f' 3000 | cksum)" "$(timeout "$PATIENCE" head -n 3000 <&"$reader" | cksum)"
+    ends_quietly
+    exec {reader}<&-
+}
+each begin_blocked
+
+# ---- Without -f, tail reads a queue to its end, as before.
+step=once
+prints_last() {
+    append 5
+    # shellcheck disable=SC2086
+    expect "$tail without -f" "4 5" "$($tail -n 2 "mnt/.drain/$t" | xargs)"
+}
+each prints_last
+
+# ---- tail -F goes on with a new topic of the same name. uutils would need an event for the deletion, which FUSE lacks.
+[ "$1" != "coreutils tail" ] || tails=()
+step=anew
+begin_by_name() {
+    append 2
+    case $tail in
+    busybox*) follow ".consume/$t" -F ;;
+    *) follow ".consume/$t" -F -s 0.1 ;;
+    esac
+}
+replace() { rm "mnt/$t" && append 3 4; }
+each begin_by_name
+each printed "1 2"
+each replace
+each printed "1 2 3 4"
+each stop_tail
+
+cd / && finish

@@ -1,0 +1,56 @@
+/* Which command lines make tail follow. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+#include "fs/state/tail_arguments.h"
+
+static void check(const char *command, bool wanted)
+{
+    char words[100];
+    size_t length = strlen(command) + 1;
+    memcpy(words, command, length);
+    for (char *space = words; (space = memchr(space, ' ', (size_t)(words + length - space))) != NULL;) {
+        *space = '\0';
+    }
+    FILE *file = fmemopen(words, length, "r");
+    assert_non_null(file);
+    if (tail_arguments_follow(file) != wanted) {
+        fail_msg("wrong answer for: %s", command);
+    }
+    assert_int_equal(fclose(file), 0);
+}
+
+static void test_following(void **state)
+{
+    static const char *const commands[] = {
+        "tail -f t",      "tail -F t",      "tail t -f",          "tail -n 0 -f t",       "tail -qFn5 t",
+        "tail -fn +1 t",  "tail --follow",  "tail --follow=name", "tail --f=descriptor t", "tail -20f t",
+        "tail +1f t",     "tail -5cf t",    "tail -s 0.1 -vf t",  "busybox tail -f t",     "tail  -f t",
+        "tail -n0 - -F t"};
+    (void)state;
+    for (size_t i = 0; i < sizeof commands / sizeof commands[0]; i++) {
+        check(commands[i], true);
+    }
+}
+
+static void test_not_following(void **state)
+{
+    static const char *const commands[] = {"tail",          "tail f",      "tail -n 5 self", "tail -- -f",
+                                           "tail --retry t", "tail -20 t", "tail -n1F t",    "tail --=f t",
+                                           "tail --followed", "tail +off", "tail - f",       "-f t"};
+    (void)state;
+    for (size_t i = 0; i < sizeof commands / sizeof commands[0]; i++) {
+        check(commands[i], false);
+    }
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {cmocka_unit_test(test_following), cmocka_unit_test(test_not_following)};
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
