@@ -197,6 +197,8 @@ static int restore_contents(struct fs *fs, struct open_file *file, const struct 
     atomic_store(&file->read_end, handover_number(record, "read_end"));
     atomic_store(&file->reader, (pid_t)handover_number(record, "reader"));
     tail_restore(&file->tail, &fs->tail_count, record);
+    /* A revival may not know the position in a file that consumes nothing, so a tail must get the large size. */
+    file->tail.has_begun = file->kind->has_next == NULL;
     if (status == 0 && file->kind->restore != NULL) {
         status = file->kind->restore(fs, file, node, record);
     }

@@ -84,14 +84,25 @@ static void keep_file(struct open_file *file)
     store_file(file);
 }
 
+/* The reads of a file that is stored only once write to its block under the replay's mutex. */
+static void store_beside_readers(struct open_file *file)
+{
+    struct replay *replay = open_file_replay(file);
+    if (replay != NULL && pthread_mutex_trylock(&replay->mutex) == 0) {
+        store_file(file);
+        pthread_mutex_unlock(&replay->mutex);
+    }
+}
+
 void fs_revival_keep_again(struct open_file *file)
 {
-    if (ledger_is_on() && pthread_mutex_trylock(&file->mutex) == 0) {
-        if (file->kept.block != NULL) {
-            store_file(file);
-        }
-        pthread_mutex_unlock(&file->mutex);
+    if (!ledger_is_on() || !open_file_lock(file, false)) {
+        return;
     }
+    if (file->kept.block != NULL && file->kept.store == NULL) {
+        store_beside_readers(file);
+    }
+    open_file_unlock(file);
 }
 
 static uint64_t on_received(void *context, const struct fuse_in_header *header)

@@ -17,7 +17,7 @@ int fs_revival_restore(struct fs *fs);
 /* Writes the whole state to the ledger, and every change from then on. Call before the first request. */
 void fs_revival_record(struct fs *fs);
 
-/* Stores a change that was made without the file's lock. It does nothing if somebody has that lock. */
+/* Stores a change that was made without the file's lock. It may do nothing while others use the file. */
 void fs_revival_keep_again(struct open_file *file);
 
 /* After a crash and fs_revival_record(): answers or repeats the requests that wait. Returns as transport_replay(). */

@@ -24,13 +24,17 @@ void tail_reader_check(struct request *request, struct open_file *file)
         return;
     }
     bool is_control_file = is_on_control_file(request);
+    enum tail_events events = TAIL_POLLS;
     if (caller_has_threads(caller)) { /* the second one waits for the events */
-        tail_start(&file->tail, &fs->tail_count, caller, is_control_file ? TAIL_REGULARLY : TAIL_AFTER_APPENDS);
-        notifier_note(fs->notifier, file->topic_id);
-    } else if (is_control_file) {
-        tail_start(&file->tail, &fs->tail_count, caller, TAIL_POLLS);
+        events = is_control_file ? TAIL_REGULARLY : TAIL_AFTER_APPENDS;
+    } else if (!is_control_file) {
+        return;
     }
+    tail_start(&file->tail, &fs->tail_count, caller, events);
     fs_revival_keep_again(file);
+    if (events == TAIL_REGULARLY) {
+        notifier_note(fs->notifier, file->topic_id);
+    }
 }
 
 bool tail_reader_note_read(struct request *request, struct open_file *file)

@@ -121,10 +121,12 @@ for mount in 'm2', 'm3':
         polled.append(libc.inotify_init1(0))
         assert libc.inotify_add_watch(polled[-1], f'{mount}/{path}'.encode(), 2) > 0
     os.mkdir(f'{mount}/.consume/@{mount}')
+    os.mkdir(f'{mount}/.consume/@tail-{mount}')
     polled.append(os.open(f'{mount}/.follow/woken', os.O_RDONLY))
     polled.append(os.open(f'{mount}/woken', os.O_RDONLY))
     assert os.read(polled[-1], 1) == b''
-    for words in ['head', '-n1', f'{mount}/.consume/@{mount}/woken'], ['tail', '-s0.1', '-f', f'{mount}/woken']:
+    for words in ['head', '-n1', f'{mount}/.consume/@{mount}/woken'], ['tail', '-s0.1', '-f', f'{mount}/woken'], \
+            ['tail', '-s0.1', '-f', f'{mount}/.drain/@tail-{mount}/woken']:
         readers.append(subprocess.Popen(['timeout', '60', *words], stdout=subprocess.PIPE))
 poller = select.epoll()
 for fd in polled:
