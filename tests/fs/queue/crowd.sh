@@ -16,7 +16,8 @@ ulimit -Sn $((count + 100)) 2>/dev/null || skip "needs $((count + 100)) open fil
 : >crowd1
 cc -pthread -o "$WORK/crowd" "$FS_TESTS/queue/crowd.c" || exit 99
 : >"$WORK/got"
-timeout 100 "$WORK/crowd" "$count" .consume/crowd0 .consume/crowd1 >>"$WORK/got" &
+PATIENCE=$((PATIENCE * 3)) # under TSan, a busy machine takes minutes for 10,000 opens
+timeout "$PATIENCE" "$WORK/crowd" "$count" .consume/crowd0 .consume/crowd1 >>"$WORK/got" &
 crowd=$!
 eventually grep -q started "$WORK/got"
 for ((i = 0; i < 20; i++)); do # the mount answers as ever
