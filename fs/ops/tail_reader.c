@@ -10,6 +10,19 @@
 /* GNU tail reads up to the size or the end of the file, so this only has to exceed any entry. */
 #define MORE_BYTES (UINT64_C(1) << 32)
 
+#define STAT_SLOTS 256u
+
+/*
+ * The threads that have not read since their stat(2) of an open control file. A tail that inherits a descriptor is not
+ * its first reader, but it does that call. To check each new thread instead would slow those who share a descriptor.
+ */
+static _Atomic pid_t stat_callers[STAT_SLOTS];
+
+static _Atomic pid_t *stat_slot_of(pid_t caller)
+{
+    return &stat_callers[(unsigned)caller % STAT_SLOTS];
+}
+
 static bool is_on_control_file(const struct request *request)
 {
     const struct node *node = node_table_find(&request->fs->nodes, request->node_id);
@@ -40,13 +53,18 @@ void tail_reader_check(struct request *request, struct open_file *file)
 bool tail_reader_note_read(struct request *request, struct open_file *file)
 {
     struct tail_state *tail = &file->tail;
-    if (!atomic_load_explicit(&tail->is_checked, memory_order_relaxed)) {
+    pid_t caller = fuse_req_ctx(request->req)->pid;
+    bool follows_stat = caller != 0 && atomic_load_explicit(stat_slot_of(caller), memory_order_relaxed) == caller;
+    if (follows_stat) {
+        *stat_slot_of(caller) = 0;
+    }
+    if (follows_stat || !atomic_load_explicit(&tail->is_checked, memory_order_relaxed)) {
         tail->is_checked = true;
         if (is_on_control_file(request)) {
             tail_reader_check(request, file);
         }
     }
-    if (!tail_is(tail, fuse_req_ctx(request->req)->pid)) {
+    if (!tail_is(tail, caller)) {
         return false;
     }
     tail->read_mark = tail->offered_mark; /* once it reads, it reads to the end */
@@ -99,8 +117,11 @@ bool tail_reader_tell_size(struct request *request, const struct node *node, str
 {
     struct fs *fs = request->fs;
     struct tail_search search = {.node_id = node->node_id, .caller = fuse_req_ctx(request->req)->pid};
-    if (fs->tail_count == 0 || node->open_count == 0 || view_of(node)->size != NULL ||
-        open_file_of(request) != NULL || !file_table_any(&fs->files, lock_if_followed, &search)) {
+    if (node->open_count == 0 || view_of(node)->size != NULL || open_file_of(request) != NULL) {
+        return true;
+    }
+    if (fs->tail_count == 0 || !file_table_any(&fs->files, lock_if_followed, &search)) {
+        *stat_slot_of(search.caller) = search.caller;
         return true;
     }
     uint64_t ahead = 1;

@@ -27,7 +27,10 @@ struct request;
 /* Finds out whether the caller is a tail that follows this file. It reads /proc. */
 void tail_reader_check(struct request *request, struct open_file *file);
 
-/* Call it for each read(2). It checks the first reader of a control file. True: answer with the end of the file. */
+/*
+ * Call it for each read(2). It checks the first reader of a control file, and one that has just called stat(2).
+ * True: answer with the end of the file.
+ */
 bool tail_reader_note_read(struct request *request, struct open_file *file);
 
 /* Sets the size for a tail's fstat(2) of a control file, and leaves it for others. False: it would have to wait. */

@@ -159,8 +159,23 @@ prints_last() {
 }
 each prints_last
 
-# ---- tail -F goes on with a new topic of the same name. uutils would need an event for the deletion, which FUSE lacks.
+# uutils does not follow its standard input. And for -F it would need an event for the deletion, which FUSE lacks.
 [ "$1" != "coreutils tail" ] || tails=()
+
+# ---- It inherits a descriptor that has been read, in the same process too. With these options it does not seek.
+begin_inherited() {
+    t=$t-inherited
+    append 5
+    # shellcheck disable=SC2086
+    (read -r && exec $tail "$@" -f) <"mnt/.consume/$t" >"${t#*/}.out" 2>"${t#*/}.err" &
+    pids[$t]=$!
+}
+rows=("-c 3" "-n +3")
+end_inherited() { t=$t-inherited && printed "2 3 4 5" && ends_quietly; }
+for_rows begin_inherited
+for_rows end_inherited
+
+# ---- tail -F goes on with a new topic of the same name.
 step=anew
 begin_by_name() {
     append 2
