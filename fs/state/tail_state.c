@@ -2,8 +2,9 @@
 
 #include "service/core/handover.h"
 
-/* The manual states this. */
+/* The manual states these. */
 #define ROUND_BYTES ((uint64_t)256 << 10)
+#define ROUND_NS UINT64_C(1000000000)
 
 void tail_start(struct tail_state *tail, atomic_uint *count, pid_t thread_id, enum tail_events events)
 {
@@ -21,13 +22,20 @@ void tail_end(struct tail_state *tail, atomic_uint *count)
     }
 }
 
-bool tail_ends_round(struct tail_state *tail, uint64_t position)
+bool tail_end_round(struct tail_state *tail, uint64_t position)
 {
-    if (tail->events == TAIL_POLLS || position - tail->round_start < ROUND_BYTES) {
-        return false;
-    }
+    bool holds_bytes = tail->events != TAIL_POLLS && position != tail->round_start;
     tail->round_start = position;
-    return true;
+    return holds_bytes;
+}
+
+bool tail_round_is_over(struct tail_state *tail, uint64_t position, uint64_t now_ns)
+{
+    if (position == tail->round_start) {
+        tail->round_start_ns = now_ns;
+    }
+    bool is_long = position - tail->round_start >= ROUND_BYTES || now_ns - tail->round_start_ns >= ROUND_NS;
+    return is_long && tail_end_round(tail, position);
 }
 
 void tail_save(const struct tail_state *tail, struct handover *state)

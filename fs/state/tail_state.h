@@ -26,7 +26,9 @@ struct tail_state {
     /* The topic's next sequence plus one: at tail's last fstat(2), and at the last one that a read has followed. */
     _Atomic uint64_t offered_mark;
     _Atomic uint64_t read_mark;
-    uint64_t round_start; /* guarded by the file's mutex */
+    /* A round is the reads from one end of the file to the next. Guarded by the file's mutex. */
+    uint64_t round_start;
+    uint64_t round_start_ns;
 };
 
 static inline bool tail_is(const struct tail_state *tail, pid_t thread_id)
@@ -39,10 +41,15 @@ void tail_start(struct tail_state *tail, atomic_uint *count, pid_t thread_id, en
 void tail_end(struct tail_state *tail, atomic_uint *count);
 
 /*
- * True if a read that would consume at `position` must find the end of the file instead. A tail that waits for events
- * prints nothing before that, so it would hold a whole queue in memory, and lose it when it is interrupted.
+ * A tail that waits for events prints nothing before the end of the file. It loses what it holds if it is killed, or if
+ * a read fails. So its rounds are short, and they end before an error.
+ *
+ * True if a read that would consume at `position` must find the end of the file instead.
  */
-bool tail_ends_round(struct tail_state *tail, uint64_t position);
+bool tail_round_is_over(struct tail_state *tail, uint64_t position, uint64_t now_ns);
+
+/* Ends the round. True if the tail holds bytes that it prints only once it finds the end of the file. */
+bool tail_end_round(struct tail_state *tail, uint64_t position);
 
 /* For a restart. */
 void tail_save(const struct tail_state *tail, struct handover *state);

@@ -202,8 +202,12 @@ static bool read_now(struct request *request, struct open_file *file, bool may_w
     if (status == NOT_AT_HAND) {
         return false;
     }
+    bool is_tail = is_from_tail(request);
+    if (status != 0 && is_tail && tail_end_round(&file->tail, (uint64_t)request->offset)) {
+        status = 0; /* an error that lasts comes again at the next read */
+    }
     if (status == NOTHING_THERE) {
-        status = file->waiting != NULL && !is_from_tail(request) ? EAGAIN : 0;
+        status = file->waiting != NULL && !is_tail ? EAGAIN : 0;
     }
     if (status != 0) {
         fuse_reply_err(request->req, status);
@@ -235,7 +239,7 @@ static bool handle_read(struct request *request, bool may_wait)
                                              "cannot read at another offset: a consuming file can seek only within its "
                                              "last entry; read the topic or .peek instead"));
         done = true;
-    } else if (takes && is_tail && tail_ends_round(&file->tail, offset)) {
+    } else if (takes && is_tail && tail_round_is_over(&file->tail, offset, monotonic_ns())) {
         fuse_reply_buf(request->req, NULL, 0);
         done = true;
     } else if (!takes || (may_wait && !waits_for_entries)) {

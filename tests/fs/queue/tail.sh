@@ -150,6 +150,36 @@ begin_blocked() {
 }
 each begin_blocked
 
+# ---- uutils holds back what it reads. It prints that before a read fails, and when the queue is slow.
+has_consumed() { [ "$(<"mnt/.cursor/@held/$t")" -gt 0 ]; }
+begin_holding() {
+    mkdir mnt/.consume/@held
+    append 40000 # less than the 256 KiB that end a round
+    follow ".consume/@held/$t" -f
+    eventually has_consumed
+    freeze "${pids[$t]}"
+    consumed=$(<"mnt/.cursor/@held/$t")
+}
+prints_before_an_error() {
+    begin_holding
+    "$WALRUS" group rm -D mnt held
+    kill -CONT "${pids[$t]}"
+    eventually has_lines "$consumed" "${t#*/}.out"
+    stop_tail 2>/dev/null # it may have met the error
+}
+prints_each_second() {
+    begin_holding
+    sleep 1 # the longest time of a round
+    kill -CONT "${pids[$t]}"
+    eventually has_lines 1 "${t#*/}.out"
+    [ "$consumed" -gt 20000 ] || ! has_lines 40000 "${t#*/}.out" || fail "$tail has waited for the end of the queue"
+    stop_tail
+}
+if [ "$1" = "coreutils tail" ]; then
+    step=failing each prints_before_an_error
+    step=slow each prints_each_second
+fi
+
 # ---- Without -f, tail reads a queue to its end, as before.
 step=once
 prints_last() {
