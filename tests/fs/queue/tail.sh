@@ -221,4 +221,13 @@ each replace
 each printed "1 2 3 4"
 each stop_tail
 
+# ---- The daemon knows the other commands inside busybox as it knows its tail.
+if [[ $* == *busybox* ]]; then
+    seq 3 >>mnt/kept
+    echo other >other
+    refused "Operation not permitted" busybox cp -f other mnt/kept
+    busybox mv mnt/kept moved || fail "busybox cannot move a topic away"
+    expect "the topic that busybox has moved" "1 2 3" "$(xargs <moved)"
+fi
+
 cd / && finish
