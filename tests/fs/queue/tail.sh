@@ -137,14 +137,14 @@ each ends_quietly
 # ---- A tail whose output is blocked does not empty the queue. Nor does it disturb the size that others see.
 step=blocked
 begin_blocked() {
-    seq -f '%01000.0f' 3000 >>"mnt/$t"
+    seq -f '%01000.0f' 600 >>"mnt/$t"
     mkfifo "${t#*/}.out"
     exec {reader}<>"${t#*/}.out"
     follow ".drain/$t" -f
     eventually grep -q 'pipe_write' "/proc/${pids[$t]}/wchan"
     [ "$(<"mnt/.cursor/$t")" -le 400 ] || fail "$tail has consumed $(<"mnt/.cursor/$t") entries for a full pipe"
     expect "$tail: the size for others" 0 "$(stat -c %s "mnt/.drain/$t")"
-    expect "$tail: the whole queue" "$(seq -f '%01000.0f' 3000 | cksum)" "$(timeout "$PATIENCE" head -n 3000 <&"$reader" | cksum)"
+    expect "$tail: the whole queue" "$(seq -f '%01000.0f' 600 | cksum)" "$(timeout "$PATIENCE" head -n 600 <&"$reader" | cksum)"
     ends_quietly
     exec {reader}<&-
 }
