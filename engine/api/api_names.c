@@ -1,7 +1,10 @@
 /* api_names.c - topics and namespaces by name. */
 #include <walrus/walrus.h>
 #include <walrus/walrus_broker.h>
+#include <walrus/walrus_replica.h>
 
+#include <errno.h>
+#include <stdio.h>
 #include <string.h>
 
 #include "api/api_check.h"
@@ -96,36 +99,43 @@ enum walrus_code walrus_partitions_grow(struct walrus_log *log, const char *name
     return code == WALRUS_OK ? names_grow_partitions(log, name, partitions, error) : code;
 }
 
-struct letter_check {
+struct letter_search {
     struct walrus_log *log;
     const char *topic;
-    struct walrus_error *error;
-    enum walrus_code code;
+    char group[WALRUS_NAME_COMPONENT_MAX + 1]; /* "": none was found */
 };
 
-static int refuse_if_dead_letter(const struct walrus_group_info *group, void *context)
+static int note_if_dead_letter(const struct walrus_group_info *group, void *context)
 {
-    struct letter_check *check = context;
+    struct letter_search *search = context;
     struct walrus_queue_settings queue;
-    if (walrus_group_get_queue(check->log, group->name, &queue, NULL) != WALRUS_OK ||
-        strcmp(queue.dead_letter, check->topic) != 0)
+    if (walrus_group_get_queue(search->log, group->name, &queue, NULL) != WALRUS_OK ||
+        strcmp(queue.dead_letter, search->topic) != 0)
         return 0;
-    check->code = error_set(check->error, WALRUS_E_INVALID, 0,
-                            "cannot add partitions to the dead-letter topic of group '%s'; first change that setting "
-                            "to '%s/0'",
-                            group->name, check->topic);
+    (void)snprintf(search->group, sizeof(search->group), "%s", group->name);
     return 1;
+}
+
+/* Looks for a group that sends its dead letters to the topic. */
+static enum walrus_code find_letter_group(struct letter_search *search, struct walrus_error *error)
+{
+    struct walrus_node node;
+    if (walrus_lookup(search->log, search->topic, &node, NULL) != WALRUS_OK || node.kind != WALRUS_NODE_TOPIC)
+        return WALRUS_OK;
+    return walrus_group_list(search->log, note_if_dead_letter, search, error);
 }
 
 /* A namespace takes no dead letters, so all queues of the group would stop at their next failed job. */
 static enum walrus_code check_no_dead_letters(struct walrus_log *log, const char *name, struct walrus_error *error)
 {
-    struct letter_check check = {log, name, error, WALRUS_OK};
-    struct walrus_node node;
-    if (walrus_lookup(log, name, &node, NULL) != WALRUS_OK || node.kind != WALRUS_NODE_TOPIC)
-        return WALRUS_OK;
-    enum walrus_code code = walrus_group_list(log, refuse_if_dead_letter, &check, error);
-    return code == WALRUS_OK ? check.code : code;
+    struct letter_search search = {.log = log, .topic = name};
+    enum walrus_code code = find_letter_group(&search, error);
+    if (code != WALRUS_OK || search.group[0] == '\0')
+        return code;
+    return error_set(error, WALRUS_E_INVALID, 0,
+                     "cannot add partitions to the dead-letter topic of group '%s'; first change that setting "
+                     "to '%s/0'",
+                     search.group, name);
 }
 
 enum walrus_code walrus_topic_split(struct walrus_log *log, const char *name, uint32_t partitions,
@@ -250,6 +260,14 @@ enum walrus_code walrus_topic_open_with_extras(struct walrus_log *log, const cha
     return error_pass(error, code, &own);
 }
 
+enum walrus_code walrus_topic_open_by_id(struct walrus_log *log, uint64_t id, struct walrus_topic **topic,
+                                         struct walrus_error *error)
+{
+    if (!topic)
+        return error_set(error, WALRUS_E_INVALID, 0, "the pointer for the topic is NULL");
+    return names_open_topic_by_id(log, id, topic, error);
+}
+
 enum walrus_code walrus_topic_configure(struct walrus_topic *topic, const struct walrus_topic_settings *settings,
                                         unsigned which, struct walrus_error *error)
 {
@@ -298,6 +316,55 @@ enum walrus_code walrus_topic_delete(struct walrus_log *log, const char *name, s
     if (code == WALRUS_OK)
         code = log_check_writable(log, error);
     return code == WALRUS_OK ? names_delete_topic(log, name, error) : code;
+}
+
+static bool is_in_transit(const char *name)
+{
+    size_t size = strlen(WALRUS_TRANSIT_NAMESPACE);
+    return strcspn(name, "/") == size && strncmp(name, WALRUS_TRANSIT_NAMESPACE, size) == 0;
+}
+
+/* Dead letters find their topics by name. After a rename they would go to a new topic, or never arrive. */
+static enum walrus_code check_letters_stay(struct walrus_log *log, const char *name, const char *new_name,
+                                           struct walrus_error *error)
+{
+    if (is_in_transit(name) || is_in_transit(new_name))
+        return error_set(error, WALRUS_E_INVALID, EPERM,
+                         "'" WALRUS_TRANSIT_NAMESPACE "' is reserved for dead letters on their way to another shard");
+    struct letter_search search = {.log = log, .topic = name};
+    enum walrus_code code = find_letter_group(&search, error);
+    if (code != WALRUS_OK || search.group[0] == '\0')
+        return code;
+    return error_set(error, WALRUS_E_INVALID, EPERM,
+                     "it is the dead-letter topic of group '%s'; first change that setting to the new name",
+                     search.group);
+}
+
+static enum walrus_code rename_topic(struct walrus_log *log, const char *name, const char *new_name,
+                                     struct walrus_error *error)
+{
+    enum walrus_code code = check_letters_stay(log, name, new_name, error);
+    if (code != WALRUS_OK)
+        return code;
+    struct room_wanted wanted = {0};
+    struct walrus_error own;
+    do
+        code = names_rename_topic(log, name, new_name, &own);
+    while (api_retry(log, &wanted, &code, &own));
+    return error_pass(error, code, &own);
+}
+
+enum walrus_code walrus_topic_rename(struct walrus_log *log, const char *name, const char *new_name,
+                                     struct walrus_error *error)
+{
+    enum walrus_code code = api_check_name(name, error);
+    if (code == WALRUS_OK)
+        code = api_check_name(new_name, error);
+    if (code == WALRUS_OK)
+        code = log_check_writable(log, error);
+    if (code != WALRUS_OK)
+        return code;
+    return error_prefix(error, rename_topic(log, name, new_name, error), "rename '%s' to '%s'", name, new_name);
 }
 
 enum walrus_code walrus_topic_info(struct walrus_topic *topic, struct walrus_topic_info *info,

@@ -497,6 +497,13 @@ enum walrus_code walrus_topic_open_with_extras(struct walrus_log *log, const cha
                                                const struct walrus_topic_extras *extras, struct walrus_topic **topic,
                                                struct walrus_error *error);
 
+/*
+ * Opens the topic with this id, whatever its name is now. WALRUS_E_NOT_FOUND if no topic has the id, or if the topic
+ * was deleted or unlinked. Never waits for I/O.
+ */
+enum walrus_code walrus_topic_open_by_id(struct walrus_log *log, uint64_t id, struct walrus_topic **topic,
+                                         struct walrus_error *error);
+
 /* Closes the handle. The topic stays. NULL is allowed. */
 void walrus_topic_close(struct walrus_topic *topic);
 
@@ -505,6 +512,18 @@ void walrus_topic_close(struct walrus_topic *topic);
  * WALRUS_E_DELETED. Disk space returns when the last handle is closed.
  */
 enum walrus_code walrus_topic_delete(struct walrus_log *log, const char *name, struct walrus_error *error);
+
+/*
+ * Renames a topic, also into another namespace. The change is atomic and durable on return, and the old name is then
+ * free. The topic keeps its id, entries, settings, cursors, jobs and producers, and its open handles go on working.
+ * Missing namespaces are created, with the owner of the topic's former namespace and no more permissions than it has.
+ *
+ * A rename replaces nothing: WALRUS_E_EXISTS if `new_name` exists, even if it is `name`. WALRUS_E_NOT_TOPIC if `name`
+ * is a namespace or a partitioned topic. WALRUS_E_INVALID with EPERM if `name` is a partition or a group's dead-letter
+ * topic, or if `new_name` lies in a partitioned topic. After WALRUS_E_IO, the next open may find either name.
+ */
+enum walrus_code walrus_topic_rename(struct walrus_log *log, const char *name, const char *new_name,
+                                     struct walrus_error *error);
 
 struct walrus_topic_info {
     uint64_t id;
@@ -543,7 +562,7 @@ struct walrus_topic_info {
 enum walrus_code walrus_topic_info(struct walrus_topic *topic, struct walrus_topic_info *info,
                                    struct walrus_error *error);
 
-/* Returns the topic's whole name, valid until the handle is closed. */
+/* Returns the topic's present whole name. The text stays valid until the handle is closed, also after a rename. */
 const char *walrus_topic_name(const struct walrus_topic *topic);
 
 /* Makes durable every entry appended to this topic before the call. */

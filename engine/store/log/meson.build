@@ -19,5 +19,6 @@ store_sources += files(
   'recovery_run.c',
   'recovery_topic.c',
   'recovery_windows.c',
+  'rename.c',
   'split.c',
 )

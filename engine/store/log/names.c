@@ -19,6 +19,7 @@
 #include "base/stamp.h"
 #include "format/name.h"
 #include "store/consume/cursor_table.h"
+#include "store/log/names.h"
 #include "store/retain/undo.h"
 #include "store/retain/unlinked.h"
 #include "store/write/shared_batch.h"
@@ -160,6 +161,15 @@ static enum walrus_code parent_locked(struct walrus_log *log, const char *name, 
     return WALRUS_OK;
 }
 
+enum walrus_code names_create_parents_locked(struct walrus_log *log, const char *name,
+                                             const struct walrus_attributes *attributes, struct table_node **parent,
+                                             struct walrus_error *error)
+{
+    uint64_t missing = names_needed_locked(log, name) - 1;
+    enum walrus_code code = missing > 0 ? names_check_room_locked(log, missing, error) : WALRUS_OK;
+    return code == WALRUS_OK ? parent_locked(log, name, true, attributes, parent, error) : code;
+}
+
 static enum walrus_code create_topic_locked(struct walrus_log *log, const char *name, unsigned flags,
                                             const struct walrus_topic_settings *settings,
                                             const struct walrus_topic_extras *extras, struct walrus_topic **topic,
@@ -211,6 +221,10 @@ enum walrus_code names_open_topic(struct walrus_log *log, const char *name, unsi
     struct walrus_topic *found = NULL;
     pthread_mutex_lock(&log->names.lock);
     struct table_node *node = table_find(&log->names, name, strlen(name));
+    if (!node && (flags & WALRUS_CREATE) && log->names.is_renaming) {
+        table_await_rename_locked(&log->names);
+        node = table_find(&log->names, name, strlen(name));
+    }
     if (node && !node->topic)
         code = error_set(error, WALRUS_E_NOT_TOPIC, 0, "'%s' is a namespace, not a topic", name);
     else if (node && (flags & WALRUS_CREATE) && (flags & WALRUS_EXCLUSIVE))
@@ -229,6 +243,23 @@ enum walrus_code names_open_topic(struct walrus_log *log, const char *name, unsi
     return code;
 }
 
+enum walrus_code names_open_topic_by_id(struct walrus_log *log, uint64_t id, struct walrus_topic **topic,
+                                        struct walrus_error *error)
+{
+    struct walrus_topic *found = NULL;
+    pthread_mutex_lock(&log->names.lock);
+    bool has_index = table_find_id(&log->names, id, &found);
+    if (found)
+        topic_acquire(found);
+    pthread_mutex_unlock(&log->names.lock);
+    if (!has_index)
+        return no_memory(error);
+    if (!found)
+        return error_set(error, WALRUS_E_NOT_FOUND, 0, "no topic has the id %" PRIu64, id);
+    *topic = found;
+    return WALRUS_OK;
+}
+
 /* Finds what is to be removed and marks it as leaving: nobody else removes it or puts anything into it. */
 static enum walrus_code begin_removal(struct walrus_log *log, const char *name, bool is_topic,
                                       struct table_node **leaving, struct walrus_error *error)
@@ -236,6 +267,7 @@ static enum walrus_code begin_removal(struct walrus_log *log, const char *name, 
     const char *what = is_topic ? "topic" : "namespace";
     enum walrus_code code = WALRUS_OK;
     pthread_mutex_lock(&log->names.lock);
+    table_await_rename_locked(&log->names);
     struct table_node *node = table_find(&log->names, name, strlen(name));
     if (!node || node->leaving)
         code = error_set(error, WALRUS_E_NOT_FOUND, 0, "no %s '%s'", what, name);
@@ -255,20 +287,19 @@ static enum walrus_code begin_removal(struct walrus_log *log, const char *name, 
 
 /* A full disk may have kept the open from writing the names that it had found by others. When the last of those goes,
  * nothing would tell of the namespace any more. */
-static void record_parents_locked(struct walrus_log *log, const struct table_node *node)
+void names_record_parents_locked(struct walrus_log *log, const struct table_node *node)
 {
     struct table_node *parent = table_parent(&log->names, node);
     struct catalog_record record;
     uint64_t ticket;
     if (!parent->unrecorded)
         return;
-    record_parents_locked(log, parent);
+    names_record_parents_locked(log, parent);
     table_record(parent, CATALOG_NAMESPACE_CREATED, &record);
     parent->unrecorded = catalog_append(&log->catalog, &record, &ticket, NULL) != WALRUS_OK;
 }
 
-/* A namespace with these attributes is no easier to enter than the path to the node is now. */
-static struct walrus_attributes path_attributes_locked(struct topic_table *table, const struct table_node *node)
+struct walrus_attributes names_path_attributes_locked(struct topic_table *table, const struct table_node *node)
 {
     const struct table_node *parent = table_parent(table, node);
     struct walrus_attributes attributes = parent->attributes;
@@ -285,12 +316,12 @@ static enum walrus_code record_removal(struct walrus_log *log, const struct tabl
     uint64_t ticket;
     pthread_mutex_lock(&log->names.lock);
     if (log->names.has_unrecorded)
-        record_parents_locked(log, node);
+        names_record_parents_locked(log, node);
     table_record(node, node->topic ? CATALOG_TOPIC_DELETED : CATALOG_NAMESPACE_REMOVED, &record);
     record.time_ns = stamp_time_ns();
     if (keep) {
         node->topic->undo.deleted_ns = record.time_ns;
-        node->topic->undo.parent = path_attributes_locked(&log->names, node);
+        node->topic->undo.parent = names_path_attributes_locked(&log->names, node);
         record = table_unlink_record(node->topic);
     }
     enum walrus_code code = catalog_append(&log->catalog, &record, &ticket, error);
@@ -422,6 +453,7 @@ enum walrus_code names_restore_topic(struct walrus_log *log, const char *name, u
 {
     uint64_t ticket = 0;
     pthread_mutex_lock(&log->names.lock);
+    table_await_rename_locked(&log->names);
     struct walrus_topic *topic = unlinked_find_locked(&log->names, &(struct unlinked_match){name, id, UINT64_MAX});
     enum walrus_code code = topic ? restore_locked(topic, new_name ? new_name : topic->name, &ticket, error)
                                   : error_set(error, WALRUS_E_NOT_FOUND, 0, "no such topic");
@@ -446,6 +478,7 @@ enum walrus_code names_create_namespace(struct walrus_log *log, const char *name
     if (code != WALRUS_OK)
         return code;
     pthread_mutex_lock(&log->names.lock);
+    table_await_rename_locked(&log->names);
     if (table_find(&log->names, name, strlen(name)))
         code = error_set(error, WALRUS_E_EXISTS, 0, "'%s' exists", name);
     if (code == WALRUS_OK)
@@ -492,6 +525,7 @@ enum walrus_code names_grow_partitions(struct walrus_log *log, const char *name,
     enum walrus_code code = catalog_require(&log->catalog, FORMAT_PARTITIONS, error);
     if (code == WALRUS_OK) {
         pthread_mutex_lock(&log->names.lock);
+        table_await_rename_locked(&log->names);
         code = grow_locked(log, name, partitions, &ticket, error);
         pthread_mutex_unlock(&log->names.lock);
     }

@@ -92,6 +92,7 @@ static enum walrus_code finish_locked(struct walrus_log *log, struct split *spli
         return error_set(error, WALRUS_E_NO_MEMORY, 0, "out of memory; reopen the log to finish");
     topic_rename(node->topic, split->name);
     node->topic->split_ns = max_u64(node->topic->split_ns, record->split_ns);
+    table_unindex(&log->names, node);
     node->topic = NULL;
     node->id = record->namespace_id;
     node->attributes = (struct walrus_attributes){record->mode, record->uid, record->gid};
@@ -127,6 +128,7 @@ enum walrus_code names_split_topic(struct walrus_log *log, const char *name, uin
         code = catalog_require(&log->catalog, FORMAT_PARTITIONS, error);
     if (code == WALRUS_OK) {
         pthread_mutex_lock(&log->names.lock);
+        table_await_rename_locked(&log->names);
         split.node = table_find(&log->names, name, strlen(name));
         code = check_locked(log, split.node, partitions, error);
         if (code == WALRUS_OK)

@@ -58,14 +58,17 @@ struct table_node;
 
 struct topic_table {
     pthread_mutex_t lock; /* the "names lock" */
+    pthread_cond_t rename_ended;
     /* lock */
     struct table_node *nodes; /* hash by whole name; "" is the root */
+    struct table_node *ids;   /* hash of the topics by id; NULL until somebody looks an id up */
     uint64_t topic_count;
     uint64_t namespace_count;      /* the root apart */
     struct walrus_topic *unlinked; /* restorable topics, oldest first (retain/unlinked.h) */
     uint64_t unlinked_count;
     uint64_t next_id;
     bool has_unrecorded; /* recovery met or made a name that the catalogue lacks */
+    bool is_renaming;    /* a rename is being made durable, and other changes of names wait */
 };
 
 struct clean_mark {

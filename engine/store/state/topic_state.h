@@ -158,7 +158,7 @@ struct topic_sighting {
 struct walrus_topic {
     struct walrus_log *log;
     uint64_t id;
-    _Atomic(const char *) name; /* names->text; only a restore changes it */
+    _Atomic(const char *) name; /* the text of one of `names`; changed under the names lock */
     struct topic_name *names;   /* names lock */
     uint64_t created_ns;
     uint64_t split_ns;           /* names lock; as in its catalog record */

@@ -1,4 +1,4 @@
-/* table_node.h - a name in the tree; shared by topic_table.c and names.c. All calls need the names lock. */
+/* table_node.h - a name in the tree; shared by topic_table.c and the changes of names. All calls need the names lock. */
 #ifndef WALRUS_STORE_TABLE_NODE_H
 #define WALRUS_STORE_TABLE_NODE_H
 
@@ -11,6 +11,7 @@
 
 struct table_node {
     UT_hash_handle hh;
+    UT_hash_handle by_id;
     struct walrus_topic *topic; /* NULL: a namespace */
     uint64_t id;
     struct walrus_attributes attributes; /* namespaces; a topic has its own */
@@ -20,7 +21,7 @@ struct table_node {
     struct table_node *children;
     struct table_node *prev, *next; /* among the parent's children */
     size_t last_component;          /* where it begins in the name */
-    bool insert_failed;
+    bool is_reserved; /* for a rename; no lookup finds it yet */
     bool leaving;    /* a removal is being made durable */
     bool unrecorded; /* a namespace of which only names in it tell, not the catalogue */
     char name[];
@@ -33,6 +34,21 @@ struct table_node *table_parent(struct topic_table *table, const struct table_no
 bool table_add(struct topic_table *table, struct table_node *parent, struct table_node *node);
 /* Takes the node out and frees it; a topic counts as deleted. */
 void table_drop(struct topic_table *table, struct table_node *node);
+
+/* Takes the node of a topic out of the index of ids. */
+void table_unindex(struct topic_table *table, struct table_node *node);
+/* Finds the named topic with this id, or NULL. False when out of memory. */
+bool table_find_id(struct topic_table *table, uint64_t id, struct walrus_topic **topic);
+
+/* Every change of the tree begins with this call. It gives up the lock while it waits. */
+void table_await_rename_locked(struct topic_table *table);
+/* Returns a node for table_move() or table_unreserve(). NULL when out of memory. */
+struct table_node *table_reserve(struct topic_table *table, const char *name);
+/* Frees a reserved node. NULL is allowed. */
+void table_unreserve(struct topic_table *table, struct table_node *node);
+/* Moves the topic of `from` to the reserved node `to` in `parent`, and frees `from`. */
+void table_move(struct topic_table *table, struct table_node *from, struct table_node *to, struct table_node *parent);
+
 void table_record(const struct table_node *node, enum catalog_record_type type, struct catalog_record *record);
 
 /* The record that unlinks the topic, from its undo.deleted_ns and undo.parent. */

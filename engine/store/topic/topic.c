@@ -36,6 +36,14 @@ struct topic_name *topic_name_create(const char *text)
 
 void topic_rename(struct walrus_topic *topic, struct topic_name *name)
 {
+    /* A topic that moves back and forth must not collect names. */
+    for (const struct topic_name *known = topic->names; known; known = known->former) {
+        if (strcmp(known->text, name->text) == 0) {
+            free(name);
+            atomic_store(&topic->name, known->text);
+            return;
+        }
+    }
     name->former = topic->names;
     topic->names = name;
     atomic_store(&topic->name, name->text);

@@ -5,8 +5,7 @@
 
 /* A Bloom filter of 2^19 bits: a new name is looked for in vain first, and each link of a chain is a cache miss. */
 #define HASH_BLOOM 19
-#define HASH_NONFATAL_OOM 1
-#define uthash_nonfatal_oom(element) ((element)->insert_failed = true)
+#define HASH_NONFATAL_OOM 1 /* a failed insertion leaves the handle without a table */
 #include <uthash.h>
 #include <utlist.h>
 
@@ -23,6 +22,7 @@ enum walrus_code topic_table_init(struct topic_table *table, struct walrus_error
 {
     memset(table, 0, sizeof(*table));
     pthread_mutex_init(&table->lock, NULL);
+    pthread_cond_init(&table->rename_ended, NULL);
     table->next_id = ROOT_NODE_ID + 1;
     struct table_node *root = table_node_create("", NULL);
     if (root) {
@@ -30,7 +30,7 @@ enum walrus_code topic_table_init(struct topic_table *table, struct walrus_error
         root->attributes = (struct walrus_attributes){0755, getuid(), getgid()};
         HASH_ADD_KEYPTR(hh, table->nodes, root->name, strlen(root->name), root);
     }
-    if (!root || root->insert_failed) {
+    if (!root || !root->hh.tbl) {
         free(root);
         table->nodes = NULL;
         return error_set(error, WALRUS_E_NO_MEMORY, 0, "names: out of memory");
@@ -46,6 +46,7 @@ void topic_table_keep_unlinked(struct topic_table *table)
 
 void topic_table_fini(struct topic_table *table)
 {
+    HASH_CLEAR(by_id, table->ids);
     topic_table_keep_unlinked(table);
     while (table->unlinked) {
         struct walrus_topic *topic = table->unlinked;
@@ -60,6 +61,7 @@ void topic_table_fini(struct topic_table *table)
             topic_release(node->topic);
         free(node);
     }
+    pthread_cond_destroy(&table->rename_ended);
     pthread_mutex_destroy(&table->lock);
 }
 
@@ -80,7 +82,37 @@ struct table_node *table_find(struct topic_table *table, const char *name, size_
 {
     struct table_node *node;
     HASH_FIND(hh, table->nodes, name, size, node);
-    return node;
+    return node && !node->is_reserved ? node : NULL;
+}
+
+/* The index of ids is complete or empty. So it is dropped when memory runs out, and the next lookup builds it again. */
+static bool index_node(struct topic_table *table, struct table_node *node)
+{
+    HASH_ADD(by_id, table->ids, id, sizeof(node->id), node);
+    if (node->by_id.tbl)
+        return true;
+    HASH_CLEAR(by_id, table->ids);
+    return false;
+}
+
+void table_unindex(struct topic_table *table, struct table_node *node)
+{
+    if (table->ids)
+        HASH_DELETE(by_id, table->ids, node);
+}
+
+bool table_find_id(struct topic_table *table, uint64_t id, struct walrus_topic **topic)
+{
+    struct table_node *node;
+    if (!table->ids) {
+        for (node = table->nodes; node; node = node->hh.next) {
+            if (node->topic && !index_node(table, node))
+                return false;
+        }
+    }
+    HASH_FIND(by_id, table->ids, &id, sizeof(id), node);
+    *topic = node ? node->topic : NULL;
+    return true;
 }
 
 struct table_node *table_parent(struct topic_table *table, const struct table_node *node)
@@ -98,8 +130,10 @@ static void note_change(struct table_node *parent, uint64_t time_ns)
 bool table_add(struct topic_table *table, struct table_node *parent, struct table_node *node)
 {
     HASH_ADD_KEYPTR(hh, table->nodes, node->name, strlen(node->name), node);
-    if (node->insert_failed)
+    if (!node->hh.tbl)
         return false;
+    if (node->topic && table->ids)
+        (void)index_node(table, node);
     DL_APPEND(parent->children, node);
     note_change(parent, node->topic ? node->topic->created_ns : node->created_ns);
     if (node->topic)
@@ -117,12 +151,58 @@ void table_drop(struct topic_table *table, struct table_node *node)
     HASH_DEL(table->nodes, node);
     if (node->topic) {
         table->topic_count--;
+        table_unindex(table, node);
         topic_set_deleted(node->topic, true);
         topic_release(node->topic);
     } else {
         table->namespace_count--;
     }
     free(node);
+}
+
+void table_await_rename_locked(struct topic_table *table)
+{
+    while (table->is_renaming)
+        pthread_cond_wait(&table->rename_ended, &table->lock);
+}
+
+struct table_node *table_reserve(struct topic_table *table, const char *name)
+{
+    struct table_node *node = table_node_create(name, NULL);
+    if (!node)
+        return NULL;
+    node->is_reserved = true;
+    HASH_ADD_KEYPTR(hh, table->nodes, node->name, strlen(node->name), node);
+    if (node->hh.tbl)
+        return node;
+    free(node);
+    return NULL;
+}
+
+void table_unreserve(struct topic_table *table, struct table_node *node)
+{
+    if (!node)
+        return;
+    HASH_DEL(table->nodes, node);
+    free(node);
+}
+
+void table_move(struct topic_table *table, struct table_node *from, struct table_node *to, struct table_node *parent)
+{
+    struct table_node *former_parent = table_parent(table, from);
+    uint64_t now_ns = stamp_time_ns();
+    to->topic = from->topic;
+    to->id = from->id;
+    to->is_reserved = false;
+    DL_APPEND(parent->children, to);
+    note_change(parent, now_ns);
+    DL_DELETE(former_parent->children, from);
+    note_change(former_parent, now_ns);
+    if (table->ids)
+        (void)index_node(table, to);
+    table_unindex(table, from);
+    HASH_DEL(table->nodes, from);
+    free(from);
 }
 
 /* Makes the namespaces above `name` that are missing. NULL: no memory, or a topic is in the way. */

@@ -47,6 +47,10 @@ enum walrus_code names_open_topic(struct walrus_log *log, const char *name, unsi
                                   const struct walrus_topic_settings *settings,
                                   const struct walrus_topic_extras *extras, struct walrus_topic **topic,
                                   struct walrus_error *error);
+enum walrus_code names_open_topic_by_id(struct walrus_log *log, uint64_t id, struct walrus_topic **topic,
+                                        struct walrus_error *error);
+enum walrus_code names_rename_topic(struct walrus_log *log, const char *name, const char *new_name,
+                                    struct walrus_error *error);
 enum walrus_code names_split_topic(struct walrus_log *log, const char *name, uint32_t partitions, bool is_dated,
                                    struct walrus_error *error);
 enum walrus_code names_delete_topic(struct walrus_log *log, const char *name, struct walrus_error *error);

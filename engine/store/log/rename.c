@@ -1,0 +1,158 @@
+/*
+ * rename.c - gives a topic another name.
+ *
+ * One catalog record holds the new name, so a crash leaves the topic under exactly one name. The tree changes only when
+ * that record is durable. Otherwise a new topic could take the old name, and a crash could leave two topics with it.
+ *
+ * The names lock is not held over the syncs. Lookups go on meanwhile, but other changes of names wait in
+ * table_await_rename_locked(), so what was checked at the start stays true.
+ */
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/error.h"
+#include "base/stamp.h"
+#include "store/log/names.h"
+#include "store/topic/topic_table.h"
+
+struct rename {
+    struct table_node *from;
+    struct table_node *to;     /* reserved in the table */
+    struct table_node *parent; /* of `to` */
+    struct topic_name *name;
+};
+
+/* The nearest node above `name`. That is the root at the latest. */
+static const struct table_node *nearest_above(struct topic_table *table, const char *name)
+{
+    const struct table_node *found = NULL;
+    for (size_t size = strlen(name); !found;) {
+        const char *slash = memrchr(name, '/', size);
+        size = slash ? (size_t)(slash - name) : 0;
+        found = table_find(table, name, size);
+    }
+    return found;
+}
+
+static enum walrus_code check_source_locked(struct topic_table *table, const struct table_node *node,
+                                            struct walrus_error *error)
+{
+    if (!node)
+        return error_set(error, WALRUS_E_NOT_FOUND, 0, "no such topic");
+    if (node->partitions != 0)
+        return error_set(error, WALRUS_E_NOT_TOPIC, 0, "a partitioned topic cannot be renamed");
+    if (!node->topic)
+        return error_set(error, WALRUS_E_NOT_TOPIC, 0,
+                         "a namespace cannot be renamed; rename each of its topics instead");
+    if (node->leaving)
+        return error_set(error, WALRUS_E_BUSY, 0, "the topic is being deleted or split");
+    if (table_parent(table, node)->partitions != 0)
+        return error_set(error, WALRUS_E_INVALID, EPERM, "a partition cannot be renamed");
+    return WALRUS_OK;
+}
+
+static enum walrus_code check_target_locked(struct topic_table *table, const char *name, struct walrus_error *error)
+{
+    if (table_find(table, name, strlen(name)))
+        return error_set(error, WALRUS_E_EXISTS, 0, "the new name exists, and a rename replaces nothing");
+    const struct table_node *above = nearest_above(table, name);
+    if (above->topic)
+        return error_set(error, WALRUS_E_NOT_NAMESPACE, 0, "'%s' is a topic, not a namespace", above->name);
+    if (above->partitions != 0)
+        return error_set(error, WALRUS_E_INVALID, EPERM, "a topic cannot move into the partitioned topic '%s'",
+                         above->name);
+    return WALRUS_OK;
+}
+
+/* On success, the caller must call end(). */
+static enum walrus_code begin(struct topic_table *table, struct rename *rename, const char *name, const char *new_name,
+                              struct walrus_error *error)
+{
+    pthread_mutex_lock(&table->lock);
+    table_await_rename_locked(table);
+    rename->from = table_find(table, name, strlen(name));
+    enum walrus_code code = check_source_locked(table, rename->from, error);
+    if (code == WALRUS_OK)
+        code = check_target_locked(table, new_name, error);
+    table->is_renaming = code == WALRUS_OK;
+    pthread_mutex_unlock(&table->lock);
+    return code;
+}
+
+/* An open on a full disk may have left the topic without a record, and recovery ignores a new name for such a topic. */
+static enum walrus_code record_source_locked(struct walrus_log *log, const struct table_node *node,
+                                             struct walrus_error *error)
+{
+    struct catalog_record record;
+    uint64_t ticket;
+    if (!log->names.has_unrecorded)
+        return WALRUS_OK;
+    names_record_parents_locked(log, node);
+    table_record(node, CATALOG_TOPIC_CREATED, &record);
+    return catalog_append(&log->catalog, &record, &ticket, error);
+}
+
+/* Does all that can fail for lack of memory or quota. */
+static enum walrus_code prepare_locked(struct walrus_log *log, struct rename *rename, const char *new_name,
+                                       struct walrus_error *error)
+{
+    const struct walrus_attributes attributes = names_path_attributes_locked(&log->names, rename->from);
+    enum walrus_code code = record_source_locked(log, rename->from, error);
+    if (code == WALRUS_OK)
+        code = names_create_parents_locked(log, new_name, &attributes, &rename->parent, error);
+    if (code != WALRUS_OK)
+        return code;
+    rename->name = topic_name_create(new_name);
+    rename->to = rename->name ? table_reserve(&log->names, new_name) : NULL;
+    return rename->to ? WALRUS_OK : error_set(error, WALRUS_E_NO_MEMORY, 0, "out of memory");
+}
+
+static enum walrus_code store(struct catalog *catalog, const struct rename *rename, struct walrus_error *error)
+{
+    struct catalog_record record = {
+        .type = CATALOG_TOPIC_RESTORED, .node_id = rename->from->id, .time_ns = stamp_time_ns()};
+    uint64_t ticket = 0;
+    (void)snprintf(record.name, sizeof(record.name), "%s", rename->to->name);
+    /* A crash must not keep the new name and lose the records of the topic or of its new namespaces. */
+    int rc = sync_point_wait_all(&catalog->sync);
+    if (rc < 0)
+        return error_system(error, rc, "sync %s", CATALOG_NAME);
+    enum walrus_code code = catalog_append(catalog, &record, &ticket, error);
+    return code == WALRUS_OK ? catalog_wait(catalog, ticket, error) : code;
+}
+
+static void end(struct topic_table *table, struct rename *rename, bool is_stored)
+{
+    pthread_mutex_lock(&table->lock);
+    if (is_stored) {
+        topic_rename(rename->from->topic, rename->name);
+        table_move(table, rename->from, rename->to, rename->parent);
+    } else {
+        free(rename->name);
+        table_unreserve(table, rename->to);
+    }
+    table->is_renaming = false;
+    pthread_cond_broadcast(&table->rename_ended);
+    pthread_mutex_unlock(&table->lock);
+}
+
+enum walrus_code names_rename_topic(struct walrus_log *log, const char *name, const char *new_name,
+                                    struct walrus_error *error)
+{
+    struct rename rename = {0};
+    enum walrus_code code = begin(&log->names, &rename, name, new_name, error);
+    if (code != WALRUS_OK)
+        return code;
+    code = catalog_require(&log->catalog, FORMAT_UNLINKED, error);
+    if (code == WALRUS_OK) {
+        pthread_mutex_lock(&log->names.lock);
+        code = prepare_locked(log, &rename, new_name, error);
+        pthread_mutex_unlock(&log->names.lock);
+    }
+    if (code == WALRUS_OK)
+        code = store(&log->catalog, &rename, error);
+    end(&log->names, &rename, code == WALRUS_OK);
+    return code;
+}
