@@ -17,14 +17,19 @@
 #define SYSFS_PATH_BYTES (NAME_MAX + 32)
 #define FNV_PRIME UINT64_C(0x100000001b3)
 
-/* A hash of the random id that the kernel draws when it starts. */
+/*
+ * A hash of the random id that the kernel draws when it starts. LXC and systemd-nspawn cover the kernel's file with
+ * one of their own, which changes at each start of the container. That id says nothing about the page cache.
+ */
 static bool hash_boot_id(uint64_t *hash)
 {
     unsigned char text[BOOT_ID_BYTES];
+    struct statfs system;
     int fd = open("/proc/sys/kernel/random/boot_id", O_RDONLY | O_CLOEXEC);
     if (fd < 0)
         return false;
-    bool is_whole = read(fd, text, sizeof(text)) == (ssize_t)sizeof(text);
+    bool is_kernels = fstatfs(fd, &system) == 0 && system.f_type == PROC_SUPER_MAGIC;
+    bool is_whole = is_kernels && read(fd, text, sizeof(text)) == (ssize_t)sizeof(text);
     close(fd);
     *hash = 0;
     for (size_t i = 0; is_whole && i < sizeof(text); i++)

@@ -28,3 +28,6 @@ on_memory += {
   'replica_consumers': files('test_replica_consumers.c'),
   'reserve': files('test_reserve.c'),
 }
+on_files += {
+  'container': [files('test_container.c'), ['unit']],
+}
