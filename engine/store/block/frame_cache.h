@@ -1,5 +1,6 @@
 /*
- * frame_cache.h - decoded frames and indexes of packs, which all readers of a log share.
+ * frame_cache.h - decoded frames and indexes of packs, which all readers of a log share. It also keeps the
+ * checksums of long entries (read/long_entry.h).
  *
  * The cache bounds the memory that reading takes, whatever the number of topics and readers: it keeps at most
  * FRAME_CACHE_BYTES, and lets only a few threads decode at once. Its locks are leaves, and are never held over I/O.
@@ -23,11 +24,12 @@ struct frame_key {
     uint64_t segment_id;
     uint64_t segment_offset;
     uint32_t seed;
-    uint32_t part; /* the number of a frame, that number with FRAME_KEY_STREAM, or FRAME_KEY_INDEX */
+    uint32_t part; /* the number of a frame, that number with FRAME_KEY_STREAM, FRAME_KEY_INDEX or FRAME_KEY_PIECES */
 };
 
 #define FRAME_KEY_STREAM 0x80000000U
 #define FRAME_KEY_INDEX UINT32_MAX
+#define FRAME_KEY_PIECES (UINT32_MAX - 1)
 
 struct cached_part;
 

@@ -2,6 +2,7 @@ store_sources += files(
   'block_walk.c',
   'entries.c',
   'entry_window.c',
+  'long_entry.c',
   'plain_entries.c',
   'read.c',
   'read_packed.c',

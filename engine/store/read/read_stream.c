@@ -3,7 +3,8 @@
  *
  * Records are read in chunks, verified, and their payloads copied out, each followed by the delimiter. An entry larger
  * than a chunk is verified once, in a pass of its own, before its first byte is handed out; then its bytes go straight
- * to the caller. Most frames of a pack need none of this (read_packed.h).
+ * to the caller. A reader that jumps into a long entry verifies only the pieces that it reads (long_entry.h). Most
+ * frames of a pack need none of this (read_packed.h).
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -15,6 +16,7 @@
 #include "format/record_run.h"
 #include "store/block/block_scan.h"
 #include "store/state/log_state.h"
+#include "store/read/long_entry.h"
 #include "store/read/read.h"
 #include "store/read/read_packed.h"
 #include "store/read/seek.h"
@@ -75,6 +77,30 @@ static void deliver(struct streaming *streaming, const void *bytes, uint64_t sta
     streaming->offset += part;
 }
 
+/* For a reader that has jumped into the entry, and may do so again. Its delimiter alone needs a verified entry too. */
+static enum walrus_code deliver_from_middle(struct streaming *streaming, const struct record_header *header,
+                                            uint64_t skip, struct walrus_error *error)
+{
+    const struct long_entry entry = {.cache = &streaming->topic->log->frames,
+                                     .block = streaming->at.block,
+                                     .place = streaming->at.place,
+                                     .header = header,
+                                     .buffer = streaming->chunk,
+                                     .buffer_bytes = CHUNK_BYTES,
+                                     .may_wait = !streaming->cached};
+    size_t part = skip < header->payload_bytes ? (size_t)min_u64(header->payload_bytes - skip, streaming->left) : 0;
+    int rc = long_entry_read(&entry, skip, streaming->out, part);
+    if (rc < 0)
+        return failed(streaming, entry.place, rc, error);
+    if (rc == 0)
+        return read_damaged(streaming->topic, streaming->at.block, entry.place, streaming->position->sequence,
+                            "its payload has a wrong checksum", error);
+    streaming->out += part;
+    streaming->left -= part;
+    streaming->offset += part;
+    return WALRUS_OK;
+}
+
 /* An entry that the chunk does not hold whole: verified in a pass of its own, then read into place. */
 static enum walrus_code deliver_large(struct streaming *streaming, const struct record_header *header, uint64_t start,
                                       struct walrus_error *error)
@@ -83,7 +109,10 @@ static enum walrus_code deliver_large(struct streaming *streaming, const struct 
     struct block *block = streaming->at.block;
     uint64_t sequence = streaming->position->sequence;
     uint64_t place = streaming->at.place;
+    uint64_t skip = streaming->offset - start;
     if (streaming->position->hint_verified != sequence + 1) {
+        if (skip > 0 && header->payload_bytes >= LONG_ENTRY_BYTES)
+            return deliver_from_middle(streaming, header, skip, error);
         if (streaming->cached)
             return would_block(topic, error); /* it is long work, too */
         struct scan_window window = {.bytes = streaming->chunk};
@@ -96,7 +125,6 @@ static enum walrus_code deliver_large(struct streaming *streaming, const struct 
             return read_damaged(topic, block, place, sequence, "its payload has a wrong checksum", error);
         streaming->position->hint_verified = sequence + 1;
     }
-    uint64_t skip = streaming->offset - start;
     if (skip >= header->payload_bytes)
         return WALRUS_OK;
     size_t part = (size_t)min_u64(header->payload_bytes - skip, streaming->left);
@@ -151,6 +179,8 @@ static enum walrus_code stream_chunk(struct streaming *streaming, struct walrus_
     uint64_t end = atomic_load(&block->end_place);
     uint64_t wanted = position->hint_verified == position->sequence + 1 ? HEADER_CHUNK_BYTES : CHUNK_BYTES;
     wanted = min_u64(wanted, read_room(&streaming->at, position->offset, min_u64(streaming->left, CHUNK_BYTES)));
+    if (streaming->offset - position->offset > wanted)
+        wanted = min_u64(wanted, HEADER_CHUNK_BYTES); /* the chunk would end before the offset anyway */
     size_t size = (size_t)min_u64(wanted, end > streaming->at.place ? end - streaming->at.place : 0);
     int rc = read_bytes(streaming, streaming->chunk, size, streaming->at.place);
     if (rc < 0)
@@ -214,16 +244,30 @@ static enum walrus_code locate(struct streaming *streaming, const struct walrus_
                                                                          : would_block(streaming->topic, error);
 }
 
+/* Whether the position names the entry that holds the offset, and knows its place. */
+static bool is_at_start(const struct streaming *streaming)
+{
+    const struct walrus_position *position = streaming->position;
+    if (position->hint_place == 0 || position->hint_sequence != position->sequence)
+        return false;
+    if (position->sequence < streaming->view.first_sequence || position->sequence >= streaming->view.end_sequence)
+        return false;
+    if (position->offset > streaming->offset)
+        return false;
+    /* Only a read of the stream sets hint_offset: whatever else moved the position has it at 0, wherever that stands.
+     */
+    if (position->hint_offset == streaming->offset)
+        return true;
+    return !streaming->cached && position->hint_offset != 0 && streaming->offset < position->entry_end;
+}
+
 /* Position at the entry that holds the offset: where the last call stopped, or found anew. */
 static enum walrus_code find_start(struct streaming *streaming, struct walrus_error *error)
 {
     struct walrus_position *position = streaming->position;
-    /* Only a read of the stream sets hint_offset: whatever else moved the position has it at 0, wherever that stands.
-     */
-    bool near = position->hint_place != 0 && position->hint_offset == streaming->offset &&
-                position->hint_sequence == position->sequence && position->offset <= streaming->offset;
-    if (!near || position->sequence < streaming->view.first_sequence ||
-        position->sequence >= streaming->view.end_sequence) {
+    if (position->hint_offset != streaming->offset)
+        position->hint_verified = 0; /* a jump may come at any later time */
+    if (!is_at_start(streaming)) {
         if (streaming->cached)
             return would_block(streaming->topic, error);
         enum walrus_code code = topic_seek_offset(streaming->topic, streaming->offset, true, position, error);

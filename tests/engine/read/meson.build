@@ -7,4 +7,5 @@ on_backends += {
 on_memory += {
   'damage_met': files('test_damage_met.c'),
   'failing_reads': files('test_failing_reads.c'),
+  'long_entries': files('test_long_entries.c'),
 }
