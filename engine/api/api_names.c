@@ -11,6 +11,7 @@
 #include "api/api_room.h"
 #include "base/error.h"
 #include "base/stamp.h"
+#include "store/consume/leases.h"
 #include "store/retain/head.h"
 #include "store/log/log.h"
 #include "store/topic/linger.h"
@@ -340,10 +341,42 @@ static enum walrus_code check_letters_stay(struct walrus_log *log, const char *n
                      search.group);
 }
 
+struct member_check {
+    struct walrus_topic *topic;
+    struct walrus_error *error;
+    enum walrus_code code;
+};
+
+static int refuse_if_reserved(const struct walrus_group_info *group, void *context)
+{
+    struct member_check *check = context;
+    struct walrus_cursor_info cursor;
+    struct walrus_queue_info queue;
+    if (leases_check_free(check->topic->log, group->name, NULL) == WALRUS_OK ||
+        walrus_cursor_find(check->topic, group->name, &cursor, &queue, NULL) == WALRUS_E_NOT_FOUND)
+        return 0;
+    check->code = error_set(check->error, WALRUS_E_BUSY, 0,
+                            "the Kafka group '%s' is consuming it; stop its consumers first", group->name);
+    return 1;
+}
+
+/* Kafka consumers commit by name, so their offsets would land on the next topic with the old name. */
+static enum walrus_code check_no_members(struct walrus_log *log, const char *name, struct walrus_error *error)
+{
+    struct member_check check = {.error = error};
+    if (walrus_topic_open(log, name, 0, NULL, &check.topic, NULL) != WALRUS_OK)
+        return WALRUS_OK;
+    enum walrus_code code = walrus_group_list(log, refuse_if_reserved, &check, error);
+    walrus_topic_close(check.topic);
+    return code == WALRUS_OK ? check.code : code;
+}
+
 static enum walrus_code rename_topic(struct walrus_log *log, const char *name, const char *new_name,
                                      struct walrus_error *error)
 {
     enum walrus_code code = check_letters_stay(log, name, new_name, error);
+    if (code == WALRUS_OK)
+        code = check_no_members(log, name, error);
     if (code != WALRUS_OK)
         return code;
     struct room_wanted wanted = {0};

@@ -8,6 +8,7 @@ on_backends += {
   'read_only': [files('test_read_only.c'), ['unit']],
   'recovery': [files('test_recovery.c'), ['unit']],
   'recovery_files': [files('test_recovery_files.c'), ['unit']],
+  'rename': [files('test_rename.c'), ['unit', 'threads']],
   'replica': [files('test_replica.c'), ['unit']],
 }
 on_memory += {
