@@ -33,7 +33,7 @@ enum catalog_record_type {
     CATALOG_TOPIC_TRIMMED = 16,   /* a slot of the cursor file says where the topic begins */
     CATALOG_ENTRIES_GONE = 17,    /* of a topic: `gap` */
     CATALOG_TOPIC_UNLINKED = 19,  /* it has no name but can be restored; mode, uid and gid are for its namespaces */
-    CATALOG_TOPIC_RESTORED = 20,  /* under `name` */
+    CATALOG_TOPIC_RESTORED = 20,  /* or renamed, under `name` */
 };
 
 /* Entries that a repair has given up: those from first_sequence on, and before next_sequence. */

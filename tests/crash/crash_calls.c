@@ -427,6 +427,29 @@ static void delete_topic(struct script *script)
     close_handle(topic);
 }
 
+/* The topic exchanges its name with one that does not exist, so the next new topic may take the old name. */
+static void rename_topic(struct script *script)
+{
+    struct model *model = &script->model;
+    struct model_topic *topic = script_some_topic(script);
+    struct model_topic *other = &model->topics[random_below(&script->random, MODEL_TOPICS)];
+    struct walrus_error error = {0};
+    if (!topic)
+        return;
+    script_note(script, "rename topic", topic->name);
+    if (other->exists) {
+        if (walrus_topic_rename(script->log, topic->name, other->name, &error) != WALRUS_E_EXISTS)
+            script_unexpected(script, &error);
+        return;
+    }
+    model->renamed = (size_t)(topic - model->topics);
+    model->renamed_to = (size_t)(other - model->topics);
+    if (walrus_topic_rename(script->log, topic->name, other->name, &error) == WALRUS_OK)
+        model_topic_renamed(model);
+    else
+        script_give_up(script, &error);
+}
+
 static bool namespace_is_used(struct script *script, const struct model_namespace *name_space)
 {
     for (size_t i = 0; i < MODEL_TOPICS; i++) {
@@ -580,6 +603,10 @@ void script_call(struct script *script)
                  {2, script_close_cursor}};
     script->calls++;
     pack_sometimes(script, false);
+    if (script->plan->renames && random_percent(&script->random, 25)) {
+        rename_topic(script);
+        return;
+    }
     if (script->plan->reserve && random_percent(&script->random, 55)) {
         reserve_call(script);
         return;

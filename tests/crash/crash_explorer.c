@@ -10,10 +10,12 @@
  *   crash_explorer --script S [--operation K] [--crash C] [--kill]     one script, as a finding names it
  *
  * With --queue most calls take, acknowledge and move jobs. With --metadata half of the entries have a key and headers.
+ * With --renames many calls rename a topic.
  * With --reserve many calls are strict reads that store the cursor ahead of themselves.
  * With --packs compression is on, and blocks are packed after every few calls.
  * With --jobs the jobs have keys and due times, and the group is mostly ordered; the disk does not fail then.
- * To repeat a finding add the --break, --faults, --queue, --reserve, --metadata, --packs and --atomic-sectors of its run.
+ * To repeat a finding add the --break, --faults, --queue, --reserve, --renames, --metadata, --packs and --atomic-sectors
+ * of its run.
  * --keep DIR puts the log of the state
  * that --crash names into an empty directory, for a look with `walrus`.
  *
@@ -113,6 +115,7 @@ int main(int argc, char **argv)
         {"kill", no_argument, NULL, 'k'},         {"atomic-sectors", no_argument, NULL, 'a'},
         {"keep", required_argument, NULL, 'K'},   {"queue", no_argument, NULL, 'q'},
         {"metadata", no_argument, NULL, 'm'},     {"jobs", no_argument, NULL, 'j'},
+        {"renames", no_argument, NULL, 'N'},
         {"reserve", no_argument, NULL, 'r'},      {"packs", no_argument, NULL, 'p'},
         {NULL, 0, NULL, 0},
     };
@@ -174,6 +177,9 @@ int main(int argc, char **argv)
             break;
         case 'r':
             plan.reserve = true;
+            break;
+        case 'N':
+            plan.renames = true;
             break;
         case 'j':
             has_jobs = true;

@@ -210,6 +210,17 @@ void model_topic_deleted(struct model *model, struct model_topic *topic)
     topic->exists = topic->durable = topic->creating = topic->deleting = false;
 }
 
+void model_topic_renamed(struct model *model)
+{
+    struct model_topic *topic = &model->topics[model->renamed], *absent = &model->topics[model->renamed_to];
+    const char *former_name = topic->name;
+    topic->name = absent->name;
+    absent->name = former_name;
+    topic->durable = true;
+    model_namespace_is_durable(model, topic->name);
+    model->renamed = model->renamed_to = 0;
+}
+
 void model_all_durable(struct model *model, bool closed)
 {
     for (size_t i = 0; i < MODEL_TOPICS; i++) {

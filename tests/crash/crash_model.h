@@ -110,6 +110,8 @@ struct model {
     size_t shared_count;
     uint64_t next_key;     /* of payloads: never the same twice, so that a wrong entry is always seen */
     bool disk_may_fill;    /* acknowledgements out of order and delivery counts are not promised then */
+    /* In flight, if they differ: the first topic takes the name of the second, which does not exist. */
+    size_t renamed, renamed_to;
     const char *in_flight; /* the call, for messages */
 };
 
@@ -142,6 +144,8 @@ void model_topic_creating(struct model *model, struct model_topic *topic, enum w
 void model_topic_created(struct model *model, struct model_topic *topic);
 /* Its batches with other topics were made durable before. */
 void model_topic_deleted(struct model *model, struct model_topic *topic);
+/* The rename in flight has succeeded. */
+void model_topic_renamed(struct model *model);
 void model_namespace_is_durable(struct model *model, const char *name);
 /* After walrus_sync(), and with `closed` after walrus_close(). */
 void model_all_durable(struct model *model, bool closed);

@@ -26,6 +26,7 @@ struct script_plan {
     bool reorders;
     bool queue;   /* most calls are those of a work queue */
     bool reserve; /* many calls are reads with WALRUS_RESERVE */
+    bool renames; /* many calls rename a topic */
     bool verbose; /* name every call on stderr */
 };
 

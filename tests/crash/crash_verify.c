@@ -54,6 +54,8 @@ void expect_from_model(struct expected_log *expected, const struct model *model)
         expected->groups[g].must_exist = model->groups[g].exists && !model->groups[g].changing;
     }
     expected->model = model;
+    expected->renamed = model->renamed;
+    expected->renamed_to = model->renamed_to;
     expected->shared = model->shared;
     expected->shared_count = model->shared_count;
     for (size_t i = 0; i < MODEL_NAMESPACES; i++) {
@@ -65,7 +67,8 @@ void expect_from_model(struct expected_log *expected, const struct model *model)
     /* A topic on its way brings its namespaces along. */
     for (size_t i = 0; i < MODEL_NAMESPACES; i++) {
         for (size_t t = 0; t < MODEL_TOPICS; t++) {
-            if (expected->topics[t].may_exist &&
+            bool is_new_name = t == model->renamed_to && t != model->renamed;
+            if ((expected->topics[t].may_exist || is_new_name) &&
                 model_is_parent(expected->namespaces[i].name, expected->topics[t].name))
                 expected->namespaces[i].may_exist = true;
         }
@@ -84,8 +87,19 @@ void expect_after_kill(struct expected_log *expected, const struct model *model)
         expected->namespaces[i].must_exist = model->namespaces[i].exists && !model->namespaces[i].changing;
 }
 
+static void settle_rename(struct expected_log *expected, bool is_renamed)
+{
+    if (is_renamed) {
+        const char *former_name = expected->topics[expected->renamed].name;
+        expected->topics[expected->renamed].name = expected->topics[expected->renamed_to].name;
+        expected->topics[expected->renamed_to].name = former_name;
+    }
+    expected->renamed = expected->renamed_to = 0;
+}
+
 void expect_what_was_seen(struct expected_log *expected, const struct seen_log *seen)
 {
+    settle_rename(expected, seen->is_renamed);
     expected->model = NULL;
     for (size_t i = 0; i < MODEL_TOPICS; i++) {
         struct expected_topic *topic = &expected->topics[i];
@@ -572,12 +586,11 @@ static bool verify_groups(struct walrus_log *log, const struct expected_log *exp
     return !finding->found;
 }
 
-bool verify_log(struct walrus_log *log, const struct expected_log *expected, bool with_stream, struct seen_log *seen,
-                struct finding *finding)
+static bool verify_settled(struct walrus_log *log, const struct expected_log *expected, bool with_stream,
+                           struct seen_log *seen, struct finding *finding)
 {
     struct listing listing = {.expected = expected, .finding = finding};
     struct walrus_error error = {0};
-    memset(seen, 0, sizeof *seen);
     verify_groups(log, expected, seen, finding);
     if (walrus_list_topics(log, visit_topic, &listing, &error) != WALRUS_OK)
         finding_set(finding, "list topics: %s", why(&error));
@@ -592,4 +605,16 @@ bool verify_log(struct walrus_log *log, const struct expected_log *expected, boo
     }
     return !finding->found && verify_shared(expected, seen, finding) && verify_moves(expected->model, seen, finding) &&
            verify_namespaces(log, expected, seen, finding);
+}
+
+bool verify_log(struct walrus_log *log, const struct expected_log *expected, bool with_stream, struct seen_log *seen,
+                struct finding *finding)
+{
+    struct expected_log settled = *expected;
+    struct walrus_node node;
+    memset(seen, 0, sizeof *seen);
+    seen->is_renamed = expected->renamed != expected->renamed_to &&
+                       walrus_lookup(log, expected->topics[expected->renamed_to].name, &node, NULL) == WALRUS_OK;
+    settle_rename(&settled, seen->is_renamed);
+    return verify_settled(log, &settled, with_stream, seen, finding);
 }

@@ -54,6 +54,7 @@ struct expected_log {
     const struct model_shared *shared; /* the first is not used */
     size_t shared_count;
     const struct model *model; /* NULL: only what was seen counts */
+    size_t renamed, renamed_to; /* if they differ, these topics may have exchanged their names */
     bool after_kill;
     bool has_torn_writes; /* a write has stopped halfway, so a kill too may lose what was reserved */
     bool may_be_unsynced; /* not all that is there is known to be durable: the log was not just recovered */
@@ -70,6 +71,7 @@ struct seen_log {
     } topics[MODEL_TOPICS];
     bool namespaces[MODEL_NAMESPACES];
     bool groups[MODEL_GROUPS];
+    bool is_renamed;
 };
 
 struct finding {

@@ -23,6 +23,8 @@ test('crash states of a work queue', crash_explorer, args: ['--queue', '--states
   env: many_opens, suite: 'plain', timeout: 300)
 test('crash states of reserving reads', crash_explorer, args: ['--reserve', '--crashes', '1', '--states', '8000'],
   env: many_opens, suite: 'plain', timeout: 300)
+test('crash states of renames', crash_explorer, args: ['--renames', '--crashes', '1', '--faults', '30', '--states', '8000'],
+  env: many_opens, suite: 'plain', timeout: 300)
 test('crash states of jobs with keys and due times', crash_explorer, args: ['--jobs', '--states', '3000'],
   env: many_opens, suite: 'plain', timeout: 300)
 foreach name, more : {'': [], ' in a work queue': ['--queue']}

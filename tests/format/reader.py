@@ -727,7 +727,7 @@ class Log:
         self.groups = {DEFAULT_GROUP: {"kind": "group", "group": "default", "id": 0, "consistency": "as the log"}}
         self.retention = RETENTIONS[0]
         self.undo, self.unlinked = None, set()
-        self.namespaces, self.notes = {}, {}
+        self.namespaces, self.notes, self.new_names = {}, {}, {}
         self.made = set()  # files on record: ids of segments, "cursors" and "journal"
         if os.path.exists(os.path.join(directory, ".rollback")):
             raise Refused("a rollback is unfinished; open the log first")
@@ -863,7 +863,8 @@ class Log:
             fields[tag] = body[at + 4:at + 4 + length]
             at += 4 + length
         if kind == TOPIC_CREATED and node not in self.deleted:
-            self.topics[node] = Topic(self, node, fields.get(FIELD_NAME, b"").decode(errors="surrogateescape"))
+            name = fields.get(FIELD_NAME, b"").decode(errors="surrogateescape")
+            self.topics.setdefault(node, Topic(self, node, name)).name = name
         elif kind == TOPIC_TRIMMED and node in self.topics:
             self.topics[node].on_record = True
         elif kind == ENTRIES_GONE and node in self.topics:
@@ -874,9 +875,11 @@ class Log:
             self.topics.pop(node, None)
         elif kind == TOPIC_UNLINKED:
             self.unlinked.add(node)
-        elif kind == TOPIC_RESTORED and node in self.topics:
+        elif kind == TOPIC_RESTORED:
             self.unlinked.discard(node)
-            self.topics[node].name = name = fields[FIELD_NAME].decode(errors="surrogateescape")
+            self.new_names[node] = name = fields[FIELD_NAME].decode(errors="surrogateescape")
+            if node in self.topics:
+                self.topics[node].name = name
             if FIELD_NAMESPACE in fields:
                 self.namespaces[int.from_bytes(fields[FIELD_NAMESPACE], "little")] = {
                     "kind": "partitions", "name": name.rpartition("/")[0],
@@ -1002,7 +1005,8 @@ class Log:
                 place, found_end = block.place, block.place + block.disk_bytes
                 self.headers.add((file.id, place))
             if block and block.topic_id not in self.deleted:
-                topic = self.topics.setdefault(block.topic_id, Topic(self, block.topic_id, block.name))
+                topic_name = self.new_names.get(block.topic_id, block.name)
+                topic = self.topics.setdefault(block.topic_id, Topic(self, block.topic_id, topic_name))
                 topic.blocks.append(block)
             place += block.disk_bytes if block else PAGE
 

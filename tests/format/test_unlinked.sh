@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# The reader and the command agree on a log with unlinked and restored topics.
+# The reader and the command agree on a log with unlinked, restored and renamed topics.
 # WALRUS: the command. UNLINKED_LOG: the program built from unlinked_log.c.
 set -euo pipefail
 
@@ -26,5 +26,14 @@ same "dump" <(printf 'topic %s\n' unlinked unlinked restored) \
 plant whole
 compare "without the mark" planted a c with/a/longer/name
 clean "without the mark"
+
+# Two topics exchange their names. Their blocks keep the old ones.
+seq 300 | walrus -D renamed produce a
+echo other | walrus -D renamed produce b
+"$UNLINKED_LOG" renamed a:in/between b:a in/between:b
+compare renamed renamed a b
+clean renamed
+same "renamed topics" <(printf '%s\n' '["a",1]' '["b",300]') \
+    <(jq -c 'select(.kind == "topic") | [.name, .entries]' read.json | sort)
 
 report

@@ -1,6 +1,6 @@
 # Random operations against a model in memory, on every backend, with closes, kills and power cuts.
 model_sources = files('model.c', 'model_consume.c', 'model_groups.c', 'model_jobs.c', 'model_queue.c', 'model_read.c',
-  'model_retain.c', 'model_session.c', 'model_split.c', 'model_write.c', '../crash/job_model.c')
+  'model_rename.c', 'model_retain.c', 'model_session.c', 'model_split.c', 'model_write.c', '../crash/job_model.c')
 model_test = executable('model_test', model_sources, 'model_test.c', include_directories: test_includes, link_with: support,
   link_args: job_clock, dependencies: [walrus_dep])
 foreach backend : ['fd', 'fd-no-uring', 'mmap', 'memory']

@@ -5,7 +5,7 @@
 
 #include "../crash/sample_metadata.h"
 
-const char *const topic_names[TOPICS] = {"one", "two", "space/three", "space/deep/four", "five"};
+const char *const topic_names[NAMES] = {"one", "two", "space/three", "space/deep/four", "five", "6", "new/space/7"};
 const char *const group_names[GROUPS] = {"default", "billing", "audit", "x"};
 
 /* ---- topics ---- */

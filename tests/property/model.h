@@ -23,6 +23,7 @@
 #include "../support/random.h"
 
 #define TOPICS 5u
+#define NAMES 7U /* for topics */
 #define GROUPS 4u
 #define HANDLES 3u
 #define PLACES_MAX (1u << 17)
@@ -132,11 +133,12 @@ struct run {
     struct model_group groups[GROUPS];
     size_t shared_count;
     struct model_shared shared[SHARED_MAX];
+    size_t names[NAMES]; /* indexes into topic_names: one for each topic, and then the spare ones */
     struct model_topic topics[TOPICS];
 };
 
-extern const char *const topic_names[TOPICS];
-extern const char *const first_partition_names[TOPICS];
+extern const char *const topic_names[NAMES];
+extern const char *const first_partition_names[NAMES];
 extern const char *const group_names[GROUPS];
 
 /* Says what is different, with the seed, and ends the process. */
@@ -237,10 +239,13 @@ void model_promise_done(struct model_cursor *cursor, uint64_t first, uint64_t co
 uint64_t first_unfinished(struct run *run, struct model_topic *topic, unsigned group, uint64_t next);
 void recover_cursor(struct run *run, struct model_topic *topic, unsigned group, uint64_t at);
 /* Moves a held entry to some topic. False: it was refused, and rightly. */
+/* The name that the topic had before any split. */
+const char *unsplit_name_of(struct run *run, const struct model_topic *topic);
 bool move_to_dead_letters(struct run *run, struct model_topic *topic, struct walrus_cursor *handle, uint64_t sequence);
 
-/* ---- splits (model_split.c) ---- */
+/* ---- renames and splits (model_rename.c, model_split.c) ---- */
 
+void rename_topic(struct run *run);
 void split_topic(struct run *run);
 /* Compares the names of a topic that is open, whether it was split or not. */
 void check_split(struct run *run, const struct model_topic *topic);

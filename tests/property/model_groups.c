@@ -136,7 +136,8 @@ static void group_is_gone(struct run *run, unsigned group)
             if (!handle)
                 continue;
             if (walrus_cursor_read(handle, &(struct walrus_read_limits){0}, 0, &entries, NULL) != WALRUS_E_DELETED)
-                differ(run, "%s: a cursor of the deleted group '%s' still reads", topic_names[t], group_names[group]);
+                differ(run, "%s: a cursor of the deleted group '%s' still reads", name_of(run, &run->topics[t]),
+                       group_names[group]);
             walrus_cursor_close(handle, NULL);
             cursor->handles[h].cursor = NULL;
         }

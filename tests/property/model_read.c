@@ -280,7 +280,7 @@ void check_topic_info(struct run *run, struct model_topic *topic)
 static int note_topic(const struct walrus_node *node, void *context)
 {
     bool *listed = context;
-    for (size_t t = 0; t < TOPICS; t++)
+    for (size_t t = 0; t < NAMES; t++)
         listed[t] = listed[t] || strcmp(node->name, topic_names[t]) == 0 ||
                     strcmp(node->name, first_partition_names[t]) == 0;
     return 0;
@@ -290,7 +290,7 @@ void check_info(struct run *run)
 {
     struct walrus_error error = {0};
     struct walrus_log_info info;
-    bool listed[TOPICS] = {false};
+    bool listed[NAMES] = {false};
     struct model_topic *topic = some_topic(run);
     uint64_t existing = 0;
     check_topic_info(run, topic);
@@ -298,10 +298,11 @@ void check_info(struct run *run)
     check_groups(run);
     must(run, walrus_list_topics(run->log, note_topic, listed, &error), &error, "list topics");
     must(run, walrus_log_info(run->log, &info, &error), &error, "log info");
-    for (size_t t = 0; t < TOPICS; t++) {
-        existing += run->topics[t].exists;
-        if (listed[t] != run->topics[t].exists)
-            differ(run, "%s: %s", topic_names[t], listed[t] ? "listed, but not there" : "not listed");
+    for (size_t t = 0; t < NAMES; t++) {
+        bool exists = t < TOPICS && run->topics[t].exists;
+        existing += exists;
+        if (listed[run->names[t]] != exists)
+            differ(run, "%s: %s", topic_names[run->names[t]], exists ? "not listed" : "listed, but not there");
     }
     /* A sector that a power cut tore within a record of the catalogue can look like damage (docs/internals/format.md). */
     bool damaged = info.recovered_damages != 0 && run->tally.cuts == 0;

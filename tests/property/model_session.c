@@ -42,7 +42,12 @@ void must(struct run *run, enum walrus_code code, const struct walrus_error *err
 
 const char *name_of(struct run *run, const struct model_topic *topic)
 {
-    return (topic->partitions != 0 ? first_partition_names : topic_names)[topic - run->topics];
+    return (topic->partitions != 0 ? first_partition_names : topic_names)[run->names[topic - run->topics]];
+}
+
+const char *unsplit_name_of(struct run *run, const struct model_topic *topic)
+{
+    return topic_names[run->names[topic - run->topics]];
 }
 
 /* ---- opening ---- */
@@ -116,9 +121,9 @@ static void compare_shared(struct run *run)
         for (size_t t = 0; t < TOPICS; t++) {
             uint64_t end = run->shared[s].ends[t];
             if (end > 0 && run->topics[t].exists && run->topics[t].count >= end)
-                there = topic_names[t];
+                there = name_of(run, &run->topics[t]);
             else if (end > 0)
-                missing = topic_names[t];
+                missing = name_of(run, &run->topics[t]);
         }
         if (there && missing)
             differ(run, "a batch over topics is there in %s, but not in %s", there, missing);
@@ -280,6 +285,8 @@ static void work(struct run *run, uint64_t calls, void (*call)(struct run *run))
         acknowledge_newest(run);
     if (calls > 0 && random_percent(&run->random, 20))
         split_topic(run);
+    if (calls > 0 && random_percent(&run->random, 20))
+        rename_topic(run);
     end(run);
 }
 
@@ -313,6 +320,8 @@ struct run *start_sessions(const char *backend, uint64_t seed, const char *paren
         perror("memory for the model");
         exit(2);
     }
+    for (size_t i = 0; i < NAMES; i++)
+        run->names[i] = i;
     run->backend = backend;
     run->seed = seed;
     run->next_key = seed << 20;

@@ -8,13 +8,14 @@
 
 #include <walrus/walrus_broker.h>
 
-const char *const first_partition_names[TOPICS] = {"one/0", "two/0", "space/three/0", "space/deep/four/0", "five/0"};
+const char *const first_partition_names[NAMES] = {"one/0",  "two/0", "space/three/0", "space/deep/four/0",
+                                                  "five/0", "6/0",   "new/space/7/0"};
 
 void split_topic(struct run *run)
 {
     struct model_topic *topic = some_topic(run);
     struct walrus_error error = {0};
-    const char *name = topic_names[topic - run->topics];
+    const char *name = unsplit_name_of(run, topic);
     uint32_t partitions = (uint32_t)random_between(&run->random, 2, 9);
     if (topic->partitions == 0) {
         must(run, walrus_topic_split(run->log, name, partitions, &error), &error, "split");
@@ -33,7 +34,7 @@ void check_split(struct run *run, const struct model_topic *topic)
 {
     struct walrus_error error = {0};
     struct walrus_node node;
-    const char *name = topic_names[topic - run->topics];
+    const char *name = unsplit_name_of(run, topic);
     must(run, walrus_lookup(run->log, name, &node, &error), &error, "look up");
     if ((node.kind == WALRUS_NODE_NAMESPACE) != (topic->partitions != 0) || node.partitions != topic->partitions)
         differ(run, "%s: has %" PRIu32 " partitions, not %" PRIu32, name, node.partitions, topic->partitions);
@@ -45,5 +46,5 @@ void remove_split(struct run *run, const struct model_topic *topic)
 {
     struct walrus_error error = {0};
     if (topic->partitions != 0)
-        must(run, walrus_namespace_remove(run->log, topic_names[topic - run->topics], &error), &error, "remove");
+        must(run, walrus_namespace_remove(run->log, unsplit_name_of(run, topic), &error), &error, "remove");
 }

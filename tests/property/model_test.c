@@ -38,7 +38,7 @@ static void one_call(struct run *run)
         unsigned share;
         void (*call)(struct run *run);
         const char *name;
-    } calls[] = {{278, append_one, "append_one"},
+    } calls[] = {{270, append_one, "append_one"},
                  {70, append_batch, "append_batch"},
                  {40, append_shared, "append_shared"},
                  {70, seek_and_read, "seek_and_read"},
@@ -58,6 +58,7 @@ static void one_call(struct run *run)
                  {8, trim_topic, "trim_topic"},
                  {6, sync_something, "sync_something"},
                  {2, split_topic, "split_topic"},
+                 {8, rename_topic, "rename_topic"},
                  {7, delete_topic, "delete_topic"},
                  {8, look_at_retention, "look_at_retention"},
                  {4, check_info, "check_info"}};

@@ -62,7 +62,7 @@ static const char *record_kind_name(enum catalog_record_type type)
         [CATALOG_TOPIC_TRIMMED] = "topic trimmed",
         [CATALOG_ENTRIES_GONE] = "entries gone",
         [CATALOG_TOPIC_UNLINKED] = "topic unlinked",
-        [CATALOG_TOPIC_RESTORED] = "topic restored",
+        [CATALOG_TOPIC_RESTORED] = "topic restored or renamed",
     };
     return (size_t)type < sizeof(names) / sizeof(names[0]) && names[type] ? names[type] : NULL;
 }

@@ -75,26 +75,34 @@ static bool note_made(struct names *names, const struct catalog_record *record)
     return true;
 }
 
+static bool note_removed(struct names *names, uint64_t id, uint64_t number)
+{
+    struct removal *removed = pile_add(&names->removed, sizeof(*removed));
+    if (removed)
+        *removed = (struct removal){id, number};
+    return removed != NULL;
+}
+
 static enum walrus_code take_record(struct names *names, const struct catalog_record *record,
                                     struct walrus_error *error)
 {
     uint64_t dead;
-    struct removal *removed;
     bool odd, taken = true;
     switch (record->type) {
     case CATALOG_TOPIC_CREATED:
-    case CATALOG_TOPIC_RESTORED:
     case CATALOG_NAMESPACE_CREATED:
         taken = name_check(record->name) != NAME_OK || note_made(names, record);
         break;
-    case CATALOG_TOPIC_DELETED:
+    case CATALOG_TOPIC_RESTORED:
+        if (name_check(record->name) == NAME_OK)
+            taken = note_removed(names, record->node_id, record->number - 1) && note_made(names, record);
+        break;
     case CATALOG_TOPIC_UNLINKED:
+        taken = note_removed(names, record->node_id, record->number);
+        break;
+    case CATALOG_TOPIC_DELETED:
     case CATALOG_NAMESPACE_REMOVED:
-        removed = pile_add(&names->removed, sizeof(*removed));
-        taken = removed != NULL;
-        if (removed)
-            *removed = (struct removal){record->node_id,
-                                        record->type == CATALOG_TOPIC_UNLINKED ? record->number : UINT64_MAX};
+        taken = note_removed(names, record->node_id, UINT64_MAX);
         break;
     case CATALOG_GROUP_CREATED:
     case CATALOG_GROUP_DELETED:

@@ -122,10 +122,10 @@ static enum walrus_code add_block(struct recovery *recovery, struct segment *seg
         block.end_offset = header->first_offset + header->pack.stream_bytes;
     }
     recovery->unmarked_bytes += block.disk_bytes + MARKER_BLOCK_BYTES;
-    if (!node->has_created && !node->deleted && node->record.name[0] == '\0') {
+    if (!node->has_created && !node->deleted && !node->is_topic) {
         node->is_topic = true;
-        /* What only a block says of its topic: all but owner and settings. */
-        if (!recovery_name_node(node, header->name))
+        /* What only a block says of its topic: all but owner and settings. The record of a rename has a newer name. */
+        if (node->record.name[0] == '\0' && !recovery_name_node(node, header->name))
             return no_memory(error);
         node->record.framing = header->framing;
         node->record.mode = node->in_catalog ? node->record.mode : 0644;

@@ -119,7 +119,7 @@ static bool take_link(struct recovery *recovery, struct found_node *node, const 
     }
     node->unlink = (struct found_unlink){0};
     recovery->dead_records += 2;
-    return !node->has_created || name_check(record->name) != NAME_OK || recovery_name_node(node, record->name);
+    return name_check(record->name) != NAME_OK || recovery_name_node(node, record->name);
 }
 
 /* The namespace that the record of a split creates above its topic (split.c). False when out of memory. */

@@ -107,30 +107,41 @@ static void keep_unlinked(struct walrus_topic *topic, const struct found_unlink 
     unlinked_add_locked(topic, unlink->held || topic->log->catalog_damaged);
 }
 
-/* The topic's name is taken. That an earlier topic of this name was deleted is lost, which is told where it stood; it
- * is deleted again, and the catalogue written anew without it. */
+/* Whether only the lost deletion of the earlier topic can explain that two topics have one name. */
+static bool was_deleted(const struct recovery *recovery, const struct walrus_topic *earlier)
+{
+    const struct walrus_topic *later = topic_table_holder(&recovery->log->names, earlier->name);
+    /* With the feature, the lost record may be an unlink or a rename. */
+    if (catalog_has(&recovery->log->catalog, FORMAT_UNLINKED))
+        return false;
+    /* A name that comes from a block may be one that its topic has given up. */
+    return recovery_find_node(recovery, earlier->id)->has_created &&
+           recovery_find_node(recovery, later->id)->has_created;
+}
+
+/*
+ * The topic's name is taken, because a record is lost. One topic must do without the name. It stays restorable and
+ * never expires, unless it must have been deleted. The catalogue is then written anew.
+ */
 static void settle_name(struct recovery *recovery, struct found_node *node)
 {
-    struct walrus_topic *earlier = topic_table_settle_name(&recovery->log->names, node->topic);
-    if (!earlier) {
-        recovery_note(recovery, &recovery->log->findings.damages,
-                      "a namespace and a topic are both named '%s'; topic %" PRIu64
-                      " is hidden, and its blocks are kept",
-                      node->record.name, node->id);
-        earlier = node->topic; /* not marked deleted: its blocks stay where they are */
-    } else if ((recovery->log->catalog.features & FORMAT_UNLINKED) ||
-               !recovery_find_node(recovery, earlier->id)->has_created) {
-        /* It may have been unlinked, or restored under a name that its blocks do not know. */
-        struct walrus_attributes parent = {0700, earlier->attributes.uid, earlier->attributes.gid};
-        keep_unlinked(earlier, &(struct found_unlink){.time_ns = clock_realtime_ns(), .parent = parent, .held = true});
-        recovery->log->names.has_unrecorded = true;
+    struct walrus_topic *nameless = topic_table_settle_name(&recovery->log->names, node->topic);
+    recovery->log->names.has_unrecorded = true;
+    if (nameless && was_deleted(recovery, nameless)) {
+        topic_set_deleted(nameless, true);
+        recovery_find_node(recovery, nameless->id)->topic = NULL;
+        topic_release(nameless);
         return;
-    } else {
-        topic_set_deleted(earlier, true);
-        recovery->log->names.has_unrecorded = true;
     }
-    recovery_find_node(recovery, earlier->id)->topic = NULL;
-    topic_release(earlier);
+    if (!nameless) {
+        recovery_note(recovery, &recovery->log->findings.damages,
+                      "topic %" PRIu64 " cannot have the name '%s', which is a namespace or lies in a topic; it is "
+                      "kept as a deleted topic that can be restored",
+                      node->id, node->record.name);
+        nameless = node->topic;
+    }
+    struct walrus_attributes parent = {0700, nameless->attributes.uid, nameless->attributes.gid};
+    keep_unlinked(nameless, &(struct found_unlink){.time_ns = clock_realtime_ns(), .parent = parent, .held = true});
 }
 
 /* Gives the topic its blocks and its name. */

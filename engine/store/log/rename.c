@@ -24,18 +24,6 @@ struct rename {
     struct topic_name *name;
 };
 
-/* The nearest node above `name`. That is the root at the latest. */
-static const struct table_node *nearest_above(struct topic_table *table, const char *name)
-{
-    const struct table_node *found = NULL;
-    for (size_t size = strlen(name); !found;) {
-        const char *slash = memrchr(name, '/', size);
-        size = slash ? (size_t)(slash - name) : 0;
-        found = table_find(table, name, size);
-    }
-    return found;
-}
-
 static enum walrus_code check_source_locked(struct topic_table *table, const struct table_node *node,
                                             struct walrus_error *error)
 {
@@ -57,7 +45,7 @@ static enum walrus_code check_target_locked(struct topic_table *table, const cha
 {
     if (table_find(table, name, strlen(name)))
         return error_set(error, WALRUS_E_EXISTS, 0, "the new name exists, and a rename replaces nothing");
-    const struct table_node *above = nearest_above(table, name);
+    const struct table_node *above = table_above(table, name);
     if (above->topic)
         return error_set(error, WALRUS_E_NOT_NAMESPACE, 0, "'%s' is a topic, not a namespace", above->name);
     if (above->partitions != 0)
@@ -81,7 +69,8 @@ static enum walrus_code begin(struct topic_table *table, struct rename *rename, 
     return code;
 }
 
-/* An open on a full disk may have left the topic without a record, and recovery ignores a new name for such a topic. */
+/* An open on a full disk may have left the topic without a record. Before version 0.2.5, recovery ignores the new name
+ * of such a topic. */
 static enum walrus_code record_source_locked(struct walrus_log *log, const struct table_node *node,
                                              struct walrus_error *error)
 {

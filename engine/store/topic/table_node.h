@@ -30,6 +30,8 @@ struct table_node {
 struct table_node *table_node_create(const char *name, struct walrus_topic *topic);
 struct table_node *table_find(struct topic_table *table, const char *name, size_t size);
 struct table_node *table_parent(struct topic_table *table, const struct table_node *node);
+/* The nearest node above `name`. That is the root at the latest. */
+struct table_node *table_above(struct topic_table *table, const char *name);
 /* False when out of memory. */
 bool table_add(struct topic_table *table, struct table_node *parent, struct table_node *node);
 /* Takes the node out and frees it; a topic counts as deleted. */

@@ -120,6 +120,17 @@ struct table_node *table_parent(struct topic_table *table, const struct table_no
     return table_find(table, node->name, node->last_component > 0 ? node->last_component - 1 : 0);
 }
 
+struct table_node *table_above(struct topic_table *table, const char *name)
+{
+    struct table_node *found = NULL;
+    for (size_t size = strlen(name); !found;) {
+        const char *slash = memrchr(name, '/', size);
+        size = slash ? (size_t)(slash - name) : 0;
+        found = table_find(table, name, size);
+    }
+    return found;
+}
+
 /* Never goes back, so that whoever looks for changes since a moment misses none when the clock is set. */
 static void note_change(struct table_node *parent, uint64_t time_ns)
 {
@@ -205,14 +216,14 @@ void table_move(struct topic_table *table, struct table_node *from, struct table
     free(from);
 }
 
-/* Makes the namespaces above `name` that are missing. NULL: no memory, or a topic is in the way. */
+/* Makes the namespaces above `name` that are missing. NULL when out of memory. */
 static struct table_node *ready_parent(struct topic_table *table, const char *name)
 {
     const char *slash = strrchr(name, '/');
     size_t size = slash ? (size_t)(slash - name) : 0;
     struct table_node *parent = table_find(table, name, size);
     if (parent)
-        return parent->topic ? NULL : parent;
+        return parent;
     char above[NAME_MAX_BYTES + 1];
     memcpy(above, name, size);
     above[size] = '\0';
@@ -237,18 +248,14 @@ static enum walrus_code insert(struct topic_table *table, struct table_node *nod
     if (!node)
         return error_set(error, WALRUS_E_NO_MEMORY, 0, "names: out of memory");
     *added = false;
-    if (table_find(table, node->name, strlen(node->name))) {
+    if (table_find(table, node->name, strlen(node->name)) || table_above(table, node->name)->topic) {
         free(node);
         return WALRUS_OK;
     }
     struct table_node *parent = ready_parent(table, node->name);
     if (!parent || !table_add(table, parent, node)) {
-        enum walrus_code code = parent
-                                    ? error_set(error, WALRUS_E_NO_MEMORY, 0, "names: out of memory")
-                                    : error_set(error, WALRUS_E_DAMAGED, 0,
-                                                "'%s' is inside a name that is a topic, not a namespace", node->name);
         free(node);
-        return code;
+        return error_set(error, WALRUS_E_NO_MEMORY, 0, "names: out of memory");
     }
     if (node->id >= table->next_id)
         table->next_id = node->id + 1;
@@ -268,12 +275,18 @@ enum walrus_code topic_table_insert_topic(struct topic_table *table, struct walr
 struct walrus_topic *topic_table_settle_name(struct topic_table *table, struct walrus_topic *topic)
 {
     struct table_node *node = table_find(table, topic->name, strlen(topic->name));
-    struct walrus_topic *other = node->topic;
+    struct walrus_topic *other = node ? node->topic : NULL;
     if (!other || other->id > topic->id)
         return other ? topic : NULL;
     node->topic = topic;
     node->id = topic->id;
     return other;
+}
+
+struct walrus_topic *topic_table_holder(struct topic_table *table, const char *name)
+{
+    const struct table_node *node = table_find(table, name, strlen(name));
+    return node ? node->topic : NULL;
 }
 
 enum walrus_code topic_table_insert_namespace(struct topic_table *table, const char *name, uint64_t id,

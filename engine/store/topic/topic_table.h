@@ -24,13 +24,14 @@ void topic_table_fini(struct topic_table *table);
 #define ROOT_NODE_ID UINT64_C(1)
 
 /* For recovery, before other threads exist: puts a node in without a catalogue record; missing parents are made (their
- * ids are new). Takes over the topic's reference. *added is false when the name is taken. */
+ * ids are new). Takes over the topic's reference. *added is false when the name is taken or lies in a topic. */
 enum walrus_code topic_table_insert_topic(struct topic_table *table, struct walrus_topic *topic, bool *added,
                                           struct walrus_error *error);
-/* For recovery, where the topic's name is taken: of two topics the later one has it, since a name is free again only
- * when its topic is deleted. Returns the earlier one, with the reference of who inserted it; NULL: a namespace has the
- * name. */
+/* For recovery, where the topic was not added: of two topics with one name, the later one has it. Returns the earlier
+ * one, with the reference of who inserted it; NULL: no topic has the name. */
 struct walrus_topic *topic_table_settle_name(struct topic_table *table, struct walrus_topic *topic);
+/* For recovery: the topic with this name, or NULL. */
+struct walrus_topic *topic_table_holder(struct topic_table *table, const char *name);
 enum walrus_code topic_table_insert_namespace(struct topic_table *table, const char *name, uint64_t id,
                                               const struct walrus_attributes *attributes, uint32_t partitions,
                                               uint64_t created_ns, bool *added, struct walrus_error *error);

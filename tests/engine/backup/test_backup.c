@@ -158,6 +158,26 @@ static void a_later_copy_reads_only_new_bytes(void **state)
     temp_log_close(pair.source);
 }
 
+static void a_later_copy_follows_renames_without_copying_again(void **state)
+{
+    struct pair pair;
+    begin(state, &pair);
+    add_entries(pair.source, "log", 200);
+    OK(back_up(&pair));
+    OK(walrus_topic_rename(pair.source->log, "log", "old/log.1", &failure));
+    add_entries(pair.source, "log", 2);
+    struct walrus_point *point = point_of(pair.source);
+    OK(walrus_topic_rename(pair.source->log, "log", "after-the-point", &failure));
+    OK(transfer(&pair, point, NULL));
+    walrus_point_release(point);
+    assert_in_range(pair.last.copied_bytes, 2 * ENTRY_BYTES, 3 * 4096);
+    check_and_open(&pair.copy);
+    assert_topic(&pair.copy, "old/log.1", 0, 200);
+    assert_topic(&pair.copy, "log", 0, 2);
+    temp_log_close(&pair.copy);
+    temp_log_close(pair.source);
+}
+
 struct load {
     struct walrus_log *log;
     struct walrus_topic *topics[2];
@@ -385,6 +405,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         LOG_TEST(the_copy_has_the_state_of_the_point),
         LOG_TEST(a_later_copy_reads_only_new_bytes),
+        LOG_TEST(a_later_copy_follows_renames_without_copying_again),
         LOG_TEST(each_update_has_the_acknowledgements_that_were_in_memory),
         LOG_TEST(batches_stay_whole_while_retention_frees),
         LOG_TEST(other_directories_are_left_alone),

@@ -298,6 +298,20 @@ static void a_merge_copies_only_what_is_missing(void **state)
     end(&pair);
 }
 
+static void a_merge_follows_renames(void **state)
+{
+    struct pair pair;
+    begin_with_entries(state, &pair);
+    apply_steps(&pair.node, pair.seed, 1, 150, false);
+    OK(walrus_topic_rename(pair.donor.log, "a", "spare", &failure));
+    OK(walrus_topic_rename(pair.donor.log, "b", "a", &failure));
+    OK(walrus_topic_rename(pair.donor.log, "spare", "b", &failure));
+    apply_steps(&pair.donor, pair.seed, 300, 330, false);
+    OK(merge(&pair, false));
+    assert_equal_replicas(&pair);
+    end(&pair);
+}
+
 static void a_scrub_finds_damage_and_a_merge_refuses_to_copy_it(void **state)
 {
     struct pair pair;
@@ -319,6 +333,7 @@ int main(void)
         LOG_TEST(a_merged_replica_equals_its_donor),
         LOG_TEST(a_merged_replica_equals_its_donor_with_packs),
         LOG_TEST(a_merge_copies_only_what_is_missing),
+        LOG_TEST(a_merge_follows_renames),
         LOG_TEST(a_scrub_finds_damage_and_a_merge_refuses_to_copy_it),
     };
     first_time_ns = clock_realtime_ns();

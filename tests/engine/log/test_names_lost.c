@@ -1,6 +1,6 @@
 /* test_names_lost.c - names that the catalogue lost while other records or blocks tell of them: found once, they stay.
  */
-#include "temp_log.h"
+#include "undoing.h"
 
 /* Zeroes the catalogue's record that holds this name, as a power cut does that took the record's sector alone. */
 static void lose_record_of(struct temp_log *temp, const char *name)
@@ -12,7 +12,7 @@ static void lose_record_of(struct temp_log *temp, const char *name)
     size_t length = strlen(name), lost = 0;
     for (size_t at = 64; at + 44 + length <= size;) {
         size_t record = (24 + (bytes[at + 4] | (size_t)bytes[at + 5] << 8) + 7) & ~(size_t)7;
-        /* A record of creation begins its fields with the name. */
+        /* A record of a creation or a rename begins its fields with the name. */
         if (bytes[at + 40] == 1 && bytes[at + 42] == length && memcmp(bytes + at + 44, name, length) == 0) {
             memset(bytes + at, 0, record);
             lost++;
@@ -120,12 +120,92 @@ static void of_two_topics_with_one_name_the_later_exists(void **state)
     }
 }
 
+static void expect_entries(struct temp_log *temp, const char *name, uint64_t count)
+{
+    struct walrus_topic *topic;
+    OK(walrus_topic_open(temp->log, name, 0, NULL, &topic, &failure));
+    assert_keyed(topic, 0, count);
+    walrus_topic_close(topic);
+}
+
+static uint64_t add_topic(struct temp_log *temp, const char *name, size_t count)
+{
+    struct walrus_topic *topic = filled_topic(temp, name, count);
+    uint64_t id = info_of(topic).id;
+    walrus_topic_close(topic);
+    return id;
+}
+
+static void a_rename_outlives_the_record_of_the_creation(void **state)
+{
+    struct temp_log *temp = *state;
+    temp_log_open(temp);
+    add_topic(temp, "old", 7);
+    OK(walrus_topic_rename(temp->log, "old", "new", &failure));
+    temp_log_close(temp);
+    lose_record_of(temp, "old");
+    temp_log_open(temp);
+    expect_entries(temp, "new", 7);
+    assert_false(exists(temp, "old"));
+    temp_log_close(temp);
+}
+
+/* The old name belongs to a topic or a namespace by now, or lies in a topic. */
+static void a_topic_whose_rename_is_lost_can_be_restored(void **state)
+{
+    static const char *const successors[] = {"dir/old", "dir/old/inside", "dir"};
+    struct temp_log *temp = *state;
+    for (size_t i = 0; i < sizeof(successors) / sizeof(*successors); i++) {
+        temp_log_erase(temp);
+        temp_log_open(temp);
+        add_topic(temp, "first", 3);
+        uint64_t id = add_topic(temp, "dir/old", 7);
+        OK(walrus_topic_rename(temp->log, "dir/old", "new", &failure));
+        OK(walrus_namespace_remove(temp->log, "dir", &failure));
+        if (i == 0)
+            add_topic(temp, successors[i], 3);
+        else
+            OK(walrus_topic_rename(temp->log, "first", successors[i], &failure));
+        temp_log_close(temp);
+        lose_record_of(temp, "new");
+        temp_log_open(temp);
+        reopen(temp);
+        assert_int_equal(log_info_of(temp).recovered_damages, 0);
+        OK(walrus_topic_restore(temp->log, NULL, id, "new", &failure));
+        expect_entries(temp, "new", 7);
+        expect_entries(temp, successors[i], 3);
+        temp_log_close(temp);
+    }
+}
+
+/* After a rewrite of the catalog, no record tells of the renames. */
+static void an_old_name_in_a_block_deletes_no_topic(void **state)
+{
+    struct temp_log *temp = *state;
+    temp_log_open(temp);
+    uint64_t id = add_topic(temp, "a", 7);
+    add_topic(temp, "b", 3);
+    OK(walrus_topic_rename(temp->log, "b", "c", &failure));
+    OK(walrus_topic_rename(temp->log, "a", "b", &failure));
+    reopen(temp);
+    temp_log_close(temp);
+    lose_record_of(temp, "c");
+    temp_log_open(temp);
+    OK(walrus_topic_restore(temp->log, NULL, id, "saved", &failure));
+    expect_entries(temp, "saved", 7);
+    expect_entries(temp, "b", 3);
+    temp_log_close(temp);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         LOG_TEST(a_namespace_that_a_topic_tells_of_outlives_the_topic),
         LOG_TEST(a_topic_that_its_blocks_tell_of_is_on_record_again),
         LOG_TEST(of_two_topics_with_one_name_the_later_exists),
+        LOG_TEST(a_rename_outlives_the_record_of_the_creation),
+        LOG_TEST(a_topic_whose_rename_is_lost_can_be_restored),
+        LOG_TEST(an_old_name_in_a_block_deletes_no_topic),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

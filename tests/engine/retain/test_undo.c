@@ -420,7 +420,7 @@ static int join_topic_names(enum walrus_name_kind kind, const char *name, void *
     return 0;
 }
 
-static void offline_names_follow_unlink_and_restore(void **state)
+static void offline_names_follow_unlink_restore_and_rename(void **state)
 {
     NEEDS_FILES((struct temp_log *)*state, "the names are read from a directory");
     struct temp_log *temp = undo_log(state, MIB);
@@ -429,9 +429,12 @@ static void offline_names_follow_unlink_and_restore(void **state)
     walrus_topic_close(line_topic(temp, "b"));
     assert_true(unlink_topic(temp, "a") && unlink_topic(temp, "b"));
     OK(walrus_topic_restore(temp->log, "a", 0, "c", &failure));
+    walrus_topic_close(line_topic(temp, "d"));
+    OK(walrus_topic_rename(temp->log, "d", "e", &failure));
+    OK(walrus_topic_rename(temp->log, "e", "f", &failure));
     temp_log_close(temp);
     OK(walrus_inspect_names(temp->options.data_dir, NULL, join_topic_names, names, &failure));
-    assert_string_equal(names, "c ");
+    assert_string_equal(names, "c f ");
 }
 
 int main(void)
@@ -453,7 +456,7 @@ int main(void)
         LOG_TEST(an_open_writer_survives_unlinks_and_restores),
         LOG_TEST(a_lost_restore_record_loses_no_topic),
         LOG_TEST(repair_rebuilds_a_header_with_the_former_name),
-        LOG_TEST(offline_names_follow_unlink_and_restore),
+        LOG_TEST(offline_names_follow_unlink_restore_and_rename),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

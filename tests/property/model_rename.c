@@ -1,0 +1,49 @@
+/*
+ * model_rename.c - a topic takes another name. In the model only its name changes, so all other calls compare its
+ * entries, settings, cursors and open handles as before. A later topic may get the old name.
+ */
+#include "model.h"
+
+static enum walrus_code expected_code(const struct run *run, const struct model_topic *topic, size_t other)
+{
+    if (topic->partitions != 0)
+        return WALRUS_E_INVALID;
+    return other < TOPICS && run->topics[other].exists ? WALRUS_E_EXISTS : WALRUS_OK;
+}
+
+static void check_id(struct run *run, const struct model_topic *topic)
+{
+    struct walrus_error error = {0};
+    struct walrus_topic *found = NULL;
+    struct walrus_node node;
+    must(run, walrus_lookup(run->log, name_of(run, topic), &node, &error), &error, "look up");
+    must(run, walrus_topic_open_by_id(run->log, node.id, &found, &error), &error, "open by id");
+    if (found != topic->handle)
+        differ(run, "%s: its id leads to %s", name_of(run, topic), walrus_topic_name(found));
+    walrus_topic_close(found);
+}
+
+void rename_topic(struct run *run)
+{
+    struct model_topic *topic = some_topic(run);
+    size_t *own = &run->names[topic - run->topics];
+    size_t other = random_below(&run->random, NAMES);
+    const char *name = name_of(run, topic);
+    enum walrus_code expected = expected_code(run, topic, other);
+    enum walrus_code code = walrus_topic_rename(run->log, name, topic_names[run->names[other]], NULL);
+    if (code != expected)
+        differ(run, "%s: a rename gives %s, not %s", name, walrus_code_name(code), walrus_code_name(expected));
+    if (code == WALRUS_OK) {
+        struct walrus_node node;
+        size_t former = *own;
+        *own = run->names[other];
+        run->names[other] = former;
+        topic->name_durable = true;
+        if (walrus_lookup(run->log, name, &node, NULL) != WALRUS_E_NOT_FOUND)
+            differ(run, "%s: the name is still there after a rename", name);
+    }
+    check_id(run, topic);
+    check_split(run, topic);
+    check_topic_info(run, topic);
+    check_cursors(run, topic);
+}
