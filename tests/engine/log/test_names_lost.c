@@ -150,6 +150,26 @@ static void a_rename_outlives_the_record_of_the_creation(void **state)
     temp_log_close(temp);
 }
 
+/* Released versions ignore the new name of a topic that has no record. */
+static void a_rename_records_a_topic_that_a_full_disk_left_unrecorded(void **state)
+{
+    struct temp_log *temp = *state;
+    NEEDS_FAULTS(temp);
+    temp_log_open(temp);
+    add_topic(temp, "old", 7);
+    temp_log_close(temp);
+    lose_record_of(temp, "old");
+    memory_disk_knobs(temp->disk)->capacity_bytes = 1;
+    temp_log_open(temp);
+    assert_true(temp->log->names.has_unrecorded);
+    memory_disk_knobs(temp->disk)->capacity_bytes = 0;
+    OK(walrus_topic_rename(temp->log, "old", "new", &failure));
+    reopen(temp);
+    assert_int_equal(log_info_of(temp).recovered_adopted, 0);
+    expect_entries(temp, "new", 7);
+    temp_log_close(temp);
+}
+
 /* The old name belongs to a topic or a namespace by now, or lies in a topic. */
 static void a_topic_whose_rename_is_lost_can_be_restored(void **state)
 {
@@ -204,6 +224,7 @@ int main(void)
         LOG_TEST(a_topic_that_its_blocks_tell_of_is_on_record_again),
         LOG_TEST(of_two_topics_with_one_name_the_later_exists),
         LOG_TEST(a_rename_outlives_the_record_of_the_creation),
+        LOG_TEST(a_rename_records_a_topic_that_a_full_disk_left_unrecorded),
         LOG_TEST(a_topic_whose_rename_is_lost_can_be_restored),
         LOG_TEST(an_old_name_in_a_block_deletes_no_topic),
     };
