@@ -1,8 +1,8 @@
 /* test_container.c - LXC and systemd-nspawn give a container a new boot id at each start, without any power cut. */
 #include "scheduling.h"
 
-#include <fcntl.h>
 #include <sched.h>
+#include <sys/mman.h>
 #include <sys/mount.h>
 
 #include "io/cache_id.h"
@@ -40,7 +40,7 @@ static void a_kill_and_a_restart_of_the_container_skip_no_entry(void **state)
     struct temp_log *temp = *state;
     if (unshare(CLONE_NEWNS) != 0 || mount("none", "/", "none", MS_REC | MS_PRIVATE, NULL) != 0)
         SKIP("needs root for a mount namespace");
-    int fd = open("/dev/shm", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    int fd = memfd_create("on-tmpfs", MFD_CLOEXEC);
     assert_int_not_equal(cache_id_of(fd), 0);
 
     start_container(temp, 1);

@@ -55,7 +55,8 @@ static void everything_goes_with_the_topic(void **state)
         OK(walrus_cursor_find(topic, NULL, &cursor, &(struct walrus_queue_info){0}, &failure));
         assert_int_equal(cursor.sequence, 1);
         assert_keyed(successor, 0, 2);
-        FAILS(WALRUS_E_NOT_FOUND, walrus_cursor_find(successor, NULL, &cursor, &(struct walrus_queue_info){0}, &failure));
+        FAILS(WALRUS_E_NOT_FOUND,
+              walrus_cursor_find(successor, NULL, &cursor, &(struct walrus_queue_info){0}, &failure));
         walrus_topic_close(topic);
         walrus_topic_close(successor);
         temp_log_close(temp);
@@ -106,7 +107,7 @@ static void each_refusal_has_its_reason_and_writes_nothing(void **state)
         {"t", WALRUS_TRANSIT_NAMESPACE "/t", WALRUS_E_INVALID, "reserved"},
         {WALRUS_TRANSIT_NAMESPACE "/1", "new", WALRUS_E_INVALID, "reserved"},
     };
-    static const char *const topics[] = {"t", "dir/t", "split/0", "dead", WALRUS_TRANSIT_NAMESPACE "/1"};
+    static const char *const topics[] = {"t", "dir/t", "split/0", "dead", (WALRUS_TRANSIT_NAMESPACE "/1")};
     struct temp_log *temp = *state;
     temp_log_open(temp);
     OK(walrus_partitions_create(temp->log, "split", NULL, 2, &failure));
@@ -292,9 +293,10 @@ static void begin_rival(struct memory_disk *disk, enum memory_disk_kind kind, vo
 static void other_changes_of_names_come_after_the_rename(void **state)
 {
     static const enum walrus_code codes[CALLS] = {
-        [CREATE] = WALRUS_E_EXISTS,    [MAKE_NAMESPACE] = WALRUS_E_EXISTS,   [DELETE] = WALRUS_E_NOT_FOUND,
-        [GROW] = WALRUS_E_NOT_EMPTY,   [REMOVE_PARENT] = WALRUS_E_NOT_EMPTY, [SPLIT] = WALRUS_E_NOT_FOUND,
-        [RESTORE] = WALRUS_E_EXISTS,   [RENAME] = WALRUS_E_EXISTS};
+        [CREATE] = WALRUS_E_EXISTS,           [MAKE_NAMESPACE] = WALRUS_E_EXISTS,
+        [DELETE] = WALRUS_E_NOT_FOUND,        [GROW] = WALRUS_E_NOT_EMPTY,
+        [REMOVE_PARENT] = WALRUS_E_NOT_EMPTY, [SPLIT] = WALRUS_E_NOT_FOUND,
+        [RESTORE] = WALRUS_E_EXISTS,          [RENAME] = WALRUS_E_EXISTS};
     struct temp_log *temp = *state;
     NEEDS_FAULTS(temp);
     for (enum rival_call which = 0; which < CALLS; which++) {

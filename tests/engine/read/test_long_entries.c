@@ -35,8 +35,8 @@ static struct stream write_stream(struct temp_log *temp, size_t long_bytes)
                            &(struct walrus_field){.kind = WALRUS_FIELD_KEY, .value = {"key", 3}}, &failure));
     uint8_t *at = stream.bytes;
     for (size_t i = 0; i < 3; at += lengths[i++] + 1) {
-        OK(walrus_append_with_metadata(stream.topic, &(struct walrus_slice){at, lengths[i]}, &metadata, 1, 0, NULL, NULL,
-                                       &failure));
+        OK(walrus_append_with_metadata(stream.topic, &(struct walrus_slice){at, lengths[i]}, &metadata, 1, 0, NULL,
+                                       NULL, &failure));
         at[lengths[i]] = '\n';
     }
     return stream;
