@@ -520,7 +520,8 @@ enum walrus_code walrus_topic_delete(struct walrus_log *log, const char *name, s
  *
  * A rename replaces nothing: WALRUS_E_EXISTS if `new_name` exists, even if it is `name`. WALRUS_E_NOT_TOPIC if `name`
  * is a namespace or a partitioned topic. WALRUS_E_INVALID with EPERM if `name` is a partition or a group's dead-letter
- * topic, or if `new_name` lies in a partitioned topic. After WALRUS_E_IO, the next open may find either name.
+ * topic, or if `new_name` lies in a partitioned topic. WALRUS_E_BUSY while a group with a cursor in the topic is
+ * reserved (walrus_group_reserve()). After WALRUS_E_IO, the next open may find either name.
  */
 enum walrus_code walrus_topic_rename(struct walrus_log *log, const char *name, const char *new_name,
                                      struct walrus_error *error);
