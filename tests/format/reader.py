@@ -727,7 +727,7 @@ class Log:
         self.groups = {DEFAULT_GROUP: {"kind": "group", "group": "default", "id": 0, "consistency": "as the log"}}
         self.retention = RETENTIONS[0]
         self.undo, self.unlinked = None, set()
-        self.namespaces, self.notes, self.new_names = {}, {}, {}
+        self.namespaces, self.notes, self.names = {}, {}, {}
         self.made = set()  # files on record: ids of segments, "cursors" and "journal"
         if os.path.exists(os.path.join(directory, ".rollback")):
             raise Refused("a rollback is unfinished; open the log first")
@@ -744,6 +744,9 @@ class Log:
         for name in sorted(os.listdir(directory)):
             if re.fullmatch("segment-[0-9a-f]{16}", name):
                 self.read_segment(name)
+        for topic in self.topics.values():
+            in_catalog = topic.id in self.names
+            topic.name = self.names[topic.id] if in_catalog else max(topic.blocks, key=lambda block: block.index).name
         if os.path.exists(os.path.join(directory, "cursors")):
             self.read_cursors(File(directory, "cursors", b"walrusCU"))
         mark = None
@@ -863,8 +866,8 @@ class Log:
             fields[tag] = body[at + 4:at + 4 + length]
             at += 4 + length
         if kind == TOPIC_CREATED and node not in self.deleted:
-            name = fields.get(FIELD_NAME, b"").decode(errors="surrogateescape")
-            self.topics.setdefault(node, Topic(self, node, name)).name = name
+            self.names[node] = name = fields.get(FIELD_NAME, b"").decode(errors="surrogateescape")
+            self.topics.setdefault(node, Topic(self, node, name))
         elif kind == TOPIC_TRIMMED and node in self.topics:
             self.topics[node].on_record = True
         elif kind == ENTRIES_GONE and node in self.topics:
@@ -877,9 +880,7 @@ class Log:
             self.unlinked.add(node)
         elif kind == TOPIC_RESTORED:
             self.unlinked.discard(node)
-            self.new_names[node] = name = fields[FIELD_NAME].decode(errors="surrogateescape")
-            if node in self.topics:
-                self.topics[node].name = name
+            self.names[node] = name = fields[FIELD_NAME].decode(errors="surrogateescape")
             if FIELD_NAMESPACE in fields:
                 self.namespaces[int.from_bytes(fields[FIELD_NAMESPACE], "little")] = {
                     "kind": "partitions", "name": name.rpartition("/")[0],
@@ -1005,8 +1006,7 @@ class Log:
                 place, found_end = block.place, block.place + block.disk_bytes
                 self.headers.add((file.id, place))
             if block and block.topic_id not in self.deleted:
-                topic_name = self.new_names.get(block.topic_id, block.name)
-                topic = self.topics.setdefault(block.topic_id, Topic(self, block.topic_id, topic_name))
+                topic = self.topics.setdefault(block.topic_id, Topic(self, block.topic_id, block.name))
                 topic.blocks.append(block)
             place += block.disk_bytes if block else PAGE
 

@@ -92,6 +92,25 @@ enum walrus_code recovery_add_block(struct recovery *recovery, struct found_node
 
 enum header_source { HEADER_VALID, HEADER_MENDED, HEADER_IN_TRAILER };
 
+/* What only a block says of its topic: all but owner and settings. False when out of memory. */
+static bool adopt_topic(struct found_node *node, const struct block_header *header)
+{
+    if (!node->is_topic) {
+        node->is_topic = true;
+        node->name_block = node->record.name[0] == '\0' ? 0 : UINT64_MAX;
+        node->record.framing = header->framing;
+        node->record.mode = node->in_catalog ? node->record.mode : 0644;
+        node->record.time_ns = header->created_ns;
+        node->record.uid = node->in_catalog ? node->record.uid : geteuid();
+        node->record.gid = node->in_catalog ? node->record.gid : getegid();
+    }
+    /* The topic may have been renamed since an older block was made. */
+    if (header->block_index < node->name_block)
+        return true;
+    node->name_block = header->block_index;
+    return recovery_name_node(node, header->name);
+}
+
 static enum walrus_code add_block(struct recovery *recovery, struct segment *segment, const struct block_header *header,
                                   enum header_source source, struct walrus_error *error)
 {
@@ -122,17 +141,8 @@ static enum walrus_code add_block(struct recovery *recovery, struct segment *seg
         block.end_offset = header->first_offset + header->pack.stream_bytes;
     }
     recovery->unmarked_bytes += block.disk_bytes + MARKER_BLOCK_BYTES;
-    if (!node->has_created && !node->deleted && !node->is_topic) {
-        node->is_topic = true;
-        /* What only a block says of its topic: all but owner and settings. The record of a rename has a newer name. */
-        if (node->record.name[0] == '\0' && !recovery_name_node(node, header->name))
-            return no_memory(error);
-        node->record.framing = header->framing;
-        node->record.mode = node->in_catalog ? node->record.mode : 0644;
-        node->record.time_ns = header->created_ns;
-        node->record.uid = node->in_catalog ? node->record.uid : geteuid();
-        node->record.gid = node->in_catalog ? node->record.gid : getegid();
-    }
+    if (!node->has_created && !node->deleted && !adopt_topic(node, header))
+        return no_memory(error);
     return recovery_add_block(recovery, node, &block, error);
 }
 

@@ -156,16 +156,18 @@ static void a_rename_records_a_topic_that_a_full_disk_left_unrecorded(void **sta
     struct temp_log *temp = *state;
     NEEDS_FAULTS(temp);
     temp_log_open(temp);
-    add_topic(temp, "old", 7);
+    add_topic(temp, "space/old", 7);
     temp_log_close(temp);
-    lose_record_of(temp, "old");
+    lose_record_of(temp, "space/old");
+    lose_record_of(temp, "space");
     memory_disk_knobs(temp->disk)->capacity_bytes = 1;
     temp_log_open(temp);
     assert_true(temp->log->names.has_unrecorded);
     memory_disk_knobs(temp->disk)->capacity_bytes = 0;
-    OK(walrus_topic_rename(temp->log, "old", "new", &failure));
+    OK(walrus_topic_rename(temp->log, "space/old", "new", &failure));
     reopen(temp);
     assert_int_equal(log_info_of(temp).recovered_adopted, 0);
+    assert_true(exists(temp, "space"));
     expect_entries(temp, "new", 7);
     temp_log_close(temp);
 }
@@ -217,6 +219,30 @@ static void an_old_name_in_a_block_deletes_no_topic(void **state)
     temp_log_close(temp);
 }
 
+/* Otherwise the retired topic would come back as "live". */
+static void a_topic_without_a_record_has_the_name_in_its_newest_block(void **state)
+{
+    struct temp_log *temp = *state;
+    temp->options.block_bytes_max = 4096;
+    temp_log_open(temp);
+    uint64_t retired = add_topic(temp, "live", 7);
+    struct walrus_topic *topic = filled_topic(temp, "staging", 2);
+    OK(walrus_topic_rename(temp->log, "live", "retired", &failure));
+    OK(walrus_topic_rename(temp->log, "staging", "live", &failure));
+    append_keyed(topic, ENTRY_BYTES, BLOCK_ENTRIES);
+    walrus_topic_close(topic);
+    reopen(temp);
+    temp_log_close(temp);
+    lose_record_of(temp, "live");
+    lose_record_of(temp, "retired");
+    temp_log_open(temp);
+    assert_false(exists(temp, "staging"));
+    expect_entries(temp, "live", 2 + BLOCK_ENTRIES);
+    OK(walrus_topic_restore(temp->log, NULL, retired, "retired", &failure));
+    expect_entries(temp, "retired", 7);
+    temp_log_close(temp);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -227,6 +253,7 @@ int main(void)
         LOG_TEST(a_rename_records_a_topic_that_a_full_disk_left_unrecorded),
         LOG_TEST(a_topic_whose_rename_is_lost_can_be_restored),
         LOG_TEST(an_old_name_in_a_block_deletes_no_topic),
+        LOG_TEST(a_topic_without_a_record_has_the_name_in_its_newest_block),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
