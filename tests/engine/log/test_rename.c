@@ -84,6 +84,67 @@ static void new_namespaces_are_no_more_open_than_the_old_path(void **state)
     temp_log_close(temp);
 }
 
+static void clone_at_sync(struct memory_disk *disk, enum memory_disk_kind kind, void *context)
+{
+    struct memory_disk **clone = context;
+    if (kind != MEMORY_DISK_SYNC)
+        return;
+    if (*clone)
+        memory_disk_destroy(*clone);
+    *clone = memory_disk_clone(disk);
+}
+
+/* A namespace without a record would get the permissions of the one above it. */
+static void a_power_cut_that_keeps_the_new_name_keeps_its_namespace(void **state)
+{
+    struct temp_log *temp = *state;
+    struct memory_disk *at_last_sync = NULL;
+    struct walrus_node node;
+    NEEDS_FAULTS(temp);
+    struct memory_disk_knobs *knobs = memory_disk_knobs(temp->disk);
+    knobs->threads = false;
+    temp_log_open(temp);
+    OK(walrus_namespace_create(temp->log, "private", &(struct walrus_attributes){0710, 7, 8}, &failure));
+    walrus_topic_close(line_topic(temp, "private/t"));
+    knobs->on_operation_context = &at_last_sync;
+    knobs->on_operation = clone_at_sync;
+    OK(walrus_topic_rename(temp->log, "private/t", "new/t", &failure));
+    knobs->on_operation = NULL;
+    temp_log_close(temp);
+    /* Some seeds write whole sectors, and so keep the earlier records too. */
+    for (uint64_t seed = 1; seed <= 8; seed++) {
+        memory_disk_destroy(temp->disk);
+        temp->disk = memory_disk_crash_as(at_last_sync, seed, MEMORY_CRASH_ONLY_LAST);
+        temp_log_open(temp);
+        assert_int_not_equal(id_of(temp->log, "new/t"), 0);
+        OK(walrus_lookup(temp->log, "new", &node, &failure));
+        assert_int_equal(node.attributes.mode, 0710);
+        temp_log_close(temp);
+    }
+    memory_disk_destroy(at_last_sync);
+}
+
+static uint64_t changed_ns_of(struct walrus_log *log, const char *name)
+{
+    struct walrus_node node;
+    OK(walrus_lookup(log, name, &node, &failure));
+    return node.changed_ns;
+}
+
+static void both_namespaces_show_the_change(void **state)
+{
+    struct temp_log *temp = *state;
+    temp_log_open(temp);
+    walrus_topic_close(line_topic(temp, "from/t"));
+    OK(walrus_namespace_create(temp->log, "to", NULL, &failure));
+    uint64_t before_ns = changed_ns_of(temp->log, "to");
+    EVENTUALLY(clock_realtime_ns() > before_ns);
+    OK(walrus_topic_rename(temp->log, "from/t", "to/t", &failure));
+    assert_true(changed_ns_of(temp->log, "from") > before_ns);
+    assert_true(changed_ns_of(temp->log, "to") > before_ns);
+    temp_log_close(temp);
+}
+
 static void each_refusal_has_its_reason_and_writes_nothing(void **state)
 {
     static const struct {
@@ -338,11 +399,54 @@ static void a_failed_write_leaves_the_old_name_and_frees_the_new_one(void **stat
     temp_log_close(temp);
 }
 
+static void after_a_failed_sync_no_topic_takes_either_name(void **state)
+{
+    struct temp_log *temp = *state;
+    NEEDS_FAULTS(temp);
+    memory_disk_knobs(temp->disk)->threads = false;
+    temp_log_open(temp);
+    walrus_topic_close(filled_topic(temp, "a", 3));
+    OK(walrus_topic_rename(temp->log, "a", "b", &failure));
+    uint64_t id = id_of(temp->log, "b");
+    memory_disk_fail(temp->disk, MEMORY_DISK_SYNC, 1, EIO, MEMORY_FAULT_ONCE);
+    FAILS(WALRUS_E_IO, walrus_topic_rename(temp->log, "b", "c", &failure));
+    expect_id(temp, id, "b");
+    assert_int_equal(create(temp->log, "c"), WALRUS_E_REFUSED);
+    (void)walrus_close(temp->log, NULL);
+    temp_log_open(temp);
+    assert_int_equal(id_of(temp->log, "b") + id_of(temp->log, "c"), id);
+    temp_log_close(temp);
+}
+
+/* Only the first rename needs a new catalog file. */
+static void a_full_disk_refuses_only_the_first_rename(void **state)
+{
+    struct temp_log *temp = *state;
+    NEEDS_FAULTS(temp);
+    struct memory_disk_knobs *knobs = memory_disk_knobs(temp->disk);
+    temp_log_open(temp);
+    walrus_topic_close(filled_topic(temp, "a", 3));
+    uint64_t id = id_of(temp->log, "a");
+    knobs->capacity_bytes = 1;
+    FAILS(WALRUS_E_NO_SPACE, walrus_topic_rename(temp->log, "a", "dir/b", &failure));
+    expect_id(temp, id, "a");
+    assert_int_equal(id_of(temp->log, "dir"), 0);
+    knobs->capacity_bytes = 0;
+    OK(walrus_topic_rename(temp->log, "a", "b", &failure));
+    knobs->capacity_bytes = 1;
+    OK(walrus_topic_rename(temp->log, "b", "c", &failure));
+    reopen(temp);
+    expect_id(temp, id, "c");
+    temp_log_close(temp);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         LOG_TEST(everything_goes_with_the_topic),
         LOG_TEST(new_namespaces_are_no_more_open_than_the_old_path),
+        LOG_TEST(a_power_cut_that_keeps_the_new_name_keeps_its_namespace),
+        LOG_TEST(both_namespaces_show_the_change),
         LOG_TEST(each_refusal_has_its_reason_and_writes_nothing),
         LOG_TEST(a_topic_that_a_reserved_group_consumes_keeps_its_name),
         LOG_TEST(unlinked_topics_keep_their_names),
@@ -350,6 +454,8 @@ int main(void)
         LOG_TEST(a_topic_that_moves_back_and_forth_collects_no_names),
         LOG_TEST(other_changes_of_names_come_after_the_rename),
         LOG_TEST(a_failed_write_leaves_the_old_name_and_frees_the_new_one),
+        LOG_TEST(after_a_failed_sync_no_topic_takes_either_name),
+        LOG_TEST(a_full_disk_refuses_only_the_first_rename),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
