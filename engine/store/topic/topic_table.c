@@ -5,8 +5,7 @@
 
 /* A Bloom filter of 2^19 bits: a new name is looked for in vain first, and each link of a chain is a cache miss. */
 #define HASH_BLOOM 19
-#define HASH_NONFATAL_OOM 1
-#define uthash_nonfatal_oom(element) ((element)->insert_failed = true)
+#define HASH_NONFATAL_OOM 1 /* a failed insertion leaves the handle without a table */
 #include <uthash.h>
 #include <utlist.h>
 
@@ -23,6 +22,7 @@ enum walrus_code topic_table_init(struct topic_table *table, struct walrus_error
 {
     memset(table, 0, sizeof(*table));
     pthread_mutex_init(&table->lock, NULL);
+    pthread_cond_init(&table->rename_ended, NULL);
     table->next_id = ROOT_NODE_ID + 1;
     struct table_node *root = table_node_create("", NULL);
     if (root) {
@@ -30,7 +30,7 @@ enum walrus_code topic_table_init(struct topic_table *table, struct walrus_error
         root->attributes = (struct walrus_attributes){0755, getuid(), getgid()};
         HASH_ADD_KEYPTR(hh, table->nodes, root->name, strlen(root->name), root);
     }
-    if (!root || root->insert_failed) {
+    if (!root || !root->hh.tbl) {
         free(root);
         table->nodes = NULL;
         return error_set(error, WALRUS_E_NO_MEMORY, 0, "names: out of memory");
@@ -46,6 +46,7 @@ void topic_table_keep_unlinked(struct topic_table *table)
 
 void topic_table_fini(struct topic_table *table)
 {
+    HASH_CLEAR(by_id, table->ids);
     topic_table_keep_unlinked(table);
     while (table->unlinked) {
         struct walrus_topic *topic = table->unlinked;
@@ -60,6 +61,7 @@ void topic_table_fini(struct topic_table *table)
             topic_release(node->topic);
         free(node);
     }
+    pthread_cond_destroy(&table->rename_ended);
     pthread_mutex_destroy(&table->lock);
 }
 
@@ -80,12 +82,53 @@ struct table_node *table_find(struct topic_table *table, const char *name, size_
 {
     struct table_node *node;
     HASH_FIND(hh, table->nodes, name, size, node);
-    return node;
+    return node && !node->is_reserved ? node : NULL;
+}
+
+/* The index of ids is complete or empty. So it is dropped when memory runs out, and the next lookup builds it again. */
+static bool index_node(struct topic_table *table, struct table_node *node)
+{
+    HASH_ADD(by_id, table->ids, id, sizeof(node->id), node);
+    if (node->by_id.tbl)
+        return true;
+    HASH_CLEAR(by_id, table->ids);
+    return false;
+}
+
+void table_unindex(struct topic_table *table, struct table_node *node)
+{
+    if (table->ids)
+        HASH_DELETE(by_id, table->ids, node);
+}
+
+bool table_find_id(struct topic_table *table, uint64_t id, struct walrus_topic **topic)
+{
+    struct table_node *node;
+    if (!table->ids) {
+        for (node = table->nodes; node; node = node->hh.next) {
+            if (node->topic && !index_node(table, node))
+                return false;
+        }
+    }
+    HASH_FIND(by_id, table->ids, &id, sizeof(id), node);
+    *topic = node ? node->topic : NULL;
+    return true;
 }
 
 struct table_node *table_parent(struct topic_table *table, const struct table_node *node)
 {
     return table_find(table, node->name, node->last_component > 0 ? node->last_component - 1 : 0);
+}
+
+struct table_node *table_above(struct topic_table *table, const char *name)
+{
+    struct table_node *found = NULL;
+    for (size_t size = strlen(name); !found;) {
+        const char *slash = memrchr(name, '/', size);
+        size = slash ? (size_t)(slash - name) : 0;
+        found = table_find(table, name, size);
+    }
+    return found;
 }
 
 /* Never goes back, so that whoever looks for changes since a moment misses none when the clock is set. */
@@ -98,8 +141,10 @@ static void note_change(struct table_node *parent, uint64_t time_ns)
 bool table_add(struct topic_table *table, struct table_node *parent, struct table_node *node)
 {
     HASH_ADD_KEYPTR(hh, table->nodes, node->name, strlen(node->name), node);
-    if (node->insert_failed)
+    if (!node->hh.tbl)
         return false;
+    if (node->topic && table->ids)
+        (void)index_node(table, node);
     DL_APPEND(parent->children, node);
     note_change(parent, node->topic ? node->topic->created_ns : node->created_ns);
     if (node->topic)
@@ -117,6 +162,7 @@ void table_drop(struct topic_table *table, struct table_node *node)
     HASH_DEL(table->nodes, node);
     if (node->topic) {
         table->topic_count--;
+        table_unindex(table, node);
         topic_set_deleted(node->topic, true);
         topic_release(node->topic);
     } else {
@@ -125,14 +171,59 @@ void table_drop(struct topic_table *table, struct table_node *node)
     free(node);
 }
 
-/* Makes the namespaces above `name` that are missing. NULL: no memory, or a topic is in the way. */
+void table_await_rename_locked(struct topic_table *table)
+{
+    while (table->is_renaming)
+        pthread_cond_wait(&table->rename_ended, &table->lock);
+}
+
+struct table_node *table_reserve(struct topic_table *table, const char *name)
+{
+    struct table_node *node = table_node_create(name, NULL);
+    if (!node)
+        return NULL;
+    node->is_reserved = true;
+    HASH_ADD_KEYPTR(hh, table->nodes, node->name, strlen(node->name), node);
+    if (node->hh.tbl)
+        return node;
+    free(node);
+    return NULL;
+}
+
+void table_unreserve(struct topic_table *table, struct table_node *node)
+{
+    if (!node)
+        return;
+    HASH_DEL(table->nodes, node);
+    free(node);
+}
+
+void table_move(struct topic_table *table, struct table_node *from, struct table_node *to, struct table_node *parent)
+{
+    struct table_node *former_parent = table_parent(table, from);
+    uint64_t now_ns = stamp_time_ns();
+    to->topic = from->topic;
+    to->id = from->id;
+    to->is_reserved = false;
+    DL_APPEND(parent->children, to);
+    note_change(parent, now_ns);
+    DL_DELETE(former_parent->children, from);
+    note_change(former_parent, now_ns);
+    if (table->ids)
+        (void)index_node(table, to);
+    table_unindex(table, from);
+    HASH_DEL(table->nodes, from);
+    free(from);
+}
+
+/* Makes the namespaces above `name` that are missing. NULL when out of memory. */
 static struct table_node *ready_parent(struct topic_table *table, const char *name)
 {
     const char *slash = strrchr(name, '/');
     size_t size = slash ? (size_t)(slash - name) : 0;
     struct table_node *parent = table_find(table, name, size);
     if (parent)
-        return parent->topic ? NULL : parent;
+        return parent;
     char above[NAME_MAX_BYTES + 1];
     memcpy(above, name, size);
     above[size] = '\0';
@@ -157,18 +248,14 @@ static enum walrus_code insert(struct topic_table *table, struct table_node *nod
     if (!node)
         return error_set(error, WALRUS_E_NO_MEMORY, 0, "names: out of memory");
     *added = false;
-    if (table_find(table, node->name, strlen(node->name))) {
+    if (table_find(table, node->name, strlen(node->name)) || table_above(table, node->name)->topic) {
         free(node);
         return WALRUS_OK;
     }
     struct table_node *parent = ready_parent(table, node->name);
     if (!parent || !table_add(table, parent, node)) {
-        enum walrus_code code = parent
-                                    ? error_set(error, WALRUS_E_NO_MEMORY, 0, "names: out of memory")
-                                    : error_set(error, WALRUS_E_DAMAGED, 0,
-                                                "'%s' is inside a name that is a topic, not a namespace", node->name);
         free(node);
-        return code;
+        return error_set(error, WALRUS_E_NO_MEMORY, 0, "names: out of memory");
     }
     if (node->id >= table->next_id)
         table->next_id = node->id + 1;
@@ -188,12 +275,18 @@ enum walrus_code topic_table_insert_topic(struct topic_table *table, struct walr
 struct walrus_topic *topic_table_settle_name(struct topic_table *table, struct walrus_topic *topic)
 {
     struct table_node *node = table_find(table, topic->name, strlen(topic->name));
-    struct walrus_topic *other = node->topic;
+    struct walrus_topic *other = node ? node->topic : NULL;
     if (!other || other->id > topic->id)
         return other ? topic : NULL;
     node->topic = topic;
     node->id = topic->id;
     return other;
+}
+
+struct walrus_topic *topic_table_holder(struct topic_table *table, const char *name)
+{
+    const struct table_node *node = table_find(table, name, strlen(name));
+    return node ? node->topic : NULL;
 }
 
 enum walrus_code topic_table_insert_namespace(struct topic_table *table, const char *name, uint64_t id,
