@@ -5,6 +5,9 @@
 
 await() { until "$@" >/dev/null 2>&1; do sleep 0.02; done; }
 
+# Without the module `site`, Python starts in half the time.
+python3() { command python3 -S "$@"; }
+
 # Prints the name and the bytes of each file.
 show() { find . -type f | sort | xargs tail -v -n +1; }
 

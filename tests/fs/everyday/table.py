@@ -3,9 +3,10 @@ from rows import (ABSOLUTE, CONSUME, DRAIN, ERRORS, OLD, PEEK, RECORDS, SIZED, S
                   Follows, Reads, Stated)
 
 LOG4J = "/usr/share/java/log4j-core.jar"
-# `tools/install-packages test` lacks these, so their rows are not in the fixed list. `coreutils` is uutils.
-EXTRA_PROGRAMS = {"borg", "coreutils", "fluent-bit", "java", "nginx", "node", "restic", "rotatelogs", "rsyslogd", "ruby",
-                  "supervisord", "svlogd", "vim"}
+# Their rows are not in the fixed list. They start slowly, or `tools/install-packages test` lacks them.
+# `coreutils` is the binary of uutils.
+EXTRA_PROGRAMS = {"borg", "coreutils", "cpio", "curl", "file", "fluent-bit", "java", "nginx", "node", "openssl",
+                  "restic", "rotatelogs", "rsyslogd", "ruby", "supervisord", "svlogd", "vim"}
 OPTIONAL_PROGRAMS = {"fluent-bit"}  # Debian has no package
 
 JSON = (*SIZED, PEEK, RECORDS, DRAIN)
@@ -56,7 +57,7 @@ READERS = [
     Reads("curl", "curl -sS file://$PWD/$F"),
     Reads("bash read", 'while read -r line; do echo "$line"; done <$F'),
     Reads("bash $(<file)", 'echo "$(<$F)"'),
-    Reads("dash read", "dash -c 'while read -r line; do echo \"$line\"; done' <$F"),
+    Reads("dash read", "dash -c 'read -r one; read -r two; echo \"$one $two\"' <$F"),
     Reads("perl lines", "perl -ne print $F"),
     Reads("perl slurp", "perl -0777 -ne print $F"),
     Reads("python3 lines", "python3 -c 'import sys; sys.stdout.writelines(open(sys.argv[1]))' $F"),

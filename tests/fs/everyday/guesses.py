@@ -1,0 +1,120 @@
+#!/usr/bin/env python3
+"""Guesses about callers (docs/internals/mount.md) that no test of another subject depends on."""
+import concurrent.futures
+import ctypes
+import errno
+import os
+import pathlib
+import re
+import signal
+import threading
+import time
+
+from support import nodes
+from support.checks import wait_until
+from support.plain_mount import MountTest, run_mount_tests
+from support.programs import run
+from support.remote_mount import RemoteMount, url_of
+
+TOP = pathlib.Path(__file__).resolve().parents[3]
+libc = ctypes.CDLL(None, use_errno=True)
+
+
+def call_me(name):
+    pathlib.Path("/proc/thread-self/comm").write_text(name)
+
+
+class Names(MountTest):
+    def setUp(self):
+        super().setUp()
+        self.addCleanup(call_me, "python3")
+        self.mount()
+        self.topic = self.mnt / "t"
+        self.topic.write_text("one\ntwo\n")
+
+    def open(self, path, flags=os.O_RDONLY):
+        return self.enterContext(open(os.open(path, flags), "rb", buffering=0))
+
+    def test_no_program_that_the_manual_lists_consumes_by_accident(self):
+        listed = re.search(r"^- (tail, .*?)\. The daemon", (TOP / "docs/undo.md").read_text(), re.M | re.S)[1]
+        for name in *re.split(r", | and ", " ".join(listed.split())), "unknown":
+            call_me(name)
+            self.assertEqual(self.open(self.topic, os.O_RDONLY | os.O_NONBLOCK).read(100), b"one\ntwo\n")
+            self.assertEqual((self.mnt / ".cursor/t").read_text(), "2\n" if name == "unknown" else "0\n", name)
+
+    def test_a_multi_call_binary_counts_as_its_command(self):
+        (self.work / "t").write_text("other\n")
+        run("busybox", "mv", self.work / "t", self.topic, accepted=(1,))
+        self.assertEqual(self.topic.read_text(), "one\ntwo\n")
+        run("busybox", "rm", self.topic)
+
+    def test_a_compressor_may_delete_what_another_of_its_threads_has_read(self):
+        run("cp", self.topic, self.mnt / "other")  # this process must not be the topic's creator
+        call_me("zstd")
+        file = self.open(self.mnt / "other")
+        self.assertRaises(PermissionError, os.unlink, self.mnt / "other")
+        with concurrent.futures.ThreadPoolExecutor(1) as thread:
+            thread.submit(file.read).result()
+        os.unlink(self.mnt / "other")
+
+    def test_the_name_of_a_reader_is_read_again(self):
+        """A shell keeps its process id and its files through `exec cat`."""
+        queue = self.open(self.mnt / ".drain/t")
+
+        def gets_batches():
+            """Even cat gets single entries for its first 20 ms, and after each pause."""
+            end = time.monotonic() + 0.1
+            while time.monotonic() < end:
+                with open(self.topic, "a") as topic:
+                    topic.write("entry\n" * 100)
+                if any(queue.read(4096).count(b"\n") > 1 for _ in range(50)):
+                    return True
+            return False
+
+        self.assertFalse(gets_batches())
+        call_me("cat")
+        wait_until(gets_batches, "a reader that has become cat gets batches")
+
+
+class Remote(MountTest):
+    def setUp(self):
+        cluster = self.enterContext(nodes.Cluster(has_mounts=False))
+        self.server = cluster.prepare_single("--cluster-key", cluster.key()).start()
+        self.mnt = RemoteMount(cluster, url_of(self.server.port)).mount
+        (self.mnt / "t").touch()
+
+    def test_ls_is_told_not_to_ask_for_labels_again(self):
+        for name, wanted in ("security.selinux", errno.EOPNOTSUPP), ("user.other", errno.ENODATA):
+            with self.assertRaises(OSError) as raised:
+                os.getxattr(self.mnt / "t", name)
+            self.assertEqual(raised.exception.errno, wanted, name)
+
+    def test_only_a_signal_that_ends_programs_ends_a_wait_for_a_node(self):
+        def read_with_signal(fd, number):
+            """Starts a read on a thread, and signals the thread once it waits. The result is the read's errno."""
+            result = concurrent.futures.Future()
+            thread = threading.Thread(daemon=True, target=lambda: result.set_result(
+                ctypes.get_errno() if libc.read(fd, ctypes.create_string_buffer(1), 1) < 0 else 0))
+            thread.start()
+            wchan = pathlib.Path(f"/proc/self/task/{thread.native_id}/wchan")
+            wait_until(lambda: "request_wait" in wchan.read_text(), "the read waits")
+            self.addCleanup(signal.signal, number, signal.signal(number, lambda *_: None))
+            signal.pthread_kill(thread.ident, number)
+            return result
+
+        fds = [self.enterContext(open(self.mnt / "t")).fileno() for _ in range(3)]
+        self.server.process.send_signal(signal.SIGSTOP)
+        self.addCleanup(self.server.process.send_signal, signal.SIGCONT)
+        wait_until(lambda: "State:\tT" in pathlib.Path(f"/proc/{self.server.process.pid}/status").read_text(),
+                   "the server stops")
+        routine = read_with_signal(fds[0], signal.SIGCHLD)
+        for fd in fds[1:]:  # meanwhile the daemon looks at the first reader too
+            ending = read_with_signal(fd, signal.SIGALRM)
+            wait_until(ending.done, "SIGALRM ends a read")
+            self.assertEqual(ending.result(), errno.EINTR)
+        self.server.process.send_signal(signal.SIGCONT)
+        wait_until(routine.done, "the first read ends")
+        self.assertEqual(routine.result(), 0)
+
+
+run_mount_tests()
