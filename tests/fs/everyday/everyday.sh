@@ -3,8 +3,11 @@
 #
 #   everyday.sh common|extra|all
 #
-# WALRUS_TEST_ROWS='tail -f*' chooses rows by name instead, where * stands for any text. WALRUS_TEST_REMOTE=1 uses a
-# remote mount. WALRUSFS and WALRUS name the programs, which may be those of another build.
+# WALRUS_TEST_ROWS chooses rows by name instead, where * stands for any text:
+#
+#   WALRUS_TEST_ROWS='gzip|tail -f*' tests/run 'mount everyday programs'
+#
+# WALRUS_TEST_REMOTE=1 uses a remote mount. WALRUSFS and WALRUS name the programs, which may be those of another build.
 # shellcheck source=tests/fs/lib.sh
 . "$(dirname "$0")/../lib.sh"
 setup

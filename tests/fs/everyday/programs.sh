@@ -93,6 +93,15 @@ END
     wait $!
 }
 
+# svlogd repeats a failed rotation for ever, so this function ends at its first complaint.
+svlogd_rotates() {
+    has_ended() { [ -s "$TMP/errors" ] || ! kill -0 $!; }
+    echo s10000 >config
+    svlogd . < <(seq 5000) 2>"$TMP/errors" &
+    await has_ended
+    ! grep -m 1 . "$TMP/errors" && cat @* current
+}
+
 # start_rsyslog LINE...: the lines of its configuration may use the template `plain`.
 start_rsyslog() {
     printf '%s\n' "global(workDirectory=\"$TMP\")" 'template(name="plain" type="string" string="%msg%\n")' "$@" >"$TMP/conf"
@@ -207,9 +216,7 @@ END
 
 fluent_bit_ships() {
     fluent-bit -qq -f 0.2 -i tail -p "path=$PWD/$1" -p read_from_head=on -p refresh_interval=1 \
-        -o file -p "path=$TMP" -p file=shipped -p format=template -p 'template={log}' >/dev/null &
-    await test -e "$TMP/shipped"
-    tail -n +1 -f "$TMP/shipped"
+        -o stdout -p format=json_lines | jq --unbuffered -r .log
 }
 
 restic() { RESTIC_PASSWORD=test command restic --quiet --no-cache --repo "$TMP/repository" "$@"; }

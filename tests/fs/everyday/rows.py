@@ -55,7 +55,7 @@ class Stated:
     """A difference from an ordinary file. Some versions of a program or of Linux may not show it."""
     words: str  # where docs/semantics.md or docs/mount.md states it
     error: str = ""  # the row fails with this message,
-    warning: str = ""  # or it also prints this,
+    warning: str = ""  # or it also prints lines with this,
     output: str = ""  # or it prints only this; with none of them, it takes the file for empty
     places: tuple = (TOPIC,)
 
@@ -63,7 +63,7 @@ class Stated:
         if self.error:
             return result.code != 0 and self.error.encode() in result.output
         if self.warning:
-            return Result(result.code, re.sub(f".*{self.warning}\n".encode(), b"", result.output)) == wanted
+            return Result(result.code, re.sub(f".*{re.escape(self.warning)}.*\n".encode(), b"", result.output)) == wanted
         if self.output:
             return result == Result(0, self.output.encode())
         return result == result_if_empty()

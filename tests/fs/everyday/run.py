@@ -30,7 +30,7 @@ def check_table():
 
 def chosen_rows(part):
     if pattern := os.environ.get("WALRUS_TEST_ROWS"):
-        rows = [row for row in ROWS if row.name == pattern or fnmatch.fnmatchcase(row.name, pattern)]
+        rows = [row for row in ROWS if any(fnmatch.fnmatchcase(row.name, one) for one in pattern.split("|"))]
     else:
         rows = [row for row in ROWS if part in ("all", "common" if EXTRA_PROGRAMS.isdisjoint(row.needs) else "extra")]
     expect(rows, f"no row matches '{pattern or part}'")

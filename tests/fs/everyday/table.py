@@ -17,6 +17,10 @@ SIZE_ERROR = Stated("`zstd` fails", error="Src size is incorrect", places=UNSIZE
 NO_ATTRIBUTES = Stated("EOPNOTSUPP for ACLs and `user.walrus.*`", output="it warns\nthe bytes are the same\n")
 NO_OVERWRITING = Stated("O_TRUNC, or writing without O_APPEND", error="Operation not permitted")
 NO_REPLACING = Stated("deleting in order to replace", error="Operation not permitted")
+NO_RENAME_ONTO = Stated("EPERM if the new name exists", error="Operation not permitted")
+RUBY_STOPS_ROTATING = Stated("Ruby's `Logger` stops rotating", warning="Operation not permitted")
+RUBY_LOSES_LINES = Stated("it loses all later lines", output="0\n")
+SVLOGD_STOPS = Stated("`svlogd` hangs at its first rotation", error="unable to rename current")
 NO_LEADING_DOT = Stated("no leading `.` or `@`", error="Invalid argument")
 
 READERS = [
@@ -137,6 +141,10 @@ LOGGERS = [
             "python_logs 'WatchedFileHandler(\"log\")' 'os.rename(\"log\", f\"log.{number}\")'; show"),
     Changes("ruby Logger", "ruby_logs '\"log\"'; show | tr -d 0-9"),
     Changes("ruby Logger, rotating", "ruby_logs '\"log\", 9, 1000'; ls; grep -o 'line [0-9].*' * | sort -k 2n | cut -d: -f2"),
+    Changes("ruby Logger, keeping three files", "ruby_logs '\"log\", 3, 1000'; ls; grep -c 'line 59' log",
+            differs=RUBY_STOPS_ROTATING),
+    Changes("ruby Logger, keeping two files", "ruby_logs '\"log\", 2, 1000' 2>/dev/null; grep -c 'line 59' log || :",
+            differs=RUBY_LOSES_LINES),
     Changes("java FileHandler",
             "java_logs 'var log = new FileHandler(\"log\", 2000, 20, true)' 'log.publish(new LogRecord(Level.INFO, line))';"
             " cat log* | grep -o 'line [0-9]*' | sort"),
@@ -155,6 +163,7 @@ LOGGERS = [
     Changes("nginx access_log", "nginx_logs; show"),
     Changes("nginx access_log gzip", "nginx_compresses"),
     Changes("rotatelogs", "seq 5000 | rotatelogs -n 3 new 1M; show"),
+    Changes("svlogd, rotating", "svlogd_rotates", differs=SVLOGD_STOPS),
     Changes("svlogd", "seq 5000 | svlogd .; show"),
 ]
 
@@ -204,14 +213,14 @@ COPIERS = [
     Changes("mv", "inode=$(stat -c %i log); mv log new; show; test $inode = $(stat -c %i new)"),
     Changes("mv into a directory", "mkdir old; mv log old; show"),
     Changes("mv of an open file", "exec 3>>log; mv log old; echo one >&3; echo two >>log; show"),
-    Changes("mv onto a file", "echo new >new; mv new log; show", differs=NO_REPLACING),
+    Changes("mv onto a file", "echo new >new; mv new log; show", differs=NO_RENAME_ONTO),
     Changes("mv out and back", "mv log $TMP; ls; mv $TMP/log new; show"),
     Changes("mv of binary data", "copies_exactly 'mv $TMP/binary .'"),
     Changes("busybox mv", "busybox mv log new; show"),
     Changes("coreutils mv", "coreutils mv log new; show"),
     Changes("python3 move", "inode=$(stat -c %i log); python3 -c 'import shutil; shutil.move(\"log\", \"new\")'; show;"
             " test $inode = $(stat -c %i new)"),
-    Changes("sed -i", "sed -i s/line/row/ log; show", differs=NO_REPLACING),
+    Changes("sed -i", "sed -i s/line/row/ log; show", differs=NO_RENAME_ONTO),
     Changes("split", "split -l 50 log part-; show"),
     Changes("curl -o", "curl -sS -o new file://$PWD/log; show"),
     Changes("rsync", "rsync log new; show", differs=NO_LEADING_DOT),
