@@ -95,11 +95,8 @@ END
 
 # svlogd repeats a failed rotation for ever, so this function ends at its first complaint.
 svlogd_rotates() {
-    has_ended() { [ -s "$TMP/errors" ] || ! kill -0 $!; }
     echo s10000 >config
-    svlogd . < <(seq 5000) 2>"$TMP/errors" &
-    await has_ended
-    ! grep -m 1 . "$TMP/errors" && cat @* current
+    ! grep -m 1 . <(seq 5000 | svlogd . 2>&1) && cat @* current
 }
 
 # start_rsyslog LINE...: the lines of its configuration may use the template `plain`.
@@ -219,6 +216,6 @@ fluent_bit_ships() {
         -o stdout -p format=json_lines | jq --unbuffered -r .log
 }
 
-restic() { RESTIC_PASSWORD=test command restic --quiet --no-cache --repo "$TMP/repository" "$@"; }
+restic() { RESTIC_PASSWORD='test' command restic --quiet --no-cache --repo "$TMP/repository" "$@"; }
 
 borg() { BORG_REPO=$TMP/repository command borg "$@"; }

@@ -7,7 +7,6 @@ import contextlib
 import dataclasses
 import os
 import pathlib
-import re
 import select
 import shutil
 import signal
@@ -63,7 +62,8 @@ class Stated:
         if self.error:
             return result.code != 0 and self.error.encode() in result.output
         if self.warning:
-            return Result(result.code, re.sub(f".*{re.escape(self.warning)}.*\n".encode(), b"", result.output)) == wanted
+            others = [line for line in result.output.splitlines(keepends=True) if self.warning.encode() not in line]
+            return Result(result.code, b"".join(others)) == wanted
         if self.output:
             return result == Result(0, self.output.encode())
         return result == result_if_empty()
@@ -221,7 +221,8 @@ class Follows(Row):
         with bench.started(self.script, path) as (process, output):
             if old == 0:  # only a printed line shows that the program has opened the file
                 poll(has_started, PATIENCE_SECONDS, pause=0.1, longest_pause=1)
-                first = next((number for number in range(OLD, end) if output().startswith(lines(number, number + 1))), OLD)
+                printed = (number for number in range(OLD, end) if output().startswith(lines(number, number + 1)))
+                first = next(printed, OLD)
             await_lines()
             grow(3)
             await_lines()

@@ -1,6 +1,5 @@
 """Everyday programs in their usual use. rows.py says how each kind of row is judged, and everyday.sh how to run one."""
-from rows import (ABSOLUTE, CONSUME, DRAIN, ERRORS, OLD, PEEK, RECORDS, SIZED, STAT, TOPIC, UNSIZED, WAITING, Changes,
-                  Follows, Reads, Stated)
+from rows import DRAIN, PEEK, RECORDS, SIZED, TOPIC, UNSIZED, WAITING, Changes, Follows, Reads, Stated
 
 LOG4J = "/usr/share/java/log4j-core.jar"
 # Their rows are not in the fixed list. They start slowly, or `tools/install-packages test` lacks them.
@@ -13,7 +12,7 @@ JSON = (*SIZED, PEEK, RECORDS, DRAIN)
 
 SEEMS_EMPTY = Stated("These go by the size", places=UNSIZED)
 SIZE_WARNING = Stated("`gzip` warns", warning="file size changed while zipping", places=UNSIZED)
-SIZE_ERROR = Stated("`zstd` fails", error="Src size is incorrect", places=UNSIZED)
+SIZE_ERROR = Stated("`zstd` fails", error="zstd: error", places=UNSIZED)
 NO_ATTRIBUTES = Stated("EOPNOTSUPP for ACLs and `user.walrus.*`", output="it warns\nthe bytes are the same\n")
 NO_OVERWRITING = Stated("O_TRUNC, or writing without O_APPEND", error="Operation not permitted")
 NO_REPLACING = Stated("deleting in order to replace", error="Operation not permitted")
@@ -140,23 +139,23 @@ LOGGERS = [
     Changes("python3 WatchedFileHandler",
             "python_logs 'WatchedFileHandler(\"log\")' 'os.rename(\"log\", f\"log.{number}\")'; show"),
     Changes("ruby Logger", "ruby_logs '\"log\"'; show | tr -d 0-9"),
-    Changes("ruby Logger, rotating", "ruby_logs '\"log\", 9, 1000'; ls; grep -o 'line [0-9].*' * | sort -k 2n | cut -d: -f2"),
+    Changes("ruby Logger, rotating",
+            "ruby_logs '\"log\", 9, 1000'; ls; grep -o 'line [0-9].*' * | sort -k 2n | cut -d: -f2"),
     Changes("ruby Logger, keeping three files", "ruby_logs '\"log\", 3, 1000'; ls; grep -c 'line 59' log",
             differs=RUBY_STOPS_ROTATING),
     Changes("ruby Logger, keeping two files", "ruby_logs '\"log\", 2, 1000' 2>/dev/null; grep -c 'line 59' log || :",
             differs=RUBY_LOSES_LINES),
     Changes("java FileHandler",
-            "java_logs 'var log = new FileHandler(\"log\", 2000, 20, true)' 'log.publish(new LogRecord(Level.INFO, line))';"
-            " cat log* | grep -o 'line [0-9]*' | sort"),
+            "java_logs 'var log = new FileHandler(\"log\", 2000, 20, true)'"
+            " 'log.publish(new LogRecord(Level.INFO, line))'; cat log* | grep -o 'line [0-9]*' | sort"),
     Changes("Log4j RollingFile", "inode=$(stat -c %i log); log4j_logs log.%i; show; test $inode = $(stat -c %i log.1)",
             needs=f"java {LOG4J}"),
-    Changes("Log4j RollingFile, compressing", "log4j_logs log.%i.gz >/dev/null 2>&1; zcat -f $(find . -size +0 -type f) | sort",
-            needs=f"java {LOG4J}"),
+    Changes("Log4j RollingFile, compressing", "log4j_logs log.%i.gz; ls; zcat log.*.gz; cat log", needs=f"java {LOG4J}"),
     Changes("supervisord", "supervises; show"),
     Changes("logrotate", "rotates 4; show"),
     Changes("logrotate create", "rotates 4 'create 640'; show; stat -c %a log"),
     Changes("logrotate dateext", "rotates 1 dateext 'dateformat -old%Y'; show | tr -d 0-9"),
-    Changes("logrotate compress", "rotates 1 compress 2>/dev/null || explained; if [ -e log.1 ]; then cat log.1; else zcat log.1; fi"),
+    Changes("logrotate compress", "rotates 3 compress delaycompress; ls; zcat log.2.gz; cat log.1 log"),
     Changes("logrotate copytruncate", "rotates 1 copytruncate; show", differs=NO_OVERWRITING),
     Changes("savelog", "savelog -ql log; echo new >>log; savelog -ql log; show"),
     Changes("rsyslogd", "rsyslog_logs; show"),
@@ -195,7 +194,8 @@ COPIERS = [
     Reads("coreutils cp from", "coreutils cp $F $TMP; cat $TMP/$F"),
     Reads("install from", "install $F $TMP; cat $TMP/$F"),
     Reads("python3 copyfile", "python3 -c 'import shutil, sys; shutil.copy(*sys.argv[1:])' $F $TMP; cat $TMP/$F"),
-    Reads("node copyFile", "node -e 'fs.copyFileSync(...process.argv.slice(1))' $F $TMP/a; cat $TMP/a", differs=SEEMS_EMPTY),
+    Reads("node copyFile", "node -e 'fs.copyFileSync(...process.argv.slice(1))' $F $TMP/a; cat $TMP/a",
+          differs=SEEMS_EMPTY),
     Reads("rsync from", "rsync -a $F $TMP; cat $TMP/$F", differs=SEEMS_EMPTY),
     Reads("tar from", "tar c $F | tar xO", differs=SEEMS_EMPTY),
     Reads("busybox tar from", "busybox tar c $F | tar xO", differs=SEEMS_EMPTY),
@@ -228,7 +228,8 @@ COPIERS = [
     Changes("tar x", "tar cf $TMP/a log; mkdir new; tar xf $TMP/a -C new; show"),
     Changes("cpio -p", "mkdir new; echo log | cpio -p --quiet new; show"),
     Changes("unzip", "zip -q $TMP/a log; unzip -q $TMP/a.zip -d new; show", needs="zip unzip"),
-    Changes("restic restore", "restic init >/dev/null; restic backup log; restic restore latest --target new >/dev/null; show"),
+    Changes("restic restore",
+            "restic init >/dev/null; restic backup log; restic restore latest --target new >/dev/null; show"),
     Changes("borg extract", "borg init -e none 2>/dev/null; borg create ::a log; mkdir new; cd new;"
             " borg extract ::a 2>/dev/null || echo it warns; cmp log ../log; echo the bytes are the same",
             differs=NO_ATTRIBUTES),

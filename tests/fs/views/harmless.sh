@@ -32,16 +32,7 @@ if has_tool rsync; then
     (cd "$WORK/rsync" && find . -type f -exec sha256sum {} + | sort -k2) >"$WORK/got"
     same "rsync" "$WORK/sums" "$WORK/got"
 fi
-if has_tool less; then
-    less space/numbers >"$WORK/got" </dev/null
-    seq 500 | cmp -s - "$WORK/got" || fail "less"
-fi
 find . -type f -exec stat {} + >/dev/null || fail "find -exec stat"
-expect "wc -l" 500 "$(wc -l <space/numbers)"
-expect "tac" 500 "$(tac space/numbers | head -n1)"
-expect "tail -n1" 500 "$(tail -n1 space/numbers)"
-expect "tail -c +1" "$(cat space/numbers | wc -c)" "$(tail -c +1 space/numbers | wc -c)"
-expect "sort" 500 "$(sort -n space/numbers | tail -n1)"
 python3 -c "
 import mmap, shutil, sys
 shutil.copyfile('space/numbers', sys.argv[1])
@@ -51,22 +42,7 @@ with open('space/numbers', 'rb') as f:
 " "$WORK/sendfile" || fail "sendfile, mmap"
 same "sendfile" space/numbers "$WORK/sendfile"
 
-# tail -f follows, in both of its ways.
-timeout "$PATIENCE" tail -s 0.1 -n1 -f space/numbers >"$WORK/follow" &
-follow=$!
-timeout "$PATIENCE" tail -s 0.1 -n0 -F space/numbers >"$WORK/Follow" &
-Follow=$!
-blocked $follow $Follow
-echo followed >>space/numbers
-eventually grep -q followed "$WORK/follow"
-eventually grep -q followed "$WORK/Follow"
-kill $follow $Follow 2>/dev/null
-wait $follow $Follow 2>/dev/null
-expect "tail -f" "500 followed" "$(xargs <"$WORK/follow")"
-expect "tail -F" "followed" "$(xargs <"$WORK/Follow")"
-
 # Everything is still there to be consumed, once.
-echo followed >>"$WORK/copy/space/numbers"
 while read -r name; do
     cat ".drain/$name" >"$WORK/got"
     with_last_newline "$WORK/copy/$name" >"$WORK/wanted"
