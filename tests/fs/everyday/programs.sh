@@ -95,8 +95,8 @@ END
 
 # svlogd repeats a failed rotation for ever, so this function ends at its first complaint.
 svlogd_rotates() {
-    echo s10000 >config
-    ! grep -m 1 . <(seq 5000 | svlogd . 2>&1) && cat @* current
+    echo s2000 >config
+    ! grep -m 1 . <(seq -f %050g 100 | svlogd . 2>&1) && cat @* current
 }
 
 # start_rsyslog LINE...: the lines of its configuration may use the template `plain`.

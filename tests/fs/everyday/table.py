@@ -164,7 +164,7 @@ LOGGERS = [
     Changes("nginx access_log gzip", "nginx_compresses"),
     Changes("rotatelogs", "seq 5000 | rotatelogs -n 3 new 1M; show"),
     Changes("svlogd, rotating", "svlogd_rotates", differs=SVLOGD_STOPS),
-    Changes("svlogd", "seq 5000 | svlogd .; show"),
+    Changes("svlogd", "seq 100 | svlogd .; show"),
 ]
 
 COMPRESSORS = [
