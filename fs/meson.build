@@ -4,6 +4,7 @@ fs_sources = files(
   'reload.c',
   'stale_nodes.c',
   'state/refusal.c',
+  'views/last_line.c',
 )
 subdir('line')
 subdir('process')

@@ -3,8 +3,8 @@
  *
  * The file shows one window of whole lines after the other. A read before the window starts the listing again.
  * Each line of a write is `cancel SEQUENCE` or `run SEQUENCE`, and is durable when the write returns. A program's
- * buffer can end in the middle of a number, so an unfinished last line waits for the next write. Only a write without
- * any newline is a command by itself.
+ * buffer can end in the middle of a number, so an unfinished last line waits for the next write or the close
+ * (last_line.h). Only a write without any newline is a command by itself.
  */
 #include "fs/jobs/file_jobs.h"
 
@@ -16,6 +16,7 @@
 #include "fs/state/open_files.h"
 #include "fs/transport/request.h"
 #include "fs/views/kinds.h"
+#include "fs/views/last_line.h"
 #include "service/core/handover.h"
 #include "service/jobs/job_json.h"
 #include "service/jobs/job_steer.h"
@@ -34,6 +35,7 @@ struct jobs_file {
     size_t counted_bytes;         /* in the file's share */
     char tail[COMMAND_BYTES_MAX]; /* the unfinished line of the last write */
     size_t tail_length;
+    struct last_line last_line;
     char group[];
 };
 
@@ -218,6 +220,7 @@ static int run_commands(struct request *request, struct open_file *file)
     struct jobs_file *jobs = file->state;
     struct job_steering steering = {.topic = file->topic, .group = jobs->group};
     open_file_lock(file, true);
+    last_line_note_writer(&jobs->last_line, request);
     int status = run_lines(request, jobs, &steering);
     if (status != 0) {
         file_jobs_lose_line(file);
@@ -239,6 +242,59 @@ static bool write_jobs(struct request *request, bool may_wait)
         fuse_reply_err(request->req, status);
     }
     return true;
+}
+
+static bool has_last_command(const struct open_file *file)
+{
+    const struct jobs_file *jobs = file->state;
+    return !word_is(jobs->tail, jobs->tail_length, "");
+}
+
+/* `cancel 1` may be what a killed writer has left of `cancel 17`, but only if the topic has had a job 10. */
+static int check_complete(struct request *request, const struct open_file *file)
+{
+    const struct jobs_file *jobs = file->state;
+    struct walrus_topic_info info;
+    struct walrus_error error;
+    enum job_action action;
+    uint64_t sequence = 0;
+    size_t length = jobs->tail_length;
+    const char *line = word_trim(jobs->tail, &length);
+    if (!parse_command(line, length, &action, &sequence)) {
+        return last_line_refuse(request, "expected 'cancel SEQUENCE' or 'run SEQUENCE'");
+    }
+    bool ends_in_digit = line + length == jobs->tail + jobs->tail_length;
+    if (!ends_in_digit || sequence == 0) {
+        return 0;
+    }
+    if (service_topic_info(file->topic, &info, &error) != WALRUS_OK) {
+        return fs_errno(request->fs, &error);
+    }
+    if (info.next_sequence > 0 && sequence <= (info.next_sequence - 1) / 10) {
+        return last_line_refuse(request, "its number may be the start of a later job's; end the line with a newline");
+    }
+    return 0;
+}
+
+static int run_last_command(struct request *request, struct open_file *file)
+{
+    struct jobs_file *jobs = file->state;
+    struct job_steering steering = {.topic = file->topic, .group = jobs->group};
+    int status = check_complete(request, file);
+    if (status != 0) {
+        return status;
+    }
+    status = run_line(request, &steering, jobs->tail, jobs->tail_length);
+    jobs->tail_length = 0;
+    (void)service_cursor_close(steering.cursor, NULL);
+    return status;
+}
+
+static bool flush_jobs(struct request *request, bool may_wait)
+{
+    static const struct last_line_calls calls = {.is_due = has_last_command, .finish = run_last_command};
+    const struct jobs_file *jobs = open_file_of(request)->state;
+    return last_line_flush(&jobs->last_line, request, may_wait, &calls);
 }
 
 /* ---- opening, and restarts --------------------------------------------------------------------------------------- */
@@ -269,6 +325,7 @@ static void save_jobs(struct open_file *file, struct handover *state)
     handover_put_number(state, "next_sequence", jobs->next_sequence);
     handover_put_number(state, "window_start", jobs->window_start + skip);
     handover_put_bytes(state, "tail", jobs->tail, jobs->tail_length);
+    last_line_save(&jobs->last_line, state);
     if (skip < jobs->window.length) {
         handover_put_bytes(state, "window", jobs->window.bytes + skip, jobs->window.length - skip);
     }
@@ -290,6 +347,7 @@ static int restore_jobs(struct fs *fs, struct open_file *file, const struct node
     if (length > 0) {
         buffer_append(&jobs->window, bytes, length);
     }
+    last_line_restore(&jobs->last_line, record);
     bytes = handover_bytes(record, "tail", &length);
     if (length > 0 && length <= sizeof jobs->tail) {
         memcpy(jobs->tail, bytes, length);
@@ -301,7 +359,7 @@ static int restore_jobs(struct fs *fs, struct open_file *file, const struct node
 static void close_jobs(struct fs *fs, struct open_file *file)
 {
     struct jobs_file *jobs = file->state;
-    if (jobs != NULL && jobs->tail_length > 0 && !fs->abandoning) {
+    if (jobs != NULL && has_last_command(file) && !fs->abandoning) {
         fs_note_error(fs, EINVAL, "the last command for .jobs has no newline, so it was not run");
     }
     if (jobs != NULL) {
@@ -317,5 +375,6 @@ const struct file_kind file_kind_jobs = {
     .restore = restore_jobs,
     .read = read_jobs,
     .write = write_jobs,
+    .flush = flush_jobs,
     .close = close_jobs,
 };

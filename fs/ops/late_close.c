@@ -12,6 +12,7 @@
 #include "fs/views/attributes.h"
 #include "fs/views/file_append.h"
 #include "fs/views/kinds.h"
+#include "fs/views/view.h"
 #include "service/base/clock.h"
 
 #define PROTOCOL_MINOR_OF_LINUX_6_16 44U
@@ -38,10 +39,11 @@ bool late_close_is_needed(const struct fs_options *options, unsigned protocol_mi
     return options->is_remote && !options->close_waits && protocol_minor < PROTOCOL_MINOR_OF_LINUX_6_16;
 }
 
-/* The close of .batch can be a commit, and the program has no other way to learn its result. */
+/* The close of .batch or .jobs can run a command, and the program has no other way to learn its result. */
 bool late_close_applies(const struct request *request, const struct open_file *file)
 {
-    return request->fs->closes_late && file->kind != &file_kind_batch;
+    bool steers = file->kind == &file_kind_jobs && view_wants_write(request->file_info.flags);
+    return request->fs->closes_late && file->kind != &file_kind_batch && !steers;
 }
 
 void late_close_begin(struct request *request)

@@ -21,6 +21,8 @@
 #include "fs/state/fs_state.h"
 #include "fs/transport/request.h"
 #include "fs/views/kinds.h"
+#include "fs/views/last_line.h"
+#include "service/parse/words.h"
 #include "service/core/handover.h"
 #include "service/request/permission.h"
 
@@ -35,8 +37,8 @@ struct batch_session {
     uint8_t *replies;
     size_t reply_length;
     size_t reply_capacity;
-    uint64_t last_writer; /* lock owner of the last write */
-    bool is_lost;         /* a crash has failed the batch, and no call has said so yet */
+    struct last_line last_line;
+    bool is_lost; /* a crash has failed the batch, and no call has said so yet */
 };
 
 static struct batch_session *attach(struct open_file *file, uint64_t total_bytes)
@@ -357,7 +359,7 @@ static bool batch_write(struct request *request, bool may_wait)
     }
     open_file_lock(file, true);
     struct batch_session *session = file->state;
-    session->last_writer = request->file_info.lock_owner;
+    last_line_note_writer(&session->last_line, request);
     /* A writer that has not heard of the loss may be inside a payload, where ABORT is no command. */
     int status = session->is_lost ? EIO : take_input(request->fs, session, request->data, request->size);
     session->is_lost = false;
@@ -374,33 +376,39 @@ static bool batch_write(struct request *request, bool may_wait)
 /* The writer closes the file or asks for the reply, so a last command counts without its newline. */
 static bool ends_input(const struct request *request, const struct batch_session *session)
 {
-    return session->last_writer == request->file_info.lock_owner &&
+    return last_line_is_callers(&session->last_line, request) &&
            batch_parser_last_command(&session->parser) != BATCH_MORE;
+}
+
+/* A last line with a TAB is staged as it is. Any other matters only if the close would drop something. */
+static bool close_is_due(const struct open_file *file)
+{
+    const struct batch_session *session = file->state;
+    size_t length = session->parser.state == BATCH_IN_HEAD ? session->parser.head_length : 0;
+    const char *head = word_trim(session->parser.head, &length);
+    bool has_staged = session->parser.entry_count > 0 || session->parser.metadata_length > 0;
+    return session->is_lost || (has_staged && length > 0 && head[0] != '#');
+}
+
+static int finish_input(struct request *request, struct open_file *file)
+{
+    struct batch_session *session = file->state;
+    if (session->is_lost) {
+        session->is_lost = false;
+        return EIO;
+    }
+    if (ends_input(request, session)) {
+        return take_input(request->fs, session, "\n", 1);
+    }
+    return last_line_refuse(request, session->parser.metadata_length > 0 ? BATCH_LOOSE_METADATA
+                                                                         : "it may be the start of a topic's name");
 }
 
 static bool batch_flush(struct request *request, bool may_wait)
 {
-    struct open_file *file = open_file_of(request);
-    if (!open_file_lock(file, may_wait)) {
-        return false;
-    }
-    struct batch_session *session = file->state;
-    bool ends = ends_input(request, session);
-    bool tells_loss = session->is_lost && session->last_writer == request->file_info.lock_owner;
-    if ((ends && may_wait) || tells_loss) {
-        pending_note_change(request->requester.unique);
-    }
-    int status = ends && may_wait ? take_input(request->fs, session, "\n", 1) : 0;
-    if (tells_loss) {
-        session->is_lost = false;
-        status = EIO;
-    }
-    open_file_unlock(file);
-    if (ends && !may_wait) {
-        return false;
-    }
-    fuse_reply_err(request->req, status);
-    return true;
+    static const struct last_line_calls calls = {.is_due = close_is_due, .finish = finish_input};
+    const struct batch_session *session = open_file_of(request)->state;
+    return last_line_flush(&session->last_line, request, may_wait, &calls);
 }
 
 static bool batch_read(struct request *request, bool may_wait)
@@ -455,7 +463,7 @@ static void batch_save(struct open_file *file, struct handover *state)
     handover_put_number(state, "gid", session->caller.gid);
     handover_put_number(state, "umask", session->caller.umask);
     handover_put_bytes(state, "groups", session->caller.groups, (size_t)session->caller.group_count * sizeof(gid_t));
-    handover_put_number(state, "last_writer", session->last_writer);
+    last_line_save(&session->last_line, state);
     handover_put_bytes(state, "replies", session->replies, session->reply_length);
     handover_put_number(state, "total_bytes", parser->limits.total_bytes);
     handover_put_number(state, "owes_error", session->is_lost);
@@ -545,7 +553,7 @@ static int batch_restore(struct fs *fs, struct open_file *file, const struct nod
     if (session == NULL) {
         return ENOMEM;
     }
-    session->last_writer = handover_number(record, "last_writer");
+    last_line_restore(&session->last_line, record);
     session->caller = (struct caller){.uid = file->uid,
                                       .gid = (gid_t)handover_number(record, "gid"),
                                       .umask = (mode_t)handover_number(record, "umask"),

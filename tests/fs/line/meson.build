@@ -1,1 +1,2 @@
-mount_tests += {}
+test('mount last line', python, args: ['-B', files('last_line.py')], env: fs_environment,
+  depends: [walrusfs, walrus_tool], suite: 'programs', timeout: 300)
