@@ -1,1 +1,6 @@
-fs_sources += files()
+fs_sources += files(
+  'binary.c',
+  'cutter.c',
+  'line.c',
+  'line_record.c',
+)

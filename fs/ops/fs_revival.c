@@ -187,7 +187,8 @@ static void add_files(struct handover *state)
 
 bool fs_revival_list_owners(struct buffer *owners)
 {
-    static const char *const fields[][2] = {{"file", "remote_writer"}, {"lock", "owner"}};
+    static const char *const fields[][2] = {
+        {"file", "remote_writer"}, {"file", "last_writer"}, {"next_writer", "lock_owner"}, {"lock", "owner"}};
     struct handover *state = handover_create();
     if (state != NULL) {
         add_files(state);
@@ -257,10 +258,39 @@ static int restore_replays(struct fs *fs, const struct handover *state)
 
 /* ---- verdicts ---- */
 
-static int judge_write(struct pending *request, struct open_file *file, const struct ledger_marks *marks)
+static struct line_event event_of(const struct pending *request, enum line_event_type type, uint64_t lock_owner)
+{
+    return (struct line_event){.type = type,
+                               .writer = {.lock_owner = lock_owner, .thread = (pid_t)request->header.pid}};
+}
+
+static void fail_append(struct fs *fs, const struct pending *request, struct open_file *file, enum line_event_type type)
 {
     const struct fuse_write_in *in = (const struct fuse_write_in *)(&request->header + 1);
-    const char *data = (const char *)pending_bytes(request) + sizeof request->header + sizeof *in;
+    const char *bytes = pending_bytes(request);
+    struct line_event event = event_of(request, LINE_CRASHED_UNKNOWN_WRITE, in->lock_owner);
+    if (bytes != NULL) {
+        event.type = type;
+        event.data = (struct walrus_slice){.data = bytes + sizeof request->header + sizeof *in, .length = in->size};
+    }
+    file_append_rewind(file, in->offset);
+    file_append_note_crash(fs, file, &event);
+}
+
+/* The dead daemon was ending lines for this close or fsync. */
+static void lose_ended_lines(struct fs *fs, const struct pending *request, struct open_file *file)
+{
+    struct line_event event = event_of(request, LINE_CRASHED_BUSY_SYNC, 0);
+    if (request->header.opcode == FUSE_FLUSH) {
+        const struct fuse_flush_in *in = (const struct fuse_flush_in *)(&request->header + 1);
+        event = event_of(request, LINE_CRASHED_BUSY_CLOSE, in->lock_owner);
+    }
+    file_append_note_crash(fs, file, &event);
+}
+
+static int judge_write(struct fs *fs, struct pending *request, struct open_file *file, const struct ledger_marks *marks)
+{
+    const struct fuse_write_in *in = (const struct fuse_write_in *)(&request->header + 1);
     bool is_included = marks->write == request->header.unique;
     atomic_store(&file->last_writer, in->lock_owner);
     if (is_included && marks->write_status != EINPROGRESS && (marks->write_status != 0 || !request->is_abandoned)) {
@@ -268,13 +298,8 @@ static int judge_write(struct pending *request, struct open_file *file, const st
     }
     bool may_have_begun = is_included || marks->is_busy || request->is_abandoned;
     if (file->kind == &file_kind_append && (may_have_begun || request->starts >= STARTS_MAX)) {
-        file_append_lose_write(file, &(struct lost_write){.lock_owner = in->lock_owner,
-                                                          .thread = (pid_t)request->header.pid,
-                                                          .data = data,
-                                                          .size = in->size,
-                                                          .offset = in->offset,
-                                                          .is_included = is_included,
-                                                          .was_busy = marks->is_busy});
+        enum line_event_type type = marks->is_busy ? LINE_CRASHED_BUSY_WRITE : LINE_CRASHED_WRITE;
+        fail_append(fs, request, file, is_included ? LINE_CRASHED_LATE_WRITE : type);
         return EIO;
     }
     if (file->kind == &file_kind_batch && (may_have_begun || request->starts >= STARTS_MAX)) {
@@ -306,11 +331,11 @@ static int judge_on_file(struct fs *fs, struct pending *request)
         return EIO;
     }
     if (header->opcode == FUSE_WRITE) {
-        return judge_write(request, file, &block->marks);
+        return judge_write(fs, request, file, &block->marks);
     }
     if (request->has_changed) {
         if (file->kind == &file_kind_append && block->marks.is_busy) {
-            file_append_lose_line(file);
+            lose_ended_lines(fs, request, file);
         }
         /* An exiting process would not hear of a failure. A line that the file still has was not stored. */
         bool is_unheard =
@@ -363,7 +388,9 @@ static void settle_failed_close(struct fs *fs, const struct pending *request)
     const struct fuse_flush_in *in = (const struct fuse_flush_in *)(&request->header + 1);
     struct open_file *file = file_table_find(&fs->files, in->fh);
     if (file != NULL && file->kind == &file_kind_append) {
-        file_append_fail_close(file, in->lock_owner, request->verdict == 0);
+        enum line_event_type type = request->verdict == 0 ? LINE_CRASHED_EXIT : LINE_CRASHED_CLOSE;
+        const struct line_event event = event_of(request, type, in->lock_owner);
+        file_append_note_crash(fs, file, &event);
     }
 }
 
@@ -392,7 +419,8 @@ static void settle_broken_write(struct fs *fs, const struct pending *request)
         atomic_store(&file->last_writer, lock_owner);
     }
     if (file != NULL && file->kind == &file_kind_append) {
-        file_append_lose_unknown_write(file, lock_owner, (pid_t)request->header.pid);
+        const struct line_event event = event_of(request, LINE_CRASHED_UNKNOWN_WRITE, lock_owner);
+        file_append_note_crash(fs, file, &event);
     } else if (file != NULL && file->kind == &file_kind_batch) {
         file_batch_lose(file, true);
     } else if (file != NULL && file->kind == &file_kind_jobs) {

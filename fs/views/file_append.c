@@ -1,19 +1,20 @@
 /*
- * file_append.c - a topic that is open for writing.
+ * file_append.c - a topic that is open for writing. Turns each request into an event of fs/line/line.h, which decides
+ * what becomes an entry, and carries out the calls that it makes.
  *
- * The path of a write: handle_write, framing_prepare (the entries point into the request), service_append_start,
- * framing_commit. A write that must be durable first then waits in durable_writes.c, which calls complete_write.
+ * A write that must be durable first waits in durable_writes.c, which calls complete_write().
  */
 #include "fs/views/file_append.h"
 
-#include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
+#include "fs/line/binary.h"
+#include "fs/line/line_record.h"
 #include "fs/revive/pending.h"
-#include "fs/state/framing.h"
 #include "fs/state/fs_state.h"
 #include "fs/state/refusal.h"
 #include "fs/transport/request.h"
@@ -28,28 +29,38 @@
 /* An open makes the node current. A second barrier within this time would only slow down `printf x >>topic`. */
 #define OPEN_IS_CURRENT_MS 20U
 
-/* The file's mutex guards it. */
+#define BINARY_ADVICE "write it to a new topic with framing=write"
+
+/* What the first write that ended inside a line looked like. A binary file's last line may be too short to judge. */
+enum sample { SAMPLE_NONE, SAMPLE_TEXT, SAMPLE_BINARY };
+
+/* The file's mutex guards what is neither atomic nor constant. */
 struct appending {
-    struct framing framing;
-    uint64_t last_writer;       /* the lock owner of the last write; 0 after forget_writer() */
-    pid_t last_thread;          /* of the last write; the kernel soon gives a dead process's lock owner to another */
-    pid_t line_process;         /* with fs->closes_late: the process of `last_thread`; 0 if it is not known */
-    bool continued_a_line;      /* the last write ended a line that earlier ones had begun */
-    bool was_left;              /* the last writer has closed the file within a line, and no write has got past it */
     bool positioned;            /* constant: it was opened without O_APPEND, so the kernel sends a position */
     _Atomic uint64_t write_end; /* that position, unless somebody has moved it */
     uint64_t opened_ms;         /* constant: when the open arrived; 0 if the log is local, and after a restart */
-    /* A writer whose write has failed because the left line could not be ended. Its framing holds only the refusal. */
-    uint64_t next_writer;
-    struct framing next_framing;
+    bool is_binary_file;        /* this file has set framing=write, so the boundaries of its writes mean nothing */
+    enum sample sample;
+    /* The lock owners in `lines`, so that the close of any other process needs no mutex. The rest is 0. */
+    _Atomic uint64_t writers[LINES_MAX];
+    struct lines lines;
+};
+
+/* The context of one event. */
+struct call {
+    struct fs *fs;
+    struct open_file *file;
+    struct request *request; /* NULL for the last close, and after a crash */
+    bool may_wait;
+    bool has_error; /* `error` says why the last call to the log has failed */
+    struct walrus_error error;
 };
 
 static struct appending *attach(struct open_file *file)
 {
     struct appending *appending = calloc(1, sizeof *appending);
     if (appending != NULL) {
-        framing_init(&appending->framing, file->framing);
-        appending->framing.share = &file->share;
+        lines_init(&appending->lines, &file->share);
     }
     file->state = appending;
     return appending;
@@ -76,33 +87,49 @@ bool file_append_ends_at(const struct open_file *file, uint64_t size)
 bool file_append_holds_line(const struct open_file *file)
 {
     const struct appending *appending = file->kind == &file_kind_append ? file->state : NULL;
-    return appending != NULL && framing_holds_entry(&appending->framing);
+    return appending != NULL && lines_hold_start(&appending->lines);
 }
 
-/*
- * Appends what is prepared and settles the framing. With `pending`, the caller waits for durability later, in
- * service_append_complete().
- */
-static enum walrus_code append_prepared(struct open_file *file, unsigned flags, struct walrus_pending *pending,
-                                        struct walrus_error *error)
+bool file_append_awaits_close(const struct open_file *file, uint64_t lock_owner)
 {
-    struct framing *framing = &((struct appending *)file->state)->framing;
-    enum walrus_code code = WALRUS_OK;
-    if (pending != NULL && framing->slice_count > 0) {
-        code = service_append_start(file->topic, framing->slices, framing->slice_count, flags, pending, NULL, error);
-        if (code == WALRUS_OK && pending->waits) {
-            framing_keep_start(framing);
+    const struct appending *appending = file->kind == &file_kind_append ? file->state : NULL;
+    for (size_t i = 0; appending != NULL && i < LINES_MAX; i++) {
+        if (atomic_load_explicit(&appending->writers[i], memory_order_relaxed) == lock_owner) {
+            return true;
         }
-    } else if (framing->slice_count > 0) {
-        assert(framing->slice_count == 1);
-        code = service_append(file->topic, framing->slices[0].data, framing->slices[0].length, flags, NULL, error);
     }
+    return false;
+}
+
+static void publish_writers(struct appending *appending)
+{
+    const struct lines *lines = &appending->lines;
+    for (size_t i = 0; i < LINES_MAX; i++) {
+        uint64_t lock_owner = i < lines->count ? lines->items[i].writer.lock_owner : 0;
+        atomic_store_explicit(&appending->writers[i], lock_owner, memory_order_relaxed);
+    }
+}
+
+/* ---- the log ---- */
+
+static int status_of(struct call *call, enum walrus_code code)
+{
     if (code == WALRUS_OK) {
-        framing_commit(framing);
-    } else {
-        framing_abandon(framing);
+        return 0;
     }
-    return code;
+    if (code == WALRUS_E_WOULD_BLOCK && !call->may_wait) {
+        return LINE_WOULD_WAIT;
+    }
+    call->has_error = true;
+    return call->error.system_errno;
+}
+
+static struct line_settings get_settings(void *context)
+{
+    const struct call *call = context;
+    return (struct line_settings){.framing = call->file->framing,
+                                  .drops_unfinished = call->file->drops_unfinished,
+                                  .misses_closes = call->fs->closes_late};
 }
 
 static bool open_is_current(const struct open_file *file)
@@ -111,75 +138,70 @@ static bool open_is_current(const struct open_file *file)
     return appending->opened_ms != 0 && monotonic_ms() - appending->opened_ms < OPEN_IS_CURRENT_MS;
 }
 
-/* A close or fsync reads the setting once, so that all its steps agree. After a failure it must not store the line. */
-static enum walrus_code prepare_ending(const struct request *request, struct open_file *file,
-                                       struct walrus_error *error)
+static int learn_for_own_line(struct call *call)
 {
-    const struct framing *framing = &((struct appending *)file->state)->framing;
-    if (framing_holds_entry(framing)) {
-        /* The time is checked again, because the read may have waited for a silent node. */
-        bool is_known = open_is_current(file) && open_file_read_settings(file, request->read_mode, NULL) == WALRUS_OK &&
-                        open_is_current(file);
-        return is_known ? WALRUS_OK : open_file_confirm_settings(file, request->fs->options->is_remote, error);
+    struct open_file *file = call->file;
+    if (!call->may_wait && service_lookups_wait(call->fs->log)) {
+        return LINE_WOULD_WAIT;
     }
-    if (framing->skips || framing->refusal.status != 0) {
-        struct wait_optional optional; /* the write has failed, and its close has nothing to send */
+    pending_note_change(call->request->requester.unique);
+    /* The time is checked again, because the read may have waited for a silent node. */
+    if (open_is_current(file) && open_file_read_settings(file, call->request->read_mode, NULL) == WALRUS_OK &&
+        open_is_current(file)) {
+        return 0;
+    }
+    return status_of(call, open_file_confirm_settings(file, call->fs->options->is_remote, &call->error));
+}
+
+static int learn_settings(void *context, enum line_need need)
+{
+    struct call *call = context;
+    bool is_remote = call->fs->options->is_remote;
+    struct wait_optional optional;
+    switch (need) {
+    case LINE_NEED_HINT:
         wait_optional_begin(&optional);
-        open_file_refresh_settings(file, request->read_mode);
+        open_file_refresh_settings(call->file, call->request->read_mode);
         wait_optional_end(&optional);
+        return 0;
+    case LINE_NEED_OWN:
+        return learn_for_own_line(call);
+    case LINE_NEED_LEFT:
+        if (!call->may_wait) {
+            return LINE_WOULD_WAIT;
+        }
+        return status_of(call, open_file_confirm_settings(call->file, is_remote, &call->error));
+    case LINE_NEED_LAST:
+        break;
     }
-    return WALRUS_OK;
+    bool is_sharded = service_is_sharded(call->fs->log);
+    return status_of(call, open_file_await_settings(call->file, is_remote, is_sharded, &call->error));
 }
 
-static bool withholds_line(const struct open_file *file)
+static int append_entries(void *context, const struct walrus_slice *entries, size_t count)
 {
-    const struct appending *appending = file->state;
-    return framing_holds_entry(&appending->framing) && file->drops_unfinished;
+    struct call *call = context;
+    struct request *request = call->request;
+    unsigned flags = call->may_wait ? 0U : WALRUS_NONBLOCK;
+    if ((request->file_info.flags & O_DSYNC) != 0) { /* O_SYNC and RWF_DSYNC arrive as O_DSYNC too */
+        flags |= WALRUS_DURABLE;
+    }
+    enum walrus_code code =
+        service_append_start(call->file->topic, entries, count, flags, &request->pending, NULL, &call->error);
+    if (code == WALRUS_E_DELETED) {
+        (void)refusal(request, NULL, call->error.system_errno, "cannot append: " VIEW_DELETED);
+    }
+    return code == WALRUS_OK && request->pending.waits ? LINE_IN_FLIGHT : status_of(call, code);
 }
 
-static void drop_unfinished(struct fs *fs, struct open_file *file)
+static int append_start(void *context, const struct line_start *start)
 {
-    struct framing *framing = &((struct appending *)file->state)->framing;
-    char text[ERROR_TEXT_BYTES];
-    (void)snprintf(text, sizeof text, "%.200s: dropped an unfinished last line of %zu bytes (unfinished=drop)",
-                   service_topic_name(file->topic), framing->held_length);
-    error_list_add(fs->errors, realtime_ns(), file->topic_id, file->uid, ECANCELED, text);
-    report("%s", text);
-    framing_drop_held(framing);
+    struct call *call = context;
+    unsigned flags = call->may_wait ? 0U : WALRUS_NONBLOCK;
+    return status_of(call, service_append(call->file->topic, start->bytes, start->length, flags, NULL, &call->error));
 }
 
-/* Turns the unfinished line into an entry, unless the topic waits for its end. */
-static enum walrus_code append_held(struct open_file *file, unsigned flags, struct walrus_error *error)
-{
-    struct appending *appending = file->state;
-    if (!framing_holds_entry(&appending->framing) || withholds_line(file)) {
-        return WALRUS_OK;
-    }
-    if (framing_prepare_held(&appending->framing) != 0) {
-        return service_fail_memory(error, "append an unfinished line");
-    }
-    return append_prepared(file, flags, NULL, error);
-}
-
-/* Stores or drops a line that its writer has left, as the setting says. No caller is left to hear of a failure. */
-static void settle_left_line(struct fs *fs, struct open_file *file)
-{
-    struct walrus_error error;
-    struct framing *framing = &((struct appending *)file->state)->framing;
-    char text[ERROR_TEXT_BYTES];
-    if (withholds_line(file)) {
-        drop_unfinished(fs, file);
-        return;
-    }
-    if (append_held(file, 0, &error) == WALRUS_OK) {
-        return;
-    }
-    (void)snprintf(text, sizeof text, "lost %zu bytes of an unfinished line: %.330s", framing->held_length,
-                   error.message);
-    error_list_add(fs->errors, realtime_ns(), file->topic_id, file->uid, error.system_errno, text);
-    report("%s: %s", service_topic_name(file->topic), text);
-    framing_drop_held(framing);
-}
+/* ---- checks ---- */
 
 /*
  * A file that was opened before the topic's first entry may lack O_APPEND. Its position may ask for a hole (cp of a
@@ -203,7 +225,7 @@ static int check_position(const struct request *request, struct open_file *file)
     fs_note_refusal(request, EPERM,
                     "cannot write at an offset: a topic is append-only and has no holes; copy sparse files with "
                     "cp --sparse=never");
-    return EPERM;
+    return LINE_MISPLACED;
 }
 
 /*
@@ -212,8 +234,9 @@ static int check_position(const struct request *request, struct open_file *file)
  */
 static int check_whole(const struct request *request, const struct open_file *file)
 {
+    const struct appending *appending = file->state;
     char text[160];
-    if (file->framing != WALRUS_FRAMING_WRITE || request->size <= request->fs->whole_write_bytes) {
+    if (request->size <= request->fs->whole_write_bytes || appending->is_binary_file) {
         return 0;
     }
     (void)snprintf(text, sizeof text, "framing=write takes up to %zu bytes per write(2); use .batch for larger entries",
@@ -222,40 +245,215 @@ static int check_whole(const struct request *request, const struct open_file *fi
     return EMSGSIZE;
 }
 
-static int prepare(const struct request *request, struct open_file *file)
+static int refuse_binary_file(const struct call *call, const char *format)
 {
-    struct appending *appending = file->state;
-    struct walrus_error error;
-    if (open_file_update_framing(file, request->read_mode, &error) != WALRUS_OK) {
-        return fs_errno(request->fs, &error);
+    return refusal(call->request, NULL, EINVAL, "cannot store %s data in a topic of lines; " BINARY_ADVICE, format);
+}
+
+/*
+ * Lines cannot hold a binary file, because the last one would get a newline. A topic that has never had an entry takes
+ * framing=write instead, which adds no byte. Whoever may write a topic may also set that through .config.
+ */
+static int admit_binary_file(struct call *call, const char *format)
+{
+    struct open_file *file = call->file;
+    struct walrus_topic_settings settings;
+    if (file->framing_is_final || file->drops_unfinished) {
+        return refuse_binary_file(call, format);
     }
-    appending->framing.mode = file->framing;
-    int status = check_whole(request, file);
+    if (!call->may_wait) {
+        return LINE_WOULD_WAIT;
+    }
+    walrus_topic_settings_init(&settings);
+    settings.framing = WALRUS_FRAMING_WRITE;
+    enum walrus_code code = service_topic_configure(file->topic, &settings, WALRUS_SET_FRAMING, &call->error);
+    if (code == WALRUS_E_NOT_EMPTY) {
+        return refuse_binary_file(call, format);
+    }
+    if (code != WALRUS_OK) {
+        (void)refusal(call->request, NULL, call->error.system_errno, "cannot set framing=write for %s data: %s", format,
+                      call->error.message);
+        return status_of(call, code);
+    }
+    open_file_keep_settings(file, &(struct walrus_topic_info){.settings = settings});
+    ((struct appending *)file->state)->is_binary_file = true;
+    file->kept.is_unchanged = false;
+    return 0;
+}
+
+static int admit(void *context, bool begins_line)
+{
+    struct call *call = context;
+    const struct request *request = call->request;
+    struct open_file *file = call->file;
+    int status = check_position(request, file);
+    if (status == 0) {
+        status = status_of(call, open_file_update_framing(file, request->read_mode, &call->error));
+    }
     if (status != 0) {
         return status;
     }
-    status = framing_prepare(&appending->framing, request->data, request->size);
-    if (status == ENOMEM) {
-        fs_note_refusal(request, status, "cannot buffer an unfinished line: " BUDGET_REFUSAL);
-    } else if (status == EIO && appending->framing.refusal.lacks_start) {
-        fs_note_refusal(request, status, "the start of this line was lost with a failed write; write the line again");
-    } else if (status == EIO) {
-        fs_note_refusal(request, status, "a crash of the daemon lost the start of this line; write the line again");
-    } else if (status == EMSGSIZE) {
-        fs_note_refusal(request, status, "the line exceeds the limit of 1 GiB per entry; split it");
+    if (file->framing == WALRUS_FRAMING_WRITE) {
+        return check_whole(request, file);
     }
-    appending->continued_a_line = appending->framing.held_length > 0 || appending->framing.skips;
+    if (file->framing != WALRUS_FRAMING_LINE || !begins_line) {
+        return 0;
+    }
+    const char *format = binary_format_of(request->data, request->size);
+    /* One whole line is stored exactly, whatever it holds. */
+    if (format == NULL ||
+        memchr(request->data, '\n', request->size) == (const char *)request->data + request->size - 1) {
+        return 0;
+    }
+    return admit_binary_file(call, format);
+}
+
+static void sample_write(const struct request *request, const struct open_file *file)
+{
+    struct appending *appending = file->state;
+    if (appending->sample == SAMPLE_NONE && lines_hold_start(&appending->lines)) {
+        appending->sample = binary_is_likely(request->data, request->size) ? SAMPLE_BINARY : SAMPLE_TEXT;
+    }
+}
+
+/* The line is stored or kept all the same, so a program that ignores this error loses nothing. */
+static int judge_start(void *context, const struct line_start *start)
+{
+    struct call *call = context;
+    struct appending *appending = call->file->state;
+    bool is_binary = appending->sample == SAMPLE_BINARY || binary_is_likely(start->bytes, start->length);
+    appending->sample = SAMPLE_NONE;
+    if (!is_binary || call->file->framing == WALRUS_FRAMING_WRITE) {
+        return 0;
+    }
+    return refusal(call->request, NULL, EINVAL, "binary data does not end in a delimiter, so %s; " BINARY_ADVICE,
+                   call->file->drops_unfinished ? "its end is dropped" : "one was added");
+}
+
+/* ---- messages ---- */
+
+static void note_loss(const struct call *call, int error_number, const char *text)
+{
+    error_list_add(call->fs->errors, realtime_ns(), call->file->topic_id, call->file->uid, error_number, text);
+    report("%s", text);
+}
+
+static void tell(void *context, enum line_notice notice, size_t bytes)
+{
+    struct call *call = context;
+    const char *topic = service_topic_name(call->file->topic);
+    char text[ERROR_TEXT_BYTES];
+    switch (notice) {
+    case LINE_DROPPED_UNFINISHED:
+        (void)snprintf(text, sizeof text, "%.200s: dropped an unfinished last line of %zu bytes (unfinished=drop)",
+                       topic, bytes);
+        note_loss(call, ECANCELED, text);
+        break;
+    case LINE_DROPPED_REFUSED:
+        (void)snprintf(text, sizeof text, "%.200s: dropped %zu bytes of a line because another part of it was refused",
+                       topic, bytes);
+        error_list_add(call->fs->errors, realtime_ns(), 0, call->file->uid, ECANCELED, text);
+        break;
+    case LINE_LOST_IN_APPEND:
+        (void)snprintf(text, sizeof text, "%.100s: lost %zu bytes of an unfinished line: %.230s", topic, bytes,
+                       call->error.message);
+        note_loss(call, call->error.system_errno, text);
+        call->has_error = false;
+        break;
+    case LINE_LOST_IN_CRASH:
+        (void)snprintf(text, sizeof text, "%.200s: a crash of the daemon may have lost an unfinished line of %zu bytes",
+                       topic, bytes);
+        note_loss(call, EIO, text);
+        break;
+    case LINE_NO_MEMORY:
+        fs_note_refusal(call->request, ENOMEM, "cannot buffer an unfinished line: " BUDGET_REFUSAL);
+        break;
+    case LINE_TOO_LONG:
+        fs_note_refusal(call->request, EMSGSIZE, "the line exceeds the limit of 1 GiB per entry; split it");
+        break;
+    case LINE_START_WAS_CUT:
+        fs_note_refusal(call->request, EIO,
+                        "the start of this line was lost with a failed write; write the line again");
+        break;
+    case LINE_START_WAS_LOST:
+        fs_note_refusal(call->request, EIO, "a crash of the daemon lost the start of this line; write the line again");
+        break;
+    }
+}
+
+/* ---- events ---- */
+
+static pid_t process_of(pid_t thread)
+{
+    struct requester_state state;
+    return requester_read_state(thread, &state) ? state.process : 0;
+}
+
+static bool has_exited(pid_t process)
+{
+    struct requester_state state;
+    return requester_read_state(process, &state) ? state.has_exited : errno == ENOENT;
+}
+
+static const struct line_host host = {
+    .settings = get_settings,
+    .learn_settings = learn_settings,
+    .admit = admit,
+    .append = append_entries,
+    .append_start = append_start,
+    .judge_start = judge_start,
+    .tell = tell,
+    .process_of = process_of,
+    .is_exiting = requester_is_exiting,
+    .has_exited = has_exited,
+};
+
+/* Leaves out the error, which is large. */
+static void init_call(struct call *call, struct request *request, bool may_wait)
+{
+    call->fs = request->fs;
+    call->file = open_file_of(request);
+    call->request = request;
+    call->may_wait = may_wait;
+    call->has_error = false;
+}
+
+/* The file is locked, or has no other user. */
+static int send_event(struct call *call, const struct line_event *event)
+{
+    struct appending *appending = call->file->state;
+    bool was_idle = lines_are_idle(&appending->lines);
+    call->file->kept.is_unchanged = true;
+    int status = lines_handle(&appending->lines, event, &host, call);
+    if (!was_idle || !lines_are_idle(&appending->lines)) {
+        call->file->kept.is_unchanged = false;
+        publish_writers(appending);
+    }
+    if (status > 0 && call->has_error) {
+        (void)fs_errno(call->fs, &call->error);
+    }
     return status;
 }
 
-static void note_dropped(struct fs *fs, const struct open_file *file, size_t bytes)
+static int send_request(struct call *call, enum line_event_type type, int outcome)
 {
-    char text[ERROR_TEXT_BYTES];
-    if (bytes > 0) {
-        (void)snprintf(text, sizeof text, "%.200s: dropped %zu bytes of a line because another part of it was refused",
-                       service_topic_name(file->topic), bytes);
-        error_list_add(fs->errors, realtime_ns(), 0, file->uid, ECANCELED, text);
-    }
+    const struct request *request = call->request;
+    const struct line_event event = {
+        .type = type,
+        .writer = {.lock_owner = request->file_info.lock_owner, .thread = fuse_req_ctx(request->req)->pid},
+        .data = {.data = request->data, .length = request->size},
+        .status = outcome};
+    return send_event(call, &event);
+}
+
+void file_append_note_crash(struct fs *fs, struct open_file *file, const struct line_event *event)
+{
+    (void)send_event(&(struct call){.fs = fs, .file = file}, event);
+}
+
+void file_append_rewind(struct open_file *file, uint64_t offset)
+{
+    atomic_store(&((struct appending *)file->state)->write_end, offset);
 }
 
 static void reply_write(struct request *request, int status)
@@ -267,330 +465,86 @@ static void reply_write(struct request *request, int status)
     }
 }
 
-/* The kernel gives a dead writer's lock owner to a new process, whose close must not fail and drop the line. */
-static void forget_writer(struct appending *appending)
-{
-    appending->last_writer = 0;
-}
-
-static bool is_within_line(const struct framing *framing)
-{
-    return framing_holds_entry(framing) || framing->skips ||
-           (framing->refusal.status != 0 && !framing->refusal.ends_line);
-}
-
-/* Before a revival fails a write. If that write begins a line, its writer's close or exit must end the line. */
-static void adopt_writer(struct appending *appending, uint64_t lock_owner, pid_t thread)
-{
-    struct requester_state state;
-    if (is_within_line(&appending->framing)) {
-        return;
-    }
-    appending->last_writer = lock_owner;
-    appending->last_thread = thread;
-    if (requester_read_state(thread, &state)) { /* the thread may have ended while its process goes on */
-        appending->line_process = state.process;
-    }
-}
-
-static bool follows_left_line(const struct appending *appending, uint64_t lock_owner, pid_t thread)
-{
-    return appending->was_left && (appending->last_writer != lock_owner || appending->last_thread != thread);
-}
-
-/* The framing of a writer that comes after a left line. It has a refusal only if that writer's last write failed. */
-static struct framing *next_framing_of(struct open_file *file, uint64_t lock_owner)
-{
-    struct appending *appending = file->state;
-    if (appending->next_writer == 0 || appending->next_writer != lock_owner) {
-        framing_init(&appending->next_framing, file->framing);
-    }
-    return &appending->next_framing;
-}
-
-void file_append_lose_write(struct open_file *file, const struct lost_write *write)
-{
-    struct appending *appending = file->state;
-    struct framing *framing = &appending->framing;
-    atomic_store(&appending->write_end, write->offset);
-    if (!write->is_included && follows_left_line(appending, write->lock_owner, write->thread)) {
-        if (write->was_busy) {
-            file_append_lose_line(file);
-        }
-        framing_refuse(next_framing_of(file, write->lock_owner), write->data, write->size, EIO);
-        appending->next_writer = write->lock_owner;
-        return;
-    }
-    if (!write->is_included) {
-        adopt_writer(appending, write->lock_owner, write->thread);
-        framing_refuse(framing, write->data, write->size, EIO); /* settles an earlier refusal */
-        appending->continued_a_line = framing->held_length > 0 || framing->skips;
-    }
-    framing_fail_committed(framing, write->data, write->size, EIO, appending->continued_a_line);
-}
-
-void file_append_lose_unknown_write(struct open_file *file, uint64_t lock_owner, pid_t thread)
-{
-    struct framing *framing = &((struct appending *)file->state)->framing;
-    if (framing->mode != WALRUS_FRAMING_WRITE) {
-        adopt_writer(file->state, lock_owner, thread);
-        framing_drop_held(framing);
-        framing->refusal = (struct framing_refusal){0};
-        framing->skips = framing->is_lost = true;
-    }
-}
-
-void file_append_lose_line(struct open_file *file)
-{
-    struct framing *framing = &((struct appending *)file->state)->framing;
-    /* With unfinished=drop the writer may go on with the line, and its rest must not become an entry. */
-    framing->skips = framing->skips || withholds_line(file);
-    framing_drop_held(framing);
-}
-
-/* After a close by the last writer. If it has ended a left line, end_left_line() must still pass on the refusal. */
-static void note_close(struct appending *appending)
-{
-    appending->was_left = is_within_line(&appending->framing) || (appending->was_left && appending->next_writer != 0);
-}
-
-void file_append_fail_close(struct open_file *file, uint64_t lock_owner, bool is_gone)
-{
-    struct appending *appending = file->state;
-    if (appending->next_writer == lock_owner) {
-        appending->next_writer = 0;
-    }
-    if (appending->last_writer != lock_owner) {
-        return;
-    }
-    if (is_gone) {
-        forget_writer(appending);
-        (void)framing_end_lost(&appending->framing); /* the next writer has lost nothing */
-    } else if (framing_holds_entry(&appending->framing) && !withholds_line(file)) {
-        file_append_lose_line(file);
-    }
-    note_close(appending); /* another writer's first line must not count as the rest of this one */
-}
-
-/* True if nothing of earlier writes matters to the next one. */
-static bool is_plain(const struct appending *appending, uint64_t writer)
-{
-    const struct framing *framing = &appending->framing;
-    return framing->held_length == 0 && !framing->skips && framing->refusal.status == 0 && !appending->positioned &&
-           !appending->continued_a_line && !appending->was_left && appending->last_writer == writer;
-}
-
-/* As framing_end_refused(). With unfinished=drop a close or fsync ends no line, so a dropped one goes on being skipped.
- */
-static int end_refused(struct open_file *file)
-{
-    struct framing *framing = &((struct appending *)file->state)->framing;
-    bool skipped = framing->skips;
-    bool ended_line = framing->refusal.ends_line;
-    int status = framing_end_refused(framing);
-    if ((skipped || framing->refusal.status != 0) && file->drops_unfinished) {
-        framing->skips = framing->skips || skipped;
-        framing->refusal.ends_line = ended_line;
-    }
-    return status;
-}
-
-static void note_ending(const struct request *request, const struct appending *appending)
-{
-    if (appending->framing.held_length > 0 || appending->framing.is_lost) {
-        pending_note_change(request->requester.unique);
-    }
-}
-
 static void complete_write(struct request *request)
 {
     struct open_file *file = open_file_of(request);
-    struct appending *appending = file->state;
     struct walrus_error error;
     int status = 0;
     if (service_append_complete(file->topic, &request->pending, &error) != WALRUS_OK) {
         status = fs_errno(request->fs, &error);
+    }
+    /* Whole lines that have succeeded change nothing more. */
+    if (status != 0 || file_append_awaits_close(file, request->file_info.lock_owner)) {
+        struct call call;
+        init_call(&call, request, true);
         open_file_lock(file, true);
-        framing_fail_committed(&appending->framing, request->data, request->size, status, appending->continued_a_line);
-        atomic_store(&appending->write_end, (uint64_t)request->offset); /* the kernel's position stays, too */
+        (void)send_request(&call, LINE_OUTCOME, status);
+        if (status == 0) {
+            sample_write(request, file);
+        } else {
+            file_append_rewind(file, (uint64_t)request->offset); /* the kernel's position stays, too */
+            file->kept.is_unchanged = false;
+        }
         kept_file_note_write(&file->kept, request->requester.unique, status);
         open_file_unlock(file);
     }
     reply_write(request, status);
 }
 
-/* What a close by the last writer does. 0, an errno, or EINPROGRESS if it would have to wait. */
-static int end_line(const struct request *request, struct open_file *file, bool writer_is_gone, bool may_wait)
-{
-    struct appending *appending = file->state;
-    struct walrus_error error;
-    if (!may_wait && framing_holds_entry(&appending->framing) && service_lookups_wait(request->fs->log)) {
-        return EINPROGRESS;
-    }
-    note_ending(request, appending);
-    enum walrus_code code = prepare_ending(request, file, &error);
-    int status = framing_end_lost(&appending->framing);
-    (void)end_refused(file); /* the write has told of the failure */
-    if (code == WALRUS_OK) {
-        code = append_held(file, may_wait ? 0 : WALRUS_NONBLOCK, &error);
-    } else if (writer_is_gone || requester_is_exiting(request->requester.thread_id)) {
-        code = WALRUS_OK; /* the line stays, until the last close or another writer can learn the setting */
-        forget_writer(appending);
-    } else if (withholds_line(file)) {
-        code = WALRUS_OK;
-    }
-    if (code == WALRUS_E_WOULD_BLOCK && !may_wait) {
-        return EINPROGRESS;
-    }
-    if (code != WALRUS_OK) {
-        /* close(2) reports these bytes as failed, so they must not appear later. */
-        framing_drop_held(&appending->framing);
-        status = fs_errno(request->fs, &error);
-    }
-    note_close(appending);
-    return status;
-}
-
-/*
- * Without FLUSH, the daemon does not hear that a writer has exited. It checks when another thread writes, so that the
- * line of a dead process is not joined to the next one. The mount is remote, so the request may wait.
- */
-static void end_line_of_exited_writer(const struct request *request, struct open_file *file, pid_t thread)
-{
-    struct appending *appending = file->state;
-    struct requester_state state;
-    pid_t last = appending->line_process;
-    appending->line_process = requester_read_state(thread, &state) ? state.process : 0;
-    bool has_open_line = !is_plain(appending, appending->last_writer);
-    if (last == 0 || last == appending->line_process || (!has_open_line && appending->next_writer == 0)) {
-        return;
-    }
-    if (!(requester_read_state(last, &state) ? state.has_exited : errno == ENOENT)) {
-        return;
-    }
-    appending->next_writer = 0; /* the kernel may give its lock owner to the next process, which was not refused */
-    if (has_open_line) {
-        (void)end_line(request, file, true, true); /* .walrus/errors has a failure */
-    }
-}
-
-/* Ends the left line before another writer's write. With an errno, the line stays and that write must fail. */
-static int end_left_line(const struct request *request, struct open_file *file)
-{
-    struct appending *appending = file->state;
-    struct framing *next = next_framing_of(file, request->file_info.lock_owner);
-    struct walrus_error error;
-    if (framing_holds_entry(&appending->framing)) {
-        if (open_file_confirm_settings(file, request->fs->options->is_remote, &error) != WALRUS_OK) {
-            int status = fs_errno(request->fs, &error);
-            framing_refuse(next, request->data, request->size, status);
-            appending->next_writer = request->file_info.lock_owner;
-            return status;
-        }
-        settle_left_line(request->fs, file);
-    }
-    (void)framing_end_refused(&appending->framing);
-    if (next->refusal.status != 0) { /* as after any refusal, the writer repeats it or loses that whole line */
-        /* What is still held is the start of the last writer's refused line, which this repeat must not continue. */
-        appending->framing.dropped_bytes += appending->framing.held_length;
-        framing_drop_held(&appending->framing);
-        appending->framing.refusal = next->refusal;
-        appending->framing.skips = next->skips;
-    }
-    appending->next_writer = 0;
-    return 0;
-}
-
 static bool handle_write(struct request *request, bool may_wait)
 {
     struct open_file *file = open_file_of(request);
     struct appending *appending = file->state;
-    struct walrus_error error;
+    struct call call;
     if (!open_file_lock(file, may_wait)) {
         return false;
     }
-    bool was_plain = is_plain(appending, request->file_info.lock_owner);
-    /* A shell closes a copy of the descriptor after each command, and may go on with its line. No other process may. */
-    pid_t thread = fuse_req_ctx(request->req)->pid;
-    if (request->fs->closes_late && thread != appending->last_thread) {
-        end_line_of_exited_writer(request, file, thread);
-        was_plain = false;
-    }
-    if (follows_left_line(appending, request->file_info.lock_owner, thread)) {
-        if (framing_holds_entry(&appending->framing) && !may_wait) {
-            open_file_unlock(file);
-            return false;
-        }
-        int left_status = end_left_line(request, file);
-        if (left_status != 0) {
-            file->kept.is_unchanged = false;
-            kept_file_note_write(&file->kept, request->requester.unique, left_status);
-            open_file_unlock(file);
-            reply_write(request, left_status);
-            return true;
-        }
-    }
-    appending->was_left = false;
-    appending->last_thread = thread;
-    int misplaced = check_position(request, file);
-    int status = misplaced != 0 ? misplaced : prepare(request, file);
-    if (status == 0) {
-        /* O_SYNC, O_DSYNC and RWF_DSYNC all arrive as O_DSYNC. */
-        unsigned flags =
-            ((request->file_info.flags & O_DSYNC) != 0 ? WALRUS_DURABLE : 0U) | (may_wait ? 0U : WALRUS_NONBLOCK);
-        enum walrus_code code = append_prepared(file, flags, &request->pending, &error);
-        if (code == WALRUS_E_WOULD_BLOCK && !may_wait) {
-            open_file_unlock(file);
-            return false;
-        }
-        status = code == WALRUS_OK ? 0 : fs_errno(request->fs, &error);
-        if (code == WALRUS_E_DELETED) {
-            (void)refusal(request, NULL, status, "cannot append: " VIEW_DELETED);
-        }
+    init_call(&call, request, may_wait);
+    int status = send_request(&call, LINE_WRITE, 0);
+    if (status == LINE_WOULD_WAIT) {
+        open_file_unlock(file);
+        return false;
     }
     if (status == 0) {
+        sample_write(request, file);
+    }
+    if (appending->positioned && (status == 0 || status == LINE_IN_FLIGHT)) {
         atomic_store(&appending->write_end, (uint64_t)request->offset + request->size);
-    } else {
-        framing_refuse(&appending->framing, request->data, misplaced != 0 ? 0 : request->size, status);
+        file->kept.is_unchanged = false;
     }
-    appending->last_writer = request->file_info.lock_owner;
-    if (appending->framing.dropped_bytes > 0 && !appending->framing.skips) {
-        note_dropped(request->fs, file, appending->framing.dropped_bytes);
-        appending->framing.dropped_bytes = 0;
-    }
-    file->kept.is_unchanged = was_plain && is_plain(appending, request->file_info.lock_owner);
-    kept_file_note_write(&file->kept, request->requester.unique,
-                         status == 0 && request->pending.waits ? EINPROGRESS : status);
+    kept_file_note_write(&file->kept, request->requester.unique, status == LINE_IN_FLIGHT ? EINPROGRESS : status);
     open_file_unlock(file);
-    if (status == 0 && request->pending.waits) {
-        request->complete = complete_write;
-        /* A shard completes its appends in order. One without a majority must not hold up those of another. */
-        uint64_t queue = service_is_sharded(request->fs->log) ? service_topic_shard(file->topic) : file->topic_id;
-        durable_writes_add(&request->fs->durable_writes, queue, request);
-    } else {
+    if (status != LINE_IN_FLIGHT) {
         reply_write(request, status);
+        return true;
     }
+    request->complete = complete_write;
+    /* A shard completes its appends in order. One without a majority must not hold up those of another. */
+    uint64_t queue = service_is_sharded(request->fs->log) ? service_topic_shard(file->topic) : file->topic_id;
+    durable_writes_add(&request->fs->durable_writes, queue, request);
     return true;
 }
 
-/* A close by the last writer ends its line. Other processes close too, such as every child of a shell. */
+static int end_lines(struct call *call, enum line_event_type type)
+{
+    if (!open_file_lock(call->file, call->may_wait)) {
+        return LINE_WOULD_WAIT;
+    }
+    int status = send_request(call, type, 0);
+    if (status > 0) { /* an error is told only once, so a revival must not repeat the request */
+        pending_note_change(call->request->requester.unique);
+    }
+    open_file_unlock(call->file);
+    return status;
+}
+
+/* Each process that has the file closes it, such as every child of a shell. */
 static bool handle_flush(struct request *request, bool may_wait)
 {
-    struct open_file *file = open_file_of(request);
-    struct appending *appending = file->state;
-    if (!open_file_lock(file, may_wait)) {
-        return false;
-    }
-    bool ends_refusal = appending->next_writer == request->file_info.lock_owner;
-    if (ends_refusal) {
-        appending->next_writer = 0; /* the close ends its refused line */
-    }
-    bool has_work = appending->last_writer == request->file_info.lock_owner &&
-                    (!is_plain(appending, appending->last_writer) || appending->framing.is_lost);
-    file->kept.is_unchanged = !has_work && !ends_refusal;
-    int status = has_work ? end_line(request, file, false, may_wait) : 0;
-    open_file_unlock(file);
-    if (status == EINPROGRESS) {
+    struct call call;
+    init_call(&call, request, may_wait);
+    int status = file_append_awaits_close(call.file, request->file_info.lock_owner) ? end_lines(&call, LINE_CLOSE) : 0;
+    if (status == LINE_WOULD_WAIT) {
         return false;
     }
     fuse_reply_err(request->req, status);
@@ -599,44 +553,22 @@ static bool handle_flush(struct request *request, bool may_wait)
 
 static bool handle_sync(struct request *request, bool may_wait)
 {
-    struct open_file *file = open_file_of(request);
-    struct appending *appending = file->state;
-    struct walrus_error error;
+    struct call call;
     if (!may_wait) {
         return false;
     }
-    open_file_lock(file, true);
-    note_ending(request, appending);
-    enum walrus_code code = prepare_ending(request, file, &error);
-    int status = end_refused(file);
-    status = framing_end_lost(&appending->framing) != 0 ? EIO : status;
-    if (code == WALRUS_OK) {
-        code = append_held(file, 0, &error);
+    init_call(&call, request, true);
+    int status = end_lines(&call, LINE_SYNC);
+    if (!call.has_error && service_topic_sync(call.file->topic, &call.error) != WALRUS_OK) {
+        status = fs_errno(request->fs, &call.error);
     }
-    open_file_unlock(file);
-    if (code == WALRUS_OK) {
-        code = service_topic_sync(file->topic, &error);
-    }
-    fuse_reply_err(request->req, code == WALRUS_OK ? status : fs_errno(request->fs, &error));
+    fuse_reply_err(request->req, status);
     return true;
 }
 
 static bool close_waits(struct open_file *file)
 {
-    const struct appending *appending = file->state;
-    return framing_holds_entry(&appending->framing) || file_topic_close_waits(file);
-}
-
-static void end_last_line(struct fs *fs, struct open_file *file)
-{
-    const struct framing *framing = &((struct appending *)file->state)->framing;
-    struct walrus_error error;
-    note_dropped(fs, file, framing->dropped_bytes + (framing_holds_entry(framing) ? 0 : framing->held_length));
-    if (framing_holds_entry(framing)) {
-        /* The program's close(2) has succeeded. If the wait fails, the last known setting is better than a loss. */
-        (void)open_file_await_settings(file, fs->options->is_remote, service_is_sharded(fs->log), &error);
-        settle_left_line(fs, file);
-    }
+    return file_append_holds_line(file) || file_topic_close_waits(file);
 }
 
 static void close_append(struct fs *fs, struct open_file *file)
@@ -646,28 +578,23 @@ static void close_append(struct fs *fs, struct open_file *file)
         return;
     }
     if (!fs->abandoning) {
-        end_last_line(fs, file);
+        (void)send_event(&(struct call){.fs = fs, .file = file, .may_wait = true},
+                         &(struct line_event){.type = LINE_LAST_CLOSE});
     }
-    framing_fini(&appending->framing);
+    lines_fini(&appending->lines);
     free(appending);
 }
+
+/* ---- restarts ---- */
 
 static void save_append(struct open_file *file, struct handover *state)
 {
     const struct appending *appending = file->state;
-    handover_put_number(state, "last_writer", appending->last_writer);
-    handover_put_number(state, "last_thread", (uint64_t)appending->last_thread);
-    handover_put_number(state, "line_process", (uint64_t)appending->line_process);
-    handover_put_number(state, "line_was_left", appending->was_left);
-    handover_put_number(state, "continued_a_line", appending->continued_a_line);
     handover_put_number(state, "positioned", appending->positioned);
     handover_put_number(state, "write_end", atomic_load(&appending->write_end));
-    framing_save(&appending->framing, state);
-    if (appending->next_writer != 0) {
-        handover_begin(state, "next_writer");
-        handover_put_number(state, "lock_owner", appending->next_writer);
-        framing_save(&appending->next_framing, state);
-    }
+    handover_put_number(state, "is_binary_file", appending->is_binary_file);
+    handover_put_number(state, "began_binary", appending->sample == SAMPLE_BINARY);
+    lines_save(&appending->lines, state);
 }
 
 static int restore_append(struct fs *fs, struct open_file *file, const struct node *node,
@@ -679,18 +606,13 @@ static int restore_append(struct fs *fs, struct open_file *file, const struct no
     if (appending == NULL) {
         return ENOMEM;
     }
-    appending->last_writer = handover_number(record, "last_writer");
-    appending->last_thread = (pid_t)handover_number(record, "last_thread");
-    appending->line_process = (pid_t)handover_number(record, "line_process");
-    appending->was_left = handover_number(record, "line_was_left") != 0;
-    appending->continued_a_line = handover_number(record, "continued_a_line") != 0;
     appending->positioned = handover_number(record, "positioned") != 0;
     atomic_store(&appending->write_end, handover_number(record, "write_end"));
-    const struct handover_record *next = handover_following(record, "next_writer");
-    appending->next_writer = handover_number(next, "lock_owner");
-    framing_init(&appending->next_framing, file->framing);
-    int status = framing_restore(&appending->next_framing, next);
-    return status != 0 ? status : framing_restore(&appending->framing, record);
+    appending->is_binary_file = handover_number(record, "is_binary_file") != 0;
+    appending->sample = handover_number(record, "began_binary") != 0 ? SAMPLE_BINARY : SAMPLE_NONE;
+    int status = lines_restore(&appending->lines, record);
+    publish_writers(appending);
+    return status;
 }
 
 const struct file_kind file_kind_append = {

@@ -131,7 +131,7 @@ rm "$MNT/topic" "$MNT/third"
 eventually all_is_freed
 mkdir "$MNT/ns" && echo x >>"$MNT/ns/t"
 for name in one two three four; do
-    head -c 300k "$WORK/much" >>"$MNT/$name" 2>/dev/null || fail "no room for $name"
+    head -n 307 "$WORK/much" >>"$MNT/$name" 2>/dev/null || fail "no room for $name"
 done
 fill
 # A refused append frees what the files have reserved. Otherwise the idle log would free it in the middle of a check.

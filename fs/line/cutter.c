@@ -1,0 +1,154 @@
+#include "fs/line/cutter.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "service/base/invariant.h"
+#include "service/host/budget.h"
+
+#define START_KEEP_BYTES ((size_t)64 << 10)
+#define START_LEAST_BYTES ((size_t)256)
+#define ENTRIES_FIRST_COUNT ((size_t)64)
+#define ENTRIES_KEEP_COUNT ((size_t)256)
+
+uint8_t cutter_delimiter(enum walrus_framing framing)
+{
+    return framing == WALRUS_FRAMING_NUL ? '\0' : '\n';
+}
+
+/* With `finishes`, the memory is for the end of a line that was begun, and the share's limit does not apply. */
+static bool reserve(const struct cutter *cutter, struct line_start *start, size_t needed, bool finishes)
+{
+    return needed <= start->capacity || budget_grow(cutter->share, &start->bytes, &start->capacity, needed, finishes);
+}
+
+static bool add_entry(struct cutter *cutter, const void *data, size_t length)
+{
+    if (cutter->entry_count == cutter->entry_capacity) {
+        size_t capacity = cutter->entry_capacity > 0 ? cutter->entry_capacity * 2 : ENTRIES_FIRST_COUNT;
+        struct walrus_slice *entries = realloc(cutter->entries, capacity * sizeof *entries);
+        if (entries == NULL) {
+            return false;
+        }
+        cutter->entries = entries;
+        cutter->entry_capacity = capacity;
+    }
+    cutter->entries[cutter->entry_count++] = (struct walrus_slice){.data = data, .length = length};
+    return true;
+}
+
+/* Copies the first entry behind the start. The length of the start stays, in case the append fails. */
+static int join_first_entry(struct cutter *cutter, struct line_start *start)
+{
+    struct walrus_slice *first = &cutter->entries[0];
+    size_t joined = start->length + first->length;
+    if (joined > WALRUS_ENTRY_MAX) {
+        return EMSGSIZE;
+    }
+    if (!reserve(cutter, start, joined, true)) {
+        return ENOMEM;
+    }
+    memcpy(start->bytes + start->length, first->data, first->length);
+    *first = (struct walrus_slice){.data = start->bytes, .length = joined};
+    return 0;
+}
+
+static int prepare_lines(struct cutter *cutter, struct line_start *start, struct walrus_slice data, uint8_t delimiter,
+                         bool skips)
+{
+    const uint8_t *at = data.data;
+    const uint8_t *end = at + data.length;
+    const uint8_t *stop = NULL;
+    if (skips) {
+        stop = memchr(at, delimiter, data.length);
+        cutter->still_skips = stop == NULL;
+        cutter->skipped_bytes = stop != NULL ? (size_t)(stop - at) + 1 : data.length;
+        at += cutter->skipped_bytes;
+    }
+    while (at < end && (stop = memchr(at, delimiter, (size_t)(end - at))) != NULL) {
+        if (!add_entry(cutter, at, (size_t)(stop - at))) {
+            return ENOMEM;
+        }
+        at = stop + 1;
+    }
+    cutter->tail = (struct walrus_slice){.data = at, .length = (size_t)(end - at)};
+
+    size_t held_after = cutter->tail.length + (cutter->entry_count == 0 ? start->length : 0);
+    if (held_after > WALRUS_ENTRY_MAX) {
+        return EMSGSIZE;
+    }
+    /* This may move the start, so it comes before the join. */
+    if (!reserve(cutter, start, held_after, false)) {
+        return ENOMEM;
+    }
+    return cutter->entry_count > 0 && start->length > 0 ? join_first_entry(cutter, start) : 0;
+}
+
+int cutter_prepare(struct cutter *cutter, struct line_start *start, struct walrus_slice data,
+                   enum walrus_framing framing, bool skips)
+{
+    cutter->entry_count = 0;
+    cutter->tail.length = 0;
+    cutter->skipped_bytes = 0;
+    cutter->still_skips = false;
+    if (framing != WALRUS_FRAMING_WRITE) {
+        return prepare_lines(cutter, start, data, cutter_delimiter(framing), skips);
+    }
+    /* A line that was begun before the framing was changed is an entry of its own. */
+    if (start->length > 0 && !add_entry(cutter, start->bytes, start->length)) {
+        return ENOMEM;
+    }
+    return add_entry(cutter, data.data, data.length) ? 0 : ENOMEM;
+}
+
+void cutter_commit(const struct cutter *cutter, struct line_start *start)
+{
+    if (cutter->entry_count > 0) {
+        start->length = 0;
+    }
+    if (cutter->tail.length > 0) {
+        INVARIANT(start->length + cutter->tail.length <= start->capacity);
+        memcpy(start->bytes + start->length, cutter->tail.data, cutter->tail.length);
+        start->length += cutter->tail.length;
+    }
+}
+
+bool cutter_restore(const struct cutter *cutter, struct line_start *start, struct walrus_slice data)
+{
+    if (!reserve(cutter, start, data.length, true)) {
+        return false;
+    }
+    if (data.length > 0) {
+        memcpy(start->bytes, data.data, data.length);
+    }
+    start->length = data.length;
+    return true;
+}
+
+void cutter_trim(struct cutter *cutter, struct line_start *start)
+{
+    if (cutter->entry_capacity > ENTRIES_KEEP_COUNT) {
+        free(cutter->entries);
+        cutter->entries = NULL;
+        cutter->entry_capacity = 0;
+    }
+    if (start->capacity > START_KEEP_BYTES && start->length < start->capacity / 8) {
+        size_t size = start->length > START_LEAST_BYTES ? start->length : START_LEAST_BYTES;
+        budget_shrink(cutter->share, &start->bytes, &start->capacity, size);
+    }
+}
+
+void cutter_free_start(const struct cutter *cutter, struct line_start *start)
+{
+    if (start->capacity > 0) {
+        budget_shrink(cutter->share, &start->bytes, &start->capacity, 0);
+    }
+    start->length = 0;
+}
+
+void cutter_fini(struct cutter *cutter)
+{
+    free(cutter->entries);
+    *cutter = (struct cutter){0};
+}

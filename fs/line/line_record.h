@@ -1,0 +1,20 @@
+/*
+ * line_record.h - saves the unfinished lines of an open topic for a restart or a revival.
+ *
+ * The first line is in the file's own record. Each further one is in a record "next_writer" directly after it. Version
+ * 0.2.4 uses the same names, and has at most one such record.
+ */
+#ifndef WALRUSFS_LINE_RECORD_H
+#define WALRUSFS_LINE_RECORD_H
+
+struct handover;
+struct handover_record;
+struct lines;
+
+/* Call it last, because it may begin further records. The brief form leaves out long starts. */
+void lines_save(const struct lines *lines, struct handover *state);
+
+/* After lines_init(). Returns 0 or ENOMEM. */
+int lines_restore(struct lines *lines, const struct handover_record *record);
+
+#endif

@@ -1,0 +1,536 @@
+/*
+ * Runs every sequence of up to DEPTH events by two processes that share an open topic: test_sequences DEPTH
+ *
+ * Each piece of a line is a letter of its own. A model follows what the programs believe that they have written. After
+ * the sequence, both finish their lines and write one more. Every entry must then be a whole line, and every line whose
+ * writes have succeeded must be stored once. A process that exits is followed by one with the same lock owner.
+ *
+ * The search is breadth first. It does not extend a sequence if an earlier one has reached the same state, in the model
+ * and in all that the file saves, apart from the letters and the ids.
+ */
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "mock_topic.h"
+
+#define DEPTH_MAX 10
+#define STATES_MAX ((size_t)1 << 18)
+#define TEXT_BYTES 32
+
+enum action { PART, END, END_AND_PART, REPEAT, CLOSE, EXIT, SYNC, RESTART, REVIVE, ACTION_COUNT };
+enum fate { WORKS, FAILS, FAILS_EARLY, CRASH_BEFORE, CRASH_DURING, CRASH_UNKNOWN, FATE_COUNT };
+
+static const char *const action_names[] = {"writes a part", "ends a line", "ends a line and writes a part",
+                                           "repeats",       "closes",      "exits",
+                                           "syncs",         "restart",     "revival"};
+static const char *const fate_names[] = {
+    "", ", log fails", ", refused early", ", crash before it", ", crash during it", ", crash while it is copied"};
+
+struct event {
+    unsigned writer;
+    enum action action;
+    enum fate fate;
+};
+
+struct setup {
+    bool is_cluster;
+    bool drops;
+    bool closes_late;
+    bool has_threads; /* each call comes from another thread */
+};
+
+struct program {
+    struct line_writer writer;
+    char line[TEXT_BYTES]; /* its accepted pieces */
+    bool is_damaged;       /* a piece is missing */
+    bool has_closed;
+    bool is_owed_error;
+    bool is_shared; /* a crash has failed the other process's write to its line */
+    char failed[4]; /* its last write, if that has failed */
+    bool failed_ends_line;
+};
+
+static struct {
+    struct setup setup;
+    struct program programs[2];
+    pid_t last_process;
+    char next_letter;
+    char wanted[2 * DEPTH_MAX + 8][TEXT_BYTES];
+    bool may_be_lost[2 * DEPTH_MAX + 8];
+    size_t wanted_count;
+    const struct event *events;
+    size_t event_count;
+} model;
+
+struct sequence {
+    size_t count;
+    struct event events[DEPTH_MAX];
+};
+
+static uint64_t fingerprint; /* of the state after the last sequence */
+static unsigned long sequence_count;
+static unsigned long state_count;
+
+static void check(bool holds, const char *problem)
+{
+    if (holds) {
+        return;
+    }
+    printf("%s\ncluster %d, drop %d, closes late %d, threads %d\n", problem, model.setup.is_cluster, model.setup.drops,
+           model.setup.closes_late, model.setup.has_threads);
+    for (size_t i = 0; i < model.event_count; i++) {
+        const struct event *event = &model.events[i];
+        printf("  %c %s%s\n", 'A' + event->writer, action_names[event->action], fate_names[event->fate]);
+    }
+    printf("stored: %s\nwanted: ", mock.stored);
+    for (size_t i = 0; i < model.wanted_count; i++) {
+        printf("%s|", model.wanted[i]);
+    }
+    printf("\n");
+    exit(1);
+}
+
+/* ---- the model ---- */
+
+static size_t count_in(const char *list, const char *entry)
+{
+    size_t count = 0;
+    for (const char *end = NULL; (end = strchr(list, '|')) != NULL; list = end + 1) {
+        count += (size_t)(end - list) == strlen(entry) && memcmp(list, entry, strlen(entry)) == 0;
+    }
+    return count;
+}
+
+static bool holds_line(const struct program *program)
+{
+    return program->line[0] != '\0' && !program->is_damaged && program->failed[0] == '\0';
+}
+
+static bool is_between_lines(const struct program *program)
+{
+    return program->line[0] == '\0' && !program->is_damaged &&
+           (program->failed[0] == '\0' || program->failed_ends_line);
+}
+
+static void end_line(struct program *program, bool is_wanted)
+{
+    if (is_wanted && !program->is_damaged && program->line[0] != '\0') {
+        model.may_be_lost[model.wanted_count] = false;
+        memcpy(model.wanted[model.wanted_count++], program->line, TEXT_BYTES);
+    }
+    program->line[0] = '\0';
+    program->is_damaged = false;
+}
+
+/* Only a line that nobody can repeat may be lost, and .walrus/errors must say so. */
+static void excuse_waiting_lines(bool was_crash)
+{
+    for (size_t i = 0; i < model.wanted_count; i++) {
+        bool was_tried = was_crash || count_in(mock.refused, model.wanted[i]) > 0;
+        if (was_tried && !model.may_be_lost[i] && count_in(mock.stored, model.wanted[i]) == 0) {
+            check(mock.note_count > 0, "a line was lost in silence");
+            model.may_be_lost[i] = true;
+        }
+    }
+}
+
+static void start_process(struct program *program, uint64_t lock_owner)
+{
+    model.last_process += MOCK_THREADS;
+    *program = (struct program){.writer = {.lock_owner = lock_owner, .thread = model.last_process}};
+}
+
+/* A program that does not repeat its failed write goes on after those bytes. */
+static void give_up_failed_write(struct program *program)
+{
+    if (program->failed[0] != '\0') {
+        end_line(program, false);
+        program->is_damaged = !program->failed_ends_line;
+        program->failed[0] = '\0';
+    }
+}
+
+/* Leaves `from` without a line. Each keeps its ids. */
+static void pass_line(struct program *from, struct program *to)
+{
+    const struct line_writer receiver = to->writer;
+    *to = *from;
+    to->writer = receiver;
+    *from = (struct program){.writer = from->writer};
+}
+
+/* A write continues the open line of another process. Returns true if it does. */
+static bool take_over(struct program *program, struct program *other, const char *text)
+{
+    bool is_open = holds_line(other) || (other->is_shared && !is_between_lines(other));
+    if (!is_open || other->has_closed || !is_between_lines(program)) {
+        return false;
+    }
+    pass_line(other, program);
+    if (strcmp(program->failed, text) != 0) {
+        give_up_failed_write(program);
+    }
+    return true;
+}
+
+static void accept_bytes(struct program *program, const char *text)
+{
+    for (; *text != '\0'; text++) {
+        if (*text == '\n') {
+            end_line(program, true);
+        } else {
+            strncat(program->line, text, 1);
+        }
+    }
+}
+
+/* What a close or an fsync means for a line that lacks a piece. */
+static void end_broken_line(struct program *program)
+{
+    program->is_owed_error = false;
+    if (model.setup.drops) {
+        return;
+    }
+    program->failed_ends_line = true;
+    if (program->failed[0] == '\0') {
+        end_line(program, false);
+    }
+}
+
+/* ---- the events; each returns false if it is impossible, or the same as another ---- */
+
+static int crash_write(struct program *program, const char *text, enum fate fate)
+{
+    enum line_event_type type = fate == CRASH_UNKNOWN ? LINE_CRASHED_UNKNOWN_WRITE : LINE_CRASHED_WRITE;
+    if (fate == CRASH_DURING && model.setup.is_cluster) {
+        mock.holds_outcome = true;
+        int status = mock_write(program->writer, text, strlen(text));
+        mock.holds_outcome = false;
+        if (status != LINE_IN_FLIGHT) {
+            return 0;
+        }
+        type = LINE_CRASHED_LATE_WRITE;
+    } else if (fate == CRASH_DURING) {
+        type = LINE_CRASHED_BUSY_WRITE;
+    }
+    mock_revive();
+    mock_note_crash(type, program->writer, text);
+    excuse_waiting_lines(type == LINE_CRASHED_BUSY_WRITE);
+    return EIO;
+}
+
+static void compose(const struct program *program, enum action action, char text[4])
+{
+    if (action == REPEAT) {
+        memcpy(text, program->failed, sizeof program->failed);
+        return;
+    }
+    text[0] = model.next_letter++;
+    if (action != PART) {
+        text[1] = '\n';
+    }
+    if (action == END_AND_PART) {
+        text[2] = model.next_letter++;
+    }
+}
+
+static bool run_write(struct program *program, struct program *other, enum action action, enum fate fate)
+{
+    char text[4] = "";
+    compose(program, action, text);
+    if (text[0] == '\0') {
+        return false;
+    }
+    int status =
+        fate >= CRASH_BEFORE ? crash_write(program, text, fate) : mock_write(program->writer, text, strlen(text));
+    if (fate != WORKS && status == 0 && !mock.has_failed) {
+        return false;
+    }
+    excuse_waiting_lines(false);
+    bool learns_setting = fate == WORKS || fate == CRASH_DURING || (fate < CRASH_BEFORE && !model.setup.is_cluster);
+    if (action != REPEAT) {
+        give_up_failed_write(program);
+    }
+    if (holds_line(other) && other->has_closed && learns_setting) {
+        end_line(other, false); /* it was left with unfinished=drop */
+    }
+    bool took_over = take_over(program, other, text);
+    check(fate != WORKS || status == (program->is_owed_error ? EIO : 0), "a write has the wrong result");
+    program->is_shared = false;
+    program->has_closed = false;
+    program->is_owed_error = fate == CRASH_UNKNOWN;
+    program->is_damaged = program->is_damaged || fate == CRASH_UNKNOWN;
+    program->failed[0] = '\0';
+    if (status == 0) {
+        accept_bytes(program, text);
+    } else if (fate != CRASH_UNKNOWN) {
+        memcpy(program->failed, text, sizeof text);
+        program->failed_ends_line = text[strlen(text) - 1] == '\n';
+    }
+    if (took_over && fate >= CRASH_BEFORE && !(fate == CRASH_DURING && model.setup.is_cluster)) {
+        pass_line(program, other);
+        other->is_shared = true;
+    }
+    return true;
+}
+
+static int send_close(const struct program *program, bool exits, enum fate fate)
+{
+    if (fate < CRASH_BEFORE) {
+        return mock_close(program->writer);
+    }
+    mock_revive();
+    mock_note_crash(exits ? LINE_CRASHED_EXIT : LINE_CRASHED_CLOSE, program->writer, "");
+    return exits ? 0 : EIO;
+}
+
+static bool run_close(struct program *program, bool exits, enum fate fate)
+{
+    pid_t process = program->writer.thread - program->writer.thread % MOCK_THREADS;
+    mock.exiting = exits ? process : 0;
+    int status = send_close(program, exits, fate);
+    bool hears_error = program->is_owed_error && !model.setup.closes_late;
+    check(fate != WORKS || status == (hears_error ? EIO : 0), "a close has the wrong result");
+    if (!holds_line(program)) {
+        end_broken_line(program);
+    } else if (!model.setup.drops) {
+        end_line(program, status == 0);
+    }
+    program->has_closed = true;
+    if (exits) {
+        mock.exited |= 1U << process / MOCK_THREADS;
+        start_process(program, program->writer.lock_owner);
+    }
+    return fate != FAILS || mock.has_failed;
+}
+
+static bool run_sync(struct program *program, struct program *other, enum fate fate)
+{
+    int status = mock_sync(program->writer);
+    bool ends_others = other->is_shared && !other->has_closed;
+    bool may_report = ends_others || program->is_owed_error || program->failed[0] != '\0';
+    check(status != 0 || !(mock.has_failed || program->is_owed_error), "an fsync hides a failure");
+    check(status == 0 || mock.has_failed || may_report, "an fsync fails without a reason");
+    if (!holds_line(program)) {
+        end_broken_line(program);
+    }
+    if (ends_others) {
+        end_broken_line(other);
+    }
+    for (size_t i = 0; i < 2 && !mock.has_failed && !model.setup.drops; i++) {
+        if (holds_line(&model.programs[i])) {
+            end_line(&model.programs[i], true);
+        }
+    }
+    return fate == WORKS || mock.has_failed;
+}
+
+static bool run_event(struct event event)
+{
+    struct program *program = &model.programs[event.writer];
+    program->writer.thread += model.setup.has_threads;
+    mock.fails = event.fate == FAILS || event.fate == FAILS_EARLY;
+    mock.fails_early = event.fate == FAILS_EARLY;
+    mock.has_failed = false;
+    mock.note_count = 0;
+    mock.refused[0] = '\0';
+    switch (event.action) {
+    case CLOSE:
+    case EXIT:
+        return run_close(program, event.action == EXIT, event.fate);
+    case SYNC:
+        return run_sync(program, &model.programs[!event.writer], event.fate);
+    case RESTART:
+        mock_restart();
+        return true;
+    case REVIVE:
+        mock_revive();
+        return true;
+    default:
+        return run_write(program, &model.programs[!event.writer], event.action, event.fate);
+    }
+}
+
+/* ---- the search ---- */
+
+static void check_entries(void)
+{
+    size_t found = 0;
+    for (size_t i = 0; i < model.wanted_count; i++) {
+        size_t count = count_in(mock.stored, model.wanted[i]);
+        check(count <= 1, "a line is stored twice");
+        check(count == 1 || model.may_be_lost[i], "a line is lost although its writes have succeeded");
+        found += count;
+    }
+    for (const char *at = mock.stored; (at = strchr(at, '|')) != NULL; at++) {
+        check(found-- > 0, "an entry is no whole line");
+    }
+}
+
+static void mix(uint64_t value)
+{
+    fingerprint = (fingerprint ^ value) * UINT64_C(0x9e3779b97f4a7c15);
+    fingerprint ^= fingerprint >> 29;
+}
+
+/* 0 stays 0, and the ids of processes that have exited are all alike. */
+static uint64_t role_of(uint64_t id, bool is_thread)
+{
+    for (uint64_t i = 0; i < 2; i++) {
+        uint64_t thread = (uint64_t)model.programs[i].writer.thread;
+        if (id / MOCK_THREADS == thread / MOCK_THREADS) {
+            return 2 + 2 * i + (is_thread && id == thread);
+        }
+    }
+    return id != 0;
+}
+
+static void mix_field(const char *name, uint64_t value)
+{
+    bool is_thread = strstr(name, "_thread") != NULL;
+    if (is_thread || strcmp(name, "line_process") == 0) {
+        value = role_of(value, is_thread);
+    } else if (strcmp(name, "lock_owner") != 0 && strcmp(name, "last_writer") != 0) {
+        value = value != 0;
+    }
+    mix(value + 1);
+}
+
+static void take_fingerprint(void)
+{
+    fingerprint = 1;
+    mock_visit_state(mix_field);
+    for (size_t i = 0; i < 2; i++) {
+        const struct program *program = &model.programs[i];
+        mix(program->line[0] != '\0');
+        mix(program->is_damaged);
+        mix(program->has_closed);
+        mix(program->is_owed_error);
+        mix(program->is_shared);
+        mix(strlen(program->failed));
+        mix(program->failed[0] != '\0' && program->failed_ends_line);
+    }
+    for (size_t i = 0; i < model.wanted_count; i++) {
+        if (!model.may_be_lost[i] && count_in(mock.stored, model.wanted[i]) == 0) {
+            mix(2);
+        }
+    }
+}
+
+/* With `go_on`, both programs write two more line ends. Otherwise the last close finds the lines as they are. */
+static bool run_sequence(const struct setup *setup, const struct event *events, size_t count, bool go_on)
+{
+    bool is_new = true;
+    model.setup = *setup;
+    model.last_process = 0;
+    model.next_letter = 'a';
+    model.wanted_count = 0;
+    model.events = events;
+    model.event_count = count;
+    start_process(&model.programs[0], 1);
+    start_process(&model.programs[1], 2);
+    mock = (struct mock_topic){
+        .is_cluster = setup->is_cluster, .drops_unfinished = setup->drops, .closes_late = setup->closes_late};
+    mock_open();
+    for (size_t i = 0; i < count && is_new; i++) {
+        is_new = run_event(events[i]);
+    }
+    if (is_new && go_on) {
+        take_fingerprint();
+    }
+    for (unsigned i = 0; i < 4 && is_new && go_on; i++) {
+        (void)run_event((struct event){i % 2, END, WORKS});
+    }
+    mock.fails = mock.fails_early = false;
+    mock_last_close();
+    for (size_t i = 0; i < 2; i++) {
+        end_line(&model.programs[i], holds_line(&model.programs[i]) && !setup->drops);
+    }
+    if (is_new) {
+        check_entries();
+    }
+    return is_new;
+}
+
+static struct {
+    uint64_t seen[2 * STATES_MAX]; /* a hash table of fingerprints */
+    struct sequence queue[STATES_MAX];
+    size_t queued;
+} search;
+
+static bool is_possible(const struct setup *setup, const struct event *event)
+{
+    switch (event->action) {
+    case CLOSE:
+    case EXIT:
+        if (setup->closes_late) {
+            return event->action == EXIT && event->fate == WORKS;
+        }
+        return event->fate <= FAILS || event->fate == CRASH_BEFORE;
+    case SYNC:
+        return event->fate <= FAILS;
+    case RESTART:
+    case REVIVE:
+        return event->writer == 0 && event->fate == WORKS;
+    default:
+        return event->fate != CRASH_UNKNOWN || event->action == PART;
+    }
+}
+
+static bool is_first_visit(void)
+{
+    size_t at = fingerprint % (2 * STATES_MAX);
+    while (search.seen[at] != 0 && search.seen[at] != fingerprint) {
+        at = (at + 1) % (2 * STATES_MAX);
+    }
+    bool is_first = search.seen[at] == 0;
+    search.seen[at] = fingerprint;
+    return is_first;
+}
+
+static void extend(const struct setup *setup, struct sequence sequence)
+{
+    struct event *event = &sequence.events[sequence.count++];
+    for (unsigned number = 0; number < 2 * ACTION_COUNT * FATE_COUNT; number++) {
+        *event = (struct event){number % 2, number / 2 % ACTION_COUNT, number / 2 / ACTION_COUNT};
+        if (!is_possible(setup, event) || !run_sequence(setup, sequence.events, sequence.count, true)) {
+            continue;
+        }
+        sequence_count++;
+        if (is_first_visit()) {
+            (void)run_sequence(setup, sequence.events, sequence.count, false);
+            check(search.queued < STATES_MAX, "too many states");
+            search.queue[search.queued++] = sequence;
+        }
+    }
+}
+
+static void search_setup(const struct setup *setup, size_t depth)
+{
+    memset(search.seen, 0, sizeof search.seen);
+    search.queue[0].count = 0;
+    search.queued = 1;
+    for (size_t next = 0; next < search.queued && search.queue[next].count < depth; next++) {
+        extend(setup, search.queue[next]);
+    }
+    state_count += search.queued;
+}
+
+int main(int argc, char **argv)
+{
+    size_t depth = argc > 1 ? strtoul(argv[1], NULL, 10) : 0;
+    if (depth < 1 || depth > DEPTH_MAX) {
+        (void)fprintf(stderr, "usage: %s DEPTH, from 1 to %d\n", argv[0], DEPTH_MAX);
+        return 2;
+    }
+    for (unsigned bits = 0; bits < 16; bits++) {
+        const struct setup setup = {(bits & 1) != 0, (bits & 2) != 0, (bits & 4) != 0, (bits & 8) != 0};
+        if (setup.is_cluster || !setup.closes_late) { /* only a remote mount closes late */
+            search_setup(&setup, depth);
+        }
+    }
+    printf("%lu sequences, %lu states\n", sequence_count, state_count);
+    return 0;
+}
