@@ -30,7 +30,6 @@ static const struct signature signatures[] = {
     SIGNATURE("lzma", 0, "\x5d\0\0\x80\0\xff\xff\xff\xff"),
     SIGNATURE("zstd", 0, "\x28\xb5\x2f\xfd"),
     SIGNATURE("zstd", 0, "\x50\x2a\x4d\x18"), /* pzstd begins with a skippable frame */
-    SIGNATURE("bzip2", 4, "1AY&SY"),
     SIGNATURE("bzip2", 4, "\x17\x72\x45\x38\x50\x90"), /* of an empty file */
     SIGNATURE("lz4", 0, "\x04\x22\x4d\x18"),
     SIGNATURE("lzip", 0, "LZIP\x01"),
@@ -57,9 +56,18 @@ static const struct signature signatures[] = {
     SIGNATURE("pcapng", 8, "\x4d\x3c\x2b\x1a\x01\0"),
 };
 
+/* Its signature is printable. But after the block's checksum comes a number below 900,000, whose first byte is not. */
+static bool is_bzip2(const uint8_t *bytes, size_t length)
+{
+    return length > 14 && memcmp(bytes, "BZh", 3) == 0 && memcmp(bytes + 4, "1AY&SY", 6) == 0 && bytes[14] < 7;
+}
+
 const char *binary_format_of(const void *data, size_t length)
 {
     const char *bytes = data;
+    if (is_bzip2(data, length)) {
+        return "bzip2";
+    }
     for (size_t i = 0; i < sizeof signatures / sizeof signatures[0]; i++) {
         const struct signature *signature = &signatures[i];
         if (length >= signature->offset + signature->length && bytes[signature->offset] == signature->bytes[0] &&

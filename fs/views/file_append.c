@@ -31,7 +31,10 @@
 
 #define BINARY_ADVICE "write it to a new topic with framing=write"
 
-/* What the first write that ended inside a line looked like. A binary file's last line may be too short to judge. */
+/*
+ * What the first write looked like that has ended one line and begun another. A binary file's last line may be too
+ * short to judge. A write that does not continue a line begins new data.
+ */
 enum sample { SAMPLE_NONE, SAMPLE_TEXT, SAMPLE_BINARY };
 
 /* The file's mutex guards what is neither atomic nor constant. */
@@ -252,15 +255,13 @@ static int refuse_binary_file(const struct call *call, const char *format)
 
 /*
  * Lines cannot hold a binary file, because the last one would get a newline. A topic that has never had an entry takes
- * framing=write instead, which adds no byte. Whoever may write a topic may also set that through .config.
+ * framing=write instead, which adds no byte. Whoever may write a topic may also set that through .config, except that
+ * a credential needs the right admin.
  */
-static int admit_binary_file(struct call *call, const char *format)
+static int set_framing_write(struct call *call, const char *format)
 {
     struct open_file *file = call->file;
     struct walrus_topic_settings settings;
-    if (file->framing_is_final || file->drops_unfinished) {
-        return refuse_binary_file(call, format);
-    }
     if (!call->may_wait) {
         return LINE_WOULD_WAIT;
     }
@@ -281,6 +282,22 @@ static int admit_binary_file(struct call *call, const char *format)
     return 0;
 }
 
+/* For a write that begins a line. Whole lines read back exactly, so a topic of lines takes them whatever they hold. */
+static int check_signature(struct call *call)
+{
+    const char *bytes = call->request->data;
+    size_t length = call->request->size;
+    bool keeps_lines = call->file->framing_is_final || call->file->drops_unfinished;
+    if (length == 0 || (keeps_lines && bytes[length - 1] == '\n')) {
+        return 0;
+    }
+    const char *format = binary_format_of(bytes, length);
+    if (format == NULL || memchr(bytes, '\n', length) == bytes + length - 1) { /* it is one whole line */
+        return 0;
+    }
+    return keeps_lines ? refuse_binary_file(call, format) : set_framing_write(call, format);
+}
+
 static int admit(void *context, bool begins_line)
 {
     struct call *call = context;
@@ -296,22 +313,18 @@ static int admit(void *context, bool begins_line)
     if (file->framing == WALRUS_FRAMING_WRITE) {
         return check_whole(request, file);
     }
-    if (file->framing != WALRUS_FRAMING_LINE || !begins_line) {
+    if (!begins_line) {
         return 0;
     }
-    const char *format = binary_format_of(request->data, request->size);
-    /* One whole line is stored exactly, whatever it holds. */
-    if (format == NULL ||
-        memchr(request->data, '\n', request->size) == (const char *)request->data + request->size - 1) {
-        return 0;
-    }
-    return admit_binary_file(call, format);
+    ((struct appending *)file->state)->sample = SAMPLE_NONE;
+    return file->framing == WALRUS_FRAMING_LINE ? check_signature(call) : 0;
 }
 
 static void sample_write(const struct request *request, const struct open_file *file)
 {
     struct appending *appending = file->state;
-    if (appending->sample == SAMPLE_NONE && lines_hold_start(&appending->lines)) {
+    const struct lines *lines = &appending->lines;
+    if (appending->sample == SAMPLE_NONE && lines->cutter.entry_count > 0 && lines_hold_start(lines)) {
         appending->sample = binary_is_likely(request->data, request->size) ? SAMPLE_BINARY : SAMPLE_TEXT;
     }
 }
@@ -320,10 +333,14 @@ static void sample_write(const struct request *request, const struct open_file *
 static int judge_start(void *context, const struct line_start *start)
 {
     struct call *call = context;
-    struct appending *appending = call->file->state;
-    bool is_binary = appending->sample == SAMPLE_BINARY || binary_is_likely(start->bytes, start->length);
-    appending->sample = SAMPLE_NONE;
-    if (!is_binary || call->file->framing == WALRUS_FRAMING_WRITE) {
+    const struct appending *appending = call->file->state;
+    /* Appended data without any delimiter is a message, not a file. Its entry is exact, and a repeat would double it.
+     */
+    bool is_message = appending->sample == SAMPLE_NONE && !appending->positioned && !call->file->drops_unfinished;
+    if (is_message || call->file->framing == WALRUS_FRAMING_WRITE) {
+        return 0;
+    }
+    if (appending->sample != SAMPLE_BINARY && !binary_is_likely(start->bytes, start->length)) {
         return 0;
     }
     return refusal(call->request, NULL, EINVAL, "binary data does not end in a delimiter, so %s; " BINARY_ADVICE,
@@ -593,7 +610,7 @@ static void save_append(struct open_file *file, struct handover *state)
     handover_put_number(state, "positioned", appending->positioned);
     handover_put_number(state, "write_end", atomic_load(&appending->write_end));
     handover_put_number(state, "is_binary_file", appending->is_binary_file);
-    handover_put_number(state, "began_binary", appending->sample == SAMPLE_BINARY);
+    handover_put_number(state, "sample", appending->sample);
     lines_save(&appending->lines, state);
 }
 
@@ -609,7 +626,7 @@ static int restore_append(struct fs *fs, struct open_file *file, const struct no
     appending->positioned = handover_number(record, "positioned") != 0;
     atomic_store(&appending->write_end, handover_number(record, "write_end"));
     appending->is_binary_file = handover_number(record, "is_binary_file") != 0;
-    appending->sample = handover_number(record, "began_binary") != 0 ? SAMPLE_BINARY : SAMPLE_NONE;
+    appending->sample = (enum sample)handover_number(record, "sample");
     int status = lines_restore(&appending->lines, record);
     publish_writers(appending);
     return status;

@@ -105,6 +105,34 @@ class Binary(MountTest):
         self.assertEqual((self.mnt / "t").read_bytes(), b"".join(lines))
         self.assertIn("entries 2\n", (self.mnt / ".stat/t").read_text())
 
+    def test_a_topic_of_lines_takes_any_write_of_whole_lines(self):
+        lines = b"\x1f\x8b\x08 one\n\x1f\x8b\x08 two\n"
+        self.succeed("echo first >>mnt/t")
+        with open(self.mnt / "t", "ab") as file:
+            file.write(lines)
+        self.assertEqual((self.mnt / "t").read_bytes(), b"first\n" + lines)
+
+    def test_an_appended_message_is_one_entry_without_its_newline_too(self):
+        """A producer that repeats after an error would store it again and again."""
+        messages = [b"?" + self.dice.randbytes(300).replace(b"\n", b""), b"padded".ljust(64, b"\0")]
+        with open(self.mnt / "t", "ab", buffering=0) as file:
+            file.write(messages[0])
+            os.fsync(file.fileno())
+            file.write(messages[1])
+        self.assertEqual((self.mnt / "t").read_bytes(), b"\n".join(messages) + b"\n")
+        with self.assertRaises(OSError), open(self.mnt / "t", "ab", buffering=0) as file:
+            file.write(b"\n".join(messages))
+
+    def test_text_after_binary_lines_is_text(self):
+        with open(self.mnt / "t", "ab", buffering=0) as file:
+            for piece in bytes(100) + b"\n" + bytes(100), b"\n", b"text\nand more":
+                file.write(piece)
+
+    def test_printable_text_is_no_signature(self):
+        for number, text in enumerate(["key=1AY&SY is a token\nnext\n", "BZh91AY&SY begins bzip2 data"]):
+            (self.mnt / str(number)).write_text(text)
+            self.assertIn("framing=line\n", (self.mnt / f".config/{number}").read_text())
+
     def test_text_gets_its_newline_in_any_encoding(self):
         han = "".join(chr(self.dice.randrange(0x4e00, 0x9fa0)) for _ in range(600))
         texts = {"latin": "Grüße aus Köln " * 40, "han": han, "mixed": f"{han[:90]}\r\nПривет 😀\t{han[90:]}",

@@ -140,7 +140,7 @@ class Remote(unittest.TestCase):
         self.assertEqual((self.server.mount / "t").read_text(), "second\nthird\nfirst\n")
 
     def test_an_archive_is_stored_exactly(self):
-        script = "for n in 1 2 3; do seq $n | gzip | tee -a ../plain.gz >>a.gz; done; cmp ../plain.gz a.gz"
+        script = "for n in 1 2 3; do seq ${n}0000 | gzip | tee -a ../plain.gz >>a.gz; done; cmp ../plain.gz a.gz"
         subprocess.run(["sh", "-ec", script], cwd=self.mount, check=True)
 
 

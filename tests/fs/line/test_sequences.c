@@ -390,6 +390,9 @@ static uint64_t role_of(uint64_t id, bool is_thread)
 static void mix_field(const char *name, uint64_t value)
 {
     bool is_thread = strstr(name, "_thread") != NULL;
+    if (strcmp(name, "sample") == 0) {
+        return; /* it matters only for binary data */
+    }
     if (is_thread || strcmp(name, "line_process") == 0) {
         value = role_of(value, is_thread);
     } else if (strcmp(name, "lock_owner") != 0 && strcmp(name, "last_writer") != 0) {

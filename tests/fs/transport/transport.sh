@@ -99,7 +99,7 @@ for how in TERM KILL unmount abort; do
         0) bash -c "while echo x >>'$topic'; do :; done" 2>/dev/null & ;;
         1) dd if=/dev/zero of="$topic" bs=300k oflag=append conv=notrunc status=none 2>/dev/null & ;;
         2) bash -c "while cat '$topic'; do :; done" >/dev/null 2>&1 & ;;
-        3) bash -c "while printf %02000d 0 | dd of='$topic' bs=100 oflag=append,dsync conv=notrunc; do :; done" 2>/dev/null & ;;
+        3) bash -c "while dd if=/dev/zero of='$topic' bs=100 count=20 oflag=append,dsync conv=notrunc; do :; done" 2>/dev/null & ;;
         esac
         pids+=($!)
     done

@@ -24,7 +24,7 @@ full_disk() {
     expect "the first job" 1 "$("$WALRUS" -D "$MNT" consume -n 1 jobs)"
     # Packing cannot shrink these bytes, so it frees no space in the meantime.
     python3 -c 'import random, sys; sys.stdout.buffer.write(random.Random(1).randbytes(4 << 20))' |
-        { tr '\n' ' ' && echo; } | cat >>"$MNT/noise" || exit 99
+        tr '\n' ' ' >>"$MNT/noise" || exit 99
     sync "$MNT/noise" && touch "$DISK/filler" && [ "$FAILURES" = 0 ] || exit 99
     for size in 1M 4K 4K 4K; do
         dd if=/dev/zero bs="$size" status=none >>"$DISK/filler" 2>/dev/null
