@@ -3,4 +3,6 @@ fs_sources += files(
   'cutter.c',
   'line.c',
   'line_record.c',
+  'line_state.c',
+  'line_writer.c',
 )
