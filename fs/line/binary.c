@@ -29,7 +29,7 @@ static const struct signature signatures[] = {
     SIGNATURE("xz", 0, "\xfd\x37zXZ\0"),
     SIGNATURE("lzma", 0, "\x5d\0\0\x80\0\xff\xff\xff\xff"),
     SIGNATURE("zstd", 0, "\x28\xb5\x2f\xfd"),
-    SIGNATURE("zstd", 0, "\x50\x2a\x4d\x18"), /* pzstd begins with a skippable frame */
+    SIGNATURE("zstd", 0, "\x50\x2a\x4d\x18"),          /* pzstd begins with a skippable frame */
     SIGNATURE("bzip2", 4, "\x17\x72\x45\x38\x50\x90"), /* of an empty file */
     SIGNATURE("lz4", 0, "\x04\x22\x4d\x18"),
     SIGNATURE("lzip", 0, "LZIP\x01"),

@@ -123,6 +123,12 @@ class Binary(MountTest):
         with self.assertRaises(OSError), open(self.mnt / "t", "ab", buffering=0) as file:
             file.write(b"\n".join(messages))
 
+    def test_a_short_end_of_binary_data_fails_after_a_restart_and_with_o_sync(self):
+        descriptor = os.open(self.mnt / "t", APPEND | os.O_SYNC)
+        os.write(descriptor, bytes(100) + b"\n!")
+        self.restart()
+        self.assertRaises(OSError, os.close, descriptor)
+
     def test_text_after_binary_lines_is_text(self):
         with open(self.mnt / "t", "ab", buffering=0) as file:
             for piece in bytes(100) + b"\n" + bytes(100), b"\n", b"text\nand more":

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Processes that share one descriptor of a topic, with the kernel's real lock owners and closes."""
 import contextlib
+import gzip
 import os
 import pathlib
 import signal
@@ -11,7 +12,7 @@ import unittest
 from support.checks import PATIENCE_SECONDS, wait_until
 from support.nodes import Cluster
 from support.plain_mount import MountTest, run_mount_tests
-from support.remote_mount import RemoteMount, url_of
+from support.remote_mount import RemoteMount, credential, url_of
 
 APPEND = os.O_WRONLY | os.O_APPEND | os.O_CREAT
 
@@ -98,7 +99,7 @@ class Remote(unittest.TestCase):
     """One writer has left half a line, so the next write needs the server, even without a newline."""
 
     def setUp(self):
-        cluster = self.enterContext(Cluster())
+        cluster = self.cluster = self.enterContext(Cluster())
         self.server = cluster.prepare_single("--cluster-key", cluster.key()).start()
         self.server.walrus("topic", "create", "t")
         self.server.walrus("topic", "config", "t", "unfinished=drop")
@@ -142,6 +143,14 @@ class Remote(unittest.TestCase):
     def test_an_archive_is_stored_exactly(self):
         script = "for n in 1 2 3; do seq ${n}0000 | gzip | tee -a ../plain.gz >>a.gz; done; cmp ../plain.gz a.gz"
         subprocess.run(["sh", "-ec", script], cwd=self.mount, check=True)
+
+    def test_an_archive_is_refused_without_the_right_to_change_settings(self):
+        remote = RemoteMount(self.cluster, url_of(self.server.port), name="limited",
+                             credential_file=credential(self.cluster, "limited", "read,write"))
+        with self.assertRaises(PermissionError):
+            (remote.mount / "a.gz").write_bytes(gzip.compress(b"line\n"))
+        self.assertIn("cannot set framing=write for gzip data", (remote.mount / ".walrus/errors").read_text())
+        self.assertEqual((self.server.mount / "a.gz").read_bytes(), b"")
 
 
 if __name__ == "__main__":
