@@ -9,6 +9,7 @@
 #include "fs/ops/operations.h"
 #include "fs/state/refusal.h"
 #include "fs/transport/request.h"
+#include "fs/views/file_append.h"
 #include "fs/views/file_requests.h"
 #include "fs/views/kinds.h"
 #include "fs/views/view.h"
@@ -129,8 +130,9 @@ void op_flush(fuse_req_t req, fuse_ino_t node_id, struct fuse_file_info *file_in
             file_lock_drop_owner(&fs->locks, node->inode_number, file_info->lock_owner);
         }
     }
-    /* Only the last writer's close has an effect. A child that starts a program must not wait for a stuck write. */
-    if (operation_is_far(request) && atomic_load(&open_file_of(request)->last_writer) != file_info->lock_owner) {
+    /* Only a writer's close has an effect. A child that starts a program must not wait for a stuck write. */
+    if (operation_is_far(request) && atomic_load(&open_file_of(request)->last_writer) != file_info->lock_owner &&
+        !file_append_awaits_close(open_file_of(request), file_info->lock_owner)) {
         fuse_reply_err(req, 0);
         return;
     }

@@ -7,7 +7,6 @@ fs_sources += files(
   'error_list.c',
   'file_lock.c',
   'file_table.c',
-  'framing.c',
   'fs_state.c',
   'last_known.c',
   'node_size.c',

@@ -8,7 +8,7 @@ mount_tests += {
   'writers': [files('writers.sh'), ['programs', 'threads'], ['programs', 'threads']],
 }
 
-foreach name : ['change_times', 'error_list', 'file_lock', 'file_table', 'framing', 'node_table', 'topic_uses']
+foreach name : ['change_times', 'error_list', 'file_lock', 'file_table', 'node_table', 'topic_uses']
   test('mount ' + name + ' unit', executable('test_' + name, 'test_' + name + '.c', include_directories: test_includes,
     dependencies: [fs_dep, cmocka]), suite: 'unit', timeout: 120)
 endforeach
