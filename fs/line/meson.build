@@ -1,1 +1,8 @@
-fs_sources += files()
+fs_sources += files(
+  'binary.c',
+  'cutter.c',
+  'line.c',
+  'line_record.c',
+  'line_state.c',
+  'line_writer.c',
+)
