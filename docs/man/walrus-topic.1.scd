@@ -2,7 +2,7 @@ walrus-topic(1)
 
 # NAME
 
-walrus-topic - list, create, configure, trim, delete and restore topics
+walrus-topic - list, create, configure, rename, trim, delete and restore topics
 
 # SYNOPSIS
 
@@ -16,6 +16,7 @@ See *walrus*(1) for global options, exit codes and environment variables.
 @command topic grow@
 @command topic info@
 @command topic config@
+@command topic rename@
 @command topic rm@
 @command topic restore@
 @command topic purge@
@@ -31,7 +32,8 @@ $ walrus topic config audit/logins --retention all
 $ seq 100 | walrus produce numbers
 $ walrus trim numbers 40
 $ walrus topic info --json numbers | jq .first_sequence
-$ walrus topic rm numbers
+$ walrus topic rename numbers counted
+$ walrus topic rm counted
 ```
 
 # SEE ALSO

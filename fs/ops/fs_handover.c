@@ -156,24 +156,22 @@ void fs_save(struct fs *fs, struct handover *state)
 /* ESTALE if the topic was deleted. */
 static int reopen_topic(struct fs *fs, struct open_file *file, const struct handover_record *record)
 {
-    const char *name = handover_text(record, "topic");
+    const struct topic_identity wanted = {.id = handover_number(record, "topic_id"),
+                                          .created_ns = handover_number(record, "topic_created"), /* not from 0.2.2 */
+                                          .name = handover_text(record, "topic")};
     struct service_topic *topic = NULL;
     struct walrus_topic_info info;
     struct walrus_error error;
-    if (name == NULL) {
+    if (wanted.name == NULL) {
         return 0;
     }
-    if (service_topic_reopen(fs->log, name, &topic, READ_FRESH, &error) != WALRUS_OK ||
+    if (service_topic_reopen(fs->log, &wanted, &topic, READ_FRESH, &error) != WALRUS_OK ||
         service_topic_info(topic, &info, &error) != WALRUS_OK) {
-        bool gone = error.code == WALRUS_E_NOT_FOUND || error.code == WALRUS_E_NOT_TOPIC ||
-                    error.code == WALRUS_E_NOT_NAMESPACE;
         service_topic_close(topic);
-        return gone ? ESTALE : error.system_errno;
+        return error.system_errno;
     }
     open_files_set_topic(fs, file, topic, &info);
-    uint64_t created_ns = handover_number(record, "topic_created"); /* version 0.2.2 does not pass it */
-    bool is_same = info.id == handover_number(record, "topic_id") && (created_ns == 0 || created_ns == info.created_ns);
-    return is_same ? 0 : ESTALE;
+    return 0;
 }
 
 static int restore_contents(struct fs *fs, struct open_file *file, const struct handover_record *record)

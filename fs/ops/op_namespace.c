@@ -1,10 +1,11 @@
 /*
- * op_namespace.c - names: finding, making and removing topics and namespaces.
+ * op_namespace.c - names: finding, making, renaming and removing topics and namespaces.
  *
  * What changes names is durable when it returns, so it runs on a worker. Names of topics are never cached by the kernel
  * (their timeouts are 0): an append from elsewhere may make a topic at any time.
  */
 #include <errno.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 #include <linux/fuse.h>
@@ -274,17 +275,40 @@ void op_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name)
     request_defer(request, handle_rmdir);
 }
 
-/* As an append-only file: its name is fixed and its only one. */
+static int rename_name(struct request *request)
+{
+    const struct node *parent = node_table_find(&request->fs->nodes, request->node_id);
+    const struct node *new_parent = node_table_find(&request->fs->nodes, request->new_parent_id);
+    if (parent == NULL || new_parent == NULL) {
+        return ESTALE;
+    }
+    if ((request->to_set & ~RENAME_NOREPLACE) != 0) {
+        return refusal(request, request->name, EPERM, "cannot exchange two names; rename one topic at a time");
+    }
+    if (parent->view != VIEW_TOPICS || new_parent->view != VIEW_TOPICS ||
+        view_find(parent, request->name) != VIEW_NONE || view_find(new_parent, request->new_name) != VIEW_NONE) {
+        return refusal(request, request->name, EPERM,
+                       "cannot rename from or to a control file; they follow the topics, so rename the topic");
+    }
+    return view_rename_topic(request, parent, new_parent);
+}
+
+static bool handle_rename(struct request *request, bool may_wait)
+{
+    (void)may_wait;
+    fuse_reply_err(request->req, rename_name(request));
+    return true;
+}
 
 void op_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t new_parent, const char *new_name,
                unsigned flags)
 {
-    (void)new_parent;
-    (void)flags;
-    fuse_reply_err(req, refusal(operation_begin(req, parent), name, EPERM,
-                                "cannot rename to '%.60s': topics and namespaces keep their names; copy with cat "
-                                "OLD >>NEW, and in place of log rotation set a retention in .config",
-                                new_name));
+    struct request *request = operation_begin(req, parent);
+    request->name = name;
+    request->new_parent_id = new_parent;
+    request->new_name = new_name;
+    request->to_set = (int)flags;
+    request_defer(request, handle_rename);
 }
 
 void op_link(fuse_req_t req, fuse_ino_t node_id, fuse_ino_t new_parent, const char *new_name)

@@ -80,6 +80,8 @@ struct request {
     struct fuse_file_info file_info;
     struct open_file *file; /* that file_info.fh names, or NULL */
     const char *name;
+    fuse_ino_t new_parent_id; /* of a rename, as is `new_name` */
+    const char *new_name;
     const void *data;
     size_t size;
     off_t offset;

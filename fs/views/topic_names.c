@@ -1,5 +1,5 @@
 /*
- * topic_names.c - what opening, creating and removing a name means for topics and namespaces.
+ * topic_names.c - what opening, creating, renaming and removing a name means for topics and namespaces.
  *
  * An existing topic behaves as an append-only file (chattr +a on ext4): opening it for writing without O_APPEND, or
  * with O_TRUNC, is EPERM. A topic that has never had an entry has nothing to protect, and opens like a new name. Every
@@ -9,6 +9,7 @@
 #include <fcntl.h>
 #include <inttypes.h>
 #include <stdio.h>
+#include <string.h>
 
 #include "fs/state/access.h"
 #include "fs/state/caller_kind.h"
@@ -294,6 +295,73 @@ static int remove_topic(struct request *request, const struct node *parent, cons
     topic_uses_forget_topic(&fs->uses, node.id, fuse_req_ctx(request->req)->pid);
     if (!restorable) {
         note_final_deletion(fs, joined);
+    }
+    return 0;
+}
+
+/*
+ * An editor saves a file by moving it aside and writing a new one, and may then delete the old one. It may rename what
+ * it made itself. Editors that we do not know by name show by the name of their backup.
+ */
+static bool is_moved_aside(struct request *request, const struct walrus_node *node)
+{
+    const unsigned kinds = caller_kinds_of(request->req);
+    const bool is_backup = request->new_name[strlen(request->new_name) - 1] == '~';
+    if (!is_backup && (kinds & (CALLER_REPLACES | CALLER_MOVES)) != CALLER_REPLACES) {
+        return false;
+    }
+    return !topic_uses_has(&request->fs->uses, node->id, node->created_ns, fuse_req_ctx(request->req)->pid, TOPIC_MADE);
+}
+
+/* What a topic cannot do is EPERM, as for an append-only file. After EXDEV, mv would copy the lines and delete it. */
+static int explain_failed_rename(struct request *request, const struct walrus_error *error)
+{
+    switch (error->code) {
+    case WALRUS_E_EXISTS:
+        if ((request->to_set & RENAME_NOREPLACE) != 0) {
+            return EEXIST;
+        }
+        return refusal(request, request->name, EPERM,
+                       "cannot rename to '%.60s': a rename never replaces a topic; use rm first", request->new_name);
+    case WALRUS_E_INVALID:
+    case WALRUS_E_NOT_TOPIC:
+    case WALRUS_E_BUSY:
+    case WALRUS_E_VERSION:
+        return refusal(request, request->name, EPERM, "%s", error->message);
+    default:
+        return fs_errno(request->fs, error);
+    }
+}
+
+int view_rename_topic(struct request *request, const struct node *parent, const struct node *new_parent)
+{
+    struct fs *fs = request->fs;
+    char name[WALRUS_NAME_MAX + 1];
+    char new_name[WALRUS_NAME_MAX + 1];
+    struct walrus_node node;
+    struct walrus_error error;
+    if (name_join(parent, request->name, name) != 0) {
+        return ENOENT;
+    }
+    int status = name_join_new(fs, new_parent, request->new_name, new_name);
+    if (status != 0) {
+        return status == EINVAL ? EPERM : status; /* mv takes EINVAL for a move of a directory into itself */
+    }
+    if (service_lookup(fs->log, name, &node, &error) != WALRUS_OK) {
+        return fs_errno(fs, &error);
+    }
+    if (node.kind != WALRUS_NODE_TOPIC) {
+        return refusal(request, request->name, EPERM,
+                       "cannot rename a namespace or a partitioned topic; create the new one, and move each plain "
+                       "topic with mv");
+    }
+    if (is_moved_aside(request, &node)) {
+        return refusal(request, request->name, EPERM,
+                       "refused to move the topic aside so that another file can replace it; use mv, and a name "
+                       "that does not end with '~'");
+    }
+    if (service_topic_rename(fs->log, name, new_name, &error) != WALRUS_OK) {
+        return explain_failed_rename(request, &error);
     }
     return 0;
 }

@@ -101,6 +101,9 @@ int view_check_flags(const struct request *request, bool writable);
 extern const struct view_names view_names_topics; /* topic_names.c */
 extern const struct view_names view_names_groups; /* groups.c */
 
+/* topic_names.c: renames request->name to request->new_name. Both directories are of VIEW_TOPICS. 0 or an errno. */
+int view_rename_topic(struct request *request, const struct node *parent, const struct node *new_parent);
+
 /* topic_names.c: false also if there is no such topic. */
 bool view_topic_never_had_entries(struct fs *fs, const char *name);
 

@@ -12,7 +12,8 @@ enum cluster_level {
     LEVEL_2 = 2,
     LEVEL_3 = 3,
     LEVEL_4 = 4,
-    LEVEL_NEWEST = LEVEL_4,
+    LEVEL_5 = 5,
+    LEVEL_NEWEST = LEVEL_5,
 };
 
 #endif

@@ -261,12 +261,10 @@ static enum walrus_code open_waiters(const struct consumer *consumer, const stru
                                      void *context, struct walrus_error *error)
 {
     struct group_share *shared = consumer->shared;
-    const char *name = consumer_topic_name(consumer);
+    const struct topic_identity wanted = {shared->key.topic_id, .name = consumer_topic_name(consumer)};
     struct service_topic *topic = NULL;
     void *list = NULL;
-    enum walrus_code code = service_topic_open(consumer->service, name, 0, NULL, &topic, error);
-    if (code == WALRUS_OK && service_topic_id(topic) != shared->key.topic_id)
-        code = service_fail(error, WALRUS_E_DELETED, ESTALE, "cannot consume: topic '%s' was deleted", name);
+    enum walrus_code code = service_topic_reopen(consumer->service, &wanted, &topic, READ_FRESH, error);
     if (code == WALRUS_OK && (list = waiters->open(topic, context)) == NULL)
         code = service_fail_memory(error, "wait for entries");
     if (code != WALRUS_OK) {

@@ -55,6 +55,16 @@ static enum walrus_code start_thread(struct socket_watch *watch, struct walrus_e
                        : service_fail(error, WALRUS_E_NO_MEMORY, status, "cannot start a thread to watch a topic");
 }
 
+/* The watch has a connection of its own, which must open the topic again. */
+static const char *present_name(struct service_topic *topic, char name[WALRUS_NAME_MAX + 1])
+{
+    struct walrus_topic_info info;
+    if (service_topic_info(topic, &info, NULL) != WALRUS_OK)
+        return topic->name;
+    const struct topic_identity wanted = {info.id, info.created_ns, topic->name};
+    return service_topic_locate(topic->service, &wanted, name, READ_FRESH, NULL) == WALRUS_OK ? name : topic->name;
+}
+
 enum walrus_code socket_watch_create(struct service_topic *topic, void (*wake)(void *context), void *context,
                                      void **own, struct walrus_error *error)
 {
@@ -64,9 +74,10 @@ enum walrus_code socket_watch_create(struct service_topic *topic, void (*wake)(v
     *watch = (struct socket_watch){.wake = wake, .context = context};
     const struct socket_connection *first = topic->service->own;
     const struct walrus_options options = {.data_dir = first->directory};
+    char name[WALRUS_NAME_MAX + 1];
     enum walrus_code code = socket_open(&options, &watch->socket, error);
     if (code == WALRUS_OK)
-        code = subscribe(watch->socket, topic->name, error);
+        code = subscribe(watch->socket, present_name(topic, name), error);
     if (code == WALRUS_OK)
         code = start_thread(watch, error);
     if (code == WALRUS_OK) {

@@ -10,6 +10,7 @@
 
 #include <assert.h>
 #include <errno.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 #include <walrus/walrus_broker.h>
@@ -37,18 +38,26 @@ static const struct walrus_consistency *consistency_of(const struct mutation *mu
     return mutation->has_consistency ? &mutation->consistency : NULL;
 }
 
+/* Below a level, a replica must give the same result as the versions that lack that level. */
+static bool is_below_level(const struct mutation *mutation, unsigned level)
+{
+    return mutation->cluster_level != 0 && mutation->cluster_level < level;
+}
+
 /* ---- topics ------------------------------------------------------------------------------------------------------ */
 
-/* Gives the engine's handle, which release_topic() ends. A name that now stands for another topic does not count. */
-static enum walrus_code find_topic(struct service *service, const struct service_topic *topic,
-                                   struct walrus_topic **engine, struct walrus_error *error)
+/* Gives the engine's handle, which release_topic() ends. */
+static enum walrus_code find_topic(struct service *service, const struct mutation *mutation,
+ const struct service_topic *topic, struct walrus_topic **engine)
 {
     if (topic->engine != NULL) {
         assert(topic->service == service); /* the change would go to another log */
         *engine = topic->engine;
         return WALRUS_OK;
     }
-    return local_find_topic(service->log, topic, engine, error);
+    if (is_below_level(mutation, LEVEL_5))
+        return local_find_topic_by_name(service->log, topic, engine, mutation->result.error);
+    return local_find_topic(service->log, topic, engine, mutation->result.error);
 }
 
 static void release_topic(const struct service_topic *topic, struct walrus_topic *engine)
@@ -121,7 +130,7 @@ static enum walrus_code change_topic(struct service *service, struct mutation *m
 static enum walrus_code apply_to_topic(struct service *service, struct mutation *mutation)
 {
     struct walrus_topic *topic = NULL;
-    enum walrus_code code = find_topic(service, mutation->topic, &topic, mutation->result.error);
+    enum walrus_code code = find_topic(service, mutation, mutation->topic, &topic);
     if (code != WALRUS_OK)
         return code;
     code = change_topic(service, mutation, topic);
@@ -151,7 +160,7 @@ static enum walrus_code append_to_topics(struct service *service, const struct m
     enum walrus_code code = WALRUS_OK;
     for (; found < count; found++) {
         if (starts_run(batch, found))
-            code = find_topic(service, batch[found].topic, &topic, error);
+            code = find_topic(service, mutation, batch[found].topic, &topic);
         if (code != WALRUS_OK)
             break;
         entries[found] =
@@ -169,21 +178,16 @@ static enum walrus_code append_to_topics(struct service *service, const struct m
     return code;
 }
 
-/* Below a level, a replica must give the same result as the versions that lack that level. */
-static bool is_below_level(const struct mutation *mutation, unsigned level)
+static enum walrus_code find_commit(struct service *service, const struct mutation *mutation,
+                                    const struct service_batch_entry *entry, struct walrus_commit *commit)
 {
-    return mutation->cluster_level != 0 && mutation->cluster_level < level;
-}
-
-static enum walrus_code find_commit(struct service *service, const struct service_batch_entry *entry,
-                                    struct walrus_commit *commit, struct walrus_error *error)
-{
+    struct walrus_error *error = mutation->result.error;
     const uint8_t *bytes = entry->data;
     if (entry->length < COMMIT_OFFSET_BYTES)
         return service_fail(error, WALRUS_E_INVALID, EINVAL, "cannot commit offsets: an entry has no offset");
     commit->offset = (int64_t)wire_load64(bytes);
     commit->text = (struct walrus_slice){bytes + COMMIT_OFFSET_BYTES, entry->length - COMMIT_OFFSET_BYTES};
-    return find_topic(service, entry->topic, &commit->topic, error);
+    return find_topic(service, mutation, entry->topic, &commit->topic);
 }
 
 static enum walrus_code commit_offsets(struct service *service, const struct mutation *mutation)
@@ -198,7 +202,7 @@ static enum walrus_code commit_offsets(struct service *service, const struct mut
     bool is_new = walrus_group_find(service->log, mutation->name, &group, NULL) != WALRUS_OK;
     enum walrus_code code = WALRUS_OK;
     for (size_t i = 0; code == WALRUS_OK && i < mutation->count; i++)
-        code = find_commit(service, &mutation->batch[i], &commits[i], error);
+        code = find_commit(service, mutation, &mutation->batch[i], &commits[i]);
     if (code == WALRUS_OK)
         code = walrus_offsets_commit_with(service->log, mutation->name, mutation->sequence, commits, mutation->count,
                                           flags, &keeps_more, error);
@@ -237,6 +241,21 @@ static enum walrus_code unlink_topic(struct walrus_log *log, const struct mutati
     return code;
 }
 
+/* The engine would create missing namespaces, with an owner whom no check of permissions has seen. */
+__attribute__((noinline)) static enum walrus_code rename_topic(struct walrus_log *log, const struct mutation *mutation)
+{
+    struct walrus_error *error = mutation->result.error;
+    const char *slash = strrchr(mutation->other_name, '/');
+    char parent[WALRUS_NAME_MAX + 1];
+    struct walrus_node node;
+    if (slash != NULL && walrus_name_is_valid(mutation->other_name)) {
+        (void)snprintf(parent, sizeof parent, "%.*s", (int)(slash - mutation->other_name), mutation->other_name);
+        if (walrus_lookup(log, parent, &node, NULL) == WALRUS_E_NOT_FOUND)
+            return service_fail(error, WALRUS_E_NOT_FOUND, ENOENT, "no namespace '%s'", parent);
+    }
+    return walrus_topic_rename(log, mutation->name, mutation->other_name, error);
+}
+
 /* ---- the log ----------------------------------------------------------------------------------------------------- */
 
 static enum walrus_code configure_log(struct walrus_log *log, const struct mutation *mutation)
@@ -265,14 +284,26 @@ static enum walrus_code change_node(struct walrus_log *log, const struct mutatio
     return walrus_change_attributes(log, mutation->name, attributes_of(mutation), mutation->flags, error);
 }
 
-static void forget_deleted(struct service *service, const char *topic, const char *group)
+static void forget_deleted(struct service *service, uint64_t topic_id, const char *group)
 {
-    last_consumers_forget(service->last_consumers, topic, group);
+    last_consumers_forget(service->last_consumers, topic_id, group);
     /* A replica that restarts cannot open these handles again, so no replica keeps them. */
     if (!service->backend->applies_inline)
-        holders_close_deleted(service->holders, topic, group);
-    else if (topic != NULL) /* they keep its blocks on the disk */
-        holders_note_obstacles(service->holders, topic, NULL);
+        holders_close_deleted(service->holders, topic_id, group);
+    else if (topic_id != 0) /* they keep its blocks on the disk */
+        holders_note_obstacles(service->holders, topic_id, NULL);
+}
+
+__attribute__((noinline)) static enum walrus_code delete_topic(struct service *service, const struct mutation *mutation)
+{
+    struct walrus_node node = {0};
+    (void)walrus_lookup(service->log, mutation->name, &node, NULL);
+    enum walrus_code code = mutation->kind == MUTATION_TOPIC_UNLINK
+                                ? unlink_topic(service->log, mutation)
+                                : walrus_topic_delete(service->log, mutation->name, mutation->result.error);
+    if (code == WALRUS_OK && node.id != 0)
+        forget_deleted(service, node.id, NULL);
+    return code;
 }
 
 struct expiry {
@@ -284,7 +315,7 @@ static void tell_expired(const char *group, void *context)
 {
     struct expiry *expiry = context;
     expiry->count++;
-    forget_deleted(expiry->service, NULL, group);
+    forget_deleted(expiry->service, 0, group);
     service_tell_applied(expiry->service, &(struct mutation){.kind = MUTATION_GROUP_DELETE, .name = group});
 }
 
@@ -353,13 +384,14 @@ static enum walrus_code execute(struct service *service, struct mutation *mutati
     case MUTATION_TOPIC_CREATE:
         return create_topic(service, mutation);
     case MUTATION_TOPIC_DELETE:
-        return walrus_topic_delete(log, mutation->name, error);
+    case MUTATION_TOPIC_UNLINK:
+        return delete_topic(service, mutation);
     case MUTATION_UNDO_CONFIGURE:
         return walrus_undo_configure(log, &mutation->undo, error);
     case MUTATION_COMPRESSION_SET:
         return walrus_compression_set(log, mutation->flags != 0, error);
-    case MUTATION_TOPIC_UNLINK:
-        return unlink_topic(log, mutation);
+    case MUTATION_TOPIC_RENAME:
+        return rename_topic(log, mutation);
     case MUTATION_TOPIC_RESTORE:
         return walrus_topic_restore(log, mutation->name, mutation->id, mutation->other_name, error);
     case MUTATION_TOPIC_PURGE:
@@ -387,18 +419,16 @@ static enum walrus_code execute_and_tidy(struct service *service, struct mutatio
 {
     enum walrus_code code = execute(service, mutation, affected);
     if (code == WALRUS_E_BUSY && mutation->kind == MUTATION_CURSOR_DELETE)
-        holders_note_obstacles(service->holders, mutation->topic->name, mutation->name);
+        holders_note_obstacles(service->holders, mutation->topic->id, mutation->name);
     if (code == WALRUS_E_BUSY &&
         (mutation->kind == MUTATION_GROUP_RESERVE || mutation->kind == MUTATION_OFFSETS_COMMIT))
-        holders_note_obstacles(service->holders, NULL, mutation->name);
+        holders_note_obstacles(service->holders, 0, mutation->name);
     if (code != WALRUS_OK)
         return code;
-    if (mutation->kind == MUTATION_TOPIC_DELETE || mutation->kind == MUTATION_TOPIC_UNLINK)
-        forget_deleted(service, mutation->name, NULL);
-    else if (mutation->kind == MUTATION_GROUP_DELETE)
-        forget_deleted(service, NULL, mutation->name);
+    if (mutation->kind == MUTATION_GROUP_DELETE)
+        forget_deleted(service, 0, mutation->name);
     else if (mutation->kind == MUTATION_CURSOR_DELETE)
-        last_consumers_forget(service->last_consumers, mutation->topic->name, mutation->name);
+        last_consumers_forget(service->last_consumers, mutation->topic->id, mutation->name);
     return WALRUS_OK;
 }
 

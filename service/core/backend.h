@@ -16,6 +16,8 @@ struct service_topic {
     struct walrus_topic *engine; /* where the log is in this process */
     _Atomic(enum walrus_linger) linger;
     uint64_t number;            /* for a back end without one */
+    uint64_t checked_moves;     /* service->move_count when `name` last stood for it */
+    atomic_bool is_detached;    /* a replica has replaced its log with one that lacks the topic */
     struct service_topic *prev; /* for a back end that lists its handles */
     struct service_topic *next;
 };
@@ -98,7 +100,7 @@ struct service_backend {
 #define SERVICE_LISTENERS_MAX 8
 
 struct service_listener {
-    _Atomic uint64_t kinds; /* 0: the slot is free; written last */
+    _Atomic unsigned classes; /* 0: the slot is free; written last */
     _Atomic unsigned calls; /* threads that run `applied` or are about to */
     service_applied *applied;
     void *context;
@@ -131,7 +133,8 @@ struct service {
     _Atomic uint64_t omits_worker_until_ms; /* after an older daemon or level has refused one */
     struct holder_table *holders;
     struct last_consumers *last_consumers;
-    _Atomic uint64_t heard_kinds; /* of all listeners together */
+    _Atomic uint64_t move_count; /* of the changes after which a topic may have another name */
+    _Atomic unsigned heard_classes; /* of all listeners together */
     pthread_mutex_t listen_mutex; /* held to change listeners, and to call them unless the back end is inline */
     struct service_listener listeners[SERVICE_LISTENERS_MAX];
     struct offer_node *_Atomic offers;
@@ -168,12 +171,19 @@ enum walrus_code service_query(struct service *service, struct query *query, enu
 enum walrus_code service_query_after(struct service *service, enum barrier_reason reason, struct query *query,
                                      struct walrus_error *error);
 
+/* Answers a query for topic_reopen_through(). */
+typedef enum walrus_code query_asker(void *context, struct query *query, struct walrus_error *error);
+
+/* service_topic_reopen() for a caller that sends the queries itself. */
+enum walrus_code topic_reopen_through(query_asker *ask, void *context, const struct topic_identity *wanted,
+                                      struct service_topic **topic, struct walrus_error *error);
+
 /* Calls the back end's barrier, if it has one. */
 enum walrus_code service_barrier(struct service *service, enum barrier_reason reason, struct walrus_error *error);
 
 /* service_listen() for a new service that has one owner and no listener. It takes no lock, so the owner may hold any.
  */
-void service_listen_first(struct service *service, uint64_t kinds, service_applied *applied, void *context);
+void service_listen_first(struct service *service, unsigned classes, service_applied *applied, void *context);
 
 /* Tells the listeners of a mutation that has succeeded. mutation_apply() does this itself. */
 void service_tell_applied(struct service *service, const struct mutation *mutation);

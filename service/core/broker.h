@@ -37,10 +37,6 @@ enum walrus_code service_topic_split(struct service *service, const char *name, 
 /* Where a split takes the topic `name`. Returns `first`, which is no valid name if that would be too long. */
 const char *split_topic_name(const char *name, char first[WALRUS_NAME_MAX + 1]);
 
-/* Opens the topic that had this name, unless it was deleted. It may have been split since. The caller checks its id. */
-enum walrus_code service_topic_reopen(struct service *service, const char *name, struct service_topic **topic,
-                                      enum read_mode mode, struct walrus_error *error);
-
 /* ---- reads that are never stale ---- */
 
 /*

@@ -164,14 +164,14 @@ enum walrus_code holders_exchange(struct holder_table *table, struct holder_id o
 /* Fields that are 0 or NULL match any holder. */
 struct pattern {
     uint64_t session;
-    const char *topic;
+    uint64_t topic_id;
     const char *group;
 };
 
 static bool matches(const struct cursor_handle *holder, struct pattern pattern)
 {
     return (pattern.session == 0 || holder->id.session == pattern.session) &&
-           (pattern.topic == NULL || strcmp(walrus_topic_name(holder->topic), pattern.topic) == 0) &&
+           (pattern.topic_id == 0 || holder->topic_id == pattern.topic_id) &&
            (pattern.group == NULL || strcmp(holder->group, pattern.group) == 0);
 }
 
@@ -211,16 +211,16 @@ enum walrus_code holders_end_session(struct holder_table *table, uint64_t sessio
     return close_matching(table, (struct pattern){.session = session}, closed, error);
 }
 
-void holders_close_deleted(struct holder_table *table, const char *topic, const char *group)
+void holders_close_deleted(struct holder_table *table, uint64_t topic_id, const char *group)
 {
-    (void)close_matching(table, (struct pattern){.topic = topic, .group = group}, NULL, NULL);
+    (void)close_matching(table, (struct pattern){.topic_id = topic_id, .group = group}, NULL, NULL);
 }
 
-void holders_note_obstacles(struct holder_table *table, const char *topic, const char *group)
+void holders_note_obstacles(struct holder_table *table, uint64_t topic_id, const char *group)
 {
     pthread_rwlock_rdlock(&table->lock);
     for (struct cursor_handle *holder = table->index; holder != NULL; holder = holder->hh.next) {
-        if (matches(holder, (struct pattern){.topic = topic, .group = group})) {
+        if (matches(holder, (struct pattern){.topic_id = topic_id, .group = group})) {
             holder->is_obstacle = true;
             table->has_obstacles = true;
         }

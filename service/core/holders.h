@@ -31,14 +31,14 @@ enum walrus_code holders_exchange(struct holder_table *table, struct holder_id o
 enum walrus_code holders_end_session(struct holder_table *table, uint64_t session, uint64_t *closed,
                                      struct walrus_error *error);
 
-/* Closes the handles on a topic, or of a group, that has just been deleted. The other name is NULL. */
-void holders_close_deleted(struct holder_table *table, const char *topic, const char *group);
+/* Closes the handles on a topic, or of a group, that has just been deleted. The other one is 0 or NULL. */
+void holders_close_deleted(struct holder_table *table, uint64_t topic_id, const char *group);
 
 /*
- * Notes that the handles on a topic, of a group, or with both are in the way of a change. A name may be NULL. The note
+ * Notes that the handles on a topic, of a group, or with both are in the way of a change. 0 and NULL match any. The note
  * is this process's own, and no part of the log's state.
  */
-void holders_note_obstacles(struct holder_table *table, const char *topic, const char *group);
+void holders_note_obstacles(struct holder_table *table, uint64_t topic_id, const char *group);
 
 /* Appends the session of each noted handle as a number, and forgets the notes. */
 void holders_take_obstacles(struct holder_table *table, struct buffer *sessions);

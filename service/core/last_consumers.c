@@ -1,13 +1,17 @@
 #include "service/core/last_consumers.h"
 
+#include <inttypes.h>
 #include <pthread.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #define HASH_NONFATAL_OOM 1
 #include <uthash.h>
 
-/* Two levels: a topic has `groups`, and a group has `consumer`. */
+#define KEY_BYTES 17
+
+/* Two levels: a topic has `groups`, and a group has `consumer`. A topic's `name` is its id, which outlasts a rename. */
 struct named {
     struct named *groups;
     struct service_last_consumer consumer;
@@ -32,9 +36,15 @@ void last_consumers_destroy(struct last_consumers *table)
 {
     if (table == NULL)
         return;
-    last_consumers_forget(table, NULL, NULL);
+    last_consumers_forget(table, 0, NULL);
     pthread_mutex_destroy(&table->mutex);
     free(table);
+}
+
+static const char *key_of(uint64_t topic_id, char key[KEY_BYTES])
+{
+    (void)snprintf(key, KEY_BYTES, "%" PRIx64, topic_id);
+    return key;
 }
 
 static struct named *find(struct named *index, const char *name)
@@ -67,11 +77,12 @@ static void drop(struct named **index, struct named *node)
     free(node);
 }
 
-void last_consumers_set(struct last_consumers *table, const char *topic, const char *group,
+void last_consumers_set(struct last_consumers *table, uint64_t topic_id, const char *group,
                         const struct service_last_consumer *consumer)
 {
+    char key[KEY_BYTES];
     pthread_mutex_lock(&table->mutex);
-    struct named *node = find_or_add(&table->topics, topic);
+    struct named *node = find_or_add(&table->topics, key_of(topic_id, key));
     if (node != NULL)
         node = find_or_add(&node->groups, group);
     if (node != NULL) {
@@ -81,11 +92,12 @@ void last_consumers_set(struct last_consumers *table, const char *topic, const c
     pthread_mutex_unlock(&table->mutex);
 }
 
-struct service_last_consumer last_consumers_get(struct last_consumers *table, const char *topic, const char *group)
+struct service_last_consumer last_consumers_get(struct last_consumers *table, uint64_t topic_id, const char *group)
 {
     struct service_last_consumer consumer = {0};
+    char key[KEY_BYTES];
     pthread_mutex_lock(&table->mutex);
-    const struct named *node = find(table->topics, topic);
+    const struct named *node = find(table->topics, key_of(topic_id, key));
     if (node != NULL)
         node = find(node->groups, group);
     if (node != NULL)
@@ -105,8 +117,10 @@ static struct named *next_match(const struct named *node, const char *name)
     return name != NULL ? NULL : node->hh.next;
 }
 
-void last_consumers_forget(struct last_consumers *table, const char *topic, const char *group)
+void last_consumers_forget(struct last_consumers *table, uint64_t topic_id, const char *group)
 {
+    char key[KEY_BYTES];
+    const char *topic = topic_id != 0 ? key_of(topic_id, key) : NULL;
     struct named *next_topic;
     struct named *next_group;
     pthread_mutex_lock(&table->mutex);

@@ -11,13 +11,13 @@ struct last_consumers *last_consumers_create(void);
 void last_consumers_destroy(struct last_consumers *table);
 
 /* Does nothing without memory. */
-void last_consumers_set(struct last_consumers *table, const char *topic, const char *group,
+void last_consumers_set(struct last_consumers *table, uint64_t topic_id, const char *group,
                         const struct service_last_consumer *consumer);
 
 /* All zero if none is known. */
-struct service_last_consumer last_consumers_get(struct last_consumers *table, const char *topic, const char *group);
+struct service_last_consumer last_consumers_get(struct last_consumers *table, uint64_t topic_id, const char *group);
 
-/* `topic` NULL: on every topic. `group` NULL: of every group. */
-void last_consumers_forget(struct last_consumers *table, const char *topic, const char *group);
+/* `topic_id` 0: on every topic. `group` NULL: of every group. */
+void last_consumers_forget(struct last_consumers *table, uint64_t topic_id, const char *group);
 
 #endif

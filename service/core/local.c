@@ -49,11 +49,34 @@ enum walrus_code local_wrap_topic(struct service *service, struct walrus_topic *
     return WALRUS_OK;
 }
 
+static enum walrus_code fail_deleted(const struct service_topic *topic, struct walrus_error *error)
+{
+    (void)service_fail(error, WALRUS_E_DELETED, ESTALE, "topic '%s' was deleted", topic->name);
+    return WALRUS_E_DELETED;
+}
+
+enum walrus_code local_find_topic(struct walrus_log *log, const struct service_topic *topic,
+                                  struct walrus_topic **engine, struct walrus_error *error)
+{
+    struct walrus_topic_info info;
+    struct walrus_topic *found = NULL;
+    enum walrus_code code = walrus_topic_open_by_id(log, topic->id, &found, error);
+    if (code != WALRUS_OK)
+        return mutation_failed_locally(code) ? code : fail_deleted(topic, error);
+    if (topic->created_ns != 0 &&
+        (walrus_topic_info(found, &info, NULL) != WALRUS_OK || info.created_ns != topic->created_ns)) {
+        walrus_topic_close(found);
+        return fail_deleted(topic, error);
+    }
+    *engine = found;
+    return WALRUS_OK;
+}
+
 /*
  * A restore can also take a topic to NAME/0, and replicas of level 2 do not follow it there. Only a split gives the
  * namespace the topic's own creation time.
  */
-enum walrus_code local_find_topic(struct walrus_log *log, const struct service_topic *topic,
+enum walrus_code local_find_topic_by_name(struct walrus_log *log, const struct service_topic *topic,
                                   struct walrus_topic **engine, struct walrus_error *error)
 {
     char first[WALRUS_NAME_MAX + 1];
@@ -71,10 +94,7 @@ enum walrus_code local_find_topic(struct walrus_log *log, const struct service_t
         return WALRUS_OK;
     }
     walrus_topic_close(found);
-    if (mutation_failed_locally(code))
-        return code;
-    (void)service_fail(error, WALRUS_E_DELETED, ESTALE, "topic '%s' was deleted", topic->name);
-    return WALRUS_E_DELETED;
+    return mutation_failed_locally(code) ? code : fail_deleted(topic, error);
 }
 
 static enum walrus_code open_topic(struct service *service, const struct query *query, struct walrus_error *error)
@@ -138,6 +158,25 @@ static enum walrus_code list_names(struct service *service, struct query *query,
     int (*visit)(const struct walrus_node *node, void *context) = hides ? pass_unless_transit : pass_node;
     return query->name != NULL ? walrus_list(service->log, query->name, visit, query, error)
                                : walrus_list_topics(service->log, visit, query, error);
+}
+
+static enum walrus_code locate_topic(struct walrus_log *log, const struct query *query, struct walrus_error *error)
+{
+    struct walrus_topic_info info;
+    struct walrus_topic *topic = NULL;
+    enum walrus_code code = walrus_topic_open_by_id(log, query->start, &topic, error);
+    if (code == WALRUS_OK)
+        code = walrus_topic_info(topic, &info, error);
+    if (code == WALRUS_OK) {
+        const struct walrus_node node = {.kind = WALRUS_NODE_TOPIC,
+                                         .id = info.id,
+                                         .name = walrus_topic_name(topic),
+                                         .attributes = info.settings.attributes,
+                                         .created_ns = info.created_ns};
+        (void)query->visit(&node, query->context);
+    }
+    walrus_topic_close(topic);
+    return code;
 }
 
 static int count_node(const struct walrus_node *node, void *count)
@@ -321,6 +360,7 @@ struct report_walk {
     const struct query *query;
     struct walrus_error *error;
     struct walrus_topic *topic;
+    uint64_t topic_id;
     struct service_cursor_report report;
     enum walrus_code code;
     bool ended;
@@ -340,7 +380,7 @@ static int report_cursor(const struct walrus_cursor_info *cursor, const struct w
     find_held_job(walk->topic, &walk->report);
     walk->report.is_paused = false;
     (void)walrus_group_get_paused(walk->service->log, cursor->group, &walk->report.is_paused, NULL);
-    walk->report.last_consumer = last_consumers_get(walk->service->last_consumers, walk->report.topic, cursor->group);
+    walk->report.last_consumer = last_consumers_get(walk->service->last_consumers, walk->topic_id, cursor->group);
     walk->ended = walk->query->visit(&walk->report, walk->query->context) != 0;
     return walk->ended;
 }
@@ -386,6 +426,7 @@ static enum walrus_code report_cursors(struct report_walk *walk, struct walrus_t
     if (code != WALRUS_OK)
         return code;
     walk->topic = topic;
+    walk->topic_id = info.id;
     walk->report.topic = walrus_topic_name(topic);
     walk->report.next_sequence = info.next_sequence;
     return walk->query->name != NULL ? report_group(walk, topic, walk->query->name)
@@ -500,6 +541,8 @@ __attribute__((noinline)) static enum walrus_code ask_log(struct service *servic
         return walrus_deleted_list(log, pass_deleted, query, error);
     case QUERY_TOPIC_OPEN:
         return open_topic(service, query, error);
+    case QUERY_TOPIC_LOCATE:
+        return locate_topic(log, query, error);
     case QUERY_GROUP_FIND:
         return walrus_group_find(log, query->name, query->row, error);
     case QUERY_GROUP_LIST:

@@ -12,7 +12,7 @@ extern const struct service_reads local_reads;
 /*
  * Executes a mutation on service->log, fills mutation->result, tells the listeners on success, and returns the code.
  *
- * A decoded mutation is enough: topics are found by name and id (WALRUS_E_DELETED if gone), and cursor handles by
+ * A decoded mutation is enough: topics are found by id (WALRUS_E_DELETED if gone), and cursor handles by
  * holder id (likewise). Where the submitter is in this process, copy its `result` into the decoded mutation first. See
  * also mutation_failed_locally().
  *
@@ -24,9 +24,13 @@ enum walrus_code mutation_apply(struct service *service, struct mutation *mutati
 enum walrus_code local_wrap_topic(struct service *service, struct walrus_topic *engine, struct service_topic **topic,
                                   struct walrus_error *error);
 
-/* Opens the engine's topic with the name and the id of `topic`, also after a split. Otherwise WALRUS_E_DELETED. */
+/* Opens the engine's topic with the id of `topic`, and its time of creation if that is known. Or WALRUS_E_DELETED. */
 enum walrus_code local_find_topic(struct walrus_log *log, const struct service_topic *topic,
                                   struct walrus_topic **engine, struct walrus_error *error);
+
+/* The same for a replica below level 5: the topic must still have the name of `topic`, or have been split. */
+enum walrus_code local_find_topic_by_name(struct walrus_log *log, const struct service_topic *topic,
+                                          struct walrus_topic **engine, struct walrus_error *error);
 
 /* Names a directory on the log's file system, for service_space_info(). Call it once, before the service is used. */
 void local_set_directory(struct service *service, const char *directory);

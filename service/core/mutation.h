@@ -12,7 +12,10 @@
 
 #include "service/core/broker.h"
 
-/* The numbers are encoded and stored: never change or reuse one. */
+/*
+ * The numbers are encoded and stored: never change or reuse one. A kind is also its operation's number, and reads have
+ * those from 64 to 255. So the kinds have two ranges, and a new one goes to the end of the second.
+ */
 enum mutation_kind {
     MUTATION_APPEND = 1,
     MUTATION_APPEND_TOPICS = 2,
@@ -73,6 +76,7 @@ enum mutation_kind {
     MUTATION_JOBS_RESCHEDULE = 57, /* likewise; sequence: the due time */
     MUTATION_REDRIVE = 58,         /* other_name: the target; number: dead letters moved */
     MUTATION_COMPRESSION_SET = 59, /* flags: 1 turns it on, and 0 off */
+    MUTATION_TOPIC_RENAME = 256,   /* other_name: the new name */
     MUTATION_KIND_END
 };
 
@@ -82,7 +86,12 @@ enum mutation_kind {
 /* The slice of a change of jobs is a list of runs. Each is its first sequence and its end, little-endian. */
 #define JOB_RUN_BYTES 16U
 
-#define MUTATION_BIT(kind) ((uint64_t)1 << (kind))
+/* The class (enum change_class) of a kind for which the mount listens. */
+#define MUTATION_BIT(kind)                                                                                             \
+    ((kind) <= MUTATION_APPEND_TOPICS ? CHANGE_APPEND                                                                  \
+     : (kind) == MUTATION_RELOADED    ? CHANGE_RELOAD                                                                  \
+     : (kind) == MUTATION_TAKE_MISSED ? CHANGE_MISSED                                                                  \
+                                      : CHANGE_NAME)
 
 /* Names an open cursor handle on every replica. */
 struct holder_id {

@@ -7,131 +7,136 @@
 
 #include <walrus/walrus_metadata.h>
 
-_Static_assert(MUTATION_KIND_END <= READ_OPERATION(0), "reads follow the changes; listeners name kinds by 64 bits");
+_Static_assert(READ_OPERATION(QUERY_KIND_END) <= READ_OPERATIONS_END && MUTATION_TOPIC_RENAME == READ_OPERATIONS_END,
+               "the reads lie between the two ranges of changes");
 
 #define READ(kind) [READ_OPERATION(QUERY_##kind)]
 #define CHANGE(kind) [MUTATION_##kind]
 #define RUN (FIELD_CURSOR | FIELD_START | FIELD_COUNT)
 #define TAKE (FIELD_CURSOR | FIELD_FLAGS | FIELD_LIMITS)
 #define METADATA (FIELD_METADATA | FIELD_DUE_TIME)
-#define RULES(needs, way, first_level, effect)                                                                         \
-    .permission = PERMIT_##needs, .route = ROUTE_##way, .level = (first_level), .retention = RETENTION_##effect
-#define READ_RULES(needs, way) RULES(needs, way, 1, KEEPS_NO_MORE)
+#define RULES(needs, way, first_level, effect, class)                                                                  \
+    .permission = PERMIT_##needs, .route = ROUTE_##way, .level = (first_level), .retention = RETENTION_##effect,       \
+    .heard_as = CHANGE_##class
+#define READ_RULES(needs, way)                                                                                         \
+    .permission = PERMIT_##needs, .route = ROUTE_##way, .level = 1, .retention = RETENTION_KEEPS_NO_MORE
 
 /* The columns are name, rights, fields, results and optional fields. The rules come last. */
-static const struct operation_type operations[READ_OPERATION(QUERY_KIND_END)] = {
+static const struct operation_type operations[OPERATIONS_END] = {
     CHANGE(APPEND) = {"append", RIGHT_WRITE, FIELD_TOPIC | FIELD_FLAGS | FIELD_PRODUCER | METADATA | FIELD_ENTRIES,
                       RESULT_RECEIPTS, FIELD_PRODUCER | METADATA, .haste = WALRUS_NONBLOCK,
-                      RULES(WRITE, HANDLE, 1, KEEPS_NO_MORE)},
+                      RULES(WRITE, HANDLE, 1, KEEPS_NO_MORE, APPEND)},
     CHANGE(APPEND_TOPICS) = {"append a batch", RIGHT_WRITE, FIELD_FLAGS | METADATA | FIELD_BATCH, RESULT_RECEIPTS,
-                             METADATA, .haste = WALRUS_NONBLOCK, RULES(WRITE, BATCH, 1, KEEPS_NO_MORE)},
-    CHANGE(SYNC) = {"sync the log", RIGHT_ANY, RULES(SURVEY, AVAILABLE, 1, KEEPS_NO_MORE)},
+                             METADATA, .haste = WALRUS_NONBLOCK, RULES(WRITE, BATCH, 1, KEEPS_NO_MORE, APPEND)},
+    CHANGE(SYNC) = {"sync the log", RIGHT_ANY, RULES(SURVEY, AVAILABLE, 1, KEEPS_NO_MORE, ROUTINE)},
     CHANGE(LOG_CONFIGURE) = {"configure the log", RIGHT_ADMIN, FIELD_FLAGS | FIELD_DEFAULTS | FIELD_TICKET, 0,
-                             FIELD_TICKET, RULES(ROOT, SETTING, 1, MAY_KEEP_MORE)},
+                             FIELD_TICKET, RULES(ROOT, SETTING, 1, MAY_KEEP_MORE, OTHER)},
     CHANGE(NAMESPACE_CREATE) = {"create a namespace", RIGHT_WRITE,
                                 FIELD_NAME | FIELD_SETTINGS | FIELD_PARTITIONS | FIELD_TICKET, 0,
                                 FIELD_SETTINGS | FIELD_PARTITIONS | FIELD_TICKET,
-                                RULES(CREATE, NEW_NAME, 1, MAY_KEEP_MORE)},
-    CHANGE(NAMESPACE_REMOVE) = {"remove a namespace", RIGHT_ADMIN, FIELD_NAME, RULES(DELETE, NAME, 1, MAY_KEEP_MORE)},
+                                RULES(CREATE, NEW_NAME, 1, MAY_KEEP_MORE, NAME)},
+    CHANGE(NAMESPACE_REMOVE) = {"remove a namespace", RIGHT_ADMIN, FIELD_NAME, RULES(DELETE, NAME, 1, MAY_KEEP_MORE, NAME)},
     CHANGE(SET_ATTRIBUTES) = {"set attributes", RIGHT_ADMIN,
                               FIELD_NAME | FIELD_ID | FIELD_FLAGS | FIELD_SETTINGS | FIELD_TICKET, 0, FIELD_TICKET,
-                              RULES(ATTRIBUTES, NAME, 1, MAY_KEEP_MORE)},
+                              RULES(ATTRIBUTES, NAME, 1, MAY_KEEP_MORE, NAME)},
     CHANGE(TOPIC_CREATE) = {"create a topic", RIGHT_WRITE,
                             FIELD_NAME | FIELD_FLAGS | FIELD_SETTINGS | FIELD_EXTRAS | FIELD_TICKET, RESULT_TOPIC,
-                            FIELD_SETTINGS | FIELD_EXTRAS | FIELD_TICKET, RULES(CREATE, NEW_NAME, 1, KEEPS_NO_MORE)},
-    CHANGE(TOPIC_DELETE) = {"delete a topic", RIGHT_ADMIN, FIELD_NAME, RULES(DELETE, NAME, 1, MAY_KEEP_MORE)},
+                            FIELD_SETTINGS | FIELD_EXTRAS | FIELD_TICKET, RULES(CREATE, NEW_NAME, 1, KEEPS_NO_MORE, NAME)},
+    CHANGE(TOPIC_DELETE) = {"delete a topic", RIGHT_ADMIN, FIELD_NAME, RULES(DELETE, NAME, 1, MAY_KEEP_MORE, NAME)},
     CHANGE(TOPIC_CONFIGURE) = {"configure a topic", RIGHT_ADMIN,
                                FIELD_TOPIC | FIELD_FLAGS | FIELD_SETTINGS | FIELD_EXTRAS, 0, FIELD_EXTRAS,
-                               RULES(WRITE, HANDLE, 1, MAY_KEEP_MORE)},
-    CHANGE(TOPIC_SYNC) = {"sync a topic", RIGHT_ANY, FIELD_TOPIC, RULES(REACH, HANDLE, 1, KEEPS_NO_MORE)},
+                               RULES(WRITE, HANDLE, 1, MAY_KEEP_MORE, OTHER)},
+    CHANGE(TOPIC_SYNC) = {"sync a topic", RIGHT_ANY, FIELD_TOPIC, RULES(REACH, HANDLE, 1, KEEPS_NO_MORE, ROUTINE)},
     CHANGE(TOPIC_TRIM) = {"trim a topic", RIGHT_ADMIN, FIELD_TOPIC | FIELD_START,
-                          RULES(WRITE, HANDLE, 1, KEEPS_NO_MORE)},
+                          RULES(WRITE, HANDLE, 1, KEEPS_NO_MORE, OTHER)},
     CHANGE(GROUP_CREATE) = {"create a group", RIGHT_ADMIN, FIELD_NAME | FIELD_CONSISTENCY | FIELD_TICKET, 0,
-                            FIELD_CONSISTENCY | FIELD_TICKET, RULES(ROOT, SETTING, 1, MAY_KEEP_MORE)},
+                            FIELD_CONSISTENCY | FIELD_TICKET, RULES(ROOT, SETTING, 1, MAY_KEEP_MORE, OTHER)},
     CHANGE(GROUP_CONFIGURE) = {"configure a group", RIGHT_ADMIN, FIELD_NAME | FIELD_CONSISTENCY | FIELD_TICKET, 0,
-                               FIELD_CONSISTENCY | FIELD_TICKET, RULES(ROOT, SETTING, 1, MAY_KEEP_MORE)},
+                               FIELD_CONSISTENCY | FIELD_TICKET, RULES(ROOT, SETTING, 1, MAY_KEEP_MORE, OTHER)},
     CHANGE(GROUP_DELETE) = {"delete a group", RIGHT_ADMIN, FIELD_NAME | FIELD_TICKET, 0, FIELD_TICKET,
-                            RULES(ROOT, SETTING, 1, MAY_KEEP_MORE)},
+                            RULES(ROOT, SETTING, 1, MAY_KEEP_MORE, OTHER)},
     CHANGE(CURSOR_OPEN) = {"open a cursor", RIGHT_ANY, FIELD_TOPIC | FIELD_NAME | FIELD_CONSISTENCY | FIELD_WORKER,
-                           RESULT_CURSOR, FIELD_CONSISTENCY | FIELD_WORKER, RULES(READ, HANDLE, 1, MAY_KEEP_MORE)},
-    CHANGE(CURSOR_CLOSE) = {"close a cursor", RIGHT_ANY, FIELD_CURSOR, RULES(ANYONE, HANDLE, 1, KEEPS_NO_MORE)},
+                           RESULT_CURSOR, FIELD_CONSISTENCY | FIELD_WORKER, RULES(READ, HANDLE, 1, MAY_KEEP_MORE, ROUTINE)},
+    CHANGE(CURSOR_CLOSE) = {"close a cursor", RIGHT_ANY, FIELD_CURSOR, RULES(ANYONE, HANDLE, 1, KEEPS_NO_MORE, ROUTINE)},
     CHANGE(CURSOR_READ) = {"consume", RIGHT_WRITE, TAKE, RESULT_ENTRIES, .haste = WALRUS_NONBLOCK | WALRUS_AT_HAND,
-                           RULES(CONSUME, HANDLE, 1, KEEPS_NO_MORE)},
+                           RULES(CONSUME, HANDLE, 1, KEEPS_NO_MORE, ROUTINE)},
     CHANGE(CURSOR_TAKE) = {"take entries", RIGHT_WRITE, TAKE | FIELD_MILLISECONDS, RESULT_ENTRIES,
-                           .haste = WALRUS_NONBLOCK | WALRUS_AT_HAND, RULES(CONSUME, HANDLE, 1, KEEPS_NO_MORE)},
-    CHANGE(ACKNOWLEDGE) = {"acknowledge entries", RIGHT_WRITE, RUN, RULES(CONSUME, HANDLE, 1, KEEPS_NO_MORE)},
-    CHANGE(GIVE_BACK) = {"give entries back", RIGHT_ANY, RUN, RULES(ANYONE, HANDLE, 1, KEEPS_NO_MORE)},
+                           .haste = WALRUS_NONBLOCK | WALRUS_AT_HAND, RULES(CONSUME, HANDLE, 1, KEEPS_NO_MORE, ROUTINE)},
+    CHANGE(ACKNOWLEDGE) = {"acknowledge entries", RIGHT_WRITE, RUN, RULES(CONSUME, HANDLE, 1, KEEPS_NO_MORE, ROUTINE)},
+    CHANGE(GIVE_BACK) = {"give entries back", RIGHT_ANY, RUN, RULES(ANYONE, HANDLE, 1, KEEPS_NO_MORE, ROUTINE)},
     CHANGE(CURSOR_SET) = {"move a cursor", RIGHT_WRITE, FIELD_CURSOR | FIELD_START,
-                          RULES(CONSUME, HANDLE, 1, MAY_KEEP_MORE)},
+                          RULES(CONSUME, HANDLE, 1, MAY_KEEP_MORE, ROUTINE)},
     CHANGE(CURSOR_SKIP) = {"skip damaged entries", RIGHT_WRITE, FIELD_CURSOR, RESULT_NUMBER,
-                           RULES(CONSUME, HANDLE, 1, KEEPS_NO_MORE)},
+                           RULES(CONSUME, HANDLE, 1, KEEPS_NO_MORE, ROUTINE)},
     CHANGE(CURSOR_DELETE) = {"delete a cursor", RIGHT_ADMIN, FIELD_TOPIC | FIELD_NAME,
-                             RULES(OWNER, HANDLE, 1, MAY_KEEP_MORE)},
+                             RULES(OWNER, HANDLE, 1, MAY_KEEP_MORE, OTHER)},
     CHANGE(FORGET_DAMAGED) = {"forget damaged cursors", RIGHT_ADMIN, 0, RESULT_NUMBER,
-                              RULES(ROOT, ALL, 1, MAY_KEEP_MORE)},
-    CHANGE(END_SESSION) = {"end a session", 0, 0, RESULT_NUMBER, RULES(ROOT, NONE, 1, KEEPS_NO_MORE)},
-    CHANGE(RELOADED) = {"announce a reloaded log", 0, RULES(ROOT, NONE, 1, MAY_KEEP_MORE)},
+                              RULES(ROOT, ALL, 1, MAY_KEEP_MORE, OTHER)},
+    CHANGE(END_SESSION) = {"end a session", 0, 0, RESULT_NUMBER, RULES(ROOT, NONE, 1, KEEPS_NO_MORE, ROUTINE)},
+    CHANGE(RELOADED) = {"announce a reloaded log", 0, RULES(ROOT, NONE, 1, MAY_KEEP_MORE, RELOAD)},
     CHANGE(UNDO_CONFIGURE) = {"configure undo", RIGHT_ADMIN, FIELD_UNDO | FIELD_TICKET, 0, FIELD_TICKET,
-                              RULES(ROOT, SETTING, 1, MAY_KEEP_MORE)},
+                              RULES(ROOT, SETTING, 1, MAY_KEEP_MORE, OTHER)},
     CHANGE(TOPIC_UNLINK) = {"unlink a topic", RIGHT_ADMIN, FIELD_NAME, RESULT_NUMBER,
-                            RULES(DELETE, NAME, 1, MAY_KEEP_MORE)},
+                            RULES(DELETE, NAME, 1, MAY_KEEP_MORE, NAME)},
     CHANGE(TOPIC_RESTORE) = {"restore a topic", RIGHT_ADMIN, FIELD_NAME | FIELD_OTHER_NAME | FIELD_ID | FIELD_TICKET, 0,
-                             FIELD_NAME | FIELD_OTHER_NAME | FIELD_TICKET, RULES(ROOT, NEW_NAME, 1, MAY_KEEP_MORE)},
+                             FIELD_NAME | FIELD_OTHER_NAME | FIELD_TICKET, RULES(ROOT, NEW_NAME, 1, MAY_KEEP_MORE, MOVE)},
     CHANGE(TOPIC_PURGE) = {"purge deleted topics", RIGHT_ADMIN, FIELD_NAME | FIELD_ID, RESULT_NUMBER, FIELD_NAME,
-                           RULES(ROOT, ALL, 1, MAY_KEEP_MORE)},
+                           RULES(ROOT, ALL, 1, MAY_KEEP_MORE, OTHER)},
     CHANGE(GROUP_SET_QUEUE) = {"configure a work queue", RIGHT_ADMIN, FIELD_NAME | FIELD_QUEUE | FIELD_TICKET, 0,
-                               FIELD_TICKET, RULES(ROOT, SETTING, 1, MAY_KEEP_MORE)},
+                               FIELD_TICKET, RULES(ROOT, SETTING, 1, MAY_KEEP_MORE, OTHER)},
     CHANGE(TAKE_JOBS) = {"take jobs", RIGHT_WRITE, TAKE | FIELD_QUEUE, RESULT_NUMBER | RESULT_ENTRIES, FIELD_QUEUE,
-                         .haste = WALRUS_NONBLOCK, RULES(CONSUME, HANDLE, 1, KEEPS_NO_MORE)},
+                         .haste = WALRUS_NONBLOCK, RULES(CONSUME, HANDLE, 1, KEEPS_NO_MORE, ROUTINE)},
     CHANGE(REJECT) = {"reject jobs", RIGHT_WRITE, RUN | FIELD_QUEUE | FIELD_DETAIL, RESULT_NUMBER,
-                      FIELD_QUEUE | FIELD_DETAIL, RULES(CONSUME, HANDLE, 1, KEEPS_NO_MORE)},
-    CHANGE(RELEASE) = {"release jobs", RIGHT_WRITE, RUN, RULES(CONSUME, HANDLE, 1, KEEPS_NO_MORE)},
+                      FIELD_QUEUE | FIELD_DETAIL, RULES(CONSUME, HANDLE, 1, KEEPS_NO_MORE, ROUTINE)},
+    CHANGE(RELEASE) = {"release jobs", RIGHT_WRITE, RUN, RULES(CONSUME, HANDLE, 1, KEEPS_NO_MORE, ROUTINE)},
     CHANGE(DEAD_LETTER) = {"move a job to a dead-letter topic", RIGHT_WRITE,
                            FIELD_CURSOR | FIELD_OTHER_NAME | FIELD_START | FIELD_DETAIL, 0, FIELD_DETAIL,
-                           RULES(CONSUME, HANDLE, 1, KEEPS_NO_MORE)},
-    CHANGE(CLAIM) = {"claim entries", RIGHT_WRITE, RUN | FIELD_MILLISECONDS, RULES(CONSUME, HANDLE, 1, KEEPS_NO_MORE)},
+                           RULES(CONSUME, HANDLE, 1, KEEPS_NO_MORE, ROUTINE)},
+    CHANGE(CLAIM) = {"claim entries", RIGHT_WRITE, RUN | FIELD_MILLISECONDS, RULES(CONSUME, HANDLE, 1, KEEPS_NO_MORE, ROUTINE)},
     CHANGE(TAKE_MISSED) = {"count missed entries", RIGHT_WRITE, FIELD_CURSOR, RESULT_NUMBER,
-                           RULES(CONSUME, HANDLE, 1, KEEPS_NO_MORE)},
-    CHANGE(EXPIRE) = {"end expired leases", RIGHT_ADMIN, RULES(ROOT, AVAILABLE, 1, KEEPS_NO_MORE)},
+                           RULES(CONSUME, HANDLE, 1, KEEPS_NO_MORE, MISSED)},
+    CHANGE(EXPIRE) = {"end expired leases", RIGHT_ADMIN, RULES(ROOT, AVAILABLE, 1, KEEPS_NO_MORE, ROUTINE)},
     CHANGE(DELAY) = {"delay jobs", RIGHT_WRITE, RUN | FIELD_QUEUE | FIELD_DELAY | FIELD_DETAIL, RESULT_NUMBER,
-                     FIELD_QUEUE | FIELD_DETAIL, RULES(CONSUME, HANDLE, 2, KEEPS_NO_MORE)},
+                     FIELD_QUEUE | FIELD_DETAIL, RULES(CONSUME, HANDLE, 2, KEEPS_NO_MORE, ROUTINE)},
     CHANGE(EXTEND) = {"extend a job timeout", RIGHT_WRITE, RUN | FIELD_MILLISECONDS,
-                      RULES(CONSUME, HANDLE, 2, KEEPS_NO_MORE)},
+                      RULES(CONSUME, HANDLE, 2, KEEPS_NO_MORE, ROUTINE)},
     CHANGE(GROUP_SET_BACKOFF) = {"set a group's backoff", RIGHT_ADMIN, FIELD_NAME | FIELD_DELAY | FIELD_TICKET, 0,
-                                 FIELD_TICKET, RULES(ROOT, SETTING, 2, MAY_KEEP_MORE)},
+                                 FIELD_TICKET, RULES(ROOT, SETTING, 2, MAY_KEEP_MORE, OTHER)},
     CHANGE(PARTITIONS_GROW) = {"add partitions", RIGHT_ADMIN, FIELD_NAME | FIELD_PARTITIONS,
-                               RULES(OWNER, NAME, 2, MAY_KEEP_MORE)},
+                               RULES(OWNER, NAME, 2, MAY_KEEP_MORE, OTHER)},
     CHANGE(OFFSETS_COMMIT) = {"commit offsets", RIGHT_WRITE, FIELD_NAME | FIELD_START | FIELD_BATCH,
-                              RULES(CONSUME, BATCH, 2, KEEPS_NO_MORE)},
+                              RULES(CONSUME, BATCH, 2, KEEPS_NO_MORE, ROUTINE)},
     CHANGE(FENCE) = {"fence former coordinators", RIGHT_WRITE, FIELD_TOPIC | FIELD_START,
-                     RULES(ROOT, HANDLE, 2, KEEPS_NO_MORE)},
+                     RULES(ROOT, HANDLE, 2, KEEPS_NO_MORE, ROUTINE)},
     CHANGE(GROUP_RESERVE) = {"reserve a group", RIGHT_ADMIN, FIELD_NAME | FIELD_START | FIELD_MILLISECONDS,
-                             RULES(ROOT, DIRECTORY, 2, KEEPS_NO_MORE)},
+                             RULES(ROOT, DIRECTORY, 2, KEEPS_NO_MORE, ROUTINE)},
     CHANGE(GROUPS_EXPIRE) = {"delete idle groups", RIGHT_ADMIN, FIELD_MILLISECONDS, RESULT_NUMBER,
-                             RULES(ROOT, AVAILABLE, 2, MAY_KEEP_MORE)},
+                             RULES(ROOT, AVAILABLE, 2, MAY_KEEP_MORE, ROUTINE)},
     CHANGE(BROKER_ANNOUNCE) = {"announce a broker", RIGHT_ADMIN, FIELD_NAME | FIELD_ID | FIELD_MILLISECONDS,
-                               RESULT_NUMBER, RULES(ROOT, DIRECTORY, 2, KEEPS_NO_MORE)},
+                               RESULT_NUMBER, RULES(ROOT, DIRECTORY, 2, KEEPS_NO_MORE, ROUTINE)},
     CHANGE(RETIRE) = {"end an assignment", RIGHT_ADMIN, FIELD_NAME | FIELD_TICKET, RESULT_NUMBER,
-                      RULES(ROOT, NONE, 2, MAY_KEEP_MORE)},
+                      RULES(ROOT, NONE, 2, MAY_KEEP_MORE, OTHER)},
     CHANGE(GROUP_SET_ORDERED) = {"order a group's jobs", RIGHT_ADMIN, FIELD_NAME | FIELD_FLAGS | FIELD_TICKET, 0,
-                                 FIELD_TICKET, RULES(ROOT, SETTING, 3, KEEPS_NO_MORE)},
+                                 FIELD_TICKET, RULES(ROOT, SETTING, 3, KEEPS_NO_MORE, OTHER)},
     CHANGE(MEMBERS_STORE) = {"store the members of Kafka groups", 0, FIELD_START | FIELD_ENTRIES,
-                             RULES(ROOT, DIRECTORY, 3, KEEPS_NO_MORE)},
+                             RULES(ROOT, DIRECTORY, 3, KEEPS_NO_MORE, ROUTINE)},
     CHANGE(TOPIC_SPLIT) = {"add partitions to a plain topic", RIGHT_ADMIN, FIELD_NAME | FIELD_PARTITIONS,
-                           RULES(OWNER, NAME, 3, MAY_KEEP_MORE)},
+                           RULES(OWNER, NAME, 3, MAY_KEEP_MORE, NAME)},
     CHANGE(GROUP_SET_RULE) = {"change this setting of a group", RIGHT_ADMIN,
                               FIELD_NAME | FIELD_ID | FIELD_START | FIELD_TICKET, 0, FIELD_TICKET,
-                              RULES(ROOT, SETTING, 4, MAY_KEEP_MORE)},
-    CHANGE(CURSOR_MOVE) = {"move a cursor", RIGHT_WRITE, RUN, RESULT_NUMBER, RULES(CONSUME, HANDLE, 4, MAY_KEEP_MORE)},
+                              RULES(ROOT, SETTING, 4, MAY_KEEP_MORE, OTHER)},
+    CHANGE(CURSOR_MOVE) = {"move a cursor", RIGHT_WRITE, RUN, RESULT_NUMBER, RULES(CONSUME, HANDLE, 4, MAY_KEEP_MORE, ROUTINE)},
     CHANGE(JOBS_CANCEL) = {"cancel jobs", RIGHT_WRITE, FIELD_CURSOR | FIELD_ENTRIES, RESULT_NUMBER,
-                           RULES(CONSUME, HANDLE, 4, KEEPS_NO_MORE)},
+                           RULES(CONSUME, HANDLE, 4, KEEPS_NO_MORE, ROUTINE)},
     CHANGE(JOBS_RESCHEDULE) = {"reschedule jobs", RIGHT_WRITE, FIELD_CURSOR | FIELD_START | FIELD_ENTRIES,
-                               RESULT_NUMBER, RULES(CONSUME, HANDLE, 4, KEEPS_NO_MORE)},
-    CHANGE(SNOOZE) = {"snooze jobs", RIGHT_WRITE, RUN | FIELD_DELAY, RULES(CONSUME, HANDLE, 4, KEEPS_NO_MORE)},
+                               RESULT_NUMBER, RULES(CONSUME, HANDLE, 4, KEEPS_NO_MORE, ROUTINE)},
+    CHANGE(SNOOZE) = {"snooze jobs", RIGHT_WRITE, RUN | FIELD_DELAY, RULES(CONSUME, HANDLE, 4, KEEPS_NO_MORE, ROUTINE)},
     CHANGE(REDRIVE) = {"redrive dead letters", RIGHT_WRITE, RUN | FIELD_OTHER_NAME, RESULT_NUMBER,
-                       RULES(CONSUME, HANDLE, 4, KEEPS_NO_MORE)},
+                       RULES(CONSUME, HANDLE, 4, KEEPS_NO_MORE, ROUTINE)},
     CHANGE(COMPRESSION_SET) = {"turn compression on or off", RIGHT_ADMIN, FIELD_FLAGS | FIELD_TICKET, 0, FIELD_TICKET,
-                               RULES(ROOT, SETTING, 4, KEEPS_NO_MORE)},
+                               RULES(ROOT, SETTING, 4, KEEPS_NO_MORE, OTHER)},
+    CHANGE(TOPIC_RENAME) = {"rename a topic", RIGHT_ADMIN, FIELD_NAME | FIELD_OTHER_NAME | FIELD_TICKET, 0, FIELD_TICKET,
+                            RULES(RENAME, NEW_NAME, 5, MAY_KEEP_MORE, MOVE)},
 
     READ(LOOKUP) = {"look a name up", RIGHT_ANY, FIELD_NAME, RESULT_ROW, .barrier = BARRIER_NAMES, &row_node,
                     READ_RULES(REACH, NAME)},
@@ -210,6 +215,8 @@ static const struct operation_type operations[READ_OPERATION(QUERY_KIND_END)] = 
                   RESULT_ROWS, .barrier = BARRIER_NAMES, &row_job, READ_RULES(READ, HANDLE)},
     READ(TOPIC_SPACE) = {"report on a topic's space", RIGHT_ANY, FIELD_TOPIC, RESULT_ROW, .row = &row_blocks,
                          READ_RULES(REACH, HANDLE)},
+    READ(TOPIC_LOCATE) = {"find a topic by its id", RIGHT_READ, FIELD_START, RESULT_ROWS, .barrier = BARRIER_NAMES,
+                          &row_node, READ_RULES(SURVEY, ID)},
 };
 
 /* Static, so that the compiler may inline it in position-independent code. Each append looks up its row often. */
@@ -221,6 +228,11 @@ static bool has_row(uint64_t number)
 bool operation_is_known(uint64_t number)
 {
     return has_row(number);
+}
+
+bool operation_is_change(uint64_t number)
+{
+    return has_row(number) && !operation_is_read(number);
 }
 
 const struct operation_type *operation_of(uint64_t number)
@@ -400,7 +412,7 @@ static bool lacks_metadata(const struct mutation *mutation)
 enum walrus_code mutation_check(const struct mutation *mutation, struct walrus_error *error)
 {
     const struct operation_type *operation = operation_of(mutation->kind);
-    if (mutation->kind >= MUTATION_KIND_END || !operation_is_known(mutation->kind))
+    if (!operation_is_change(mutation->kind))
         return refuse(operation, "kind", error);
     if ((operation->results & RESULT_CURSOR) != 0 && mutation->holder.number == 0)
         return refuse(operation, "cursor", error);

@@ -16,6 +16,13 @@
 
 /* An operation's number is its mutation kind, or READ_OPERATION() of its query kind. */
 #define READ_OPERATION(kind) (64 + (kind))
+#define READ_OPERATIONS_END 256
+#define OPERATIONS_END MUTATION_KIND_END
+
+static inline bool operation_is_read(uint64_t number)
+{
+    return number >= READ_OPERATION(0) && number < READ_OPERATIONS_END;
+}
 
 /* The arguments. Requests carry these bits: never change or reuse one. */
 enum operation_field {
@@ -150,6 +157,7 @@ enum operation_permission {
     PERMIT_ATTRIBUTES, /* as for chmod and chown */
     PERMIT_CREATE,     /* writing its namespace, unless it exists */
     PERMIT_DELETE,     /* writing its namespace, with the rule of the sticky bit */
+    PERMIT_RENAME,     /* deleting the name, and creating the other name */
     PERMIT_ROOT
 };
 
@@ -160,6 +168,7 @@ enum operation_route {
     ROUTE_HANDLE,    /* it needs a handle */
     ROUTE_BATCH,     /* the shard of its topics; any shard without one */
     ROUTE_NAME,      /* the shard of the name; the root namespace is a setting */
+    ROUTE_ID,        /* the shard that has given the topic's id out */
     ROUTE_NEW_NAME,  /* the directory assigns a shard first */
     ROUTE_NAMESPACE, /* the shards that have names in the namespace */
     ROUTE_SETTING,   /* the directory has it, and each shard has a copy */
@@ -186,11 +195,15 @@ struct operation_type {
     enum operation_route route;
     unsigned level; /* the first cluster level whose replicas can apply it; 1 for a read, which is not replicated */
     enum operation_retention retention;
+    enum change_class heard_as; /* by which listeners; 0 for a read */
 };
 
 /* For an unknown number, an operation without fields, results or rights. */
 const struct operation_type *operation_of(uint64_t number);
 bool operation_is_known(uint64_t number);
+
+/* True if the number is a mutation kind of this version. */
+bool operation_is_change(uint64_t number);
 
 /* True if it may move jobs to a dead-letter topic, or back. */
 static inline bool operation_moves_letters(const struct operation_type *operation)

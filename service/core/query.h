@@ -48,6 +48,7 @@ enum query_kind {
     QUERY_GROUP_RULE = 40, /* start: the tag of a row of group_rules.h */
     QUERY_JOBS = 41, /* name: the group; flags: the states; a last row without a state has the next page's start */
     QUERY_TOPIC_SPACE = 42,
+    QUERY_TOPIC_LOCATE = 43, /* start: a topic's id; the one row has its whole name */
     QUERY_KIND_END
 };
 

@@ -38,7 +38,7 @@ struct operation_request {
 
 static inline bool request_is_read(const struct operation_request *request)
 {
-    return request->number >= READ_OPERATION(0);
+    return operation_is_read(request->number);
 }
 
 static inline size_t request_receipt_count(const struct operation_request *request)

@@ -89,11 +89,23 @@ void service_resume(struct service *service);
  */
 typedef void service_applied(const struct mutation *mutation, void *context);
 
+/* What a listener can ask for. The table of operations puts each kind of mutation into one class. */
+enum change_class {
+    CHANGE_APPEND = 1 << 0,
+    CHANGE_NAME = 1 << 1,    /* `name` was created, removed or split, or has another owner or mode */
+    CHANGE_MOVE = 1 << 2,    /* a topic was renamed or restored; after a restore, either name may be NULL or empty */
+    CHANGE_MISSED = 1 << 3,  /* a consumer was told of missed entries */
+    CHANGE_RELOAD = 1 << 4,  /* anything may have changed */
+    CHANGE_OTHER = 1 << 5,   /* the other rare changes, such as those of settings and groups, and trims */
+    CHANGE_ROUTINE = 1 << 6, /* consuming, syncing and the work of Kafka groups; no remote client hears of these */
+    CHANGE_ANY = (1 << 7) - 1
+};
+
 /*
- * Registers `applied` for the kinds in `kinds`, a set of MUTATION_BIT(kind). WALRUS_E_TOO_MANY after eight listeners. A
- * remote service reports only its own mutations.
+ * Registers `applied` for `classes`, a set of enum change_class. WALRUS_E_TOO_MANY after eight listeners. A remote
+ * service reports only its own mutations.
  */
-enum walrus_code service_listen(struct service *service, uint64_t kinds, service_applied *applied, void *context,
+enum walrus_code service_listen(struct service *service, unsigned classes, service_applied *applied, void *context,
                                 struct walrus_error *error);
 
 /*
@@ -133,6 +145,8 @@ void service_topic_close(struct service_topic *topic);
 enum walrus_code service_topic_delete(struct service *service, const char *name, struct walrus_error *error);
 enum walrus_code service_topic_info(struct service_topic *topic, struct walrus_topic_info *info,
                                     struct walrus_error *error);
+
+/* The name under which the handle was opened. The topic may have another one by now. */
 const char *service_topic_name(const struct service_topic *topic);
 
 /* The id that service_topic_info() gives, at no cost. 0 for a handle of a remote service. */
@@ -179,6 +193,41 @@ void service_topic_linger(struct service_topic *topic, enum walrus_linger linger
 enum walrus_code service_topic_sync(struct service_topic *topic, struct walrus_error *error);
 enum walrus_code service_topic_trim(struct service_topic *topic, uint64_t sequence, struct walrus_error *error);
 
+/* ---- renaming ---------------------------------------------------------------------------------------------------- */
+
+/*
+ * As walrus_topic_rename(), but the namespace of `new_name` must exist. Needs cluster level 5. WALRUS_E_INVALID with
+ * EXDEV if `new_name` belongs to another shard.
+ */
+enum walrus_code service_topic_rename(struct service *service, const char *name, const char *new_name,
+                                      struct walrus_error *error);
+
+/* A topic that was open before. A log that has gone back to an earlier state gives ids out again. */
+struct topic_identity {
+    uint64_t id;
+    uint64_t created_ns; /* 0: unknown */
+    const char *name;    /* that it had then */
+    bool needs_name;     /* a topic that was renamed counts as gone */
+};
+
+/* Opens that topic, also after a split or a rename. WALRUS_E_DELETED if it is gone. */
+enum walrus_code service_topic_reopen(struct service *service, const struct topic_identity *wanted,
+                                      struct service_topic **topic, enum read_mode mode, struct walrus_error *error);
+
+/*
+ * Copies the topic's present name. WALRUS_E_DELETED if the topic is gone, and also if a server is too old to tell, or
+ * the credential may not list names.
+ */
+enum walrus_code service_topic_locate(struct service *service, const struct topic_identity *wanted,
+                                      char name[WALRUS_NAME_MAX + 1], enum read_mode mode, struct walrus_error *error);
+
+/*
+ * For a server that keeps a handle between requests which name the topic. True if the name now stands for another topic
+ * or for none, as far as this process has heard. The call looks the name up only after some topic was renamed. One
+ * thread at a time may make it for a handle.
+ */
+bool service_topic_has_lost_name(struct service_topic *topic);
+
 /* ---- undo -------------------------------------------------------------------------------------------------------- */
 
 typedef int service_deleted_visitor(const struct walrus_deleted_topic *topic, void *context);
@@ -191,7 +240,6 @@ enum walrus_code service_topic_unlink(struct service *service, const char *name,
 enum walrus_code service_deleted_list(struct service *service, service_deleted_visitor *visit, void *context,
                                       struct walrus_error *error);
 
-/* A handle that stayed open keeps its former name. */
 enum walrus_code service_topic_restore(struct service *service, const char *name, uint64_t id, const char *new_name,
                                        struct walrus_error *error);
 enum walrus_code service_topic_purge(struct service *service, const char *name, uint64_t id, uint64_t *purged,

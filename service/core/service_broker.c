@@ -49,16 +49,6 @@ const char *split_topic_name(const char *name, char first[WALRUS_NAME_MAX + 1])
     return first;
 }
 
-enum walrus_code service_topic_reopen(struct service *service, const char *name, struct service_topic **topic,
-                                      enum read_mode mode, struct walrus_error *error)
-{
-    char first[WALRUS_NAME_MAX + 1];
-    enum walrus_code code = service_topic_open_with(service, name, 0, NULL, topic, mode, error);
-    if (code != WALRUS_E_NOT_TOPIC || !walrus_name_is_valid(split_topic_name(name, first)))
-        return code;
-    return service_topic_open_with(service, first, 0, NULL, topic, mode, error);
-}
-
 /* ---- reads that are never stale ---- */
 
 enum walrus_code service_lookup_current(struct service *service, const char *name, struct walrus_node *node,

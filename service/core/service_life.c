@@ -89,23 +89,23 @@ void service_note_consumer(struct service_topic *topic, const char *group, const
     if (service->backend->note_consumer != NULL)
         service->backend->note_consumer(topic, group, consumer);
     else
-        last_consumers_set(service->last_consumers, topic->name, group != NULL ? group : "default", consumer);
+        last_consumers_set(service->last_consumers, topic->id, group != NULL ? group : "default", consumer);
 }
 
 /* ---- listeners --------------------------------------------------------------------------------------------------- */
 
-enum walrus_code service_listen(struct service *service, uint64_t kinds, service_applied *applied, void *context,
+enum walrus_code service_listen(struct service *service, unsigned classes, service_applied *applied, void *context,
                                 struct walrus_error *error)
 {
     size_t slot = 0;
     pthread_mutex_lock(&service->listen_mutex);
-    while (slot < SERVICE_LISTENERS_MAX && service->listeners[slot].kinds != 0)
+    while (slot < SERVICE_LISTENERS_MAX && service->listeners[slot].classes != 0)
         slot++;
     if (slot < SERVICE_LISTENERS_MAX) {
         service->listeners[slot].applied = applied;
         service->listeners[slot].context = context;
-        service->listeners[slot].kinds = kinds;
-        service->heard_kinds |= kinds;
+        service->listeners[slot].classes = classes;
+        service->heard_classes |= classes;
     }
     pthread_mutex_unlock(&service->listen_mutex);
     if (slot < SERVICE_LISTENERS_MAX)
@@ -114,53 +114,55 @@ enum walrus_code service_listen(struct service *service, uint64_t kinds, service
                         SERVICE_LISTENERS_MAX);
 }
 
-void service_listen_first(struct service *service, uint64_t kinds, service_applied *applied, void *context)
+void service_listen_first(struct service *service, unsigned classes, service_applied *applied, void *context)
 {
     service->listeners[0].applied = applied;
     service->listeners[0].context = context;
-    service->listeners[0].kinds = kinds;
-    service->heard_kinds = kinds;
+    service->listeners[0].classes = classes;
+    service->heard_classes = classes;
 }
 
 void service_unlisten(struct service *service, service_applied *applied, void *context)
 {
-    uint64_t heard = 0;
+    unsigned heard = 0;
     pthread_mutex_lock(&service->listen_mutex);
     for (size_t i = 0; i < SERVICE_LISTENERS_MAX; i++) {
         struct service_listener *listener = &service->listeners[i];
         if (listener->applied == applied && listener->context == context) {
-            listener->kinds = 0;
+            listener->classes = 0;
             while (listener->calls != 0)
                 usleep(100);
         }
-        heard |= listener->kinds;
+        heard |= listener->classes;
     }
-    service->heard_kinds = heard;
+    service->heard_classes = heard;
     pthread_mutex_unlock(&service->listen_mutex);
 }
 
-/* Counts the call before it reads the kinds again, so service_unlisten() either prevents the call or waits for it. */
-static void tell(struct service_listener *listener, const struct mutation *mutation, uint64_t bit)
+/* Counts the call before it reads the classes again, so service_unlisten() either prevents the call or waits for it. */
+static void tell(struct service_listener *listener, const struct mutation *mutation, enum change_class class)
 {
-    if ((listener->kinds & bit) == 0)
+    if ((listener->classes & class) == 0)
         return;
     listener->calls++;
-    if ((listener->kinds & bit) != 0)
+    if ((listener->classes & class) != 0)
         listener->applied(mutation, listener->context);
     listener->calls--;
 }
 
 void service_tell_applied(struct service *service, const struct mutation *mutation)
 {
-    uint64_t bit = MUTATION_BIT(mutation->kind);
-    if ((service->heard_kinds & bit) == 0)
+    const enum change_class class = operation_of(mutation->kind)->heard_as;
+    if (class == CHANGE_MOVE || class == CHANGE_RELOAD)
+        service->move_count++;
+    if ((service->heard_classes & class) == 0)
         return;
     /* A back end's own thread goes on applying while a front end stops listening. */
     bool locks = !service->backend->applies_inline;
     if (locks)
         pthread_mutex_lock(&service->listen_mutex);
     for (size_t i = 0; i < SERVICE_LISTENERS_MAX; i++)
-        tell(&service->listeners[i], mutation, bit);
+        tell(&service->listeners[i], mutation, class);
     if (locks)
         pthread_mutex_unlock(&service->listen_mutex);
 }

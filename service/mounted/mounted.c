@@ -182,6 +182,20 @@ static enum walrus_code change_name(struct mounted *mounted, const struct mutati
     return result == 0 ? WALRUS_OK : mounted_fail(mounted, errno, action, mutation->name, mutation->result.error);
 }
 
+static enum walrus_code rename_topic(struct mounted *mounted, const struct mutation *mutation)
+{
+    struct walrus_error *error = mutation->result.error;
+    if (mounted_check_name(mutation->name, error) != WALRUS_OK || mounted_check_name(mutation->other_name, error) != WALRUS_OK)
+        return WALRUS_E_INVALID;
+    if (renameat2(mounted->root_fd, mutation->name, mounted->root_fd, mutation->other_name, RENAME_NOREPLACE) == 0)
+        return WALRUS_OK;
+    if (errno != EPERM)
+        return mounted_fail(mounted, errno, "rename", mutation->name, error);
+    return service_fail(error, WALRUS_E_PERMISSION, EPERM,
+                        "cannot rename '%s' on the mount: %s; its file .walrus/errors may have the reason",
+                        mutation->name, strerror(EPERM));
+}
+
 static enum walrus_code append_topics(struct service *service, const struct mutation *append)
 {
     for (size_t i = 1; i < append->count; i++) {
@@ -207,6 +221,8 @@ static enum walrus_code route(struct service *service, struct mutation *mutation
     case MUTATION_GROUP_CREATE:
     case MUTATION_GROUP_DELETE:
         return change_name(service->own, mutation);
+    case MUTATION_TOPIC_RENAME:
+        return rename_topic(service->own, mutation);
     case MUTATION_NAMESPACE_CREATE:
     case MUTATION_PARTITIONS_GROW:
     case MUTATION_TOPIC_SPLIT:

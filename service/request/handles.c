@@ -1,5 +1,5 @@
 /*
- * handles.c - after a restart, the next daemon opens the topics again by name, and a consumer takes its entries back.
+ * handles.c - after a restart, the next daemon opens the topics again, and a consumer takes its entries back.
  * Other versions read the names of the records and their fields: never change one.
  */
 #include "service/request/handles.h"
@@ -8,7 +8,6 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
-#include "service/core/broker.h"
 #include "service/core/request.h"
 
 #define HANDLE_RECORD "control.handle"
@@ -106,10 +105,8 @@ static bool restore_handle(struct handle_table *handles, struct service *service
 {
     struct handle *handle = handles_add_at(handles, handover_number(*record, "number"));
     struct consumer_config config = {.service = service, .style = CONSUMER_REMOTE};
-    bool restored =
-        handle != NULL &&
-        service_topic_reopen(service, handover_text(*record, "topic"), &config.topic, READ_FRESH, NULL) == WALRUS_OK &&
-        service_topic_id(config.topic) == handover_number(*record, "topic_id");
+    const struct topic_identity wanted = {handover_number(*record, "topic_id"), .name = handover_text(*record, "topic")};
+    bool restored = handle != NULL && service_topic_reopen(service, &wanted, &config.topic, READ_FRESH, NULL) == WALRUS_OK;
     if (restored && handover_text(*record, "group") == NULL) {
         handle->topic = config.topic;
         return true;

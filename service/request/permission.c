@@ -144,7 +144,7 @@ static bool may_use_name(const struct check *check, const struct found_name *fou
         return false;
     if (!found->exists)
         return permission != PERMIT_CREATE || permission_grants(check->user, &found->parent, W_OK);
-    if (permission == PERMIT_DELETE)
+    if (permission == PERMIT_DELETE || permission == PERMIT_RENAME)
         return may_delete(check->user, found);
     if (permission == PERMIT_ATTRIBUTES)
         return may_set_attributes(check->user, &found->node.attributes, check->arguments);
@@ -163,6 +163,19 @@ static enum walrus_code check_name(const struct check *check, bool is_read)
     return code == WALRUS_OK ? decide(check, may_use_name(check, &found)) : code;
 }
 
+/* The operation itself refuses a new name that exists. */
+static enum walrus_code check_rename(const struct check *check)
+{
+    const char *new_name = check->arguments->other_name != NULL ? check->arguments->other_name : "";
+    struct found_name found;
+    enum walrus_code code = check_name(check, false);
+    if (code == WALRUS_OK)
+        code = permission_find(check->scope, check->user, new_name, &found, check->error);
+    if (code != WALRUS_OK)
+        return code;
+    return decide(check, found.is_reachable && permission_grants(check->user, &found.parent, W_OK));
+}
+
 /* The mode is the topic's own. A deleted topic has no path. WALRUS_E_DELETED if `name` is not the topic's any more. */
 static enum walrus_code check_topic_at(const struct check *check, const struct walrus_topic_info *info,
                                        const char *name)
@@ -179,7 +192,7 @@ static enum walrus_code check_topic_at(const struct check *check, const struct w
     return decide(check, found.is_reachable && may_use(check, &info->settings.attributes));
 }
 
-/* A topic that was restored under another name has left the name of its handle behind. */
+/* A topic that was renamed has left the name of its handle behind. */
 static enum walrus_code check_topic(const struct check *check, struct service_topic *topic)
 {
     char name[WALRUS_NAME_MAX + 1];
@@ -292,5 +305,7 @@ enum walrus_code permission_check(struct permission_scope scope, const struct us
         return check_cursor(&check);
     if ((operation->fields & FIELD_BATCH) != 0)
         return check_batch(&check);
-    return check_name(&check, number >= READ_OPERATION(0));
+    if (operation->permission == PERMIT_RENAME)
+        return check_rename(&check);
+    return check_name(&check, operation_is_read(number));
 }

@@ -175,10 +175,10 @@ static void on_topic(struct text_session *session, struct walrus_slice name, top
         if (session->kept[i].topic != NULL && equals(name, service_topic_name(session->kept[i].topic)))
             kept = &session->kept[i];
     }
-    if (kept != NULL)
-        code = action(session, kept, &error);
-    else
+    if (kept == NULL)
         kept = &session->kept[session->next_kept++ % KEPT_TOPICS];
+    else if (!service_topic_has_lost_name(kept->topic))
+        code = action(session, kept, &error);
     if (code == WALRUS_E_DELETED) { /* not open yet, or the name may belong to a new topic now */
         drop(kept);
         code = open_topic(session, name, 0, &kept->topic, &error);

@@ -20,6 +20,7 @@ example_pages = {
   'docs/partitions': 3,
   'docs/recovery': 3,
   'docs/remote': 1,
+  'docs/renaming': 1,
   'docs/running': 2,
   'docs/shards': 3,
   'docs/tcp-protocol': 1,

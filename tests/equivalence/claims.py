@@ -43,6 +43,7 @@ STEPS = {
         "job_redrive": changes("REDRIVE"),
         "pause": changes("GROUP_SET_RULE"),
         "cursor_command": changes("CURSOR_DELETE FORGET_DAMAGED"),
+        "rename": changes("TOPIC_RENAME"),
         "topic_rm": changes("TOPIC_DELETE"),
         "undo": changes("TOPIC_RESTORE TOPIC_PURGE") + reads("DELETED"),
         "log_setting": changes("LOG_CONFIGURE UNDO_CONFIGURE COMPRESSION_SET"),
@@ -62,5 +63,6 @@ WITHOUT_STEP = {name: reason for reason, names in {
     reads("REPEATS"),
     "only a client of the control socket waits like this; the step wait uses the mount":
     reads("TOPIC_WAIT TOPIC_WATCH"),
+    "only the next use of a file that was open during a rename causes it, on some set-ups": reads("TOPIC_LOCATE"),
     "no front end asks a daemon for it": changes("SYNC CURSOR_SET") + reads("CURSOR_LIST"),
 }.items() for name in names}

@@ -20,7 +20,7 @@ enum walrus_code __wrap_mutation_apply(struct service *service, struct mutation 
 
 const struct operation_type *__wrap_operation_of(uint64_t number)
 {
-    if (number >= READ_OPERATION(0))
+    if (operation_is_read(number))
         (void)fprintf(stderr, "noted QUERY %u\n", (unsigned)(number - READ_OPERATION(0)));
     return __real_operation_of(number);
 }

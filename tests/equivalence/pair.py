@@ -137,14 +137,19 @@ class Pair:
             return events.EVENTS[step.call](self, *step.arguments)
         if step.call in ("chmod", "chown"):
             self.close_guest_files(step.arguments[0])
+        if step.kind == "rename" or (step.kind == "undo" and "--as" in step.arguments[0]):
+            self.close_guest_files(placement.names_in(step)[0])  # the guest may not reach the new name
         if step.call == "kafka" and step.arguments[1] == "commit":
             self.close_files([key for key, file in self.files.items() if file.group == step.arguments[4]])
         if step.kind == "grow" and step.user == "guest" and \
                 not rules.modes_allow(self.reference, USERS["guest"].uid, "parts/0", "w"):
             return self.grow_as_owner(step)
         topic = self.name_of(self.files[step.user, step.arguments[0]]) if step.call in ("put", "get") else step.topic
-        with accounts.checked(self.reference, step, topic), self.appenders_stay_stale(step):
+        with accounts.checked(self.reference, step, topic):
             result = self.call(step)
+        if step.kind in ("rename", "undo"):
+            for file in self.files.values():
+                file.topic = self.name_of(file) or file.topic
         if step.during == "crash":
             events.after_opening(self, "kill")
         if step.kind == "consume" and step.topic == "parts" and refusal_in(result):
@@ -176,35 +181,6 @@ class Pair:
                 words = [*step.arguments[0][:-1], topic]
                 results = [side.user(step.user).call("command", words) for side in self.sides]
                 self.compare("the refusal of a partition", *map(refusal_in, results), topic)
-
-    @contextlib.contextmanager
-    def appenders_stay_stale(self, step):
-        """Ends the files that append to a deleted topic, if a cluster may restore it under another name.
-
-        The reference closes them first, because it would append again. The cluster must refuse their next write.
-        This exception goes with the known bug "an open file cannot append after restore --as on a cluster". So does
-        the difference "new name" in rules.py.
-        """
-        keys = []
-        if self.tested.node_count and step.kind == "undo" and "--as" in step.arguments[0]:
-            old_name, new_name = step.arguments[0][2::2]
-            keys = [key for key, file in self.files.items()
-                    if file.view == "append" and file.topic == old_name != new_name and not self.name_of(file)]
-        for name, slot in keys:
-            self.reference.user(name).call("close", slot)
-        yield
-        for name, slot in keys:
-            file, user = self.files[name, slot], self.tested.user(name)
-            errors = ["ESTALE"]
-            if self.name_of(file):
-                self.accept("new name")
-                if name == "guest" and not rules.modes_allow(self.reference, USERS[name].uid, new_name, "w"):
-                    self.accept("each request")
-                    errors.append("EACCES")
-            got = user.call("put", slot, "stale\n\0")  # an entry with any framing
-            demand(got in errors, "a file appends to a deleted or renamed topic", f"a write to {file} gives {got}")
-            user.call("close", slot)
-            del self.files[name, slot]
 
     def end_consumers_of_deleted(self):
         for (name, slot), file in list(self.files.items()):

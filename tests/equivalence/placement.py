@@ -7,17 +7,17 @@ import sharded
 import views
 from rules import demand, has_failed
 
-REFUSED_RESTORE = re.compile(r"cannot restore a topic of shard (\d+) as '.*', which belongs to shard (\d+)")
+REFUSED_MOVE = re.compile(r"cannot (?:restore|rename) a topic of shard (\d+) (?:as|to) '.*', which belongs to shard (\d+)")
 
 
 def names_in(step):
-    """The topics that the step needs on one shard. A restore has the deleted one first."""
+    """The topics that the step needs on one shard. A restore or rename has the old name first."""
     if step.kind == "batch":
         lines = [line.split("\t")[0] for line in step.arguments[1].splitlines()]
         return sorted({name for name in lines if name != "COMMIT" and not name.startswith("@")})
     if step.kind == "undo" and "--as" in step.arguments[0]:
         return step.arguments[0][2::2]
-    return []
+    return step.arguments[0][2:] if step.kind == "rename" else []
 
 
 def words_in(step):
@@ -44,7 +44,7 @@ def is_refused(pair, step, result, remark):
     A unit without a topic keeps its shard for some time, and no command shows which. So that counts as a reason too,
     unless no earlier step has named the unit.
     """
-    stated = REFUSED_RESTORE.search(remark) if has_failed(result) else None
+    stated = REFUSED_MOVE.search(remark) if has_failed(result) else None
     if result != "EXDEV" and not stated:
         return False
     known = shards_of_units(pair)

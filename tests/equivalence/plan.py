@@ -481,6 +481,12 @@ def topic_rm(plan):
     return command(plan.pick(["root", "root", "guest", "app"]), ["topic", "rm", plan.topic()])
 
 
+@kind(8)
+def rename(plan):
+    words = ["topic", "rename", plan.topic(), plan.pick(PLAIN_TOPICS)]
+    return command(plan.pick(["root", "root", "root", "guest", "app"]), words)
+
+
 @kind(6)
 def undo(plan):
     topic = plan.topic()

@@ -11,7 +11,7 @@ BITS = {"r": 4, "w": 2, "x": 1}
 
 # Every difference that the test accepts. The code that accepts one names it through Pair.accept().
 DIFFERENCES = {
-    "one shard": "shards.md: a batch across shards fails with EXDEV, and so does `topic restore --as`",
+    "one shard": "shards.md: a batch across shards fails with EXDEV, as do `topic rename` and `topic restore --as`",
     "late letter": "jobs.md: a dead letter or a redriven job for another shard arrives after the call returns",
     "waiting letter": "jobs.md: a dead letter waits while its target is too open, and the job stays acknowledged",
     "open file": "cluster.md: a file that is already open sees a write once its node has applied it",
@@ -21,7 +21,6 @@ DIFFERENCES = {
     "deleted topic": "shards.md: after a move, a reader that does not consume may get ESTALE once its topic is deleted",
     "orphan": "running.md, remote.md: the files of a deleted topic work only until a restart or failover",
     "closed cursor": "cluster.md: deleting a topic ends its consuming files at once, and their jobs go back",
-    "new name": "cluster.md: after `topic restore --as`, a file that was open before the deletion cannot append",
     "trimmed job": "running.md: a held entry that a trim has removed does not carry over a restart",
     "each request": "credentials.md: the modes hold for a credential at each request, not only when it opens a file",
     "sync": "cluster.md: a write is on the disks of a majority, whatever `sync` says",

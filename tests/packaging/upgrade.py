@@ -225,7 +225,7 @@ def try_upgrade(machines):
         refusal = first.sh(f"! {ON_CLUSTER} walrus {command}")
         expect(f"'{refusal}' names the remedy", True, "cluster upgrade" in refusal)
     first.sh(raise_level)
-    expect("the new level", 4, cluster_status(first)["level"])
+    expect("the new level", 5, cluster_status(first)["level"])
     go_on()
 
     step("upgrading.md: the new features")

@@ -136,6 +136,8 @@ const struct added_options option_history[] = {
     {"0.2.4", "job run", "all at delay group state"},
     {"0.2.4", "serve", "compress"},
     {"0.2.4", "stat", "space"},
+
+    {"0.2.5", "topic rename", ""},
 };
 
 const size_t option_history_count = sizeof(option_history) / sizeof(option_history[0]);

@@ -11,7 +11,7 @@ static const char *const first_commands[] = {"mount", "produce", "cat", "consume
 
 /* The first words of commands that have two. */
 static const char *const families[][2] = {
-    {"topic", "list, create, configure, delete and restore topics"},
+    {"topic", "list, create, configure, rename, delete and restore topics"},
     {"job", "list, cancel and reschedule jobs, and replay dead letters"},
     {"group", "list, create, configure and pause consumer groups"},
     {"cursor", "print or move the position of a group in a topic"},

@@ -9,6 +9,7 @@ const struct command *const commands[] = {
     &cmd_topic_grow,
     &cmd_topic_info,
     &cmd_topic_config,
+    &cmd_topic_rename,
     &cmd_topic_rm,
     &cmd_topic_restore,
     &cmd_topic_purge,

@@ -9,6 +9,7 @@ extern const struct command cmd_topic_create;
 extern const struct command cmd_topic_grow;
 extern const struct command cmd_topic_info;
 extern const struct command cmd_topic_config;
+extern const struct command cmd_topic_rename;
 extern const struct command cmd_topic_rm;
 extern const struct command cmd_topic_restore;
 extern const struct command cmd_topic_purge;

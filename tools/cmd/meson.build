@@ -13,6 +13,7 @@ tool_sources += files(
   'cmd_tail.c',
   'cmd_topic.c',
   'cmd_topic_config.c',
+  'cmd_topic_rename.c',
   'cmd_topic_undo.c',
   'cmd_trim.c',
   'cmd_umount.c',

@@ -127,7 +127,7 @@ static enum walrus_code add_watch(struct service_topic *topic, const struct repl
         return code == WALRUS_E_NO_MEMORY ? service_fail_memory(error, "watch a topic") : code;
     }
     *copy = (struct service_topic){
-        .service = topic->service, .id = topic->id, .name = memcpy(copy + 1, topic->name, name_bytes)};
+        .service = topic->service, .id = topic->id, .created_ns = topic->created_ns, .name = memcpy(copy + 1, topic->name, name_bytes)};
     replica_topic_opened(copy);
     watch->topic = copy;
     pthread_mutex_lock(&handles->watches_mutex);
@@ -165,13 +165,36 @@ void replica_handles_attach(struct service *service)
     struct replica_handles *handles = handles_of(service);
     for (struct service_topic *topic = handles->topics; topic != NULL; topic = topic->next) {
         INVARIANT(topic->engine == NULL); /* it would point into the log that was closed */
-        if (local_find_topic(service->log, topic, &topic->engine, NULL) == WALRUS_OK)
+        topic->is_detached = local_find_topic(service->log, topic, &topic->engine, NULL) != WALRUS_OK;
+        if (!topic->is_detached)
             walrus_topic_linger(topic->engine, WALRUS_LINGER_NONE, topic->linger);
     }
     for (struct replica_watch *watch = handles->watches; watch != NULL; watch = watch->next) {
         if (watch->topic->engine != NULL)
             (void)walrus_watch_create(watch->topic->engine, watch->wake, watch->context, &watch->engine, NULL);
     }
+}
+
+/* The topic may have been restored since. */
+static enum walrus_code check_detached(struct service *service, const struct service_topic *topic,
+                                       struct walrus_error *error)
+{
+    struct walrus_topic *found = NULL;
+    if (topic == NULL || !topic->is_detached)
+        return WALRUS_OK;
+    enum walrus_code code = replica_enter(service, NULL, error);
+    if (code == WALRUS_OK)
+        code = local_find_topic(service->log, topic, &found, error);
+    walrus_topic_close(found);
+    return leave(service, code);
+}
+
+enum walrus_code replica_check_topics(struct service *service, const struct mutation *mutation)
+{
+    enum walrus_code code = check_detached(service, mutation->topic, mutation->result.error);
+    for (size_t i = 0; code == WALRUS_OK && mutation->batch != NULL && i < mutation->count; i++)
+        code = check_detached(service, mutation->batch[i].topic, mutation->result.error);
+    return code;
 }
 
 void replica_handles_wake(struct service *service)

@@ -32,6 +32,12 @@ void replica_topic_opened(struct service_topic *topic);
 void replica_handles_detach(struct service *service);
 void replica_handles_attach(struct service *service);
 
+/*
+ * WALRUS_E_DELETED if a topic of the mutation went with a log that was replaced. The replicas find a topic by its id,
+ * and a log that has gone back may have given that to another topic.
+ */
+enum walrus_code replica_check_topics(struct service *service, const struct mutation *mutation);
+
 /* After readers are let in again. */
 void replica_handles_wake(struct service *service);
 

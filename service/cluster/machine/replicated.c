@@ -207,6 +207,8 @@ static enum submit_outcome submit(struct service *service, struct mutation *muta
                                              "this node reaches no majority; the commit was not applied"));
     enum walrus_code code = check_level(service, mutation);
     if (code == WALRUS_OK)
+        code = replica_check_topics(service, mutation);
+    if (code == WALRUS_OK)
         code = check_quotas(service, mutation);
     if (code != WALRUS_OK)
         return refuse(mutation, code);

@@ -84,7 +84,7 @@ static enum walrus_code open_directory(struct cluster_node *node, struct cluster
         return code;
     node->has_directory = true;
     node->replica_count++;
-    code = service_listen(node->directory->service, MUTATION_BIT(MUTATION_APPEND) | MUTATION_BIT(MUTATION_RELOADED),
+    code = service_listen(node->directory->service, CHANGE_APPEND | CHANGE_RELOAD,
                           hear_layout, node, error);
     if (code == WALRUS_OK)
         code = directory_offer(node, node->directory->service, error);

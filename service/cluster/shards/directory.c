@@ -197,18 +197,16 @@ enum walrus_code directory_set_skipped_ids(struct service *directory, uint64_t s
 static void hear_change(const struct mutation *mutation, void *context)
 {
     struct name_counts *names = context;
-    if (mutation->kind != MUTATION_NAMESPACE_CREATE)
+    if (mutation->kind == MUTATION_NAMESPACE_REMOVE || mutation->kind == MUTATION_RELOADED)
         names->are_known = false;
-    else if (mutation->settings.attributes.uid <= SHARDS_MAX)
+    else if (mutation->kind == MUTATION_NAMESPACE_CREATE && mutation->settings.attributes.uid <= SHARDS_MAX)
         names->of_shard[mutation->settings.attributes.uid]++;
 }
 
 enum walrus_code directory_count_names(struct cluster_node *node, struct service *directory, struct walrus_error *error)
 {
-    uint64_t kinds = MUTATION_BIT(MUTATION_NAMESPACE_CREATE) | MUTATION_BIT(MUTATION_NAMESPACE_REMOVE) |
-                     MUTATION_BIT(MUTATION_RELOADED);
     node->names.are_known = false;
-    return service_listen(directory, kinds, hear_change, &node->names, error);
+    return service_listen(directory, CHANGE_NAME | CHANGE_RELOAD, hear_change, &node->names, error);
 }
 
 static int count_unit(const char *unit, const struct assignment *assignment, void *counts)

@@ -63,7 +63,8 @@ static enum walrus_code open_target(struct service *router, const struct walrus_
                                     struct walrus_error *error)
 {
     struct walrus_topic_settings settings = {.framing = letter->framing};
-    if (target->topic != NULL && strcmp(service_topic_name(target->topic), letter->target) == 0)
+    if (target->topic != NULL && strcmp(service_topic_name(target->topic), letter->target) == 0 &&
+        !service_topic_has_lost_name(target->topic))
         return WALRUS_OK;
     service_topic_close(target->topic);
     target->topic = NULL;

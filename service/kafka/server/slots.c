@@ -103,6 +103,9 @@ enum kafka_error kafka_slot_get(struct kafka_client *client, const struct kafka_
         if (error != KAFKA_E_NONE)
             return error;
     }
+    /* Kafka knows no rename, so its clients see a topic that was deleted and another that is new. */
+    if (!(*slot)->is_gone && service_topic_has_lost_name((*slot)->topic))
+        kafka_slot_give_up(*slot);
     (*slot)->used_ms = wanted->now_ms;
     return (*slot)->is_gone ? KAFKA_E_UNKNOWN_TOPIC_OR_PARTITION : KAFKA_E_NONE;
 }

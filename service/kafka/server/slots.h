@@ -14,7 +14,7 @@ struct kafka_slot {
     struct service_topic *topic;
     struct service_watch *watch; /* from the first fetch on */
     atomic_bool has_changed;     /* since the two sequences were read */
-    bool is_gone;                /* the topic was deleted */
+    bool is_gone;                /* the topic was deleted or renamed */
     uint64_t first_sequence;
     uint64_t next_sequence;
     struct walrus_position position; /* after the last read */

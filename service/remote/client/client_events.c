@@ -73,7 +73,7 @@ static void tell_listeners(struct service *service, const struct buffer *body)
     topic.name = row_get_text(&reader);
     change.name = row_get_text(&reader);
     change.other_name = row_get_text(&reader);
-    if (reader.failed || kind >= MUTATION_KIND_END)
+    if (reader.failed || !operation_is_change(kind))
         kind = MUTATION_RELOADED;
     /* A push names one topic, and has no entries. */
     change.kind = kind == MUTATION_APPEND_TOPICS ? MUTATION_APPEND : (enum mutation_kind)kind;

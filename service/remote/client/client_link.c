@@ -175,11 +175,11 @@ static void set_doubt(struct client *client, bool is_doubted)
 
 static uint64_t wishes_of(const struct client *client)
 {
-    uint64_t heard = client->is_lazy ? client->service->heard_kinds : UINT64_MAX;
+    unsigned heard = client->is_lazy ? client->service->heard_classes : CHANGE_ANY;
     heard = client->config.hears_changes && !client->has_predecessor ? heard : 0;
     return GATEWAY_NAMES_LOG | GATEWAY_NAMES_GENERATIONS | GATEWAY_ADDS_CURSOR |
            (heard != 0 ? GATEWAY_HEAR_CHANGES : 0) |
-           ((heard & MUTATION_BIT(MUTATION_APPEND)) != 0 ? GATEWAY_HEAR_APPENDS : 0) |
+           ((heard & CHANGE_APPEND) != 0 ? GATEWAY_HEAR_APPENDS : 0) |
            (client->is_sharded || client->status.connections > 0 ? 0 : GATEWAY_UNLESS_SHARDED);
 }
 

@@ -103,7 +103,7 @@ static void unname_locked(struct client *client, struct known_topic *known)
     }
 }
 
-/* A restored topic may have another name. False without memory. */
+/* A known topic may have another name by now. False without memory. */
 static bool name_locked(struct client *client, struct known_topic *known, const char *name)
 {
     struct known_topic *holder = find_name_locked(client, name);
@@ -473,10 +473,10 @@ void topics_forget_name(struct client *client, const char *name)
     pthread_mutex_unlock(&client->mutex);
 }
 
-/* After a split or a restore, a topic is alive, but its name may be a directory. */
+/* After these changes a topic is alive, but its name may stand for something else. */
 void topics_note_change_locked(struct client *client, uint64_t kind)
 {
-    if (kind != MUTATION_TOPIC_SPLIT && kind != MUTATION_TOPIC_RESTORE && kind != MUTATION_RELOADED)
+    if (kind != MUTATION_TOPIC_SPLIT && (operation_of(kind)->heard_as & (CHANGE_MOVE | CHANGE_RELOAD)) == 0)
         return;
     client->names_changed_ns = monotonic_ns();
     for (struct known_topic *known = client->topics; known != NULL; known = known->hh.next)

@@ -125,7 +125,7 @@ static enum walrus_code check_rights(const struct credential *credential, unsign
 static bool changes_name(unsigned number)
 {
     enum operation_route route = operation_of(number)->route;
-    return number < READ_OPERATION(0) && (route == ROUTE_NAME || route == ROUTE_NEW_NAME);
+    return !operation_is_read(number) && (route == ROUTE_NAME || route == ROUTE_NEW_NAME);
 }
 
 static enum walrus_code check_user(struct permission_scope scope, const struct credential *credential, unsigned number,

@@ -50,8 +50,8 @@ static enum walrus_code leave(struct served_call *call)
 /* ---- handles ---- */
 
 /*
- * The handle of a watch also reaches a deleted topic. But a change names its topic, so that handle is of no use once
- * the topic has been restored under another name.
+ * The handle of a watch also reaches a deleted topic. But below level 5 a change names its topic, so that handle is of
+ * no use once the topic has been restored under another name.
  */
 static enum walrus_code open_listed(struct served_call *call, struct listed_topic *listed, struct walrus_error *error)
 {
@@ -59,7 +59,7 @@ static enum walrus_code open_listed(struct served_call *call, struct listed_topi
     listed->watched = watch_borrow(call->client, wanted->id, &listed->topic);
     if (listed->watched != NULL && strcmp(listed->topic->name, wanted->name) == 0)
         return WALRUS_OK;
-    enum walrus_code code = topic_open_exact(service_of(call), wanted->id, wanted->name, &listed->topic, error);
+    enum walrus_code code = topic_open_exact(call->client, wanted->id, wanted->name, &listed->topic, error);
     if (listed->watched == NULL)
         return code;
     if (code == WALRUS_OK) {
@@ -322,7 +322,7 @@ static enum walrus_code recall(struct served_call *call)
         call->reply.length == GATEWAY_HEADER_BYTES + 8) {
         struct service_topic absent = {.id = wire_load64(call->reply.bytes + GATEWAY_HEADER_BYTES)};
         struct service_topic *topic = &absent;
-        (void)topic_open_exact(service_of(call), absent.id, call->request.arguments.name, &topic, NULL);
+        (void)topic_open_exact(client, absent.id, call->request.arguments.name, &topic, NULL);
         topic_put_info(topic, &call->reply);
         if (topic != &absent)
             service_topic_close(topic);

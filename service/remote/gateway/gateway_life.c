@@ -261,7 +261,7 @@ void gateway_leave(struct remote_client *client)
     struct gateway *gateway = client->gateway;
     struct served_shard *shard = client->shard;
     if (shard != NULL) {
-        shard->hearing -= client->heard_kinds != 0;
+        shard->hearing -= client->heard_classes != 0;
         pthread_mutex_lock(&shard->mutex);
         DL_DELETE(shard->clients, client);
         pthread_mutex_unlock(&shard->mutex);

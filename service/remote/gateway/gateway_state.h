@@ -104,7 +104,8 @@ struct remote_client {
     uint64_t token;
     uint64_t history;
     _Atomic uint64_t session;
-    _Atomic uint64_t heard_kinds;
+    _Atomic unsigned heard_classes;
+    bool checks_history; /* see GATEWAY_NAMES_LOG */
     bool wants_cursor_state; /* see GATEWAY_ADDS_CURSOR */
 
     atomic_bool is_heard;   /* since the last SESSION_TOUCH */
@@ -196,9 +197,9 @@ void call_release(struct served_call *call);
 
 /* ---- notices.c ---- */
 
-/* Opens the topic without waiting for other nodes. WALRUS_E_DELETED if the name stands for none or another. */
-enum walrus_code topic_open_exact(struct service *service, uint64_t id, const char *name, struct service_topic **topic,
-                                  struct walrus_error *error);
+/* Opens the topic that a client means, without waiting for other nodes. WALRUS_E_DELETED if it is gone. */
+enum walrus_code topic_open_exact(const struct remote_client *client, uint64_t id, const char *name,
+                                  struct service_topic **topic, struct walrus_error *error);
 
 /* Appends the topic's info, or that of a deleted topic. */
 void topic_put_info(struct service_topic *topic, struct buffer *to);
@@ -213,8 +214,8 @@ void watch_end_all(struct remote_client *client);
 struct watched_topic *watch_borrow(struct remote_client *client, uint64_t id, struct service_topic **topic);
 void watch_return(struct watched_topic *watched);
 
-/* The mutation kinds for GATEWAY_HEAR_ flags. */
-uint64_t notices_kinds(uint64_t flags);
+/* The classes of changes for GATEWAY_HEAR_ flags. */
+unsigned notices_classes(uint64_t flags);
 
 /* The listener of a served shard. */
 void notices_hear(const struct mutation *mutation, void *context);

@@ -109,7 +109,7 @@ enum walrus_code call_greet(struct served_call *call, struct wire_reader *body)
     attach.id = wire_number(body) | CLIENT_SESSION_BIT;
     attach.verb = row_get_bounded(body, 1) != 0 ? SESSION_RESUME : SESSION_CREATE;
     uint64_t wishes = wire_number(body);
-    uint64_t kinds = notices_kinds(wishes);
+    unsigned classes = notices_classes(wishes);
     uint64_t shard = body->left > 0 ? row_get_bounded(body, GATEWAY_SHARD_MAX) : GATEWAY_FIRST_SHARD;
     struct gateway_names wanted = {0};
     if ((wishes & GATEWAY_NAMES_LOG) != 0) {
@@ -143,9 +143,10 @@ enum walrus_code call_greet(struct served_call *call, struct wire_reader *body)
         return code;
     client->token = attach.number;
     client->session = attach.id;
-    client->heard_kinds = kinds;
+    client->heard_classes = classes;
+    client->checks_history = (wishes & GATEWAY_NAMES_LOG) != 0;
     client->wants_cursor_state = (wishes & GATEWAY_ADDS_CURSOR) != 0;
-    client->shard->hearing += kinds != 0;
+    client->shard->hearing += classes != 0;
     put_greeting(call, wishes);
     return WALRUS_OK;
 }

@@ -20,7 +20,7 @@ enum trace { TRACE_ABSENT, TRACE_FOUND, TRACE_UNKNOWN };
 static bool creates(enum mutation_kind kind)
 {
     return kind == MUTATION_TOPIC_CREATE || kind == MUTATION_NAMESPACE_CREATE || kind == MUTATION_GROUP_CREATE ||
-           kind == MUTATION_TOPIC_RESTORE;
+           kind == MUTATION_TOPIC_RESTORE || kind == MUTATION_TOPIC_RENAME;
 }
 
 /* A split takes the name away from its topic too. */
@@ -68,7 +68,7 @@ void intent_put_name(struct service *service, const struct mutation *change, str
 {
     struct deleted_topic deleted;
     const char *name = change->name;
-    if (change->kind == MUTATION_TOPIC_RESTORE && change->other_name != NULL)
+    if (operation_of(change->kind)->heard_as == CHANGE_MOVE && change->other_name != NULL)
         name = change->other_name;
     else if (change->kind == MUTATION_TOPIC_RESTORE && name == NULL && find_deleted(service, change->id, &deleted))
         name = deleted.name;
@@ -180,9 +180,10 @@ static enum trace find_run(struct service *service, const struct run *run, uint6
 {
     struct service_topic *topic = NULL;
     struct walrus_position position;
-    if (service_topic_reopen(service, run->name, &topic, READ_FRESH, NULL) != WALRUS_OK)
+    const struct topic_identity wanted = {run->id, .name = run->name};
+    if (service_topic_reopen(service, &wanted, &topic, READ_FRESH, NULL) != WALRUS_OK)
         return TRACE_UNKNOWN;
-    enum trace trace = topic->id == run->id ? find_entry(topic, sequence, time_ns) : TRACE_UNKNOWN;
+    enum trace trace = find_entry(topic, sequence, time_ns);
     /* The client may have asked for a sync, which the crash has prevented. */
     if (trace == TRACE_FOUND && service_topic_sync(topic, NULL) != WALRUS_OK)
         trace = TRACE_UNKNOWN;

@@ -29,20 +29,17 @@ struct watched_topic {
     UT_hash_handle hh;
 };
 
-enum walrus_code topic_open_exact(struct service *service, uint64_t id, const char *name, struct service_topic **topic,
-                                  struct walrus_error *error)
+/*
+ * Only an id reaches a renamed topic, and two kinds of clients must not use one without its name. A client of version
+ * 0.2.2 does not notice when a restored log gives its id to another topic. A credential that may not list the log could
+ * try all ids. Both keep a renamed topic as long as this connection watches it.
+ */
+enum walrus_code topic_open_exact(const struct remote_client *client, uint64_t id, const char *name,
+                                  struct service_topic **topic, struct walrus_error *error)
 {
-    struct service_topic *opened = NULL;
-    enum walrus_code code = service_topic_reopen(service, name, &opened, READ_STALE, error);
-    if (code == WALRUS_OK && opened->id == id) {
-        *topic = opened;
-        return WALRUS_OK;
-    }
-    if (code == WALRUS_OK)
-        service_topic_close(opened);
-    if (!mutation_failed_locally(code))
-        (void)service_fail(error, WALRUS_E_DELETED, ESTALE, "topic '%s' was deleted", name);
-    return mutation_failed_locally(code) ? code : WALRUS_E_DELETED;
+    const bool follows_ids = client->checks_history && (client->credential.rights & RIGHT_READ) != 0;
+    const struct topic_identity wanted = {id, .name = name, .needs_name = !follows_ids};
+    return service_topic_reopen(client->shard->service, &wanted, topic, READ_STALE, error);
 }
 
 void topic_put_info(struct service_topic *topic, struct buffer *to)
@@ -128,7 +125,7 @@ static enum walrus_code add(struct remote_client *client, uint64_t id, const cha
     if (watched == NULL)
         return service_fail_memory(error, "watch a topic");
     *watched = (struct watched_topic){.id = id, .client = client, .references = 1};
-    enum walrus_code code = topic_open_exact(client->shard->service, id, name, &watched->topic, error);
+    enum walrus_code code = topic_open_exact(client, id, name, &watched->topic, error);
     if (code == WALRUS_OK)
         code = service_watch_create(watched->topic, mark, watched, &watched->watch, error);
     if (code == WALRUS_OK) {
@@ -175,18 +172,14 @@ void watch_end_all(struct remote_client *client)
 
 /* ---- changes ---- */
 
-uint64_t notices_kinds(uint64_t flags)
+unsigned notices_classes(uint64_t flags)
 {
-    uint64_t kinds = 0;
-    for (unsigned kind = 1; kind < MUTATION_KIND_END; kind++) {
-        const struct operation_type *operation = operation_of(kind);
-        bool is_routine = ((operation->fields & FIELD_CURSOR) != 0 && kind != MUTATION_TAKE_MISSED) ||
-                          operation->rights == RIGHT_ANY || kind == MUTATION_END_SESSION || kind == MUTATION_EXPIRE ||
-                          (kind >= MUTATION_OFFSETS_COMMIT && kind <= MUTATION_FENCE) || kind == MUTATION_MEMBERS_STORE;
-        unsigned flag = (operation->results & RESULT_RECEIPTS) != 0 ? GATEWAY_HEAR_APPENDS : GATEWAY_HEAR_CHANGES;
-        kinds |= (flags & flag) != 0 && (!is_routine || kind == MUTATION_TAKE_MISSED) ? MUTATION_BIT(kind) : 0;
-    }
-    return kinds;
+    unsigned classes = 0;
+    if ((flags & GATEWAY_HEAR_APPENDS) != 0)
+        classes |= CHANGE_APPEND;
+    if ((flags & GATEWAY_HEAR_CHANGES) != 0)
+        classes |= CHANGE_ANY & ~(CHANGE_APPEND | CHANGE_ROUTINE);
+    return classes;
 }
 
 static void end_message(struct buffer *to, size_t start, enum gateway_push kind)
@@ -196,11 +189,12 @@ static void end_message(struct buffer *to, size_t start, enum gateway_push kind)
                              (struct gateway_header){(uint32_t)(to->length - start - GATEWAY_HEADER_BYTES), kind});
 }
 
+/* A rename travels as a restore under another name, after which clients of all versions forget the names they know. */
 static void put_change(struct buffer *to, const struct mutation *change)
 {
     size_t start = to->length;
     (void)buffer_extend(to, GATEWAY_HEADER_BYTES);
-    wire_put_number(to, change->kind);
+    wire_put_number(to, change->kind == MUTATION_TOPIC_RENAME ? MUTATION_TOPIC_RESTORE : change->kind);
     wire_put_number(to, change->flags);
     wire_put_number(to, change->id);
     wire_put_number(to, change->count);
@@ -255,7 +249,7 @@ static void tell_all(struct served_shard *shard, const struct mutation *change)
     for (struct remote_client *client = shard->clients; client != NULL; client = client->next) {
         if (change->kind == MUTATION_TOPIC_CONFIGURE && change->topic != NULL)
             push_settings(client, change->topic->id);
-        if ((client->heard_kinds & MUTATION_BIT(change->kind)) != 0)
+        if ((client->heard_classes & operation_of(change->kind)->heard_as) != 0)
             tell(client, change);
     }
     pthread_mutex_unlock(&shard->mutex);

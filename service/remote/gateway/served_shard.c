@@ -191,7 +191,7 @@ enum walrus_code served_shard_start(struct gateway *gateway, uint64_t id, struct
     if (made->journal != NULL)
         made->sessions = journal_sessions(made->journal);
     if (code == WALRUS_OK)
-        code = service_listen(service, notices_kinds(GATEWAY_HEAR_CHANGES | GATEWAY_HEAR_APPENDS), notices_hear, made,
+        code = service_listen(service, notices_classes(GATEWAY_HEAR_CHANGES | GATEWAY_HEAR_APPENDS), notices_hear, made,
                               error);
     int status = code == WALRUS_OK ? pthread_create(&made->upkeep, NULL, keep_up, made) : 0;
     if (status != 0) {

@@ -1,5 +1,5 @@
 /*
- * creation.c - gives a new name its shard, and creates or restores it there.
+ * creation.c - gives a new name its shard, and creates, restores or renames a topic there.
  *
  * A name inside an existing plain namespace goes without a ticket, so the shard refuses it if that namespace has gone
  * or become a partitioned topic meanwhile. Any refusal of a ticket starts the whole creation again.
@@ -35,19 +35,26 @@ static enum walrus_code require_shard(const struct creation *creation, uint64_t 
 {
     if (creation->shard == 0 || creation->shard == shard)
         return WALRUS_OK;
+    const bool renames = creation->mutation.kind == MUTATION_TOPIC_RENAME;
+    const char *verb = renames ? "rename" : "restore";
     if (look_up(creation->router, shard, creation->name, error) == WALRUS_OK)
-        return service_fail(error, WALRUS_E_EXISTS, EEXIST, "cannot restore the topic: '%s' exists", creation->name);
+        return service_fail(error, WALRUS_E_EXISTS, EEXIST, "cannot %s the topic: '%s' exists", verb, creation->name);
     return service_fail(error, WALRUS_E_INVALID, EXDEV,
-                        "cannot restore a topic of shard %u as '%.80s', which belongs to shard %u; choose an unused "
+                        "cannot %s a topic of shard %u %s '%.80s', which belongs to shard %u; choose an unused "
                         "top-level name",
-                        (unsigned)creation->shard, creation->name, (unsigned)shard);
+                        verb, (unsigned)creation->shard, renames ? "to" : "as", creation->name, (unsigned)shard);
 }
 
 static enum walrus_code assign(struct creation *creation, const char *unit, struct assignment *assignment,
                                struct walrus_error *error)
 {
-    const struct assignment_wish wish = {unit, creation->shard, creation->old_ticket};
+    struct assignment_wish wish = {unit, creation->shard, creation->old_ticket};
     enum walrus_code code = units_assign(creation->router, &wish, assignment, error);
+    /* An assignment outlasts its name for a while. The other shard gives it up now if it holds nothing of the unit. */
+    if (code == WALRUS_OK && creation->mutation.kind == MUTATION_TOPIC_RENAME && assignment->shard != wish.shard) {
+        wish.old_ticket = assignment->ticket;
+        code = units_assign(creation->router, &wish, assignment, error);
+    }
     if (code != WALRUS_OK)
         return code;
     creation->old_ticket = assignment->ticket;
@@ -85,7 +92,7 @@ static enum walrus_code submit_partition(struct creation *creation, struct walru
     struct mutation mutation = creation->mutation;
     struct assignment assignment = {0};
     struct walrus_error ignored;
-    if (mutation.kind == MUTATION_NAMESPACE_CREATE || !names_partition(home, creation->name))
+    if (mutation.kind == MUTATION_NAMESPACE_CREATE || mutation.kind == MUTATION_TOPIC_RENAME || !names_partition(home, creation->name))
         return service_fail(error, WALRUS_E_INVALID, EPERM,
                             "'%s' is a partitioned topic, and holds only the topics 0 to %u", home->name,
                             home->node.partitions - 1);
@@ -164,12 +171,24 @@ static enum walrus_code choose_deleted(struct creation *creation, char name[WALR
                                              : code;
 }
 
+/* A topic stays on its shard, so the new name must belong there. */
+static enum walrus_code choose_renamed(struct creation *creation, struct walrus_error *error)
+{
+    struct walrus_node node;
+    const struct query lookup = {QUERY_LOOKUP, .name = creation->mutation.name, .row = &node};
+    creation->name = creation->mutation.other_name;
+    return names_ask(creation->router, &lookup, BARRIER_NAMES, &creation->shard, error);
+}
+
 enum walrus_code creation_submit(struct router *router, const struct mutation *mutation, struct walrus_error *error)
 {
     char former_name[WALRUS_NAME_MAX + 1] = "";
     struct creation creation = {router, *mutation, mutation->name};
-    enum walrus_code code =
-        mutation->kind == MUTATION_TOPIC_RESTORE ? choose_deleted(&creation, former_name, error) : WALRUS_OK;
+    enum walrus_code code = WALRUS_OK;
+    if (mutation->kind == MUTATION_TOPIC_RESTORE)
+        code = choose_deleted(&creation, former_name, error);
+    else if (mutation->kind == MUTATION_TOPIC_RENAME)
+        code = choose_renamed(&creation, error);
     if (code == WALRUS_OK)
         code = units_check_name(creation.name, error);
     if (code != WALRUS_OK)

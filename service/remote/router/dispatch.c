@@ -42,6 +42,19 @@ static enum walrus_code ask_by_name(struct router *router, const struct query *q
     return names_ask(router, query, reason, NULL, error);
 }
 
+static enum walrus_code ask_by_id(struct router *router, const struct query *query, enum barrier_reason reason,
+                                  struct walrus_error *error)
+{
+    const uint64_t shard = (query->start >> SHARD_ID_BITS) + FIRST_SHARD;
+    unsigned count = 0;
+    enum walrus_code code = units_count_shards(router, reason != BARRIER_NONE, &count, error);
+    if (code != WALRUS_OK)
+        return code;
+    if (shard > count)
+        return service_fail(error, WALRUS_E_NOT_FOUND, ENOENT, "no topic has this id");
+    return shard_ask(router, shard, query, reason, error);
+}
+
 static enum walrus_code ask_sharded(struct router *router, const struct query *query, enum barrier_reason reason,
                                     struct walrus_error *error)
 {
@@ -49,6 +62,8 @@ static enum walrus_code ask_sharded(struct router *router, const struct query *q
     switch (operation->route) {
     case ROUTE_NAME:
         return ask_by_name(router, query, reason, error);
+    case ROUTE_ID:
+        return ask_by_id(router, query, reason, error);
     case ROUTE_NAMESPACE:
         return (query->name != NULL ? listings_of_namespace : listings_of_all)(router, query, reason, error);
     case ROUTE_AVAILABLE:

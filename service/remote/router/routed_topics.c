@@ -1,4 +1,4 @@
-/* routed_topics.c - the router's topic handles. Each is opened again on a new route, by its name. */
+/* routed_topics.c - the router's topic handles. Each is opened again on a new route. */
 #include "service/remote/router/router_state.h"
 
 #include <errno.h>
@@ -87,10 +87,9 @@ void routed_topics_leave_route(struct route *route)
     pthread_mutex_unlock(&shard->mutex);
 }
 
-/* A recovered shard can give the id of a lost topic to a new one. */
-static bool is_same_topic(const struct service_topic *topic, const struct service_topic *opened)
+static enum walrus_code ask_route(void *route, struct query *query, struct walrus_error *error)
 {
-    return opened->id == topic->id && (topic->created_ns == 0 || opened->created_ns == topic->created_ns);
+    return route_ask(route, query, BARRIER_NAMES, error);
 }
 
 enum walrus_code routed_topic_on_route(struct service_topic *topic, struct route *route, struct service_topic **inner,
@@ -101,26 +100,17 @@ enum walrus_code routed_topic_on_route(struct service_topic *topic, struct route
     *inner = *place;
     if (*inner != NULL)
         return WALRUS_OK;
-    char first[WALRUS_NAME_MAX + 1];
-    struct query open = {QUERY_TOPIC_OPEN, .name = topic->name, .opened = &opened};
-    enum walrus_code code = route_ask(route, &open, BARRIER_NAMES, error);
-    if (code == WALRUS_E_NOT_TOPIC) {
-        open.name = split_topic_name(topic->name, first);
-        code = route_ask(route, &open, BARRIER_NAMES, error);
-    }
-    if (mutation_failed_locally(code))
+    /* A recovered shard can give the id of a lost topic to a new one. */
+    const struct topic_identity wanted = {topic->id, topic->created_ns, topic->name};
+    enum walrus_code code = topic_reopen_through(ask_route, route, &wanted, &opened, error);
+    if (code != WALRUS_OK)
         return code;
-    bool is_same = code == WALRUS_OK && opened != NULL && is_same_topic(topic, opened);
-    if (is_same && atomic_compare_exchange_strong(place, inner, opened))
+    if (atomic_compare_exchange_strong(place, inner, opened))
         *inner = opened;
-    else if (code == WALRUS_OK)
+    else
         service_topic_close(opened);
-    if (is_same) {
-        service_topic_linger(*inner, topic->linger);
-        return WALRUS_OK;
-    }
-    (void)service_fail(error, WALRUS_E_DELETED, ESTALE, "topic '%s' was deleted", topic->name);
-    return WALRUS_E_DELETED;
+    service_topic_linger(*inner, topic->linger);
+    return WALRUS_OK;
 }
 
 /* A handle that is opened on the route later takes the setting from `topic`. */

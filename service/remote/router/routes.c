@@ -35,11 +35,11 @@ static void pass_on(const struct mutation *mutation, void *context)
 }
 
 /* The names in the directory's log are not those of the cluster. */
-static enum walrus_code listen_to(struct routed_shard *shard, struct service *service, uint64_t kinds,
+static enum walrus_code listen_to(struct routed_shard *shard, struct service *service, unsigned classes,
                                   struct walrus_error *error)
 {
-    return shard->id == DIRECTORY_SHARD || kinds == 0 ? WALRUS_OK
-                                                      : service_listen(service, kinds, pass_on, shard, error);
+    return shard->id == DIRECTORY_SHARD || classes == 0 ? WALRUS_OK
+                                                      : service_listen(service, classes, pass_on, shard, error);
 }
 
 bool router_has_shards(struct router *router)
@@ -82,7 +82,9 @@ static enum walrus_code connect_locked(struct route *route, struct walrus_error 
     struct walrus_error own;
     /* A client decides at its start whether it asks for pushes. That can be before the router has listeners. */
     bool is_sharded = router_has_shards(router);
-    uint64_t heard = is_sharded && !router->config.gets_listeners ? router->service->heard_kinds : UINT64_MAX;
+    unsigned heard = is_sharded && !router->config.gets_listeners ? router->service->heard_classes : CHANGE_ANY;
+    if (!router->config.is_remote)
+        heard |= CHANGE_MOVE | CHANGE_RELOAD; /* for service_topic_has_lost_name() */
     enum walrus_code code = is_sharded ? start_sweeper(router, &own) : WALRUS_OK;
     if (code == WALRUS_OK)
         code = router->config.connect(router->config.context, route->shard->id, &client, &own);
@@ -380,7 +382,7 @@ enum walrus_code router_attach(struct service *router, uint64_t shard, struct se
     if (code == WALRUS_OK)
         code = check_majority(found, local, &own);
     if (code == WALRUS_OK)
-        code = listen_to(found, local, UINT64_MAX, &own);
+        code = listen_to(found, local, CHANGE_ANY, &own);
     if (code == WALRUS_OK)
         code = switch_route(found, local, false, &own);
     end_switch(found);
@@ -442,7 +444,7 @@ void router_leave(struct service *router, uint64_t shard, struct service *servic
 static bool is_unused_locked(struct routed_shard *shard)
 {
     const struct route *route = &shard->routes[shard->side];
-    bool is_heard = (shard->router->service->heard_kinds & MUTATION_BIT(MUTATION_APPEND)) != 0;
+    bool is_heard = (shard->router->service->heard_classes & CHANGE_APPEND) != 0;
     return route->service != NULL && !route->is_local && route->user_count == 0 && shard->topics == NULL && !is_heard &&
            shard->id != DIRECTORY_SHARD && ++shard->idle_ticks > IDLE_TICKS;
 }

@@ -126,6 +126,7 @@ class From022(unittest.TestCase):
             insist(node, "cluster", "verify")
             restart(node, WALRUS, Node.stop)
         self.assertEqual(first.status()["level"], self.level)
+        self.assertIn("before cluster level 5", first.attempt("topic", "rename", files[0].topic, "renamed").stderr)
         answer = insist(last, "cluster", "upgrade")
         if self.level < NEWEST_LEVEL:
             self.assertEqual(answer, f"the cluster is now at level {NEWEST_LEVEL}\n")

@@ -422,11 +422,11 @@ STAND_IN(enum walrus_code, service_offer, struct service *service, const struct 
     return WALRUS_OK;
 }
 
-STAND_IN(enum walrus_code, service_listen, struct service *service, uint64_t kinds, service_applied *applied,
+STAND_IN(enum walrus_code, service_listen, struct service *service, unsigned classes, service_applied *applied,
          void *context, struct walrus_error *error)
 {
     /* A new layout also arrives in a peer's image. */
-    assert_true((kinds & MUTATION_BIT(MUTATION_APPEND)) != 0 && (kinds & MUTATION_BIT(MUTATION_RELOADED)) != 0);
+    assert_true((classes & CHANGE_APPEND) != 0 && (classes & CHANGE_RELOAD) != 0);
     return step_of("listen", service, error);
 }
 

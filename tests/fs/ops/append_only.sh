@@ -46,7 +46,6 @@ attempt('directory', opened(os.O_RDONLY, os.O_DIRECTORY))
 attempt('truncate 0', lambda: os.truncate('topic', 0))
 attempt('truncate larger', lambda: os.truncate('topic', 100))
 attempt('ftruncate', on(os.O_RDWR | os.O_APPEND, lambda f: os.ftruncate(f, 0)))
-attempt('rename away', lambda: os.rename('topic', 'other'))
 attempt('rename over', lambda: (open('new', 'ab').close(), os.rename('new', 'topic')))
 attempt('link', lambda: os.link('topic', 'other'))
 attempt('append write', on(os.O_WRONLY | os.O_APPEND, lambda f: os.write(f, b'second\n')))
@@ -77,7 +76,6 @@ directory: ENOTDIR
 truncate 0: EPERM
 truncate larger: EPERM
 ftruncate: EPERM
-rename away: EPERM
 rename over: EPERM
 link: EPERM
 append write: ok
@@ -105,7 +103,7 @@ diff "$WORK/wanted" "$WORK/got" >&2 || fail "the mount differs from an append-on
 
 cd "$MNT" || exit 99
 # What chattr +a knows nothing of.
-for command in "mv topic x" "ln topic x" "ln -s topic x" "mkfifo x" "truncate -s 0 topic" "cp /etc/hostname topic" \
+for command in "ln topic x" "ln -s topic x" "mkfifo x" "truncate -s 0 topic" "cp /etc/hostname topic" \
     "fallocate -l 100 topic" "dd if=/dev/zero of=topic count=1 status=none" "mkdir .x" "mkdir @x" "touch .x"; do
     $command 2>/dev/null && fail "'$command' worked"
 done

@@ -53,7 +53,7 @@ case('tee_append', 'tee', 'echo x | tee -a topic', f'x|0|{KEPT} x')
 case('cp_over', 'cp', 'echo x >other; cp other topic', f"cp: cannot create regular file 'topic': {DENIED}|1|{KEPT}")
 case('cp_force', 'cp', 'echo x >other; cp -f other topic; cp --remove-destination other topic', f"cp: cannot remove 'topic': {DENIED} cp: cannot remove 'topic': {DENIED}|1|{KEPT}")
 case('install', 'install', 'echo x >other; install other topic', f"install: cannot remove 'topic': {DENIED}|1|{KEPT}")
-case('mv_away', 'mv', 'mv topic other', f"mv: cannot move 'topic' to 'other': {DENIED}|1|{KEPT}")
+case('mv_away', 'mv', 'mv topic other && ls && mv other topic', f'other|0|{KEPT}', same=False)
 case('mv_over', 'mv', 'echo x >>other; mv other topic; cat other', f"mv: cannot move 'other' to 'topic': {DENIED} x|0|{KEPT}")
 ELSEWHERE = 'D=$(mktemp -d) && echo x >$D/topic && {{ {}; }} 2>&1 | sed "s,$D/,,g"; rm -r $D'
 case('mv_into', 'mv', ELSEWHERE.format('mv $D/topic .; ls $D'),
@@ -151,7 +151,7 @@ case('python_rotating', 'python3', PYTHON.format('''
 h = logging.handlers.RotatingFileHandler('topic', maxBytes=5, backupCount=1)
 logging.raiseExceptions = False
 logging.getLogger().addHandler(h)
-logging.warning('entry')''') + '; ls', f'topic|0|{KEPT}')
+logging.warning('entry')''') + '; cat topic.1', f'{KEPT}|0|entry', same=False)
 case('python_watched', 'python3', PYTHON.format('''
 h = logging.handlers.WatchedFileHandler('topic')
 logging.getLogger().addHandler(h)

@@ -1,1 +1,13 @@
-mount_tests += {}
+# NAME: [classes, suites]
+rename_tests = {'rename': [['Local', 'Revived'], 'programs']}
+if have_cluster
+  rename_tests += {
+    'rename remotely': [['Remote'], 'programs'],
+    'rename on a cluster': [['OnCluster'], ['programs', 'extra']],
+    'rename with shards': [['WithShards'], ['programs', 'extra']],
+  }
+endif
+foreach name, entry : rename_tests
+  test('mount ' + name, python, args: ['-B', files('rename.py'), entry[0]], env: fs_environment,
+    depends: [walrusfs, walrus_tool], suite: entry[1], timeout: 400)
+endforeach

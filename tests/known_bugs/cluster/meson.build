@@ -34,8 +34,6 @@ foreach each : [
     'a read misses an acknowledged entry: b.first..\'$', 'extra'],
   ['a drain advises adding a node that has just joined', 'slow_nodes.py', 'SlowNodes.test_drain_beside_a_new_node',
     'a drain overlooks a new node', 'extra'],
-  ['an open file cannot append after restore --as on a cluster', 'open_files.py',
-    'Restores.test_appender_after_a_restore_under_another_name', 'a file cannot append .* Stale file handle', []],
   ['a follower skips entries after its server is restored', 'open_files.py',
     'Restores.test_follower_after_a_restore_of_the_server', 'a follower skips entries in silence: b.new 2', []],
   ['clients hear late of a new node', 'clients.py', 'Clients.test_address_of_a_new_node',

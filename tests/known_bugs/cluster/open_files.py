@@ -1,9 +1,8 @@
 #!/usr/bin/env python3
-"""Files that stay open while a topic or a server is restored."""
+"""Files that stay open while a server is restored."""
 import os
 import unittest
 
-from sharded import FLAGS
 from support.checks import expect, wait_until
 from support.nodes import Cluster
 from support.programs import run_tests
@@ -11,19 +10,6 @@ from support.remote_mount import RemoteMount, url_of
 
 
 class Restores(unittest.TestCase):
-    def test_appender_after_a_restore_under_another_name(self):
-        with Cluster(*FLAGS) as cluster:
-            node, = cluster.add(1)
-            with open(node.mount / "old", "ab", buffering=0) as appender:
-                appender.write(b"before\n")
-                (node.mount / "old").unlink()
-                node.walrus("topic", "restore", "old", "--as", "new")
-                try:
-                    appender.write(b"after\n")
-                except OSError as error:
-                    expect(False, f"a file cannot append to its restored topic: {error}")
-            self.assertEqual(node.walrus("cat", "new"), "before\nafter\n")
-
     def test_follower_after_a_restore_of_the_server(self):
         def has_last_entry():
             got.extend(follower.read(100) or b"")

@@ -53,6 +53,11 @@ void test_watch(void **state);
 void test_listeners(void **state);
 void test_named_requests(void **state);
 
+/* cases_rename.c */
+void test_rename(void **state);
+void test_refused_renames(void **state);
+void test_finding_a_renamed_topic(void **state);
+
 /* cases_jobs.c */
 void test_single_jobs(void **state);
 void test_redrive(void **state);

@@ -160,7 +160,7 @@ void test_work_queue(void **state)
     uint32_t deliveries;
     (void)state;
     heard = 0;
-    OK(service_listen(holder_service(), MUTATION_BIT(MUTATION_APPEND), count_dead_letters, &heard, &error));
+    OK(service_listen(holder_service(), CHANGE_APPEND, count_dead_letters, &heard, &error));
     FAILS(WALRUS_E_INVALID, set_group_queue(service, NULL, &settings, &error));
     OK(set_group_queue(service, NULL, &wanted, &error));
     OK(service_group_get_queue(service, "default", &settings, &error));
@@ -201,7 +201,7 @@ void test_missed_entries(void **state)
     uint64_t missed = 1;
     (void)state;
     heard = 0;
-    OK(service_listen(holder_service(), MUTATION_BIT(MUTATION_TAKE_MISSED), add_missed, (void *)&heard, &error));
+    OK(service_listen(holder_service(), CHANGE_MISSED, add_missed, (void *)&heard, &error));
     append_letters(topic, "abcd");
     OK(service_cursor_read(cursor, &one, 0, &entries, &error));
     OK(service_topic_trim(topic, 3, &error));

@@ -353,7 +353,7 @@ static void check_that_unlisten_waits(void)
     struct slow_listener listener = {0};
     pthread_t thread;
     sem_init(&listener.entered, 0, 0);
-    OK(service_listen(holder_service(), MUTATION_BIT(MUTATION_APPEND), hear_slowly, &listener, &error));
+    OK(service_listen(holder_service(), CHANGE_APPEND, hear_slowly, &listener, &error));
     assert_int_equal(pthread_create(&thread, NULL, unlisten_meanwhile, &listener), 0);
     append_letters(topic, "e");
     pthread_join(thread, NULL);
@@ -368,19 +368,19 @@ void test_listeners(void **state)
     struct walrus_pending pending;
     (void)state;
     memset(counts, 0, sizeof counts);
-    OK(service_listen(holder_service(), MUTATION_BIT(MUTATION_APPEND) | MUTATION_BIT(MUTATION_TOPIC_CONFIGURE),
+    OK(service_listen(holder_service(), CHANGE_APPEND | CHANGE_OTHER,
                       count_change, counts, &error));
     OK(service_topic_configure(topic, &settings, WALRUS_SET_FRAMING, &error));
     append_letters(topic, "ab");
     OK(service_append_start(topic, &(struct walrus_slice){"c", 1}, 1, WALRUS_DURABLE, &pending, NULL, &error));
     OK(service_append_complete(topic, &pending, &error));
     FAILS(WALRUS_E_INVALID, service_append(topic, "x", 1, 1U << 20, NULL, &error));
-    OK(service_topic_trim(topic, 1, &error));
+    OK(service_namespace_create(service, "unheard", NULL, &error));
     service_unlisten(holder_service(), count_change, counts);
     append_letters(topic, "d");
     assert_int_equal(counts[MUTATION_TOPIC_CONFIGURE], 1);
     assert_int_equal(counts[MUTATION_APPEND], 3);
-    assert_int_equal(counts[MUTATION_TOPIC_TRIM], 0);
+    assert_int_equal(counts[MUTATION_NAMESPACE_CREATE], 0);
     check_that_unlisten_waits();
 }
 

@@ -177,7 +177,10 @@ static void put_any_operation(struct buffer *body, struct random_source *seed)
         "h",   "k", "t",          "t",        "n",        "f",        "n",        "n",       "f",
         "nn",  "l", "l",          "s",        "s",        "fft",      "l",        "f",       "f",
         "nff", "", "ft", "t", [24] = "nnt", [25] = "n", [26] = "m", [27] = "t", [28] = "e", [29] = "E"};
-    uint64_t number = random_below(seed, 2) * READ_OPERATION(0) + random_below(seed, MUTATION_KIND_END + 1);
+    uint64_t number = random_below(seed, READ_OPERATION(QUERY_KIND_END) + OPERATIONS_END - READ_OPERATIONS_END + 1);
+    if (number >= READ_OPERATION(QUERY_KIND_END)) {
+        number += READ_OPERATIONS_END - READ_OPERATION(QUERY_KIND_END);
+    }
     uint64_t fields = operation_of(number)->fields & (random_below(seed, 4) == 0 ? random_next(seed) : UINT64_MAX);
     if (random_below(seed, 2) == 0) {
         fields &= ~(uint64_t)FIELD_METADATA;

@@ -17,16 +17,19 @@
 #include "tests/service/sample_settings.h"
 
 #define OK(call) assert_int_equal(call, WALRUS_OK)
-#define BIT(kind) MUTATION_BIT(MUTATION_##kind)
-#define NOT_FOR_CLIENTS (BIT(END_SESSION) | BIT(RELOADED) | BIT(MEMBERS_STORE))
-#define UNUSED_KINDS MUTATION_BIT(0)
-#define ALL_KINDS ((MUTATION_BIT(MUTATION_KIND_END) - 1) & ~UNUSED_KINDS)
+#define BIT(kind) (UINT64_C(1) << MUTATION_##kind) /* of a released kind */
+
+static bool is_kind(unsigned number)
+{
+    return (number > 0 && number <= MUTATION_COMPRESSION_SET) ||
+           (number >= READ_OPERATIONS_END && number < MUTATION_KIND_END);
+}
 
 /* ---- a back end that only sends each mutation through the codec of requests ---- */
 
 static struct service_topic topic = {.id = 7, .name = "t", .number = 1};
 static struct service_cursor cursor = {.holder = {1, 1}, .number = 2};
-static uint64_t seen_kinds;
+static bool is_seen[MUTATION_KIND_END];
 
 static struct service_topic *find_topic(void *context, uint64_t number)
 {
@@ -70,7 +73,7 @@ static enum submit_outcome submit(struct service *service, struct mutation *muta
         buffer_append(&bytes, mutation->slices->data, mutation->slices->length);
     expect_same_mutation(mutation, &bytes);
     buffer_free(&bytes);
-    seen_kinds |= MUTATION_BIT(mutation->kind);
+    is_seen[mutation->kind] = true;
     mutation->result.code = WALRUS_E_BUSY;
     return SUBMIT_DONE;
 }
@@ -158,6 +161,7 @@ static void test_requests_keep_every_argument(void **state)
     (void)service_topic_delete(service, "u", NULL);
     (void)service_topic_unlink(service, "u", NULL, NULL);
     (void)service_topic_restore(service, "u", 9, "v", NULL);
+    (void)service_topic_rename(service, "u", "v", NULL);
     (void)service_topic_purge(service, "u", 9, NULL, NULL);
     (void)service_group_create(service, "g", &consistency, NULL);
     (void)set_group_consistency(service, "g", &consistency, NULL);
@@ -170,19 +174,23 @@ static void test_requests_keep_every_argument(void **state)
     (void)service_submit(service, &(struct mutation){.kind = MUTATION_EXPIRE}, NULL);
     change_cursors(service);
     change_broker_state(service);
-    assert_int_equal(seen_kinds, ALL_KINDS & ~NOT_FOR_CLIENTS);
+    for (unsigned kind = 0; kind < MUTATION_KIND_END; kind++) {
+        bool is_internal = kind == MUTATION_END_SESSION || kind == MUTATION_RELOADED || kind == MUTATION_MEMBERS_STORE;
+        assert_int_equal(is_seen[kind], is_kind(kind) && !is_internal);
+    }
     OK(service_close(service, NULL));
 }
 
 static void test_every_row_has_its_rules(void **state)
 {
     (void)state;
-    for (unsigned number = 1; number < READ_OPERATION(QUERY_KIND_END); number++) {
+    for (unsigned number = 1; number <= OPERATIONS_END; number++) {
         const struct operation_type *operation = operation_of(number);
-        bool is_kind =
-            number >= READ_OPERATION(0) ? number > READ_OPERATION(0) : (ALL_KINDS & MUTATION_BIT(number)) != 0;
-        assert_int_equal(operation_is_known(number), is_kind);
-        if (is_kind && (operation->permission == PERMIT_UNSET || operation->route == ROUTE_UNSET ||
+        bool is_read = number > READ_OPERATION(0) && number < READ_OPERATION(QUERY_KIND_END);
+        assert_int_equal(operation_is_known(number), is_read || is_kind(number));
+        assert_int_equal(operation_is_change(number), is_kind(number));
+        assert_int_equal(operation->heard_as != 0, is_kind(number));
+        if (operation_is_known(number) && (operation->permission == PERMIT_UNSET || operation->route == ROUTE_UNSET ||
                         operation->level == 0 || operation->retention == RETENTION_UNSET))
             fail_msg("the row of operation %u (%s) lacks a rule", number, operation->name);
         bool needs_handle = (operation->fields & ~operation->optional & (FIELD_TOPIC | FIELD_CURSOR)) != 0;
@@ -206,8 +214,22 @@ static void test_released_rules_stay(void **state)
     for (unsigned kind = 1; kind <= MUTATION_RETIRE; kind++) {
         const struct operation_type *operation = operation_of(kind);
         assert_int_equal(operation->level, kind <= MUTATION_EXPIRE ? 1 : 2);
-        assert_int_equal(operation->retention == RETENTION_MAY_KEEP_MORE, (may_keep_more & MUTATION_BIT(kind)) != 0);
-        assert_int_equal(operation->route == ROUTE_SETTING, (fenced & MUTATION_BIT(kind)) != 0);
+        assert_int_equal(operation->retention == RETENTION_MAY_KEEP_MORE, may_keep_more >> kind & 1);
+        assert_int_equal(operation->route == ROUTE_SETTING, fenced >> kind & 1);
+    }
+}
+
+/* A server pushes the same kinds as the released versions do. */
+static void test_released_clients_hear_no_routine(void **state)
+{
+    (void)state;
+    for (unsigned kind = 1; kind <= MUTATION_COMPRESSION_SET; kind++) {
+        const struct operation_type *operation = operation_of(kind);
+        bool uses_cursor = (operation->fields & FIELD_CURSOR) != 0 && kind != MUTATION_TAKE_MISSED;
+        bool is_kafkas = (kind >= MUTATION_OFFSETS_COMMIT && kind <= MUTATION_FENCE) || kind == MUTATION_MEMBERS_STORE;
+        bool is_upkeep = operation->rights == RIGHT_ANY || kind == MUTATION_END_SESSION || kind == MUTATION_EXPIRE;
+        assert_int_equal(operation->heard_as == CHANGE_ROUTINE, uses_cursor || is_kafkas || is_upkeep);
+        assert_int_equal(operation->heard_as == CHANGE_APPEND, (operation->results & RESULT_RECEIPTS) != 0);
     }
 }
 
@@ -334,6 +356,7 @@ int main(void)
         cmocka_unit_test(test_requests_keep_every_argument),
         cmocka_unit_test(test_every_row_has_its_rules),
         cmocka_unit_test(test_released_rules_stay),
+        cmocka_unit_test(test_released_clients_hear_no_routine),
         cmocka_unit_test_setup_teardown(test_refusals, rig_start, rig_stop),
         cmocka_unit_test_setup_teardown(test_reads_change_nothing_whatever_their_flags, connect_client, close_client),
         cmocka_unit_test_setup_teardown(test_client_of_a_daemon_of_0_2_0, connect_client, close_client),

@@ -15,7 +15,7 @@
 static void every_field_of_an_operation_has_a_row(void **state)
 {
     (void)state;
-    for (unsigned number = 1; number < READ_OPERATION(QUERY_KIND_END); number++) {
+    for (unsigned number = 1; number < OPERATIONS_END; number++) {
         const struct operation_type *operation = operation_of(number);
         for (unsigned left = operation->fields; left != 0; left &= left - 1) {
             const struct field_type *field = field_of(left);
@@ -125,6 +125,7 @@ static void an_operation_is_named_only_if_it_is_newer_than_its_fields(void **sta
     expect_need((struct mutation){.kind = MUTATION_PARTITIONS_GROW, .partitions = 2}, LEVEL_2, "make partitions");
     expect_need((struct mutation){.kind = MUTATION_TOPIC_SPLIT, .partitions = 2}, LEVEL_3,
                 "add partitions to a plain topic");
+    expect_need((struct mutation){.kind = MUTATION_TOPIC_RENAME}, LEVEL_5, "rename a topic");
 }
 
 /* The nodes of a cluster at the newest level may be of a release that lacks the operation. */

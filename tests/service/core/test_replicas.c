@@ -182,7 +182,7 @@ static void choose_for_name(struct mutation *mutation)
         mutation->flags = WALRUS_CREATE | ((uint32_t)below(4) << 1);
     else if (mutation->kind == MUTATION_SET_ATTRIBUTES)
         mutation->flags = (uint32_t)below(8);
-    else if (mutation->kind == MUTATION_TOPIC_RESTORE && below(2) == 0)
+    else if (mutation->kind == MUTATION_TOPIC_RENAME || (mutation->kind == MUTATION_TOPIC_RESTORE && below(2) == 0))
         mutation->other_name = PICK(names);
 }
 
@@ -338,6 +338,7 @@ static const struct {
     {MUTATION_COMPRESSION_SET, 1, choose_for_log},
     {MUTATION_TOPIC_UNLINK, 4, choose_for_name},
     {MUTATION_TOPIC_RESTORE, 6, choose_for_name},
+    {MUTATION_TOPIC_RENAME, 8, choose_for_name},
     {MUTATION_TOPIC_PURGE, 2, choose_for_name},
     {MUTATION_GROUP_SET_QUEUE, 3, choose_for_group},
     {MUTATION_TAKE_JOBS, 25, choose_for_cursor},

@@ -202,6 +202,13 @@ class Scene:
         return self.target_names[-1]
 
     @functools.cached_property
+    def name_elsewhere(self):
+        """An unused name in another directory."""
+        self.target_names.append(f"{self.directory}/elsewhere")
+        self.owner.succeed("NAMESPACE_CREATE", name=self.target_names[-1])
+        return f"{self.target_names[-1]}/new"
+
+    @functools.cached_property
     def deleted_name(self):
         name = self.create_topic("deleted")
         self.owner.succeed("TOPIC_UNLINK", name=name)
@@ -270,7 +277,7 @@ class Scene:
         for name in self.guarded_names:
             self.set_attributes(name, mode({Need.READ: 4, Need.WRITE: 2, Need.SEARCH: 1}), uid)
         for name in self.target_names:
-            self.set_attributes(name, mode({Need.READ: 4, Need.WRITE_TARGET: 2}), uid)
+            self.set_attributes(name, mode({Need.READ: 4, Need.WRITE_TARGET: 2, Need.SEARCH: 1}), uid)
 
     def is_compressed(self):
         return self.owner.succeed("SPACE").number(1 + 9) == 1  # after the row's length

@@ -18,7 +18,7 @@ class Need(enum.Flag):
     OWNER = enum.auto()
     WRITE_DIRECTORY = enum.auto()
     NOT_STICKY = enum.auto()  # the sticky bit of the directory does not protect the name from this user
-    WRITE_TARGET = enum.auto()  # write permission on the topic to which entries move
+    WRITE_TARGET = enum.auto()  # write permission on where entries or a topic move to
     CREDENTIAL = enum.auto()  # any uid will do, but a mount refuses its ordinary users
     ROOT = enum.auto()
 
@@ -116,6 +116,8 @@ GUARDED = [
     Guard("NAMESPACE_CREATE", "write", CREATE, name=NEW_NAME),
     Guard("TOPIC_DELETE", "admin", DELETE, name=TOPIC_NAME),
     Guard("TOPIC_UNLINK", "admin", DELETE, name=TOPIC_NAME),
+    Guard("TOPIC_RENAME", "admin", DELETE, name=TOPIC_NAME, other=NEW_NAME),
+    Guard("TOPIC_RENAME", "admin", DELETE | Need.WRITE_TARGET, name=TOPIC_NAME, other=attrgetter("name_elsewhere")),
     Guard("NAMESPACE_REMOVE", "admin", DELETE, name=NAMESPACE),
     Guard("TOPIC_TRIM", "admin", WRITE, topic=TOPIC, start=1),
     Guard("TOPIC_CONFIGURE", "admin", WRITE, topic=TOPIC, flags=SET_SYNC, settings=SETTINGS),
@@ -167,6 +169,7 @@ GUARDED = [
     Guard("TOPIC_REPORTS", "read", CREDENTIAL, names=lambda scene: text(scene.topic_name)),
     Guard("OFFSETS", "read", CREDENTIAL, name=GROUP),
     Guard("REPEATS", "read", CREDENTIAL, name=GROUP),
+    Guard("TOPIC_LOCATE", "read", CREDENTIAL, start=lambda scene: scene.topic_ids[scene.topic_name]),
     Guard("DELETED", "read", CREDENTIAL),
     Guard("RELEASE_MEMORY", "read", CREDENTIAL),
     Guard("GROUP_LIST", "read", EVERY_USER),

@@ -107,10 +107,10 @@ static void no_client_reaches_the_names_of_the_directory(void **state)
 {
     const struct mutation named = {.name = "name", .count = 1};
     (void)state;
-    for (unsigned number = 1; number < READ_OPERATION(QUERY_KIND_END); number++) {
+    for (unsigned number = 1; number < OPERATIONS_END; number++) {
         const enum operation_route route = operation_of(number)->route;
         if (route == ROUTE_NAME || route == ROUTE_NEW_NAME || route == ROUTE_NAMESPACE || route == ROUTE_HANDLE ||
-            route == ROUTE_BATCH || route == ROUTE_ALL)
+            route == ROUTE_BATCH || route == ROUTE_ALL || route == ROUTE_ID)
             assert_false(access_is_for_directory(number, &named));
     }
 }

@@ -34,7 +34,7 @@ static void repeat_after_kill(uint64_t serial, struct mutation change)
     assert_true(is_same);
 }
 
-static void a_restore_is_applied_once(void **state)
+static void a_restore_or_rename_is_applied_once(void **state)
 {
     (void)state;
     local_append("a", 0);
@@ -45,6 +45,8 @@ static void a_restore_is_applied_once(void **state)
     assert_int_equal(id_of("c"), newer);
     repeat_after_kill(2, (struct mutation){MUTATION_TOPIC_RESTORE, .name = "a"});
     assert_int_equal(id_of("a"), older);
+    repeat_after_kill(3, (struct mutation){MUTATION_TOPIC_RENAME, .name = "a", .other_name = "d"});
+    assert_int_equal(id_of("d"), older);
 }
 
 static void a_restore_by_id_is_applied_once(void **state)
@@ -301,7 +303,7 @@ static void a_refused_release_has_no_effect_after_a_restart(void **state)
 int run_intent_tests(void)
 {
     const struct CMUnitTest intents[] = {
-        SERVER_TEST(a_restore_is_applied_once),
+        SERVER_TEST(a_restore_or_rename_is_applied_once),
         SERVER_TEST(a_restore_by_id_is_applied_once),
         SERVER_TEST(a_split_is_applied_once),
         SERVER_TEST(a_repeat_tells_the_id_and_whether_a_topic_can_be_restored),

@@ -9,6 +9,7 @@ kafka_tests = {
   'configs': [files('test_configs.py'), 'Single'],
   'configs on shards': [files('test_configs.py'), 'Shards'],
   'growth': [files('test_growth.py'), 'Growth'],
+  'rename': [files('test_rename.py'), 'Rename'],
   'clients': [files('test_clients.py'), 'Clients'],
   'and rsyslog': [files('test_clients.py'), 'Rsyslog'],
   'logins': [files('test_clients.py'), 'Logins'],

@@ -427,8 +427,8 @@ void test_the_courier_knows_every_kind_of_setback(void **state)
 
 static void note_deletion(const struct mutation *deletion, void *is_deleted)
 {
-    (void)deletion;
-    *(atomic_bool *)is_deleted = true;
+    if (deletion->kind == MUTATION_TOPIC_DELETE)
+        *(atomic_bool *)is_deleted = true;
 }
 
 /* The next letters are in a new transit topic, whose numbers begin again. */
@@ -439,7 +439,7 @@ void test_letters_arrive_after_their_transit_topic_was_deleted(void **state)
     (void)state;
     set_up_letters();
     is_deleted = false;
-    OK(service_listen(copy_of(near, 1), MUTATION_BIT(MUTATION_TOPIC_DELETE), note_deletion, &is_deleted, &error));
+    OK(service_listen(copy_of(near, 1), CHANGE_NAME, note_deletion, &is_deleted, &error));
     near->copies[1].replica.leading_term = 1;
     courier_send(&near->node, &near->copies[1].replica, &courier);
     assert_non_null(courier);

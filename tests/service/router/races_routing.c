@@ -364,7 +364,7 @@ void test_handles_and_watches_outlast_the_absence_of_their_shard(void **state)
     create_topic_on_each_shard();
     OK(service_topic_open(near->router, "first", 0, NULL, &first, &error));
     OK(service_watch_create(first, count_wake, &wake_count, &watch, &error));
-    OK(service_listen(near->router, MUTATION_BIT(MUTATION_RELOADED), count_reload, &reload_count, &error));
+    OK(service_listen(near->router, CHANGE_RELOAD, count_reload, &reload_count, &error));
     lagging_hide_shard(near, 1);
     assert_true(wake_count > 0 && reload_count > 0);
     FAILS(WALRUS_E_IO, service_topic_info(first, &info, &error));

@@ -225,7 +225,7 @@ static void tell_of_dropped_changes(void)
     const unsigned flood = 4200; /* more than a client queues */
     struct puppet *puppet = puppet_start();
     struct listener_state state = {0};
-    MUST(service_listen(puppet->client, UINT64_MAX, listen_slowly, &state, &caller_error));
+    MUST(service_listen(puppet->client, CHANGE_ANY, listen_slowly, &state, &caller_error));
     puppet_push_change(puppet, MUTATION_KIND_END, 0);
     PROMISE(state.reload_count == 1, "after a change of an unknown kind, anything may have changed");
 

@@ -144,9 +144,8 @@ static void append_for_watcher(struct caller *caller, struct service_topic *own,
 static void create_for_listener(struct caller *caller, struct caller *admin, bool is_missed)
 {
     unsigned count = 0;
-    const uint64_t kinds = MUTATION_BIT(MUTATION_TOPIC_CREATE) | MUTATION_BIT(MUTATION_RELOADED);
     caller_catch_up(caller);
-    MUST(service_listen(caller->service, kinds, count_change, &count, &caller_error));
+    MUST(service_listen(caller->service, CHANGE_NAME | CHANGE_RELOAD, count_change, &count, &caller_error));
     if (is_missed)
         caller_leave(caller);
     (void)caller_open(admin, caller_new_name());
@@ -226,7 +225,7 @@ static void listen_without_right(struct sim_node *host, struct caller *admin)
     struct caller *caller = caller_create();
     caller->credential.rights = RIGHT_WRITE;
     MUST(caller_connect(caller, host));
-    MUST(service_listen(caller->service, MUTATION_BIT(MUTATION_TOPIC_CREATE), refuse_name, NULL, &caller_error));
+    MUST(service_listen(caller->service, CHANGE_NAME, refuse_name, NULL, &caller_error));
     (void)caller_open(admin, caller_new_name());
     caller_catch_up(caller);
     caller_end(caller);

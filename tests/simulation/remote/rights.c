@@ -210,6 +210,10 @@ static enum walrus_code change_name(const struct lag *lag, unsigned kind, const 
     struct mutation change = {(enum mutation_kind)kind, .name = name, .result.topic = &topic};
     if (kind == MUTATION_PARTITIONS_GROW || kind == MUTATION_TOPIC_SPLIT)
         change.partitions = 2;
+    char new_name[PATH_BYTES + sizeof "-new"];
+    (void)snprintf(new_name, sizeof new_name, "%s-new", name);
+    if (kind == MUTATION_TOPIC_RENAME)
+        change.other_name = new_name;
     if (kind == MUTATION_TOPIC_CREATE)
         change.flags = WALRUS_CREATE;
     if (kind == MUTATION_SET_ATTRIBUTES) {
@@ -256,7 +260,7 @@ static void change_every_name(const struct lag *lag)
     set_mode_unseen(lag, STICKY_MODE);
     for (unsigned kind = MUTATION_APPEND; kind < MUTATION_KIND_END; kind++) {
         const struct operation_type *operation = operation_of(kind);
-        if (operation->permission == PERMIT_ROOT)
+        if (!operation_is_change(kind) || operation->permission == PERMIT_ROOT)
             continue;
 
         if (operation->route == ROUTE_NEW_NAME)

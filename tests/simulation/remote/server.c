@@ -95,7 +95,7 @@ static void serve(void)
                                           .claim_timeout_ms = REMOTE_CLAIM_MS,
                                           .request_timeout_ms = 10000};
     SIM_CHECK(gateway_start(&config, &gateway, &error) == WALRUS_OK &&
-                  service_listen(machine->service, UINT64_MAX, hear_change, NULL, &error) == WALRUS_OK,
+                  service_listen(machine->service, CHANGE_ANY, hear_change, NULL, &error) == WALRUS_OK,
               "the server does not start: %s", error.message);
     const struct listener_config listening = {.fd = network_listen(machine->config.client_address),
                                               .name = "walrus-client",

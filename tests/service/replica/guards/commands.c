@@ -266,6 +266,9 @@ static void an_old_ticket_serves_only_a_unit_that_the_shard_still_holds(void **s
           change((struct mutation){MUTATION_TOPIC_RESTORE, .name = "gone", .other_name = "new", .ticket = 4}));
     FAILS(WALRUS_E_BUSY, change((struct mutation){MUTATION_RETIRE, .name = "gone", .ticket = 4}));
     OK(change(creation_of("plain/topic", 4)));
+    FAILS(WALRUS_E_DELETED,
+          change((struct mutation){MUTATION_TOPIC_RENAME, .name = "plain/topic", .other_name = "new", .ticket = 4}));
+    OK(change((struct mutation){MUTATION_TOPIC_RENAME, .name = "plain/topic", .other_name = "plain/moved"}));
     OK(change(creation_of("gone", 4)));
     OK(change((struct mutation){MUTATION_RETIRE, .name = "other", .ticket = 2}));
     assert_int_equal(rig.number, 5);

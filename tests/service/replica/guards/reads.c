@@ -68,7 +68,7 @@ static void a_follower_misses_nothing_when_the_log_is_replaced(void **state)
     atomic_uint reload_count = 0;
     (void)state;
     OK(service_watch_create(topic, count_wake, &wake_count, &watch, &error));
-    OK(service_listen(replica->service, MUTATION_BIT(MUTATION_RELOADED), count_reload, &reload_count, &error));
+    OK(service_listen(replica->service, CHANGE_RELOAD, count_reload, &reload_count, &error));
     service_topic_close(topic);
     OK(rig_replace_state());
     assert_true(atomic_exchange(&wake_count, 0) > 0);
@@ -91,6 +91,31 @@ static void a_handle_does_not_pass_to_a_new_topic_of_its_name(void **state)
     rig_save();
     OK(rig_replace_state());
     FAILS(WALRUS_E_DELETED, service_topic_info_with(topic, &info, READ_NO_WAIT, NULL));
+    service_topic_close(topic);
+}
+
+static void a_handle_finds_its_renamed_topic_in_another_log(void **state)
+{
+    struct service_topic *topic = open_topic();
+    struct walrus_topic_info info;
+    (void)state;
+    OK(mutation_of_peer((struct mutation){MUTATION_TOPIC_RENAME, .name = "a", .other_name = "b"}));
+    (void)create_topic("a");
+    rig_save();
+    OK(rig_replace_state());
+    OK(service_topic_info_with(topic, &info, READ_NO_WAIT, &error));
+    assert_int_equal(info.id, service_topic_id(topic));
+    service_topic_close(topic);
+}
+
+/* The other time of creation stands for a log that has gone back, and has given the id out again. */
+static void a_handle_changes_no_other_topic_with_its_id(void **state)
+{
+    struct service_topic *topic = open_topic();
+    (void)state;
+    topic->created_ns++;
+    OK(rig_replace_state());
+    FAILS(WALRUS_E_DELETED, service_append(topic, "x", 1, 0, NULL, &error));
     service_topic_close(topic);
 }
 
@@ -336,6 +361,8 @@ int run_read_tests(void)
     const struct CMUnitTest tests[] = {
         CASE(a_follower_misses_nothing_when_the_log_is_replaced),
         CASE(a_handle_does_not_pass_to_a_new_topic_of_its_name),
+        CASE(a_handle_finds_its_renamed_topic_in_another_log),
+        CASE(a_handle_changes_no_other_topic_with_its_id),
         CASE(a_position_forgets_its_place_in_the_old_blocks),
         CASE(what_is_applied_is_reported_as_durable),
         CASE(a_read_has_damage_healed_and_waits_if_it_may),

@@ -1,0 +1,342 @@
+#!/usr/bin/env python3
+"""Renaming a topic, on each kind of mount. `here` renames, and `there` has the files open."""
+import contextlib
+import ctypes
+import errno
+import fcntl
+import itertools
+import json
+import logging.handlers
+import os
+import pathlib
+import select
+import shutil
+import signal
+import subprocess
+import unittest
+
+from support.checks import PATIENCE_SECONDS, wait_until
+from support.nodes import Client, Cluster
+from support.plain_mount import MountTest, run_mount_tests
+from support.programs import WALRUS, is_running, run
+from support.remote_mount import RemoteMount, credential, url_of
+
+LIBC = ctypes.CDLL(None, use_errno=True)
+AT_FDCWD, NOREPLACE, EXCHANGE = -100, 1, 2
+IN_MODIFY = 2
+APPEND = os.O_WRONLY | os.O_APPEND
+FLAGS = ["--election-timeout", "500ms", "--write-timeout", "60s"]
+NUMBERS = itertools.count()
+
+
+def rename(old, new, flags=0):
+    """The name of the errno, or None."""
+    failed = LIBC.renameat2(AT_FDCWD, bytes(old), AT_FDCWD, bytes(new), flags) != 0
+    return errno.errorcode[ctypes.get_errno()] if failed else None
+
+
+def append(path, text):
+    with open(path, "a") as file:
+        file.write(text)
+
+
+def await_readable(fd, what):
+    wait_until(lambda: select.select([fd], [], [], 0)[0], what)
+
+
+class Cases:
+    """What holds on every set-up. A subclass sets `here` and `there`, which may be the same mount."""
+
+    def setUp(self):
+        super().setUp()
+        stem = f"topic{next(NUMBERS)}"
+        self.old, self.new = f"{stem}-old", f"{stem}-new"
+
+    def open(self, name, flags):
+        return self.enterContext(open(os.open(self.there / name, flags), "rb", buffering=0)).fileno()
+
+    def command(self, *words):
+        return run(WALRUS, "-D", self.here, *words)
+
+    def rotate(self):
+        run("mv", self.here / self.old, self.here / self.new)
+        append(self.here / self.old, "fresh\n")
+
+    def expect_refusal(self, old, new, reason):
+        self.assertEqual(rename(self.here / old, self.here / new), "EPERM")
+        self.assertIn(reason, (self.here / ".walrus/errors").read_text().splitlines()[-1])
+        self.assertTrue((self.here / old).exists())
+
+    def test_entries_settings_and_cursors_go_with_the_topic(self):
+        append(self.here / self.old, "1\n2\n3\n")
+        (self.here / ".config" / self.old).write_text("retention=age:30d\n")
+        (self.here / ".cursor" / self.old).write_text("2\n")
+        inode = (self.there / self.old).stat().st_ino
+        self.rotate()
+        self.assertEqual((self.there / self.new).stat().st_ino, inode)
+        self.assertIn("retention=age:30d", (self.there / ".config" / self.new).read_text())
+        self.assertEqual((self.there / ".drain" / self.new).read_text(), "3\n")
+        self.assertEqual((self.there / ".drain" / self.old).read_text(), "fresh\n")
+
+    def test_open_files_go_with_the_topic(self):
+        append(self.here / self.old, "1\n")
+        writer, reader = self.open(self.old, APPEND), self.open(self.old, os.O_RDONLY)
+        follower, worker = self.open(f".follow/{self.old}", os.O_RDONLY), self.open(f".work/{self.old}", os.O_RDWR)
+        self.assertEqual(os.read(worker, 100), b"1\n")
+        os.write(writer, b"2")
+        self.rotate()
+        os.write(writer, b"\n")
+        os.write(worker, b"ack\n")
+        self.assertEqual([os.read(follower, 100), os.read(worker, 100)], [b"2\n"] * 2)
+        os.write(worker, b"ack\n")
+        self.assertEqual(select.select([worker], [], [], 0)[0], [])
+        os.write(writer, b"3\n")
+        await_readable(worker, "the waiting worker is woken")
+        self.assertEqual(os.read(reader, 100), b"1\n2\n3\n")
+        self.assertEqual((os.fstat(reader).st_size, os.fstat(reader).st_nlink), (6, 1))
+        self.assertEqual((self.there / self.old).read_text(), "fresh\n")
+
+    def test_each_call_on_a_descriptor_finds_the_topic(self):
+        """Each call is the first after a rename, because one that has found the topic helps the others."""
+        append(self.here / self.old, "1\n")
+        fd, path = self.open(self.old, APPEND), self.open(self.old, os.O_PATH)
+        name = self.old
+        for number, call in enumerate([
+            lambda: os.fchmod(fd, 0o640),
+            lambda: self.assertEqual(os.getxattr(fd, "user.walrus.entries"), b"1"),
+            lambda: self.assertEqual(pathlib.Path(f"/proc/self/fd/{fd}").read_text(), "1\n"),
+            lambda: self.assertEqual(os.fstat(path).st_size, 2),
+        ]):
+            self.command("topic", "rename", name, moved := f"{self.new}{number}")
+            append(self.here / name, "another topic\n")
+            name = moved
+            call()
+        self.assertEqual((self.here / name).stat().st_mode & 0o777, 0o640)
+
+    def test_a_lock_goes_with_the_topic(self):
+        append(self.here / self.old, "1\n")
+        fcntl.flock(self.open(self.old, APPEND), fcntl.LOCK_EX)
+        self.rotate()
+        fcntl.flock(self.open(self.old, APPEND), fcntl.LOCK_EX | fcntl.LOCK_NB)
+        self.assertRaises(BlockingIOError, fcntl.flock, self.open(self.new, APPEND), fcntl.LOCK_EX | fcntl.LOCK_NB)
+
+    def test_an_inotify_watch_goes_with_the_topic(self):
+        (self.here / self.old).touch()
+        events = self.enterContext(open(LIBC.inotify_init(), "rb", buffering=0))
+        self.assertGreater(LIBC.inotify_add_watch(events.fileno(), bytes(self.there / self.old), IN_MODIFY), 0)
+        self.rotate()
+        (self.there / self.new).stat()
+        self.command("produce", self.new, "/etc/passwd")
+        await_readable(events, "the watch hears of the append")
+
+    def test_a_rotating_logger_loses_no_line(self):
+        handler = logging.handlers.RotatingFileHandler(self.here / self.old, maxBytes=50, backupCount=3)
+        lines = [f"line {number:04}" for number in range(24)]
+        for line in lines:
+            handler.emit(logging.makeLogRecord({"msg": line}))
+        handler.close()
+        kept = [(self.there / (self.old + suffix)).read_text() for suffix in (".3", ".2", ".1", "")]
+        self.assertEqual("".join(kept).splitlines(), lines[-16:])
+
+    def test_a_topic_that_is_restored_under_another_name_takes_appends(self):
+        append(self.here / self.old, "1\n")
+        writer = self.open(self.old, APPEND)
+        (self.here / self.old).unlink()
+        self.command("topic", "restore", self.old, "--as", self.new)
+        os.write(writer, b"2\n")
+        self.assertEqual((self.here / self.new).read_text(), "1\n2\n")
+
+    def test_a_rename_never_replaces_a_topic(self):
+        append(self.here / self.old, "1\n")
+        self.rotate()
+        self.expect_refusal(self.old, self.new, "never replaces a topic")
+        self.assertEqual(rename(self.here / self.old, self.here / self.new, NOREPLACE), "EEXIST")
+        self.assertEqual(rename(self.here / self.old, self.here / self.new, EXCHANGE), "EPERM")
+        self.assertEqual((self.here / self.new).read_text(), "1\n")
+
+    def test_what_cannot_be_renamed(self):
+        parts, dead = self.old + "-parts", self.old + "-dead"
+        self.command("topic", "create", self.old, dead, self.old + "-dir/t")
+        self.command("topic", "create", "--partitions", 2, parts)
+        self.command("group", "create", self.old, "--dead-letter", dead, "--max-deliveries", 2)
+        self.expect_refusal(self.old + "-dir", self.new, "namespace")
+        self.expect_refusal(parts, self.new, "partitioned")
+        self.expect_refusal(f"{parts}/0", self.new, "partition")
+        self.expect_refusal(self.old, f"{parts}/2", "partition")
+        self.expect_refusal(dead, self.new, "dead-letter")
+        self.expect_refusal(self.old, ".hidden", "invalid name")
+        self.expect_refusal(f".drain/{self.old}", self.new, "control file")
+        self.expect_refusal(self.old, f".drain/{self.new}", "control file")
+
+
+class Local(Cases, MountTest):
+    def setUp(self):
+        super().setUp()
+        self.mount()
+        self.here = self.there = self.mnt
+
+    def test_the_command(self):
+        append(self.mnt / "a", "1\n")
+        (self.mnt / "dir").mkdir()
+        self.assertEqual(self.walrus("topic", "rename", "./mnt/a", "./mnt/dir/b").returncode, 0)
+        self.assertEqual(json.loads(self.command("topic", "rename", "--json", "dir/b", "c")),
+                         {"topic": "c", "renamed_from": "dir/b"})
+        codes = [self.walrus("-D", "data", "topic", "rename", *names).returncode
+                 for names in (["a", "b"], ["c", "dir"], ["c", "missing/c"], ["c", ".c"], ["c"])]
+        self.assertEqual(codes, [66, 64, 66, 64, 64])
+        self.stop_everything()
+        self.assertEqual(self.walrus("-D", "data", "topic", "rename", "c", "d").returncode, 0)
+        self.assertEqual(self.walrus("-D", "data", "cat", "d").stdout, "1\n")
+
+    def test_an_editor_cannot_move_a_topic_aside(self):
+        run(WALRUS, "-D", self.mnt, "produce", "t", input="1\n")  # a process may move aside what it has made
+        self.expect_refusal("t", "t~", "move the topic aside")
+        shutil.copy("/bin/mv", self.work / "vim")
+        run(self.work / "vim", self.mnt / "t", self.mnt / "t.bak", accepted=(1,))
+        run("sed", "-i.bak", "s/1/2/", self.mnt / "t", accepted=(4,))
+        self.assertEqual((os.listdir(self.mnt), (self.mnt / "t").read_text()), (["t"], "1\n"))
+
+    def test_a_descriptor_shows_its_new_name(self):
+        """A log shipper finds a rotated file like this."""
+        append(self.mnt / self.old, "1\n")
+        fd = self.open(self.old, os.O_PATH)
+        os.rename(self.mnt / self.old, self.mnt / self.new)
+        (self.mnt / self.new).stat()
+        self.assertEqual(os.readlink(f"/proc/self/fd/{fd}"), str(self.mnt / self.new))
+
+    def test_a_restart_keeps_files_and_commands(self):
+        append(self.mnt / self.old, "1\n")
+        writer, worker = self.open(self.old, APPEND), self.open(f".work/{self.old}", os.O_RDWR)
+        self.assertEqual(os.read(worker, 100), b"1\n")
+        self.command("group", "create", "g")
+        consumer = self.spawn(WALRUS, "-D", "data", "consume", "-g", "g", "--follow", self.old, stdout=subprocess.PIPE)
+        self.assertEqual(consumer.stdout.readline(), b"1\n")
+        self.rotate()
+        self.restart()
+        os.write(worker, b"ack\n")
+        os.write(writer, b"2\n")
+        self.assertEqual([os.read(worker, 100), consumer.stdout.readline()], [b"2\n"] * 2)
+        os.fchmod(writer, 0o600)
+        self.assertEqual((self.mnt / self.new).stat().st_mode & 0o777, 0o600)
+
+
+class Revived(MountTest):
+    def test_a_crash_keeps_the_rename_and_the_open_files(self):
+        self.mount("-o", "revive")
+        append(self.mnt / "old", "1\n")
+        with open(self.mnt / "old", "ab", buffering=0) as writer:
+            os.rename(self.mnt / "old", self.mnt / "new")
+            append(self.mnt / "old", "fresh\n")
+            os.kill(pid := self.daemon(), signal.SIGKILL)
+            wait_until(lambda: not is_running(pid), "the daemon dies")
+            writer.write(b"2\n")
+            self.assertEqual(os.fstat(writer.fileno()).st_size, 4)
+        self.assertEqual([(self.mnt / name).read_text() for name in ("new", "old")], ["1\n2\n", "fresh\n"])
+
+
+class Served(Cases):
+    """The tests of a subclass share its servers. `node` is the one of `here`."""
+
+    @classmethod
+    def make_cluster(cls, *flags):
+        cls.cluster = cls.enterClassContext(Cluster(*flags))
+        cls.cluster.flags += ["--cluster-key", cls.cluster.key()]
+
+    def test_a_tcp_connection_keeps_to_the_name(self):
+        append(self.here / self.old, "1\n")
+        client = Client(self.node)
+        self.assertEqual(client.ask(f"PUT {self.old} 2"), "OK")
+        self.rotate()
+        self.assertEqual(client.ask(f"PUT {self.old} 3"), "OK")
+        self.assertEqual([self.command("cat", name).split() for name in (self.new, self.old)],
+                         [["1", "2"], ["fresh", "3"]])
+
+
+class Remote(Served, unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.make_cluster()
+        cls.node = cls.cluster.prepare_single().start()
+        cls.here, cls.there = cls.node.mount, RemoteMount(cls.cluster, url_of(cls.node.port)).mount
+
+    def mount_with(self, rights):
+        name = f"client{next(NUMBERS)}"
+        return RemoteMount(self.cluster, url_of(self.node.port), name=name,
+                           credential_file=credential(self.cluster, name, rights)).mount
+
+    def test_a_remote_mount_renames_with_the_right_to_administer(self):
+        append(self.there / self.old, "1\n")
+        limited = self.mount_with("read,write")
+        self.assertEqual(rename(limited / self.old, limited / self.new), "EACCES")
+        self.assertIsNone(rename(self.there / self.old, self.there / self.new))
+        self.assertEqual((self.here / self.new).read_text(), "1\n")
+
+    def check_reconnection(self, mount):
+        """Returns the lines that a file has stored before a rename, after it, and after the server's restart."""
+        append(self.here / self.old, "1\n")
+        with contextlib.suppress(OSError), open(mount / self.old, "ab", buffering=0) as writer:
+            writer.write(b"2\n")
+            self.rotate()
+            writer.write(b"3\n")
+            self.node.stop()
+            self.node.start()
+            writer.write(b"4\n")
+        self.assertEqual(self.command("cat", self.old), "fresh\n")
+        return self.command("cat", self.new).split()
+
+    def test_an_open_file_outlasts_a_restart_of_the_server(self):
+        self.assertEqual(self.check_reconnection(self.there), ["1", "2", "3", "4"])
+
+    def test_a_credential_that_may_not_list_reaches_no_topic_by_its_id_alone(self):
+        self.assertEqual(self.check_reconnection(self.mount_with("write")), ["1", "2", "3"])
+
+
+class OnCluster(Served, unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.make_cluster(*FLAGS)
+        cls.node, other, _ = cls.cluster.found()
+        cls.here, cls.there = cls.node.mount, other.mount
+
+    @classmethod
+    def tearDownClass(cls):
+        cls.node.walrus("cluster", "verify")
+
+
+class WithShards(Served, unittest.TestCase):
+    """Each shard has one copy, so some topics are far from each node."""
+
+    @classmethod
+    def setUpClass(cls):
+        cls.make_cluster(*FLAGS)
+        cls.node, other = cls.cluster.found(2)
+        cls.node.walrus("cluster", "shards", 2, "--copies", 1)
+        cls.node.walrus("cluster", "balance", "--wait")
+        cls.here, cls.there = cls.node.mount, RemoteMount(cls.cluster, url_of(other.port)).mount
+
+    def names_on_two_shards(self):
+        def create():
+            (self.here / (name := f"{self.old}{next(NUMBERS)}")).mkdir()
+            (self.here / name / "t").touch()
+            shards[int(os.getxattr(self.here / name / "t", "user.walrus.id")) >> 28] = name
+            return len(shards) == 2
+
+        shards = {}
+        wait_until(create, "both shards have got a name")
+        return shards.values()
+
+    def test_a_topic_stays_on_its_shard(self):
+        one, other = self.names_on_two_shards()
+        self.expect_refusal(f"{one}/t", f"{other}/u", "belongs to shard")
+        done = subprocess.run(["mv", self.here / one / "t", self.here / other / "u"], capture_output=True,
+                              timeout=PATIENCE_SECONDS, check=False)
+        self.assertEqual((done.returncode, os.listdir(self.here / other)), (1, ["t"]))
+
+    def test_a_name_that_another_shard_has_just_given_up_is_free(self):
+        one, other = self.names_on_two_shards()
+        self.command("topic", "rm", f"{other}/t", other)
+        self.assertIsNone(rename(self.here / one / "t", self.here / other))
+
+
+if __name__ == "__main__":
+    run_mount_tests()
