@@ -48,7 +48,7 @@ static bool is_below_level(const struct mutation *mutation, unsigned level)
 
 /* Gives the engine's handle, which release_topic() ends. */
 static enum walrus_code find_topic(struct service *service, const struct mutation *mutation,
- const struct service_topic *topic, struct walrus_topic **engine)
+                                   const struct service_topic *topic, struct walrus_topic **engine)
 {
     if (topic->engine != NULL) {
         assert(topic->service == service); /* the change would go to another log */

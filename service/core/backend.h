@@ -101,7 +101,7 @@ struct service_backend {
 
 struct service_listener {
     _Atomic unsigned classes; /* 0: the slot is free; written last */
-    _Atomic unsigned calls; /* threads that run `applied` or are about to */
+    _Atomic unsigned calls;   /* threads that run `applied` or are about to */
     service_applied *applied;
     void *context;
 };
@@ -133,9 +133,9 @@ struct service {
     _Atomic uint64_t omits_worker_until_ms; /* after an older daemon or level has refused one */
     struct holder_table *holders;
     struct last_consumers *last_consumers;
-    _Atomic uint64_t move_count; /* of the changes after which a topic may have another name */
+    _Atomic uint64_t move_count;    /* of the changes after which a topic may have another name */
     _Atomic unsigned heard_classes; /* of all listeners together */
-    pthread_mutex_t listen_mutex; /* held to change listeners, and to call them unless the back end is inline */
+    pthread_mutex_t listen_mutex;   /* held to change listeners, and to call them unless the back end is inline */
     struct service_listener listeners[SERVICE_LISTENERS_MAX];
     struct offer_node *_Atomic offers;
     struct service_caller caller; /* this process */

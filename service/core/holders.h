@@ -35,8 +35,8 @@ enum walrus_code holders_end_session(struct holder_table *table, uint64_t sessio
 void holders_close_deleted(struct holder_table *table, uint64_t topic_id, const char *group);
 
 /*
- * Notes that the handles on a topic, of a group, or with both are in the way of a change. 0 and NULL match any. The note
- * is this process's own, and no part of the log's state.
+ * Notes that the handles on a topic, of a group, or with both are in the way of a change. 0 and NULL match any. The
+ * note is this process's own, and no part of the log's state.
  */
 void holders_note_obstacles(struct holder_table *table, uint64_t topic_id, const char *group);
 

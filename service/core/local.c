@@ -77,7 +77,7 @@ enum walrus_code local_find_topic(struct walrus_log *log, const struct service_t
  * namespace the topic's own creation time.
  */
 enum walrus_code local_find_topic_by_name(struct walrus_log *log, const struct service_topic *topic,
-                                  struct walrus_topic **engine, struct walrus_error *error)
+                                          struct walrus_topic **engine, struct walrus_error *error)
 {
     char first[WALRUS_NAME_MAX + 1];
     struct walrus_topic_info info;

@@ -304,8 +304,8 @@ enum walrus_code mutation_decode(const void *bytes, size_t length, struct decode
     uint64_t present = wire_varint(&input);
     enum walrus_code code;
     *decoded = (struct decoded_mutation){0};
-    if (!input.failed &&
-        (version != MUTATION_VERSION || (kind != 0 && !operation_is_change(kind)) || present >> (FIRST_NUMBER_BIT + NUMBER_COUNT) != 0))
+    if (!input.failed && (version != MUTATION_VERSION || (kind != 0 && !operation_is_change(kind)) ||
+                          present >> (FIRST_NUMBER_BIT + NUMBER_COUNT) != 0))
         return service_fail(error, WALRUS_E_VERSION, EPROTONOSUPPORT,
                             "cannot decode a change: a newer version of walrus made it; upgrade this one");
     decoded->mutation.kind = input.failed ? 0 : (enum mutation_kind)kind;

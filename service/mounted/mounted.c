@@ -185,7 +185,8 @@ static enum walrus_code change_name(struct mounted *mounted, const struct mutati
 static enum walrus_code rename_topic(struct mounted *mounted, const struct mutation *mutation)
 {
     struct walrus_error *error = mutation->result.error;
-    if (mounted_check_name(mutation->name, error) != WALRUS_OK || mounted_check_name(mutation->other_name, error) != WALRUS_OK)
+    if (mounted_check_name(mutation->name, error) != WALRUS_OK ||
+        mounted_check_name(mutation->other_name, error) != WALRUS_OK)
         return WALRUS_E_INVALID;
     if (renameat2(mounted->root_fd, mutation->name, mounted->root_fd, mutation->other_name, RENAME_NOREPLACE) == 0)
         return WALRUS_OK;

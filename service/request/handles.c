@@ -105,8 +105,10 @@ static bool restore_handle(struct handle_table *handles, struct service *service
 {
     struct handle *handle = handles_add_at(handles, handover_number(*record, "number"));
     struct consumer_config config = {.service = service, .style = CONSUMER_REMOTE};
-    const struct topic_identity wanted = {handover_number(*record, "topic_id"), .name = handover_text(*record, "topic")};
-    bool restored = handle != NULL && service_topic_reopen(service, &wanted, &config.topic, READ_FRESH, NULL) == WALRUS_OK;
+    const struct topic_identity wanted = {handover_number(*record, "topic_id"),
+                                          .name = handover_text(*record, "topic")};
+    bool restored =
+        handle != NULL && service_topic_reopen(service, &wanted, &config.topic, READ_FRESH, NULL) == WALRUS_OK;
     if (restored && handover_text(*record, "group") == NULL) {
         handle->topic = config.topic;
         return true;

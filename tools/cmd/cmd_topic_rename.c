@@ -6,7 +6,7 @@ static const char *hint_for(const struct walrus_error *error)
 {
     switch (error->code) {
     case WALRUS_E_EXISTS:
-        return "a rename never replaces a topic; delete that one first, or choose another name";
+        return "choose another name, or first delete what has this one";
     case WALRUS_E_NOT_TOPIC:
         return "only a plain topic can be renamed, not a namespace or a partitioned topic";
     case WALRUS_E_BUSY:

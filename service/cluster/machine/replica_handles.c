@@ -126,8 +126,10 @@ static enum walrus_code add_watch(struct service_topic *topic, const struct repl
         free(copy);
         return code == WALRUS_E_NO_MEMORY ? service_fail_memory(error, "watch a topic") : code;
     }
-    *copy = (struct service_topic){
-        .service = topic->service, .id = topic->id, .created_ns = topic->created_ns, .name = memcpy(copy + 1, topic->name, name_bytes)};
+    *copy = (struct service_topic){.service = topic->service,
+                                   .id = topic->id,
+                                   .created_ns = topic->created_ns,
+                                   .name = memcpy(copy + 1, topic->name, name_bytes)};
     replica_topic_opened(copy);
     watch->topic = copy;
     pthread_mutex_lock(&handles->watches_mutex);

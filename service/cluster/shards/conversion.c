@@ -84,8 +84,7 @@ static enum walrus_code open_directory(struct cluster_node *node, struct cluster
         return code;
     node->has_directory = true;
     node->replica_count++;
-    code = service_listen(node->directory->service, CHANGE_APPEND | CHANGE_RELOAD,
-                          hear_layout, node, error);
+    code = service_listen(node->directory->service, CHANGE_APPEND | CHANGE_RELOAD, hear_layout, node, error);
     if (code == WALRUS_OK)
         code = directory_offer(node, node->directory->service, error);
     if (code == WALRUS_OK)

@@ -145,7 +145,8 @@ void stream_note_change_locked(struct client *client, uint64_t kind, uint64_t to
     struct stream_reader *reader;
     struct stream_reader *next;
     /* The mode of any namespace can matter, and a topic can move to another one. */
-    bool concerns_all = kind == MUTATION_SET_ATTRIBUTES || (operation_of(kind)->heard_as & (CHANGE_MOVE | CHANGE_RELOAD)) != 0;
+    bool concerns_all =
+        kind == MUTATION_SET_ATTRIBUTES || (operation_of(kind)->heard_as & (CHANGE_MOVE | CHANGE_RELOAD)) != 0;
     if (!concerns_all && kind != MUTATION_TOPIC_TRIM)
         return;
     DL_FOREACH_SAFE(client->readers, reader, next)

@@ -105,7 +105,7 @@ struct remote_client {
     uint64_t history;
     _Atomic uint64_t session;
     _Atomic unsigned heard_classes;
-    bool checks_history; /* see GATEWAY_NAMES_LOG */
+    bool checks_history;     /* see GATEWAY_NAMES_LOG */
     bool wants_cursor_state; /* see GATEWAY_ADDS_CURSOR */
 
     atomic_bool is_heard;   /* since the last SESSION_TOUCH */

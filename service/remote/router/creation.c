@@ -92,7 +92,8 @@ static enum walrus_code submit_partition(struct creation *creation, struct walru
     struct mutation mutation = creation->mutation;
     struct assignment assignment = {0};
     struct walrus_error ignored;
-    if (mutation.kind == MUTATION_NAMESPACE_CREATE || mutation.kind == MUTATION_TOPIC_RENAME || !names_partition(home, creation->name))
+    if (mutation.kind == MUTATION_NAMESPACE_CREATE || mutation.kind == MUTATION_TOPIC_RENAME ||
+        !names_partition(home, creation->name))
         return service_fail(error, WALRUS_E_INVALID, EPERM,
                             "'%s' is a partitioned topic, and holds only the topics 0 to %u", home->name,
                             home->node.partitions - 1);

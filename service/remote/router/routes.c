@@ -39,7 +39,7 @@ static enum walrus_code listen_to(struct routed_shard *shard, struct service *se
                                   struct walrus_error *error)
 {
     return shard->id == DIRECTORY_SHARD || classes == 0 ? WALRUS_OK
-                                                      : service_listen(service, classes, pass_on, shard, error);
+                                                        : service_listen(service, classes, pass_on, shard, error);
 }
 
 bool router_has_shards(struct router *router)

@@ -67,7 +67,8 @@ void test_split(void **state)
     FAILS(WALRUS_E_INVALID, service_topic_split(service, "t/0", 2, &error));
     FAILS(WALRUS_E_NOT_TOPIC, service_topic_open(service, "t", WALRUS_CREATE, NULL, &other, &error));
     append_letters(topic, "c"); /* through the handle with the old name */
-    OK(service_topic_reopen(holder_service(), &(struct topic_identity){info_of(topic).id, .name = "t"}, &other, READ_FRESH, &error));
+    OK(service_topic_reopen(holder_service(), &(struct topic_identity){info_of(topic).id, .name = "t"}, &other,
+                            READ_FRESH, &error));
     assert_string_equal(service_topic_name(other), "t/0");
     assert_int_equal(info_of(other).id, info_of(topic).id);
     assert_int_equal(info_of(other).next_sequence, 3);

@@ -368,8 +368,7 @@ void test_listeners(void **state)
     struct walrus_pending pending;
     (void)state;
     memset(counts, 0, sizeof counts);
-    OK(service_listen(holder_service(), CHANGE_APPEND | CHANGE_OTHER,
-                      count_change, counts, &error));
+    OK(service_listen(holder_service(), CHANGE_APPEND | CHANGE_OTHER, count_change, counts, &error));
     OK(service_topic_configure(topic, &settings, WALRUS_SET_FRAMING, &error));
     append_letters(topic, "ab");
     OK(service_append_start(topic, &(struct walrus_slice){"c", 1}, 1, WALRUS_DURABLE, &pending, NULL, &error));

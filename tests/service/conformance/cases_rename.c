@@ -6,6 +6,8 @@
 #include "service/core/broker.h"
 #include "support/comes_true.h"
 
+#define HOUR_MS 3600000U
+
 static void note_wake(void *is_woken)
 {
     *(atomic_bool *)is_woken = true;
@@ -47,13 +49,13 @@ void test_rename(void **state)
 
     /* The end of the old name's new topic closes no handle of the renamed one. */
     service_topic_close(successor);
-    expect_stream_at("t", "x");
+    expect_stream_at("t", "x\n");
     OK(service_topic_delete(service, "t", &error));
     OK(service_cursor_read(cursor, &one, 0, &entries, &error));
     expect_entries(&entries, "b");
     OK(service_cursor_close(cursor, &error));
     walrus_entries_free(&entries);
-    expect_stream_at("n/u", "abc");
+    expect_stream_at("n/u", "a\nb\nc\n");
 }
 
 void test_refused_renames(void **state)
@@ -74,7 +76,10 @@ void test_refused_renames(void **state)
     FAILS(WALRUS_E_INVALID, service_topic_rename(service, "t", "parts/1", &error));
     FAILS(WALRUS_E_INVALID, service_topic_rename(service, "t", ".u", &error));
     FAILS(WALRUS_E_INVALID, service_topic_rename(service, "t", NULL, &error));
-    expect_stream_at("t", "a");
+    OK(service_group_reserve(service, "kafka", 0, HOUR_MS, &error));
+    OK(service_offsets_commit(service, "kafka", 0, &(struct service_commit){topic, 1, ""}, 1, &error));
+    FAILS(WALRUS_E_BUSY, service_topic_rename(service, "t", "u", &error));
+    expect_stream_at("t", "a\n");
 }
 
 void test_finding_a_renamed_topic(void **state)

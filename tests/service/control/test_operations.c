@@ -191,7 +191,7 @@ static void test_every_row_has_its_rules(void **state)
         assert_int_equal(operation_is_change(number), is_kind(number));
         assert_int_equal(operation->heard_as != 0, is_kind(number));
         if (operation_is_known(number) && (operation->permission == PERMIT_UNSET || operation->route == ROUTE_UNSET ||
-                        operation->level == 0 || operation->retention == RETENTION_UNSET))
+                                           operation->level == 0 || operation->retention == RETENTION_UNSET))
             fail_msg("the row of operation %u (%s) lacks a rule", number, operation->name);
         bool needs_handle = (operation->fields & ~operation->optional & (FIELD_TOPIC | FIELD_CURSOR)) != 0;
         assert_int_equal(operation->route == ROUTE_HANDLE, needs_handle);

@@ -288,7 +288,8 @@ static void kill_every_take(void)
         [MUTATION_CURSOR_TAKE] = take_job, [MUTATION_TAKE_JOBS] = take_queued_job};
     for (unsigned kind = MUTATION_APPEND; kind < MUTATION_KIND_END; kind++) {
         /* A consumer's read claims nothing. */
-        if (!operation_is_change(kind) || (operation_of(kind)->results & RESULT_ENTRIES) == 0 || kind == MUTATION_CURSOR_READ)
+        if (!operation_is_change(kind) || (operation_of(kind)->results & RESULT_ENTRIES) == 0 ||
+            kind == MUTATION_CURSOR_READ)
             continue;
 
         SIM_CHECK(takes[kind] != NULL, "no drill kills the server during '%s'", operation_of(kind)->name);

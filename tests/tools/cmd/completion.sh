@@ -15,7 +15,7 @@ offers() {
 
 # ---- commands
 offers "tail,top,topic,trim," t
-offers "config,create,grow,info,ls,purge,restore,rm," topic ""
+offers "config,create,grow,info,ls,purge,rename,restore,rm," topic ""
 offers "ls," group l
 offers "backup,batch,bench," -D "$tmp/none" b
 offers "describe," help group d
