@@ -172,6 +172,22 @@ static void set_undo(bool is_on)
     OK(change((struct mutation){MUTATION_UNDO_CONFIGURE, .undo = is_on ? on : off}));
 }
 
+/* Nodes of 0.2.4 refuse this append, so all nodes must. */
+static void a_change_follows_its_topic_to_another_name_only_from_level_5_on(void **state)
+{
+    const struct walrus_slice entry = {"x", 1};
+    (void)state;
+    for (uint64_t level = LEVEL_4; level <= LEVEL_5; level++) {
+        rig_found(level);
+        set_undo(true);
+        struct service_topic topic = create_topic("old");
+        OK(change((struct mutation){MUTATION_TOPIC_UNLINK, .name = "old"}));
+        OK(change((struct mutation){MUTATION_TOPIC_RESTORE, .name = "old", .other_name = "new"}));
+        FAILS(level == LEVEL_4 ? WALRUS_E_DELETED : WALRUS_OK,
+              change((struct mutation){MUTATION_APPEND, .topic = &topic, .slices = &entry, .count = 1}));
+    }
+}
+
 static void a_rename_keeps_the_topic_and_the_undo_settings(void **state)
 {
     const struct walrus_undo_settings settings[] = {{0, 0}, {HOUR_MS, 0}, {0, MIB}, {HOUR_MS, MIB}};
@@ -435,6 +451,7 @@ int run_command_tests(void)
         CASE(the_hold_of_a_backup_always_ends),
         CASE(a_backup_sees_each_change_but_no_upkeep),
         CASE(a_rename_keeps_the_topic_and_the_undo_settings),
+        CASE(a_change_follows_its_topic_to_another_name_only_from_level_5_on),
         CASE(a_late_rename_changes_nothing),
         CASE(a_rename_cancels_the_trims_before_it),
         CASE(one_expiry_does_not_cancel_the_next),
