@@ -7,7 +7,7 @@ import sharded
 import views
 from rules import demand, has_failed
 
-REFUSED_MOVE = re.compile(r"cannot (?:restore|rename) a topic of shard (\d+) (?:as|to) '.*', which belongs to shard (\d+)")
+REFUSED_MOVE = re.compile(r"cannot re\w+ a topic of shard (\d+) (?:as|to) '.*', which belongs to shard (\d+)")
 
 
 def names_in(step):
