@@ -135,6 +135,15 @@ static bool may_keep(const struct walrus_entries *taken, struct consumer *consum
     return deliveries <= max_deliveries;
 }
 
+/* A topic's own name is no target. But after a rename, the name of the file's handle can stand for another topic. */
+static const char *letter_target(const struct open_file *file, const struct mutation *change,
+                                 const struct walrus_queue_settings *groups)
+{
+    const char *named = permission_letter_target(change, groups, NULL);
+    const char *target = permission_letter_target(change, groups, service_topic_name(file->topic));
+    return target != named && service_topic_has_lost_name(file->topic) ? named : target;
+}
+
 /* A worker that may not move entries still works until one of them has to move. */
 static enum walrus_code operate_moving(struct request *request, struct operation_request *operation,
                                        struct reply *reply, struct walrus_error *error)
@@ -151,7 +160,7 @@ static enum walrus_code operate_moving(struct request *request, struct operation
                    ? service_fail(error, WALRUS_E_DELETED, ESTALE, "group '%s' was deleted", consumer_group(consumer))
                    : code;
     }
-    const char *target = permission_letter_target(arguments, &groups, service_topic_name(file->topic));
+    const char *target = letter_target(file, arguments, &groups);
     const char *creatable = arguments->kind == MUTATION_REDRIVE ? "" : groups.dead_letter;
     if (target == NULL || check_dead_letter(request, target, creatable, &refusal) == WALRUS_OK) {
         return execute(request, operation, reply, error);

@@ -226,7 +226,7 @@ const char *permission_letter_target(const struct mutation *change, const struct
         return change->other_name;
     const char *target = change->has_queue ? change->other_name : groups->dead_letter;
     uint32_t limit = change->has_queue ? change->max_deliveries : groups->max_deliveries;
-    return limit == 0 || strcmp(target, source) == 0 ? NULL : target;
+    return limit == 0 || (source != NULL && strcmp(target, source) == 0) ? NULL : target;
 }
 
 uint32_t permission_stop_letters(struct mutation *change, const struct walrus_queue_settings *groups)

@@ -49,7 +49,9 @@ enum walrus_code permission_find(struct permission_scope scope, const struct use
 enum walrus_code permission_may_append(struct permission_scope scope, const struct user *user, const char *name,
                                        bool *is_allowed, struct walrus_error *error);
 
-/* The dead-letter topic to which a change may move entries, or NULL. `groups` are the settings of the cursor's group.
+/*
+ * The dead-letter topic to which a change may move entries, or NULL. `groups` are the settings of the cursor's group,
+ * and `source` is the present name of its topic, or NULL.
  */
 const char *permission_letter_target(const struct mutation *change, const struct walrus_queue_settings *groups,
                                      const char *source);

@@ -8,7 +8,7 @@ import os
 import unittest
 
 from guard_rig import OPERATIONS, USER, MountCaller, RemoteCaller, Scene, SocketCaller
-from guard_table import ANY_RIGHT, EVERY_USER, GUARDED, INVISIBLE_CHANGES, UNGUARDED, Need
+from guard_table import ANY_RIGHT, EVERY_USER, GUARDED, INVISIBLE_CHANGES, ONE_ENTRY, UNGUARDED, Need
 from remote_rig import CHANGES, Case
 from support.nodes import Cluster
 from support.programs import run_tests
@@ -163,6 +163,26 @@ class Mount(Requests):
 
     def test_the_access_mode_of_the_file(self):
         self.check_each_guard(self.check)
+
+
+@unittest.skipUnless(os.access("/dev/fuse", os.W_OK) and os.geteuid() == 0, "needs a mount and root")
+class RenamedOnMount(unittest.TestCase):
+    def test_the_former_name_of_the_topic_is_guarded_as_a_dead_letter_topic(self):
+        server = self.enterContext(Cluster()).prepare_single("-o", "allow_other").start()
+        server.walrus("produce", "old", input="job\n")
+        server.walrus("group", "create", "g")
+        with contextlib.closing(MountCaller(server, "old", os.O_RDWR)) as caller:
+            cursor = caller.succeed("CURSOR_OPEN", topic=(1, "old"), name="g").number()
+            caller.succeed("TAKE_JOBS", cursor=cursor, flags=0, limits=ONE_ENTRY)
+            server.walrus("topic", "rename", "old", "new")
+            server.walrus("produce", "old", input="of root\n")
+            server.walrus("group", "config", "g", "--dead-letter", "old", "--max-deliveries", 1)
+            os.seteuid(USER)
+            try:
+                caller.succeed("REJECT", cursor=cursor, start=0, count=1)
+            finally:
+                os.seteuid(0)
+        self.assertEqual(server.walrus("cat", "old"), "of root\n")
 
 
 if __name__ == "__main__":
