@@ -190,8 +190,11 @@ static enum walrus_code rename_topic(struct mounted *mounted, const struct mutat
         return WALRUS_E_INVALID;
     if (renameat2(mounted->root_fd, mutation->name, mounted->root_fd, mutation->other_name, RENAME_NOREPLACE) == 0)
         return WALRUS_OK;
-    if (errno != EPERM)
-        return mounted_fail(mounted, errno, "rename", mutation->name, error);
+    const int status = errno;
+    char action[WALRUS_NAME_MAX + sizeof "rename '' to"];
+    (void)snprintf(action, sizeof action, "rename '%s' to", mutation->name);
+    if (status != EPERM)
+        return mounted_fail(mounted, status, action, mutation->other_name, error);
     return service_fail(error, WALRUS_E_PERMISSION, EPERM,
                         "cannot rename '%s' on the mount: %s; its file .walrus/errors may have the reason",
                         mutation->name, strerror(EPERM));
