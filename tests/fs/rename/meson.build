@@ -1,10 +1,10 @@
 # NAME: [classes, suites]
-rename_tests = {'rename': [['Local', 'Revived'], 'programs']}
+rename_tests = {'rename': [['Local', 'Users', 'Revived'], 'programs']}
 if have_cluster
   rename_tests += {
-    'rename remotely': [['Remote'], 'programs'],
+    'rename remotely': [['Remote', 'Restored'], 'programs'],
     'rename on a cluster': [['OnCluster'], ['programs', 'extra']],
-    'rename with shards': [['WithShards'], ['programs', 'extra']],
+    'rename with shards': [['WithShards', 'WithShardsWithoutMounts'], ['programs', 'extra']],
   }
 endif
 foreach name, entry : rename_tests

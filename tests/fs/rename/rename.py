@@ -4,6 +4,7 @@ import contextlib
 import ctypes
 import errno
 import fcntl
+import functools
 import itertools
 import json
 import logging.handlers
@@ -27,6 +28,7 @@ IN_MODIFY = 2
 APPEND = os.O_WRONLY | os.O_APPEND
 FLAGS = ["--election-timeout", "500ms", "--write-timeout", "60s"]
 NUMBERS = itertools.count()
+USER = 4711
 
 
 def rename(old, new, flags=0):
@@ -220,6 +222,46 @@ class Local(Cases, MountTest):
         self.assertEqual((self.mnt / self.new).stat().st_mode & 0o777, 0o600)
 
 
+@unittest.skipUnless(os.geteuid() == 0, "acting as another user needs root")
+class Users(MountTest):
+    """USER owns `shared/mine`, and may write only the sticky directory `shared`."""
+
+    def setUp(self):
+        super().setUp()
+        self.work.chmod(0o755)
+        shutil.copy(WALRUS, self.work)  # the user may not reach the build
+        self.mount("-o", "allow_other")
+        self.shared = self.mnt / "shared"
+        self.shared.mkdir()
+        self.shared.chmod(0o1777)
+        append(self.shared / "mine", "job\n")
+        os.chown(self.shared / "mine", USER, USER)
+
+    def start(self, *command):
+        return self.spawn(*command, user=USER, group=USER, extra_groups=[], text=True, stdin=subprocess.PIPE,
+                          stdout=subprocess.PIPE, stderr=subprocess.PIPE)
+
+    def test_the_command_keeps_to_the_modes(self):
+        append(self.shared / "theirs", "1\n")
+        codes = [self.start("./walrus", "-D", "mnt", "topic", "rename", *names).wait(PATIENCE_SECONDS) for names in
+                 (["shared/theirs", "shared/taken"], ["shared/mine", "top"], ["shared/mine", "shared/moved"])]
+        self.assertEqual((codes, sorted(os.listdir(self.shared))), ([77, 77, 0], ["moved", "theirs"]))
+        refused = self.start("./walrus", "-D", "mnt", "topic", "rename", "shared/moved", "shared/theirs")
+        self.assertRegex(refused.communicate(timeout=PATIENCE_SECONDS)[1], "to 'shared/theirs'.*exists")
+
+    def test_a_worker_has_no_right_to_the_former_name_of_its_topic(self):
+        """A worker needs no permission for a dead-letter topic that is its own topic."""
+        run(WALRUS, "-D", self.mnt, "group", "create", "g")
+        worker = self.start("bash", "-c", "exec 5<>mnt/.work/@g/shared/mine; echo; read; read <&5; echo nack >&5")
+        worker.stdout.readline()
+        os.rename(self.shared / "mine", self.shared / "moved")
+        append(self.shared / "mine", "of root\n")
+        run(WALRUS, "-D", self.mnt, "group", "config", "g", "--dead-letter", "shared/mine", "--max-deliveries", 1)
+        worker.communicate("\n", PATIENCE_SECONDS)
+        self.assertEqual((self.shared / "mine").read_text(), "of root\n")
+        self.assertEqual((self.mnt / ".peek/@g/shared/moved").read_text(), "job\n")
+
+
 class Revived(MountTest):
     def test_a_crash_keeps_the_rename_and_the_open_files(self):
         self.mount("-o", "revive")
@@ -291,6 +333,24 @@ class Remote(Served, unittest.TestCase):
         self.assertEqual(self.check_reconnection(self.mount_with("write")), ["1", "2", "3"])
 
 
+class Restored(unittest.TestCase):
+    def test_a_descriptor_does_not_follow_its_id_to_another_topic(self):
+        with Cluster(has_mounts=False) as cluster:
+            server = cluster.prepare_single("--cluster-key", cluster.key()).start()
+            server.walrus("backup", cluster.root / "backup")
+            mount = RemoteMount(cluster, url_of(server.port)).mount
+            with open(mount / "lost", "ab", buffering=0) as created:
+                inode = os.fstat(created.fileno()).st_ino
+                server.stop()
+                server.data = cluster.root / "backup"
+                server.start()
+                server.walrus("produce", "other", input="1\n")
+                for call in (lambda: os.fchmod(created.fileno(), 0o666), lambda: created.write(b"2\n"),
+                             lambda: append(f"/proc/self/fd/{created.fileno()}", "3\n")):
+                    self.assertRaisesRegex(OSError, os.strerror(errno.ESTALE), call)
+            self.assertEqual((mount / "other").stat().st_ino, inode)
+
+
 class OnCluster(Served, unittest.TestCase):
     @classmethod
     def setUpClass(cls):
@@ -336,6 +396,22 @@ class WithShards(Served, unittest.TestCase):
         one, other = self.names_on_two_shards()
         self.command("topic", "rm", f"{other}/t", other)
         self.assertIsNone(rename(self.here / one / "t", self.here / other))
+
+
+class WithShardsWithoutMounts(unittest.TestCase):
+    def test_tcp_connections_keep_to_the_name(self):
+        """One node lacks the topic's shard, and no mount has asked it to listen there."""
+        with Cluster(*FLAGS, has_mounts=False) as cluster:
+            nodes = cluster.found(2)
+            nodes[0].walrus("cluster", "shards", 2, "--copies", 1)
+            nodes[0].walrus("cluster", "balance", "--wait")
+            for name in "a", "b":  # each gets the shard with fewer names
+                nodes[0].walrus("topic", "create", name)
+                asks = [functools.partial(Client(node).ask, f"PUT {name} x") for node in nodes]
+                self.assertEqual([ask() for ask in asks * 2], ["OK"] * 4)  # the second request checks the name anyway
+                nodes[0].walrus("topic", "rename", name, f"{name}.1")
+                for ask in asks:
+                    wait_until(lambda ask=ask: ask() != "OK", "the node hears of the rename")
 
 
 if __name__ == "__main__":
