@@ -28,6 +28,19 @@ letters_outlast_an_alerting_group() {
     expect "letters that wait for their redrive" 10 "$(count_jobs failed)"
 }
 
+# Wherever a user may create a topic, that user may also rename an older one.
+letters_stay_from_a_topic_that_took_the_name() {
+    start
+    require touch mnt/older
+    chown 4711 mnt/older 2>/dev/null || { echo "skipped: changing an owner needs root" && exit 77; }
+    (umask 077 && echo secret >>mnt/t)
+    fail_jobs t
+    require mv mnt/t mnt/t.1
+    require mv mnt/older mnt/t
+    "$WALRUS" job redrive failed || true
+    expect "letters that did not go to a stranger" 1 "$(count_jobs failed)"
+}
+
 redriven_job_joins_its_key() {
     start
     require "$WALRUS" group config default --ordered --dead-letter failed

@@ -18,6 +18,7 @@ foreach name, row : {
   'snooze does not warn of retention': ['steering.sh', 'snooze_warns_of_retention', 'no warning that the job expires'],
   'job ls prints a change of direction': ['steering.sh', 'listing_escapes_a_change_of_direction', 'job ls prints U.202E'],
   '.jobs is much slower than job ls': ['steering.sh', 'jobs_file_costs_as_much_as_the_command', '.jobs took [0-9]+ ticks', 'extra'],
+  'a redrive trusts an older topic that was renamed': ['dead_letters.sh', 'letters_stay_from_a_topic_that_took_the_name', 'did not go to a stranger: .* got \'0\''],
   'retention frees dead letters before their redrive': ['dead_letters.sh', 'letters_outlast_an_alerting_group', 'wait for their redrive: .* got \'[0-9]\''],
   'a redriven job leaves its key after a grow': ['dead_letters.sh', 'redriven_job_joins_its_key', 'start at once: .* got \'2\''],
   'a redrive from partitions syncs for each letter': ['dead_letters.sh', 'redrive_from_partitions_shares_syncs', 'letters took [0-9]+ syncs'],
