@@ -253,27 +253,24 @@ static void on_name_change(const struct mutation *mutation, void *context)
         attributes_note_namespace_change();
         withdraw_namespace(notifier->fs, mutation->name);
     }
-    if (mutation->kind != MUTATION_SET_ATTRIBUTES) {
+    if (mutation->kind != MUTATION_SET_ATTRIBUTES && mutation->name != NULL) {
         withdraw_parent(notifier->fs, mutation->name);
+    }
+    if (mutation->other_name != NULL && mutation->other_name[0] != '\0') {
+        withdraw_parent(notifier->fs, mutation->other_name);
     }
 }
 
 static int listen_and_run(struct notifier *notifier)
 {
-    const uint64_t appends =
-        MUTATION_BIT(MUTATION_APPEND) | MUTATION_BIT(MUTATION_APPEND_TOPICS) | MUTATION_BIT(MUTATION_RELOADED);
-    const uint64_t name_changes = MUTATION_BIT(MUTATION_SET_ATTRIBUTES) | MUTATION_BIT(MUTATION_NAMESPACE_CREATE) |
-                                  MUTATION_BIT(MUTATION_NAMESPACE_REMOVE) | MUTATION_BIT(MUTATION_TOPIC_CREATE) |
-                                  MUTATION_BIT(MUTATION_TOPIC_DELETE) | MUTATION_BIT(MUTATION_TOPIC_UNLINK) |
-                                  MUTATION_BIT(MUTATION_TOPIC_SPLIT);
     struct walrus_error error;
     notifier->wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
     notifier->stop_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
     if (notifier->wake_fd < 0 || notifier->stop_fd < 0) {
         return errno;
     }
-    if (service_listen(notifier->fs->log, appends, on_append, notifier, &error) != WALRUS_OK ||
-        service_listen(notifier->fs->log, name_changes, on_name_change, notifier, &error) != WALRUS_OK) {
+    if (service_listen(notifier->fs->log, CHANGE_APPEND | CHANGE_RELOAD, on_append, notifier, &error) != WALRUS_OK ||
+        service_listen(notifier->fs->log, CHANGE_NAME | CHANGE_MOVE, on_name_change, notifier, &error) != WALRUS_OK) {
         return error.system_errno;
     }
     return pthread_create(&notifier->thread, NULL, notifier_main, notifier);

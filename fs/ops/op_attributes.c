@@ -18,6 +18,7 @@
 #include "fs/ops/root_lock.h"
 #include "fs/state/last_known.h"
 #include "fs/process/notify_process.h"
+#include "fs/state/node_name.h"
 #include "fs/state/partition_names.h"
 #include "fs/state/root_cache.h"
 #include "fs/transport/request.h"
@@ -194,6 +195,9 @@ static int set_owner_and_mode(struct request *request, const struct node *node)
     struct service *log = request->fs->log;
     char name[WALRUS_NAME_MAX + 1];
     enum walrus_code code = service_change_attributes(log, node->name, node->id, &attributes, which, &error);
+    if ((code == WALRUS_E_DELETED || code == WALRUS_E_NOT_FOUND) && node_name_follow(request->fs, node, READ_FRESH)) {
+        code = service_change_attributes(log, node->name, node->id, &attributes, which, &error);
+    }
     if (code == WALRUS_E_DELETED && node->kind == WALRUS_NODE_TOPIC) {
         code = service_change_attributes(log, partition_names_after_split(node, name), node->id, &attributes, which,
                                          &error);

@@ -237,7 +237,8 @@ static int create_or_open(struct request *request, const char *name, const struc
         service_topic_open(fs->log, name, WALRUS_CREATE | WALRUS_EXCLUSIVE, settings, topic, &error);
     bool existed = code == WALRUS_E_EXISTS && (flags & O_EXCL) == 0;
     if (existed) {
-        code = service_topic_open(fs->log, name, 0, NULL, topic, &error);
+        /* It may have been renamed or deleted again meanwhile. */
+        code = service_topic_open(fs->log, name, WALRUS_CREATE, settings, topic, &error);
     }
     if (code != WALRUS_OK) {
         return fs_errno(fs, &error);
@@ -263,8 +264,11 @@ static void reply_create(struct request *request, const char *name, struct open_
 {
     struct fs *fs = request->fs;
     struct fuse_entry_param entry = {0};
-    const struct node_place place = {
-        .kind = WALRUS_NODE_TOPIC, .id = file->topic_id, .name = name, .base_offset = file->base_offset};
+    const struct node_place place = {.kind = WALRUS_NODE_TOPIC,
+                                     .id = file->topic_id,
+                                     .created_ns = file->topic_created_ns,
+                                     .name = name,
+                                     .base_offset = file->base_offset};
     struct node *node = node_table_look_up(&fs->nodes, &place, fuse_req_ctx(request->req)->pid);
     int status = node != NULL ? attributes_of_open_file(fs, node, file, &entry.attr) : ENOMEM;
     if (status == 0) {

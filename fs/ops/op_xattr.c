@@ -15,6 +15,7 @@
 #include "fs/state/fs_state.h"
 #include "fs/ops/operations.h"
 #include "fs/transport/request.h"
+#include "fs/state/node_name.h"
 #include "fs/state/partition_names.h"
 #include "service/base/buffer.h"
 #include "service/consumer/partitions.h"
@@ -38,11 +39,7 @@ static int open_topic_of(struct request *request, struct service_topic **topic)
     if (node->view != VIEW_TOPICS || node->kind != WALRUS_NODE_TOPIC) {
         return 0;
     }
-    if (partition_names_open(fs, node, topic, READ_FRESH, &error) != WALRUS_OK) {
-        return error.code == WALRUS_E_NOT_FOUND ? ESTALE : fs_errno(fs, &error);
-    }
-    /* The kernel has checked the mode of the topic that was looked up, not of one that has its name since. */
-    return service_topic_id(*topic) == node->id ? 0 : ESTALE;
+    return partition_names_open(fs, node, topic, READ_FRESH, &error) == WALRUS_OK ? 0 : fs_errno(fs, &error);
 }
 
 /* Finds the topic or namespace that the request's node stands for. 0, ENODATA for anything else, or another errno. */
@@ -60,6 +57,10 @@ static int find_name(struct request *request, char name[WALRUS_NAME_MAX + 1], st
     enum walrus_code code = service_lookup(request->fs->log, name, found, &error);
     if (code == WALRUS_OK && found->kind == WALRUS_NODE_NAMESPACE && node->kind == WALRUS_NODE_TOPIC) {
         code = service_lookup(request->fs->log, partition_names_after_split(node, name), found, &error);
+    }
+    if ((code != WALRUS_OK || found->id != node->id) && node_name_follow(request->fs, node, READ_FRESH)) {
+        (void)snprintf(name, WALRUS_NAME_MAX + 1, "%s", node->name);
+        code = service_lookup(request->fs->log, name, found, &error);
     }
     if (code != WALRUS_OK) {
         return error.code == WALRUS_E_NOT_FOUND ? ESTALE : fs_errno(request->fs, &error);

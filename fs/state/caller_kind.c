@@ -23,7 +23,7 @@ static const struct {
       "lftp", "tmux", "tmux: client", "tmux: server", "shellcheck"}},
     {CALLER_REPLACES,
      {"vi", "vim", "vim.basic", "vim.tiny", "vim.nox", "vim.gtk3", "gvim", "nvim", "view", "vimdiff", "ex", "editor",
-      "cp", "install", "unzip", "cpio", "bsdtar", "git"}},
+      "cp", "install", "unzip", "cpio", "bsdtar", "git", "sed", "patch", "emacs"}},
     /* Linkers and what else writes object files; and compilers, which clear up after those when they fail. */
     {CALLER_REPLACES,
      {"ld", "ld.bfd", "ld.gold", "ld.lld", "as", "strip", "objcopy", "cc", "c++", "gcc", "g++", "clang", "clang++",

@@ -10,6 +10,7 @@ fs_sources += files(
   'framing.c',
   'fs_state.c',
   'last_known.c',
+  'node_name.c',
   'node_size.c',
   'node_table.c',
   'nonblock_consumer.c',

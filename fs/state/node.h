@@ -17,7 +17,9 @@ struct node {
     uint64_t id;           /* the engine's */
     unsigned view;         /* number of its row in the table of views */
     enum walrus_node_kind kind;
-    const char *name;  /* of the topic or namespace; "" is the root, and what is neither */
+    /* Of the topic or namespace; "" is the root, and what is neither. A topic's can change or be outdated: node_name.h.
+     */
+    const char *_Atomic name;
     const char *group; /* that the path names ("@billing"), without the @; NULL: none */
     uint64_t group_id; /* the engine's, with it */
     /* The stream offset of byte 0, in views that show a topic's bytes; else 0. Constant while the node has a reader. */

@@ -46,12 +46,21 @@ struct file_key {
     uint64_t id;
 };
 
+/* A name that a topic got while it had nodes. Requests read it without the mutex, so it stays as long as its file. */
+struct later_name {
+    struct later_name *next;
+    char text[];
+};
+
 /* What the nodes of one topic or namespace share. */
 struct node_file {
     struct file_key key;
     struct node_entry *entries; /* those that are not open first, and the oldest of those foremost if that is cheap */
     char *group;                /* NULL, or behind the name */
-    bool stored;                /* in the table; not once the topic is known by another name */
+    bool stored;                /* in the table; not once its id stands for something else */
+    uint64_t created_ns;        /* of a topic; 0: unknown */
+    const char *present_name;   /* `name`, or one of the later ones */
+    struct later_name *later_names;
     UT_hash_handle hh;
     char name[];
 };
@@ -61,6 +70,9 @@ bool node_entry_topic_was_cached(const struct node_table *table, const struct no
 
 /* NULL if the kernel has forgotten the node. */
 struct node_entry *node_entry_find_locked(struct node_table *table, uint64_t node_id);
+
+/* Gives all nodes of the file this name. False without memory. */
+bool node_file_rename_locked(struct node_file *file, const char *name);
 
 /* For -o revive: stores the node in the ledger. */
 void node_entry_keep_locked(struct node_entry *entry);

@@ -49,6 +49,7 @@ static void save_node(const struct node_entry *entry, struct handover *state)
     handover_put_number(state, "view", node->view);
     handover_put_number(state, "topic", node->kind == WALRUS_NODE_TOPIC);
     handover_put_number(state, "id", node->id);
+    handover_put_number(state, "created", node->file->created_ns);
     handover_put_text(state, "name", node->name);
     handover_put_text(state, "group", node->group);
     handover_put_number(state, "group_id", node->group_id);
@@ -96,10 +97,40 @@ struct node_entry *node_entry_find_locked(struct node_table *table, uint64_t nod
     return entry;
 }
 
-/* The ids are equal. A restored topic may have another name, and a restored log gives ids out again. */
+bool node_file_rename_locked(struct node_file *file, const char *name)
+{
+    if (strcmp(file->present_name, name) == 0) {
+        return true;
+    }
+    struct later_name *later = file->later_names;
+    while (later != NULL && strcmp(later->text, name) != 0) {
+        later = later->next;
+    }
+    if (later == NULL) {
+        const size_t name_size = strlen(name) + 1;
+        later = malloc(sizeof *later + name_size);
+        if (later == NULL) {
+            return false;
+        }
+        memcpy(later->text, name, name_size);
+        LL_PREPEND(file->later_names, later);
+    }
+    file->present_name = later->text;
+    for (struct node_entry *entry = file->entries; entry != NULL; entry = entry->next) {
+        entry->node.name = later->text;
+    }
+    return true;
+}
+
+/*
+ * The ids are equal, but a restored log gives ids out again. A renamed topic shows by its time of creation, which the
+ * nodes from version 0.2.4 lack.
+ */
 static bool is_same_file(const struct node_file *file, const struct node_place *place)
 {
-    return strcmp(file->name, place->name) == 0 && (place->group == NULL || strcmp(file->group, place->group) == 0) &&
+    bool is_same_topic = place->created_ns != 0 && (file->created_ns == 0 || place->created_ns == file->created_ns);
+    return (is_same_topic || strcmp(file->present_name, place->name) == 0) &&
+           (place->group == NULL || strcmp(file->group, place->group) == 0) &&
            (file->entries == NULL || file->entries->node.kind == place->kind);
 }
 
@@ -109,7 +140,8 @@ static struct node_file *get_file_locked(struct node_table *table, const struct 
     struct file_key key = key_of(place);
     HASH_FIND(hh, table->files, &key, sizeof key, file);
     if (file != NULL && is_same_file(file, place)) {
-        return file;
+        file->created_ns = place->created_ns;
+        return node_file_rename_locked(file, place->name) ? file : NULL;
     }
     if (file != NULL) {
         HASH_DEL(table->files, file);
@@ -122,7 +154,8 @@ static struct node_file *get_file_locked(struct node_table *table, const struct 
         return NULL;
     }
     file->key = key;
-    memcpy(file->name, place->name, name_size);
+    file->created_ns = place->created_ns;
+    file->present_name = memcpy(file->name, place->name, name_size);
     if (place->group != NULL) {
         file->group = file->name + name_size;
         memcpy(file->group, place->group, group_size);
@@ -142,6 +175,10 @@ static void drop_file_if_unused_locked(struct node_table *table, struct node_fil
         if (file->stored) {
             HASH_DEL(table->files, file);
         }
+        for (struct later_name *later = file->later_names, *next; later != NULL; later = next) {
+            next = later->next;
+            free(later);
+        }
         free(file);
     }
 }
@@ -158,7 +195,7 @@ static struct node_entry *add_locked(struct node_table *table, struct node_file 
                                 .id = place->id,
                                 .view = place->view,
                                 .kind = place->kind,
-                                .name = file->name,
+                                .name = file->present_name,
                                 .group = file->group,
                                 .group_id = place->group_id,
                                 .base_offset = place->base_offset,
@@ -526,6 +563,7 @@ static int restore_node_locked(struct node_table *table, const struct handover_r
                                      .kind = handover_number(saved, "topic") != 0 ? WALRUS_NODE_TOPIC
                                                                                   : WALRUS_NODE_NAMESPACE,
                                      .id = handover_number(saved, "id"),
+                                     .created_ns = handover_number(saved, "created"),
                                      .name = handover_text(saved, "name"),
                                      .group = handover_text(saved, "group"),
                                      .group_id = handover_number(saved, "group_id"),

@@ -16,8 +16,7 @@
  * What belongs to the topic and not to a node must not be left to the kernel, which goes by node: locks (file_lock.h).
  * inotify goes by node too: see fs/ops/notifier.h.
  *
- * A name never moves to another topic (there is no rename), and node ids are not reused, so a node only ever comes and
- * goes. A topic that is restored under another name gets new nodes. Thread-safe.
+ * A node stands for one topic, whatever its name becomes (node_name.h), and node ids are not reused. Thread-safe.
  * A node stays as long as the kernel holds a lookup on it, which it does
  * during every request that names the node, but RELEASE: pointers that a request got need no lock.
  */
@@ -46,6 +45,7 @@ struct node_place {
     unsigned view;
     enum walrus_node_kind kind;
     uint64_t id;
+    uint64_t created_ns; /* of a topic; 0: unknown */
     const char *name;
     const char *group;
     uint64_t group_id;

@@ -6,6 +6,7 @@
 
 #include "fs/state/caller_kind.h"
 #include "fs/state/fs_state.h"
+#include "fs/state/node_name.h"
 #include "fs/state/refusal.h"
 #include "fs/transport/request.h"
 #include "service/consumer/partitions.h"
@@ -22,10 +23,11 @@ const char *partition_names_after_split(const struct node *node, char buffer[WAL
 enum walrus_code partition_names_open(struct fs *fs, const struct node *node, struct service_topic **topic,
                                       enum read_mode mode, struct walrus_error *error)
 {
-    char name[WALRUS_NAME_MAX + 1];
-    enum walrus_code code = service_topic_open_with(fs->log, node->name, 0, NULL, topic, mode, error);
-    if (code == WALRUS_E_NOT_TOPIC) {
-        code = service_topic_open_with(fs->log, partition_names_after_split(node, name), 0, NULL, topic, mode, error);
+    const struct topic_identity wanted = {node->id, .name = node->name, .needs_name = true};
+    enum walrus_code code = service_topic_reopen(fs->log, &wanted, topic, mode, error);
+    for (int i = 0; code == WALRUS_E_DELETED && i < NODE_NAME_ATTEMPTS && node_name_follow(fs, node, mode); i++) {
+        const struct topic_identity renamed = {node->id, .name = node->name, .needs_name = true};
+        code = service_topic_reopen(fs->log, &renamed, topic, mode, error);
     }
     return code;
 }

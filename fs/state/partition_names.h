@@ -27,7 +27,7 @@ struct service_topic;
  */
 const char *partition_names_after_split(const struct node *node, char buffer[WALRUS_NAME_MAX + 1]);
 
-/* Opens the topic that has the node's name, or partition 0 if that is a directory now. The caller compares the id. */
+/* Opens the node's topic, also after a split or a rename. WALRUS_E_DELETED if it is gone. */
 enum walrus_code partition_names_open(struct fs *fs, const struct node *node, struct service_topic **topic,
                                       enum read_mode mode, struct walrus_error *error);
 

@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "fs/state/fs_state.h"
+#include "fs/state/node_name.h"
 #include "fs/state/node_size.h"
 #include "fs/state/open_files.h"
 #include "fs/state/partition_names.h"
@@ -155,6 +156,7 @@ static int find_topic(struct fs *fs, const struct node *node, struct node_place 
         return fs_errno(fs, &error);
     }
     place->id = info.id;
+    place->created_ns = info.created_ns;
     if (place->base_offset == WALRUS_NOWHERE) {
         const struct view *view = view_by_number(place->view);
         place->base_offset = view->size != NULL && !view->is_absolute ? info.first_offset : 0;
@@ -289,6 +291,7 @@ bool attributes_recall(struct fs *fs, const struct node *parent, const char *nam
         *place = (struct node_place){.view = parent->view,
                                      .kind = WALRUS_NODE_TOPIC,
                                      .id = info.id,
+                                     .created_ns = info.created_ns,
                                      .name = joined,
                                      .group = parent->group,
                                      .group_id = parent->group_id,
@@ -363,26 +366,38 @@ static struct node_place place_of(const struct node *node)
                                .base_offset = node->base_offset};
 }
 
+/* False if the node's name no longer leads to its topic or namespace. Otherwise `*status` is 0 or an errno. */
+static bool find_node(struct fs *fs, const struct node *node, struct stat *st, int *status)
+{
+    struct node_place place = place_of(node);
+    char name[WALRUS_NAME_MAX + 1];
+    *status = find_in_tree(fs, node, &place, st);
+    if (*status == 0 && place.kind == WALRUS_NODE_NAMESPACE && node->kind == WALRUS_NODE_TOPIC) {
+        place = place_of(node);
+        place.name = partition_names_after_split(node, name);
+        *status = find_in_tree(fs, node, &place, st);
+    }
+    return *status == 0 ? place.id == node->id : *status != ENOENT && *status != ENOTDIR;
+}
+
 int attributes_of_node(struct fs *fs, const struct node *node, struct stat *st)
 {
     struct node_place place = place_of(node);
+    int status;
     if (view_of(node)->shape != VIEW_TREE) {
         fill_fixed(fs, &place, st);
         return 0;
     }
-    int status = find_in_tree(fs, node, &place, st);
-    char name[WALRUS_NAME_MAX + 1];
-    if (status == 0 && place.kind == WALRUS_NODE_NAMESPACE && node->kind == WALRUS_NODE_TOPIC) {
-        place = place_of(node);
-        place.name = partition_names_after_split(node, name);
-        status = find_in_tree(fs, node, &place, st);
-    }
-    bool gone = status == ENOENT || status == ENOTDIR || (status == 0 && place.id != node->id);
-    if (!gone) {
+    if (find_node(fs, node, st, &status)) {
         return status;
     }
     if (is_far_worker(fs, node) && atomic_load(&node->open_count) == 0) {
         return ESTALE; /* its lookup may have come from memory */
+    }
+    for (int i = 0; i < NODE_NAME_ATTEMPTS && node_name_follow(fs, node, READ_FRESH); i++) {
+        if (find_node(fs, node, st, &status)) {
+            return status;
+        }
     }
     /* fstat(2) of a deleted topic comes without the open file. */
     struct walrus_topic_info info;

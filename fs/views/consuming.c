@@ -196,7 +196,7 @@ static void on_missed(const struct mutation *mutation, void *context)
 int consuming_listen(struct fs *fs)
 {
     struct walrus_error error;
-    enum walrus_code code = service_listen(fs->log, MUTATION_BIT(MUTATION_TAKE_MISSED), on_missed, fs, &error);
+    enum walrus_code code = service_listen(fs->log, CHANGE_MISSED, on_missed, fs, &error);
     return code == WALRUS_OK ? 0 : error.system_errno;
 }
 

@@ -69,7 +69,7 @@ void held_entries_close(struct open_file *file)
 /* ---- the group's rules, as they apply to one user ---- */
 
 /* The daemon moves entries to the dead-letter topic on behalf of the opener, so only if this user may write it. */
-static enum walrus_code job_rules_read(struct service *service, const char *group, const char *topic,
+static enum walrus_code job_rules_read(struct service *service, const char *group, struct service_topic *topic,
                                 const struct caller *caller, struct consumer_rules *rules, struct walrus_error *error)
 {
     *rules = (struct consumer_rules){.uid = caller->uid};
@@ -80,7 +80,8 @@ static enum walrus_code job_rules_read(struct service *service, const char *grou
         *settings = (struct walrus_queue_settings){0};
         return WALRUS_OK;
     }
-    if (code == WALRUS_OK && settings->max_deliveries > 0 && strcmp(settings->dead_letter, topic) != 0) {
+    if (code == WALRUS_OK && settings->max_deliveries > 0 &&
+        (strcmp(settings->dead_letter, service_topic_name(topic)) != 0 || service_topic_has_lost_name(topic))) {
         code = access_may_append(service, caller, settings->dead_letter, &allowed, error);
         rules->is_target_down = code == WALRUS_E_IO && error_is_outage(error);
         code = rules->is_target_down ? WALRUS_OK : code;
@@ -152,8 +153,7 @@ void held_entries_report_overdue(struct fs *fs)
 static enum walrus_code read_rules(struct fs *fs, struct open_file *file, struct consumer_rules *rules,
                                    struct walrus_error *error)
 {
-    return job_rules_read(fs->log, consumer_group(file->consuming->consumer), service_topic_name(file->topic),
-                          file->state, rules, error);
+    return job_rules_read(fs->log, consumer_group(file->consuming->consumer), file->topic, file->state, rules, error);
 }
 
 static void note_moved(struct fs *fs, struct open_file *file, const struct consumer_rules *rules, uint64_t moved)

@@ -86,13 +86,6 @@ enum mutation_kind {
 /* The slice of a change of jobs is a list of runs. Each is its first sequence and its end, little-endian. */
 #define JOB_RUN_BYTES 16U
 
-/* The class (enum change_class) of a kind for which the mount listens. */
-#define MUTATION_BIT(kind)                                                                                             \
-    ((kind) <= MUTATION_APPEND_TOPICS ? CHANGE_APPEND                                                                  \
-     : (kind) == MUTATION_RELOADED    ? CHANGE_RELOAD                                                                  \
-     : (kind) == MUTATION_TAKE_MISSED ? CHANGE_MISSED                                                                  \
-                                      : CHANGE_NAME)
-
 /* Names an open cursor handle on every replica. */
 struct holder_id {
     uint64_t session; /* of the service that opened it */

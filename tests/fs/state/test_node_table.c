@@ -84,6 +84,22 @@ static void test_one_node_for_one_after_the_other(void **state)
     node_table_fini(&table);
 }
 
+static void test_a_renamed_topic_keeps_its_node(void **state)
+{
+    (void)state;
+    struct node_table table;
+    table_init(&table);
+    struct node *node = look_up(&table, 7, 1); /* without a time of creation, as version 0.2.4 hands it over */
+    struct node_place place = {.kind = WALRUS_NODE_TOPIC, .id = 7, .created_ns = 100, .name = "renamed"};
+    assert_ptr_equal(node_table_look_up(&table, &place, 1), node);
+    assert_string_equal(node->name, "renamed");
+    place.created_ns++; /* a restored log has given the id out again */
+    place.name = "another";
+    assert_ptr_not_equal(node_table_look_up(&table, &place, 1), node);
+    assert_string_equal(node->name, "renamed");
+    node_table_fini(&table);
+}
+
 static void test_namespaces_have_one(void **state)
 {
     (void)state;
@@ -253,6 +269,7 @@ int main(void)
         cmocka_unit_test(test_writers_have_nodes_of_their_own),
         cmocka_unit_test(test_a_trimmed_topic_has_a_further_node),
         cmocka_unit_test(test_one_node_for_one_after_the_other),
+        cmocka_unit_test(test_a_renamed_topic_keeps_its_node),
         cmocka_unit_test(test_namespaces_have_one),
         cmocka_unit_test(test_a_removed_directory_is_not_handed_out_again),
         cmocka_unit_test(test_forgetting),

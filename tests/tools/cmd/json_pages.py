@@ -168,7 +168,8 @@ def run_all(runner):
     run = runner.run
     run("version")
     run("topic create", "empty", "gone", "--sync", "each")
-    run("topic rm", "gone")
+    run("topic rename", "gone", "going")
+    run("topic rm", "going")
     run("topic purge", "--all")
     if MOUNTS:
         run_undo(runner)
