@@ -9,6 +9,7 @@ fs_sources += files(
   'file_table.c',
   'fs_state.c',
   'last_known.c',
+  'node_name.c',
   'node_size.c',
   'node_table.c',
   'nonblock_consumer.c',
