@@ -2,14 +2,14 @@ walrus_inspect(3)
 
 # NAME
 
-walrus\_inspect, walrus\_repair, walrus\_inspect\_names - check and repair a closed log, or list its names
+walrus\_inspect, walrus\_repair, walrus\_inspect\_names, walrus\_log\_check\_files - check and repair a log, or list its names
 
 # SYNOPSIS
 
-@synopsis walrus_inspect walrus_repair walrus_inspect_names@
+@synopsis walrus_inspect walrus_repair walrus_inspect_names walrus_log_check_files@
 # DESCRIPTION
 
-@functions walrus_inspect walrus_repair walrus_inspect_names@
+@functions walrus_inspect walrus_repair walrus_inspect_names walrus_log_check_files@
 # TYPES
 
 @types walrus_inspect_flags walrus_item_kind walrus_verdict walrus_item walrus_inspect_summary walrus_name_kind walrus_repair_flags walrus_repair_kind walrus_repair_step walrus_repair_summary@

@@ -86,6 +86,9 @@ struct io_ops {
     /* Whether somebody keeps something of his own under a name that list() told: a file, or a directory that is not
      * empty and has no file `member`. NULL: there is nothing but a log's files. */
     bool (*is_foreign)(struct io *io, const char *name, const char *member);
+    /* True if somebody else has deleted or replaced a file that is open, whose name is copied. Also true, with an empty
+     * name, if the directory's path now leads to another one that has a file `member`. NULL: neither can happen. */
+    bool (*find_lost)(struct io *io, const char *member, char *name, size_t size);
     int (*sync_directory)(struct io *io); /* names created, renamed and removed before are durable on return */
     /* Locks the directory for this opener: 0, or -EBUSY after wait_ms with `holder` (NUL-terminated) saying who has it.
      */

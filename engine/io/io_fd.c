@@ -9,6 +9,7 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <linux/falloc.h>
 #include <linux/openat2.h>
 #include <stdatomic.h>
@@ -86,7 +87,7 @@ static int give_to_owner_of(int directory_fd, int fd)
     return errno == EPERM || errno == EINVAL ? 0 : -errno;
 }
 
-int io_fd_descriptor(struct io *io, const char *name, unsigned flags)
+static int open_descriptor(struct io *io, const char *name, unsigned flags)
 {
     int open_flags = (flags & IO_READ_ONLY ? O_RDONLY : O_RDWR) | O_NONBLOCK; /* a planted FIFO must not hang us */
     int directory_fd = of(io)->directory_fd;
@@ -108,26 +109,46 @@ int io_fd_descriptor(struct io *io, const char *name, unsigned flags)
     return rc < 0 ? rc : fd;
 }
 
+/* A forked child keeps no list of its files, because a thread of the parent may have held the mutex at the fork. */
+int io_fd_open_file(struct io *io, const char *name, unsigned flags, struct io_fd_file *file)
+{
+    file->births = of(io)->births;
+    file->holder = io_fd_is_parents(file) ? NULL : &of(io)->files;
+    if (!file->holder) {
+        file->fd = open_descriptor(io, name, flags);
+        return file->fd < 0 ? file->fd : 0;
+    }
+    pthread_mutex_lock(&file->holder->mutex);
+    file->fd = open_descriptor(io, name, flags);
+    if (file->fd >= 0 && !held_files_add_locked(file->holder, &file->held, file->fd, name)) {
+        close(file->fd);
+        file->fd = -ENOMEM;
+    }
+    pthread_mutex_unlock(&file->holder->mutex);
+    return file->fd < 0 ? file->fd : 0;
+}
+
 static int fd_open(struct io *io, const char *name, unsigned flags, struct io_file **file)
 {
-    int fd = io_fd_descriptor(io, name, flags);
-    if (fd < 0)
-        return fd;
     struct io_fd_file *opened = malloc(sizeof(*opened));
-    if (!opened) {
-        close(fd);
-        return -ENOMEM;
+    int rc = opened ? io_fd_open_file(io, name, flags, opened) : -ENOMEM;
+    if (rc < 0) {
+        free(opened);
+        return rc;
     }
     opened->file.ops = &io_fd_ops;
-    opened->fd = fd;
-    opened->births = of(io)->births;
     *file = &opened->file;
     return 0;
 }
 
 static void fd_close(struct io_file *file)
 {
-    close(fd_of(file));
+    struct io_fd_file *self = (struct io_fd_file *)file;
+    if (!is_parents(file))
+        held_files_remove(self->holder, &self->held);
+    else if (self->holder)
+        free(self->held.name);
+    close(self->fd);
     free(file);
 }
 
@@ -301,20 +322,19 @@ static int fd_rename(struct io *io, const char *from, const char *to)
 {
     if (of(io)->births != lock_file_births)
         return -ENOLCK;
-    int fd = of(io)->directory_fd;
-    return renameat(fd, from, fd, to) < 0 ? -errno : 0;
+    return held_files_rename(&of(io)->files, of(io)->directory_fd, from, to);
 }
 
 static int fd_unlink(struct io *io, const char *name)
 {
     if (of(io)->births != lock_file_births)
         return -ENOLCK;
-    return unlinkat(of(io)->directory_fd, name, 0) < 0 ? -errno : 0;
+    return held_files_unlink(&of(io)->files, of(io)->directory_fd, name);
 }
 
 static void fd_own_space(struct io *io, const char *name)
 {
-    int fd = io_fd_descriptor(io, name, 0);
+    int fd = open_descriptor(io, name, 0);
     if (fd < 0)
         return;
     own_space_take(fd);
@@ -383,6 +403,27 @@ static bool fd_is_foreign(struct io *io, const char *name, const char *member)
         (void)list_names(fd, note_any, &has_names);
     close(fd);
     return has_names;
+}
+
+/* A directory that was only renamed has lost nothing. It is replaced once its former path leads to another log. */
+static bool is_replaced(const struct io_fd *self, const char *member)
+{
+    char path[PATH_MAX + NAME_MAX + 2];
+    struct stat own, named;
+    if (!self->path || fstat(self->directory_fd, &own) < 0 || stat(self->path, &named) < 0)
+        return false;
+    if (own.st_dev == named.st_dev && own.st_ino == named.st_ino)
+        return false;
+    snprintf(path, sizeof(path), "%s/%s", self->path, member);
+    return stat(path, &named) == 0;
+}
+
+static bool fd_find_lost(struct io *io, const char *member, char *name, size_t size)
+{
+    name[0] = '\0';
+    if (of(io)->births != lock_file_births)
+        return false;
+    return held_files_find_lost(&of(io)->files, of(io)->directory_fd, name, size) || is_replaced(of(io), member);
 }
 
 static int fd_sync_directory(struct io *io)
@@ -549,6 +590,8 @@ static void fd_destroy(struct io *io)
     lock_file_release(&self->directory_lock); /* first: who finds the lock file free finds the directory free */
     lock_file_release(&self->lock);
     close(self->directory_fd);
+    held_files_fini(&self->files);
+    free(self->path);
     free(self);
 }
 
@@ -575,6 +618,7 @@ const struct io_ops io_fd_ops = {
     .list = fd_list,
     .free_bytes = fd_free_bytes,
     .is_foreign = fd_is_foreign,
+    .find_lost = fd_find_lost,
     .sync_directory = fd_sync_directory,
     .lock = fd_lock,
     .destroy = fd_destroy,
@@ -610,6 +654,13 @@ static int open_directory(int parent_fd, const char *name, bool create, int extr
     return rc < 0 ? rc : fd;
 }
 
+static char *absolute_path(const char *directory, const char *key)
+{
+    char path[PATH_MAX];
+    snprintf(path, sizeof(path), "%s/%s", directory, key ? key : "");
+    return realpath(path, NULL);
+}
+
 int io_fd_init(struct io_fd *self, const char *directory, const char *key, bool create)
 {
     int fd = open_directory(AT_FDCWD, directory, create, 0);
@@ -623,6 +674,8 @@ int io_fd_init(struct io_fd *self, const char *directory, const char *key, bool 
     self->io.ops = &io_fd_ops;
     self->io.cache_id = cache_id_of(fd);
     self->directory_fd = fd;
+    self->path = absolute_path(directory, key);
+    held_files_init(&self->files);
     self->lock.fd = -1;
     self->directory_lock.fd = -1;
     self->births = lock_file_births;

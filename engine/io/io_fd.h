@@ -2,6 +2,7 @@
 #ifndef WALRUS_IO_IO_FD_H
 #define WALRUS_IO_IO_FD_H
 
+#include "io/held_files.h"
 #include "io/io.h"
 #include "io/lock_file.h"
 
@@ -10,6 +11,8 @@ struct uring_pool;
 struct io_fd {
     struct io io;
     int directory_fd; /* everything is reached through it */
+    char *path;       /* absolute, as it was at the open; NULL if it is unknown */
+    struct held_files files;
     struct lock_file lock, directory_lock;
     char earlier_holder[128]; /* the text of the lock file before it was taken */
     ssize_t earlier_holder_bytes;
@@ -23,6 +26,8 @@ struct io_fd_file {
     struct io_file file;
     int fd;
     unsigned births; /* as above */
+    struct held_files *holder; /* NULL if a forked child has opened it */
+    struct held_file held;
 };
 
 /* Writing in a forked child, which has no lock any more, is -ENOLCK. */
@@ -37,8 +42,8 @@ extern const struct io_ops io_fd_ops;
 /* As io_fd_open() without io_uring, into a zeroed struct, which its destroy() frees. */
 int io_fd_init(struct io_fd *self, const char *directory, const char *key, bool create);
 
-/* A descriptor of the file, as io_ops.open says; or a negated errno. */
-int io_fd_descriptor(struct io *io, const char *name, unsigned flags);
+/* Opens a file as io_ops.open says, and fills all of `file` except its table. 0 or a negated errno. */
+int io_fd_open_file(struct io *io, const char *name, unsigned flags, struct io_fd_file *file);
 
 /*
  * Rings kept for reuse, one per concurrent submitter. NULL when io_uring does not work here: `reason` says why.

@@ -349,19 +349,15 @@ static int mapped_open(struct io *base, const char *name, unsigned flags, struct
     if (!(flags & IO_MAPPABLE))
         return io_fd_ops.open(base, name, flags, file);
     struct mapped_io *io = (struct mapped_io *)base;
-    int fd = io_fd_descriptor(base, name, flags);
-    if (fd < 0)
-        return fd;
     struct mapped_file *opened = calloc(1, sizeof(*opened));
-    if (!opened) {
-        close(fd);
-        return -ENOMEM;
+    int rc = opened ? io_fd_open_file(base, name, flags, &opened->fd) : -ENOMEM;
+    if (rc < 0) {
+        free(opened);
+        return rc;
     }
     opened->fd.file.ops = &io->file_ops;
-    opened->fd.fd = fd;
-    opened->fd.births = io->fd.births;
     opened->io = io;
-    opened->populated.fd = fd;
+    opened->populated.fd = opened->fd.fd;
     opened->read_only = flags & IO_READ_ONLY;
     pthread_mutex_lock(&io->lock);
     opened->next = io->files;

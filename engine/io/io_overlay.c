@@ -510,6 +510,12 @@ static int overlay_free_bytes(struct io *io, uint64_t *bytes)
     return of(io)->below->ops->free_bytes(of(io)->below, bytes);
 }
 
+static bool overlay_find_lost(struct io *io, const char *member, char *name, size_t size)
+{
+    struct io *below = of(io)->below;
+    return below->ops->find_lost && below->ops->find_lost(below, member, name, size);
+}
+
 /* As overlay_sync(). */
 static int overlay_sync_directory(struct io *io)
 {
@@ -571,6 +577,7 @@ static const struct io_ops overlay_ops = {
     .own_space = overlay_own_space,
     .list = overlay_list,
     .free_bytes = overlay_free_bytes,
+    .find_lost = overlay_find_lost,
     .sync_directory = overlay_sync_directory,
     .lock = overlay_lock,
     .destroy = overlay_destroy,

@@ -171,7 +171,7 @@ void figures_from_topic(struct figures *figures, const struct walrus_topic_info 
         NUMBER("damages", BOTH, info->damages, .label = "damages",
                METRIC("topic_damages", "Damaged places found so far.")),
         FLAG("refuses_appends", BOTH, info->refuses_appends, .label = "refuses appends",
-             METRIC("topic_refuses_appends", "1 if appends are refused after a failed sync.")),
+             METRIC("topic_refuses_appends", "1 if appends are refused after a failed sync or a loss of files.")),
         NUMBER("packed_bytes", BOTH, space->packed_bytes, .label = "bytes in packs"),
         NUMBER("pack_saved_bytes", BOTH, figures_saved_bytes(space), .label = "bytes saved"),
         NUMBER("pack_waiting_bytes", BOTH, space->waiting_bytes, .label = "bytes to pack",

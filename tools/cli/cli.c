@@ -242,8 +242,6 @@ static const char *default_hint(enum walrus_code code)
         return "`walrus check` lists the damage; use --skip-damage with cat, tail or consume to read past it";
     case WALRUS_E_VERSION:
         return "a newer version of walrus wrote this log; upgrade walrus to open it";
-    case WALRUS_E_REFUSED:
-        return "an earlier sync failed; check the disk, then remount or reopen the log";
     case WALRUS_E_READ_ONLY:
         return "the log is read-only; `cat` and `peek` still work, but changes need both walrusfs and the disk mounted "
                "without -o ro";

@@ -96,6 +96,16 @@ enum walrus_code walrus_inspect_names(const char *data_dir, const char *instance
                                       int (*visit)(enum walrus_name_kind kind, const char *name, void *context),
                                       void *context, struct walrus_error *error);
 
+/*
+ * For a log that is open. Writes and syncs go on succeeding when somebody deletes its files or moves them to another
+ * disk, so a program that runs for long should call this every few seconds. It takes two stat(2) calls for each file.
+ *
+ * WALRUS_E_REFUSED if a file that the log has open was deleted, replaced or moved out of its directory, or if another
+ * log now has the directory's path. From then on the log refuses changes, as after a failed sync. Its entries stay
+ * readable until it is closed. Renaming the directory is harmless.
+ */
+enum walrus_code walrus_log_check_files(struct walrus_log *log, struct walrus_error *error);
+
 #ifdef __cplusplus
 }
 #endif

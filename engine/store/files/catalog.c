@@ -359,9 +359,8 @@ enum walrus_code catalog_append(struct catalog *catalog, struct catalog_record *
     int rc = sync_point_failed(&catalog->sync);
     if (rc < 0) {
         pthread_mutex_unlock(&catalog->lock);
-        return error_set(error, WALRUS_E_REFUSED, 0,
-                         "%s: an earlier sync failed; check the disk, then reopen the log to change names or settings",
-                         CATALOG_NAME);
+        return error_set(error, WALRUS_E_REFUSED, 0, "%s: cannot change names or settings: %s", CATALOG_NAME,
+                         sync_figures_refusal(catalog->sync.figures));
     }
     record->number = catalog->next_number;
     size_t size = catalog_record_encode(record, catalog->log_id, bytes);

@@ -28,6 +28,20 @@ int sync_figures_note_error(struct sync_figures *figures, int rc)
     return rc;
 }
 
+void sync_figures_note_lost_files(struct sync_figures *figures)
+{
+    atomic_store(&figures->has_lost_files, true);
+    atomic_store(&figures->any_failed, true);
+    (void)sync_figures_note_error(figures, -EIO);
+}
+
+const char *sync_figures_refusal(const struct sync_figures *figures)
+{
+    if (atomic_load(&figures->has_lost_files))
+        return "the log's files were deleted, replaced or moved away; read the entries out before the log is closed";
+    return "an earlier sync failed; check the disk, then reopen the log";
+}
+
 void sync_figures_note(struct sync_figures *figures, uint64_t duration_ns, int rc)
 {
     uint64_t longest_ns = atomic_load_explicit(&figures->longest_ns, memory_order_relaxed);

@@ -18,6 +18,7 @@ struct sync_figures {
     _Atomic uint64_t failures; /* of these */
     _Atomic bool any_failed;   /* a file is believed no more (sync_point.failed) */
     _Atomic int broken;        /* negated errno of the first one that was an error of the disk, or 0 */
+    _Atomic bool has_lost_files; /* that is why it is `broken` */
     _Atomic uint64_t longest_ns;
     _Atomic uint64_t durations[SYNC_FIGURES_BUCKETS];
 };
@@ -30,6 +31,12 @@ void sync_figures_note(struct sync_figures *figures, uint64_t duration_ns, int r
  * fails it concerns the log all the same. Returns rc.
  */
 int sync_figures_note_error(struct sync_figures *figures, int rc);
+
+/* Files of the log are gone, so no sync makes anything durable any more. The log stops as after an error of the disk. */
+void sync_figures_note_lost_files(struct sync_figures *figures);
+
+/* Says why the log refuses changes, and what to do. */
+const char *sync_figures_refusal(const struct sync_figures *figures);
 
 /* A duration that the share `quantile` (0 .. 1) of the syncs has not exceeded, an eighth too high at most; 0: none. */
 uint64_t sync_figures_quantile(const struct sync_figures *figures, double quantile);

@@ -271,7 +271,7 @@ enum walrus_code clean_mark_write(struct walrus_log *log, bool clean, struct wal
     struct io *io = log->io;
     int broken = atomic_load(&log->syncs.broken);
     if (broken) /* what was called durable may not be, so the next open is to look for itself */
-        return error_system(error, broken, "write %s: an earlier sync failed", MARK_NAME);
+        return error_system(error, broken, "write %s: %s", MARK_NAME, sync_figures_refusal(&log->syncs));
     int rc = io->ops->unlink(io, MARK_NEW_NAME); /* one that a crash left */
     if (rc == 0 || rc == -ENOENT)
         rc = io->ops->open(io, MARK_NEW_NAME, IO_CREATE, &writer.file);

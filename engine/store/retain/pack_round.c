@@ -28,7 +28,7 @@ struct pack_switch {
 enum walrus_code pack_round_check_log(struct walrus_log *log, struct walrus_error *error)
 {
     if (atomic_load(&log->syncs.any_failed))
-        return error_set(error, WALRUS_E_REFUSED, 0, "an earlier sync failed; check the disk, then reopen the log");
+        return error_set(error, WALRUS_E_REFUSED, 0, "%s", sync_figures_refusal(&log->syncs));
     if (atomic_load(&log->segments.cannot_punch))
         return error_set(error, WALRUS_E_IO, EOPNOTSUPP,
                          "the file system cannot punch holes, so packing would free no space");

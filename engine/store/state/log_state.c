@@ -78,7 +78,7 @@ enum walrus_code log_sync(struct walrus_log *log, struct walrus_error *error)
     uint64_t ticket = atomic_load(&log->catalog.sync.written);
     int broken = atomic_load(&log->syncs.broken);
     if (broken) /* what seems to be durable may not be, either */
-        return error_system(error, broken, "an earlier sync failed; check the disk, then reopen the log");
+        return error_system(error, broken, "%s", sync_figures_refusal(&log->syncs));
     enum walrus_code code = catalog_wait(&log->catalog, ticket, error);
     return code == WALRUS_OK ? segment_set_sync(&log->segments, error) : code;
 }

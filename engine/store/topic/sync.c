@@ -119,8 +119,8 @@ enum walrus_code topic_sync_all(struct walrus_topic *topic, struct walrus_error 
     uint64_t sequence = topic->writer.next_sequence;
     pthread_mutex_unlock(&topic->append_lock);
     if (atomic_load(&topic->refuses) || atomic_load(&topic->log->syncs.broken))
-        return error_set(error, WALRUS_E_REFUSED, 0,
-                         "sync of '%s': an earlier sync failed; check the disk, then reopen the log", topic->name);
+        return error_set(error, WALRUS_E_REFUSED, 0, "sync of '%s': %s", topic->name,
+                         sync_figures_refusal(&topic->log->syncs));
     return topic_make_durable(topic, sequence, NULL, 0, error);
 }
 

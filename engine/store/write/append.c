@@ -56,8 +56,8 @@ static enum walrus_code check_topic(struct walrus_topic *topic, struct walrus_er
     if (atomic_load(&topic->log->syncs.any_failed) && depends_on_failed(topic))
         atomic_store(&topic->refuses, true);
     if (atomic_load(&topic->refuses))
-        return error_set(error, WALRUS_E_REFUSED, 0,
-                         "append to '%s': an earlier sync failed; check the disk, then reopen the log", topic->name);
+        return error_set(error, WALRUS_E_REFUSED, 0, "append to '%s': %s", topic->name,
+                         sync_figures_refusal(&topic->log->syncs));
     return log_check_writable(topic->log, error);
 }
 
