@@ -93,6 +93,12 @@ groups:
         annotations:
           summary: "A sync failed on {{ $labels.instance }}. Check the disk, then restart the daemon."
 
+      - alert: WalrusAppendsRefused
+        expr: sum by (instance) (walrus_topic_refuses_appends) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "The log on {{ $labels.instance }} refuses appends. Read the reason in /healthz before you restart it."
+
       - alert: WalrusDamage
         expr: walrus_topic_damages > 0 or walrus_damaged_cursors > 0 or walrus_lost_cursors > 0
         labels: {severity: critical}

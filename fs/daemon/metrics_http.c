@@ -73,6 +73,10 @@ static bool is_healthy(struct server *server, struct buffer *problem)
     struct walrus_log_info info;
     struct walrus_error error;
     struct wait_optional optional;
+    if (server->has_lost_files) {
+        buffer_printf(problem, "%s", server->loss);
+        return false;
+    }
     wait_optional_begin(&optional);
     enum walrus_code code = service_log_info_with(server->service, &info, READ_NO_WAIT, &error);
     wait_optional_end(&optional);

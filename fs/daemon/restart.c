@@ -37,6 +37,7 @@
 #include "fs/revive/ledger.h"
 #include "fs/revive/pending.h"
 #include "service/base/say.h"
+#include "service/core/file_check.h"
 #include "service/base/signals.h"
 #include "service/host/mount_table.h"
 
@@ -158,6 +159,10 @@ static enum walrus_code check_possible(const struct restart *restart, struct wal
         return service_fail(error, WALRUS_E_INVALID, ENOTSUP,
                             "a daemon %s%s cannot be handed over; stop it and start it again",
                             extension != NULL ? "with " : "without a mount", extension != NULL ? extension->name : "");
+    }
+    /* This daemon may hold the only copy of some entries. */
+    if (service_check_files(restart->server->service, error) != WALRUS_OK) {
+        return error->code;
     }
     if (restart->mounted->fs.transport.accepted) {
         return service_fail(error, WALRUS_E_INVALID, ENOTSUP,

@@ -98,6 +98,10 @@ static void on_tick(void *context)
     if (options_extra(daemon->server.options, "serve") != NULL) {
         server_note_format(&daemon->server);
     }
+    /* A replica looks by itself, and stops, because its peers have the entries. */
+    if (daemon->is_local && server_find_lost_files(&daemon->server)) {
+        note_error(daemon, EIO, daemon->server.loss);
+    }
     if (daemon->mounted != NULL) {
         held_entries_report_overdue(&daemon->mounted->fs);
     }
@@ -315,6 +319,7 @@ static int open_log(struct daemon *daemon)
     server->log_read_only = service_log_info(server->service, &info, NULL) == WALRUS_OK && info.read_only;
     service_pause_retention(server->service, options->read_only);
     server->started_ns = realtime_ns();
+    server->has_lost_files = false;
     if (options->is_remote) {
         return 0;
     }

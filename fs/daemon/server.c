@@ -1,9 +1,11 @@
 #include "fs/daemon/server.h"
 
+#include <stdio.h>
 #include <sysexits.h>
 
 #include "fs/transport/transport.h"
 #include "service/base/say.h"
+#include "service/core/file_check.h"
 #include "service/host/log_features.h"
 
 void server_init(struct server *server, struct fs_options *options)
@@ -85,6 +87,21 @@ void server_note_format(struct server *server)
     if (change != NULL && atomic_compare_exchange_strong(&server->watched_features, &before, watched)) {
         report_note("%s", change);
     }
+}
+
+bool server_find_lost_files(struct server *server)
+{
+    struct walrus_error error;
+    if (server->has_lost_files || service_check_files(server->service, &error) == WALRUS_OK) {
+        return false;
+    }
+    (void)snprintf(server->loss, sizeof server->loss,
+                   "%.150s: %.120s; changes are refused. Copy the topics out before you stop the daemon, or their "
+                   "entries may be lost",
+                   server->options->data_dir, error.message);
+    server->has_lost_files = true;
+    report("%s", server->loss);
+    return true;
 }
 
 int server_exit_code(const struct walrus_error *error)

@@ -14,6 +14,7 @@
 
 #include "fs/process/options.h"
 #include "fs/process/sandbox.h"
+#include "fs/state/error_list.h"
 #include "service/control/control_server.h"
 #include "service/core/service.h"
 
@@ -29,6 +30,8 @@ struct server {
     uint64_t started_ns;
     _Atomic uint32_t watched_features; /* of the log at its open or at the last note; 0: nothing is left to announce */
     struct control_server control;
+    atomic_bool has_lost_files;
+    char loss[ERROR_TEXT_BYTES]; /* says which; constant once that flag is set */
 
     pthread_mutex_t mutex; /* guards the rest */
     pthread_cond_t changed;
@@ -56,6 +59,12 @@ void server_interrupt(struct server *server);
 /* Call it when the log is open. Then server_note_format(), on any thread, says once that older versions refuse it. */
 void server_watch_format(struct server *server);
 void server_note_format(struct server *server);
+
+/*
+ * For a local log, on one thread. Returns true once: when it finds that the log's files are no longer in place, which
+ * it reports. The log then refuses changes, and the daemon is unhealthy.
+ */
+bool server_find_lost_files(struct server *server);
 
 /* The sysexits code for a failure of the log. */
 int server_exit_code(const struct walrus_error *error);

@@ -3,6 +3,7 @@ service_sources += files(
   'apply_cursor.c',
   'backup.c',
   'compression.c',
+  'file_check.c',
   'handover.c',
   'holders.c',
   'last_consumers.c',

@@ -6,13 +6,16 @@
 #include "service/base/clock.h"
 #include "service/cluster/replica/generation.h"
 #include "service/cluster/replica/space.h"
+#include "service/core/file_check.h"
 
 #define STORE_RETRY_MS 1000
+#define LOG_CHECK_MS 2000
 
 struct file_keeper {
     struct replica *replica;
     pthread_t thread;
     uint64_t store_at_ms; /* of the identity, after a failure; the thread's own */
+    uint64_t check_at_ms; /* of the log's files; likewise */
 
     pthread_mutex_t mutex; /* guards the rest */
     pthread_cond_t asked;
@@ -37,14 +40,26 @@ static void store_identity(struct file_keeper *keeper)
     replica_complain(replica, "%s", error.message);
 }
 
+/* The Raft log lies beside the log, and is not the engine's. */
+static enum walrus_code find_lost_files(struct file_keeper *keeper, struct walrus_error *loss)
+{
+    if (node_files_are_gone(&keeper->replica->files))
+        return service_fail(loss, WALRUS_E_IO, ENOENT, "the files of the Raft log were deleted");
+    if (monotonic_ms() < keeper->check_at_ms)
+        return WALRUS_OK;
+    keeper->check_at_ms = monotonic_ms() + LOG_CHECK_MS;
+    return service_check_files(keeper->replica->service, loss);
+}
+
 static void check_files(struct file_keeper *keeper)
 {
     struct replica *replica = keeper->replica;
+    struct walrus_error loss;
     struct walrus_error error;
-    if (node_files_are_gone(&replica->files)) {
+    if (find_lost_files(keeper, &loss) != WALRUS_OK) {
         (void)service_fail(&error, WALRUS_E_IO, ENOENT,
-                           "the files in '%s' were deleted; start the node again, and it copies them from its peers",
-                           replica->config.log.data_dir);
+                           "%s: %s; start the node again, and it copies what it lacks from its peers",
+                           replica->config.log.data_dir, loss.message);
         replica_fail(replica, &error);
         return;
     }

@@ -37,6 +37,7 @@ ALERTS = {
     "WalrusEntriesMissed": ({"walrus_group_overtaken_entries": "0x80 5x10"},
                             {"walrus_group_overtaken_entries": "5x90"}),
     "WalrusSyncFailed": ({"walrus_sync_failures_total": "0x89 1"}, {"walrus_sync_failures_total": "0x90"}),
+    "WalrusAppendsRefused": ({"walrus_topic_refuses_appends": "0x89 1"}, {"walrus_topic_refuses_appends": "0x90"}),
     "WalrusDamage": ({"walrus_damaged_cursors": "1x90"}, {"walrus_topic_damages": "0x90"}),
     "WalrusNoLeader": ({"walrus_cluster_has_leader": "1x80 0x10"}, {"walrus_cluster_has_leader": "1x89 0"}),
     "WalrusReplicationLag": ({"walrus_cluster_replication_lag_entries": "5000x90"},

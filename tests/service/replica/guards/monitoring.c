@@ -54,6 +54,16 @@ static void a_replica_whose_files_were_deleted_stops(void **state)
     assert_int_equal(rig.failure_count, 1);
 }
 
+static void a_replica_whose_log_has_lost_a_file_stops(void **state)
+{
+    (void)state;
+    replica->config.log.data_dir = rig.directory;
+    assert_int_equal(unlink(path_of("catalog")), 0);
+    file_keeper_stop(start_keeper(&round_of_files));
+    assert_int_equal(rig.failure_count, 1);
+    replica_unload(replica->service); /* its close would fail */
+}
+
 static void an_identity_that_could_not_be_stored_is_stored_at_the_stop(void **state)
 {
     (void)state;
@@ -168,6 +178,7 @@ int run_monitoring_tests(void)
 {
     const struct CMUnitTest tests[] = {
         CASE(a_replica_whose_files_were_deleted_stops),
+        CASE(a_replica_whose_log_has_lost_a_file_stops),
         CASE(an_identity_that_could_not_be_stored_is_stored_at_the_stop),
         CASE(a_generation_is_owed_until_it_is_stored),
         CASE(a_stop_does_not_drop_a_generation),
