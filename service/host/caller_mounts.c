@@ -19,8 +19,10 @@
  * of other namespaces are not cached, because an open table keeps its namespace and all its mounts alive.
  */
 static struct {
-    dev_t device; /* constant after the start, like `fd` */
-    int fd;       /* reports each change of the table; -1 if the mount was not found */
+    dev_t device; /* constant after the start, like the next three */
+    const char *mountpoint;
+    struct mount_entry root;
+    int fd; /* reports each change of the table; -1 if the mount was not found */
     pthread_mutex_t mutex;
     long first_id; /* of the first mount in the table; no other namespace has a mount with this id */
     bool has_read_only_view;
@@ -32,11 +34,13 @@ struct mount {
     size_t path_at; /* in the table's `paths` */
     bool shows_file;
     bool is_read_only;
+    bool is_at_own_path;
     size_t file_at; /* with `shows_file`: the file's path through this mount */
 };
 
 struct table {
     const char *file;
+    bool has_own_root;
     struct buffer mounts; /* of struct mount */
     struct buffer paths;
 };
@@ -66,19 +70,22 @@ void caller_mounts_start(const char *mountpoint)
     struct mount_entry entry;
     if (own.fd < 0 && mount_table_find(mountpoint, &entry)) {
         own.device = entry.device;
+        own.mountpoint = mountpoint;
+        (void)mount_table_find("/", &own.root);
         own.fd = open(MOUNT_TABLE_PATH, O_RDONLY | O_CLOEXEC);
         read_own_table();
     }
 }
 
-static bool is_own_table_and_writable(long first_id)
+static bool is_own_table_and_writable(long first_id, bool *is_own)
 {
     struct pollfd change = {.fd = own.fd, .events = POLLPRI};
     pthread_mutex_lock(&own.mutex);
     if (poll(&change, 1, 0) != 0) {
         read_own_table();
     }
-    bool is_writable = first_id == own.first_id && !own.has_read_only_view;
+    *is_own = first_id == own.first_id;
+    bool is_writable = *is_own && !own.has_read_only_view;
     pthread_mutex_unlock(&own.mutex);
     return is_writable;
 }
@@ -99,7 +106,15 @@ static bool add_mount(const struct mount_entry *entry, void *context)
     const char *mark = strstr(entry->root, DELETED_MARK);
     size_t root_length = mark != NULL ? (size_t)(mark - entry->root) : strlen(entry->root);
     const char *rest = entry->device == own.device ? part_below(entry->root, root_length, table->file) : NULL;
-    struct mount mount = {entry->id, entry->parent_id, table->paths.length, rest != NULL, entry->view_is_read_only, 0};
+    struct mount mount = {.id = entry->id,
+                          .parent_id = entry->parent_id,
+                          .path_at = table->paths.length,
+                          .shows_file = rest != NULL,
+                          .is_read_only = entry->view_is_read_only,
+                          .is_at_own_path = rest != NULL && strcmp(entry->path, own.mountpoint) == 0};
+    if (strcmp(entry->path, "/") == 0) {
+        table->has_own_root = entry->device == own.root.device && strcmp(entry->root, own.root.root) == 0;
+    }
     buffer_append(&table->paths, entry->path, strlen(entry->path) + 1);
     if (rest != NULL) {
         mount.file_at = table->paths.length;
@@ -135,7 +150,17 @@ static bool is_covered(const struct mount *mounts, size_t count, const char *pat
     return false;
 }
 
-static bool shows_only_read_only(const struct table *table)
+static bool lies_on_read_only_mount(const struct mount *mounts, size_t count, const struct mount *view)
+{
+    for (const struct mount *parent = mounts; parent < mounts + count; parent++) {
+        if (parent->id == view->parent_id) {
+            return parent->is_read_only && !parent->shows_file;
+        }
+    }
+    return false;
+}
+
+static bool shows_only_read_only(const struct table *table, bool may_be_sandbox)
 {
     const struct mount *mounts = (const void *)table->mounts.bytes;
     size_t count = table->mounts.length / sizeof *mounts;
@@ -144,8 +169,10 @@ static bool shows_only_read_only(const struct table *table)
         has_read_only = has_read_only || (mounts[i].shows_file && mounts[i].is_read_only);
     }
     for (size_t i = 0; i < count && has_read_only; i++) {
-        if (mounts[i].shows_file && !mounts[i].is_read_only &&
-            !is_covered(mounts, count, table->paths.chars, &mounts[i])) {
+        const struct mount *view = &mounts[i];
+        bool is_sandboxed = may_be_sandbox && view->is_at_own_path && lies_on_read_only_mount(mounts, count, view);
+        bool is_writable = view->shows_file && (!view->is_read_only || is_sandboxed);
+        if (is_writable && !is_covered(mounts, count, table->paths.chars, view)) {
             return false;
         }
     }
@@ -161,9 +188,10 @@ bool caller_mounts_are_read_only(pid_t caller, const char *path)
         return false;
     }
     struct table table = {.file = path};
-    bool is_read_only = !is_own_table_and_writable(first_id_in(fileno(file))) &&
+    bool is_own = false;
+    bool is_read_only = !is_own_table_and_writable(first_id_in(fileno(file)), &is_own) &&
                         mount_table_walk_file(file, add_mount, &table) == ENOENT && !table.mounts.failed &&
-                        !table.paths.failed && shows_only_read_only(&table);
+                        !table.paths.failed && shows_only_read_only(&table, table.has_own_root && !is_own);
     buffer_free(&table.mounts);
     buffer_free(&table.paths);
     (void)fclose(file);
