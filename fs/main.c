@@ -19,9 +19,11 @@
 #include "fs/process/command_line.h"
 #include "fs/process/daemon.h"
 #include "fs/process/guard.h"
+#include "fs/process/inherited.h"
 #include "fs/process/log_file.h"
 #include "fs/process/mountpoint.h"
 #include "fs/process/notify.h"
+#include "fs/process/own_paths.h"
 #include "fs/process/spawn.h"
 #include "fs/reclaim.h"
 #include "fs/revive/keeper.h"
@@ -53,6 +55,10 @@ static int prepare_mountpoint(struct fs_options *options)
     int code = mountpoint_prepare(&options->mountpoint, options->data_dir, &options->replaces_dead_mount);
     if (code != 0) {
         return code;
+    }
+    const char *hidden = own_paths_hidden_input(options, NULL);
+    if (hidden != NULL) {
+        report_note("the mount hides %s, so the daemon cannot read it again for a reload, a restart or a revival", hidden);
     }
     if (options->replaces_dead_mount) {
         options->guard = guard_begin(options->mountpoint, options->guard_mountpoint);
@@ -114,7 +120,11 @@ static int start(struct fs_options *options)
         return EX_OSERR;
     }
     /* A node may wait for its cluster without end, and nobody knows its process id yet. */
-    int status = daemon_start(options->foreground || options->is_successor, options_extra(options, "serve") != NULL);
+    bool stays = options->foreground || options->is_successor;
+    int status = daemon_start(stays, options_extra(options, "serve") != NULL);
+    if (status == 0 && !stays) {
+        inherited_close(options);
+    }
     if (status == 0 && options->revive && !options->is_successor) {
         status = keeper_start(options);
     }
@@ -122,7 +132,7 @@ static int start(struct fs_options *options)
         report("cannot start in the background: %s", strerror(status));
         return EX_OSERR;
     }
-    code = log_file_begin(options->log_file);
+    code = log_file_begin(options->log_file, options->mountpoint);
     if (code == 0) {
         code = serve(options);
     }

@@ -5,6 +5,7 @@
 #include <poll.h>
 #include <unistd.h>
 
+#include "fs/process/notify_process.h"
 #include "fs/state/waiting.h"
 #include "service/host/mount_table.h"
 
@@ -26,6 +27,7 @@ static void *watch_main(void *argument)
     pthread_setname_np(pthread_self(), "walrus-mounts");
     do {
         if (mount_table_walk(look_at_ours, watch) == ENOENT) {
+            notify_process_detach();
             waiting_cancel_all(watch->waitings, ENOTCONN);
             break;
         }
@@ -34,18 +36,40 @@ static void *watch_main(void *argument)
     return NULL;
 }
 
-void mount_watch_start(struct mount_watch *watch, const char *mountpoint, struct waiting_list *waitings,
+void mount_watch_init(struct mount_watch *watch, const char *mountpoint)
+{
+    struct mount_entry mount;
+    *watch = (struct mount_watch){0};
+    if (mount_table_find(mountpoint, &mount) && mount.is_walrus) {
+        watch->device = mount.device;
+        notify_process_attach(mount.device);
+    }
+}
+
+static bool has_device(const struct mount_entry *mount, void *device)
+{
+    return mount->device == *(const dev_t *)device;
+}
+
+bool mount_watch_is_unmounted(const struct mount_watch *watch)
+{
+    dev_t device = watch->device;
+    return device != 0 && mount_table_walk(has_device, &device) == ENOENT;
+}
+
+void mount_watch_start(struct mount_watch *watch, struct waiting_list *waitings,
                        void (*on_read_only)(void *context, bool read_only), void *context)
 {
-    *watch = (struct mount_watch){.waitings = waitings, .on_read_only = on_read_only, .context = context};
-    struct mount_entry mount;
-    if (!mount_table_find(mountpoint, &mount) || pipe2(watch->stop_fds, O_CLOEXEC) != 0) {
+    *watch = (struct mount_watch){
+        .waitings = waitings, .on_read_only = on_read_only, .context = context, .device = watch->device};
+    if (watch->device == 0 || pipe2(watch->stop_fds, O_CLOEXEC) != 0) {
+        notify_process_detach();
         return;
     }
-    watch->device = mount.device;
     watch->mounts_fd = open(MOUNT_TABLE_PATH, O_RDONLY | O_CLOEXEC);
     watch->started = watch->mounts_fd >= 0 && pthread_create(&watch->thread, NULL, watch_main, watch) == 0;
     if (!watch->started) {
+        notify_process_detach();
         if (watch->mounts_fd >= 0) {
             close(watch->mounts_fd);
         }

@@ -7,6 +7,7 @@
 #include <walrus/walrus_undo.h>
 
 #include "fs/process/command_line.h"
+#include "fs/process/own_paths.h"
 #include "service/base/say.h"
 #include "service/core/service.h"
 
@@ -204,9 +205,12 @@ static void report_changes(const struct fs_options *fresh, const struct changes 
 void reload_options(struct service *log, struct fs_options *options, char *errors, size_t errors_size)
 {
     report_copy_to(errors, errors_size);
-    struct fs_options fresh;
+    struct fs_options fresh = {0};
     struct changes changes = {0};
-    if (options_parse_again(&fresh, options) != OPTIONS_OK) {
+    const char *hidden = own_paths_hidden_config(options);
+    if (hidden != NULL) {
+        report("cannot reload %s: the path leads into the daemon's own mount, so nothing was changed", hidden);
+    } else if (options_parse_again(&fresh, options) != OPTIONS_OK) {
         report("the configuration file has an error, so nothing was changed");
     } else {
         if (!options->is_remote) {

@@ -163,6 +163,7 @@ int mounted_connect(struct mounted *mounted, const struct handover *state)
         return code;
     }
     caller_mounts_start(fs->options->mountpoint);
+    mount_watch_init(&mounted->watch, fs->options->mountpoint);
     if (mounted->mounter.fd < 0 && state != NULL) {
         mounted->mounter.fd = handover_fd(handover_first(state, "mounter"), "socket");
     }
@@ -219,7 +220,7 @@ static void note_format(void *server)
 bool mounted_run(struct mounted *mounted)
 {
     struct fs *fs = &mounted->fs;
-    mount_watch_start(&mounted->watch, fs->options->mountpoint, &fs->waitings, on_read_only, mounted->server);
+    mount_watch_start(&mounted->watch, &fs->waitings, on_read_only, mounted->server);
     if (!fs->options->no_colocation) {
         colocation_start(&fs->transport.colocation, mounter_restore_threads, &mounted->mounter);
     }
@@ -270,7 +271,7 @@ void mounted_disconnect(struct mounted *mounted)
     quiesce(mounted, ENOTCONN);
     transport_stop(&fs->transport);
     if (mounted->owns_mount) {
-        mounter_unmount(&mounted->mounter, fs->session);
+        mounter_unmount(&mounted->mounter, fs->session, mount_watch_is_unmounted(&mounted->watch));
         mounted->owns_mount = false;
     }
 }

@@ -2,6 +2,7 @@
 
 #include "fs/state/last_known.h"
 #include "fs/process/notify_process.h"
+#include "fs/process/output_probe.h"
 #include "fs/state/open_files.h"
 #include "fs/views/attributes.h"
 #include "fs/views/consuming.h"
@@ -15,6 +16,7 @@
 void fs_prepare(struct fs *fs)
 {
     notify_process_start(fs->options->mountpoint, fs->options->sandbox);
+    output_probe_start(fs->options->sandbox);
 }
 
 int fs_init(struct fs *fs)

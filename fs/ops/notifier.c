@@ -146,7 +146,7 @@ static void keep_pinned(struct fs *fs, struct node_ids *nodes)
     nodes->count = kept;
 }
 
-/* A touch keeps the mount busy for a moment, which would make an unmount fail. So it is left out wherever possible. */
+/* A touch costs several requests, and without a clone it keeps the mount busy. So it is left out wherever possible. */
 static bool tell_watchers(struct notifier *notifier, const struct node_ids *topics)
 {
     struct node_ids nodes = {0};

@@ -16,6 +16,7 @@
 #include <unistd.h>
 
 #include "fs/process/answer.h"
+#include "fs/process/own_paths.h"
 #include "fs/process/spawn.h"
 #include "service/base/say.h"
 
@@ -23,17 +24,28 @@
 
 static struct {
     const char *path;
+    const char *mountpoint;
     int channel;
     pid_t opener;
 } log_file = {.channel = -1};
 
 /* O_NONBLOCK only keeps the open from waiting for the reader of a FIFO. */
-static int open_for_appending(const char *path)
+static int open_for_appending(void)
 {
-    int fd = open(path, O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC | O_NOCTTY | O_NONBLOCK, 0640);
+    if (own_paths_enter_mount(log_file.path, log_file.mountpoint)) {
+        errno = EDEADLK;
+        return -1;
+    }
+    int fd = open(log_file.path, O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC | O_NOCTTY | O_NONBLOCK, 0640);
     if (fd >= 0)
         (void)fcntl(fd, F_SETFL, O_APPEND);
     return fd;
+}
+
+static const char *describe(int status)
+{
+    return status == EDEADLK ? "the path leads into the daemon's own mount; choose a file outside it"
+                             : strerror(status);
 }
 
 /* This process keeps no rotated file and no directory in use. */
@@ -47,7 +59,7 @@ static void run_opener(int channel)
     (void)dup2(channel, OPENER_FD);
     closefrom(OPENER_FD + 1);
     while (read(OPENER_FD, &order, 1) == 1) {
-        int fd = open_for_appending(log_file.path);
+        int fd = open_for_appending();
         (void)answer_send(OPENER_FD, fd < 0 ? (unsigned char)errno : 0, fd);
         if (fd >= 0) {
             (void)dup2(fd, STDIN_FILENO);
@@ -58,18 +70,20 @@ static void run_opener(int channel)
     }
 }
 
-int log_file_begin(const char *path)
+int log_file_begin(const char *path, const char *mountpoint)
 {
     int ends[2];
     if (path == NULL)
         return 0;
-    int fd = open_for_appending(path);
+    log_file.path = path;
+    log_file.mountpoint = mountpoint;
+    int fd = open_for_appending();
     if (fd < 0) {
-        report("cannot open the log file '%s': %s", path, strerror(errno));
-        return EX_IOERR;
+        int status = errno;
+        report("cannot open the log file '%s': %s", path, describe(status));
+        return status == EDEADLK ? EX_USAGE : EX_IOERR;
     }
     close(fd);
-    log_file.path = path;
     if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends) != 0 || (log_file.opener = fork()) < 0) {
         report("cannot start the process that reopens the log file: %s", strerror(errno));
         return EX_OSERR;
@@ -91,7 +105,7 @@ static void reopen(void)
     int status = send(log_file.channel, "", 1, MSG_NOSIGNAL) == 1 ? answer_receive(log_file.channel, &fd) : -1;
     if (fd < 0) {
         report("cannot reopen the log file '%s': %s", log_file.path,
-               status < 0 ? "the walrus-log process has exited" : strerror(status != 0 ? status : EMFILE));
+               status < 0 ? "the walrus-log process has exited" : describe(status != 0 ? status : EMFILE));
         return;
     }
     (void)dup2(fd, STDERR_FILENO);

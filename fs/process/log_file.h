@@ -7,8 +7,11 @@
 #ifndef WALRUSFS_LOG_FILE_H
 #define WALRUSFS_LOG_FILE_H
 
-/* Call while there is one thread. `path` is NULL without the option. Returns 0, or reports and returns an exit code. */
-int log_file_begin(const char *path);
+/*
+ * Call while there is one thread. `path` is NULL without the option, and `mountpoint` without a mount. The file must
+ * not be inside that mount, now or later. Returns 0, or reports and returns an exit code.
+ */
+int log_file_begin(const char *path, const char *mountpoint);
 
 /* Points standard error at the file that has the path now. After a failure, which is reported, the old file stays. */
 void log_file_reopen(void);

@@ -338,11 +338,11 @@ void mounter_unmount_closed(const struct mounter *mounter)
     }
 }
 
-void mounter_unmount(const struct mounter *mounter, struct fuse_session *session)
+void mounter_unmount(const struct mounter *mounter, struct fuse_session *session, bool is_gone)
 {
     int device_fd = fuse_session_fd(session);
     struct pollfd device = {.fd = device_fd};
-    bool gone = poll(&device, 1, 0) == 1 && (device.revents & POLLERR) != 0;
+    bool gone = is_gone || (poll(&device, 1, 0) == 1 && (device.revents & POLLERR) != 0);
     /* An open device would have the unmount wait for us. The number stays libfuse's, which closes it. */
     dup3(mounter->fd, device_fd, O_CLOEXEC);
     if (!gone) {

@@ -54,8 +54,8 @@ int mounter_mount(const struct mounter *mounter, struct fuse_session *session);
 /* A colocation_restorer, whose context is the mounter. Between mounting and unmounting, by one thread at a time. */
 bool mounter_restore_threads(void *context);
 
-/* Closes the device, and has the mount taken away, lazily, unless it is gone already. */
-void mounter_unmount(const struct mounter *mounter, struct fuse_session *session);
+/* Closes the device, and has the mount taken away, lazily, unless the caller or the kernel says that it is gone. */
+void mounter_unmount(const struct mounter *mounter, struct fuse_session *session, bool is_gone);
 
 /* The same for a caller that has closed the device already. */
 void mounter_unmount_closed(const struct mounter *mounter);

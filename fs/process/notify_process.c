@@ -1,6 +1,6 @@
 /*
- * notify_process.c - the daemon sends a node id in one packet. The child sets the mtime of .walrus/ID through the
- * mount, which raises the inotify event, and answers with an errno.
+ * notify_process.c - the daemon sends a node id in one packet. The child sets the mtime of .walrus/ID through its
+ * clone of the mount, which raises the inotify event, and answers with an errno.
  *
  * That call is a request to the daemon, so a thread that serves requests may wait for the answer only for a time. A
  * wait can be cancelled, and the next call then waits for the late answer before its own.
@@ -14,15 +14,30 @@
 #include <limits.h>
 #include <poll.h>
 #include <pthread.h>
-#include <signal.h>
 #include <stdio.h>
-#include <sys/prctl.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "fs/process/helper.h"
+#include "fs/process/mount_clone.h"
 #include "fs/process/notify_sandbox.h"
 #include "service/base/clock.h"
+
+#define ATTACH_MS 5000
+/* Unanswered orders stay far below what the socket holds, so that there is always room for ORDER_DETACH. */
+#define OWED_ANSWERS_MAX 32
+
+enum order_kind {
+    ORDER_TOUCH,  /* `number` is a node id */
+    ORDER_ATTACH, /* `number` is the mount's device; it has an effect only as the first order */
+    ORDER_DETACH, /* it gets no answer */
+};
+
+struct order {
+    uint64_t kind;
+    uint64_t number;
+};
 
 /* The child belongs to the process. It outlives the mount's state when a failed restart rebuilds that. */
 static struct {
@@ -34,11 +49,11 @@ static struct {
 } child = {.fd = -1, .start_errno = ESRCH, .turn = PTHREAD_MUTEX_INITIALIZER};
 
 /* Follows no symbolic link below the mount point, because the daemon that answers lacks CAP_FOWNER. */
-static int touch(const char *directory, uint64_t node_id)
+static int touch(int clone_fd, const char *directory, uint64_t node_id)
 {
     const struct timespec only_mtime[2] = {{.tv_nsec = UTIME_OMIT}, {.tv_nsec = UTIME_NOW}};
     char name[24];
-    int fd = open(directory, NOTIFY_OPEN_FLAGS);
+    int fd = clone_fd >= 0 ? openat(clone_fd, ".walrus", NOTIFY_OPEN_FLAGS) : open(directory, NOTIFY_OPEN_FLAGS);
     if (fd < 0) {
         return errno;
     }
@@ -48,50 +63,47 @@ static int touch(const char *directory, uint64_t node_id)
     return status;
 }
 
-static _Noreturn void serve(const char *mountpoint, int socket_fd, enum sandbox_choice sandbox)
+static bool receive_order(struct order *order)
+{
+    return recv(STDIN_FILENO, order, sizeof *order, 0) == sizeof *order;
+}
+
+/* The sandbox forbids cloning, so it begins only after the first order. */
+static _Noreturn void serve(const char *mountpoint, enum sandbox_choice sandbox)
 {
     char directory[PATH_MAX + sizeof "/.walrus"];
-    uint64_t node_id;
+    struct order order;
     (void)snprintf(directory, sizeof directory, "%s/.walrus", mountpoint);
-    (void)setsid();
-    (void)signal(SIGHUP, SIG_IGN);
-    (void)signal(SIGINT, SIG_IGN);
-    (void)signal(SIGTERM, SIG_IGN);
-    (void)prctl(PR_SET_NAME, "walrus-notify");
-    /* Keeps nothing open that somebody may wait for: a pipe, the FUSE device, the log's lock, a directory. */
-    if (dup2(socket_fd, STDIN_FILENO) < 0 || chdir("/") != 0) {
-        _exit(1);
+    if (!receive_order(&order)) {
+        _exit(0);
     }
-    closefrom(STDIN_FILENO + 1);
+    int clone_fd = order.kind == ORDER_ATTACH ? mount_clone_open(mountpoint, order.number) : -1;
     if (sandbox != SANDBOX_OFF && notify_sandbox_enter() != 0 && sandbox == SANDBOX_ON) {
         _exit(1);
     }
-    while (recv(STDIN_FILENO, &node_id, sizeof node_id, 0) == sizeof node_id) {
-        int status = touch(directory, node_id);
-        (void)send(STDIN_FILENO, &status, sizeof status, MSG_NOSIGNAL);
-    }
+    do {
+        if (order.kind != ORDER_DETACH) {
+            int status = order.kind == ORDER_TOUCH ? touch(clone_fd, directory, order.number) : 0;
+            (void)send(STDIN_FILENO, &status, sizeof status, MSG_NOSIGNAL);
+        } else if (clone_fd >= 0) {
+            close(clone_fd);
+            clone_fd = -1;
+        }
+    } while (receive_order(&order));
     _exit(0);
 }
 
 void notify_process_start(const char *mountpoint, enum sandbox_choice sandbox)
 {
-    int ends[2];
-    if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, ends) != 0) {
-        child.start_errno = errno;
-        return;
-    }
-    pid_t pid = fork();
+    pid_t pid = helper_fork("walrus-notify", &child.fd);
     if (pid == 0) {
-        serve(mountpoint, ends[1], sandbox);
+        serve(mountpoint, sandbox);
     }
     if (pid < 0) {
         child.start_errno = errno;
-        close(ends[0]);
     } else {
-        child.fd = ends[0];
         child.pid = pid;
     }
-    close(ends[1]);
 }
 
 bool notify_process_is(pid_t pid)
@@ -99,15 +111,32 @@ bool notify_process_is(pid_t pid)
     return pid != 0 && pid == child.pid;
 }
 
-static int ask_child(uint64_t node_id, int stop_fd, int timeout_ms)
+static int send_order(struct order order)
+{
+    if (send(child.fd, &order, sizeof order, MSG_NOSIGNAL | MSG_DONTWAIT) == sizeof order) {
+        return 0;
+    }
+    return errno == EAGAIN ? EBUSY : ESRCH;
+}
+
+static void drop_late_answers_locked(void)
+{
+    int status;
+    while (child.owed_answers > 0 && recv(child.fd, &status, sizeof status, MSG_DONTWAIT) == sizeof status) {
+        child.owed_answers--;
+    }
+}
+
+static int ask_child_locked(struct order order, int stop_fd, int timeout_ms)
 {
     struct pollfd events[] = {{.fd = child.fd, .events = POLLIN}, {.fd = stop_fd, .events = POLLIN}};
-    int status = 0;
     if (child.fd < 0) {
         return child.start_errno;
     }
-    if (send(child.fd, &node_id, sizeof node_id, MSG_NOSIGNAL | MSG_DONTWAIT) != sizeof node_id) {
-        return errno == EAGAIN ? EBUSY : ESRCH;
+    drop_late_answers_locked();
+    int status = child.owed_answers < OWED_ANSWERS_MAX ? send_order(order) : EBUSY;
+    if (status != 0) {
+        return status;
     }
     for (child.owed_answers++; child.owed_answers > 0; child.owed_answers--) {
         while (poll(events, 2, timeout_ms) < 0) {
@@ -125,13 +154,29 @@ static int ask_child(uint64_t node_id, int stop_fd, int timeout_ms)
     return status;
 }
 
-int notify_process_touch(uint64_t node_id, int stop_fd, int timeout_ms)
+static int ask_child(struct order order, int stop_fd, int timeout_ms)
 {
     const struct timespec end = timespec_of(realtime_ns() + (uint64_t)timeout_ms * 1000000);
     if ((timeout_ms < 0 ? pthread_mutex_lock(&child.turn) : pthread_mutex_timedlock(&child.turn, &end)) != 0) {
         return ECANCELED;
     }
-    int status = ask_child(node_id, stop_fd, timeout_ms);
+    int status = ask_child_locked(order, stop_fd, timeout_ms);
     pthread_mutex_unlock(&child.turn);
     return status;
+}
+
+void notify_process_attach(dev_t device)
+{
+    (void)ask_child((struct order){ORDER_ATTACH, device}, -1, ATTACH_MS);
+}
+
+/* It takes no turn, because a touch may wait for long. */
+void notify_process_detach(void)
+{
+    (void)send_order((struct order){.kind = ORDER_DETACH});
+}
+
+int notify_process_touch(uint64_t node_id, int stop_fd, int timeout_ms)
+{
+    return ask_child((struct order){ORDER_TOUCH, node_id}, stop_fd, timeout_ms);
 }

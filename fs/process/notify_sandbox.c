@@ -7,20 +7,31 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
+enum job { JOB_NOTIFY, JOB_PROBE };
+
 #ifdef WALRUSFS_SECCOMP
 #include <seccomp.h>
 
 /* The calls for memory and signals are for the C library and the sanitizers. */
-static const int always_allowed[] = {SCMP_SYS(utimensat),      SCMP_SYS(close),       SCMP_SYS(exit_group),
-                                     SCMP_SYS(mmap),           SCMP_SYS(munmap),      SCMP_SYS(madvise),
-                                     SCMP_SYS(futex),          SCMP_SYS(sigaltstack), SCMP_SYS(rt_sigreturn),
-                                     SCMP_SYS(rt_sigprocmask), SCMP_SYS(getpid),      SCMP_SYS(gettid)};
+static const int always_allowed[] = {SCMP_SYS(close),       SCMP_SYS(exit_group),   SCMP_SYS(mmap),
+                                     SCMP_SYS(munmap),      SCMP_SYS(madvise),      SCMP_SYS(futex),
+                                     SCMP_SYS(sigaltstack), SCMP_SYS(rt_sigreturn), SCMP_SYS(rt_sigprocmask),
+                                     SCMP_SYS(getpid),      SCMP_SYS(gettid)};
 
-static int add_rules(scmp_filter_ctx filter)
+static int allow_job(scmp_filter_ctx filter, enum job job)
+{
+    const struct scmp_arg_cmp path_only = SCMP_A2(SCMP_CMP_MASKED_EQ, NOTIFY_OPEN_FLAGS, NOTIFY_OPEN_FLAGS);
+    if (job == JOB_PROBE) {
+        return seccomp_rule_add(filter, SCMP_ACT_ALLOW, SCMP_SYS(statx), 0);
+    }
+    int status = seccomp_rule_add_array(filter, SCMP_ACT_ALLOW, SCMP_SYS(openat), 1, &path_only);
+    return status == 0 ? seccomp_rule_add(filter, SCMP_ACT_ALLOW, SCMP_SYS(utimensat), 0) : status;
+}
+
+static int add_rules(scmp_filter_ctx filter, enum job job)
 {
     const struct scmp_arg_cmp on_socket = SCMP_A0(SCMP_CMP_EQ, STDIN_FILENO);
-    const struct scmp_arg_cmp path_only = SCMP_A2(SCMP_CMP_MASKED_EQ, NOTIFY_OPEN_FLAGS, NOTIFY_OPEN_FLAGS);
-    int status = seccomp_rule_add_array(filter, SCMP_ACT_ALLOW, SCMP_SYS(openat), 1, &path_only);
+    int status = allow_job(filter, job);
     if (status == 0) {
         status = seccomp_rule_add_array(filter, SCMP_ACT_ALLOW, SCMP_SYS(recvfrom), 1, &on_socket);
     }
@@ -33,13 +44,13 @@ static int add_rules(scmp_filter_ctx filter)
     return -status;
 }
 
-static int filter_calls(void)
+static int filter_calls(enum job job)
 {
     scmp_filter_ctx filter = seccomp_init(SCMP_ACT_ERRNO(EPERM));
     if (filter == NULL) {
         return ENOMEM;
     }
-    int status = add_rules(filter);
+    int status = add_rules(filter, job);
     if (status == 0) {
         status = -seccomp_load(filter);
     }
@@ -47,13 +58,14 @@ static int filter_calls(void)
     return status;
 }
 #else
-static int filter_calls(void)
+static int filter_calls(enum job job)
 {
+    (void)job;
     return 0;
 }
 #endif
 
-static int drop_capabilities(void)
+static int drop_capabilities(enum job job)
 {
     struct __user_cap_header_struct header = {.version = _LINUX_CAPABILITY_VERSION_3};
     struct __user_cap_data_struct held[2] = {{0}};
@@ -63,17 +75,28 @@ static int drop_capabilities(void)
     /* The systemd units grant only the wider of the two capabilities that allow searching. */
     __u32 search = (held[0].permitted & CAP_TO_MASK(CAP_DAC_READ_SEARCH)) != 0 ? CAP_TO_MASK(CAP_DAC_READ_SEARCH)
                                                                                : CAP_TO_MASK(CAP_DAC_OVERRIDE);
-    __u32 kept = held[0].permitted & (CAP_TO_MASK(CAP_FOWNER) | search);
+    __u32 needed = job == JOB_PROBE ? CAP_TO_MASK(CAP_SYS_PTRACE) : CAP_TO_MASK(CAP_FOWNER);
+    __u32 kept = held[0].permitted & (needed | search);
     struct __user_cap_data_struct wanted[2] = {{.effective = kept, .permitted = kept}};
     return syscall(SYS_capset, &header, wanted) == 0 ? 0 : errno;
 }
 
-int notify_sandbox_enter(void)
+static int enter(enum job job)
 {
-    int status = drop_capabilities();
+    int status = drop_capabilities(job);
     if (prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) != 0 && status == 0) {
         status = errno;
     }
-    int filter_status = filter_calls();
+    int filter_status = filter_calls(job);
     return status != 0 ? status : filter_status;
+}
+
+int notify_sandbox_enter(void)
+{
+    return enter(JOB_NOTIFY);
+}
+
+int probe_sandbox_enter(void)
+{
+    return enter(JOB_PROBE);
 }

@@ -1,5 +1,6 @@
 /*
- * notify_sandbox.h - confines the process of notify_process.h, which takes its input from the sandboxed daemon.
+ * notify_sandbox.h - confines the processes of notify_process.h and output_probe.h, which take their input from the
+ * sandboxed daemon.
  */
 #ifndef WALRUSFS_NOTIFY_SANDBOX_H
 #define WALRUSFS_NOTIFY_SANDBOX_H
@@ -15,5 +16,8 @@
  * after taking every step that works.
  */
 int notify_sandbox_enter(void);
+
+/* The same with CAP_SYS_PTRACE instead of CAP_FOWNER. Of the calls on files, only statx(2) works. */
+int probe_sandbox_enter(void);
 
 #endif

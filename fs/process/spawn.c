@@ -18,6 +18,7 @@
 
 #include "fs/process/command_line.h"
 #include "fs/process/notify.h"
+#include "fs/process/own_paths.h"
 
 static char program[2 * PATH_MAX];
 static char directory[PATH_MAX]; /* in which the first daemon was started; empty if it is unknown */
@@ -67,6 +68,12 @@ static void become_successor(const struct fs_options *options, const struct spaw
     (void)signal(SIGTERM, SIG_DFL);
     if (write(fds->channel, &pid, sizeof pid) == sizeof pid && arrange_descriptors(fds)) {
         messages = STDERR_FILENO;
+        const char *hidden =
+            own_paths_enter_mount(program, options->mountpoint) ? program : own_paths_hidden_input(options, directory);
+        if (hidden != NULL) {
+            dprintf(messages, "cannot use %s: the path leads into the daemon's own mount\n", hidden);
+            return;
+        }
         if (options_successor_arguments(options, directory, &arguments)) {
             notify_export();
             execv(program, arguments.argv);

@@ -208,25 +208,9 @@ start_here() {
     exit 1
 }
 
-# Sets `said` and `status` of when_idle().
-finds_mount_idle() {
-    said=$(LC_ALL=C "$@" 2>&1)
-    status=$?
-    [[ $said != *" busy"* ]]
-}
-
-# when_idle COMMAND...: runs a command that unmounts, and repeats it while it fails with EBUSY.
-# This wait exists only for the known bug "an inotify event makes an unmount fail" (process/unmount_during_event.sh).
-when_idle() {
-    local said status
-    holds_in_time finds_mount_idle "$@"
-    [ -z "$said" ] || echo "$said" >&2
-    return "$status"
-}
-
-# A mount that stays busy fails the test and is detached.
+# A mount that is busy fails the test and is detached.
 unmount() {
-    when_idle fusermount3 -u "$MNT" && return
+    fusermount3 -u "$MNT" && return
     fail "unmount, called from line ${BASH_LINENO[*]}"
     fusermount3 -u -z -q "$MNT"
     return 1

@@ -143,14 +143,13 @@ if is_root && unshare -m true 2>/dev/null || leave_out "mount(8) needs root and 
     sed -n "s|^/var/lib/walrus/main  */srv/walrus[a-z/]* |$DATA $MNT |p" "$(dirname "$0")/../../../docs/running.md" >"$WORK/fstab"
     expect "lines for fstab in running.md" 1 "$(wc -l <"$WORK/fstab")"
     cat >"$WORK/inside" <<END
-. "$FS_TESTS/lib.sh"
 mount --bind "$WORK/sbin" /usr/sbin || exit 77
 mount -t walrusfs "$DATA" "$MNT" -o rw || exit 1
 echo by mount >>"$MNT/fstab" || exit 2
-when_idle umount "$MNT" || exit 3
+umount "$MNT" || exit 3
 mount -T "$WORK/fstab" "$MNT" || exit 4
 echo by its mount point >>"$MNT/fstab" || exit 5
-when_idle umount "$MNT" || exit 6
+umount "$MNT" || exit 6
 mount -a -T "$WORK/fstab" || exit 7
 echo with all others >>"$MNT/fstab" || exit 8
 mount -a -T "$WORK/fstab" || exit 9
@@ -159,7 +158,7 @@ mount -T "$WORK/fstab" -o remount,ro "$MNT" || exit 11
 grep -q " $MNT fuse.walrusfs ro" /proc/self/mounts || exit 12
 mount -T "$WORK/fstab" -o remount "$MNT" || exit 13 # as fstab says
 grep -q " $MNT fuse.walrusfs rw" /proc/self/mounts || exit 14
-when_idle umount "$MNT"
+umount "$MNT"
 END
     unshare -m --propagation private bash "$WORK/inside"
     expect "mount -t walrusfs, mount MOUNTPOINT, mount -a" 0 $?

@@ -13,13 +13,6 @@ mount_tests += {
   'start_stop': [files('start_stop.sh'), 'programs', 'programs'],
 }
 
-known_bugs += {'an inotify event makes an unmount fail': {
-  'command': [bash.full_path(), files('unmount_during_event.sh')],
-  'shows': 'failed to unmount .*: Device or resource busy',
-  'env': {'WALRUSFS': walrusfs.full_path(), 'WALRUS': walrus_tool.full_path()},
-  'depends': [walrusfs, walrus_tool],
-}}
-
 # What is preloaded has no place before a sanitizer's library.
 if get_option('b_sanitize') == 'none'
   escape = shared_library('escape', 'escape.c', dependencies: meson.get_compiler('c').find_library('dl', required: false))

@@ -128,7 +128,7 @@ if is_root && command -v setpriv >/dev/null || leave_out "the capabilities of th
     grep -q '^sandbox_in_force=capabilities .*, files elsewhere$' "$MNT/.walrus/options" ||
         fail "with the capabilities of the unit: $(grep sandbox_in "$MNT/.walrus/options")"
     echo limited >>"$MNT/limited" && chown 1:1 "$MNT/limited" || fail "append and chown with those capabilities"
-    when_idle "${limited[@]}" fusermount3 -u "$MNT" || fail "unmount with those capabilities"
+    "${limited[@]}" fusermount3 -u "$MNT" || fail "unmount with those capabilities"
 fi
 
 # walrus mount and umount.

@@ -1,5 +1,6 @@
 /*
- * A confined notifying process can still set an mtime, and cannot read, create or start anything.
+ * A confined notifying process can still set an mtime, and cannot read, create or start anything. The probe
+ * can only look at files.
  */
 #include <errno.h>
 #include <setjmp.h>
@@ -8,6 +9,7 @@
 #include <stddef.h>
 #include <stdint.h>
 #include <stdlib.h>
+#include <sys/ptrace.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
@@ -65,8 +67,38 @@ static void test_only_times_can_be_set(void **state)
     assert_int_equal(st.st_mtime, 1);
 }
 
+static int try_probing(void)
+{
+    struct statx st;
+    char target[64];
+    if (probe_sandbox_enter() != 0 || statx(AT_FDCWD, "/", AT_STATX_DONT_SYNC, STATX_TYPE, &st) != 0) {
+        return 1;
+    }
+    if (!is_refused(open("/", NOTIFY_OPEN_FLAGS)) || !is_refused(readlink("/proc/self/exe", target, sizeof target))) {
+        return 2;
+    }
+    return is_refused(utimensat(AT_FDCWD, "/missing", NULL, 0)) && is_refused(ptrace(PTRACE_CONT, getpid(), 0, 0)) ? 0
+                                                                                                                   : 3;
+}
+
+static void test_the_probe_can_only_look(void **state)
+{
+    (void)state;
+#ifndef WALRUSFS_SECCOMP
+    skip();
+#endif
+    int status = -1;
+    pid_t child = fork();
+    if (child == 0) {
+        _exit(try_probing());
+    }
+    assert_int_equal(waitpid(child, &status, 0), child);
+    assert_int_equal(status, 0);
+}
+
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_only_times_can_be_set)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(test_only_times_can_be_set),
+                                       cmocka_unit_test(test_the_probe_can_only_look)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
