@@ -14,7 +14,8 @@
 #define INTERRUPTS_KEPT 1024U
 #define FLAGS_FIELD 9U /* these two are in /proc/PID/stat */
 #define START_TIME_FIELD 22U
-#define FLAG_EXITING 4U /* the kernel's PF_EXITING */
+#define FLAG_EXITING 4U      /* the kernel's PF_EXITING */
+#define FLAG_SIGNALED 0x400U /* PF_SIGNALED, which the other threads of a process also get at its exit(3) */
 #define BIT(signal) ((uint64_t)1 << ((signal)-1))
 #define ENDING_SIGNALS                                                                                                 \
     (BIT(SIGHUP) | BIT(SIGINT) | BIT(SIGQUIT) | BIT(SIGABRT) | BIT(SIGKILL) | BIT(SIGALRM) | BIT(SIGTERM))
@@ -60,6 +61,8 @@ bool requester_read_state(pid_t thread_id, struct requester_state *state)
             state->process = (pid_t)strtol(line + 5, NULL, 10);
         } else if (strncmp(line, "SigPnd:", 7) == 0 || strncmp(line, "ShdPnd:", 7) == 0) {
             pending |= strtoull(line + 7, NULL, 16);
+        } else if (strncmp(line, "VmSize:", 7) == 0) {
+            state->has_memory = true;
         } else if (strncmp(line, "SigBlk:", 7) == 0) {
             blocked = strtoull(line + 7, NULL, 16);
         }
@@ -99,6 +102,17 @@ bool requester_is_exiting(pid_t thread_id)
 {
     uint64_t flags = 0;
     return read_stat_field(thread_id, FLAGS_FIELD, &flags) && (flags & FLAG_EXITING) != 0;
+}
+
+/* /proc/PID/stat waits for an exec, which may be waiting for this daemon to answer a close. The status does not. */
+bool requester_was_killed(pid_t thread_id)
+{
+    struct requester_state state;
+    uint64_t flags = 0;
+    if (!requester_read_state(thread_id, &state) || state.has_memory || state.process != thread_id) {
+        return false;
+    }
+    return read_stat_field(thread_id, FLAGS_FIELD, &flags) && (flags & FLAG_SIGNALED) != 0;
 }
 
 static bool wants_to_end(const struct requester *requester)

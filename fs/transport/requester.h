@@ -28,6 +28,7 @@ struct requester_state {
     pid_t process;
     bool has_exited;         /* it is a zombie */
     bool must_end;           /* it has a signal that requester_interruption() counts */
+    bool has_memory;         /* false from early in its exit on */
     bool is_uninterruptible; /* it sleeps, as it does for a lock in the kernel */
 };
 
@@ -55,6 +56,9 @@ bool requester_started_after(pid_t thread_id, uint64_t boot_ns);
 
 /* True if the thread is in exit(2), or was killed. Nobody then learns the result of its request. */
 bool requester_is_exiting(pid_t thread_id);
+
+/* True if the thread is the first of its process, and a signal is ending it. It is safe while the thread is in exec. */
+bool requester_was_killed(pid_t thread_id);
 
 /* Call it for each FUSE_INTERRUPT. */
 void requester_note_interrupt(uint64_t unique);

@@ -1,0 +1,131 @@
+#include "fs/views/cut_off.h"
+
+#include <ctype.h>
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "fs/state/caller_kind.h"
+#include "fs/state/error_list.h"
+#include "fs/state/open_files.h"
+#include "fs/transport/request.h"
+#include "fs/transport/requester.h"
+#include "fs/views/consuming.h"
+#include "service/base/buffer.h"
+#include "service/base/escape.h"
+#include "service/core/handover.h"
+
+/* The largest pipe that a user can have, and the buffers of the programs at its two ends. */
+#define SPAN_BYTES ((uint64_t)1536 << 10)
+/* A longer path would not fit into a line of .walrus/errors. */
+#define PATH_BYTES_MAX 180
+
+void cut_off_took(struct cut_off *state, const struct walrus_entry *entries, size_t count, size_t bytes)
+{
+    uint64_t lowest = UINT64_MAX;
+    if (state->end == 0)
+        state->first = state->older = state->newer = UINT64_MAX;
+    for (size_t i = 0; i < count; i++) {
+        lowest = MIN(lowest, entries[i].sequence);
+        state->end = MAX(state->end, entries[i].sequence + 1);
+    }
+    if (state->newer_bytes >= SPAN_BYTES) {
+        state->older = state->newer;
+        state->newer = UINT64_MAX;
+        state->newer_bytes = 0;
+    }
+    state->first = MIN(state->first, lowest);
+    state->latest = lowest;
+    state->newer = MIN(state->newer, lowest);
+    state->newer_bytes += bytes;
+}
+
+void cut_off_answered(struct cut_off *state, pid_t thread_id)
+{
+    atomic_store_explicit(&state->answered, thread_id, memory_order_relaxed);
+}
+
+void cut_off_came_back(struct cut_off *state)
+{
+    cut_off_answered(state, 0);
+}
+
+/* The thread is gone by the last close, so this is the only moment to look at it. */
+void cut_off_look_at_closer(struct cut_off *state, const struct request *request)
+{
+    pid_t thread_id = fuse_req_ctx(request->req)->pid;
+    if (thread_id == 0 || thread_id != state->answered || state->has_failed)
+        return;
+    if (requester_was_killed(thread_id) || (caller_kinds_of(request->req) & CALLER_READS_ALL) != 0) {
+        caller_name_of(request->req, state->program, sizeof state->program);
+        state->has_failed = true;
+    }
+}
+
+static void add_for_shell(struct buffer *text, const char *word)
+{
+    for (const char *at = word; *at != '\0'; at++) {
+        bool is_plain = isalnum((unsigned char)*at) || (unsigned char)*at >= 0x80 || strchr("/._-+:@", *at) != NULL;
+        buffer_printf(text, "%s%c", is_plain ? "" : "\\", *at);
+    }
+}
+
+/* False if no line of .walrus/errors can show the path exactly. */
+static bool add_cursor_path(struct buffer *path, const struct open_file *file)
+{
+    const char *group = consumer_group(file->consuming->consumer);
+    buffer_printf(path, ".cursor/");
+    if (group != NULL && strcmp(group, "default") != 0) {
+        buffer_printf(path, "@");
+        add_for_shell(path, group);
+        buffer_printf(path, "/");
+    }
+    add_for_shell(path, service_topic_name(file->topic));
+    return !path->failed && path->length <= PATH_BYTES_MAX &&
+           escape_plain_length(path->chars, path->length) == path->length;
+}
+
+void cut_off_note(const struct cut_off *state, const struct fs *fs, const struct open_file *file,
+                  struct cut_off_facts facts)
+{
+    char text[ERROR_TEXT_BYTES];
+    struct buffer path = {0};
+    bool cat_has_failed = facts.is_cat && state->answered != 0;
+    if (state->end == 0 || !(state->has_failed || cat_has_failed || facts.has_unsent_bytes))
+        return;
+    const char *program = facts.is_cat ? "cat" : "a reader";
+    if (state->has_failed && state->program[0] != '\0')
+        program = state->program;
+    uint64_t doubtful = facts.writes_to_file ? state->latest : MIN(state->older, state->newer);
+    (void)snprintf(text, sizeof text,
+                   "%s was cut off after it took entries %" PRIu64 " to %" PRIu64
+                   ", and may have lost those from %" PRIu64 " on; to get them again",
+                   program, state->first, state->end - 1, doubtful);
+    if (add_cursor_path(&path, file))
+        consuming_note(fs, file, EPIPE, "%s, run in the mount: echo %" PRIu64 " >%.*s", text, doubtful,
+                       (int)path.length, path.chars);
+    else
+        consuming_note(fs, file, EPIPE, "%s, write that number to the cursor of group '%.100s' on %s", text,
+                       consumer_group(file->consuming->consumer), service_topic_name(file->topic));
+    buffer_free(&path);
+}
+
+void cut_off_save(const struct cut_off *state, struct handover *handover)
+{
+    if (state->end == 0)
+        return;
+    handover_put_number(handover, "took_first", state->first);
+    handover_put_number(handover, "took_end", state->end);
+    handover_put_number(handover, "took_recent", MIN(state->older, state->newer));
+    handover_put_number(handover, "answered", (uint64_t)state->answered);
+}
+
+void cut_off_restore(struct cut_off *state, const struct handover_record *record)
+{
+    state->first = handover_number(record, "took_first");
+    state->end = handover_number(record, "took_end");
+    state->latest = state->older = state->newer = handover_number(record, "took_recent");
+    state->answered = (pid_t)handover_number(record, "answered");
+}

@@ -1,0 +1,70 @@
+/*
+ * cut_off.h - the note that a plain reader of .drain or .consume leaves if it may have lost entries.
+ *
+ * Such a reader consumes what it reads, and the daemon cannot see what becomes of it. So when the file is closed,
+ * .walrus/errors names the entries and the command that gets them again, if one of these holds:
+ *
+ * - Bytes were consumed that no read got, and they cannot go back to the group.
+ * - The reader is a cat, and has not come back after its last answer. A cat stops early only if it fails.
+ * - The reader has not come back, and a signal has ended it.
+ *
+ * Any other reader that stops early, such as `head -n 1`, has all that it wanted.
+ */
+#ifndef WALRUSFS_CUT_OFF_H
+#define WALRUSFS_CUT_OFF_H
+
+#include <stdatomic.h>
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <sys/types.h>
+
+#include <walrus/walrus.h>
+
+struct fs;
+struct handover;
+struct handover_record;
+struct open_file;
+struct request;
+
+/* Zeroed, it describes a new file. The file's lock guards all that is not atomic, except `program`. */
+struct cut_off {
+    /* Sequences of the entries that the file has taken. Jobs that come again make them go back. */
+    uint64_t first;
+    uint64_t end;    /* after the highest; 0: none was taken */
+    uint64_t latest; /* the lowest of the last answer, or of its batch */
+    uint64_t older;  /* the lowest in each of two spans of bytes, which together cover a full pipe */
+    uint64_t newer;
+    uint64_t newer_bytes;
+
+    _Atomic pid_t answered; /* the thread that has not come back after its answer; 0: none, or an unknown one */
+    atomic_bool has_failed; /* that thread's close has shown it; set after `program` */
+    char program[16];
+};
+
+/* A read has consumed `count` entries, which show as `bytes`. */
+void cut_off_took(struct cut_off *state, const struct walrus_entry *entries, size_t count, size_t bytes);
+
+/* Call these before a read gets bytes, and when a read asks for the next entry. */
+void cut_off_answered(struct cut_off *state, pid_t thread_id);
+void cut_off_came_back(struct cut_off *state);
+
+/* For each close(2) of the file, without its lock. It does not wait. */
+void cut_off_look_at_closer(struct cut_off *state, const struct request *request);
+
+/* What else is known at the last close. */
+struct cut_off_facts {
+    bool is_cat;
+    bool writes_to_file; /* so a cat has lost nothing before its last answer */
+    bool has_unsent_bytes;
+};
+
+/* Leaves the note if it is due. */
+void cut_off_note(const struct cut_off *state, const struct fs *fs, const struct open_file *file,
+                  struct cut_off_facts facts);
+
+/* For a restart. `record` may be NULL. */
+void cut_off_save(const struct cut_off *state, struct handover *handover);
+void cut_off_restore(struct cut_off *state, const struct handover_record *record);
+
+#endif
