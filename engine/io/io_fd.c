@@ -423,7 +423,7 @@ static bool fd_find_lost(struct io *io, const char *member, char *name, size_t s
     name[0] = '\0';
     if (of(io)->births != lock_file_births)
         return false;
-    return held_files_find_lost(&of(io)->files, of(io)->directory_fd, name, size) || is_replaced(of(io), member);
+    return is_replaced(of(io), member) || held_files_find_lost(&of(io)->files, of(io)->directory_fd, name, size);
 }
 
 static int fd_sync_directory(struct io *io)

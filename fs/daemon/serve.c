@@ -98,7 +98,7 @@ static void on_tick(void *context)
     if (options_extra(daemon->server.options, "serve") != NULL) {
         server_note_format(&daemon->server);
     }
-    /* A replica looks by itself, and stops, because its peers have the entries. */
+    /* A replica looks by itself, and gets what it has lost from its peers. */
     if (daemon->is_local && server_find_lost_files(&daemon->server)) {
         note_error(daemon, EIO, daemon->server.loss);
     }

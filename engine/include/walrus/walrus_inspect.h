@@ -102,7 +102,8 @@ enum walrus_code walrus_inspect_names(const char *data_dir, const char *instance
  *
  * WALRUS_E_REFUSED if a file that the log has open was deleted, replaced or moved out of its directory, or if another
  * log now has the directory's path. From then on the log refuses changes, as after a failed sync. Its entries stay
- * readable until it is closed. Renaming the directory is harmless.
+ * readable until it is closed. Renaming the directory is harmless. For a replica, a lost file is WALRUS_E_DAMAGED
+ * instead, and refuses nothing, so that it can be repaired.
  */
 enum walrus_code walrus_log_check_files(struct walrus_log *log, struct walrus_error *error);
 

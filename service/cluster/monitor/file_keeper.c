@@ -5,8 +5,10 @@
 
 #include "service/base/clock.h"
 #include "service/cluster/replica/generation.h"
+#include "service/cluster/replica/health.h"
 #include "service/cluster/replica/space.h"
 #include "service/core/file_check.h"
+#include "service/core/points.h"
 
 #define STORE_RETRY_MS 1000
 #define LOG_CHECK_MS 2000
@@ -40,6 +42,18 @@ static void store_identity(struct file_keeper *keeper)
     replica_complain(replica, "%s", error.message);
 }
 
+/* A lost file of the log is damage, which the peers heal. Only a loss of the whole directory is a failure. */
+static enum walrus_code check_log(struct replica *replica, struct walrus_error *loss)
+{
+    /* Reported before the log can be replaced, so that no finding outlives its repair. */
+    points_use_log(replica->service->points);
+    enum walrus_code code = service_check_files(replica->service, loss);
+    if (code == WALRUS_E_DAMAGED)
+        health_report_damage(replica, loss);
+    points_leave_log(replica->service->points);
+    return code == WALRUS_E_DAMAGED ? WALRUS_OK : code;
+}
+
 /* The Raft log lies beside the log, and is not the engine's. */
 static enum walrus_code find_lost_files(struct file_keeper *keeper, struct walrus_error *loss)
 {
@@ -48,7 +62,7 @@ static enum walrus_code find_lost_files(struct file_keeper *keeper, struct walru
     if (monotonic_ms() < keeper->check_at_ms)
         return WALRUS_OK;
     keeper->check_at_ms = monotonic_ms() + LOG_CHECK_MS;
-    return service_check_files(keeper->replica->service, loss);
+    return check_log(keeper->replica, loss);
 }
 
 static void check_files(struct file_keeper *keeper)

@@ -1,5 +1,6 @@
 /* The threads of the monitor and of its work on files. A script stands in for the monitor's decisions. */
 #include <errno.h>
+#include <stdio.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -54,11 +55,25 @@ static void a_replica_whose_files_were_deleted_stops(void **state)
     assert_int_equal(rig.failure_count, 1);
 }
 
-static void a_replica_whose_log_has_lost_a_file_stops(void **state)
+static void a_lost_file_of_the_log_is_damage(void **state)
 {
     (void)state;
-    replica->config.log.data_dir = rig.directory;
     assert_int_equal(unlink(path_of("catalog")), 0);
+    file_keeper_stop(start_keeper(&round_of_files));
+    assert_int_equal(rig.failure_count, 0);
+    assert_true(replica->repair_pending);
+}
+
+static void a_replica_whose_directory_was_replaced_stops(void **state)
+{
+    (void)state;
+    char aside[sizeof rig.directory + 8];
+    (void)snprintf(aside, sizeof aside, "%s.aside", rig.directory);
+    replica->config.log.data_dir = rig.directory;
+    assert_int_equal(rename(rig.directory, aside), 0);
+    assert_int_equal(mkdir(rig.directory, 0700), 0);
+    assert_int_equal(mknod(path_of("catalog"), S_IFREG | 0600, 0), 0);
+    assert_int_equal(rename(aside, path_of("former")), 0);
     file_keeper_stop(start_keeper(&round_of_files));
     assert_int_equal(rig.failure_count, 1);
     replica_unload(replica->service); /* its close would fail */
@@ -178,7 +193,8 @@ int run_monitoring_tests(void)
 {
     const struct CMUnitTest tests[] = {
         CASE(a_replica_whose_files_were_deleted_stops),
-        CASE(a_replica_whose_log_has_lost_a_file_stops),
+        CASE(a_lost_file_of_the_log_is_damage),
+        CASE(a_replica_whose_directory_was_replaced_stops),
         CASE(an_identity_that_could_not_be_stored_is_stored_at_the_stop),
         CASE(a_generation_is_owed_until_it_is_stored),
         CASE(a_stop_does_not_drop_a_generation),
