@@ -70,13 +70,17 @@ int held_files_unlink(struct held_files *files, int directory_fd, const char *na
     return rc;
 }
 
+/* This asks only for the inode number, because NFS writes a file's dirty pages out to tell its times. */
 static bool is_lost(const struct held_file *file, int directory_fd)
 {
-    struct stat named;
-    struct stat held;
-    if (fstatat(directory_fd, file->name, &named, AT_SYMLINK_NOFOLLOW) < 0)
-        return errno == ENOENT || errno == ESTALE;
-    return fstat(file->fd, &held) == 0 && (held.st_dev != named.st_dev || held.st_ino != named.st_ino);
+    struct statx named;
+    struct statx held;
+    if (statx(directory_fd, file->name, AT_SYMLINK_NOFOLLOW | AT_STATX_DONT_SYNC, STATX_INO, &named) < 0)
+        return errno == ENOENT;
+    if (statx(file->fd, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, STATX_INO, &held) < 0)
+        return false;
+    return held.stx_ino != named.stx_ino || held.stx_dev_major != named.stx_dev_major ||
+           held.stx_dev_minor != named.stx_dev_minor;
 }
 
 bool held_files_find_lost(struct held_files *files, int directory_fd, char *name, size_t size)

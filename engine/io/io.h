@@ -86,9 +86,11 @@ struct io_ops {
     /* Whether somebody keeps something of his own under a name that list() told: a file, or a directory that is not
      * empty and has no file `member`. NULL: there is nothing but a log's files. */
     bool (*is_foreign)(struct io *io, const char *name, const char *member);
-    /* True if somebody else has deleted or replaced a file that is open, whose name is copied. Also true, with an empty
-     * name, if the directory's path now leads to another one that has a file `member`. NULL: neither can happen. */
-    bool (*find_lost)(struct io *io, const char *member, char *name, size_t size);
+    /* True if somebody else has deleted or replaced a file that is open, whose name is copied. NULL: nobody can. */
+    bool (*find_lost)(struct io *io, char *name, size_t size);
+    /* If the directory's path now leads to another one, reads the start of the file `name` there. Returns the count of
+     * bytes, or -1. NULL if `find_lost` is. */
+    ssize_t (*read_replacement)(struct io *io, const char *name, void *buffer, size_t size);
     int (*sync_directory)(struct io *io); /* names created, renamed and removed before are durable on return */
     /* Locks the directory for this opener: 0, or -EBUSY after wait_ms with `holder` (NUL-terminated) saying who has it.
      */

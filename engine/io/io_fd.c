@@ -405,25 +405,26 @@ static bool fd_is_foreign(struct io *io, const char *name, const char *member)
     return has_names;
 }
 
-/* A directory that was only renamed has lost nothing. It is replaced once its former path leads to another log. */
-static bool is_replaced(const struct io_fd *self, const char *member)
+static bool fd_find_lost(struct io *io, char *name, size_t size)
 {
-    char path[PATH_MAX + NAME_MAX + 2];
-    struct stat own, named;
-    if (!self->path || fstat(self->directory_fd, &own) < 0 || stat(self->path, &named) < 0)
-        return false;
-    if (own.st_dev == named.st_dev && own.st_ino == named.st_ino)
-        return false;
-    snprintf(path, sizeof(path), "%s/%s", self->path, member);
-    return stat(path, &named) == 0;
+    return of(io)->births == lock_file_births && held_files_find_lost(&of(io)->files, of(io)->directory_fd, name, size);
 }
 
-static bool fd_find_lost(struct io *io, const char *member, char *name, size_t size)
+static ssize_t fd_read_replacement(struct io *io, const char *name, void *buffer, size_t size)
 {
-    name[0] = '\0';
-    if (of(io)->births != lock_file_births)
-        return false;
-    return is_replaced(of(io), member) || held_files_find_lost(&of(io)->files, of(io)->directory_fd, name, size);
+    struct stat own, named;
+    int directory_fd = of(io)->path ? open(of(io)->path, O_PATH | O_DIRECTORY | O_CLOEXEC) : -1;
+    if (directory_fd < 0)
+        return -1;
+    bool is_other = fstat(of(io)->directory_fd, &own) == 0 && fstat(directory_fd, &named) == 0 &&
+                    (own.st_dev != named.st_dev || own.st_ino != named.st_ino);
+    int fd = is_other ? open_beneath(directory_fd, name, O_RDONLY | O_NONBLOCK | O_NOCTTY, 0) : -1;
+    close(directory_fd);
+    if (fd < 0)
+        return -1;
+    ssize_t count = pread(fd, buffer, size, 0);
+    close(fd);
+    return count;
 }
 
 static int fd_sync_directory(struct io *io)
@@ -619,6 +620,7 @@ const struct io_ops io_fd_ops = {
     .free_bytes = fd_free_bytes,
     .is_foreign = fd_is_foreign,
     .find_lost = fd_find_lost,
+    .read_replacement = fd_read_replacement,
     .sync_directory = fd_sync_directory,
     .lock = fd_lock,
     .destroy = fd_destroy,

@@ -510,10 +510,16 @@ static int overlay_free_bytes(struct io *io, uint64_t *bytes)
     return of(io)->below->ops->free_bytes(of(io)->below, bytes);
 }
 
-static bool overlay_find_lost(struct io *io, const char *member, char *name, size_t size)
+static bool overlay_find_lost(struct io *io, char *name, size_t size)
 {
     struct io *below = of(io)->below;
-    return below->ops->find_lost && below->ops->find_lost(below, member, name, size);
+    return below->ops->find_lost && below->ops->find_lost(below, name, size);
+}
+
+static ssize_t overlay_read_replacement(struct io *io, const char *name, void *buffer, size_t size)
+{
+    struct io *below = of(io)->below;
+    return below->ops->read_replacement ? below->ops->read_replacement(below, name, buffer, size) : -1;
 }
 
 /* As overlay_sync(). */
@@ -578,6 +584,7 @@ static const struct io_ops overlay_ops = {
     .list = overlay_list,
     .free_bytes = overlay_free_bytes,
     .find_lost = overlay_find_lost,
+    .read_replacement = overlay_read_replacement,
     .sync_directory = overlay_sync_directory,
     .lock = overlay_lock,
     .destroy = overlay_destroy,

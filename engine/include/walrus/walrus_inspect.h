@@ -100,10 +100,11 @@ enum walrus_code walrus_inspect_names(const char *data_dir, const char *instance
  * For a log that is open. Writes and syncs go on succeeding when somebody deletes its files or moves them to another
  * disk, so a program that runs for long should call this every few seconds. It takes two stat(2) calls for each file.
  *
- * WALRUS_E_REFUSED if a file that the log has open was deleted, replaced or moved out of its directory, or if another
- * log now has the directory's path. From then on the log refuses changes, as after a failed sync. Its entries stay
- * readable until it is closed. Renaming the directory is harmless. For a replica, a lost file is WALRUS_E_DAMAGED
- * instead, and refuses nothing, so that it can be repaired.
+ * WALRUS_E_REFUSED if a file that the log has open was deleted, replaced or moved out of its directory, or if a copy
+ * of the log now has the directory's path. From then on the log refuses changes, as after a failed sync. Its entries
+ * stay readable until it is closed. Renaming the directory is harmless, and so is a new log at its former path. For a
+ * replica, any other log there counts as a copy. Its lost file is WALRUS_E_DAMAGED instead, and refuses nothing, so
+ * that it can be repaired.
  */
 enum walrus_code walrus_log_check_files(struct walrus_log *log, struct walrus_error *error);
 

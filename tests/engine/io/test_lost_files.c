@@ -1,5 +1,6 @@
 /* test_lost_files.c - an open log notices what others do to its files, and never takes its own work for that. */
 #include <dirent.h>
+#include <errno.h>
 #include <fcntl.h>
 #include <ftw.h>
 #include <limits.h>
@@ -9,6 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 #include <cmocka.h>
@@ -24,6 +26,14 @@ struct rig {
 };
 
 static struct walrus_error error;
+static _Atomic int statx_errno;
+
+/* Takes the place of the C library's. */
+int statx(int dirfd, const char *restrict path, int flags, unsigned mask, struct statx *restrict buf)
+{
+    errno = statx_errno;
+    return errno != 0 ? -1 : (int)syscall(SYS_statx, dirfd, path, flags, mask, buf);
+}
 
 static int remove_one(const char *path, const struct stat *st, int kind, struct FTW *walk)
 {
@@ -52,6 +62,7 @@ static void close_log(struct rig *rig)
 static int leave_directory(void **state)
 {
     struct rig *rig = *state;
+    statx_errno = 0;
     close_log(rig);
     return chdir("/") == 0 ? nftw(rig->top, remove_one, 8, FTW_DEPTH | FTW_PHYS) : -1;
 }
@@ -123,7 +134,7 @@ static void each_file_is_missed_until_the_next_open(void **state)
     lose_each_file(*state, WALRUS_BACKEND_FD, WALRUS_READ_UNTIL_CHANGED);
 }
 
-static void a_directory_is_lost_only_to_another_log(void **state)
+static void a_directory_is_lost_only_to_a_copy(void **state)
 {
     struct rig *rig = *state;
     open_log(rig, "data", WALRUS_BACKEND_FD, WALRUS_READ_WRITE);
@@ -136,9 +147,29 @@ static void a_directory_is_lost_only_to_another_log(void **state)
     assert_int_equal(mkdir("data", 0700), 0);
     assert_int_equal(walrus_log_check_files(rig->log, &error), WALRUS_OK);
     assert_int_equal(append(rig), WALRUS_OK);
-    create("data/catalog");
+    struct rig next = {0};
+    open_log(&next, "data", WALRUS_BACKEND_FD, WALRUS_READ_WRITE);
+    close_log(&next);
+    assert_int_equal(walrus_log_check_files(rig->log, &error), WALRUS_OK);
+    assert_int_equal(append(rig), WALRUS_OK);
+    assert_int_equal(unlink("data/catalog"), 0);
+    assert_int_equal(link("renamed/catalog", "data/catalog"), 0);
     assert_int_equal(chdir("/"), 0);
-    expect_loss(rig, "another log");
+    expect_loss(rig, "a copy");
+}
+
+/* An NFS server answers with ESTALE while it does not export the directory. */
+static void a_lookup_that_fails_is_no_loss(void **state)
+{
+    struct rig *rig = *state;
+    const int failures[] = {ESTALE, EIO, EACCES, ENOMEM};
+    open_log(rig, "data", WALRUS_BACKEND_FD, WALRUS_READ_WRITE);
+    for (size_t i = 0; i < sizeof failures / sizeof failures[0]; i++) {
+        statx_errno = failures[i];
+        assert_int_equal(walrus_log_check_files(rig->log, &error), WALRUS_OK);
+    }
+    statx_errno = ENOENT;
+    expect_loss(rig, "was deleted");
 }
 
 static void the_backend_follows_its_own_changes(void **state)
@@ -153,13 +184,13 @@ static void the_backend_follows_its_own_changes(void **state)
     assert_int_equal(io->ops->open(io, "removed", IO_CREATE, &files[2]), 0);
     assert_int_equal(io->ops->rename(io, "new", "old"), 0);
     assert_int_equal(io->ops->unlink(io, "removed"), 0);
-    assert_false(io->ops->find_lost(io, "catalog", lost, sizeof lost));
+    assert_false(io->ops->find_lost(io, lost, sizeof lost));
     assert_int_equal(unlink("data/old"), 0);
-    assert_true(io->ops->find_lost(io, "catalog", lost, sizeof lost));
+    assert_true(io->ops->find_lost(io, lost, sizeof lost));
     assert_string_equal(lost, "old");
     for (size_t i = 0; i < 3; i++)
         files[i]->ops->close(files[i]);
-    assert_false(io->ops->find_lost(io, "catalog", lost, sizeof lost));
+    assert_false(io->ops->find_lost(io, lost, sizeof lost));
     io->ops->destroy(io);
 }
 
@@ -167,7 +198,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(each_file_is_missed_until_the_next_open, enter_directory, leave_directory),
-        cmocka_unit_test_setup_teardown(a_directory_is_lost_only_to_another_log, enter_directory, leave_directory),
+        cmocka_unit_test_setup_teardown(a_directory_is_lost_only_to_a_copy, enter_directory, leave_directory),
+        cmocka_unit_test_setup_teardown(a_lookup_that_fails_is_no_loss, enter_directory, leave_directory),
         cmocka_unit_test_setup_teardown(the_backend_follows_its_own_changes, enter_directory, leave_directory),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -69,7 +69,7 @@ class Mount(MountTest):
         renamed = self.log.rename(self.work / "renamed")
         self.assertTrue(self.append())
         shutil.copytree(renamed, self.log, ignore=shutil.ignore_patterns("control.sock"))
-        self.expect_refusal("another log has taken the place of the log's directory")
+        self.expect_refusal("a copy has taken the place of the log's directory")
 
 
 class Server(MountTest):
