@@ -21,7 +21,7 @@ bool answer_send(int socket_fd, unsigned char code, int passed_fd)
     return sendmsg(socket_fd, &message, MSG_NOSIGNAL) == 1;
 }
 
-int answer_receive(int socket_fd, int *passed_fd)
+static int receive(int socket_fd, int flags, int *passed_fd)
 {
     union {
         struct cmsghdr header;
@@ -33,11 +33,21 @@ int answer_receive(int socket_fd, int *passed_fd)
         .msg_iov = &part, .msg_iovlen = 1, .msg_control = &control, .msg_controllen = sizeof control};
     ssize_t got;
     do {
-        got = recvmsg(socket_fd, &message, MSG_CMSG_CLOEXEC);
+        got = recvmsg(socket_fd, &message, flags | MSG_CMSG_CLOEXEC);
     } while (got < 0 && errno == EINTR);
     *passed_fd = -1;
     if (got == 1 && message.msg_controllen >= CMSG_LEN(sizeof *passed_fd) && control.header.cmsg_type == SCM_RIGHTS) {
         memcpy(passed_fd, CMSG_DATA(&control.header), sizeof *passed_fd);
     }
     return got == 1 ? code : -1;
+}
+
+int answer_receive(int socket_fd, int *passed_fd)
+{
+    return receive(socket_fd, 0, passed_fd);
+}
+
+int answer_peek(int socket_fd, int *passed_fd)
+{
+    return receive(socket_fd, MSG_PEEK, passed_fd);
 }

@@ -10,4 +10,7 @@ bool answer_send(int socket_fd, unsigned char code, int passed_fd);
 /* Returns the code, or -1 if the other process has exited. *passed_fd is -1 if no descriptor came. */
 int answer_receive(int socket_fd, int *passed_fd);
 
+/* The same, but the answer stays in the socket. Each call gets a new descriptor of the same file. */
+int answer_peek(int socket_fd, int *passed_fd);
+
 #endif

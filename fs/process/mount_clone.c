@@ -42,20 +42,23 @@ static int create(const char *mountpoint, dev_t device)
 }
 
 /* A child does the work, because a new namespace holds a copy of every mount until its last process exits. */
-int mount_clone_open(const char *mountpoint, dev_t device)
+int mount_clone_create(const char *mountpoint, dev_t device)
 {
     int ends[2];
-    int fd = -1;
     if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends) != 0)
         return -1;
     pid_t child = fork();
     if (child == 0)
         _exit(!answer_send(ends[1], 0, create(mountpoint, device)));
     close(ends[1]);
-    if (child > 0) {
-        (void)answer_receive(ends[0], &fd);
+    if (child > 0)
         (void)waitpid(child, NULL, 0);
-    }
-    close(ends[0]);
+    return ends[0];
+}
+
+int mount_clone_open_root(int clone_fd)
+{
+    int fd = -1;
+    (void)answer_peek(clone_fd, &fd);
     return fd;
 }

@@ -48,12 +48,25 @@ static struct {
     unsigned owed_answers; /* more than one after a call that was cancelled */
 } child = {.fd = -1, .start_errno = ESRCH, .turn = PTHREAD_MUTEX_INITIALIZER};
 
+static int open_directory(int clone_fd, const char *directory)
+{
+    int root_fd = clone_fd >= 0 ? mount_clone_open_root(clone_fd) : -1;
+    if (root_fd < 0) {
+        return open(directory, NOTIFY_OPEN_FLAGS);
+    }
+    int fd = openat(root_fd, ".walrus", NOTIFY_OPEN_FLAGS);
+    int status = errno;
+    close(root_fd);
+    errno = status;
+    return fd;
+}
+
 /* Follows no symbolic link below the mount point, because the daemon that answers lacks CAP_FOWNER. */
 static int touch(int clone_fd, const char *directory, uint64_t node_id)
 {
     const struct timespec only_mtime[2] = {{.tv_nsec = UTIME_OMIT}, {.tv_nsec = UTIME_NOW}};
     char name[24];
-    int fd = clone_fd >= 0 ? openat(clone_fd, ".walrus", NOTIFY_OPEN_FLAGS) : open(directory, NOTIFY_OPEN_FLAGS);
+    int fd = open_directory(clone_fd, directory);
     if (fd < 0) {
         return errno;
     }
@@ -77,7 +90,7 @@ static _Noreturn void serve(const char *mountpoint, enum sandbox_choice sandbox)
     if (!receive_order(&order)) {
         _exit(0);
     }
-    int clone_fd = order.kind == ORDER_ATTACH ? mount_clone_open(mountpoint, order.number) : -1;
+    int clone_fd = order.kind == ORDER_ATTACH ? mount_clone_create(mountpoint, order.number) : -1;
     if (sandbox != SANDBOX_OFF && notify_sandbox_enter() != 0 && sandbox == SANDBOX_ON) {
         _exit(1);
     }

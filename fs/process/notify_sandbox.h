@@ -9,11 +9,13 @@
 
 /* The only flags with which the confined process can open anything. Such a descriptor can neither read nor write. */
 #define NOTIFY_OPEN_FLAGS (O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC)
+/* The number of the socket of mount_clone.h. It is the first that a helper opens. */
+#define NOTIFY_CLONE_FD 1
 
 /*
  * Sets no_new_privs, and keeps only CAP_FOWNER and the right to search directories. With libseccomp, all system calls
- * fail with EPERM except those that find a file, set its times, or use descriptor 0. Returns 0 or the first errno,
- * after taking every step that works.
+ * fail with EPERM except those that find a file, set its times, or use descriptor 0 or the clone. Returns 0 or the
+ * first errno, after taking every step that works.
  */
 int notify_sandbox_enter(void);
 

@@ -40,7 +40,7 @@ static int try_confined(const char *directory)
         !is_refused(mkdirat(fd, "new", 0700)) || !is_refused(chmod(directory, 0700))) {
         return 3;
     }
-    return is_refused(socket(AF_UNIX, SOCK_STREAM, 0)) &&
+    return is_refused(socket(AF_UNIX, SOCK_STREAM, 0)) && is_refused(recvmsg(STDIN_FILENO, &(struct msghdr){0}, 0)) &&
                    is_refused(execveat(fd, "missing", arguments, arguments + 1, 0))
                ? 0
                : 4;

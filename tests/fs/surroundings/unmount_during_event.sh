@@ -17,6 +17,9 @@ daemon_pid() { grep -o '[0-9]*' "$DATA/lock" | head -n 1; }
 has_attached_or_exited() { grep -q attached "$WORK/tracer" || ! kill -0 "$tracer"; }
 append() { echo entry | "${AS[@]}" "$WALRUS" -D "$DATA" produce t; }
 
+# As fuser(1) looks for the users of a mount.
+holds_no_file() { ! stat -L -c %d "/proc/$1/fd/"* | grep -qx "$(stat -c %d "$MNT")"; }
+
 # A watch does not keep a mount busy.
 watch_topic() {
     : >"$WORK/watcher"
@@ -29,12 +32,14 @@ watch_topic() {
 
 # strace holds the daemon's helper at the start of the call that raises the event.
 unmount_during_event() {
-    local daemon
+    local daemon helper
     daemon=$(daemon_pid)
+    helper=$(pgrep -P "$daemon" -x walrus-notify)
     append
     watch_topic
+    [ ${#AS[@]} != 0 ] || eventually holds_no_file "$helper"
     : >"$WORK/calls" 2>"$WORK/tracer"
-    strace -p "$(pgrep -P "$daemon" -x walrus-notify)" -e trace=utimensat -e inject=utimensat:delay_enter=600s \
+    strace -p "$helper" -e trace=utimensat -e inject=utimensat:delay_enter=600s \
         -o "$WORK/calls" 2>"$WORK/tracer" &
     tracer=$!
     eventually has_attached_or_exited
@@ -59,6 +64,13 @@ unmount_during_event "the first daemon"
 "$WALRUSFS" "$DATA" "$MNT" -o config=none,transport=plain
 "$WALRUS" restart "$MNT" >/dev/null || fail "restart"
 unmount_during_event "a successor"
+
+# The first process stays in the foreground for its successor, but its helper must not keep the file system.
+start -o config=none,transport=plain
+"$WALRUS" restart "$MNT" >/dev/null || fail "restart in the foreground"
+unmount
+eventually process_has_exited "$DAEMON" && wait "$DAEMON"
+DAEMON=
 
 if [ -n "${IS_IN_NAMESPACE-}" ] || leave_out "remounting and another user need root"; then
     "$WALRUSFS" "$DATA" "$MNT" -o config=none,transport=plain,ro
