@@ -1,18 +1,13 @@
 #include "fs/views/cut_off.h"
 
 #include <ctype.h>
-#include <errno.h>
 #include <inttypes.h>
-#include <stdio.h>
 #include <string.h>
 #include <sys/param.h>
 
 #include "fs/state/caller_kind.h"
-#include "fs/state/error_list.h"
-#include "fs/state/open_files.h"
 #include "fs/transport/request.h"
 #include "fs/transport/requester.h"
-#include "fs/views/consuming.h"
 #include "service/base/buffer.h"
 #include "service/base/escape.h"
 #include "service/core/handover.h"
@@ -73,43 +68,44 @@ static void add_for_shell(struct buffer *text, const char *word)
 }
 
 /* False if no line of .walrus/errors can show the path exactly. */
-static bool add_cursor_path(struct buffer *path, const struct open_file *file)
+static bool add_cursor_path(struct buffer *path, const char *group, const char *topic)
 {
-    const char *group = consumer_group(file->consuming->consumer);
     buffer_printf(path, ".cursor/");
-    if (group != NULL && strcmp(group, "default") != 0) {
+    if (strcmp(group, "default") != 0) {
         buffer_printf(path, "@");
         add_for_shell(path, group);
         buffer_printf(path, "/");
     }
-    add_for_shell(path, service_topic_name(file->topic));
+    add_for_shell(path, topic);
     return !path->failed && path->length <= PATH_BYTES_MAX &&
            escape_plain_length(path->chars, path->length) == path->length;
 }
 
-void cut_off_note(const struct cut_off *state, const struct fs *fs, const struct open_file *file,
-                  struct cut_off_facts facts)
+static void add_advice(struct buffer *note, const struct cut_off_facts *facts, uint64_t sequence)
 {
-    char text[ERROR_TEXT_BYTES];
     struct buffer path = {0};
-    bool cat_has_failed = facts.is_cat && state->answered != 0;
-    if (state->end == 0 || !(state->has_failed || cat_has_failed || facts.has_unsent_bytes))
+    const char *group = facts->group != NULL ? facts->group : "default";
+    if (add_cursor_path(&path, group, facts->topic))
+        buffer_printf(note, "run in the mount: echo %" PRIu64 " >%.*s", sequence, (int)path.length, path.chars);
+    else
+        buffer_printf(note, "write that number to the cursor of group '%.100s' on %s", group, facts->topic);
+    buffer_free(&path);
+}
+
+void cut_off_write_note(const struct cut_off *state, const struct cut_off_facts *facts, struct buffer *note)
+{
+    bool cat_has_failed = facts->is_cat && state->answered != 0;
+    if (state->end == 0 || !(state->has_failed || cat_has_failed || facts->has_unsent_bytes))
         return;
-    const char *program = facts.is_cat ? "cat" : "a reader";
+    const char *program = facts->is_cat ? "cat" : "a reader";
     if (state->has_failed && state->program[0] != '\0')
         program = state->program;
-    uint64_t doubtful = facts.writes_to_file ? state->latest : MIN(state->older, state->newer);
-    (void)snprintf(text, sizeof text,
-                   "%s was cut off after it took entries %" PRIu64 " to %" PRIu64
-                   ", and may have lost those from %" PRIu64 " on; to get them again",
-                   program, state->first, state->end - 1, doubtful);
-    if (add_cursor_path(&path, file))
-        consuming_note(fs, file, EPIPE, "%s, run in the mount: echo %" PRIu64 " >%.*s", text, doubtful,
-                       (int)path.length, path.chars);
-    else
-        consuming_note(fs, file, EPIPE, "%s, write that number to the cursor of group '%.100s' on %s", text,
-                       consumer_group(file->consuming->consumer), service_topic_name(file->topic));
-    buffer_free(&path);
+    uint64_t doubtful = facts->writes_to_file ? state->latest : MIN(state->older, state->newer);
+    buffer_printf(note,
+                  "%s was cut off after it took entries %" PRIu64 " to %" PRIu64
+                  ", and may have lost those from %" PRIu64 " on; to get them again, ",
+                  program, state->first, state->end - 1, doubtful);
+    add_advice(note, facts, doubtful);
 }
 
 void cut_off_save(const struct cut_off *state, struct handover *handover)

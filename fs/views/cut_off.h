@@ -21,10 +21,9 @@
 
 #include <walrus/walrus.h>
 
-struct fs;
+struct buffer;
 struct handover;
 struct handover_record;
-struct open_file;
 struct request;
 
 /* Zeroed, it describes a new file. The file's lock guards all that is not atomic, except `program`. */
@@ -54,14 +53,15 @@ void cut_off_look_at_closer(struct cut_off *state, const struct request *request
 
 /* What else is known at the last close. */
 struct cut_off_facts {
+    const char *topic;
+    const char *group; /* may be NULL for the default one */
     bool is_cat;
     bool writes_to_file; /* so a cat has lost nothing before its last answer */
     bool has_unsent_bytes;
 };
 
-/* Leaves the note if it is due. */
-void cut_off_note(const struct cut_off *state, const struct fs *fs, const struct open_file *file,
-                  struct cut_off_facts facts);
+/* Adds the text of the note, if one is due. */
+void cut_off_write_note(const struct cut_off *state, const struct cut_off_facts *facts, struct buffer *note);
 
 /* For a restart. `record` may be NULL. */
 void cut_off_save(const struct cut_off *state, struct handover *handover);
