@@ -1,18 +1,19 @@
 #include "fs/views/cat_batch.h"
 
 #include <errno.h>
-#include <inttypes.h>
 #include <limits.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 
+#include "fs/process/output_probe.h"
 #include "fs/revive/ledger.h"
 #include "fs/state/caller_kind.h"
 #include "fs/state/fs_state.h"
+#include "fs/transport/request.h"
 #include "fs/views/consuming.h"
+#include "service/base/buffer.h"
 #include "service/base/clock.h"
-#include "service/base/say.h"
 #include "service/core/handover.h"
 
 /* The manual states this as the most that a kill of the daemon loses of one reader. */
@@ -51,7 +52,11 @@ static size_t wanted_bytes(struct open_file *file, struct take_read read, uint64
 static bool reads_all(struct fs *fs, struct batch_reader *reader, uint64_t now_ns)
 {
     if (is_name_stale(reader, now_ns)) {
+        bool was_cat = reader->reads_all;
         reader->reads_all = caller_reads_all(fs, reader->thread_id);
+        if (reader->reads_all != was_cat) { /* a cat never changes its output */
+            reader->writes_to_file = reader->reads_all && output_probe_is_file(reader->thread_id);
+        }
         reader->named_ns = now_ns;
     }
     return reader->reads_all;
@@ -118,7 +123,10 @@ enum walrus_code cat_batch_take(struct fs *fs, struct open_file *file, struct ta
     }
     enum walrus_code code =
         take_up_to(file, read, bytes > 0 && reads_all(fs, reader, now_ns) ? bytes : 0, entries, error);
-    if (code == WALRUS_OK && entries->count == 0) {
+    if (code == WALRUS_OK && entries->count > 0) {
+        cut_off_took(&file->consuming->cut_off, entries->items, MAX(file->consuming->batch.count, 1),
+                     consuming_shown_length(file, &entries->items[0]));
+    } else if (code == WALRUS_OK) {
         read_pace_found_none(&reader->pace);
         if (reader->reads_all) {
             walrus_entries_free(entries); /* a cat that waits needs no memory for batches */
@@ -140,41 +148,98 @@ static size_t whole_lines(const struct open_file *file, const uint8_t *text, siz
     return end != NULL ? (size_t)(end - text) + 1 : length + 1;
 }
 
-size_t cat_batch_send(const struct fs *fs, struct open_file *file, uint64_t offset, struct take_read read)
+size_t cat_batch_send(struct open_file *file, uint64_t offset, struct take_read read)
 {
     struct consuming *consuming = file->consuming;
     size_t start = (size_t)(offset - consuming->last_start);
     size_t size = (size_t)(consuming->last_end - offset);
     if (consuming->batch.is_joined) {
         const struct walrus_entry *joined = &consuming->entries.items[0];
-        size_t limit = start == 0 || atomic_load(&fs->consuming_count) > 1 ? PIPE_BUF : SIZE_MAX;
+        size_t limit = start > 0 && consuming->reader.writes_to_file ? SIZE_MAX : PIPE_BUF;
         size_t room = read.thread_id == consuming->reader.thread_id ? reply_bytes(read, limit) : 1;
         size = whole_lines(file, (const uint8_t *)joined->data + start, joined->length - start, room);
     }
     size = MIN(size, read.size);
     consuming->batch.sent_bytes = MAX(consuming->batch.sent_bytes, start + size);
+    consuming->batch.answer_start = start;
+    cut_off_answered(&consuming->cut_off, read.thread_id);
     return size;
 }
 
-void cat_batch_give_back(struct open_file *file)
+bool cat_batch_flush(struct request *request, bool may_wait)
+{
+    (void)may_wait;
+    cut_off_look_at_closer(&open_file_of(request)->consuming->cut_off, request);
+    fuse_reply_err(request->req, 0);
+    return true;
+}
+
+/* The index of the first of the batch's entries that lie wholly within its last *bytes, which it reduces by them. */
+static size_t first_within(const struct open_file *file, size_t *bytes)
+{
+    const struct walrus_entry *items = file->consuming->entries.items;
+    size_t first = file->consuming->batch.count;
+    while (first > 1 && consuming_shown_length(file, &items[first - 1]) <= *bytes) {
+        *bytes -= consuming_shown_length(file, &items[--first]);
+    }
+    return first;
+}
+
+/* Gives back the entries within the batch's last `unsent_bytes`. Returns how many of these bytes stay consumed. */
+static size_t give_back(struct open_file *file, size_t unsent_bytes)
+{
+    struct consuming *consuming = file->consuming;
+    const struct walrus_entry *items = consuming->entries.items;
+    size_t left_bytes = unsent_bytes;
+    size_t first = first_within(file, &left_bytes);
+    size_t end = consuming->batch.count;
+    /* A gap holds jobs that were finished or are not due, which a give-back of the range would deliver. */
+    if (first == end || items[end - 1].sequence - items[first].sequence != end - 1 - first) {
+        (void)consumer_unsend(consuming->consumer, 0, 0, NULL);
+        return unsent_bytes;
+    }
+    if (consumer_unsend(consuming->consumer, items[first].sequence, end - first, NULL) != WALRUS_OK) {
+        return unsent_bytes;
+    }
+    consuming->cut_off.end = items[first].sequence;
+    return left_bytes;
+}
+
+/* The lowest sequence in the batch from the start of the last answer on. */
+static uint64_t lowest_of_last_answer(const struct open_file *file)
 {
     const struct consuming *consuming = file->consuming;
-    const struct walrus_entry *items = consuming->entries.items;
-    size_t unsent_bytes = (size_t)(consuming->last_end - consuming->last_start) - consuming->batch.sent_bytes;
-    size_t end = consuming->batch.count;
-    size_t first = end;
-    if (end == 0) {
+    size_t bytes = (size_t)(consuming->last_end - consuming->last_start) - consuming->batch.answer_start;
+    size_t first = first_within(file, &bytes);
+    uint64_t lowest = UINT64_MAX;
+    for (size_t i = bytes > 0 ? first - 1 : first; i < consuming->batch.count; i++) {
+        lowest = MIN(lowest, consuming->entries.items[i].sequence);
+    }
+    return lowest;
+}
+
+void cat_batch_close(const struct fs *fs, struct open_file *file)
+{
+    struct consuming *consuming = file->consuming;
+    if (consuming->consumer == NULL) {
         return;
     }
-    while (first > 1 && consuming_shown_length(file, &items[first - 1]) <= unsent_bytes) {
-        unsent_bytes -= consuming_shown_length(file, &items[--first]);
+    /* `sent_bytes` starts anew at a restart, and at a take that finds nothing. */
+    uint64_t sent_end = MAX(consuming->last_start + consuming->batch.sent_bytes, atomic_load(&file->read_end));
+    size_t unsent_bytes = sent_end < consuming->last_end ? (size_t)(consuming->last_end - sent_end) : 0;
+    if (consuming->batch.count > 0) {
+        consuming->cut_off.latest = lowest_of_last_answer(file);
+        unsent_bytes = give_back(file, unsent_bytes);
     }
-    /* A gap holds jobs that were finished or are not due, which a give-back of the range would deliver. */
-    bool is_run = first < end && items[end - 1].sequence - items[first].sequence == end - 1 - first;
-    enum walrus_code code =
-        consumer_unsend(consuming->consumer, is_run ? items[first].sequence : 0, is_run ? end - first : 0, NULL);
-    if (code != WALRUS_OK && first < end) {
-        report("%s: cat has ended before reading %zu consumed entries, from sequence %" PRIu64 " on",
-               service_topic_name(file->topic), end - first, items[first].sequence);
+    const struct cut_off_facts facts = {.topic = service_topic_name(file->topic),
+                                        .group = consumer_group(consuming->consumer),
+                                        .is_cat = consuming->reader.reads_all || consuming->batch.is_joined,
+                                        .writes_to_file = consuming->reader.writes_to_file,
+                                        .has_unsent_bytes = unsent_bytes > 0};
+    struct buffer note = {0};
+    cut_off_write_note(&consuming->cut_off, &facts, &note);
+    if (note.length > 0) {
+        consuming_note(fs, file, EPIPE, "%.*s", (int)note.length, note.chars);
     }
+    buffer_free(&note);
 }

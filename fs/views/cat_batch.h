@@ -6,10 +6,10 @@
  * PIPE_BUF:
  *
  * - The first one, because it waits for the sync, so that is where a signal usually ends cat.
- * - All of them while another consuming file is open. Its reader may write to the same pipe, which keeps only writes of
- *   that size in one piece. The sandbox hides where cat's output goes, and small reads are three times slower.
+ * - All of them unless cat is known to write to a file (fs/process/output_probe.h). A pipe keeps only writes of that
+ *   size in one piece, so another writer could get into a line. Small reads are slower.
  *
- * The caller holds the file's lock.
+ * The caller holds the file's lock, except for cat_batch_flush().
  */
 #ifndef WALRUSFS_CAT_BATCH_H
 #define WALRUSFS_CAT_BATCH_H
@@ -29,9 +29,12 @@ enum walrus_code cat_batch_take(struct fs *fs, struct open_file *file, struct ta
                                 struct walrus_entries *entries, struct walrus_error *error);
 
 /* Returns how many bytes a read gets at `offset`, which is within the last entry or batch, and counts them as sent. */
-size_t cat_batch_send(const struct fs *fs, struct open_file *file, uint64_t offset, struct take_read read);
+size_t cat_batch_send(struct open_file *file, uint64_t offset, struct take_read read);
 
-/* Call it before the consumer is closed. If the entries cannot be given back, the daemon's log names them. */
-void cat_batch_give_back(struct open_file *file);
+/* The hook of struct file_kind for close(2). */
+bool cat_batch_flush(struct request *request, bool may_wait);
+
+/* Call it before the consumer is closed. Gives back what no read has got, and notes what may be lost (cut_off.h). */
+void cat_batch_close(const struct fs *fs, struct open_file *file);
 
 #endif

@@ -78,6 +78,7 @@ int consuming_attach(struct fs *fs, struct open_file *file, const struct node *n
                  .run = {handover_number(record, "peek_run_first"), handover_number(record, "peek_run_end")}},
         .piece_active = handover_number(record, "piece_active") != 0,
         .piece_done = handover_number(record, "piece_done")};
+    cut_off_restore(&consuming->cut_off, record);
     file->consuming = consuming;
     fs->consuming_count++;
     if (handover_number(record, "has_entry") != 0 && !restore_entry(file, record)) {
@@ -143,6 +144,7 @@ void consuming_save(struct open_file *file, struct handover *state)
         handover_put_number(state, "piece_active", consuming->piece_active);
         handover_put_number(state, "piece_done", consuming->piece_done);
     }
+    cut_off_save(&consuming->cut_off, state);
     consumer_save(consuming->consumer, state);
 }
 

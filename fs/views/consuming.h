@@ -12,6 +12,7 @@
 #include <sys/uio.h>
 
 #include "fs/transport/read_pace.h"
+#include "fs/views/cut_off.h"
 #include "service/consumer/consumer.h"
 
 struct fs;
@@ -23,7 +24,8 @@ struct request;
 struct batch_reader {
     pid_t thread_id;
     bool reads_all;
-    uint64_t named_ns; /* when `reads_all` was looked up; 0: never */
+    bool writes_to_file; /* known only if it reads all */
+    uint64_t named_ns;   /* when `reads_all` was looked up; 0: never */
     struct read_pace pace;
 };
 
@@ -32,6 +34,7 @@ struct batch {
     bool is_joined;
     size_t count; /* of the items, whose lengths after the first are still valid; 0 after a restart */
     size_t sent_bytes;
+    size_t answer_start; /* where the last answer began in it */
 };
 
 struct consuming {
@@ -45,6 +48,7 @@ struct consuming {
     uint64_t last_end;
     struct batch_reader reader;
     struct batch batch;
+    struct cut_off cut_off;
 
     bool take_waited;      /* the last job came after a commit or a sync */
     uint32_t worker_pid;   /* the opener of a file that holds entries */

@@ -156,7 +156,7 @@ static int find_part(struct fs *fs, struct open_file *file, uint64_t offset, str
             return status;
         }
     }
-    size_t size = cat_batch_send(fs, file, offset, read);
+    size_t size = cat_batch_send(file, offset, read);
     part->count = consuming_entry_parts(file, &file->consuming->entries.items[0],
                                         (size_t)(offset - file->consuming->last_start), size, part->parts);
     atomic_store(&file->read_end, offset + size);
@@ -224,6 +224,9 @@ static bool handle_read(struct request *request, bool may_wait)
     uint64_t offset = position_of(file, (uint64_t)request->offset);
     bool takes = !is_within_last(file, offset);
     bool done = false;
+    if (offset == file->consuming->last_end) {
+        cut_off_came_back(&file->consuming->cut_off);
+    }
     if (takes && offset != file->consuming->last_end) {
         fuse_reply_err(request->req, refusal(request, NULL, EINVAL,
                                              "cannot read at another offset: a consuming file can seek only within its "
@@ -309,7 +312,7 @@ static bool ready(struct request *request, struct open_file *file)
 static void close_plain(struct fs *fs, struct open_file *file)
 {
     if (file->consuming != NULL && !fs->abandoning) {
-        cat_batch_give_back(file);
+        cat_batch_close(fs, file);
     }
     consuming_close(fs, file);
 }
@@ -320,6 +323,7 @@ const struct file_kind file_kind_drain = {
     .save = consuming_save,
     .restore = consuming_restore,
     .read = handle_read,
+    .flush = cat_batch_flush,
     .sync = file_topic_sync,
     .unlocking = consuming_unlocking,
     .close_waits = open_file_close_waits,
@@ -334,6 +338,7 @@ const struct file_kind file_kind_take = {
     .read = handle_read,
     .ready_waits = true,
     .ready = ready,
+    .flush = cat_batch_flush,
     .sync = file_topic_sync,
     .unlocking = consuming_unlocking,
     .close_waits = open_file_close_waits,

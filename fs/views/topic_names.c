@@ -61,6 +61,9 @@ int view_choose_topic(const struct request *request, const struct walrus_topic_i
 {
     *kind = kind_of_topic(request, info);
     if (*kind == &file_kind_nonblock && view_is_read_only_for_caller(request)) {
+        (void)refusal(request, NULL, EROFS,
+                      "O_NONBLOCK does not consume through a read-only bind mount, so this reader gets all entries "
+                      "again; give a consumer a writable mount, as with ReadWritePaths=");
         *kind = &file_kind_topic;
     }
     return check_append_only(request, info, NULL);

@@ -52,6 +52,8 @@ def proc(child, name):
 
 
 class Local(MountTest):
+    followed_notes = 0
+
     def start(self, text, *options):
         self.mount(*options)
         self.append(text)
@@ -265,18 +267,129 @@ class Local(MountTest):
         self.append(lines(20000, 20000), "u")
         self.append(lines(20000, 40000), "v")
         name = self.group("lax", "--consistency", "at-least-once:1000")
-        self.open(".drain/t")  # stands in for the second cat, in case that starts late
         script = f"cat mnt/.drain/{name} & cat mnt/.drain/u & cat mnt/.drain/v & wait"
         child = self.spawn("sh", "-c", script, stdout=subprocess.PIPE, bufsize=0)
         text = b"".join(iter(lambda: child.stdout.read(5000), b""))
         self.same(sorted(numbers_in(text)), list(range(60000)))
 
-    def test_reads_fit_one_write_to_a_pipe_while_another_consumer_is_there(self):
+    def largest_read(self, name, output):
+        """Of a cat with this standard output."""
+        before = os.dup(1)
+        os.dup2(output, 1)
+        try:
+            fd, _ = self.read_into_batch(name)
+            self.addCleanup(close, fd)
+            return max(map(len, self.read_all(fd)))
+        finally:
+            os.dup2(before, 1)
+            os.close(before)
+
+    def test_reads_fit_one_write_to_a_pipe_unless_the_output_is_a_file(self):
+        self.start(lines(30000))
+        os.mkfifo(self.work / "fifo")
+        reader, writer = os.pipe()
+        outputs = {"pipe": writer, "fifo": os.open(self.work / "fifo", os.O_RDWR),
+                   "socket": socket.socket(socket.AF_UNIX).detach()}
+        for fd in [reader, *outputs.values()]:
+            self.addCleanup(os.close, fd)
+        for kind, fd in outputs.items():
+            self.assertEqual(self.largest_read(self.group(kind), fd), select.PIPE_BUF // LINE_BYTES * LINE_BYTES, kind)
+        with open(self.work / "out", "wb") as out:
+            self.assertGreater(self.largest_read("t", out.fileno()), select.PIPE_BUF)
+
+    def test_cat_writes_only_whole_lines_to_a_pipe(self):
+        """In packet mode, a pipe shows each place at which another writer could get in."""
+        self.start(text := b"%02099d\n" % 0 * 4000)
+        reader, writer = os.pipe2(os.O_DIRECT)
+        self.addCleanup(os.close, reader)
+        child = self.spawn("cat", "mnt/.drain/t", stdout=writer)
+        os.close(writer)
+        wait_until(lambda: self.cursor() > 0, "cat begins")
+        time.sleep(0.02)  # until then, cat gets single entries
+        self.same(self.read_all(reader, 4096), text.splitlines(keepends=True))
+        self.assertEqual(child.wait(), 0)
+
+    def notes(self):
+        return [line for line in (self.mnt / ".walrus/errors").read_text().splitlines() if "cut off" in line]
+
+    def follow_note(self, program, first):
+        """Runs the command of the next note. Returns the sequence that it moves to, and the last one that was taken."""
+        wait_until(lambda: len(self.notes()) > self.followed_notes, "the reader leaves a note")
+        note = self.notes()[self.followed_notes]
+        self.followed_notes += 1
+        found = re.search(rf" {program} was cut off after it took entries {first} to (\d+), and may have lost those "
+                          r"from (\d+) on; to get them again, run in the mount: (.*)", note)
+        self.assertTrue(found, note)
+        subprocess.run(found[3], shell=True, cwd=self.mnt, check=True)
+        return int(found[2]), int(found[1])
+
+    def test_a_cat_that_cannot_write_says_how_to_get_its_entries_again(self):
+        self.mount()
+        self.append(text := lines(20000), topic := "it's $1 & more")
+        self.group("g")
+        script = 'ulimit -f 1000; trap "" XFSZ; exec cat "$0" >out 2>/dev/null'
+        self.assertEqual(self.spawn("bash", "-c", script, f"mnt/.drain/@g/{topic}").wait(), 1)
+        wait_until(self.notes, "cat leaves a note")
+        cursor, written = self.cursor(f"@g/{topic}"), (self.work / "out").stat().st_size
+        again, last = self.follow_note("cat", 0)
+        self.assertEqual(last + 1, cursor)
+        self.assertIn(written - again * LINE_BYTES, range(256 << 10))
+        self.same(self.cat("cat", name=f"@g/{topic}")[0], text[again * LINE_BYTES:])
+
+    def cut_a_full_pipe(self, count, before_the_cut):
+        """Reads this many entries from a cat. Returns the sequence that its note goes back to."""
+        self.start(lines(60000))
+        reader, writer = os.pipe()
+        fcntl.fcntl(writer, fcntl.F_SETPIPE_SZ, 1 << 20)
+        child = self.spawn("cat", "mnt/.drain/t", stdout=writer)
+        os.close(writer)
+        with open(reader, "rb") as pipe:
+            pipe.read(count * LINE_BYTES)
+            wait_until(lambda: "pipe_w" in proc(child, "wchan") and self.cursor() > count + 5000, "cat fills the pipe")
+            before_the_cut()
+        child.wait()
+        return self.follow_note("cat", 0)[0]
+
+    def test_the_note_covers_what_was_in_the_pipe(self):
+        count = (1400 << 10) // LINE_BYTES  # the daemon begins its second span with entries that are in the pipe
+        self.assertLess(self.cut_a_full_pipe(count, lambda: None), count)
+
+    def test_the_note_covers_what_was_in_the_pipe_also_after_a_restart(self):
+        self.assertIn(self.cut_a_full_pipe(40000, self.restart), range(1, 40000))
+
+    def test_a_batch_whose_rest_cannot_go_back_leaves_a_note(self):
         self.start(lines(40000))
-        self.open(f".drain/{self.group('other')}")
-        fd, _ = self.read_into_batch()
-        self.addCleanup(close, fd)
-        self.assertEqual(max(map(len, self.read_all(fd))), select.PIPE_BUF // LINE_BYTES * LINE_BYTES)
+        fd, got = self.read_into_batch()
+        end = self.cursor()
+        self.assertEqual(self.walrus(*self.log_flags(), "consume", "-n", "1", "t").returncode, 0)
+        os.close(fd)
+        again, last = self.follow_note("cat", 0)
+        self.assertEqual(last + 1, end)
+        self.assertLess(again * LINE_BYTES, len(got))
+
+    def test_other_readers_leave_a_note_only_if_they_lose_something(self):
+        self.start(lines(3000))
+        self.append(lines(2), "u")
+        for command in ["head -n 1 mnt/.drain/t", "head -n 2 mnt/.consume/t", "sed 5q mnt/.drain/t",
+                        "read -r line <mnt/.drain/t", "cat mnt/.drain/u", "cat mnt/.drain/u"]:
+            subprocess.run(command, shell=True, cwd=self.work, check=True, stdout=subprocess.DEVNULL)
+        follower = self.spawn("cat", "mnt/.consume/u", stdout=subprocess.PIPE)
+        self.append(lines(1), "u")
+        follower.stdout.readline()
+        wait_until(lambda: "request_wait" in proc(follower, "wchan"), "cat waits for more")
+        (self.mnt / ".stat/u").read_text()
+        follower.terminate()
+        follower.wait()
+        at_exec = "import os; os.read(os.open('mnt/.drain/t', os.O_RDONLY), 999); os.execlp('true', 'true')"
+        subprocess.run([sys.executable, "-c", at_exec], cwd=self.work, check=True)
+        self.restart()  # finishes the closes that are under way
+        self.assertEqual(self.notes(), [])
+        for program, command in [("a reader", "head -c 10 mnt/.drain/t"), ("cat", "cat mnt/.drain/t >/dev/full"),
+                                 ("bash", "exec <mnt/.drain/t; read -r a; read -r b; kill -KILL $$"),
+                                 ("sed", "sed -u '' mnt/.drain/t | true")]:
+            subprocess.run(["bash", "-c", command], cwd=self.work, check=False, capture_output=True)
+            self.assertEqual(self.follow_note(program, 10)[0], 10)
+            self.assertEqual(self.cursor(), 10)
 
     def test_a_cat_gets_one_entry_for_each_read_if_nothing_separates_them(self):
         self.mount()
@@ -435,6 +548,8 @@ class Remote(revive_remote.RemoteMount, Local):
     test_cat_drains_a_full_disk = test_a_kill_of_the_daemon_skips_nothing_at_least_once = None
     test_other_readers_take_only_what_they_need = test_a_file_that_holds_entries_gives_a_cat_one = None
     test_a_kill_of_the_daemon_loses_at_most_256_kib = None
+    # A remote mount does not look at a process that closes a file.
+    test_other_readers_leave_a_note_only_if_they_lose_something = None
 
     def log_flags(self):
         return ["-D", self.url, "--credential", "credential"]

@@ -28,6 +28,7 @@ expect "errors of the sandbox" "" "$(<mnt/.walrus/errors)"
 # expect_no_consuming WHAT SETUP TOPIC [PREFIX]
 expect_no_consuming() {
     expect "$1" "1 2 3 1 2 3" "$(polls_with "${@:2}")"
+    grep -q " EROFS .* ${3##*/}: O_NONBLOCK does not consume" mnt/.walrus/errors || fail "$1: no note"
 }
 
 expect_no_consuming "a mount that was singled out" "mount -o remount,bind,ro mnt" mnt/single
