@@ -1,6 +1,6 @@
 /*
- * notify_process.c - the daemon sends a path in the mount as one packet. The child sets the mtime of that file,
- * which raises the inotify event, and answers with an errno.
+ * notify_process.c - the daemon sends a path in one packet. The child sets the mtime of that file through its
+ * clone of the mount, which raises the inotify event, and answers with an errno.
  *
  * That call is a request to the daemon, so a thread that serves requests may wait for the answer only for a time. A
  * wait can be cancelled, and the next call then waits for the late answer before its own.
@@ -14,16 +14,34 @@
 #include <limits.h>
 #include <poll.h>
 #include <pthread.h>
-#include <signal.h>
+#include <stddef.h>
 #include <stdio.h>
 #include <string.h>
-#include <sys/prctl.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "fs/process/helper.h"
+#include "fs/process/mount_clone.h"
 #include "fs/process/notify_sandbox.h"
 #include "service/base/clock.h"
+
+#define ATTACH_MS 5000
+/* Unanswered orders stay far below what the socket holds, so that there is always room for ORDER_DETACH. */
+#define OWED_ANSWERS_MAX 32
+
+enum order_kind {
+    ORDER_TOUCH,  /* of `path` */
+    ORDER_ATTACH, /* it has an effect only as the first order */
+    ORDER_DETACH, /* it gets no answer */
+};
+
+/* A packet ends with the path's null byte. */
+struct order {
+    uint64_t kind;
+    uint64_t device;     /* of the mount, for ORDER_ATTACH */
+    char path[PATH_MAX]; /* from the mount's root on */
+};
 
 /* The child belongs to the process. It outlives the mount's state when a failed restart rebuilds that. */
 static struct {
@@ -34,11 +52,17 @@ static struct {
     unsigned owed_answers; /* more than one after a call that was cancelled */
 } child = {.fd = -1, .start_errno = ESRCH, .turn = PTHREAD_MUTEX_INITIALIZER};
 
+static int open_root(int clone_fd, const char *mountpoint)
+{
+    int fd = clone_fd >= 0 ? mount_clone_open_root(clone_fd) : -1;
+    return fd >= 0 ? fd : open(mountpoint, NOTIFY_OPEN_FLAGS);
+}
+
 /* Never leaves the mount by a symbolic link or by "..", because the daemon that answers lacks CAP_FOWNER. */
-static int touch(const char *mountpoint, char *path)
+static int touch(int clone_fd, const char *mountpoint, char *path)
 {
     const struct timespec only_mtime[2] = {{.tv_nsec = UTIME_OMIT}, {.tv_nsec = UTIME_NOW}};
-    int fd = open(mountpoint, NOTIFY_OPEN_FLAGS);
+    int fd = open_root(clone_fd, mountpoint);
     int status = fd < 0 ? errno : 0;
     while (status == 0 && path != NULL) {
         const char *name = strsep(&path, "/");
@@ -59,50 +83,46 @@ static int touch(const char *mountpoint, char *path)
     return status;
 }
 
-static _Noreturn void serve(const char *mountpoint, int socket_fd, enum sandbox_choice sandbox)
+static bool receive_order(struct order *order)
 {
-    char path[PATH_MAX];
-    ssize_t length;
-    (void)setsid();
-    (void)signal(SIGHUP, SIG_IGN);
-    (void)signal(SIGINT, SIG_IGN);
-    (void)signal(SIGTERM, SIG_IGN);
-    (void)prctl(PR_SET_NAME, "walrus-notify");
-    /* Keeps nothing open that somebody may wait for: a pipe, the FUSE device, the log's lock, a directory. */
-    if (dup2(socket_fd, STDIN_FILENO) < 0 || chdir("/") != 0) {
-        _exit(1);
+    ssize_t length = recv(STDIN_FILENO, order, sizeof *order, 0);
+    return length > (ssize_t)offsetof(struct order, path) && ((const char *)order)[length - 1] == '\0';
+}
+
+/* The sandbox forbids cloning, so it begins only after the first order. */
+static _Noreturn void serve(const char *mountpoint, enum sandbox_choice sandbox)
+{
+    struct order order;
+    if (!receive_order(&order)) {
+        _exit(0);
     }
-    closefrom(STDIN_FILENO + 1);
+    int clone_fd = order.kind == ORDER_ATTACH ? mount_clone_create(mountpoint, order.device) : -1;
     if (sandbox != SANDBOX_OFF && notify_sandbox_enter() != 0 && sandbox == SANDBOX_ON) {
         _exit(1);
     }
-    while ((length = recv(STDIN_FILENO, path, sizeof path - 1, 0)) > 0) {
-        path[length] = '\0';
-        int status = touch(mountpoint, path);
-        (void)send(STDIN_FILENO, &status, sizeof status, MSG_NOSIGNAL);
-    }
+    do {
+        if (order.kind != ORDER_DETACH) {
+            int status = order.kind == ORDER_TOUCH ? touch(clone_fd, mountpoint, order.path) : 0;
+            (void)send(STDIN_FILENO, &status, sizeof status, MSG_NOSIGNAL);
+        } else if (clone_fd >= 0) {
+            close(clone_fd);
+            clone_fd = -1;
+        }
+    } while (receive_order(&order));
     _exit(0);
 }
 
 void notify_process_start(const char *mountpoint, enum sandbox_choice sandbox)
 {
-    int ends[2];
-    if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, ends) != 0) {
-        child.start_errno = errno;
-        return;
-    }
-    pid_t pid = fork();
+    pid_t pid = helper_fork("walrus-notify", &child.fd);
     if (pid == 0) {
-        serve(mountpoint, ends[1], sandbox);
+        serve(mountpoint, sandbox);
     }
     if (pid < 0) {
         child.start_errno = errno;
-        close(ends[0]);
     } else {
-        child.fd = ends[0];
         child.pid = pid;
     }
-    close(ends[1]);
 }
 
 bool notify_process_is(pid_t pid)
@@ -110,15 +130,33 @@ bool notify_process_is(pid_t pid)
     return pid != 0 && pid == child.pid;
 }
 
-static int ask_child(const char *path, int stop_fd, int timeout_ms)
+static int send_order(const struct order *order)
+{
+    size_t length = offsetof(struct order, path) + strlen(order->path) + 1;
+    if (send(child.fd, order, length, MSG_NOSIGNAL | MSG_DONTWAIT) >= 0) {
+        return 0;
+    }
+    return errno == EAGAIN ? EBUSY : ESRCH;
+}
+
+static void drop_late_answers_locked(void)
+{
+    int status;
+    while (child.owed_answers > 0 && recv(child.fd, &status, sizeof status, MSG_DONTWAIT) == sizeof status) {
+        child.owed_answers--;
+    }
+}
+
+static int ask_child_locked(const struct order *order, int stop_fd, int timeout_ms)
 {
     struct pollfd events[] = {{.fd = child.fd, .events = POLLIN}, {.fd = stop_fd, .events = POLLIN}};
-    int status = 0;
     if (child.fd < 0) {
         return child.start_errno;
     }
-    if (send(child.fd, path, strlen(path), MSG_NOSIGNAL | MSG_DONTWAIT) < 0) {
-        return errno == EAGAIN ? EBUSY : ESRCH;
+    drop_late_answers_locked();
+    int status = child.owed_answers < OWED_ANSWERS_MAX ? send_order(order) : EBUSY;
+    if (status != 0) {
+        return status;
     }
     for (child.owed_answers++; child.owed_answers > 0; child.owed_answers--) {
         while (poll(events, 2, timeout_ms) < 0) {
@@ -136,25 +174,38 @@ static int ask_child(const char *path, int stop_fd, int timeout_ms)
     return status;
 }
 
-static int take_turn(const char *path, int stop_fd, int timeout_ms)
+static int ask_child(const struct order *order, int stop_fd, int timeout_ms)
 {
     const struct timespec end = timespec_of(realtime_ns() + (uint64_t)timeout_ms * 1000000);
     if ((timeout_ms < 0 ? pthread_mutex_lock(&child.turn) : pthread_mutex_timedlock(&child.turn, &end)) != 0) {
         return ECANCELED;
     }
-    int status = ask_child(path, stop_fd, timeout_ms);
+    int status = ask_child_locked(order, stop_fd, timeout_ms);
     pthread_mutex_unlock(&child.turn);
     return status;
 }
 
+void notify_process_attach(dev_t device)
+{
+    (void)ask_child(&(struct order){.kind = ORDER_ATTACH, .device = device}, -1, ATTACH_MS);
+}
+
+/* It takes no turn, because a touch may wait for long. */
+void notify_process_detach(void)
+{
+    (void)send_order(&(struct order){.kind = ORDER_DETACH});
+}
+
 int notify_process_touch(uint64_t node_id, int stop_fd, int timeout_ms)
 {
-    char path[sizeof ".walrus/" + 20];
-    (void)snprintf(path, sizeof path, ".walrus/%" PRIu64, node_id);
-    return take_turn(path, stop_fd, timeout_ms);
+    struct order order = {.kind = ORDER_TOUCH};
+    (void)snprintf(order.path, sizeof order.path, ".walrus/%" PRIu64, node_id);
+    return ask_child(&order, stop_fd, timeout_ms);
 }
 
 int notify_process_touch_path(const char *path, int stop_fd)
 {
-    return take_turn(path, stop_fd, -1);
+    struct order order = {.kind = ORDER_TOUCH};
+    (void)snprintf(order.path, sizeof order.path, "%s", path);
+    return ask_child(&order, stop_fd, -1);
 }

@@ -13,13 +13,6 @@ mount_tests += {
   'start_stop': [files('start_stop.sh'), 'programs', 'programs'],
 }
 
-known_bugs += {'an inotify event makes an unmount fail': {
-  'command': [bash.full_path(), files('unmount_during_event.sh')],
-  'shows': 'failed to unmount .*: Device or resource busy',
-  'env': {'WALRUSFS': walrusfs.full_path(), 'WALRUS': walrus_tool.full_path()},
-  'depends': [walrusfs, walrus_tool],
-}}
-
 # What is preloaded has no place before a sanitizer's library.
 if get_option('b_sanitize') == 'none'
   escape = shared_library('escape', 'escape.c', dependencies: meson.get_compiler('c').find_library('dl', required: false))
@@ -54,6 +47,10 @@ python_tests = {
     'Local.test_a_pipe_that_nobody_reads_costs_its_size_and_one_entry',
     'Local.test_a_reader_that_inherits_the_descriptor_gets_one_entry',
     'Local.test_a_cat_that_ends_gives_back_the_rest_of_its_batch',
+    'Local.test_cat_writes_only_whole_lines_to_a_pipe',
+    'Local.test_reads_fit_one_write_to_a_pipe_unless_the_output_is_a_file',
+    'Local.test_a_cat_that_cannot_write_says_how_to_get_its_entries_again',
+    'Local.test_other_readers_leave_a_note_only_if_they_lose_something',
     'Local.test_a_restart_loses_and_repeats_nothing',
     'Local.test_a_kill_of_the_daemon_loses_at_most_the_read_that_fails',
   ], 'programs'],
