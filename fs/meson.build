@@ -4,7 +4,6 @@ fs_sources = files(
   'reload.c',
   'stale_nodes.c',
   'state/refusal.c',
-  'views/last_line.c',
 )
 subdir('line')
 subdir('process')

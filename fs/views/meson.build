@@ -20,6 +20,7 @@ fs_sources += files(
   'file_walrus.c',
   'groups.c',
   'held_entries.c',
+  'last_line.c',
   'log_report.c',
   'topic_names.c',
   'view.c',

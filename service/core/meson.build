@@ -18,5 +18,6 @@ service_sources += files(
   'service_life.c',
   'service_queue.c',
   'service_read.c',
+  'service_rename.c',
   'service_rules.c',
 )

@@ -2,8 +2,8 @@
 # What a new user tries with the commands.
 # shellcheck disable=SC2016 # the terminal's shell expands its command
 # shellcheck disable=SC2119,SC2317 # start needs no options; run_case calls the functions
-# shellcheck source=tests/known_bugs/files/cases.sh
-. "$(dirname "$0")/../files/cases.sh"
+# shellcheck source=tests/known_bugs/cases.sh
+. "$(dirname "$0")/../cases.sh"
 
 # `consume --dead-letter` takes such a path.
 group_takes_a_path_for_dead_letters() {

@@ -1,8 +1,8 @@
 #!/bin/bash
 # Dead letters and their redrive.
 # shellcheck disable=SC2119,SC2317 # start needs no options; run_case calls the functions
-# shellcheck source=tests/known_bugs/files/cases.sh
-. "$(dirname "$0")/../files/cases.sh"
+# shellcheck source=tests/known_bugs/cases.sh
+. "$(dirname "$0")/../cases.sh"
 
 # fail_jobs TOPIC [OPTION...]: moves all its jobs to the topic failed.
 fail_jobs() {

@@ -1,8 +1,8 @@
 #!/bin/bash
 # The timeouts and due times of jobs.
 # shellcheck disable=SC2119,SC2317 # start needs no options; run_case calls the functions
-# shellcheck source=tests/known_bugs/files/cases.sh
-. "$(dirname "$0")/../files/cases.sh"
+# shellcheck source=tests/known_bugs/cases.sh
+. "$(dirname "$0")/../cases.sh"
 
 # Prints due_ns of each job of the topic t. jq would round these numbers.
 due_times() {

@@ -1,8 +1,8 @@
 #!/bin/bash
 # Listing, cancelling and postponing jobs, and moving past them.
 # shellcheck disable=SC2119,SC2317 # start needs no options; run_case calls the functions
-# shellcheck source=tests/known_bugs/files/cases.sh
-. "$(dirname "$0")/../files/cases.sh"
+# shellcheck source=tests/known_bugs/cases.sh
+. "$(dirname "$0")/../cases.sh"
 
 # The workers use the group mail, and the operator forgets -g. A new cursor would hold back retention for ever.
 cancel_in_the_wrong_group_changes_nothing() {

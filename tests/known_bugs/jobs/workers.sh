@@ -2,8 +2,8 @@
 # `walrus consume --exec` and the processes of its jobs.
 # shellcheck disable=SC2016 # the job's shell expands its command
 # shellcheck disable=SC2119,SC2317 # start needs no options; run_case calls the functions
-# shellcheck source=tests/known_bugs/files/cases.sh
-. "$(dirname "$0")/../files/cases.sh"
+# shellcheck source=tests/known_bugs/cases.sh
+. "$(dirname "$0")/../cases.sh"
 
 in_container() {
     exec unshare --pid --fork --kill-child --mount-proc "$@"

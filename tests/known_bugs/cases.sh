@@ -2,7 +2,7 @@
 # A case runs in $WORK, so the mount is ./mnt and the log is ./data.
 # shellcheck shell=bash
 # shellcheck source=tests/fs/lib.sh
-. "$(dirname "${BASH_SOURCE[0]}")/../../fs/lib.sh"
+. "$(dirname "${BASH_SOURCE[0]}")/../fs/lib.sh"
 shopt -s lastpipe # so that `... | require ...` can end the script
 : "${WALRUS:?}"
 
