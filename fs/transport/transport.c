@@ -147,7 +147,12 @@ static void amend_init(const struct transport *transport, struct fuse_init_out *
      */
     init->flags &= ~(uint32_t)FUSE_PARALLEL_DIROPS;
     init->flags |= transport->host.lookups_wait ? FUSE_PARALLEL_DIROPS : 0;
-    uint32_t wanted = SHARED_MAPPINGS_FLAG2 | (transport->prepared ? FUSE_URING_INIT_FLAG2 : 0);
+    uint32_t wanted = transport->prepared ? FUSE_URING_INIT_FLAG2 : 0;
+    /*
+     * The kernel allows shared mappings for all files of a mount or for none, and never asks the daemon. A program that
+     * can map a control file takes it for empty, so they are off by default.
+     */
+    wanted |= transport->options->shared_mappings ? SHARED_MAPPINGS_FLAG2 : 0;
     const uint16_t timeout_s = (uint16_t)transport->limits.timeout_s;
     wanted |= timeout_s != 0 ? REQUEST_TIMEOUT_FLAG2 : 0;
     memcpy((char *)init + REQUEST_TIMEOUT_OFFSET, &timeout_s, sizeof timeout_s);

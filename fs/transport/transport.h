@@ -54,7 +54,7 @@ struct transport {
     const struct handover_record *replayed;
 };
 
-/* Uses transport, mountpoint and no_busy_poll of the options. */
+/* Uses transport, mountpoint, no_busy_poll and shared_mappings of the options. */
 void transport_init(struct transport *transport, const struct request_host *host, const struct fs_options *options);
 void transport_fini(struct transport *transport);
 
