@@ -17,4 +17,5 @@ fs_sources += files(
   'operations.c',
   'page_cache.c',
   'root_lock.c',
+  'shared_node.c',
 )

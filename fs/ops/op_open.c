@@ -20,39 +20,15 @@
 #include "fs/ops/late_close.h"
 #include "fs/ops/operations.h"
 #include "fs/ops/root_lock.h"
+#include "fs/ops/shared_node.h"
 #include "fs/transport/request.h"
 #include "fs/views/kinds.h"
 #include "fs/ops/page_cache.h"
 #include "fs/views/view.h"
 
-#define RETRY_SLOTS 256U
-
-/* The callers whose open was answered with ESTALE a moment ago, by their thread id. */
-static _Atomic pid_t retrying_callers[RETRY_SLOTS];
-
 static bool wants_read(const struct request *request)
 {
     return (request->file_info.flags & O_ACCMODE) != O_WRONLY;
-}
-
-/*
- * If entries were freed since the lookup, the file would start with bytes that are gone. ESTALE makes the kernel repeat
- * the open, but only once, so the repeat is admitted. A caller in another PID namespace has no id to tell it by, and a
- * node that has a reader cannot move to the head.
- */
-static int check_base(struct request *request, const struct node *node, const struct walrus_topic_info *info)
-{
-    pid_t caller = fuse_req_ctx(request->req)->pid;
-    _Atomic pid_t *slot = &retrying_callers[(unsigned)caller % RETRY_SLOTS];
-    pid_t expected = caller;
-    if (node->view != VIEW_TOPICS || !wants_read(request) || atomic_compare_exchange_strong(slot, &expected, 0) ||
-        caller == 0 || node->base_offset >= info->first_offset ||
-        node_size_has_reader(&request->fs->nodes, node->node_id)) {
-        return 0;
-    }
-    node_size_follow_head(&request->fs->nodes, node->node_id);
-    *slot = caller;
-    return ESTALE;
 }
 
 static int choose_kind(const struct request *request, const struct node *node, const struct walrus_topic_info *info,
@@ -119,13 +95,24 @@ static int reply_stream(const struct request *request)
     return fuse_reply_buf(request->req, (const char *)&reply, sizeof reply);
 }
 
-static void reply_open(struct request *request, const struct node *node, struct open_file *file)
+static void reply_open(struct request *request, const struct node *node, const struct walrus_topic_info *info,
+                       struct open_file *file)
 {
+    /* The attributes of an open node have no timeout, and a withdrawal could make the kernel ignore a reader's size. */
+    const bool was_open = view_of(node)->size != NULL && node->open_count > 0;
     describe_to_kernel(request, file, node);
+    int status = shared_node_admit(request, node, info);
+    if (status != 0) {
+        open_files_close(request->fs, file);
+        fuse_reply_err(request->req, status);
+        return;
+    }
     if (wants_read(request)) {
         atomic_store(&file->reader, fuse_req_ctx(request->req)->pid);
     }
-    attributes_withdraw(request->fs, request->node_id);
+    if (!was_open) {
+        attributes_withdraw(request->fs, request->node_id);
+    }
     if ((file->kind->is_stream ? reply_stream(request) : fuse_reply_open(request->req, &request->file_info)) != 0) {
         open_files_close(request->fs, file);
     }
@@ -157,24 +144,24 @@ static int open_topic(const struct request *request, const struct node *node, en
 }
 
 /* 0, an errno, or EINPROGRESS: would have to wait. */
-static int open_node(struct request *request, const struct node *node, bool may_wait, struct open_file **file)
+static int open_node(struct request *request, const struct node *node, bool may_wait, struct walrus_topic_info *info,
+                     struct open_file **file)
 {
     bool has_topic = view_of(node)->shape == VIEW_TREE;
     struct service_topic *topic = NULL;
-    struct walrus_topic_info info;
     const struct file_kind *kind = NULL;
     /* The kernel has just looked the name up, so a client need not ask a node again. */
     bool is_far = request->fs->options->is_remote || service_topic_is_far(request->fs->log, node->id);
     enum read_mode mode = is_far ? READ_NO_WAIT : request->read_mode;
-    int status = has_topic ? open_topic(request, node, mode, &topic, &info) : 0;
+    int status = has_topic ? open_topic(request, node, mode, &topic, info) : 0;
     if (status == 0) {
-        status = choose_kind(request, node, has_topic ? &info : NULL, &kind);
+        status = choose_kind(request, node, has_topic ? info : NULL, &kind);
     }
-    if (status == 0 && kind->open_waits && !may_wait) {
+    if (status == 0 && !may_wait && (kind->open_waits || shared_node_open_waits(request, node))) {
         status = EINPROGRESS;
     }
     if (status == 0 && has_topic && kind->lingers) {
-        status = check_base(request, node, &info);
+        status = shared_node_check_base(request, node, info);
     }
     if (status == 0) {
         status = open_files_add(request->fs, kind, fuse_req_ctx(request->req)->uid, 0, file);
@@ -184,8 +171,8 @@ static int open_node(struct request *request, const struct node *node, bool may_
         return status;
     }
     if (has_topic) {
-        assert(info.id == node->id); /* the topic whose mode the kernel has checked */
-        open_files_set_topic(request->fs, *file, topic, &info);
+        assert(info->id == node->id); /* the topic whose mode the kernel has checked */
+        open_files_set_topic(request->fs, *file, topic, info);
     }
     return open_kind(request, *file, node);
 }
@@ -194,12 +181,13 @@ static bool handle_open(struct request *request, bool may_wait)
 {
     struct node *node = node_table_find(&request->fs->nodes, request->node_id);
     struct open_file *file = NULL;
-    int status = node != NULL ? open_node(request, node, may_wait, &file) : ESTALE;
+    struct walrus_topic_info info = {0};
+    int status = node != NULL ? open_node(request, node, may_wait, &info, &file) : ESTALE;
     if (status == EINPROGRESS) {
         return false;
     }
     if (status == 0) {
-        reply_open(request, node, file);
+        reply_open(request, node, &info, file);
     } else {
         fuse_reply_err(request->req, status);
     }
@@ -263,15 +251,16 @@ static void reply_create(struct request *request, const char *name, struct open_
 {
     struct fs *fs = request->fs;
     struct fuse_entry_param entry = {0};
+    struct size_delivery delivery;
     const struct node_place place = {
-        .kind = WALRUS_NODE_TOPIC, .id = file->topic_id, .name = name, .base_offset = file->base_offset};
+        .kind = WALRUS_NODE_TOPIC, .id = file->topic_id, .name = name, .base_offset = file->base_offset, .is_private = true};
     struct node *node = node_table_look_up(&fs->nodes, &place, fuse_req_ctx(request->req)->pid);
     int status = node != NULL ? attributes_of_open_file(fs, node, file, &entry.attr) : ENOMEM;
     if (status == 0) {
         entry.ino = node->node_id;
         node->is_new = true;
         root_lock_note_node(request, node);
-        (void)node_size_tell(&fs->nodes, node->node_id, (uint64_t)entry.attr.st_size, 0, true);
+        (void)node_size_tell(&fs->nodes, node->node_id, (uint64_t)entry.attr.st_size, SIZE_FOR_STAT, 0, false, &delivery);
         describe_to_kernel(request, file, node);
         topic_uses_add(&fs->uses, file->topic_id, file->topic_created_ns, fuse_req_ctx(request->req)->pid,
                        TOPIC_MADE);

@@ -4,6 +4,7 @@
 #include <sys/param.h>
 
 #include "fs/ops/late_close.h"
+#include "fs/ops/page_cache.h"
 #include "fs/process/mounter.h"
 #include "fs/state/fs_state.h"
 #include "fs/transport/request.h"
@@ -26,6 +27,7 @@ static void op_init(void *userdata, struct fuse_conn_info *connection)
                                     FUSE_CAP_SPLICE_MOVE | FUSE_CAP_ASYNC_DIO | FUSE_CAP_HANDLE_KILLPRIV);
     /* Closing files is such a request, and may wait for the disk: it must not hold up readahead. */
     connection->max_background = 128;
+    fs->transport.before_write_answer = page_cache_end_write;
     fs->closes_late = late_close_is_needed(fs->options, connection->proto_minor);
 }
 

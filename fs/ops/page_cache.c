@@ -1,18 +1,21 @@
 #include "fs/ops/page_cache.h"
 
 #include <errno.h>
+#include <unistd.h>
 
 #include <linux/fuse.h>
 
 #include "fs/state/fs_state.h"
 #include "fs/state/node_size.h"
-#include "fs/process/notify_process.h"
+#include "fs/state/partition_names.h"
 #include "fs/state/refusal.h"
 #include "fs/state/replay.h"
 #include "fs/transport/request.h"
+#include "fs/views/attributes.h"
 #include "fs/views/file_absolute.h"
 #include "fs/views/file_topic.h"
 #include "fs/views/view.h"
+#include "service/base/clock.h"
 
 /* Past any position of a reader. FIONREAD shows the low 32 bits of the size, so those are 0. */
 #define HIDDEN_END ((off_t)1 << 47)
@@ -35,6 +38,51 @@ static int fill(struct request *request, const struct view *view, size_t *got)
     return status;
 }
 
+static pid_t caller_of(const struct request *request)
+{
+    return fuse_req_ctx(request->req)->pid;
+}
+
+static int use_cache(struct request *request, uint64_t *told_size)
+{
+    struct open_file *file = open_file_of(request);
+    int status = fs_lock(request->fs, &file->mutex);
+    if (status == 0) {
+        *told_size = node_size_use_cache(&request->fs->nodes, request->node_id, &file->uses);
+        pthread_mutex_unlock(&file->mutex);
+    }
+    return status;
+}
+
+/* Gets all that was asked for, or ends where the kernel may take the file to end. 0 or an errno. */
+static int fill_safely(struct request *request, const struct view *view, size_t *got)
+{
+    struct node_table *nodes = &request->fs->nodes;
+    const uint64_t arrived_ms = monotonic_ms();
+    enum short_page verdict = SHORT_PAGE_IS_OLD;
+    while (verdict == SHORT_PAGE_IS_OLD) {
+        uint64_t told_size = 0;
+        int status = use_cache(request, &told_size);
+        if (status == 0) {
+            status = fill(request, view, got);
+        }
+        if (status != 0 || *got == request->size) {
+            return status;
+        }
+        const uint64_t end = (uint64_t)request->offset + *got;
+        if (end < told_size) {
+            (void)node_table_retire(nodes, request->node_id);
+            return refusal(request, NULL, ESTALE, "the topic has become shorter since it was opened; open it again");
+        }
+        verdict = node_size_end_page(nodes, request->node_id, end, caller_of(request), arrived_ms);
+    }
+    if (verdict == SHORT_PAGE_MUST_FAIL) {
+        (void)node_table_retire(nodes, request->node_id); /* later readers need not hold up this writer */
+        return EIO;
+    }
+    return 0;
+}
+
 bool page_cache_read(struct request *request, bool may_wait)
 {
     struct open_file *file = open_file_of(request);
@@ -51,12 +99,8 @@ bool page_cache_read(struct request *request, bool may_wait)
     }
     /* Such a reader cannot go on at the first entry left, because its offsets would shift under a mapping. */
     service_topic_linger(file->topic, WALRUS_LINGER_TRIMS);
-    uint64_t told_size = node_size_use_cache(&request->fs->nodes, node->node_id);
     size_t got = 0;
-    int status = fill(request, view_of(node), &got);
-    if (status == 0 && got < request->size && (uint64_t)request->offset + got < told_size) {
-        status = refusal(request, NULL, ESTALE, "the topic has become shorter since it was opened; open it again");
-    }
+    int status = fill_safely(request, view_of(node), &got);
     if (status == 0) {
         fuse_reply_buf(request->req, request->reply, got);
     } else {
@@ -91,32 +135,99 @@ static void keep_end_hidden(struct request *request, const struct node *node)
     }
 }
 
-/*
- * lseek(2) holds the inode's lock, so a touch would wait for it, and none can overwrite the size meanwhile. Storing the
- * last byte raises the size. The cached pages must then go, because the one with the old end has zeros after that.
- * If the last byte cannot be read, the seek may find an earlier end.
- */
-static void deliver_size_to_seek(struct request *request, const struct node *node, off_t size)
+/* Drops the cached page with the last byte of this size, and all later ones. It waits for reads of them. */
+static void drop_end(struct fs *fs, uint64_t node_id, uint64_t size)
+{
+    (void)fuse_lowlevel_notify_inval_inode(fs->session, node_id, size > 0 ? (off_t)size - 1 : 0, 0);
+}
+
+bool page_cache_watches_writes(const struct fs *fs)
+{
+    return node_size_watches_writes(&fs->nodes);
+}
+
+bool page_cache_write(struct request *request, bool may_wait)
+{
+    struct fs *fs = request->fs;
+    const uint64_t end = (uint64_t)request->offset + request->size;
+    uint64_t sure_size = 0;
+    enum write_start start = WRITE_MUST_DROP;
+    while (start == WRITE_MUST_DROP) {
+        start = node_size_begin_write(&fs->nodes, request->node_id, end, caller_of(request), may_wait, &sure_size);
+        if (start == WRITE_MUST_DROP && transport_begin_notice(&fs->transport)) {
+            drop_end(fs, request->node_id, sure_size);
+            transport_end_notice(&fs->transport);
+        }
+    }
+    return start == WRITE_MAY_START && open_file_of(request)->kind->write(request, may_wait);
+}
+
+void page_cache_end_write(struct request *request)
+{
+    if (node_size_watches_writes(&request->fs->nodes)) {
+        node_size_end_write(&request->fs->nodes, request->node_id);
+    }
+}
+
+static bool read_byte_of(struct service_topic *topic, const struct node *node, uint64_t offset, char *byte)
+{
+    struct walrus_position position = {0};
+    size_t got = 0;
+    if (service_topic_id(topic) != node->id) {
+        return false;
+    }
+    if (!view_of(node)->is_absolute &&
+        service_stream_after(topic, node->base_offset, offset, &offset, NULL) != WALRUS_OK) {
+        return false;
+    }
+    return service_read_stream(topic, &position, offset, byte, 1, &got, NULL) == WALRUS_OK && got == 1;
+}
+
+/* fstat(2) comes without the open file. */
+static bool read_byte(struct request *request, const struct node *node, uint64_t offset, char *byte)
 {
     const struct open_file *file = open_file_of(request);
-    struct walrus_position position = {0};
-    uint64_t last = (uint64_t)size - 1;
-    size_t got = 0;
+    struct service_topic *topic = NULL;
+    struct walrus_error error;
+    if (file != NULL && file->topic != NULL) {
+        return read_byte_of(file->topic, node, offset, byte);
+    }
+    if (partition_names_open(request->fs, node, &topic, READ_FRESH, &error) != WALRUS_OK) {
+        return false;
+    }
+    bool has_byte = read_byte_of(topic, node, offset, byte);
+    service_topic_close(topic);
+    return has_byte;
+}
+
+/*
+ * The stored byte may land in a cached page, so it must be the right one. If it is freed or damaged, only the answer
+ * itself carries the size. A byte at the start of a page makes that page valid, with zeros after it.
+ */
+static void deliver_size(struct request *request, const struct node *node, const struct size_delivery *delivery)
+{
+    struct fs *fs = request->fs;
+    const uint64_t last = delivery->size - 1;
     char byte = 0;
-    if (size == 0 || file->topic == NULL ||
-        (!view_of(node)->is_absolute &&
-         service_stream_after(file->topic, file->base_offset, last, &last, NULL) != WALRUS_OK)) {
+    if (!read_byte(request, node, last, &byte) || !transport_begin_notice(&fs->transport)) {
         return;
     }
-    if (service_read_stream(file->topic, &position, last, &byte, 1, &got, NULL) == WALRUS_OK && got == 1) {
-        store_byte(request->fs, node->node_id, size - 1, byte);
-        (void)fuse_lowlevel_notify_inval_inode(request->fs->session, node->node_id, 0, 0);
+    drop_end(fs, node->node_id, delivery->sure_size);
+    store_byte(fs, node->node_id, (off_t)last, byte);
+    transport_end_notice(&fs->transport);
+    node_size_end_delivery(&fs->nodes, node->node_id, delivery->size, last % (uint64_t)sysconf(_SC_PAGESIZE) == 0);
+}
+
+static enum size_question question_of(const struct request *request)
+{
+    if (request->opcode == FUSE_SETATTR) {
+        return SIZE_FOR_SETATTR;
     }
+    return open_file_of(request) != NULL ? SIZE_FOR_SEEK : SIZE_FOR_STAT;
 }
 
 bool page_cache_tell_size(struct request *request, const struct node *node, struct stat *st, bool may_wait)
 {
-    struct node_table *nodes = &request->fs->nodes;
     if (node->kind != WALRUS_NODE_TOPIC) {
         return true;
     }
@@ -124,27 +235,33 @@ bool page_cache_tell_size(struct request *request, const struct node *node, stru
         keep_end_hidden(request, node);
         return true;
     }
-    pid_t caller = fuse_req_ctx(request->req)->pid;
+    struct size_delivery delivery;
+    const enum size_question question = question_of(request);
+    const enum size_answer answer = node_size_tell(&request->fs->nodes, node->node_id, (uint64_t)st->st_size, question,
+                                                   caller_of(request), may_wait, &delivery);
+    if (answer == SIZE_MUST_WAIT) {
+        return false;
+    }
+    if (answer == SIZE_MUST_BE_DELIVERED) {
+        deliver_size(request, node, &delivery);
+    }
+    if (question == SIZE_FOR_SETATTR) {
+        st->st_size = (off_t)delivery.size;
+    }
     if (open_file_of(request) != NULL) {
-        open_file_of(request)->seen_end = (uint64_t)st->st_size;
+        open_file_of(request)->seen_end = answer == SIZE_MUST_BE_DELIVERED ? delivery.size : (uint64_t)st->st_size;
     }
-    if (notify_process_is(caller)) {
-        st->st_size = (off_t)node_size_for_touch(nodes, node->node_id, (uint64_t)st->st_size);
-        return true;
+    return true;
+}
+
+void page_cache_tell_lookup(struct request *request, const struct node *node, struct stat *st)
+{
+    if (node->kind != WALRUS_NODE_TOPIC || view_of(node)->size == NULL) {
+        return;
     }
-    if (request->opcode == FUSE_SETATTR) {
-        /* The caller holds the inode's lock, so a touch would wait for it. The kernel never ignores this answer. */
-        (void)node_size_tell(nodes, node->node_id, (uint64_t)st->st_size, caller, true);
-        st->st_size = (off_t)node_size_to_deliver(nodes, node->node_id, (uint64_t)st->st_size);
-        return true;
+    uint64_t size = (uint64_t)st->st_size;
+    if (!node_size_tell_lookup(&request->fs->nodes, node->node_id, &size, caller_of(request))) {
+        attributes_withdraw(request->fs, node->node_id);
     }
-    enum size_answer answer = node_size_tell(nodes, node->node_id, (uint64_t)st->st_size, caller, may_wait);
-    if (answer == SIZE_MAY_BE_LOST && open_file_of(request) != NULL) {
-        uint64_t size = node_size_to_deliver(nodes, node->node_id, (uint64_t)st->st_size);
-        deliver_size_to_seek(request, node, (off_t)size);
-        node_size_end_delivery(nodes, node->node_id, size);
-    } else if (answer == SIZE_MAY_BE_LOST) {
-        node_size_deliver(nodes, node->node_id);
-    }
-    return answer != SIZE_MUST_WAIT;
+    st->st_size = (off_t)size;
 }

@@ -3,7 +3,7 @@
  *
  * The cache takes a short answer for the end of the file and fills the rest with zeros. It also asks for any part of
  * the file, and for more than a program reads. So a topic answers it in full or with an error, always at the file's
- * own offsets, and never consumes.
+ * own offsets, and never consumes. fs/state/node_size.h says how the end stays right while threads share the inode.
  *
  * Control files refuse it, and `cat` then falls back to read(2). But the kernel would not even ask for a file of size
  * 0, and a splice would succeed with no bytes. So while a control file is open, the kernel's inode has a very large
@@ -26,10 +26,20 @@ bool page_cache_asks(const struct request *request);
 /* The handler of such a READ. */
 bool page_cache_read(struct request *request, bool may_wait);
 
+/* Whether appends must go through the handler below, which takes care of the cache and then passes them on. */
+bool page_cache_watches_writes(const struct fs *fs);
+bool page_cache_write(struct request *request, bool may_wait);
+
+/* Call before any WRITE is answered. */
+void page_cache_end_write(struct request *request);
+
 /* Gives the inode of an open control file its large size. */
 void page_cache_hide_end(struct fs *fs, uint64_t node_id);
 
 /* Call before answering with a node's attributes. It may change the size. False: it would have to wait. */
 bool page_cache_tell_size(struct request *request, const struct node *node, struct stat *st, bool may_wait);
+
+/* The same for the answer to a lookup. It never waits. */
+void page_cache_tell_lookup(struct request *request, const struct node *node, struct stat *st);
 
 #endif

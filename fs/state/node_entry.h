@@ -11,25 +11,42 @@
 struct ledger_block;
 struct node_table;
 
+/* An answer that a thread may still be using: see node_size.h. */
+struct answer_use {
+    pid_t thread;
+    uint64_t until_ms; /* 0: none */
+};
+
 struct node_entry {
     struct node node;
     uint64_t lookup_count;
     uint64_t writer_count; /* open files that write */
     uint64_t reader_count; /* open files that read */
+    uint64_t plain_reader_count; /* those that neither write nor have read through the page cache */
     uint64_t write_opens;  /* ever */
     uint64_t last_lookup_ns;
     pid_t last_caller;
     struct node_rights rights; /* the first that the kernel got */
     bool has_other_rights;     /* it got others since, and may have either */
     bool awaits_open;          /* no open for writing has followed the last lookup */
-    bool was_opened;           /* an open of any kind has */
-    uint64_t told_size;        /* the largest st_size in any answer for the present base_offset */
-    uint64_t unsure_size;      /* the largest that a reader was told, until a delivery of it ends; else 0 */
-    bool is_cached;            /* one of its open files has read through the page cache */
-    unsigned touch_count;      /* of the touches that are under way, by the process that raises inotify events */
-    pid_t last_told;           /* the thread that last asked for the size while it had a reader */
-    bool has_many_askers;      /* since it got a reader, more than one thread has asked */
-    bool was_touched;          /* since a reader was last told its size */
+    bool awaits_stat;          /* nor has a GETATTR of the same caller */
+    uint64_t awaits_reader_ns; /* until then it is kept for a reader that repeats its open */
+    bool lost_name;            /* since a reader last repeated its open, even if it has the name again */
+    bool is_retired;           /* see node_table_retire() */
+    uint64_t gone_bytes;       /* what repairs had given up when its readers opened it, or WALRUS_NOWHERE */
+
+    uint64_t told_size;   /* the largest st_size in any answer for the present base_offset */
+    uint64_t sure_size;   /* the kernel's size is at least this */
+    bool is_cached;       /* one of its open files has read through the page cache */
+    bool has_short_page;  /* the cache may have a page that is padded with zeros */
+    pid_t last_asker;     /* the thread that last got or changed the size, or 0 */
+    bool has_many_askers; /* more than one has, since the node's last close */
+    bool is_writing;      /* a write has begun and is not answered */
+    uint64_t write_end;   /* the kernel's size after the last write */
+    struct answer_use short_page_use;
+    struct answer_use setattr_use;
+    struct answer_use write_use;
+
     bool follows_head; /* it is opened without lookups, so it moves to the topic's head whenever it has no reader */
     bool is_removed;   /* see node_table_note_removed() */
     bool stored;
@@ -50,14 +67,12 @@ struct file_key {
 struct node_file {
     struct file_key key;
     struct node_entry *entries; /* those that are not open first, and the oldest of those foremost if that is cheap */
+    struct node_entry *named;   /* the one that the last lookup got, or NULL */
     char *group;                /* NULL, or behind the name */
     bool stored;                /* in the table; not once the topic is known by another name */
     UT_hash_handle hh;
     char name[];
 };
-
-/* Whether some program has read the node's topic through the page cache. Another topic can push that out. */
-bool node_entry_topic_was_cached(const struct node_table *table, const struct node_entry *entry);
 
 /* NULL if the kernel has forgotten the node. */
 struct node_entry *node_entry_find_locked(struct node_table *table, uint64_t node_id);

@@ -1,10 +1,85 @@
 #include "fs/state/node_size.h"
 
+#include <sys/param.h>
+
 #include "fs/state/node_entry.h"
 #include "fs/process/notify_process.h"
+#include "service/base/clock.h"
 
-/* A touch takes two requests. It takes longer only if its process is stopped or the log does not answer. */
-#define TOUCH_WAIT_MS 1000
+/* A thread needs microseconds to use an answer. These times allow for one that gets no CPU. */
+#define SHORT_PAGE_USE_MS 100
+#define SETATTR_USE_MS 250
+#define WRITE_USE_MS 20
+
+/* How long a read waits for the answer to a write. */
+#define WRITE_WAIT_MS 5000
+
+static uint64_t now_ms(const struct node_table *table)
+{
+    return table->clock_ns() / 1000000;
+}
+
+static void end_use_locked(struct node_table *table, struct answer_use *use)
+{
+    if (use->until_ms != 0) {
+        *use = (struct answer_use){0};
+        pthread_cond_broadcast(&table->answer_used);
+    }
+}
+
+static void begin_use_locked(struct node_table *table, const struct node_entry *entry, struct answer_use *use,
+                             pid_t caller, uint64_t until_ms)
+{
+    *use = (struct answer_use){caller, until_ms};
+    table->used_nodes[(unsigned)caller % NODE_USE_SLOTS] = entry->node.node_id;
+}
+
+static void end_uses_of_locked(struct node_table *table, struct node_entry *entry, pid_t caller)
+{
+    if (entry != NULL && entry->short_page_use.thread == caller) {
+        end_use_locked(table, &entry->short_page_use);
+    }
+    if (entry != NULL && entry->setattr_use.thread == caller) {
+        end_use_locked(table, &entry->setattr_use);
+    }
+}
+
+/* A thread that makes a request has used its earlier answers, also those for another node. */
+static void note_request_locked(struct node_table *table, struct node_entry *entry, pid_t caller)
+{
+    uint64_t *used_id = &table->used_nodes[(unsigned)caller % NODE_USE_SLOTS];
+    end_uses_of_locked(table, entry, caller);
+    if (*used_id != 0) {
+        end_uses_of_locked(table, node_entry_find_locked(table, *used_id), caller);
+        *used_id = 0;
+    }
+}
+
+static void note_asker_locked(struct node_table *table, struct node_entry *entry, pid_t caller)
+{
+    note_request_locked(table, entry, caller);
+    if (entry->last_asker != 0 && entry->last_asker != caller) {
+        entry->has_many_askers = true;
+    }
+    entry->last_asker = caller;
+}
+
+/* Until when a thread other than the caller may be using an answer. */
+static uint64_t used_until_ms(const struct node_entry *entry, pid_t caller)
+{
+    const uint64_t page_ms = entry->short_page_use.thread != caller ? entry->short_page_use.until_ms : 0;
+    const uint64_t setattr_ms = entry->setattr_use.thread != caller ? entry->setattr_use.until_ms : 0;
+    return MAX(page_ms, setattr_ms);
+}
+
+/* Answers that are given during the wait do not prolong it. The caller's request keeps the entry in the table. */
+static void await_uses_locked(struct node_table *table, const struct node_entry *entry, pid_t caller)
+{
+    const uint64_t end_ms = used_until_ms(entry, caller);
+    for (uint64_t at_ms = now_ms(table); at_ms < MIN(end_ms, used_until_ms(entry, caller)); at_ms = now_ms(table)) {
+        wait_ms(&table->answer_used, &table->mutex, end_ms - at_ms);
+    }
+}
 
 static void raise_size_locked(struct node_entry *entry, uint64_t size)
 {
@@ -14,129 +89,224 @@ static void raise_size_locked(struct node_entry *entry, uint64_t size)
     }
 }
 
-/* Whether the kernel may ignore an answer with this size, or overwrite it with a smaller one. */
-static bool may_be_lost(const struct node_table *table, const struct node_entry *entry, uint64_t size)
+/* `is_by_name`: the question is for stat(2) or for the permissions of an open, so no reader relies on the answer. */
+static bool needs_delivery(const struct node_entry *entry, uint64_t size, bool is_by_name)
 {
-    if (entry == NULL || entry->reader_count == 0 || !(entry->is_cached || node_entry_topic_was_cached(table, entry))) {
+    if (entry->reader_count == 0 || MAX(size, entry->told_size) <= entry->sure_size) {
         return false;
     }
-    bool may_be_new = size > entry->told_size || entry->unsure_size > 0;
-    return entry->touch_count > 0 || ((entry->was_touched || entry->has_many_askers) && may_be_new);
-}
-
-static void end_delivery_locked(struct node_entry *entry, uint64_t size)
-{
-    if (entry != NULL && size >= entry->unsure_size) {
-        entry->unsure_size = 0;
+    if (entry->is_cached || size < entry->told_size) {
+        return true;
     }
+    return !is_by_name && (entry->has_many_askers || entry->node.open_count > 1);
 }
 
-static void note_asker_locked(struct node_entry *entry, pid_t caller)
+static enum size_answer tell_locked(struct node_table *table, struct node_entry *entry, uint64_t size,
+                                    enum size_question question, pid_t caller, bool may_wait)
 {
-    if (entry != NULL && entry->reader_count > 0) {
-        entry->has_many_askers =
-            entry->has_many_askers || entry->reader_count > 1 || (entry->last_told != 0 && entry->last_told != caller);
-        entry->last_told = caller;
+    note_asker_locked(table, entry, caller);
+    if (question != SIZE_FOR_STAT) {
+        end_use_locked(table, &entry->setattr_use); /* that call has released the inode's lock */
     }
-}
-
-static int touch(struct node_table *table, uint64_t node_id, int stop_fd, int timeout_ms)
-{
-    pthread_mutex_lock(&table->mutex);
-    struct node_entry *entry = node_entry_find_locked(table, node_id);
-    bool is_counted = entry != NULL;
-    uint64_t size = is_counted ? entry->unsure_size : 0;
-    if (is_counted) {
-        entry->touch_count++;
+    const bool is_by_name = question == SIZE_FOR_STAT && entry->awaits_stat && entry->last_caller == caller;
+    /* A delivery cannot lower the size, which a seek needs after an unfinished line. */
+    const bool must_lower = question == SIZE_FOR_SEEK && entry->write_end > size && !entry->is_cached;
+    const bool delivers = !must_lower && needs_delivery(entry, size, is_by_name);
+    if (delivers && !may_wait) {
+        return SIZE_MUST_WAIT;
     }
-    pthread_mutex_unlock(&table->mutex);
-
-    int status = notify_process_touch(node_id, stop_fd, timeout_ms);
-
-    pthread_mutex_lock(&table->mutex);
-    entry = is_counted ? node_entry_find_locked(table, node_id) : NULL;
-    if (entry != NULL) {
-        entry->touch_count--;
-        entry->was_touched = timeout_ms < 0;
-        end_delivery_locked(entry, size); /* also after a failure, or every later stat would wait in vain */
+    if (entry->last_caller == caller) {
+        entry->awaits_stat = false;
     }
-    pthread_mutex_unlock(&table->mutex);
-    return status;
+    raise_size_locked(entry, size);
+    if (question == SIZE_FOR_SETATTR && entry->reader_count > 0) {
+        begin_use_locked(table, entry, &entry->setattr_use, caller, now_ms(table) + SETATTR_USE_MS);
+    }
+    return delivers ? SIZE_MUST_BE_DELIVERED : SIZE_ARRIVES;
 }
 
-int node_size_touch(struct node_table *table, uint64_t node_id, int stop_fd)
+enum size_answer node_size_tell(struct node_table *table, uint64_t node_id, uint64_t size, enum size_question question,
+                                pid_t caller, bool may_wait, struct size_delivery *delivery)
 {
-    return touch(table, node_id, stop_fd, -1);
-}
-
-enum size_answer node_size_tell(struct node_table *table, uint64_t node_id, uint64_t size, pid_t caller, bool may_wait)
-{
-    pthread_mutex_lock(&table->mutex);
-    struct node_entry *entry = node_entry_find_locked(table, node_id);
-    note_asker_locked(entry, caller);
     enum size_answer answer = SIZE_ARRIVES;
-    if (may_be_lost(table, entry, size)) {
-        answer = may_wait ? SIZE_MAY_BE_LOST : SIZE_MUST_WAIT;
+    *delivery = (struct size_delivery){.size = size};
+    pthread_mutex_lock(&table->mutex);
+    struct node_entry *entry = node_entry_find_locked(table, node_id);
+    if (entry != NULL) {
+        answer = tell_locked(table, entry, size, question, caller, may_wait);
     }
-    if (answer != SIZE_MUST_WAIT && entry != NULL) {
-        if (entry->reader_count > 0 && size > entry->told_size) {
-            entry->unsure_size = size;
-        }
-        raise_size_locked(entry, size);
-        entry->was_touched = false;
+    if (answer == SIZE_MUST_BE_DELIVERED) {
+        *delivery = (struct size_delivery){entry->sure_size, entry->told_size};
+        await_uses_locked(table, entry, caller);
+    } else if (entry != NULL && entry->reader_count > 0) {
+        delivery->size = MAX(size, entry->told_size);
     }
     pthread_mutex_unlock(&table->mutex);
     return answer;
 }
 
-void node_size_deliver(struct node_table *table, uint64_t node_id)
-{
-    (void)touch(table, node_id, -1, TOUCH_WAIT_MS); /* touches take turns, so this one comes last */
-}
-
-uint64_t node_size_to_deliver(struct node_table *table, uint64_t node_id, uint64_t size)
+void node_size_end_delivery(struct node_table *table, uint64_t node_id, uint64_t size, bool left_short_page)
 {
     pthread_mutex_lock(&table->mutex);
-    const struct node_entry *entry = node_entry_find_locked(table, node_id);
-    if (entry != NULL && entry->unsure_size > size) {
-        size = entry->unsure_size;
+    struct node_entry *entry = node_entry_find_locked(table, node_id);
+    if (entry != NULL) {
+        entry->sure_size = MAX(entry->sure_size, MIN(size, entry->told_size));
+        entry->has_short_page = entry->has_short_page || left_short_page;
     }
     pthread_mutex_unlock(&table->mutex);
-    return size;
 }
 
-void node_size_end_delivery(struct node_table *table, uint64_t node_id, uint64_t size)
+bool node_size_tell_lookup(struct node_table *table, uint64_t node_id, uint64_t *size, pid_t caller)
 {
+    bool may_arrive = true;
     pthread_mutex_lock(&table->mutex);
-    end_delivery_locked(node_entry_find_locked(table, node_id), size);
+    struct node_entry *entry = node_entry_find_locked(table, node_id);
+    if (entry != NULL) {
+        note_asker_locked(table, entry, caller);
+        raise_size_locked(entry, *size);
+    }
+    if (entry != NULL && entry->reader_count > 0) {
+        *size = entry->told_size;
+        may_arrive = !entry->is_cached || *size <= entry->sure_size;
+    }
     pthread_mutex_unlock(&table->mutex);
+    return may_arrive;
 }
 
 uint64_t node_size_for_touch(struct node_table *table, uint64_t node_id, uint64_t size)
 {
     pthread_mutex_lock(&table->mutex);
-    struct node_entry *entry = node_entry_find_locked(table, node_id);
+    const struct node_entry *entry = node_entry_find_locked(table, node_id);
     if (entry != NULL && entry->is_cached) {
         size = entry->told_size;
-    } else if (entry != NULL) {
-        raise_size_locked(entry, size);
     }
     pthread_mutex_unlock(&table->mutex);
     return size;
 }
 
-uint64_t node_size_use_cache(struct node_table *table, uint64_t node_id)
+int node_size_touch(struct node_table *table, uint64_t node_id, int stop_fd)
+{
+    int status = notify_process_touch(node_id, stop_fd, -1);
+    pthread_mutex_lock(&table->mutex);
+    struct node_entry *entry = node_entry_find_locked(table, node_id);
+    if (entry != NULL && notify_process_is(entry->setattr_use.thread)) {
+        end_use_locked(table, &entry->setattr_use);
+    }
+    pthread_mutex_unlock(&table->mutex);
+    return status;
+}
+
+uint64_t node_size_use_cache(struct node_table *table, uint64_t node_id, unsigned *uses)
 {
     pthread_mutex_lock(&table->mutex);
     struct node_entry *entry = node_entry_find_locked(table, node_id);
     uint64_t size = entry != NULL ? entry->told_size : 0;
+    if (entry != NULL && *uses == NODE_READS) {
+        entry->plain_reader_count--;
+    }
+    *uses |= NODE_CACHES;
     if (entry != NULL && !entry->is_cached) {
         entry->is_cached = true;
-        table->cached_topics[entry->node.id % NODE_CACHED_TOPICS] = entry->node.id;
         node_entry_keep_locked(entry);
     }
     pthread_mutex_unlock(&table->mutex);
     return size;
+}
+
+/*
+ * A short answer makes the kernel lower its size, but only if no write has changed that size since the read began.
+ * Otherwise the zeros stay visible. So a read that may have overlapped a write fails, and the next write waits for the
+ * kernel's second attempt.
+ */
+static enum short_page pass_write_locked(struct node_table *table, struct node_entry *entry, pid_t caller,
+                                         uint64_t arrived_ms)
+{
+    if (entry->is_writing) {
+        const uint64_t end_ms = arrived_ms + WRITE_WAIT_MS;
+        for (uint64_t at_ms = now_ms(table); entry->is_writing && at_ms < end_ms; at_ms = now_ms(table)) {
+            begin_use_locked(table, entry, &entry->short_page_use, caller, at_ms + SHORT_PAGE_USE_MS);
+            wait_ms(&table->answer_used, &table->mutex, SHORT_PAGE_USE_MS / 2);
+        }
+        return now_ms(table) < end_ms ? SHORT_PAGE_IS_OLD : SHORT_PAGE_MUST_FAIL;
+    }
+    const uint64_t used_ms = entry->write_use.until_ms;
+    if (entry->write_use.thread == caller || used_ms <= arrived_ms) {
+        return SHORT_PAGE_IS_SAFE;
+    }
+    begin_use_locked(table, entry, &entry->short_page_use, caller, MAX(used_ms, now_ms(table)) + SHORT_PAGE_USE_MS);
+    for (uint64_t at_ms = now_ms(table); at_ms < used_ms; at_ms = now_ms(table)) {
+        wait_ms(&table->answer_used, &table->mutex, used_ms - at_ms);
+    }
+    return SHORT_PAGE_MUST_FAIL;
+}
+
+enum short_page node_size_end_page(struct node_table *table, uint64_t node_id, uint64_t end, pid_t caller,
+                                   uint64_t arrived_ms)
+{
+    enum short_page verdict = SHORT_PAGE_IS_SAFE;
+    pthread_mutex_lock(&table->mutex);
+    struct node_entry *entry = node_entry_find_locked(table, node_id);
+    if (entry != NULL && end < entry->told_size) {
+        verdict = SHORT_PAGE_IS_OLD;
+    } else if (entry != NULL && end < entry->write_end) {
+        verdict = pass_write_locked(table, entry, caller, arrived_ms);
+    }
+    if (entry != NULL && verdict == SHORT_PAGE_IS_SAFE) {
+        entry->has_short_page = true;
+        begin_use_locked(table, entry, &entry->short_page_use, caller, now_ms(table) + SHORT_PAGE_USE_MS);
+    }
+    pthread_mutex_unlock(&table->mutex);
+    return verdict;
+}
+
+bool node_size_watches_writes(const struct node_table *table)
+{
+    return atomic_load_explicit(&table->mixed_count, memory_order_relaxed) > 0;
+}
+
+static enum write_start begin_write_locked(struct node_table *table, struct node_entry *entry, uint64_t end,
+                                           pid_t caller, bool may_wait)
+{
+    note_asker_locked(table, entry, caller);
+    end_use_locked(table, &entry->setattr_use); /* a write holds the inode's lock */
+    if (!may_wait && (entry->has_short_page || now_ms(table) < used_until_ms(entry, caller))) {
+        return WRITE_MUST_WAIT;
+    }
+    await_uses_locked(table, entry, caller);
+    if (entry->has_short_page) {
+        entry->has_short_page = false;
+        return WRITE_MUST_DROP;
+    }
+    entry->is_writing = true;
+    entry->write_end = end;
+    entry->write_use.thread = caller;
+    return WRITE_MAY_START;
+}
+
+enum write_start node_size_begin_write(struct node_table *table, uint64_t node_id, uint64_t end, pid_t caller,
+                                       bool may_wait, uint64_t *sure_size)
+{
+    enum write_start start = WRITE_MAY_START;
+    pthread_mutex_lock(&table->mutex);
+    struct node_entry *entry = node_entry_find_locked(table, node_id);
+    if (entry != NULL && entry->reader_count > 0 && !entry->is_writing) {
+        start = begin_write_locked(table, entry, end, caller, may_wait);
+        *sure_size = entry->sure_size;
+    }
+    pthread_mutex_unlock(&table->mutex);
+    return start;
+}
+
+void node_size_end_write(struct node_table *table, uint64_t node_id)
+{
+    pthread_mutex_lock(&table->mutex);
+    struct node_entry *entry = node_entry_find_locked(table, node_id);
+    if (entry != NULL && entry->is_writing) {
+        entry->is_writing = false;
+        entry->write_use.until_ms = now_ms(table) + WRITE_USE_MS;
+        pthread_cond_broadcast(&table->answer_used);
+    }
+    pthread_mutex_unlock(&table->mutex);
 }
 
 bool node_size_has_reader(struct node_table *table, uint64_t node_id)
@@ -155,7 +325,7 @@ void node_size_move_base(struct node_table *table, uint64_t node_id, uint64_t fi
     if (entry != NULL && entry->node.base_offset < first_offset && entry->reader_count == 0 &&
         (entry->writer_count == 0 || entry->follows_head)) {
         entry->node.base_offset = first_offset;
-        entry->told_size = 0;
+        entry->told_size = entry->sure_size = entry->write_end = 0;
         node_entry_keep_locked(entry);
     }
     pthread_mutex_unlock(&table->mutex);

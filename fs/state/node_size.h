@@ -1,16 +1,21 @@
 /*
- * node_size.h - the size that the kernel has for a node.
+ * node_size.h - the size that the kernel has for a node, and the last page in its cache.
  *
- * read(2) goes to the daemon and ignores that size. Mappings, and on most kernels splice(2) and sendfile(2), go through
- * the page cache and end at it. The cache fills its last page with zeros, and the kernel raises the size before it
- * drops that page. So if one thread raises the size while another reads, the reader gets those zeros. The kernel also
- * ignores an answer with a size if another answer has overtaken it, and the reader then stops early.
+ * read(2) goes to the daemon and ignores both. SEEK_END finds that size. Mappings, and on most kernels splice(2) and
+ * sendfile(2), go through the page cache and end at it. A thread that has a node to itself always finds them right.
+ * Where threads share a node, the kernel has four races:
  *
- * An open file usually has its node to itself (node_table.h), but the process that raises inotify events touches it,
- * and that gives the kernel a size too. So a touch leaves the size alone once the node is read through the cache. If a
- * touch or another thread may overtake a reader's stat, the stat waits while one more touch delivers the new size.
+ *  1. It ignores an answer with a size if another answer, a write or an invalidation has overtaken it. The reader then
+ *     stops before the size that fstat(2) gave.
+ *  2. It pads a short page with zeros, and raises the size before it drops that page. A splice then gets the zeros.
+ *  3. It never ignores the answer to a SETATTR, so that can bring an old size back.
+ *  4. It adds each write to the size, although an unfinished line is not in the topic yet.
  *
- * Threads that share a descriptor, or a bind mount of one file, share the node. Nothing here keeps the zeros from them.
+ * So the daemon delivers a new size before it answers: it drops the last page, and then stores the last byte, which
+ * always raises the size (fs/ops/page_cache.c). It also drops a short page before a write. This module says when.
+ *
+ * The kernel does not tell when a thread has used an answer. A short page and the answer to a SETATTR are therefore
+ * "in use" until that thread's next request, or for a limited time, and others wait for that.
  *
  * All calls are thread-safe, and ignore a node that the kernel has forgotten.
  */
@@ -19,33 +24,79 @@
 
 #include "fs/state/node_table.h"
 
-enum size_answer {
-    SIZE_ARRIVES,
-    SIZE_MAY_BE_LOST, /* deliver it in another way before answering */
-    SIZE_MUST_WAIT    /* the same, but the caller may not wait, so nothing was noted */
+/* ---- answers with a size ---- */
+
+enum size_question {
+    SIZE_FOR_STAT,
+    SIZE_FOR_SEEK,   /* the caller holds the inode's lock */
+    SIZE_FOR_SETATTR /* likewise */
 };
 
-/* Call before an answer gives the kernel this size. */
-enum size_answer node_size_tell(struct node_table *table, uint64_t node_id, uint64_t size, pid_t caller, bool may_wait);
+enum size_answer {
+    SIZE_ARRIVES,
+    SIZE_MUST_BE_DELIVERED,
+    SIZE_MUST_WAIT /* the same, but the caller may not wait, so the size was not noted */
+};
 
-/* Delivers the size with a touch, which needs the inode's lock. Gives up if the touch does not get on. */
-void node_size_deliver(struct node_table *table, uint64_t node_id);
+struct size_delivery {
+    uint64_t sure_size; /* the kernel has at least this, and no short page before it */
+    uint64_t size;      /* the largest in any answer */
+};
+
+/* Call before an answer gives the kernel this size. It may wait for answers that are in use. */
+enum size_answer node_size_tell(struct node_table *table, uint64_t node_id, uint64_t size, enum size_question question,
+                                pid_t caller, bool may_wait, struct size_delivery *delivery);
+
+/* The kernel now has at least this size. */
+void node_size_end_delivery(struct node_table *table, uint64_t node_id, uint64_t size, bool left_short_page);
 
 /*
- * For a delivery without a touch. It can overtake another thread's answer, so it must carry that size if it is larger.
- * Until a delivery ends, other answers with its size may have to wait too.
+ * Call before the answer to a lookup, which may not wait. It may raise *size. False: the kernel must ignore that size,
+ * because it may have a short page.
  */
-uint64_t node_size_to_deliver(struct node_table *table, uint64_t node_id, uint64_t size);
-void node_size_end_delivery(struct node_table *table, uint64_t node_id, uint64_t size);
+bool node_size_tell_lookup(struct node_table *table, uint64_t node_id, uint64_t *size, pid_t caller);
+
+/* The size that the lookup of the touching process gives, if the file has `size` now. */
+uint64_t node_size_for_touch(struct node_table *table, uint64_t node_id, uint64_t size);
 
 /* As notify_process_touch(), without a time limit. */
 int node_size_touch(struct node_table *table, uint64_t node_id, int stop_fd);
 
-/* The size that an answer to the touching process gives, if the file has `size` now. */
-uint64_t node_size_for_touch(struct node_table *table, uint64_t node_id, uint64_t size);
+/* ---- reads through the page cache ---- */
 
-/* Notes a read through the page cache. Returns the largest size told, up to which the read must be whole. */
-uint64_t node_size_use_cache(struct node_table *table, uint64_t node_id);
+/*
+ * Notes such a read, and adds NODE_CACHES to the flags of its open file. Returns the largest size told, up to which the
+ * read must be whole.
+ */
+uint64_t node_size_use_cache(struct node_table *table, uint64_t node_id, unsigned *uses);
+
+enum short_page {
+    SHORT_PAGE_IS_SAFE,
+    SHORT_PAGE_IS_OLD,  /* the topic has grown meanwhile: read it again */
+    SHORT_PAGE_MUST_FAIL /* the kernel's size may be past the topic's end; its next attempt will correct that */
+};
+
+/* Call before answering a read that arrived at `arrived_ms` and has found the end at `end`. It may wait for a write. */
+enum short_page node_size_end_page(struct node_table *table, uint64_t node_id, uint64_t end, pid_t caller,
+                                   uint64_t arrived_ms);
+
+/* ---- writes ---- */
+
+/* False if no node has both readers and writers, so that the two calls below are needless. Takes no lock. */
+bool node_size_watches_writes(const struct node_table *table);
+
+enum write_start {
+    WRITE_MAY_START,
+    WRITE_MUST_DROP, /* drop the cached pages from *sure_size on, and ask again */
+    WRITE_MUST_WAIT
+};
+
+/* Call before a write that makes the kernel's size `end`. It may be repeated until the write is answered. */
+enum write_start node_size_begin_write(struct node_table *table, uint64_t node_id, uint64_t end, pid_t caller,
+                                       bool may_wait, uint64_t *sure_size);
+void node_size_end_write(struct node_table *table, uint64_t node_id);
+
+/* ---- where the file starts ---- */
 
 bool node_size_has_reader(struct node_table *table, uint64_t node_id);
 

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include <utlist.h>
 
@@ -18,8 +19,8 @@
 
 /* How long after its lookup somebody is taken to be about to open the file. */
 #define ABOUT_TO_OPEN_NS (5u * 1000 * 1000)
-/* The same for a topic that is read through the page cache, where a shared node costs more than speed. */
-#define ABOUT_TO_OPEN_CACHED_NS (1000u * 1000 * 1000)
+/* The same where a wrong guess costs more than speed. */
+#define MAY_STILL_OPEN_NS (1000u * 1000 * 1000)
 
 static struct file_key key_of(const struct node_place *place)
 {
@@ -59,6 +60,10 @@ static void save_node(const struct node_entry *entry, struct handover *state)
     if (entry->is_removed) {
         handover_put_number(state, "is_removed", true);
     }
+    if (node->file->named != entry || entry->is_retired) {
+        handover_put_number(state, "lost_name", true);
+    }
+    handover_put_number(state, "gone_bytes_plus_1", entry->gone_bytes + 1);
     handover_put_number(state, "told_size", entry->told_size);
 }
 
@@ -163,6 +168,8 @@ static struct node_entry *add_locked(struct node_table *table, struct node_file 
                                 .group_id = place->group_id,
                                 .base_offset = place->base_offset,
                                 .file = file};
+    entry->sure_size = place->size;
+    entry->gone_bytes = WALRUS_NOWHERE;
     entry->stored = true;
     HASH_ADD(hh, table->nodes, node.node_id, sizeof entry->node.node_id, entry);
     if (!entry->stored) {
@@ -173,9 +180,18 @@ static struct node_entry *add_locked(struct node_table *table, struct node_file 
     return entry;
 }
 
+static bool is_mixed(const struct node_entry *entry)
+{
+    return entry->reader_count > 0 && entry->writer_count > 0;
+}
+
 static void remove_locked(struct node_table *table, struct node_entry *entry)
 {
     struct node_file *file = entry->node.file;
+    if (file->named == entry) {
+        file->named = NULL;
+    }
+    table->mixed_count -= is_mixed(entry);
     ledger_drop(&entry->kept);
     HASH_DEL(table->nodes, entry);
     DL_DELETE(file->entries, entry);
@@ -187,6 +203,7 @@ int node_table_init(struct node_table *table)
 {
     *table = (struct node_table){.next_node_id = NODE_ROOT_ID + 1, .clock_ns = monotonic_ns};
     pthread_mutex_init(&table->mutex, NULL);
+    pthread_cond_init(&table->answer_used, NULL);
     const struct node_place root = {.id = NODE_ROOT_ID, .kind = WALRUS_NODE_NAMESPACE, .name = ""};
     struct node_file *file = get_file_locked(table, &root);
     return file != NULL && add_locked(table, file, &root, NODE_ROOT_ID) != NULL ? 0 : ENOMEM;
@@ -200,6 +217,7 @@ void node_table_fini(struct node_table *table)
     {
         remove_locked(table, entry);
     }
+    pthread_cond_destroy(&table->answer_used);
     pthread_mutex_destroy(&table->mutex);
 }
 
@@ -235,22 +253,60 @@ void node_table_note_rights(struct node_table *table, uint64_t node_id, struct n
     pthread_mutex_unlock(&table->mutex);
 }
 
-bool node_entry_topic_was_cached(const struct node_table *table, const struct node_entry *entry)
+static bool has_other_rights(const struct node_entry *entry, const struct node_place *place)
 {
-    return entry->node.id != 0 && table->cached_topics[entry->node.id % NODE_CACHED_TOPICS] == entry->node.id;
+    if (place->rights_may_change && entry->writer_count == 0 && !entry->is_cached) {
+        return false;
+    }
+    return entry->has_other_rights || rights_differ(&entry->rights, &place->rights);
+}
+
+static bool fits(const struct node_entry *entry, const struct node_place *place)
+{
+    return !entry->is_retired && entry->node.base_offset == place->base_offset && !has_other_rights(entry, place);
 }
 
 /* May a lookup by `caller` get this node, which others have? */
-static bool may_share(const struct node_table *table, const struct node_entry *entry, const struct node_place *place,
-                      pid_t caller, uint64_t looked_up_ns)
+static bool may_share(const struct node_entry *entry, const struct node_place *place, pid_t caller,
+                      uint64_t looked_up_ns)
 {
-    if (entry->node.open_count > 0 || entry->touch_count > 0 || entry->node.base_offset != place->base_offset ||
-        entry->has_other_rights || rights_differ(&entry->rights, &place->rights)) {
+    if (entry->node.open_count > 0 || !fits(entry, place)) {
         return false;
     }
-    bool needs_care = !entry->was_opened && node_entry_topic_was_cached(table, entry);
-    uint64_t patience_ns = needs_care ? ABOUT_TO_OPEN_CACHED_NS : ABOUT_TO_OPEN_NS;
-    return entry->last_caller == caller || (!place->is_private && looked_up_ns - entry->last_lookup_ns > patience_ns);
+    return entry->last_caller == caller ||
+           (!place->is_private && looked_up_ns - entry->last_lookup_ns > ABOUT_TO_OPEN_NS);
+}
+
+static bool has_plain_reader(const struct node_entry *entry, uint64_t now_ns)
+{
+    return entry->plain_reader_count > 0 || now_ns < entry->awaits_reader_ns;
+}
+
+/* Must a lookup get the node that has the name, for the sake of its readers? */
+static bool keeps_name(const struct node_entry *entry, const struct node_place *place, pid_t caller,
+                       uint64_t looked_up_ns)
+{
+    if (place->kind != WALRUS_NODE_TOPIC || place->is_private || !fits(entry, place)) {
+        return false;
+    }
+    if (place->view == VIEW_ABSOLUTE) {
+        return entry->plain_reader_count > 0 || entry->node.open_count == 0;
+    }
+    /* A caller in another PID namespace cannot be sent to another node later, when it turns out to be a writer. */
+    if (place->view != VIEW_TOPICS || (caller == 0 && entry->writer_count > 0)) {
+        return false;
+    }
+    return has_plain_reader(entry, looked_up_ns);
+}
+
+static void give_name_locked(struct node_entry *entry)
+{
+    struct node_entry *former = entry->node.file->named;
+    entry->node.file->named = entry;
+    if (former != NULL && former != entry) {
+        former->lost_name = true;
+        node_entry_keep_locked(former);
+    }
 }
 
 /* NULL if the file has no node that a lookup may get. */
@@ -270,8 +326,11 @@ static struct node_entry *get_entry_locked(struct node_table *table, const struc
     if (file == NULL) {
         return NULL;
     }
+    if (file->named != NULL && keeps_name(file->named, place, caller, looked_up_ns)) {
+        return file->named;
+    }
     struct node_entry *entry = first_live_entry(file);
-    if (entry != NULL && (place->kind != WALRUS_NODE_TOPIC || may_share(table, entry, place, caller, looked_up_ns))) {
+    if (entry != NULL && (place->kind != WALRUS_NODE_TOPIC || may_share(entry, place, caller, looked_up_ns))) {
         return entry;
     }
     entry = add_locked(table, file, place, table->next_node_id++);
@@ -291,10 +350,20 @@ struct node *node_table_look_up(struct node_table *table, const struct node_plac
         entry->lookup_count++;
         entry->last_lookup_ns = looked_up_ns;
         entry->last_caller = caller;
-        entry->awaits_open = true;
-        entry->was_opened = false;
-        entry->told_size = place->size;
+        entry->awaits_open = entry->awaits_stat = true;
+        if (place->is_for_reader) {
+            entry->awaits_reader_ns = looked_up_ns + MAY_STILL_OPEN_NS;
+            entry->lost_name = false;
+        }
+        if (entry->node.open_count == 0) {
+            entry->told_size = place->size;
+            entry->sure_size = MIN(entry->sure_size, place->size);
+        }
+        if (place->rights_may_change) {
+            entry->rights = place->rights;
+        }
         note_rights_locked(entry, &place->rights);
+        give_name_locked(entry);
         node_entry_keep_locked(entry);
     }
     pthread_mutex_unlock(&table->mutex);
@@ -416,13 +485,19 @@ void node_table_add_opener(struct node_table *table, uint64_t node_id, unsigned 
     pthread_mutex_lock(&table->mutex);
     struct node_entry *entry = node_entry_find_locked(table, node_id);
     if (entry != NULL) {
-        entry->was_opened = true;
+        const bool was_mixed = is_mixed(entry);
         entry->reader_count += (uses & NODE_READS) != 0;
+        if (uses == NODE_READS) {
+            entry->plain_reader_count++;
+            entry->awaits_reader_ns = 0;
+        }
+        entry->awaits_stat = false;
         if ((uses & NODE_WRITES) != 0) {
             entry->writer_count++;
             entry->write_opens++;
             entry->awaits_open = false;
         }
+        table->mixed_count += is_mixed(entry) && !was_mixed;
         if (atomic_fetch_add(&entry->node.open_count, 1) == 0) {
             DL_DELETE(entry->node.file->entries, entry);
             DL_APPEND(entry->node.file->entries, entry);
@@ -431,23 +506,74 @@ void node_table_add_opener(struct node_table *table, uint64_t node_id, unsigned 
     pthread_mutex_unlock(&table->mutex);
 }
 
+static void remove_opener_locked(struct node_table *table, struct node_entry *entry, unsigned uses)
+{
+    const bool was_mixed = is_mixed(entry);
+    entry->reader_count -= (uses & NODE_READS) != 0;
+    entry->plain_reader_count -= uses == NODE_READS;
+    entry->writer_count -= (uses & NODE_WRITES) != 0;
+    if (was_mixed && !is_mixed(entry)) {
+        table->mixed_count--;
+        entry->is_writing = false; /* node_size_end_write() may not be called any more */
+    }
+    if ((uses & NODE_CACHES) != 0 && entry->reader_count == entry->plain_reader_count) {
+        entry->short_page_use = (struct answer_use){0};
+        pthread_cond_broadcast(&table->answer_used);
+    }
+    if (entry->reader_count == 0) {
+        entry->is_cached = entry->has_short_page = false; /* the next open drops the pages */
+        entry->gone_bytes = WALRUS_NOWHERE;
+    }
+    if (atomic_fetch_sub(&entry->node.open_count, 1) == 1) {
+        entry->is_retired = entry->has_many_askers = false;
+        entry->last_asker = 0;
+        move_to_front_locked(entry);
+    }
+}
+
 void node_table_remove_opener(struct node_table *table, uint64_t node_id, unsigned uses)
 {
     pthread_mutex_lock(&table->mutex);
     struct node_entry *entry = node_entry_find_locked(table, node_id);
     if (entry != NULL) {
-        entry->reader_count -= (uses & NODE_READS) != 0;
-        entry->writer_count -= (uses & NODE_WRITES) != 0;
-        if (entry->reader_count == 0) {
-            entry->is_cached = entry->has_many_askers = false;
-            entry->last_told = 0;
-            entry->unsure_size = 0;
-        }
-        if (atomic_fetch_sub(&entry->node.open_count, 1) == 1) {
-            move_to_front_locked(entry);
-        }
+        remove_opener_locked(table, entry, uses);
     }
     pthread_mutex_unlock(&table->mutex);
+}
+
+struct node_company node_table_company(struct node_table *table, uint64_t node_id, uint64_t gone_bytes)
+{
+    struct node_company company = {0};
+    pthread_mutex_lock(&table->mutex);
+    const uint64_t now_ns = table->clock_ns();
+    struct node_entry *entry = node_entry_find_locked(table, node_id);
+    if (entry != NULL && entry->reader_count > 0 && entry->gone_bytes == WALRUS_NOWHERE) {
+        entry->gone_bytes = gone_bytes;
+        node_entry_keep_locked(entry);
+    }
+    if (entry != NULL) {
+        company = (struct node_company){
+            .has_name = entry->node.file->named == entry && !entry->lost_name,
+            .has_plain_reader = has_plain_reader(entry, now_ns),
+            .was_looked_up = now_ns - entry->last_lookup_ns < MAY_STILL_OPEN_NS,
+            .has_other_offsets = entry->reader_count > 0 && entry->gone_bytes != gone_bytes,
+            .writer_count = entry->writer_count};
+    }
+    pthread_mutex_unlock(&table->mutex);
+    return company;
+}
+
+bool node_table_retire(struct node_table *table, uint64_t node_id)
+{
+    pthread_mutex_lock(&table->mutex);
+    struct node_entry *entry = node_entry_find_locked(table, node_id);
+    const bool retires = entry != NULL && entry->node.open_count > 0 && !entry->is_retired;
+    if (retires) {
+        entry->is_retired = true;
+        node_entry_keep_locked(entry);
+    }
+    pthread_mutex_unlock(&table->mutex);
+    return retires;
 }
 
 bool node_ids_reserve(struct node_ids *ids, size_t capacity)
@@ -546,7 +672,12 @@ static int restore_node_locked(struct node_table *table, const struct handover_r
     entry->lookup_count = handover_number(saved, "lookups");
     entry->write_opens = handover_number(saved, "write_opens");
     entry->told_size = handover_number(saved, "told_size");
-    entry->is_cached = handover_number(saved, "is_cached") != 0;
+    entry->is_cached = entry->has_short_page = handover_number(saved, "is_cached") != 0;
+    entry->gone_bytes = handover_number(saved, "gone_bytes_plus_1") - 1;
+    /* Versions before 0.2.5 do not say which node has the name. It is usually the newest. */
+    if (handover_number(saved, "lost_name") == 0 && (file->named == NULL || file->named->node.node_id < node_id)) {
+        file->named = entry;
+    }
     entry->is_removed = handover_number(saved, "is_removed") != 0;
     return 0;
 }

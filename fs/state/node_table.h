@@ -1,12 +1,17 @@
 /*
  * node_table.h - what the kernel has looked up: node ids, names, lookup counts.
  *
- * To the kernel, an inode is a node id. A topic may have several nodes, all with the same st_ino: a lookup never gets a
- * node that is open, or that another caller is about to open. So an open file usually has its node to itself:
+ * To the kernel, an inode is a node id. A topic may have several nodes, all with the same st_ino, but its name has one at
+ * a time. When a lookup gets another node, the open files of the old one show as "(deleted)" in /proc.
+ *
+ * So lookups of a topic, or of its file in .absolute, keep getting the node that a plain reader has open. A plain reader
+ * does not write, and has not read through the page cache. fs/ops/shared_node.h says which opens must leave that node.
+ *
+ * Otherwise a lookup never gets a node that is open, or that another caller is about to open:
  *  - The kernel lets one O_APPEND write at a time into an inode. Writers that shared a node would wait for each other,
  *    and none could share a sync.
- *  - The page cache belongs to the inode, and is wrong if others change the inode's size (node_size.h).
- * Otherwise a lookup gets the node that the last one got, for the kernel looks a cached name up again each time, and a
+ *  - The size and the page cache belong to the inode, and sharing them takes work (node_size.h).
+ * If it can, it gets the node that the last one got, for the kernel looks a cached name up again each time, and a
  * different answer costs a second lookup and a forget.
  *
  * A topic has a further node once its first entries are gone: byte 0 of a file is the first entry that was retained
@@ -37,6 +42,7 @@
 #define NODE_ROOT_ID ((uint64_t)1) /* node id and engine's id of the root */
 
 #define VIEW_TOPICS 0u /* the view (view.h) that shows topics as they are */
+#define VIEW_ABSOLUTE 16u /* the only other one whose files have a size */
 
 struct handover;
 struct ledger_block;
@@ -52,7 +58,9 @@ struct node_place {
     uint64_t base_offset;
     uint64_t size;   /* the st_size that the kernel gets with the node */
     bool is_private; /* the caller gets no node that another caller has looked up last */
+    bool is_for_reader; /* the caller repeats an open for reading, and lookups keep getting its node meanwhile */
     struct node_rights rights; /* a topic's node that has had other ones is not shared */
+    bool rights_may_change;    /* it is, unless a writer or the page cache may make the kernel ignore the new ones */
 };
 
 /* Of a node, for those who have no request that names it. */
@@ -74,14 +82,16 @@ struct node_ids {
 bool node_ids_reserve(struct node_ids *ids, size_t capacity);
 bool node_ids_add(struct node_ids *ids, uint64_t id);
 
-#define NODE_CACHED_TOPICS 4096u
+#define NODE_USE_SLOTS 256u
 
 struct node_table {
     pthread_mutex_t mutex;
     struct node_entry *nodes; /* by node_id */
     struct node_file *files;  /* by view, group and id */
     uint64_t next_node_id;
-    uint64_t cached_topics[NODE_CACHED_TOPICS];
+    pthread_cond_t answer_used; /* see node_size.h */
+    uint64_t used_nodes[NODE_USE_SLOTS]; /* by thread: the node whose answer it may be using, or 0 */
+    atomic_uint mixed_count;    /* nodes that have both readers and writers */
     struct ledger_block *kept_ids;
     uint64_t (*clock_ns)(void); /* constant; a test may put its own here */
 };
@@ -148,11 +158,26 @@ int node_table_restore(struct node_table *table, const struct handover *state, u
 /* False: the kernel has forgotten it. */
 bool node_table_copy_names(struct node_table *table, uint64_t node_id, struct node_names *names);
 
-enum node_use { NODE_WRITES = 1, NODE_READS = 2 };
+enum node_use { NODE_WRITES = 1, NODE_READS = 2, NODE_CACHES = 4 /* node_size_use_cache() adds it */ };
 
 /* An open file came or went. `uses` are flags of enum node_use. A node that the kernel has forgotten is no error. */
 void node_table_add_opener(struct node_table *table, uint64_t node_id, unsigned uses);
 void node_table_remove_opener(struct node_table *table, uint64_t node_id, unsigned uses);
+
+/* Who else uses a node, as a file that was just opened finds it. */
+struct node_company {
+    bool has_name;          /* no lookup since the caller's has got another node */
+    bool has_plain_reader;  /* or awaits one */
+    bool was_looked_up;     /* a moment ago; otherwise the open came through a bind mount of the file, or through /proc */
+    bool has_other_offsets; /* a repair has moved the entries since another reader opened it */
+    uint64_t writer_count;
+};
+
+/* After node_table_add_opener(). `gone_bytes` is what repairs have given up after the node's base. */
+struct node_company node_table_company(struct node_table *table, uint64_t node_id, uint64_t gone_bytes);
+
+/* No lookup gets the node until all its files are closed. False if that was so already. */
+bool node_table_retire(struct node_table *table, uint64_t node_id);
 
 /* st_ino. One of its own for each file in each view and group, as long as ids stay below 2^36 and groups' below 2^20.
  */

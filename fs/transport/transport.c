@@ -16,6 +16,7 @@
 #include "fs/transport/expiry.h"
 #include "fs/transport/fuse_uring_abi.h"
 #include "fs/transport/uring_nudge.h"
+#include "service/base/clock.h"
 #include "service/base/say.h"
 #include "service/core/handover.h"
 
@@ -25,6 +26,9 @@
 /* FUSE_REQUEST_TIMEOUT of Linux 6.15: bit 42. The seconds are 16 bits of the reply that older headers call unused. */
 #define REQUEST_TIMEOUT_FLAG2 (1u << 10)
 #define REQUEST_TIMEOUT_OFFSET 40
+
+/* A notification takes longer only if the request that it waits for has arrived and waits itself. */
+#define NOTICE_WAIT_MS 5000
 
 #define SWITCH_FILE "/sys/module/fuse/parameters/enable_uring"
 
@@ -60,7 +64,7 @@ static loop_receive read_device;
 
 void transport_init(struct transport *transport, const struct request_host *host, const struct fs_options *options)
 {
-    *transport = (struct transport){.host = *host, .options = options};
+    *transport = (struct transport){.host = *host, .options = options, .may_map_shared = options->shared_mappings};
     loop_init(&transport->loop, &transport->host, read_device, &transport->colocation);
     the_transport = transport;
 }
@@ -152,7 +156,7 @@ static void amend_init(const struct transport *transport, struct fuse_init_out *
      * The kernel allows shared mappings for all files of a mount or for none, and never asks the daemon. A program that
      * can map a control file takes it for empty, so they are off by default.
      */
-    wanted |= transport->options->shared_mappings ? SHARED_MAPPINGS_FLAG2 : 0;
+    wanted |= transport->may_map_shared ? SHARED_MAPPINGS_FLAG2 : 0;
     const uint16_t timeout_s = (uint16_t)transport->limits.timeout_s;
     wanted |= timeout_s != 0 ? REQUEST_TIMEOUT_FLAG2 : 0;
     memcpy((char *)init + REQUEST_TIMEOUT_OFFSET, &timeout_s, sizeof timeout_s);
@@ -195,6 +199,11 @@ static ssize_t write_device(int fd, const struct iovec *parts, int part_count)
     struct fuse_out_header *out = parts[0].iov_base;
     if (out->unique == 0) {
         return device_writev(fd, parts, part_count); /* a notification */
+    }
+    struct request *request = request_current();
+    if (request != NULL && request->opcode == FUSE_WRITE && request->requester.unique == out->unique &&
+        transport->before_write_answer != NULL) {
+        transport->before_write_answer(request);
     }
     struct ring_entry *entry = transport->active ? uring_find_entry(&transport->group, out->unique) : NULL;
     if (entry != NULL) {
@@ -304,8 +313,28 @@ int transport_run(struct transport *transport)
     return failure != 0 ? failure : status;
 }
 
+bool transport_begin_notice(struct transport *transport)
+{
+    transport->notice_count++;
+    if (transport->is_ending) {
+        transport->notice_count--;
+        return false;
+    }
+    return true;
+}
+
+void transport_end_notice(struct transport *transport)
+{
+    transport->notice_count--;
+}
+
 void transport_interrupt(struct transport *transport)
 {
+    const uint64_t end_ms = monotonic_ms() + NOTICE_WAIT_MS;
+    transport->is_ending = true;
+    while (transport->notice_count > 0 && monotonic_ms() < end_ms) {
+        sleep_ms(1);
+    }
     loop_interrupt(&transport->loop);
 }
 
@@ -317,6 +346,7 @@ void transport_save(struct transport *transport, struct handover *state)
     handover_put_text(state, "reason", transport->reason);
     handover_put_number(state, "request_pages", transport->limits.page_count);
     handover_put_number(state, "request_timeout_s", transport->limits.timeout_s);
+    handover_put_number(state, "no_shared_mappings", !transport->may_map_shared);
     parked_save(&transport->loop.parked, state);
 }
 
@@ -340,6 +370,7 @@ int transport_resume(struct transport *transport, const struct handover *state)
     (void)fcntl(device_fd, F_SETFL, fcntl(device_fd, F_GETFL) & ~O_NONBLOCK);
     give_reason(transport, reason != NULL ? reason : "", 0);
     transport->limits = restore_limits(saved);
+    transport->may_map_shared = handover_number(saved, "no_shared_mappings") == 0;
     transport->resumed = true;
     transport->replayed = saved;
     int status = mounter_adopt(transport->host.session, device_fd);

@@ -45,9 +45,15 @@ struct transport {
     uint64_t init_unique; /* of the INIT request until it is answered; else 0 */
     bool initialised;     /* the kernel and we agree */
     uint32_t offered_flags2;
+    bool may_map_shared;         /* as asked for at the mount; true if an older version has made it */
     struct kernel_limits limits; /* set before the file system sees INIT */
     size_t init_bytes;
     unsigned char init[256]; /* the INIT request, for a successor */
+
+    /* Called just before a WRITE is answered. May be NULL; set it before the first request. */
+    void (*before_write_answer)(struct request *request);
+    atomic_uint notice_count; /* see transport_begin_notice() */
+    atomic_bool is_ending;
 
     /* after a restart: what is received before anything is read from the device */
     bool resumed;
@@ -81,6 +87,13 @@ int transport_run(struct transport *transport);
 
 /* Ends transport_run() between two requests, and waits for that. Any thread. */
 void transport_interrupt(struct transport *transport);
+
+/*
+ * Call these around a notification that takes a lock in the kernel. The holder of that lock may wait for a request, so
+ * transport_run() goes on until the notification has ended. False: it is too late, so send none.
+ */
+bool transport_begin_notice(struct transport *transport);
+void transport_end_notice(struct transport *transport);
 
 /*
  * Saves the connection, which must not use io_uring. Call loop_settle() first, and then answer each parked request with

@@ -44,7 +44,7 @@ CAT_TESTS = ["mount " + name for name in (
 # attributes, the locks of an inode, poll, notifications, the mount calls, and the sandbox.
 KERNEL_TESTS = ["remote outage dead", "remote late close"] + ["mount " + name for name in (
     "append_only", "attributes", "confined", "containers", "damage", "locks", "open files, local", "page cache", "peek",
-    "poll", "read_only_views", "restart_state", "revive", "told")]
+    "poll", "read_only_views", "restart_state", "revive", "shared inode", "told")]
 TOO_SLOW = ["mount first_steps, 512 connections"]
 
 

@@ -8,12 +8,10 @@ mount_tests += {
   'writers': [files('writers.sh'), ['programs', 'threads'], ['programs', 'threads']],
 }
 
-foreach name : ['change_times', 'error_list', 'file_lock', 'file_table', 'framing', 'node_table', 'topic_uses']
+foreach name : ['change_times', 'error_list', 'file_lock', 'file_table', 'framing', 'node_size', 'node_table', 'topic_uses']
   test('mount ' + name + ' unit', executable('test_' + name, 'test_' + name + '.c', include_directories: test_includes,
     dependencies: [fs_dep, cmocka]), suite: 'unit', timeout: 120)
 endforeach
-test('mount node_size unit', executable('test_node_size', 'test_node_size.c', include_directories: test_includes,
-  link_args: '-Wl,--wrap=notify_process_touch', dependencies: [fs_dep, cmocka]), suite: 'unit', timeout: 120)
 test('mount waiting unit', executable('test_waiting', 'test_waiting.c', include_directories: test_includes,
   link_args: '-Wl,--wrap=workers_submit,--wrap=service_watch_create,--wrap=service_watch_destroy,' +
     '--wrap=fuse_req_interrupt_func,--wrap=fuse_reply_iov',

@@ -1,5 +1,4 @@
-/* When an answer with a size must wait for a delivery. Each test is one order of the threads' steps. */
-#include <errno.h>
+/* When a size must be delivered, and when a short page is safe. Each test is one order of the threads' steps. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -7,50 +6,59 @@
 
 #include <cmocka.h>
 
-#include "fs/process/notify_process.h"
 #include "fs/state/node_size.h"
 
 enum { FIRST = 1, SECOND = 2 };
 
+static const struct node_place place = {.kind = WALRUS_NODE_TOPIC, .id = 7, .name = "topic", .size = 100};
+
 static struct node_table table;
 static uint64_t node_id;
-static int touch_status;
-static uint64_t size_found_by_touch;
-static uint64_t size_told_during_touch; /* by the second thread; 0 is none */
+static unsigned uses;
+static struct size_delivery delivery;
+static uint64_t now_ms;
+static uint64_t step_ms; /* by which each look at the clock advances it */
+
+static uint64_t test_clock(void)
+{
+    now_ms += step_ms;
+    return now_ms * 1000000;
+}
+
+static enum size_answer ask(pid_t thread, uint64_t size, enum size_question question)
+{
+    return node_size_tell(&table, node_id, size, question, thread, true, &delivery);
+}
 
 static enum size_answer tell(pid_t thread, uint64_t size)
 {
-    return node_size_tell(&table, node_id, size, thread, true);
+    return ask(thread, size, SIZE_FOR_STAT);
 }
 
-/* NOLINTNEXTLINE(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp): the linker chooses this name */
-__typeof__(notify_process_touch) __wrap_notify_process_touch;
-
-int __wrap_notify_process_touch(uint64_t touched_id, int stop_fd, int timeout_ms)
+static enum write_start begin_write(pid_t thread, uint64_t end, bool may_wait)
 {
-    (void)stop_fd;
-    (void)timeout_ms;
-    assert_int_equal(touched_id, node_id);
-    (void)node_size_for_touch(&table, node_id, size_found_by_touch);
-    if (size_told_during_touch != 0) {
-        assert_int_equal(tell(SECOND, size_told_during_touch), SIZE_MAY_BE_LOST);
-        size_told_during_touch = 0;
-    }
-    return touch_status;
+    uint64_t sure_size = 0;
+    return node_size_begin_write(&table, node_id, end, thread, may_wait, &sure_size);
 }
 
-/* A file of 100 bytes, which the first thread has read through the page cache. */
+static enum short_page end_page(pid_t thread, uint64_t end)
+{
+    (void)node_size_use_cache(&table, node_id, &uses);
+    return node_size_end_page(&table, node_id, end, thread, now_ms);
+}
+
+/* A file of 100 bytes, which the first thread has opened for reading. */
 static int open_file(void **state)
 {
     (void)state;
-    const struct node_place place = {.kind = WALRUS_NODE_TOPIC, .id = 7, .name = "topic", .size = 100};
     assert_int_equal(node_table_init(&table), 0);
+    table.clock_ns = test_clock;
+    now_ms = 1000;
+    step_ms = 0;
     node_id = node_table_look_up(&table, &place, FIRST)->node_id;
-    node_table_add_opener(&table, node_id, NODE_READS);
-    assert_int_equal(node_size_use_cache(&table, node_id), 100);
+    uses = NODE_READS;
+    node_table_add_opener(&table, node_id, uses);
     assert_int_equal(tell(FIRST, 100), SIZE_ARRIVES);
-    touch_status = 0;
-    size_found_by_touch = 0;
     return 0;
 }
 
@@ -61,103 +69,127 @@ static int close_file(void **state)
     return 0;
 }
 
-static void test_one_thread_does_not_wait_without_a_touch(void **state)
+static void test_a_lone_reader_needs_no_delivery(void **state)
 {
     (void)state;
     assert_int_equal(tell(FIRST, 110), SIZE_ARRIVES);
-    assert_int_equal(tell(FIRST, 110), SIZE_ARRIVES);
-    assert_int_equal(tell(FIRST, 120), SIZE_ARRIVES);
-}
-
-/* A touch raises the size only of a file that has not been read through the cache. */
-static void test_a_touch_that_raises_the_size_delivers_it(void **state)
-{
-    (void)state;
-    node_table_remove_opener(&table, node_id, NODE_READS);
-    node_table_add_opener(&table, node_id, NODE_READS);
-    assert_int_equal(tell(FIRST, 110), SIZE_ARRIVES);
-    size_found_by_touch = 120;
-    assert_int_equal(node_size_touch(&table, node_id, -1), 0);
-    assert_int_equal(tell(FIRST, 120), SIZE_ARRIVES);
-    assert_int_equal(node_size_touch(&table, node_id, -1), 0);
-    assert_int_equal(tell(FIRST, 130), SIZE_MAY_BE_LOST);
-}
-
-static void test_a_new_reader_starts_with_a_sure_size(void **state)
-{
-    (void)state;
-    assert_int_equal(tell(FIRST, 110), SIZE_ARRIVES);
-    node_table_remove_opener(&table, node_id, NODE_READS);
-    assert_int_equal(tell(FIRST, 120), SIZE_ARRIVES);
-    node_table_add_opener(&table, node_id, NODE_READS);
-    assert_int_equal(tell(FIRST, 120), SIZE_ARRIVES);
-    assert_int_equal(tell(SECOND, 120), SIZE_ARRIVES);
-}
-
-/* The other topic takes this one's place in the list of cached topics. A restart empties that list too. */
-static void test_another_topic_in_the_cache_changes_nothing(void **state)
-{
-    (void)state;
-    const struct node_place other = {.kind = WALRUS_NODE_TOPIC, .id = 7 + NODE_CACHED_TOPICS, .name = "other"};
-    (void)node_size_use_cache(&table, node_table_look_up(&table, &other, FIRST)->node_id);
-    assert_int_equal(tell(SECOND, 110), SIZE_MAY_BE_LOST);
+    assert_int_equal(ask(FIRST, 120, SIZE_FOR_SEEK), SIZE_ARRIVES);
 }
 
 static void test_a_size_is_unsure_until_its_delivery_ends(void **state)
 {
     (void)state;
     assert_int_equal(tell(SECOND, 100), SIZE_ARRIVES);
-    assert_int_equal(tell(FIRST, 110), SIZE_MAY_BE_LOST);
-    assert_int_equal(node_size_tell(&table, node_id, 110, SECOND, false), SIZE_MUST_WAIT);
-    assert_int_equal(tell(SECOND, 110), SIZE_MAY_BE_LOST);
-    node_size_deliver(&table, node_id);
-    assert_int_equal(tell(SECOND, 110), SIZE_ARRIVES);
-}
-
-/* The first thread's answer is still on its way, and the older size would overtake it. */
-static void test_a_new_thread_with_an_older_size_delivers_the_newest(void **state)
-{
-    (void)state;
-    assert_int_equal(tell(FIRST, 110), SIZE_ARRIVES);
-    assert_int_equal(tell(SECOND, 100), SIZE_MAY_BE_LOST);
-    assert_int_equal(node_size_for_touch(&table, node_id, 120), 110);
-}
-
-static void test_a_seek_with_an_older_size_delivers_the_newest(void **state)
-{
-    (void)state;
-    assert_int_equal(tell(FIRST, 110), SIZE_ARRIVES);
-    assert_int_equal(tell(SECOND, 100), SIZE_MAY_BE_LOST);
-    assert_int_equal(node_size_to_deliver(&table, node_id, 100), 110);
-}
-
-static void test_a_touch_does_not_deliver_a_size_that_came_after_its_start(void **state)
-{
-    (void)state;
-    assert_int_equal(tell(SECOND, 110), SIZE_MAY_BE_LOST);
-    size_told_during_touch = 120;
-    node_size_deliver(&table, node_id);
-    assert_int_equal(tell(FIRST, 120), SIZE_MAY_BE_LOST);
-}
-
-static void test_a_seek_does_not_deliver_a_size_that_came_after_its_start(void **state)
-{
-    (void)state;
-    assert_int_equal(tell(SECOND, 110), SIZE_MAY_BE_LOST);
-    assert_int_equal(tell(FIRST, 120), SIZE_MAY_BE_LOST);
-    node_size_end_delivery(&table, node_id, 110);
-    assert_int_equal(tell(SECOND, 120), SIZE_MAY_BE_LOST);
-    node_size_end_delivery(&table, node_id, 120);
+    assert_int_equal(tell(FIRST, 110), SIZE_MUST_BE_DELIVERED);
+    assert_int_equal(node_size_tell(&table, node_id, 110, SIZE_FOR_STAT, SECOND, false, &delivery), SIZE_MUST_WAIT);
+    assert_int_equal(tell(SECOND, 120), SIZE_MUST_BE_DELIVERED);
+    node_size_end_delivery(&table, node_id, 110, false);
+    assert_int_equal(tell(SECOND, 120), SIZE_MUST_BE_DELIVERED);
+    assert_int_equal(delivery.sure_size, 110);
+    node_size_end_delivery(&table, node_id, 120, false);
     assert_int_equal(tell(SECOND, 120), SIZE_ARRIVES);
 }
 
-static void test_a_failed_delivery_is_not_repeated(void **state)
+/* The first thread's answer is still on its way, and the older size would overtake it. */
+static void test_an_older_size_delivers_the_newest(void **state)
 {
     (void)state;
-    assert_int_equal(tell(SECOND, 110), SIZE_MAY_BE_LOST);
-    touch_status = ECANCELED;
-    node_size_deliver(&table, node_id);
+    uint64_t size = 100;
     assert_int_equal(tell(FIRST, 110), SIZE_ARRIVES);
+    assert_int_equal(tell(SECOND, 100), SIZE_MUST_BE_DELIVERED);
+    assert_int_equal(delivery.size, 110);
+    assert_true(node_size_tell_lookup(&table, node_id, &size, SECOND));
+    assert_int_equal(size, 110);
+}
+
+/* The open of `echo >>` must stay as fast as without a reader. */
+static void test_a_question_by_name_needs_a_delivery_only_for_the_cache(void **state)
+{
+    (void)state;
+    uint64_t size = 130;
+    assert_int_equal(node_table_look_up(&table, &place, SECOND)->node_id, node_id);
+    assert_int_equal(tell(SECOND, 110), SIZE_ARRIVES);
+    assert_int_equal(tell(SECOND, 110), SIZE_MUST_BE_DELIVERED);
+    node_table_add_opener(&table, node_id, NODE_READS);
+    (void)node_size_use_cache(&table, node_id, &uses);
+    assert_int_equal(node_table_look_up(&table, &place, SECOND)->node_id, node_id);
+    assert_int_equal(tell(SECOND, 120), SIZE_MUST_BE_DELIVERED);
+    assert_false(node_size_tell_lookup(&table, node_id, &size, SECOND));
+}
+
+static void test_a_reader_of_the_cache_does_not_keep_the_name(void **state)
+{
+    (void)state;
+    (void)node_size_use_cache(&table, node_id, &uses);
+    (void)node_size_use_cache(&table, node_id, &uses);
+    assert_int_not_equal(node_table_look_up(&table, &place, SECOND)->node_id, node_id);
+}
+
+static void test_a_page_that_ends_before_a_told_size_is_read_again(void **state)
+{
+    (void)state;
+    assert_int_equal(tell(FIRST, 110), SIZE_ARRIVES);
+    assert_int_equal(end_page(SECOND, 100), SHORT_PAGE_IS_OLD);
+    assert_int_equal(end_page(SECOND, 110), SHORT_PAGE_IS_SAFE);
+}
+
+static void expect_delivery_to_wait(pid_t thread, uint64_t size, bool waits)
+{
+    const uint64_t began_ms = now_ms;
+    step_ms = 20;
+    assert_int_equal(tell(thread, size), SIZE_MUST_BE_DELIVERED);
+    step_ms = 0;
+    assert_int_equal(now_ms - began_ms >= 100, waits);
+}
+
+static void test_a_delivery_waits_for_the_answers_of_other_threads(void **state)
+{
+    (void)state;
+    assert_int_equal(end_page(FIRST, 100), SHORT_PAGE_IS_SAFE);
+    expect_delivery_to_wait(SECOND, 110, true);
+    assert_int_equal(end_page(FIRST, 110), SHORT_PAGE_IS_SAFE);
+    expect_delivery_to_wait(FIRST, 120, false);
+    expect_delivery_to_wait(SECOND, 130, false);
+    assert_int_equal(ask(FIRST, 130, SIZE_FOR_SETATTR), SIZE_MUST_BE_DELIVERED);
+    expect_delivery_to_wait(SECOND, 140, true);
+}
+
+static void test_a_write_drops_a_short_page_first(void **state)
+{
+    (void)state;
+    assert_false(node_size_watches_writes(&table));
+    node_table_add_opener(&table, node_id, NODE_WRITES);
+    assert_true(node_size_watches_writes(&table));
+    assert_int_equal(end_page(FIRST, 100), SHORT_PAGE_IS_SAFE);
+    assert_int_equal(begin_write(FIRST, 110, false), WRITE_MUST_WAIT);
+    assert_int_equal(begin_write(FIRST, 110, true), WRITE_MUST_DROP);
+    assert_int_equal(begin_write(FIRST, 110, true), WRITE_MAY_START);
+    node_size_end_write(&table, node_id);
+    assert_int_equal(begin_write(FIRST, 120, false), WRITE_MAY_START);
+    node_table_remove_opener(&table, node_id, NODE_WRITES);
+    assert_false(node_size_watches_writes(&table));
+}
+
+static void test_a_read_that_overlaps_an_unfinished_line_fails_once(void **state)
+{
+    (void)state;
+    node_table_add_opener(&table, node_id, NODE_WRITES);
+    assert_int_equal(begin_write(SECOND, 110, false), WRITE_MAY_START);
+    node_size_end_write(&table, node_id);
+    step_ms = 5;
+    assert_int_equal(end_page(FIRST, 100), SHORT_PAGE_MUST_FAIL);
+    step_ms = 0;
+    assert_int_equal(begin_write(SECOND, 120, false), WRITE_MUST_WAIT);
+    assert_int_equal(end_page(FIRST, 100), SHORT_PAGE_IS_SAFE);
+}
+
+static void test_a_seek_after_an_unfinished_line_lowers_the_size(void **state)
+{
+    (void)state;
+    node_table_add_opener(&table, node_id, NODE_WRITES);
+    assert_int_equal(begin_write(SECOND, 115, false), WRITE_MAY_START);
+    node_size_end_write(&table, node_id);
+    assert_int_equal(ask(FIRST, 110, SIZE_FOR_SEEK), SIZE_ARRIVES);
 }
 
 #define WITH_FILE(test) cmocka_unit_test_setup_teardown(test, open_file, close_file)
@@ -165,16 +197,16 @@ static void test_a_failed_delivery_is_not_repeated(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        WITH_FILE(test_one_thread_does_not_wait_without_a_touch),
-        WITH_FILE(test_a_touch_that_raises_the_size_delivers_it),
-        WITH_FILE(test_a_new_reader_starts_with_a_sure_size),
-        WITH_FILE(test_another_topic_in_the_cache_changes_nothing),
-        WITH_FILE(test_a_seek_with_an_older_size_delivers_the_newest),
+        WITH_FILE(test_a_lone_reader_needs_no_delivery),
         WITH_FILE(test_a_size_is_unsure_until_its_delivery_ends),
-        WITH_FILE(test_a_new_thread_with_an_older_size_delivers_the_newest),
-        WITH_FILE(test_a_touch_does_not_deliver_a_size_that_came_after_its_start),
-        WITH_FILE(test_a_seek_does_not_deliver_a_size_that_came_after_its_start),
-        WITH_FILE(test_a_failed_delivery_is_not_repeated),
+        WITH_FILE(test_an_older_size_delivers_the_newest),
+        WITH_FILE(test_a_question_by_name_needs_a_delivery_only_for_the_cache),
+        WITH_FILE(test_a_reader_of_the_cache_does_not_keep_the_name),
+        WITH_FILE(test_a_page_that_ends_before_a_told_size_is_read_again),
+        WITH_FILE(test_a_delivery_waits_for_the_answers_of_other_threads),
+        WITH_FILE(test_a_write_drops_a_short_page_first),
+        WITH_FILE(test_a_read_that_overlaps_an_unfinished_line_fails_once),
+        WITH_FILE(test_a_seek_after_an_unfinished_line_lowers_the_size),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -246,6 +246,59 @@ static void test_writers_are_not_watchers(void **state)
     node_table_fini(&table);
 }
 
+/* The view decides, because only the files of two views can be followed by their size. */
+static void test_a_plain_reader_keeps_the_name(void **state)
+{
+    (void)state;
+    for (unsigned view = 0; view <= VIEW_ABSOLUTE; view++) {
+        struct node_table table;
+        table_init(&table);
+        const struct node_place place = {.view = view, .kind = WALRUS_NODE_TOPIC, .id = 7, .name = "t"};
+        struct node *node = node_table_look_up(&table, &place, 1);
+        node_table_add_opener(&table, node->node_id, NODE_READS);
+        assert_int_equal(node_table_look_up(&table, &place, 2) == node, view == VIEW_TOPICS || view == VIEW_ABSOLUTE);
+        node_table_fini(&table);
+    }
+}
+
+static void test_who_does_not_get_a_readers_node(void **state)
+{
+    (void)state;
+    const struct node_place place = {
+        .kind = WALRUS_NODE_TOPIC, .id = 7, .name = "t", .rights = {.mode = 0644}, .rights_may_change = true};
+    struct node_place changed = place;
+    changed.rights.mode = 0600;
+    for (int round = 0; round < 3; round++) {
+        struct node_table table;
+        table_init(&table);
+        struct node *node = node_table_look_up(&table, &place, 1);
+        node_table_add_opener(&table, node->node_id, NODE_READS);
+        assert_ptr_equal(node_table_look_up(&table, &changed, 0), node);
+        assert_ptr_equal(node_table_look_up(&table, &place, 0), node);
+        node_table_add_opener(&table, node->node_id, NODE_WRITES);
+        assert_ptr_equal(node_table_look_up(&table, &place, 2), node);
+        assert_true(round != 0 || node_table_retire(&table, node->node_id));
+        assert_ptr_not_equal(node_table_look_up(&table, round == 1 ? &changed : &place, round == 2 ? 0 : 2), node);
+        node_table_fini(&table);
+    }
+}
+
+static void test_a_restart_keeps_the_name_with_its_node(void **state)
+{
+    (void)state;
+    struct node_table table;
+    table_init(&table);
+    const uint64_t older_id = look_up(&table, 7, 1)->node_id;
+    const uint64_t newer_id = look_up(&table, 7, 2)->node_id;
+    node_table_add_opener(&table, newer_id, NODE_WRITES);
+    assert_int_equal(look_up(&table, 7, 1)->node_id, older_id);
+    restart(&table);
+    node_table_add_opener(&table, older_id, NODE_READS);
+    node_table_add_opener(&table, newer_id, NODE_READS);
+    assert_int_equal(look_up(&table, 7, 3)->node_id, older_id);
+    node_table_fini(&table);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -255,6 +308,9 @@ int main(void)
         cmocka_unit_test(test_one_node_for_one_after_the_other),
         cmocka_unit_test(test_namespaces_have_one),
         cmocka_unit_test(test_a_removed_directory_is_not_handed_out_again),
+        cmocka_unit_test(test_a_plain_reader_keeps_the_name),
+        cmocka_unit_test(test_who_does_not_get_a_readers_node),
+        cmocka_unit_test(test_a_restart_keeps_the_name_with_its_node),
         cmocka_unit_test(test_forgetting),
         cmocka_unit_test(test_many_writers),
     };

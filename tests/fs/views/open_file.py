@@ -288,20 +288,22 @@ class Local(MountTest):
         super().setUp()
         self.start()
         (self.mnt / "probe").write_bytes(b"x\n")
-        with open(self.mnt / "probe", "rb") as probe, open(os.devnull, "wb") as null:
+        with open(self.mnt / "probe", "rb") as probe:
             try:
                 self.maps_shared = mmap.mmap(probe.fileno(), 0, prot=mmap.PROT_READ).close() is None
             except OSError as error:
                 self.assertEqual(error.errno, errno.ENODEV)
                 self.maps_shared = False
-            # Some kernels send a splice to the daemon as a plain read. Only the page cache stops at the old size.
-            with open(self.writer_path("probe"), "ab") as writer:
-                os.sendfile(null.fileno(), probe.fileno(), 0, 2)
-                writer.write(b"y\n")
-            self.splices_through_cache = os.sendfile(null.fileno(), probe.fileno(), 2, 2) == 0
+        # Some kernels send a splice to the daemon as a plain read. Only the page cache is refused by control files.
+        with open(self.mnt / ".peek/probe", "rb") as probe, open(os.devnull, "wb") as null:
+            try:
+                self.splices_through_cache = os.sendfile(null.fileno(), probe.fileno(), 0, 2) != 2
+            except OSError as error:
+                self.assertEqual(error.errno, errno.EINVAL)
+                self.splices_through_cache = True
 
     def start(self):
-        self.mount("-o", "revive,retention=all")
+        self.mount("-o", "revive,retention=all,shared_mappings")
 
     def writer_path(self, name):
         return self.mnt / name

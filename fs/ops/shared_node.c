@@ -1,0 +1,221 @@
+#include "fs/ops/shared_node.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "fs/state/caller_kind.h"
+#include "fs/state/fs_state.h"
+#include "fs/state/node_size.h"
+#include "fs/transport/request.h"
+#include "fs/views/attributes.h"
+#include "fs/views/view.h"
+#include "service/base/clock.h"
+
+/* So many writers take turns on a reader's node, if their appends wait for nothing. */
+#define QUICK_WRITERS_MAX 4
+
+#define THREAD_SLOTS 4096U
+#define RETRY_PATIENCE_MS 60000 /* a caller that has not returned by then is taken to be gone */
+
+#define DELETED_SUFFIX " (deleted)"
+
+/* An open that was answered with ESTALE. */
+struct retry {
+    pid_t thread; /* 0: the slot is free */
+    bool only_reads;
+    uint64_t until_ms;
+};
+
+/* A daemon serves one mount. */
+static pthread_mutex_t retry_mutex = PTHREAD_MUTEX_INITIALIZER;
+static struct retry retries[THREAD_SLOTS];
+
+/* Threads that were found not to be Fluent Bit's, so that their further opens read no name. */
+static _Atomic pid_t other_threads[THREAD_SLOTS];
+
+static pid_t caller_of(const struct request *request)
+{
+    return fuse_req_ctx(request->req)->pid;
+}
+
+static bool only_reads(const struct request *request)
+{
+    return !view_wants_write(request->file_info.flags);
+}
+
+/* ---- repeated opens ---- */
+
+/* Its `thread` is 0 unless the caller repeats an open. */
+static struct retry find_retry(pid_t caller, bool ends)
+{
+    struct retry *slot = &retries[(unsigned)caller % THREAD_SLOTS];
+    struct retry found = {0};
+    pthread_mutex_lock(&retry_mutex);
+    if (slot->thread == caller) {
+        found = *slot;
+        slot->thread = ends ? 0 : caller;
+    }
+    pthread_mutex_unlock(&retry_mutex);
+    return found;
+}
+
+/* A second ESTALE would reach the program. So this is false if the repeat could not be recognized. */
+static bool begin_retry(const struct request *request)
+{
+    const pid_t caller = caller_of(request);
+    struct retry *slot = &retries[(unsigned)caller % THREAD_SLOTS];
+    const uint64_t now_ms = monotonic_ms();
+    pthread_mutex_lock(&retry_mutex);
+    const bool begins = caller != 0 && slot->thread != caller && (slot->thread == 0 || now_ms > slot->until_ms);
+    if (begins) {
+        *slot = (struct retry){caller, only_reads(request), now_ms + RETRY_PATIENCE_MS};
+    }
+    pthread_mutex_unlock(&retry_mutex);
+    return begins;
+}
+
+/* ---- Fluent Bit ---- */
+
+/* Its threads are called flb-pipeline, flb-in-tail.0-w0 and so on. */
+static bool is_fluent_bit(const struct request *request)
+{
+    const pid_t caller = caller_of(request);
+    _Atomic pid_t *other = &other_threads[(unsigned)caller % THREAD_SLOTS];
+    char name[32];
+    if (caller == 0 || *other == caller) {
+        return false;
+    }
+    caller_name_of(request->req, name, sizeof name);
+    if (strncmp(name, "flb-", strlen("flb-")) == 0) {
+        return true;
+    }
+    *other = caller;
+    return false;
+}
+
+/* Copies the request's name without the suffix that /proc adds. False unless Fluent Bit asks for such a name. */
+static bool strip_suffix(const struct request *request, char stripped[WALRUS_NAME_MAX + 1])
+{
+    const size_t length = strlen(request->name);
+    const size_t suffix_length = strlen(DELETED_SUFFIX);
+    if (length <= suffix_length || strcmp(request->name + length - suffix_length, DELETED_SUFFIX) != 0) {
+        return false;
+    }
+    (void)snprintf(stripped, WALRUS_NAME_MAX + 1, "%.*s", (int)(length - suffix_length), request->name);
+    return is_fluent_bit(request);
+}
+
+static void take_name_away(struct fs *fs, const struct node *node)
+{
+    const char *name = node->name;
+    const char *slash = strrchr(name, '/');
+    const char *last = slash != NULL ? slash + 1 : name;
+    char parent_name[WALRUS_NAME_MAX + 1];
+    struct walrus_node parent = {.id = NODE_ROOT_ID};
+    struct node_ids parents = {0};
+    (void)snprintf(parent_name, sizeof parent_name, "%.*s", slash != NULL ? (int)(slash - name) : 0, name);
+    if (slash != NULL && service_lookup(fs->log, parent_name, &parent, NULL) != WALRUS_OK) {
+        return;
+    }
+    (void)node_table_retire(&fs->nodes, node->node_id);
+    node_table_find_namespace(&fs->nodes, parent.id, parent_name, &parents);
+    if (parents.count > 0 && transport_begin_notice(&fs->transport)) {
+        (void)fuse_lowlevel_notify_inval_entry(fs->session, parents.items[0], last, strlen(last));
+        transport_end_notice(&fs->transport);
+    }
+    free(parents.items);
+}
+
+/* ---- lookups ---- */
+
+int shared_node_find(struct request *request, const struct node *parent, char joined[WALRUS_NAME_MAX + 1],
+                     struct node_place *place, struct stat *st)
+{
+    struct fs *fs = request->fs;
+    char stripped[WALRUS_NAME_MAX + 1];
+    int status = attributes_find(fs, parent, request->name, joined, place, st);
+    if (status == ENOENT && parent->view == VIEW_TOPICS && strip_suffix(request, stripped) &&
+        view_find(parent, stripped) == VIEW_NONE) {
+        status = attributes_find(fs, parent, stripped, joined, place, st);
+    }
+    if (status != 0 || place->kind != WALRUS_NODE_TOPIC || view_by_number(place->view)->size == NULL) {
+        return status;
+    }
+    const struct retry retry = find_retry(caller_of(request), false);
+    place->is_for_reader = retry.thread != 0 && retry.only_reads;
+    place->rights = (struct node_rights){st->st_mode, st->st_uid, st->st_gid};
+    place->rights_may_change = !fs->options->is_remote;
+    return 0;
+}
+
+/* ---- opens ---- */
+
+/* A node that has a reader cannot move to the head. */
+int shared_node_check_base(struct request *request, const struct node *node, const struct walrus_topic_info *info)
+{
+    struct node_table *nodes = &request->fs->nodes;
+    const bool reads = (request->file_info.flags & O_ACCMODE) != O_WRONLY;
+    if (node->view != VIEW_TOPICS || !reads || node->base_offset >= info->first_offset || !begin_retry(request)) {
+        return 0;
+    }
+    node_size_follow_head(nodes, node->node_id);
+    return ESTALE;
+}
+
+bool shared_node_open_waits(const struct request *request, const struct node *node)
+{
+    return node->view == VIEW_TOPICS && only_reads(request) && is_fluent_bit(request);
+}
+
+static bool appends_wait(const struct request *request, const struct walrus_topic_info *info)
+{
+    return (request->file_info.flags & O_DSYNC) != 0 || info->settings.sync.mode == WALRUS_SYNC_EACH ||
+           service_lookups_wait(request->fs->log);
+}
+
+static bool is_crowded(const struct request *request, const struct node_company *company,
+                       const struct walrus_topic_info *info)
+{
+    if (only_reads(request)) {
+        /* In an outage a write holds the inode's lock, which a seek needs, and on some kernels a close. */
+        return company->writer_count > 0 && service_lookups_wait(request->fs->log);
+    }
+    return company->has_plain_reader && company->writer_count > (appends_wait(request, info) ? 1 : QUICK_WRITERS_MAX);
+}
+
+/* A store into a shared mapping would reach the readers through the page cache. */
+static bool may_spoil_cache(const struct request *request, const struct node_company *company)
+{
+    return company->has_plain_reader && (request->file_info.flags & O_ACCMODE) == O_RDWR &&
+           request->fs->transport.may_map_shared;
+}
+
+int shared_node_admit(struct request *request, const struct node *node, const struct walrus_topic_info *info)
+{
+    struct node_table *nodes = &request->fs->nodes;
+    if (view_of(node)->size == NULL) {
+        return 0;
+    }
+    const bool is_repeat = find_retry(caller_of(request), true).thread != 0;
+    const uint64_t gone_bytes = node->view == VIEW_TOPICS ? info->gone_bytes : 0;
+    const struct node_company company = node_table_company(nodes, node->node_id, gone_bytes);
+    const bool is_unsafe = company.has_other_offsets || may_spoil_cache(request, &company);
+    if (is_unsafe && node_table_retire(nodes, node->node_id) && caller_of(request) == 0) {
+        return ESTALE; /* the repeat cannot be recognized, but it does not retire this node again */
+    }
+    const bool must_leave = is_unsafe || is_crowded(request, &company, info);
+    const bool has_lost_name = only_reads(request) && !company.has_name;
+    if ((must_leave || has_lost_name) && company.was_looked_up && !is_repeat && begin_retry(request)) {
+        if (must_leave) {
+            (void)node_table_retire(nodes, node->node_id);
+        }
+        return ESTALE;
+    }
+    if (company.was_looked_up && shared_node_open_waits(request, node)) {
+        take_name_away(request->fs, node);
+    }
+    return 0;
+}

@@ -1,0 +1,262 @@
+#!/usr/bin/env python3
+"""Readers share a topic's inode, so an open file keeps its path. That costs no splice its bytes, and no writer its speed.
+
+WALRUS_TEST_EPISODES sets the length of the races.
+"""
+import concurrent.futures
+import contextlib
+import ctypes
+import fcntl
+import mmap
+import multiprocessing
+import os
+import pathlib
+import select
+import subprocess
+import sys
+import tempfile
+import termios
+import time
+
+from support.checks import PATIENCE_SECONDS, wait_until
+from support.plain_mount import MountTest, run_mount_tests
+
+ROUNDS = 100 * int(os.environ.get("WALRUS_TEST_EPISODES", "4"))
+APPEND = os.O_WRONLY | os.O_APPEND
+LINE = b"entry\n"
+IN_MODIFY, IN_OPEN = 0x2, 0x20
+LIBC = ctypes.CDLL(None, use_errno=True)
+FORK = multiprocessing.get_context("fork")
+
+
+def path_of(fd):
+    return os.readlink(f"/proc/self/fd/{fd}")
+
+
+class Case(MountTest):
+    def setUp(self):
+        super().setUp()
+        self.mount("-o", "retention=all")
+        self.topic = self.mnt / "t"
+        self.topic.write_bytes(LINE)
+
+    def open(self, name, flags=os.O_RDONLY):
+        self.addCleanup(os.close, fd := os.open(self.mnt / name, flags))
+        return fd
+
+    def append(self):
+        with open(self.topic, "ab") as topic:
+            topic.write(LINE)
+
+    def trim(self, sequence):
+        self.assertEqual(self.walrus("trim", "./mnt/t", str(sequence)).returncode, 0)
+
+    def watch(self, path, events):
+        self.addCleanup(os.close, fd := LIBC.inotify_init())
+        self.assertGreaterEqual(LIBC.inotify_add_watch(fd, os.fsencode(path), events), 0, path)
+        return fd
+
+    def expect_event(self, watch):
+        self.assertTrue(select.select([watch], [], [], PATIENCE_SECONDS)[0], "no inotify event")
+        os.read(watch, 4096)
+
+    def shell(self, script):
+        subprocess.run(["sh", "-ec", script], cwd=self.mnt, check=True, stdout=subprocess.DEVNULL)
+
+
+class Paths(Case):
+    def test_a_reader_keeps_its_path_among_readers_and_writers(self):
+        readers = {name: self.open(name) for name in ("t", ".absolute/t")}
+        self.open("t", APPEND)
+        self.shell("""
+            for loop in 1 2; do
+                (for line in $(seq 50); do echo entry >>t; done) &
+                (for line in $(seq 5); do cat t .absolute/t; stat t .absolute/t; done) &
+            done
+            wait""")
+        self.restart()
+        self.shell("echo entry >>t; cat t .absolute/t")
+        for name, fd in readers.items():
+            self.assertEqual(path_of(fd), str(self.mnt / name))
+            self.assertEqual(os.read(fd, 4096), LINE * 102)
+
+    def test_a_reader_gets_its_path_if_others_look_the_name_up_during_its_open(self):
+        self.spawn("sh", "-c", "while echo entry >>mnt/t; do :; done")
+        lost = 0
+        for _ in range(100):
+            with open(self.topic, "rb") as topic:
+                lost += path_of(topic.fileno()) != str(self.topic)
+        self.children[-1].kill()
+        self.assertLess(lost, 5)  # the kernel's own lookups can still overtake each other
+
+    def test_absolute_keeps_its_path_through_everything(self):
+        fd = self.open(".absolute/t")
+        for _ in range(8):
+            os.write(self.open("t", APPEND | os.O_SYNC), LINE)
+        self.trim(4)
+        self.topic.chmod(0o600)
+        with mmap.mmap(self.open(".absolute/t"), 0, mmap.MAP_PRIVATE, mmap.PROT_READ) as view:
+            self.assertEqual(view[24:], LINE * 5)
+            self.shell("echo entry >>t; stat .absolute/t")
+        self.assertEqual(path_of(fd), str(self.mnt / ".absolute/t"))
+
+    def test_a_watch_on_the_path_sees_opens_and_appends(self):
+        for name in "t", ".absolute/t":
+            path = path_of(self.open(name))
+            opens, appends = self.watch(path, IN_OPEN), self.watch(path, IN_MODIFY)
+            self.shell(f"cat {name}")
+            self.expect_event(opens)
+            self.append()
+            self.expect_event(appends)
+
+    def test_a_trim_gives_new_readers_the_new_start(self):
+        self.append()
+        old = self.open("t")
+        self.trim(1)
+        self.assertEqual([os.fstat(fd).st_size for fd in (self.open("t"), old)], [6, 12])
+
+    def test_fluent_bit_has_one_path_for_good(self):
+        """It stops following a file if that path changes, or leads to another inode number."""
+        (self.mnt / "logs").mkdir()
+        for name in "t", "logs/t":
+            self.shell(f"echo entry >>{name}")
+            with concurrent.futures.ThreadPoolExecutor(1) as thread:
+                thread.submit(pathlib.Path("/proc/thread-self/comm").write_text, "flb-pipeline").result()
+                path = path_of(fd := thread.submit(self.open, name).result())
+                appends = thread.submit(self.watch, path, IN_MODIFY).result()
+                for _ in range(3):
+                    os.write(self.open(name, APPEND | os.O_SYNC), LINE)
+                self.assertEqual(self.walrus("trim", f"./mnt/{name}", "1").returncode, 0)
+                self.assertEqual(thread.submit(os.stat, path).result().st_ino, os.fstat(fd).st_ino)
+            self.assertEqual(path_of(fd), path)
+            self.expect_event(appends)
+            self.assertFalse(os.path.exists(path), "other programs see that path")
+
+
+class Writers(Case):
+    def count_inodes(self, flags, count):
+        """The kernel counts the watches of a process by inode."""
+        self.addCleanup(os.close, watches := LIBC.inotify_init())
+        self.open("t")
+        with concurrent.futures.ThreadPoolExecutor(count) as pool:
+            writers = list(pool.map(lambda _: self.open("t", flags), range(count)))
+        return len({LIBC.inotify_add_watch(watches, b"/proc/self/fd/%d" % fd, IN_OPEN) for fd in writers})
+
+    def test_those_that_wait_for_syncs_do_not_take_turns(self):
+        self.assertEqual(self.count_inodes(APPEND | os.O_DSYNC, 2), 2)
+
+    def test_nor_if_the_topic_syncs_each_append(self):
+        (self.mnt / ".config/t").write_text("sync=each\n")
+        self.assertEqual(self.count_inodes(APPEND, 2), 2)
+
+    def test_only_a_few_others_do(self):
+        self.assertGreater(self.count_inodes(APPEND, 16), 6)
+
+
+def splice_to_the_end(path, shared_fd):
+    """What is wrong with a download of the topic's end, or None."""
+    with contextlib.ExitStack() as files:
+        fd = shared_fd or files.enter_context(open(path, "rb")).fileno()
+        sink = files.enter_context(tempfile.TemporaryFile(buffering=0))
+        size = os.fstat(fd).st_size
+        at = start = max(size - 600, 0)
+        while at < size and (step := os.sendfile(sink.fileno(), fd, at, 60000)):
+            at += step
+        data = os.pread(sink.fileno(), at - start, 0)
+    if at >= size and data == (LINE * 11000)[:len(data)]:
+        return None
+    return f"sendfile gave {at} of {size} bytes, which end with {data[-20:]}"
+
+
+def download(path, shared_fd, results):
+    try:
+        results.put(next(filter(None, (splice_to_the_end(path, shared_fd) for _ in range(ROUNDS))), None))
+    except OSError as error:
+        results.put(repr(error))
+
+
+class Splices(Case):
+    def race(self, name, writer, pieces, shared_fd=None):
+        """Three processes splice the end of the topic, while this one appends and asks for the size."""
+        results = FORK.Queue()
+        readers = [FORK.Process(target=download, args=(self.mnt / name, shared_fd, results)) for _ in range(3)]
+        for reader in readers:
+            reader.start()
+            self.addCleanup(reader.join)
+        while results.qsize() < len(readers):
+            for piece in pieces:
+                os.write(writer, piece)
+            (self.mnt / name).stat()
+            time.sleep(0.0002)
+        self.assertEqual([results.get() for _ in readers], [None] * len(readers))
+
+    def test_beside_a_plain_reader(self):
+        writer = self.open("t", APPEND)
+        for name in "t", ".absolute/t":
+            self.open(name)
+            self.race(name, writer, [LINE])
+
+    def test_through_one_descriptor(self):
+        writer = self.open("t", APPEND)
+        self.race("t", writer, [LINE], self.open("t"))
+
+    def test_beside_a_writer_on_the_same_inode(self):
+        self.open("t")
+        self.race("t", self.open("t", APPEND), [LINE])
+
+    def test_beside_a_writer_of_unfinished_lines(self):
+        self.open("t")
+        os.write(writer := self.open("t", APPEND), LINE[:3])
+        self.race("t", writer, [LINE[3:] + LINE[:3]])
+
+    def test_an_unfinished_line_on_the_same_inode_is_no_zeros(self):
+        reader, writer = self.open("t"), self.open("t", APPEND)
+        with concurrent.futures.ThreadPoolExecutor(1) as other_thread:
+            for piece in b"ent", b"ry\nen", b"try\n", b"e":
+                self.assertIsNone(splice_to_the_end(None, reader))
+                other_thread.submit(os.write, writer, piece).result()
+                with tempfile.TemporaryFile() as sink:
+                    size = os.sendfile(sink.fileno(), reader, 0, 100)
+                    self.assertEqual(os.pread(sink.fileno(), size, 0), os.pread(reader, size, 0))
+
+    def test_the_first_splice_of_a_topic_would_reach_the_size(self):
+        """FIONREAD shows the size at which a splice would end, and does not tell the daemon of the page cache."""
+        writer, fd = self.open("t", APPEND), self.open("t")
+
+        def reaches_its_size(_):
+            os.write(writer, LINE)
+            size = os.fstat(fd).st_size
+            return int.from_bytes(fcntl.ioctl(fd, termios.FIONREAD, bytes(4)), sys.byteorder) >= size
+
+        with concurrent.futures.ThreadPoolExecutor(4) as pool:
+            self.assertTrue(all(pool.map(reaches_its_size, range(5 * ROUNDS))))
+
+    def test_fchown_of_a_spliced_file_does_not_wait(self):
+        """It asks for the size while it holds the inode's lock. Only the fastest call counts, because load can slow any."""
+        fd = self.open("t")
+        with concurrent.futures.ThreadPoolExecutor(1) as other_thread:
+            def is_quick():
+                self.assertIsNone(splice_to_the_end(None, fd))
+                (self.mnt / ".batch").write_bytes(b"t\tentry\nCOMMIT\n")  # a write(2) would raise the size itself
+                began = time.monotonic()
+                other_thread.submit(os.fchown, fd, os.getuid(), os.getgid()).result()
+                return time.monotonic() - began < 0.9
+            self.assertTrue(any(is_quick() for _ in range(5)))
+
+    def test_a_restart_in_the_middle_of_splices(self):
+        writer, fd = self.open("t", APPEND), self.open("t")
+        script = ("import os\nwhile True: os.write(1, b'entry\\n'); "
+                  "os.sendfile(2, 0, os.fstat(0).st_size - 1, 1)")
+        for _ in range(2):
+            self.spawn(sys.executable, "-c", script, stdin=fd, stdout=writer, stderr=subprocess.DEVNULL)
+        for _ in range(3):
+            size = os.fstat(fd).st_size
+            wait_until(lambda size=size: os.fstat(fd).st_size > size + 60, "the topic grows")
+            self.restart()
+        for child in self.children:
+            self.assertIsNone(child.poll())
+            child.kill()
+            child.wait()
+
+
+run_mount_tests()
