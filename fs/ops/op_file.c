@@ -71,7 +71,7 @@ void op_read(fuse_req_t req, fuse_ino_t node_id, size_t size, off_t offset, stru
         request->workers = &request->fs->readers;
     }
     if (page_cache_asks(request)) {
-        operation_run(request, page_cache_read);
+        page_cache_read(request);
         return;
     }
     if (is_repeated_by_io_uring(request, file, size)) {

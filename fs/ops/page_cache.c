@@ -5,6 +5,7 @@
 
 #include <linux/fuse.h>
 
+#include "fs/ops/operations.h"
 #include "fs/state/fs_state.h"
 #include "fs/state/node_size.h"
 #include "fs/state/partition_names.h"
@@ -83,7 +84,7 @@ static int fill_safely(struct request *request, const struct view *view, size_t 
     return 0;
 }
 
-bool page_cache_read(struct request *request, bool may_wait)
+static bool read_pages(struct request *request, bool may_wait)
 {
     struct open_file *file = open_file_of(request);
     const struct node *node = node_table_find(&request->fs->nodes, request->node_id);
@@ -107,6 +108,24 @@ bool page_cache_read(struct request *request, bool may_wait)
         fuse_reply_err(request->req, status);
     }
     return true;
+}
+
+static bool read_last_pages(struct request *request, bool may_wait)
+{
+    struct node_table *nodes = &request->fs->nodes;
+    const uint64_t node_id = request->node_id;
+    if (!read_pages(request, may_wait)) {
+        return false;
+    }
+    node_size_end_read(nodes, node_id);
+    return true;
+}
+
+void page_cache_read(struct request *request)
+{
+    const uint64_t end = (uint64_t)request->offset + request->size;
+    operation_run(request,
+                  node_size_begin_read(&request->fs->nodes, request->node_id, end) ? read_last_pages : read_pages);
 }
 
 /* Storing a byte raises the inode's size to include it. */
@@ -138,6 +157,7 @@ static void keep_end_hidden(struct request *request, const struct node *node)
 /* Drops the cached page with the last byte of this size, and all later ones. It waits for reads of them. */
 static void drop_end(struct fs *fs, uint64_t node_id, uint64_t size)
 {
+    node_size_await_reads(&fs->nodes, node_id);
     (void)fuse_lowlevel_notify_inval_inode(fs->session, node_id, size > 0 ? (off_t)size - 1 : 0, 0);
 }
 
@@ -213,6 +233,7 @@ static void deliver_size(struct request *request, const struct node *node, const
         return;
     }
     drop_end(fs, node->node_id, delivery->sure_size);
+    node_size_await_reads(&fs->nodes, node->node_id);
     store_byte(fs, node->node_id, (off_t)last, byte);
     transport_end_notice(&fs->transport);
     node_size_end_delivery(&fs->nodes, node->node_id, delivery->size, last % (uint64_t)sysconf(_SC_PAGESIZE) == 0);

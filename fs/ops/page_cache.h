@@ -23,8 +23,8 @@ struct request;
 /* Whether a READ comes from the page cache. */
 bool page_cache_asks(const struct request *request);
 
-/* The handler of such a READ. */
-bool page_cache_read(struct request *request, bool may_wait);
+/* Runs such a READ, as operation_run() does. */
+void page_cache_read(struct request *request);
 
 /* Whether appends must go through the handler below, which takes care of the cache and then passes them on. */
 bool page_cache_watches_writes(const struct fs *fs);

@@ -11,8 +11,8 @@
 #define SETATTR_USE_MS 250
 #define WRITE_USE_MS 20
 
-/* How long a read waits for the answer to a write. */
-#define WRITE_WAIT_MS 5000
+/* How long a read waits for the answer to a write, and a notification for that to a read. */
+#define ANSWER_WAIT_MS 5000
 
 static uint64_t now_ms(const struct node_table *table)
 {
@@ -213,6 +213,39 @@ uint64_t node_size_use_cache(struct node_table *table, uint64_t node_id, unsigne
     return size;
 }
 
+bool node_size_begin_read(struct node_table *table, uint64_t node_id, uint64_t end)
+{
+    pthread_mutex_lock(&table->mutex);
+    struct node_entry *entry = node_entry_find_locked(table, node_id);
+    const bool is_counted = entry != NULL && end >= entry->sure_size;
+    if (is_counted) {
+        entry->end_read_count++;
+    }
+    pthread_mutex_unlock(&table->mutex);
+    return is_counted;
+}
+
+void node_size_end_read(struct node_table *table, uint64_t node_id)
+{
+    pthread_mutex_lock(&table->mutex);
+    struct node_entry *entry = node_entry_find_locked(table, node_id);
+    if (entry != NULL && --entry->end_read_count == 0) {
+        pthread_cond_broadcast(&table->answer_used);
+    }
+    pthread_mutex_unlock(&table->mutex);
+}
+
+void node_size_await_reads(struct node_table *table, uint64_t node_id)
+{
+    pthread_mutex_lock(&table->mutex);
+    const struct node_entry *entry = node_entry_find_locked(table, node_id);
+    const uint64_t end_ms = monotonic_ms() + ANSWER_WAIT_MS;
+    while (entry != NULL && entry->end_read_count > 0 &&
+           wait_until_ms(&table->answer_used, &table->mutex, end_ms) == 0) {
+    }
+    pthread_mutex_unlock(&table->mutex);
+}
+
 /*
  * A short answer makes the kernel lower its size, but only if no write has changed that size since the read began.
  * Otherwise the zeros stay visible. So a read that may have overlapped a write fails, and the next write waits for the
@@ -222,7 +255,7 @@ static enum short_page pass_write_locked(struct node_table *table, struct node_e
                                          uint64_t arrived_ms)
 {
     if (entry->is_writing) {
-        const uint64_t end_ms = arrived_ms + WRITE_WAIT_MS;
+        const uint64_t end_ms = arrived_ms + ANSWER_WAIT_MS;
         for (uint64_t at_ms = now_ms(table); entry->is_writing && at_ms < end_ms; at_ms = now_ms(table)) {
             begin_use_locked(table, entry, &entry->short_page_use, caller, at_ms + SHORT_PAGE_USE_MS);
             wait_ms(&table->answer_used, &table->mutex, SHORT_PAGE_USE_MS / 2);

@@ -70,6 +70,15 @@ int node_size_touch(struct node_table *table, uint64_t node_id, int stop_fd);
  */
 uint64_t node_size_use_cache(struct node_table *table, uint64_t node_id, unsigned *uses);
 
+/*
+ * A notification waits inside the kernel for a read of its page, and a daemon that is killed then cannot exit. So reads
+ * near the end are counted from their arrival to their answer, and node_size_await_reads() waits for them instead.
+ * node_size_begin_read() is true if it has counted the read, whose last byte is before `end`.
+ */
+bool node_size_begin_read(struct node_table *table, uint64_t node_id, uint64_t end);
+void node_size_end_read(struct node_table *table, uint64_t node_id);
+void node_size_await_reads(struct node_table *table, uint64_t node_id);
+
 enum short_page {
     SHORT_PAGE_IS_SAFE,
     SHORT_PAGE_IS_OLD,  /* the topic has grown meanwhile: read it again */

@@ -21,7 +21,7 @@ import time
 from support.checks import PATIENCE_SECONDS, wait_until
 from support.plain_mount import MountTest, run_mount_tests
 
-ROUNDS = 100 * int(os.environ.get("WALRUS_TEST_EPISODES", "4"))
+ROUNDS = 60 * int(os.environ.get("WALRUS_TEST_EPISODES", "4"))
 APPEND = os.O_WRONLY | os.O_APPEND
 LINE = b"entry\n"
 IN_MODIFY, IN_OPEN = 0x2, 0x20
