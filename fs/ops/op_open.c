@@ -252,15 +252,19 @@ static void reply_create(struct request *request, const char *name, struct open_
     struct fs *fs = request->fs;
     struct fuse_entry_param entry = {0};
     struct size_delivery delivery;
-    const struct node_place place = {
-        .kind = WALRUS_NODE_TOPIC, .id = file->topic_id, .name = name, .base_offset = file->base_offset, .is_private = true};
+    const struct node_place place = {.kind = WALRUS_NODE_TOPIC,
+                                     .id = file->topic_id,
+                                     .name = name,
+                                     .base_offset = file->base_offset,
+                                     .is_private = true};
     struct node *node = node_table_look_up(&fs->nodes, &place, fuse_req_ctx(request->req)->pid);
     int status = node != NULL ? attributes_of_open_file(fs, node, file, &entry.attr) : ENOMEM;
     if (status == 0) {
         entry.ino = node->node_id;
         node->is_new = true;
         root_lock_note_node(request, node);
-        (void)node_size_tell(&fs->nodes, node->node_id, (uint64_t)entry.attr.st_size, SIZE_FOR_STAT, 0, false, &delivery);
+        (void)node_size_tell(&fs->nodes, node->node_id, (uint64_t)entry.attr.st_size, SIZE_FOR_STAT, 0, false,
+                             &delivery);
         describe_to_kernel(request, file, node);
         topic_uses_add(&fs->uses, file->topic_id, file->topic_created_ns, fuse_req_ctx(request->req)->pid,
                        TOPIC_MADE);

@@ -20,10 +20,10 @@ struct answer_use {
 struct node_entry {
     struct node node;
     uint64_t lookup_count;
-    uint64_t writer_count; /* open files that write */
-    uint64_t reader_count; /* open files that read */
+    uint64_t writer_count;       /* open files that write */
+    uint64_t reader_count;       /* open files that read */
     uint64_t plain_reader_count; /* those that neither write nor have read through the page cache */
-    uint64_t write_opens;  /* ever */
+    uint64_t write_opens;        /* ever */
     uint64_t last_lookup_ns;
     pid_t last_caller;
     struct node_rights rights; /* the first that the kernel got */
@@ -35,15 +35,15 @@ struct node_entry {
     bool is_retired;           /* see node_table_retire() */
     uint64_t gone_bytes;       /* what repairs had given up when its readers opened it, or WALRUS_NOWHERE */
 
-    uint64_t told_size;   /* the largest st_size in any answer for the present base_offset */
-    uint64_t sure_size;   /* the kernel's size is at least this */
-    bool is_cached;       /* one of its open files has read through the page cache */
-    bool has_short_page;  /* the cache may have a page that is padded with zeros */
-    pid_t last_asker;     /* the thread that last got or changed the size, or 0 */
-    bool has_many_askers; /* more than one has, since the node's last close */
+    uint64_t told_size;      /* the largest st_size in any answer for the present base_offset */
+    uint64_t sure_size;      /* the kernel's size is at least this */
+    bool is_cached;          /* one of its open files has read through the page cache */
+    bool has_short_page;     /* the cache may have a page that is padded with zeros */
+    pid_t last_asker;        /* the thread that last got or changed the size, or 0 */
+    bool has_many_askers;    /* more than one has, since the node's last close */
     unsigned end_read_count; /* reads of the cache's last pages that have arrived and are not answered */
-    bool is_writing;      /* a write has begun and is not answered */
-    uint64_t write_end;   /* the kernel's size after the last write */
+    bool is_writing;         /* a write has begun and is not answered */
+    uint64_t write_end;      /* the kernel's size after the last write */
     struct answer_use short_page_use;
     struct answer_use setattr_use;
     struct answer_use write_use;

@@ -81,7 +81,7 @@ void node_size_await_reads(struct node_table *table, uint64_t node_id);
 
 enum short_page {
     SHORT_PAGE_IS_SAFE,
-    SHORT_PAGE_IS_OLD,  /* the topic has grown meanwhile: read it again */
+    SHORT_PAGE_IS_OLD,   /* the topic has grown meanwhile: read it again */
     SHORT_PAGE_MUST_FAIL /* the kernel's size may be past the topic's end; its next attempt will correct that */
 };
 

@@ -1,11 +1,11 @@
 /*
  * node_table.h - what the kernel has looked up: node ids, names, lookup counts.
  *
- * To the kernel, an inode is a node id. A topic may have several nodes, all with the same st_ino, but its name has one at
- * a time. When a lookup gets another node, the open files of the old one show as "(deleted)" in /proc.
+ * To the kernel, an inode is a node id. A topic may have several nodes, all with the same st_ino, but its name has one
+ * at a time. When a lookup gets another node, the open files of the old one show as "(deleted)" in /proc.
  *
- * So lookups of a topic, or of its file in .absolute, keep getting the node that a plain reader has open. A plain reader
- * does not write, and has not read through the page cache. fs/ops/shared_node.h says which opens must leave that node.
+ * So lookups of a topic, or of its file in .absolute, keep getting the node that a plain reader has open. Such a
+ * reader does not write, and has not read through the page cache. fs/ops/shared_node.h says which opens must leave it.
  *
  * Otherwise a lookup never gets a node that is open, or that another caller is about to open:
  *  - The kernel lets one O_APPEND write at a time into an inode. Writers that shared a node would wait for each other,
@@ -168,7 +168,7 @@ void node_table_remove_opener(struct node_table *table, uint64_t node_id, unsign
 struct node_company {
     bool has_name;          /* no lookup since the caller's has got another node */
     bool has_plain_reader;  /* or awaits one */
-    bool was_looked_up;     /* a moment ago; otherwise the open came through a bind mount of the file, or through /proc */
+    bool was_looked_up;     /* a moment ago; otherwise the open came through /proc or a bind mount of the file */
     bool has_other_offsets; /* a repair has moved the entries since another reader opened it */
     uint64_t writer_count;
 };

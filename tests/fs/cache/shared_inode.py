@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Readers share a topic's inode, so an open file keeps its path. That costs no splice its bytes, and no writer its speed.
+"""Readers share a topic's inode, so an open file keeps its path. Splices stay right, and writers share syncs.
 
 WALRUS_TEST_EPISODES sets the length of the races.
 """
@@ -232,7 +232,7 @@ class Splices(Case):
             self.assertTrue(all(pool.map(reaches_its_size, range(5 * ROUNDS))))
 
     def test_fchown_of_a_spliced_file_does_not_wait(self):
-        """It asks for the size while it holds the inode's lock. Only the fastest call counts, because load can slow any."""
+        """It asks for the size while it holds the inode's lock. Load can slow any call, so the fastest counts."""
         fd = self.open("t")
         with concurrent.futures.ThreadPoolExecutor(1) as other_thread:
             def is_quick():
