@@ -112,6 +112,8 @@ static bool handle_getattr(struct request *request, bool may_wait)
     } else if (would_be_misled(request, node)) {
         /* The caller then reads the whole file and succeeds, so this does not belong in .walrus/errors. */
         fuse_reply_err(request->req, ESPIPE);
+    } else if (page_cache_refuses_stat(request, node)) {
+        fuse_reply_err(request->req, EOVERFLOW); /* likewise */
     } else {
         note_creation(node);
         return reply_attributes(request, node, may_wait);

@@ -74,6 +74,9 @@ void op_read(fuse_req_t req, fuse_ino_t node_id, size_t size, off_t offset, stru
         page_cache_read(request);
         return;
     }
+    if (atomic_load_explicit(&file->asked_size, memory_order_relaxed) == 0) {
+        page_cache_note_plain_read(request);
+    }
     if (is_repeated_by_io_uring(request, file, size)) {
         fuse_reply_err(req, refusal(request, NULL, EIO,
                                     "this kernel repeats bytes in reads through io_uring; use read(2) instead"));

@@ -21,6 +21,7 @@
 #include "fs/ops/operations.h"
 #include "fs/ops/root_lock.h"
 #include "fs/ops/shared_node.h"
+#include "fs/state/caller_kind.h"
 #include "fs/transport/request.h"
 #include "fs/views/kinds.h"
 #include "fs/ops/page_cache.h"
@@ -95,13 +96,14 @@ static int reply_stream(const struct request *request)
     return fuse_reply_buf(request->req, (const char *)&reply, sizeof reply);
 }
 
-static void reply_open(struct request *request, const struct node *node, const struct walrus_topic_info *info,
-                       struct open_file *file)
+static void reply_open(struct request *request, struct node *node, const struct walrus_topic_info *info,
+                       unsigned caller_kinds, struct open_file *file)
 {
     /* The attributes of an open node have no timeout, and a withdrawal could make the kernel ignore a reader's size. */
     const bool was_open = view_of(node)->size != NULL && node->open_count > 0;
     describe_to_kernel(request, file, node);
-    int status = shared_node_admit(request, node, info);
+    page_cache_note_opener(request, node, caller_kinds);
+    int status = shared_node_admit(request, node, info, caller_kinds);
     if (status != 0) {
         open_files_close(request->fs, file);
         fuse_reply_err(request->req, status);
@@ -125,7 +127,11 @@ static int open_topic(const struct request *request, const struct node *node, en
     struct fs *fs = request->fs;
     struct walrus_error error;
     if (partition_names_open(fs, node, topic, mode, &error) != WALRUS_OK) {
-        return error.code == WALRUS_E_NOT_FOUND ? ESTALE : fs_errno(fs, &error);
+        if (error.code != WALRUS_E_NOT_FOUND) {
+            return fs_errno(fs, &error);
+        }
+        shared_node_note_stale(request);
+        return ESTALE;
     }
     if (view_of(node)->size != NULL && wants_read(request)) {
         service_topic_linger(*topic, WALRUS_LINGER_RETENTION); /* before the info, which says what the file has */
@@ -157,7 +163,7 @@ static int open_node(struct request *request, const struct node *node, bool may_
     if (status == 0) {
         status = choose_kind(request, node, has_topic ? info : NULL, &kind);
     }
-    if (status == 0 && !may_wait && (kind->open_waits || shared_node_open_waits(request, node))) {
+    if (status == 0 && kind->open_waits && !may_wait) {
         status = EINPROGRESS;
     }
     if (status == 0 && has_topic && kind->lingers) {
@@ -182,12 +188,16 @@ static bool handle_open(struct request *request, bool may_wait)
     struct node *node = node_table_find(&request->fs->nodes, request->node_id);
     struct open_file *file = NULL;
     struct walrus_topic_info info = {0};
+    const unsigned kinds = view_wants_write(request->file_info.flags) ? 0 : caller_kinds_of_opener(request->req);
+    if (node != NULL && !may_wait && shared_node_open_waits(node, kinds)) {
+        return false;
+    }
     int status = node != NULL ? open_node(request, node, may_wait, &info, &file) : ESTALE;
     if (status == EINPROGRESS) {
         return false;
     }
     if (status == 0) {
-        reply_open(request, node, &info, file);
+        reply_open(request, node, &info, kinds, file);
     } else {
         fuse_reply_err(request->req, status);
     }

@@ -6,6 +6,7 @@
 #include <linux/fuse.h>
 
 #include "fs/ops/operations.h"
+#include "fs/state/caller_kind.h"
 #include "fs/state/fs_state.h"
 #include "fs/state/node_size.h"
 #include "fs/state/partition_names.h"
@@ -126,6 +127,30 @@ void page_cache_read(struct request *request)
     const uint64_t end = (uint64_t)request->offset + request->size;
     operation_run(request,
                   node_size_begin_read(&request->fs->nodes, request->node_id, end) ? read_last_pages : read_pages);
+}
+
+/* If the file is busy, it only goes on getting deliveries that it does not need. */
+void page_cache_note_plain_read(struct request *request)
+{
+    struct open_file *file = open_file_of(request);
+    if (pthread_mutex_trylock(&file->mutex) == 0) {
+        node_size_note_plain_read(&request->fs->nodes, request->node_id, &file->uses);
+        pthread_mutex_unlock(&file->mutex);
+    }
+}
+
+void page_cache_note_opener(const struct request *request, struct node *node, unsigned caller_kinds)
+{
+    if (view_of(node)->size == NULL && (caller_kinds & CALLER_MAPS_FIRST) != 0) {
+        node->mapper = caller_of(request);
+    }
+}
+
+bool page_cache_refuses_stat(struct request *request, struct node *node)
+{
+    pid_t mapper = node->mapper;
+    return mapper != 0 && mapper == caller_of(request) && atomic_compare_exchange_strong(&node->mapper, &mapper, 0) &&
+           node->open_count > 0;
 }
 
 /* Storing a byte raises the inode's size to include it. */

@@ -26,12 +26,23 @@ bool page_cache_asks(const struct request *request);
 /* Runs such a READ, as operation_run() does. */
 void page_cache_read(struct request *request);
 
+/* Call for the first other READ of an open file. */
+void page_cache_note_plain_read(struct request *request);
+
 /* Whether appends must go through the handler below, which takes care of the cache and then passes them on. */
 bool page_cache_watches_writes(const struct fs *fs);
 bool page_cache_write(struct request *request, bool may_wait);
 
 /* Call before any WRITE is answered. */
 void page_cache_end_write(struct request *request);
+
+/*
+ * The kernel maps a file without asking the daemon, and ripgrep takes the mapping of a control file for all of it. It
+ * reads the file instead if the fstat(2) before the mapping fails. So that one call is refused, to the thread that has
+ * opened the file. `caller_kinds` are flags of enum caller_kind.
+ */
+void page_cache_note_opener(const struct request *request, struct node *node, unsigned caller_kinds);
+bool page_cache_refuses_stat(struct request *request, struct node *node);
 
 /* Gives the inode of an open control file its large size. */
 void page_cache_hide_end(struct fs *fs, uint64_t node_id);

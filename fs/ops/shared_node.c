@@ -14,11 +14,9 @@
 #include "fs/views/view.h"
 #include "service/base/clock.h"
 
-/* So many writers take turns on a reader's node, if their appends wait for nothing. */
-#define QUICK_WRITERS_MAX 4
-
 #define THREAD_SLOTS 4096U
 #define RETRY_PATIENCE_MS 60000 /* a caller that has not returned by then is taken to be gone */
+#define UNKNOWN_RETRY_MS 1000   /* the same for a caller without a thread id, which never ends its retry */
 
 #define DELETED_SUFFIX " (deleted)"
 
@@ -32,9 +30,7 @@ struct retry {
 /* A daemon serves one mount. */
 static pthread_mutex_t retry_mutex = PTHREAD_MUTEX_INITIALIZER;
 static struct retry retries[THREAD_SLOTS];
-
-/* Threads that were found not to be Fluent Bit's, so that their further opens read no name. */
-static _Atomic pid_t other_threads[THREAD_SLOTS];
+static _Atomic uint64_t unknown_retry_until_ms;
 
 static pid_t caller_of(const struct request *request)
 {
@@ -77,24 +73,21 @@ static bool begin_retry(const struct request *request)
     return begins;
 }
 
-/* ---- Fluent Bit ---- */
-
-/* Its threads are called flb-pipeline, flb-in-tail.0-w0 and so on. */
-static bool is_fluent_bit(const struct request *request)
+/* Callers in another PID namespace cannot be told apart, so only one of them at a time repeats an open. */
+static bool begin_unknown_retry(const struct request *request)
 {
-    const pid_t caller = caller_of(request);
-    _Atomic pid_t *other = &other_threads[(unsigned)caller % THREAD_SLOTS];
-    char name[32];
-    if (caller == 0 || *other == caller) {
-        return false;
-    }
-    caller_name_of(request->req, name, sizeof name);
-    if (strncmp(name, "flb-", strlen("flb-")) == 0) {
-        return true;
-    }
-    *other = caller;
-    return false;
+    const uint64_t now_ms = monotonic_ms();
+    uint64_t until_ms = unknown_retry_until_ms;
+    return caller_of(request) == 0 && now_ms > until_ms &&
+           atomic_compare_exchange_strong(&unknown_retry_until_ms, &until_ms, now_ms + UNKNOWN_RETRY_MS);
 }
+
+void shared_node_note_stale(const struct request *request)
+{
+    (void)(begin_retry(request) || begin_unknown_retry(request));
+}
+
+/* ---- Fluent Bit ---- */
 
 /* Copies the request's name without the suffix that /proc adds. False unless Fluent Bit asks for such a name. */
 static bool strip_suffix(const struct request *request, char stripped[WALRUS_NAME_MAX + 1])
@@ -105,7 +98,7 @@ static bool strip_suffix(const struct request *request, char stripped[WALRUS_NAM
         return false;
     }
     (void)snprintf(stripped, WALRUS_NAME_MAX + 1, "%.*s", (int)(length - suffix_length), request->name);
-    return is_fluent_bit(request);
+    return (caller_kinds_of(request->req) & CALLER_NEEDS_PATH) != 0;
 }
 
 static void take_name_away(struct fs *fs, const struct node *node)
@@ -165,48 +158,42 @@ int shared_node_check_base(struct request *request, const struct node *node, con
     return ESTALE;
 }
 
-bool shared_node_open_waits(const struct request *request, const struct node *node)
+bool shared_node_open_waits(const struct node *node, unsigned caller_kinds)
 {
-    return node->view == VIEW_TOPICS && only_reads(request) && is_fluent_bit(request);
+    return node->view == VIEW_TOPICS && (caller_kinds & CALLER_NEEDS_PATH) != 0;
 }
 
-static bool appends_wait(const struct request *request, const struct walrus_topic_info *info)
-{
-    return (request->file_info.flags & O_DSYNC) != 0 || info->settings.sync.mode == WALRUS_SYNC_EACH ||
-           service_lookups_wait(request->fs->log);
-}
-
-static bool is_crowded(const struct request *request, const struct node_company *company,
-                       const struct walrus_topic_info *info)
+static bool is_crowded(const struct request *request, const struct node_company *company)
 {
     if (only_reads(request)) {
         /* In an outage a write holds the inode's lock, which a seek needs, and on some kernels a close. */
         return company->writer_count > 0 && service_lookups_wait(request->fs->log);
     }
-    return company->has_plain_reader && company->writer_count > (appends_wait(request, info) ? 1 : QUICK_WRITERS_MAX);
+    /* Each write and each fsync(2) holds that lock, so two writers would take turns and share no sync. */
+    return company->has_plain_reader && company->writer_count > 1;
 }
 
 /* A store into a shared mapping would reach the readers through the page cache. */
 static bool may_spoil_cache(const struct request *request, const struct node_company *company)
 {
-    return company->has_plain_reader && (request->file_info.flags & O_ACCMODE) == O_RDWR &&
-           request->fs->transport.may_map_shared;
+    return company->has_plain_reader && (request->file_info.flags & O_ACCMODE) == O_RDWR;
 }
 
-int shared_node_admit(struct request *request, const struct node *node, const struct walrus_topic_info *info)
+int shared_node_admit(struct request *request, const struct node *node, const struct walrus_topic_info *info,
+                      unsigned caller_kinds)
 {
     struct node_table *nodes = &request->fs->nodes;
+    const bool is_repeat = find_retry(caller_of(request), true).thread != 0;
     if (view_of(node)->size == NULL) {
         return 0;
     }
-    const bool is_repeat = find_retry(caller_of(request), true).thread != 0;
     const uint64_t gone_bytes = node->view == VIEW_TOPICS ? info->gone_bytes : 0;
     const struct node_company company = node_table_company(nodes, node->node_id, gone_bytes);
     const bool is_unsafe = company.has_other_offsets || may_spoil_cache(request, &company);
-    if (is_unsafe && node_table_retire(nodes, node->node_id) && caller_of(request) == 0) {
-        return ESTALE; /* the repeat cannot be recognized, but it does not retire this node again */
+    if (is_unsafe && node_table_retire(nodes, node->node_id) && begin_unknown_retry(request)) {
+        return ESTALE;
     }
-    const bool must_leave = is_unsafe || is_crowded(request, &company, info);
+    const bool must_leave = is_unsafe || is_crowded(request, &company);
     const bool has_lost_name = only_reads(request) && !company.has_name;
     if ((must_leave || has_lost_name) && company.was_looked_up && !is_repeat && begin_retry(request)) {
         if (must_leave) {
@@ -214,7 +201,7 @@ int shared_node_admit(struct request *request, const struct node *node, const st
         }
         return ESTALE;
     }
-    if (company.was_looked_up && shared_node_open_waits(request, node)) {
+    if (company.was_looked_up && shared_node_open_waits(node, caller_kinds)) {
         take_name_away(request->fs, node);
     }
     return 0;

@@ -27,10 +27,14 @@ int shared_node_find(struct request *request, const struct node *parent, char jo
 /* Before a topic is opened. ESTALE if entries were freed since the lookup, so that the file would start with them. */
 int shared_node_check_base(struct request *request, const struct node *node, const struct walrus_topic_info *info);
 
-/* Whether the call below may wait. */
-bool shared_node_open_waits(const struct request *request, const struct node *node);
+/* An open fails with ESTALE because its topic is gone. The kernel repeats it, and the repeat must not get another. */
+void shared_node_note_stale(const struct request *request);
+
+/* Whether the call below may wait. `caller_kinds` are from caller_kinds_of_opener(), and 0 for a writer. */
+bool shared_node_open_waits(const struct node *node, unsigned caller_kinds);
 
 /* After the node has counted the open file. 0, or ESTALE if the file must be closed and the open repeated. */
-int shared_node_admit(struct request *request, const struct node *node, const struct walrus_topic_info *info);
+int shared_node_admit(struct request *request, const struct node *node, const struct walrus_topic_info *info,
+                      unsigned caller_kinds);
 
 #endif

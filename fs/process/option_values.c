@@ -211,7 +211,6 @@ static const struct option_rule {
     {"no_colocation", parse_flag, AT(no_colocation)},
     {"no_busy_poll", parse_flag, AT(no_busy_poll)},
     {"close_waits", parse_flag, AT(close_waits)},
-    {"shared_mappings", parse_flag, AT(shared_mappings)},
     {"colocation", parse_opposite_flag, AT(no_colocation)},
     {"busy_poll", parse_opposite_flag, AT(no_busy_poll)},
     {"debug", parse_flag, AT(debug)},

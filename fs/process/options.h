@@ -74,7 +74,6 @@ struct fs_options {
     bool no_colocation;
     bool no_busy_poll;
     bool close_waits; /* even where that can block other processes: fs/ops/late_close.h */
-    bool shared_mappings; /* fixed for the life of the mount, also through restarts */
     bool foreground;
     bool debug;
     bool replaces_dead_mount; /* what lies at the mount point is the mount of a daemon that has died */

@@ -12,6 +12,9 @@
 
 #define NAMES_MAX 24
 
+#define OPENER_SLOTS 256U
+#define OPENER_CHECKS_MAX 8 /* for one thread in one second */
+
 /* As `ps` shows them: 15 characters at most. tail is here for -F, when the file is there again: after each restart of
  * the daemon. */
 static const struct {
@@ -36,6 +39,7 @@ static const struct {
     {CALLER_NEVER_HANGS | CALLER_READS_BACKWARDS, {"tail"}},
     {CALLER_REMOVES_TREES, {"rm", "walrus"}},
     {CALLER_READS_ALL, {"cat", "gnucat", "uu-cat"}},
+    {CALLER_MAPS_FIRST, {"rg"}},
 };
 
 static void note_unknown_names(struct fs *fs)
@@ -63,6 +67,26 @@ static void read_name(struct fs *fs, pid_t thread_id, char *name, size_t size)
     }
 }
 
+/*
+ * A thread that keeps opening files has its name read only for the first few in each second. One look would not do,
+ * because a shell opens the files of `<` before it becomes the program.
+ */
+unsigned caller_kinds_of_opener(fuse_req_t req)
+{
+    static _Atomic uint64_t checks[OPENER_SLOTS]; /* thread, second, and a count in the lowest byte */
+    const pid_t caller = fuse_req_ctx(req)->pid;
+    _Atomic uint64_t *slot = &checks[(unsigned)caller % OPENER_SLOTS];
+    const uint64_t key = (uint64_t)caller << 32 | (uint32_t)(monotonic_ms() / 1000 << 8);
+    const uint64_t seen = *slot;
+    const uint64_t count = seen >> 8 == key >> 8 ? seen - key : 0;
+    if (caller == 0 || count == OPENER_CHECKS_MAX) {
+        return 0;
+    }
+    const unsigned kinds = caller_kinds_of(req) & (CALLER_MAPS_FIRST | CALLER_NEEDS_PATH);
+    *slot = kinds == 0 ? key + count + 1 : 0;
+    return kinds;
+}
+
 void caller_name_of(fuse_req_t req, char *name, size_t size)
 {
     read_name(fuse_req_userdata(req), fuse_req_ctx(req)->pid, name, size);
@@ -70,6 +94,9 @@ void caller_name_of(fuse_req_t req, char *name, size_t size)
 
 static unsigned kinds_of_name(const char *name)
 {
+    if (strncmp(name, "flb-", strlen("flb-")) == 0) { /* Fluent Bit's threads: flb-pipeline, flb-in-tail.0-w0, ... */
+        return CALLER_NEEDS_PATH;
+    }
     for (size_t i = 0; i < sizeof known / sizeof known[0]; i++) {
         for (size_t j = 0; j < NAMES_MAX && known[i].names[j] != NULL; j++) {
             if (strcmp(name, known[i].names[j]) == 0) {

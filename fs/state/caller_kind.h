@@ -19,6 +19,8 @@ enum caller_kind {
     CALLER_READS_BACKWARDS = 8, /* from where lseek(2) finds the end; only where that fails it reads to the end first */
     CALLER_REMOVES_TREES = 16,  /* lists a directory only to remove all of it */
     CALLER_READS_ALL = 32,      /* reads each file to its end, and passes on all of it */
+    CALLER_MAPS_FIRST = 128,    /* takes a mapping of what it opens for the whole; reads only if fstat(2) fails */
+    CALLER_NEEDS_PATH = 256,    /* stops following a file when its path in /proc changes */
 };
 
 /* The flags of who makes the request. Where its name cannot be read, which is in another PID namespace, there are none.
@@ -27,6 +29,9 @@ unsigned caller_kinds_of(fuse_req_t req);
 
 /* True if the thread is CALLER_READS_ALL, also as a command of a multi-call binary such as `busybox cat`. May wait. */
 bool caller_reads_all(struct fs *fs, pid_t thread_id);
+
+/* Only CALLER_MAPS_FIRST and CALLER_NEEDS_PATH, but cheap enough to ask at each open. */
+unsigned caller_kinds_of_opener(fuse_req_t req);
 
 /* The caller's name as `ps` shows it. Empty if it cannot be read, which .walrus/errors says once. */
 void caller_name_of(fuse_req_t req, char *name, size_t size);

@@ -25,6 +25,7 @@ struct node {
     struct node_file *file;
     atomic_uint open_count; /* not constant: files that are open through it */
     atomic_bool is_new;     /* not constant: a CREATE has made it, and no GETATTR has followed */
+    _Atomic pid_t mapper;   /* not constant: see page_cache_refuses_stat(); else 0 */
 };
 
 /* What the kernel checks permissions against. */

@@ -23,6 +23,7 @@ struct node_entry {
     uint64_t writer_count;       /* open files that write */
     uint64_t reader_count;       /* open files that read */
     uint64_t plain_reader_count; /* those that neither write nor have read through the page cache */
+    uint64_t new_reader_count;   /* readers that have not called read(2), and so may be about to splice */
     uint64_t write_opens;        /* ever */
     uint64_t last_lookup_ns;
     pid_t last_caller;
@@ -74,6 +75,9 @@ struct node_file {
     UT_hash_handle hh;
     char name[];
 };
+
+/* Whether an open file with these flags of enum node_use counts in plain_reader_count. */
+bool node_entry_is_plain_reader(unsigned uses);
 
 /* NULL if the kernel has forgotten the node. */
 struct node_entry *node_entry_find_locked(struct node_table *table, uint64_t node_id);

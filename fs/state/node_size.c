@@ -111,7 +111,9 @@ static enum size_answer tell_locked(struct node_table *table, struct node_entry 
     const bool is_by_name = question == SIZE_FOR_STAT && entry->awaits_stat && entry->last_caller == caller;
     /* A delivery cannot lower the size, which a seek needs after an unfinished line. */
     const bool must_lower = question == SIZE_FOR_SEEK && entry->write_end > size && !entry->is_cached;
-    const bool delivers = !must_lower && needs_delivery(entry, size, is_by_name);
+    /* Readers such as tail -f never use the kernel's size, except in a seek. */
+    const bool is_used = question == SIZE_FOR_SEEK || entry->is_cached || entry->new_reader_count > 0;
+    const bool delivers = is_used && !must_lower && needs_delivery(entry, size, is_by_name);
     if (delivers && !may_wait) {
         return SIZE_MUST_WAIT;
     }
@@ -201,7 +203,7 @@ uint64_t node_size_use_cache(struct node_table *table, uint64_t node_id, unsigne
     pthread_mutex_lock(&table->mutex);
     struct node_entry *entry = node_entry_find_locked(table, node_id);
     uint64_t size = entry != NULL ? entry->told_size : 0;
-    if (entry != NULL && *uses == NODE_READS) {
+    if (entry != NULL && node_entry_is_plain_reader(*uses)) {
         entry->plain_reader_count--;
     }
     *uses |= NODE_CACHES;
@@ -211,6 +213,17 @@ uint64_t node_size_use_cache(struct node_table *table, uint64_t node_id, unsigne
     }
     pthread_mutex_unlock(&table->mutex);
     return size;
+}
+
+void node_size_note_plain_read(struct node_table *table, uint64_t node_id, unsigned *uses)
+{
+    pthread_mutex_lock(&table->mutex);
+    struct node_entry *entry = node_entry_find_locked(table, node_id);
+    if (entry != NULL && (*uses & (NODE_READS | NODE_HAS_READ)) == NODE_READS) {
+        entry->new_reader_count--;
+        *uses |= NODE_HAS_READ;
+    }
+    pthread_mutex_unlock(&table->mutex);
 }
 
 bool node_size_begin_read(struct node_table *table, uint64_t node_id, uint64_t end)

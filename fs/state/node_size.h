@@ -13,6 +13,7 @@
  *
  * So the daemon delivers a new size before it answers: it drops the last page, and then stores the last byte, which
  * always raises the size (fs/ops/page_cache.c). It also drops a short page before a write. This module says when.
+ * Where every reader has called read(2) and none has used the cache, only SEEK_END gets a delivery.
  *
  * The kernel does not tell when a thread has used an answer. A short page and the answer to a SETATTR are therefore
  * "in use" until that thread's next request, or for a limited time, and others wait for that.
@@ -69,6 +70,9 @@ int node_size_touch(struct node_table *table, uint64_t node_id, int stop_fd);
  * read must be whole.
  */
 uint64_t node_size_use_cache(struct node_table *table, uint64_t node_id, unsigned *uses);
+
+/* Notes a read that bypasses the cache, and adds NODE_HAS_READ to those flags. */
+void node_size_note_plain_read(struct node_table *table, uint64_t node_id, unsigned *uses);
 
 /*
  * A notification waits inside the kernel for a read of its page, and a daemon that is killed then cannot exit. So reads

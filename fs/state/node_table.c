@@ -480,6 +480,11 @@ static void move_to_front_locked(struct node_entry *entry)
     }
 }
 
+bool node_entry_is_plain_reader(unsigned uses)
+{
+    return (uses & (NODE_READS | NODE_WRITES | NODE_CACHES)) == NODE_READS;
+}
+
 void node_table_add_opener(struct node_table *table, uint64_t node_id, unsigned uses)
 {
     pthread_mutex_lock(&table->mutex);
@@ -487,7 +492,8 @@ void node_table_add_opener(struct node_table *table, uint64_t node_id, unsigned 
     if (entry != NULL) {
         const bool was_mixed = is_mixed(entry);
         entry->reader_count += (uses & NODE_READS) != 0;
-        if (uses == NODE_READS) {
+        entry->new_reader_count += (uses & NODE_READS) != 0;
+        if (node_entry_is_plain_reader(uses)) {
             entry->plain_reader_count++;
             entry->awaits_reader_ns = 0;
         }
@@ -510,7 +516,8 @@ static void remove_opener_locked(struct node_table *table, struct node_entry *en
 {
     const bool was_mixed = is_mixed(entry);
     entry->reader_count -= (uses & NODE_READS) != 0;
-    entry->plain_reader_count -= uses == NODE_READS;
+    entry->plain_reader_count -= node_entry_is_plain_reader(uses);
+    entry->new_reader_count -= (uses & (NODE_READS | NODE_HAS_READ)) == NODE_READS;
     entry->writer_count -= (uses & NODE_WRITES) != 0;
     if (was_mixed && !is_mixed(entry)) {
         table->mixed_count--;

@@ -158,7 +158,12 @@ int node_table_restore(struct node_table *table, const struct handover *state, u
 /* False: the kernel has forgotten it. */
 bool node_table_copy_names(struct node_table *table, uint64_t node_id, struct node_names *names);
 
-enum node_use { NODE_WRITES = 1, NODE_READS = 2, NODE_CACHES = 4 /* node_size_use_cache() adds it */ };
+enum node_use {
+    NODE_WRITES = 1,
+    NODE_READS = 2,
+    NODE_CACHES = 4,  /* node_size_use_cache() adds it */
+    NODE_HAS_READ = 8 /* node_size_note_plain_read() adds it */
+};
 
 /* An open file came or went. `uses` are flags of enum node_use. A node that the kernel has forgotten is no error. */
 void node_table_add_opener(struct node_table *table, uint64_t node_id, unsigned uses);

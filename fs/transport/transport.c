@@ -64,7 +64,7 @@ static loop_receive read_device;
 
 void transport_init(struct transport *transport, const struct request_host *host, const struct fs_options *options)
 {
-    *transport = (struct transport){.host = *host, .options = options, .may_map_shared = options->shared_mappings};
+    *transport = (struct transport){.host = *host, .options = options};
     loop_init(&transport->loop, &transport->host, read_device, &transport->colocation);
     the_transport = transport;
 }
@@ -151,12 +151,7 @@ static void amend_init(const struct transport *transport, struct fuse_init_out *
      */
     init->flags &= ~(uint32_t)FUSE_PARALLEL_DIROPS;
     init->flags |= transport->host.lookups_wait ? FUSE_PARALLEL_DIROPS : 0;
-    uint32_t wanted = transport->prepared ? FUSE_URING_INIT_FLAG2 : 0;
-    /*
-     * The kernel allows shared mappings for all files of a mount or for none, and never asks the daemon. A program that
-     * can map a control file takes it for empty, so they are off by default.
-     */
-    wanted |= transport->may_map_shared ? SHARED_MAPPINGS_FLAG2 : 0;
+    uint32_t wanted = SHARED_MAPPINGS_FLAG2 | (transport->prepared ? FUSE_URING_INIT_FLAG2 : 0);
     const uint16_t timeout_s = (uint16_t)transport->limits.timeout_s;
     wanted |= timeout_s != 0 ? REQUEST_TIMEOUT_FLAG2 : 0;
     memcpy((char *)init + REQUEST_TIMEOUT_OFFSET, &timeout_s, sizeof timeout_s);
@@ -346,7 +341,6 @@ void transport_save(struct transport *transport, struct handover *state)
     handover_put_text(state, "reason", transport->reason);
     handover_put_number(state, "request_pages", transport->limits.page_count);
     handover_put_number(state, "request_timeout_s", transport->limits.timeout_s);
-    handover_put_number(state, "no_shared_mappings", !transport->may_map_shared);
     parked_save(&transport->loop.parked, state);
 }
 
@@ -370,7 +364,6 @@ int transport_resume(struct transport *transport, const struct handover *state)
     (void)fcntl(device_fd, F_SETFL, fcntl(device_fd, F_GETFL) & ~O_NONBLOCK);
     give_reason(transport, reason != NULL ? reason : "", 0);
     transport->limits = restore_limits(saved);
-    transport->may_map_shared = handover_number(saved, "no_shared_mappings") == 0;
     transport->resumed = true;
     transport->replayed = saved;
     int status = mounter_adopt(transport->host.session, device_fd);

@@ -45,7 +45,6 @@ struct transport {
     uint64_t init_unique; /* of the INIT request until it is answered; else 0 */
     bool initialised;     /* the kernel and we agree */
     uint32_t offered_flags2;
-    bool may_map_shared;         /* as asked for at the mount; true if an older version has made it */
     struct kernel_limits limits; /* set before the file system sees INIT */
     size_t init_bytes;
     unsigned char init[256]; /* the INIT request, for a successor */
@@ -60,7 +59,7 @@ struct transport {
     const struct handover_record *replayed;
 };
 
-/* Uses transport, mountpoint, no_busy_poll and shared_mappings of the options. */
+/* Uses transport, mountpoint and no_busy_poll of the options. */
 void transport_init(struct transport *transport, const struct request_host *host, const struct fs_options *options);
 void transport_fini(struct transport *transport);
 

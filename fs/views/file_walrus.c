@@ -101,7 +101,6 @@ static int fill_options(struct request *request, const struct open_file *file, s
     buffer_printf(text, "colocation_reason=%s\n", not_colocated != NULL ? not_colocated : "");
     buffer_printf(text, "busy_poll=%s\n", yes_or_no(!options->no_busy_poll && !fs->transport.active));
     buffer_printf(text, "close_waits=%s\n", yes_or_no(!fs->closes_late));
-    buffer_printf(text, "shared_mappings=%s\n", yes_or_no(options->shared_mappings));
     buffer_printf(text, "sandbox=%s\n", sandboxes[options->sandbox]);
     buffer_printf(text, "sandbox_in_force=%s\n", fs->sandbox.description);
     buffer_printf(text, "batch_bytes=%llu\n", (unsigned long long)options->batch_bytes_max);

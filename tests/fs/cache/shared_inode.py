@@ -67,10 +67,9 @@ class Case(MountTest):
 class Paths(Case):
     def test_a_reader_keeps_its_path_among_readers_and_writers(self):
         readers = {name: self.open(name) for name in ("t", ".absolute/t")}
-        self.open("t", APPEND)
         self.shell("""
+            (for line in $(seq 100); do echo entry >>t; done) &
             for loop in 1 2; do
-                (for line in $(seq 50); do echo entry >>t; done) &
                 (for line in $(seq 5); do cat t .absolute/t; stat t .absolute/t; done) &
             done
             wait""")
@@ -134,23 +133,53 @@ class Paths(Case):
 
 
 class Writers(Case):
-    def count_inodes(self, flags, count):
-        """The kernel counts the watches of a process by inode."""
+    def test_they_never_take_turns_on_a_readers_inode(self):
+        """An open does not show who will call fsync(2). The kernel counts the watches of a process by inode."""
         self.addCleanup(os.close, watches := LIBC.inotify_init())
-        self.open("t")
-        with concurrent.futures.ThreadPoolExecutor(count) as pool:
-            writers = list(pool.map(lambda _: self.open("t", flags), range(count)))
-        return len({LIBC.inotify_add_watch(watches, b"/proc/self/fd/%d" % fd, IN_OPEN) for fd in writers})
+        for count in 2, 8:
+            self.open("t")
+            with concurrent.futures.ThreadPoolExecutor(count) as pool:
+                writers = [pool.submit(self.open, "t", APPEND).result() for _ in range(count)]
+            inodes = {LIBC.inotify_add_watch(watches, b"/proc/self/fd/%d" % fd, IN_OPEN) for fd in writers}
+            self.assertEqual(len(inodes), count)
 
-    def test_those_that_wait_for_syncs_do_not_take_turns(self):
-        self.assertEqual(self.count_inodes(APPEND | os.O_DSYNC, 2), 2)
 
-    def test_nor_if_the_topic_syncs_each_append(self):
-        (self.mnt / ".config/t").write_text("sync=each\n")
-        self.assertEqual(self.count_inodes(APPEND, 2), 2)
+class RepeatedOpens(Case):
+    """The daemon sends an open to another inode with ESTALE, which the kernel hides only once."""
 
-    def test_only_a_few_others_do(self):
-        self.assertGreater(self.count_inodes(APPEND, 16), 6)
+    def open_in_all_ways(self, paths):
+        def keep_opening(flags):
+            for _ in range(ROUNDS):
+                for path in paths:
+                    os.close(os.open(path, flags))
+
+        with concurrent.futures.ThreadPoolExecutor(6) as pool:
+            list(pool.map(keep_opening, [os.O_RDONLY, APPEND, os.O_RDWR | os.O_APPEND] * 2))
+
+    def test_by_name(self):
+        self.open_in_all_ways([self.topic])
+
+    def test_without_a_lookup(self):
+        paths = [f"/proc/self/fd/{self.open('t', flags)}" for flags in (os.O_RDONLY, os.O_PATH)]
+        (bound := self.work / "bound").touch()
+        if subprocess.run(["mount", "--bind", self.topic, bound], check=False).returncode == 0:
+            self.addCleanup(subprocess.run, ["umount", bound], check=True)
+            paths.append(bound)
+        self.append()
+        self.trim(1)
+        self.open_in_all_ways([*paths, self.topic])
+
+
+class RepeatedOpensOfUnseenCallers(RepeatedOpens):
+    def mount(self, *arguments, **more):
+        if subprocess.run(["unshare", "--pid", "--fork", "true"], check=False).returncode != 0:
+            self.skipTest("cannot make a PID namespace")
+        self.spawn("unshare", "--pid", "--kill-child", *self.mount_command("-f", *arguments))
+        wait_until(self.mnt.is_mount, "the mount is there")
+
+    def stop_everything(self):
+        (self.log / "control.sock").unlink(missing_ok=True)  # the process id in the log's lock means nothing here
+        super().stop_everything()
 
 
 def splice_to_the_end(path, shared_fd):
@@ -208,6 +237,17 @@ class Splices(Case):
         self.open("t")
         os.write(writer := self.open("t", APPEND), LINE[:3])
         self.race("t", writer, [LINE[3:] + LINE[:3]])
+
+    def test_without_fstat_beside_a_writer_on_the_same_inode(self):
+        """Only the writes raise the size then, so nothing else drops the last page."""
+        reader, writer = self.open("t"), self.open("t", APPEND)
+        script = f"import os\nfor _ in range({ROUNDS * 4}): os.write(1, b'entry\\n')"
+        child = self.spawn(sys.executable, "-c", script, stdout=writer)
+        with tempfile.TemporaryFile() as sink:
+            at = 0
+            while child.poll() is None:
+                at += os.sendfile(sink.fileno(), reader, at, 60000)
+            self.assertEqual(os.pread(sink.fileno(), at, 0), LINE * (at // len(LINE)))
 
     def test_an_unfinished_line_on_the_same_inode_is_no_zeros(self):
         reader, writer = self.open("t"), self.open("t", APPEND)

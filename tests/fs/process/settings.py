@@ -14,7 +14,7 @@ FACTS = {"data_dir", "mountpoint", "backend_reason", "io_uring", "io_uring_reaso
          "write_bytes_max"}
 UNUSUAL = ("sync=every:1.5s,consistency=at-least-once:77,retention=age:90m,undo=36h,undo_bytes=1.5M,backend=mmap,"
            "topics_max=12,topic_bytes_max=3G,free_bytes_min=1K,nonblock=peek,no_colocation,no_busy_poll,sandbox=off,"
-           "batch_bytes=2M,batch_io=auto,showctl,shared_mappings,key=other")
+           "batch_bytes=2M,batch_io=auto,showctl,key=other")
 
 
 class Settings(MountTest):

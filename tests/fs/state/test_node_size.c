@@ -117,6 +117,24 @@ static void test_a_question_by_name_needs_a_delivery_only_for_the_cache(void **s
     assert_false(node_size_tell_lookup(&table, node_id, &size, SECOND));
 }
 
+/* tail -f */
+static void test_readers_that_call_read_need_a_delivery_only_for_a_seek(void **state)
+{
+    (void)state;
+    node_size_note_plain_read(&table, node_id, &uses);
+    node_size_note_plain_read(&table, node_id, &uses);
+    assert_int_equal(tell(SECOND, 110), SIZE_ARRIVES);
+    assert_int_equal(ask(SECOND, 110, SIZE_FOR_SETATTR), SIZE_ARRIVES);
+    assert_int_equal(ask(SECOND, 110, SIZE_FOR_SEEK), SIZE_MUST_BE_DELIVERED);
+    node_table_add_opener(&table, node_id, NODE_READS);
+    assert_int_equal(tell(SECOND, 120), SIZE_MUST_BE_DELIVERED);
+    node_table_remove_opener(&table, node_id, NODE_READS);
+    assert_int_equal(tell(SECOND, 130), SIZE_ARRIVES);
+    (void)node_size_use_cache(&table, node_id, &uses);
+    assert_int_equal(tell(SECOND, 140), SIZE_MUST_BE_DELIVERED);
+    assert_int_not_equal(node_table_look_up(&table, &place, SECOND)->node_id, node_id);
+}
+
 static void test_a_reader_of_the_cache_does_not_keep_the_name(void **state)
 {
     (void)state;
@@ -201,6 +219,7 @@ int main(void)
         WITH_FILE(test_a_size_is_unsure_until_its_delivery_ends),
         WITH_FILE(test_an_older_size_delivers_the_newest),
         WITH_FILE(test_a_question_by_name_needs_a_delivery_only_for_the_cache),
+        WITH_FILE(test_readers_that_call_read_need_a_delivery_only_for_a_seek),
         WITH_FILE(test_a_reader_of_the_cache_does_not_keep_the_name),
         WITH_FILE(test_a_page_that_ends_before_a_told_size_is_read_again),
         WITH_FILE(test_a_delivery_waits_for_the_answers_of_other_threads),

@@ -12,7 +12,9 @@ import mmap
 import multiprocessing
 import os
 import random
+import shutil
 import signal
+import subprocess
 import tempfile
 import time
 
@@ -303,7 +305,7 @@ class Local(MountTest):
                 self.splices_through_cache = True
 
     def start(self):
-        self.mount("-o", "revive,retention=all,shared_mappings")
+        self.mount("-o", "revive,retention=all")
 
     def writer_path(self, name):
         return self.mnt / name
@@ -362,6 +364,22 @@ class Local(MountTest):
                 writer.write(b"freed\nleft\n")
             self.assertEqual(self.walrus("trim", str(self.mnt / "t"), "2").returncode, 0)
             self.assertIn(os.pread(topic.fileno(), 100, 6), (b"freed\nleft\n", b"left\n"))
+
+    def test_ripgrep_searches_control_files(self):
+        """It maps a file unless fstat(2) fails. It also searches its input only if fstat(2) of that works."""
+        if shutil.which("rg") is None:
+            self.skipTest("no ripgrep")
+
+        def count(arguments):
+            return subprocess.run(["sh", "-c", f"exec rg --no-config -c -I {arguments}"], cwd=self.mnt, text=True,
+                                  stdout=subprocess.PIPE, check=False).stdout.split()
+
+        (self.mnt / "t").write_bytes(b"entry\n" * 3)
+        for flag in "", "-U", "--mmap", "--no-mmap":
+            self.assertEqual(count(f"{flag} entry .peek/t"), ["3"], flag)
+            self.assertEqual(count(f"{flag} entry .peek/t .records/t t .peek/t"), ["3"] * 4, flag)
+        self.assertEqual(count("entry <.peek/t"), ["3"])
+        self.assertEqual(count("entry .drain/t <t"), ["3"])
 
     def test_downloads_of_a_growing_topic(self):
         context = multiprocessing.get_context("fork")

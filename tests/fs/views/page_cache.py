@@ -1,7 +1,6 @@
 #!/usr/bin/env python3
 """Splices and mappings of topics and control files, and what an open file sees of freed entries."""
 import concurrent.futures
-import ctypes
 import errno
 import mmap
 import os
@@ -31,11 +30,9 @@ def copy(fd):
 
 
 class Case(MountTest):
-    options = ()
-
     def setUp(self):
         super().setUp()
-        self.mount(*self.options)
+        self.mount()
         self.topic = self.mnt / "t"
 
     def open(self, name, flags=os.O_RDONLY):
@@ -74,17 +71,6 @@ class ControlFiles(Case):
         self.assertEqual(os.fstat(fd).st_size, 0)
         self.assertEqual(copy(fd), b"two\nthree\n")
 
-    def test_a_shared_mapping_fails_so_that_programs_read(self):
-        """ripgrep maps one byte of a file of size 0, and takes the file for empty if that works."""
-        self.topic.write_bytes(b"one\n")
-        libc = ctypes.CDLL(None, use_errno=True)
-        libc.mmap.restype = ctypes.c_ssize_t
-        libc.mmap.argtypes = [ctypes.c_void_p, ctypes.c_size_t, ctypes.c_int, ctypes.c_int, ctypes.c_int, ctypes.c_long]
-        for name in ".peek/t", ".records/t", ".stat/t", ".config/t", ".cursor/t", ".walrus/version", ".drain/t":
-            self.assertEqual(libc.mmap(None, 1, mmap.PROT_READ, mmap.MAP_SHARED, fd := self.open(name), 0), -1, name)
-            self.assertEqual(ctypes.get_errno(), errno.ENODEV, name)
-            self.assertTrue(os.read(fd, 4096), name)
-
     def test_a_mapping_consumes_nothing(self):
         self.topic.write_bytes(b"one\n")
         with mmap.mmap(self.open("t", os.O_RDONLY | os.O_NONBLOCK), 0, mmap.MAP_PRIVATE, mmap.PROT_READ) as view:
@@ -106,8 +92,6 @@ class IoUring(Case):
 
 
 class Mappings(Case):
-    options = ("-o", "shared_mappings")
-
     def test_a_store_into_a_shared_mapping_reaches_nobody(self):
         self.topic.write_bytes(b"one\n")
         reader = self.open("t")
