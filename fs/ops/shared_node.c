@@ -165,12 +165,22 @@ bool shared_node_open_waits(const struct node *node, unsigned caller_kinds)
 
 static bool is_crowded(const struct request *request, const struct node_company *company)
 {
-    if (only_reads(request)) {
-        /* In an outage a write holds the inode's lock, which a seek needs, and on some kernels a close. */
-        return company->writer_count > 0 && service_lookups_wait(request->fs->log);
+    if (!company->has_plain_reader || company->writer_count == 0) {
+        return false;
     }
-    /* Each write and each fsync(2) holds that lock, so two writers would take turns and share no sync. */
-    return company->has_plain_reader && company->writer_count > 1;
+    /*
+     * In an outage a write holds the inode's lock, which a seek needs, and on some kernels a close. Each open of a
+     * shared node also asks for the attributes once more.
+     */
+    if (service_lookups_wait(request->fs->log)) {
+        return true;
+    }
+    /* A splice would hold up the writer, and could fail at an unfinished line. Any new reader may splice. */
+    if (only_reads(request) || company->has_other_reader) {
+        return true;
+    }
+    /* Each write and each fsync(2) holds the inode's lock, so two writers would take turns and share no sync. */
+    return company->writer_count > 1;
 }
 
 /* A store into a shared mapping would reach the readers through the page cache. */

@@ -562,6 +562,7 @@ struct node_company node_table_company(struct node_table *table, uint64_t node_i
         company = (struct node_company){
             .has_name = entry->node.file->named == entry && !entry->lost_name,
             .has_plain_reader = has_plain_reader(entry, now_ns),
+            .has_other_reader = entry->reader_count > entry->plain_reader_count,
             .was_looked_up = now_ns - entry->last_lookup_ns < MAY_STILL_OPEN_NS,
             .has_other_offsets = entry->reader_count > 0 && entry->gone_bytes != gone_bytes,
             .writer_count = entry->writer_count};

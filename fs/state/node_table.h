@@ -173,6 +173,7 @@ void node_table_remove_opener(struct node_table *table, uint64_t node_id, unsign
 struct node_company {
     bool has_name;          /* no lookup since the caller's has got another node */
     bool has_plain_reader;  /* or awaits one */
+    bool has_other_reader;  /* one that is not plain */
     bool was_looked_up;     /* a moment ago; otherwise the open came through /proc or a bind mount of the file */
     bool has_other_offsets; /* a repair has moved the entries since another reader opened it */
     uint64_t writer_count;

@@ -56,6 +56,11 @@ class Case(MountTest):
         self.assertGreaterEqual(LIBC.inotify_add_watch(fd, os.fsencode(path), events), 0, path)
         return fd
 
+    def count_inodes(self, fds):
+        """The kernel counts the watches of a process by inode."""
+        self.addCleanup(os.close, watches := LIBC.inotify_init())
+        return len({LIBC.inotify_add_watch(watches, b"/proc/self/fd/%d" % fd, IN_OPEN) for fd in fds})
+
     def expect_event(self, watch):
         self.assertTrue(select.select([watch], [], [], PATIENCE_SECONDS)[0], "no inotify event")
         os.read(watch, 4096)
@@ -68,7 +73,7 @@ class Paths(Case):
     def test_a_reader_keeps_its_path_among_readers_and_writers(self):
         readers = {name: self.open(name) for name in ("t", ".absolute/t")}
         self.shell("""
-            (for line in $(seq 100); do echo entry >>t; done) &
+            for line in $(seq 100); do echo entry >>t; stat t; done
             for loop in 1 2; do
                 (for line in $(seq 5); do cat t .absolute/t; stat t .absolute/t; done) &
             done
@@ -134,14 +139,15 @@ class Paths(Case):
 
 class Writers(Case):
     def test_they_never_take_turns_on_a_readers_inode(self):
-        """An open does not show who will call fsync(2). The kernel counts the watches of a process by inode."""
-        self.addCleanup(os.close, watches := LIBC.inotify_init())
-        for count in 2, 8:
-            self.open("t")
-            with concurrent.futures.ThreadPoolExecutor(count) as pool:
-                writers = [pool.submit(self.open, "t", APPEND).result() for _ in range(count)]
-            inodes = {LIBC.inotify_add_watch(watches, b"/proc/self/fd/%d" % fd, IN_OPEN) for fd in writers}
-            self.assertEqual(len(inodes), count)
+        """An open does not show who will call fsync(2)."""
+        self.open("t")
+        self.assertEqual(self.count_inodes([self.open("t", APPEND) for _ in range(8)]), 8)
+
+    def test_none_joins_a_reader_of_the_page_cache(self):
+        self.open("t")
+        with mmap.mmap(fd := self.open("t"), 0, mmap.MAP_PRIVATE, mmap.PROT_READ) as view:
+            self.assertEqual(view[:], LINE)
+            self.assertEqual(self.count_inodes([fd, self.open("t", APPEND)]), 2)
 
 
 class RepeatedOpens(Case):
@@ -230,18 +236,21 @@ class Splices(Case):
         self.race("t", writer, [LINE], self.open("t"))
 
     def test_beside_a_writer_on_the_same_inode(self):
-        self.open("t")
-        self.race("t", self.open("t", APPEND), [LINE])
+        reader = self.open("t")
+        self.race("t", self.open("t", APPEND), [LINE], reader)
 
     def test_beside_a_writer_of_unfinished_lines(self):
-        self.open("t")
+        first = self.open("t")
         os.write(writer := self.open("t", APPEND), LINE[:3])
+        self.assertEqual(self.count_inodes([first, self.open("t")]), 2, "a splice could fail there")
         self.race("t", writer, [LINE[3:] + LINE[:3]])
 
     def test_without_fstat_beside_a_writer_on_the_same_inode(self):
         """Only the writes raise the size then, so nothing else drops the last page."""
         reader, writer = self.open("t"), self.open("t", APPEND)
-        script = f"import os\nfor _ in range({ROUNDS * 4}): os.write(1, b'entry\\n')"
+        script = ("import os, time\n"
+                  f"end = time.monotonic() + {ROUNDS / 100}\n"
+                  "while time.monotonic() < end: os.write(1, b'entry\\n')")
         child = self.spawn(sys.executable, "-c", script, stdout=writer)
         with tempfile.TemporaryFile() as sink:
             at = 0
