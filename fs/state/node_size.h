@@ -16,7 +16,8 @@
  * Where every reader has called read(2) and none has used the cache, only SEEK_END gets a delivery.
  *
  * The kernel does not tell when a thread has used an answer. A short page and the answer to a SETATTR are therefore
- * "in use" until that thread's next request, or for a limited time, and others wait for that.
+ * "in use" until that thread's next request, or for a limited time, and others wait for that. A splice that finds a
+ * short page in the cache makes no request, so race 2 remains for it if it loses the CPU at that moment.
  *
  * All calls are thread-safe, and ignore a node that the kernel has forgotten.
  */

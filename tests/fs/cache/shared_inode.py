@@ -203,18 +203,18 @@ def splice_to_the_end(path, shared_fd):
     return f"sendfile gave {at} of {size} bytes, which end with {data[-20:]}"
 
 
-def download(path, shared_fd, results):
+def download(path, results):
     try:
-        results.put(next(filter(None, (splice_to_the_end(path, shared_fd) for _ in range(ROUNDS))), None))
+        results.put(next(filter(None, (splice_to_the_end(path, None) for _ in range(ROUNDS))), None))
     except OSError as error:
         results.put(repr(error))
 
 
 class Splices(Case):
-    def race(self, name, writer, pieces, shared_fd=None):
+    def race(self, name, writer, pieces):
         """Three processes splice the end of the topic, while this one appends and asks for the size."""
         results = FORK.Queue()
-        readers = [FORK.Process(target=download, args=(self.mnt / name, shared_fd, results)) for _ in range(3)]
+        readers = [FORK.Process(target=download, args=(self.mnt / name, results)) for _ in range(3)]
         for reader in readers:
             reader.start()
             self.addCleanup(reader.join)
@@ -231,32 +231,30 @@ class Splices(Case):
             self.open(name)
             self.race(name, writer, [LINE])
 
-    def test_through_one_descriptor(self):
-        writer = self.open("t", APPEND)
-        self.race("t", writer, [LINE], self.open("t"))
-
-    def test_beside_a_writer_on_the_same_inode(self):
-        reader = self.open("t")
-        self.race("t", self.open("t", APPEND), [LINE], reader)
-
     def test_beside_a_writer_of_unfinished_lines(self):
         first = self.open("t")
         os.write(writer := self.open("t", APPEND), LINE[:3])
         self.assertEqual(self.count_inodes([first, self.open("t")]), 2, "a splice could fail there")
         self.race("t", writer, [LINE[3:] + LINE[:3]])
 
-    def test_without_fstat_beside_a_writer_on_the_same_inode(self):
-        """Only the writes raise the size then, so nothing else drops the last page."""
-        reader, writer = self.open("t"), self.open("t", APPEND)
-        script = ("import os, time\n"
-                  f"end = time.monotonic() + {ROUNDS / 100}\n"
-                  "while time.monotonic() < end: os.write(1, b'entry\\n')")
-        child = self.spawn(sys.executable, "-c", script, stdout=writer)
+    def follow(self, reader, writer, step):
+        """Splices each byte once, while a child repeats the step with the same two descriptors."""
+        script = f"import os, time\nend = time.monotonic() + {ROUNDS / 100}\nwhile time.monotonic() < end: {step}"
+        child = self.spawn(sys.executable, "-c", script, stdin=reader, stdout=writer)
         with tempfile.TemporaryFile() as sink:
             at = 0
             while child.poll() is None:
                 at += os.sendfile(sink.fileno(), reader, at, 60000)
+            self.assertGreater(at, len(LINE))
             self.assertEqual(os.pread(sink.fileno(), at, 0), LINE * (at // len(LINE)))
+
+    def test_while_another_process_calls_fstat_on_the_descriptor(self):
+        writer = self.open("t", APPEND)
+        self.follow(self.open("t"), writer, f"os.write(1, {LINE!r}); os.fstat(0)")
+
+    def test_beside_a_writer_on_the_same_inode(self):
+        """Only the writes raise the size, so nothing else drops the last page."""
+        self.follow(self.open("t"), self.open("t", APPEND), f"os.write(1, {LINE!r})")
 
     def test_an_unfinished_line_on_the_same_inode_is_no_zeros(self):
         reader, writer = self.open("t"), self.open("t", APPEND)
