@@ -12,23 +12,25 @@
 #include "fs/state/caller_kind.h"
 #include "fs/state/refusal.h"
 #include "fs/views/attributes.h"
-#include "fs/state/node_size.h"
 #include "fs/process/notify_process.h"
 #include "fs/state/fs_state.h"
 #include "fs/ops/operations.h"
+#include "fs/ops/page_cache.h"
 #include "fs/ops/root_lock.h"
+#include "fs/ops/shared_node.h"
 #include "fs/transport/queued_calls.h"
 #include "fs/transport/request.h"
 #include "fs/ops/listing_walk.h"
 #include "fs/views/view.h"
 
 /* Answers with a node whose lookup was counted, and takes the count back if the answer does not arrive. */
-static void reply_node(struct request *request, struct node *node, const struct stat *st)
+static void reply_node(struct request *request, struct node *node, struct stat *st)
 {
     if (node == NULL) {
         fuse_reply_err(request->req, ENOMEM);
         return;
     }
+    page_cache_tell_lookup(request, node, st);
     struct fuse_entry_param entry = {.ino = node->node_id,
                                      .attr = *st,
                                      .attr_timeout = attributes_lookup_timeout(request->fs, node),
@@ -93,7 +95,7 @@ static void reply_name(struct request *request, const struct node *parent)
     struct stat st;
     struct root_holder holder;
     root_lock_begin(&holder, request);
-    int status = attributes_find(fs, parent, request->name, name, &place, &st);
+    int status = shared_node_find(request, parent, name, &place, &st);
     bool is_kept = request->opcode == FUSE_LOOKUP && is_unanswered(status) && keep_directory(request, &place);
     root_lock_end(&holder, is_kept ? 0 : status);
     if (is_kept) {
@@ -116,7 +118,6 @@ static void reply_node_by_id(struct request *request)
     struct node *node = node_table_look_up_again(&fs->nodes, strtoull(request->name, NULL, 10));
     struct stat st;
     if (node != NULL && node->kind == WALRUS_NODE_TOPIC && attributes_of_node(fs, node, &st) == 0) {
-        st.st_size = (off_t)node_size_for_touch(&fs->nodes, node->node_id, (uint64_t)st.st_size);
         reply_node(request, node, &st);
         return;
     }

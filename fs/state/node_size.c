@@ -175,17 +175,6 @@ bool node_size_tell_lookup(struct node_table *table, uint64_t node_id, uint64_t 
     return may_arrive;
 }
 
-uint64_t node_size_for_touch(struct node_table *table, uint64_t node_id, uint64_t size)
-{
-    pthread_mutex_lock(&table->mutex);
-    const struct node_entry *entry = node_entry_find_locked(table, node_id);
-    if (entry != NULL && entry->is_cached) {
-        size = entry->told_size;
-    }
-    pthread_mutex_unlock(&table->mutex);
-    return size;
-}
-
 int node_size_touch(struct node_table *table, uint64_t node_id, int stop_fd)
 {
     int status = notify_process_touch(node_id, stop_fd, -1);

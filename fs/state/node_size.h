@@ -58,9 +58,6 @@ void node_size_end_delivery(struct node_table *table, uint64_t node_id, uint64_t
  */
 bool node_size_tell_lookup(struct node_table *table, uint64_t node_id, uint64_t *size, pid_t caller);
 
-/* The size that the lookup of the touching process gives, if the file has `size` now. */
-uint64_t node_size_for_touch(struct node_table *table, uint64_t node_id, uint64_t size);
-
 /* As notify_process_touch(), without a time limit. */
 int node_size_touch(struct node_table *table, uint64_t node_id, int stop_fd);
 
