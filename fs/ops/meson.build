@@ -17,6 +17,7 @@ fs_sources += files(
   'operations.c',
   'page_cache.c',
   'root_lock.c',
+  'shared_node.c',
   'tail_events.c',
   'tail_reader.c',
 )

@@ -73,8 +73,11 @@ void op_read(fuse_req_t req, fuse_ino_t node_id, size_t size, off_t offset, stru
         request->workers = &request->fs->readers;
     }
     if (page_cache_asks(request)) {
-        operation_run(request, page_cache_read);
+        page_cache_read(request);
         return;
+    }
+    if (atomic_load_explicit(&file->asked_size, memory_order_relaxed) == 0) {
+        page_cache_note_plain_read(request);
     }
     if (is_repeated_by_io_uring(request, file, size)) {
         fuse_reply_err(req, refusal(request, NULL, EIO,
@@ -117,6 +120,10 @@ void op_write(fuse_req_t req, fuse_ino_t node_id, const char *data, size_t size,
         atomic_store(&open_file_of(request)->last_writer, file_info->lock_owner);
     }
     use_appenders_if_it_appends(request);
+    if (open_file_of(request)->kind == &file_kind_append && page_cache_watches_writes(request->fs)) {
+        operation_run(request, page_cache_write);
+        return;
+    }
     run_or(request, open_file_of(request)->kind->write, "cannot write this control file; append to the topic itself");
 }
 

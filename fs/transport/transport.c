@@ -16,6 +16,7 @@
 #include "fs/transport/expiry.h"
 #include "fs/transport/fuse_uring_abi.h"
 #include "fs/transport/uring_nudge.h"
+#include "service/base/clock.h"
 #include "service/base/say.h"
 #include "service/core/handover.h"
 
@@ -25,6 +26,9 @@
 /* FUSE_REQUEST_TIMEOUT of Linux 6.15: bit 42. The seconds are 16 bits of the reply that older headers call unused. */
 #define REQUEST_TIMEOUT_FLAG2 (1u << 10)
 #define REQUEST_TIMEOUT_OFFSET 40
+
+/* A notification takes longer only if the request that it waits for has arrived and waits itself. */
+#define NOTICE_WAIT_MS 5000
 
 #define SWITCH_FILE "/sys/module/fuse/parameters/enable_uring"
 
@@ -191,6 +195,11 @@ static ssize_t write_device(int fd, const struct iovec *parts, int part_count)
     if (out->unique == 0) {
         return device_writev(fd, parts, part_count); /* a notification */
     }
+    struct request *request = request_current();
+    if (request != NULL && request->opcode == FUSE_WRITE && request->requester.unique == out->unique &&
+        transport->before_write_answer != NULL) {
+        transport->before_write_answer(request);
+    }
     struct ring_entry *entry = transport->active ? uring_find_entry(&transport->group, out->unique) : NULL;
     if (entry != NULL) {
         return ring_entry_answer(entry, parts, part_count);
@@ -299,8 +308,28 @@ int transport_run(struct transport *transport)
     return failure != 0 ? failure : status;
 }
 
+bool transport_begin_notice(struct transport *transport)
+{
+    transport->notice_count++;
+    if (transport->is_ending) {
+        transport->notice_count--;
+        return false;
+    }
+    return true;
+}
+
+void transport_end_notice(struct transport *transport)
+{
+    transport->notice_count--;
+}
+
 void transport_interrupt(struct transport *transport)
 {
+    const uint64_t end_ms = monotonic_ms() + NOTICE_WAIT_MS;
+    transport->is_ending = true;
+    while (transport->notice_count > 0 && monotonic_ms() < end_ms) {
+        sleep_ms(1);
+    }
     loop_interrupt(&transport->loop);
 }
 
