@@ -5,7 +5,7 @@
 #include <poll.h>
 #include <unistd.h>
 
-#include "fs/process/notify_process.h"
+#include "fs/helpers/notify_process.h"
 #include "fs/state/waiting.h"
 #include "service/host/mount_table.h"
 

@@ -1,7 +1,7 @@
 fs_sources += files(
   'binary.c',
   'cutter.c',
-  'line.c',
+  'line_events.c',
   'line_record.c',
   'line_state.c',
   'line_writer.c',

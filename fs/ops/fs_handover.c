@@ -10,7 +10,7 @@
 #include "fs/transport/request.h"
 #include "fs/views/file_requests.h"
 #include "fs/views/kinds.h"
-#include "fs/ops/notifier.h"
+#include "fs/inotify/notifier.h"
 #include "fs/views/view.h"
 #include "service/core/broker.h"
 #include "service/core/handover.h"

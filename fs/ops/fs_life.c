@@ -1,12 +1,12 @@
 #include "fs/ops/fs_life.h"
 
 #include "fs/state/last_known.h"
-#include "fs/process/notify_process.h"
-#include "fs/process/output_probe.h"
+#include "fs/helpers/notify_process.h"
+#include "fs/helpers/output_probe.h"
 #include "fs/state/open_files.h"
 #include "fs/views/attributes.h"
-#include "fs/views/consuming.h"
-#include "fs/ops/notifier.h"
+#include "fs/consuming/consuming.h"
+#include "fs/inotify/notifier.h"
 #include "fs/views/view.h"
 
 #define CHANGERS_MAX 32

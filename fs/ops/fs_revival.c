@@ -26,7 +26,7 @@
 #include "fs/state/open_files.h"
 #include "fs/state/replay.h"
 #include "fs/transport/requester.h"
-#include "fs/views/consuming.h"
+#include "fs/consuming/consuming.h"
 #include "fs/views/file_append.h"
 #include "fs/views/file_batch.h"
 #include "fs/views/file_requests.h"

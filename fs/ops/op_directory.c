@@ -13,7 +13,7 @@
 #include "fs/ops/operations.h"
 #include "fs/transport/request.h"
 #include "fs/state/partition_names.h"
-#include "fs/ops/listing_walk.h"
+#include "fs/remote/listing_walk.h"
 #include "fs/views/view.h"
 #include "service/base/buffer.h"
 #include "service/core/handover.h"

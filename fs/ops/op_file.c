@@ -5,7 +5,7 @@
 #include <fcntl.h>
 
 #include "fs/state/open_files.h"
-#include "fs/ops/late_close.h"
+#include "fs/remote/late_close.h"
 #include "fs/ops/operations.h"
 #include "fs/ops/tail_reader.h"
 #include "fs/state/refusal.h"
@@ -14,7 +14,7 @@
 #include "fs/views/file_requests.h"
 #include "fs/views/kinds.h"
 #include "fs/views/view.h"
-#include "fs/ops/page_cache.h"
+#include "fs/cache/page_cache.h"
 
 /* `refused` explains the EPERM of a file without a handler. If it is NULL, there is nothing to do for such a file. */
 static void run_or(struct request *request, bool (*handler)(struct request *request, bool may_wait),
@@ -73,7 +73,7 @@ void op_read(fuse_req_t req, fuse_ino_t node_id, size_t size, off_t offset, stru
         request->workers = &request->fs->readers;
     }
     if (page_cache_asks(request)) {
-        page_cache_read(request);
+        operation_run(request, page_cache_begin_read(request));
         return;
     }
     if (atomic_load_explicit(&file->asked_size, memory_order_relaxed) == 0) {

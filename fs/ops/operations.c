@@ -3,8 +3,8 @@
 #include <errno.h>
 #include <sys/param.h>
 
-#include "fs/ops/late_close.h"
-#include "fs/ops/page_cache.h"
+#include "fs/remote/late_close.h"
+#include "fs/cache/page_cache.h"
 #include "fs/process/mounter.h"
 #include "fs/state/fs_state.h"
 #include "fs/transport/request.h"

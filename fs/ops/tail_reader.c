@@ -1,7 +1,7 @@
 #include "fs/ops/tail_reader.h"
 
 #include "fs/ops/fs_revival.h"
-#include "fs/ops/notifier.h"
+#include "fs/inotify/notifier.h"
 #include "fs/state/caller_kind.h"
 #include "fs/state/fs_state.h"
 #include "fs/transport/request.h"

@@ -9,6 +9,7 @@
 #include "fs/state/node.h"
 
 struct ledger_block;
+struct node_place;
 struct node_table;
 
 /* An answer that a thread may still be using: see node_size.h. */
@@ -91,10 +92,14 @@ bool node_entry_is_plain_reader(unsigned uses);
 /* NULL if the kernel has forgotten the node. */
 struct node_entry *node_entry_find_locked(struct node_table *table, uint64_t node_id);
 
+/* Adds a node without lookups. NULL without memory. */
+struct node_entry *node_entry_add_locked(struct node_table *table, const struct node_place *place, uint64_t node_id);
+
 /* Gives all nodes of the file this name. False without memory. */
 bool node_file_rename_locked(struct node_file *file, const char *name);
 
-/* For -o revive: stores the node in the ledger. */
+/* For -o revive: stores the node, or the next free id, in the ledger. */
 void node_entry_keep_locked(struct node_entry *entry);
+void node_table_keep_next_id_locked(struct node_table *table);
 
 #endif

@@ -3,7 +3,7 @@
 #include <sys/param.h>
 
 #include "fs/state/node_entry.h"
-#include "fs/process/notify_process.h"
+#include "fs/helpers/notify_process.h"
 #include "service/base/clock.h"
 
 /* A thread needs microseconds to use an answer. These times allow for one that gets no CPU. */

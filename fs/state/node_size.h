@@ -12,7 +12,7 @@
  *  4. It adds each write to the size, although an unfinished line is not in the topic yet.
  *
  * So the daemon delivers a new size before it answers: it drops the last page, and then stores the last byte, which
- * always raises the size (fs/ops/page_cache.c). It also drops a short page before a write. This module says when.
+ * always raises the size (fs/cache/page_cache.c). It also drops a short page before a write. This module says when.
  * Where every reader has called read(2) and none has used the cache, only SEEK_END gets a delivery.
  *
  * The kernel does not tell when a thread has used an answer. A short page and the answer to a SETATTR are therefore

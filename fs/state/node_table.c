@@ -11,7 +11,6 @@
 #include "fs/revive/ledger.h"
 #include "fs/state/node_entry.h"
 #include "service/base/clock.h"
-#include "service/core/handover.h"
 
 /* Of an inode number: the view, the group, the id. */
 #define VIEW_SHIFT 56
@@ -32,67 +31,6 @@ uint64_t node_inode_number(const struct node_place *place)
 {
     struct file_key key = key_of(place);
     return (key.view << VIEW_SHIFT) ^ (key.group << GROUP_SHIFT) ^ key.id;
-}
-
-static void save_ids(const struct node_table *table, struct handover *state)
-{
-    handover_begin(state, "nodes");
-    handover_put_number(state, "next_node_id", table->next_node_id);
-}
-
-static void save_node(const struct node_entry *entry, struct handover *state)
-{
-    const struct node *node = &entry->node;
-    handover_begin(state, "node");
-    handover_put_number(state, "node_id", node->node_id);
-    handover_put_number(state, "lookups", entry->lookup_count);
-    handover_put_number(state, "write_opens", entry->write_opens - entry->writer_count);
-    handover_put_number(state, "view", node->view);
-    handover_put_number(state, "topic", node->kind == WALRUS_NODE_TOPIC);
-    handover_put_number(state, "id", node->id);
-    handover_put_number(state, "created", node->file->created_ns);
-    handover_put_text(state, "name", node->name);
-    handover_put_text(state, "group", node->group);
-    handover_put_number(state, "group_id", node->group_id);
-    handover_put_number(state, "base_offset", node->base_offset);
-    if (entry->is_cached) {
-        handover_put_number(state, "is_cached", true);
-    }
-    if (entry->is_removed) {
-        handover_put_number(state, "is_removed", true);
-    }
-    if (node->file->named != entry || entry->is_retired) {
-        handover_put_number(state, "lost_name", true);
-    }
-    handover_put_number(state, "gone_bytes_plus_1", entry->gone_bytes + 1);
-    handover_put_number(state, "told_size", entry->told_size);
-}
-
-static void keep_ids_locked(struct node_table *table)
-{
-    if (ledger_is_on()) {
-        save_ids(table, ledger_draft(SIZE_MAX));
-        ledger_put(&table->kept_ids, LEDGER_NODE_IDS, 0, NULL);
-    }
-}
-
-/* A successor may count more lookups than the kernel has, but never fewer. */
-void node_entry_keep_locked(struct node_entry *entry)
-{
-    if (ledger_is_on() && entry->node.node_id != NODE_ROOT_ID) {
-        save_node(entry, ledger_draft(SIZE_MAX));
-        ledger_put(&entry->kept, LEDGER_NODE, entry->node.node_id, NULL);
-    }
-}
-
-void node_table_keep_all(struct node_table *table)
-{
-    pthread_mutex_lock(&table->mutex);
-    keep_ids_locked(table);
-    for (struct node_entry *entry = table->nodes; entry != NULL; entry = entry->hh.next) {
-        node_entry_keep_locked(entry);
-    }
-    pthread_mutex_unlock(&table->mutex);
 }
 
 struct node_entry *node_entry_find_locked(struct node_table *table, uint64_t node_id)
@@ -214,6 +152,16 @@ static struct node_entry *add_locked(struct node_table *table, struct node_file 
         return NULL;
     }
     DL_PREPEND(file->entries, entry);
+    return entry;
+}
+
+struct node_entry *node_entry_add_locked(struct node_table *table, const struct node_place *place, uint64_t node_id)
+{
+    struct node_file *file = get_file_locked(table, place);
+    struct node_entry *entry = file != NULL ? add_locked(table, file, place, node_id) : NULL;
+    if (file != NULL && entry == NULL) {
+        drop_file_if_unused_locked(table, file);
+    }
     return entry;
 }
 
@@ -371,7 +319,7 @@ static struct node_entry *get_entry_locked(struct node_table *table, const struc
         return entry;
     }
     entry = add_locked(table, file, place, table->next_node_id++);
-    keep_ids_locked(table);
+    node_table_keep_next_id_locked(table);
     if (entry == NULL) {
         drop_file_if_unused_locked(table, file);
     }
@@ -679,65 +627,4 @@ void node_table_find_namespace(struct node_table *table, uint64_t id, const char
         }
     }
     pthread_mutex_unlock(&table->mutex);
-}
-
-void node_table_save(const struct node_table *table, struct handover *state)
-{
-    save_ids(table, state);
-    for (const struct node_entry *entry = table->nodes; entry != NULL; entry = entry->hh.next) {
-        if (entry->node.node_id != NODE_ROOT_ID) {
-            save_node(entry, state);
-        }
-    }
-}
-
-static int restore_node_locked(struct node_table *table, const struct handover_record *saved, unsigned view_count)
-{
-    uint64_t node_id = handover_number(saved, "node_id");
-    const struct node_place place = {.view = (unsigned)handover_number(saved, "view"),
-                                     .kind = handover_number(saved, "topic") != 0 ? WALRUS_NODE_TOPIC
-                                                                                  : WALRUS_NODE_NAMESPACE,
-                                     .id = handover_number(saved, "id"),
-                                     .created_ns = handover_number(saved, "created"),
-                                     .name = handover_text(saved, "name"),
-                                     .group = handover_text(saved, "group"),
-                                     .group_id = handover_number(saved, "group_id"),
-                                     .base_offset = handover_number(saved, "base_offset")};
-    if (place.name == NULL || place.view >= view_count || node_id >= table->next_node_id ||
-        node_entry_find_locked(table, node_id) != NULL) {
-        return EPROTO;
-    }
-    struct node_file *file = get_file_locked(table, &place);
-    if (file == NULL) {
-        return ENOMEM;
-    }
-    struct node_entry *entry = add_locked(table, file, &place, node_id);
-    if (entry == NULL) {
-        drop_file_if_unused_locked(table, file);
-        return ENOMEM;
-    }
-    entry->lookup_count = handover_number(saved, "lookups");
-    entry->write_opens = handover_number(saved, "write_opens");
-    entry->told_size = handover_number(saved, "told_size");
-    entry->is_cached = entry->has_short_page = handover_number(saved, "is_cached") != 0;
-    entry->gone_bytes = handover_number(saved, "gone_bytes_plus_1") - 1;
-    /* Versions before 0.2.5 do not say which node has the name. It is usually the newest. */
-    if (handover_number(saved, "lost_name") == 0 && (file->named == NULL || file->named->node.node_id < node_id)) {
-        file->named = entry;
-    }
-    entry->is_removed = handover_number(saved, "is_removed") != 0;
-    return 0;
-}
-
-int node_table_restore(struct node_table *table, const struct handover *state, unsigned view_count)
-{
-    pthread_mutex_lock(&table->mutex);
-    table->next_node_id = handover_number(handover_first(state, "nodes"), "next_node_id");
-    int status = table->next_node_id > NODE_ROOT_ID ? 0 : EPROTO;
-    for (const struct handover_record *saved = handover_first(state, "node"); saved != NULL && status == 0;
-         saved = handover_next(saved)) {
-        status = restore_node_locked(table, saved, view_count);
-    }
-    pthread_mutex_unlock(&table->mutex);
-    return status;
 }

@@ -5,7 +5,7 @@
  * at a time. When a lookup gets another node, the open files of the old one show as "(deleted)" in /proc.
  *
  * So lookups of a topic, or of its file in .absolute, keep getting the node that a plain reader has open. Such a
- * reader does not write, and has not read through the page cache. fs/ops/shared_node.h says which opens must leave it.
+ * reader does not write, and has not read through the page cache. fs/cache/shared_node.h says which opens must leave it.
  *
  * Otherwise a lookup never gets a node that is open, or that another caller is about to open:
  *  - The kernel lets one O_APPEND write at a time into an inode. Writers that shared a node would wait for each other,
@@ -19,7 +19,7 @@
  * know).
  *
  * What belongs to the topic and not to a node must not be left to the kernel, which goes by node: locks (file_lock.h).
- * inotify goes by node too: see fs/ops/notifier.h.
+ * inotify goes by node too: see fs/inotify/notifier.h.
  *
  * A node stands for one topic, whatever its name becomes (node_name.h), and node ids are not reused. Thread-safe.
  * A node stays as long as the kernel holds a lookup on it, which it does

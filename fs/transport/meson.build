@@ -6,7 +6,6 @@ fs_sources += files(
   'loop.c',
   'parked.c',
   'queued_calls.c',
-  'read_pace.c',
   'request.c',
   'requester.c',
   'transport.c',

@@ -8,8 +8,8 @@
 #include "fs/views/kinds.h"
 #include "fs/state/fs_state.h"
 #include "fs/state/open_files.h"
-#include "fs/state/nonblock_consumer.h"
-#include "fs/views/consuming.h"
+#include "fs/consuming/nonblock_consumer.h"
+#include "fs/consuming/consuming.h"
 #include "fs/transport/request.h"
 
 /* The next piece of an entry larger than the reader's buffer. With the last one the cursor moves, before it is handed

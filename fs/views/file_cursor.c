@@ -13,7 +13,7 @@
 #include "fs/views/file_topic.h"
 #include "fs/views/kinds.h"
 #include "fs/state/fs_state.h"
-#include "fs/views/consuming.h"
+#include "fs/consuming/consuming.h"
 #include "service/parse/offset_text.h"
 #include "fs/transport/request.h"
 #include "service/base/buffer.h"

@@ -18,12 +18,12 @@
 #include <errno.h>
 #include <fcntl.h>
 
-#include "fs/views/cat_batch.h"
+#include "fs/consuming/cat_batch.h"
 #include "fs/views/file_topic.h"
 #include "fs/views/kinds.h"
 #include "fs/state/fs_state.h"
 #include "fs/state/open_files.h"
-#include "fs/views/consuming.h"
+#include "fs/consuming/consuming.h"
 #include "fs/views/held_entries.h"
 #include "fs/transport/request.h"
 #include "fs/transport/requester.h"

@@ -9,7 +9,7 @@
 #include "fs/state/access.h"
 #include "fs/state/fs_state.h"
 #include "fs/transport/request.h"
-#include "fs/views/consuming.h"
+#include "fs/consuming/consuming.h"
 #include "service/base/clock.h"
 #include "service/base/outage.h"
 #include "service/base/say.h"

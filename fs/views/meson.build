@@ -1,8 +1,5 @@
 fs_sources += files(
   'attributes.c',
-  'cat_batch.c',
-  'consuming.c',
-  'cut_off.c',
   'file_absolute.c',
   'file_append.c',
   'file_batch.c',

@@ -26,10 +26,6 @@ needs_root() {
     unshare --mount --pid --fork true 2>/dev/null || skip "needs root, for $1"
 }
 
-needs_linux() {
-    printf '%s\n' "$1" "$(uname -r)" | sort -C -V || skip "needs Linux $1, for $2"
-}
-
 needs_reservations() {
     [[ $(stat -f -c %T "$WORK") =~ ^(ext2/ext3|xfs|btrfs|f2fs|tmpfs)$ ]] ||
         skip "needs a file system on which a fast reader reserves entries"

@@ -17,7 +17,7 @@
 
 #include <cmocka.h>
 
-#include "fs/process/notify_sandbox.h"
+#include "fs/helpers/notify_sandbox.h"
 
 static bool is_refused(long result)
 {

@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "fs/transport/read_pace.h"
+#include "fs/consuming/read_pace.h"
 
 #define LINE_BYTES UINT64_C(100)
 #define BUFFER_BYTES (UINT64_C(128) << 10)

@@ -1,4 +1,4 @@
-#include "fs/process/mount_clone.h"
+#include "fs/helpers/mount_clone.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -1,4 +1,4 @@
-#include "fs/views/cat_batch.h"
+#include "fs/consuming/cat_batch.h"
 
 #include <errno.h>
 #include <limits.h>
@@ -6,12 +6,12 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "fs/process/output_probe.h"
+#include "fs/helpers/output_probe.h"
 #include "fs/revive/ledger.h"
 #include "fs/state/caller_kind.h"
 #include "fs/state/fs_state.h"
 #include "fs/transport/request.h"
-#include "fs/views/consuming.h"
+#include "fs/consuming/consuming.h"
 #include "service/base/buffer.h"
 #include "service/base/clock.h"
 #include "service/core/handover.h"

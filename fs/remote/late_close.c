@@ -1,4 +1,4 @@
-#include "fs/ops/late_close.h"
+#include "fs/remote/late_close.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,4 +1,4 @@
-#include "fs/process/notify_sandbox.h"
+#include "fs/helpers/notify_sandbox.h"
 
 #include <errno.h>
 #include <linux/capability.h>

@@ -1,4 +1,4 @@
-#include "fs/transport/read_pace.h"
+#include "fs/consuming/read_pace.h"
 
 #include <stdbool.h>
 #include <sys/param.h>

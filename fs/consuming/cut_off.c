@@ -1,4 +1,4 @@
-#include "fs/views/cut_off.h"
+#include "fs/consuming/cut_off.h"
 
 #include <ctype.h>
 #include <inttypes.h>

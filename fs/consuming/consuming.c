@@ -1,4 +1,4 @@
-#include "fs/views/consuming.h"
+#include "fs/consuming/consuming.h"
 
 #include <errno.h>
 #include <inttypes.h>

@@ -1,4 +1,4 @@
-#include "fs/process/helper.h"
+#include "fs/helpers/helper.h"
 
 #include <errno.h>
 #include <signal.h>

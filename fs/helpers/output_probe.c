@@ -1,4 +1,4 @@
-#include "fs/process/output_probe.h"
+#include "fs/helpers/output_probe.h"
 
 #include <fcntl.h>
 #include <poll.h>
@@ -9,8 +9,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "fs/process/helper.h"
-#include "fs/process/notify_sandbox.h"
+#include "fs/helpers/helper.h"
+#include "fs/helpers/notify_sandbox.h"
 #include "service/base/clock.h"
 
 #define ANSWER_MS 1000

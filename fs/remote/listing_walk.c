@@ -1,4 +1,4 @@
-#include "fs/ops/listing_walk.h"
+#include "fs/remote/listing_walk.h"
 
 #include <pthread.h>
 #include <stdio.h>

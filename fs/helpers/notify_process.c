@@ -6,7 +6,7 @@
  * wait can be cancelled, and the next call then waits for the late answer before its own.
  * If the child has died, events are lost and the mount goes on.
  */
-#include "fs/process/notify_process.h"
+#include "fs/helpers/notify_process.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -21,9 +21,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "fs/process/helper.h"
-#include "fs/process/mount_clone.h"
-#include "fs/process/notify_sandbox.h"
+#include "fs/helpers/helper.h"
+#include "fs/helpers/mount_clone.h"
+#include "fs/helpers/notify_sandbox.h"
 #include "service/base/clock.h"
 
 #define ATTACH_MS 5000

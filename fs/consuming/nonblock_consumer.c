@@ -1,4 +1,4 @@
-#include "fs/state/nonblock_consumer.h"
+#include "fs/consuming/nonblock_consumer.h"
 
 #include "fs/state/caller_kind.h"
 #include "fs/state/fs_state.h"

@@ -1,4 +1,4 @@
-#include "fs/ops/notifier.h"
+#include "fs/inotify/notifier.h"
 
 #include <errno.h>
 #include <poll.h>
@@ -8,7 +8,7 @@
 #include <sys/eventfd.h>
 #include <unistd.h>
 
-#include "fs/ops/tail_events.h"
+#include "fs/inotify/tail_events.h"
 #include "fs/state/fs_state.h"
 #include "fs/state/node_size.h"
 #include "fs/transport/request.h"

@@ -1,11 +1,11 @@
-#include "fs/ops/tail_events.h"
+#include "fs/inotify/tail_events.h"
 
 #include <errno.h>
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "fs/process/notify_process.h"
+#include "fs/helpers/notify_process.h"
 #include "fs/state/fs_state.h"
 #include "fs/views/view.h"
 

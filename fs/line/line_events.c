@@ -1,4 +1,4 @@
-/* line.c - what each event of line.h does to the lines. */
+/* line_events.c - what each event of line.h does to the lines. */
 #include "fs/line/line.h"
 
 #include <errno.h>

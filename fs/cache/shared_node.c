@@ -1,4 +1,4 @@
-#include "fs/ops/shared_node.h"
+#include "fs/cache/shared_node.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -1,11 +1,10 @@
-#include "fs/ops/page_cache.h"
+#include "fs/cache/page_cache.h"
 
 #include <errno.h>
 #include <unistd.h>
 
 #include <linux/fuse.h>
 
-#include "fs/ops/operations.h"
 #include "fs/state/caller_kind.h"
 #include "fs/state/fs_state.h"
 #include "fs/state/node_size.h"
@@ -122,11 +121,10 @@ static bool read_last_pages(struct request *request, bool may_wait)
     return true;
 }
 
-void page_cache_read(struct request *request)
+page_cache_handler *page_cache_begin_read(struct request *request)
 {
     const uint64_t end = (uint64_t)request->offset + request->size;
-    operation_run(request,
-                  node_size_begin_read(&request->fs->nodes, request->node_id, end) ? read_last_pages : read_pages);
+    return node_size_begin_read(&request->fs->nodes, request->node_id, end) ? read_last_pages : read_pages;
 }
 
 /* If the file is busy, it only goes on getting deliveries that it does not need. */

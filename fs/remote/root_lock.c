@@ -1,4 +1,4 @@
-#include "fs/ops/root_lock.h"
+#include "fs/remote/root_lock.h"
 
 #include <errno.h>
 #include <stdio.h>

@@ -11,8 +11,8 @@
 #include <sys/types.h>
 #include <sys/uio.h>
 
-#include "fs/transport/read_pace.h"
-#include "fs/views/cut_off.h"
+#include "fs/consuming/read_pace.h"
+#include "fs/consuming/cut_off.h"
 #include "service/consumer/consumer.h"
 
 struct fs;

@@ -23,8 +23,9 @@ struct request;
 /* Whether a READ comes from the page cache. */
 bool page_cache_asks(const struct request *request);
 
-/* Runs such a READ, as operation_run() does. */
-void page_cache_read(struct request *request);
+/* Call when such a READ arrives. Returns the handler that must then run. */
+typedef bool page_cache_handler(struct request *request, bool may_wait);
+page_cache_handler *page_cache_begin_read(struct request *request);
 
 /* Call for the first other READ of an open file. */
 void page_cache_note_plain_read(struct request *request);

@@ -1,12 +1,12 @@
 /*
  * cat_batch.h - takes many entries at once for a cat that reads .drain or .consume, so that they share one sync.
- * fs/transport/read_pace.h decides how many.
+ * fs/consuming/read_pace.h decides how many.
  *
  * Each read gets whole lines of the batch, and a close gives back what no read has got. Some reads get at most
  * PIPE_BUF:
  *
  * - The first one, because it waits for the sync, so that is where a signal usually ends cat.
- * - All of them unless cat is known to write to a file (fs/process/output_probe.h). A pipe keeps only writes of that
+ * - All of them unless cat is known to write to a file (fs/helpers/output_probe.h). A pipe keeps only writes of that
  *   size in one piece, so another writer could get into a line. Small reads are slower.
  *
  * The caller holds the file's lock, except for cat_batch_flush().

@@ -1,0 +1,4 @@
+fs_sources += files(
+  'page_cache.c',
+  'shared_node.c',
+)

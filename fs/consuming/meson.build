@@ -1,0 +1,7 @@
+fs_sources += files(
+  'cat_batch.c',
+  'consuming.c',
+  'cut_off.c',
+  'nonblock_consumer.c',
+  'read_pace.c',
+)

@@ -1,0 +1,4 @@
+fs_sources += files(
+  'notifier.c',
+  'tail_events.c',
+)
