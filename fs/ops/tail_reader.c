@@ -33,7 +33,7 @@ void tail_reader_check(struct request *request, struct open_file *file)
 {
     struct fs *fs = request->fs;
     pid_t caller = fuse_req_ctx(request->req)->pid;
-    if (file->uses != NODE_READS || tail_is(&file->tail, caller) || !caller_follows(fs, caller)) {
+    if (!file->only_reads || tail_is(&file->tail, caller) || !caller_follows(fs, caller)) {
         return;
     }
     bool is_control_file = is_on_control_file(request);

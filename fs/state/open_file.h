@@ -75,6 +75,7 @@ struct open_file {
     uint64_t node_id; /* that it was opened through; 0: the kernel was not told of it yet */
     uid_t uid;        /* of the opener */
     unsigned uses;    /* flags of enum node_use */
+    bool only_reads;
     struct budget_share share;  /* the opener's, for what the file holds */
     struct budget_share opened; /* likewise, for being open */
 

@@ -85,6 +85,7 @@ void open_files_set_node(struct fs *fs, struct open_file *file, uint64_t node_id
 {
     file->node_id = node_id;
     file->uses = uses;
+    file->only_reads = uses == NODE_READS;
     node_table_add_opener(&fs->nodes, node_id, uses);
     if (file->topic != NULL) {
         bool lingers = file->kind->lingers && (uses & NODE_READS) != 0;
