@@ -130,7 +130,7 @@ int shared_node_find(struct request *request, const struct node *parent, char jo
     struct fs *fs = request->fs;
     char stripped[WALRUS_NAME_MAX + 1];
     int status = attributes_find(fs, parent, request->name, joined, place, st);
-    if (status == ENOENT && parent->view == VIEW_TOPICS && strip_suffix(request, stripped) &&
+    if (status == ENOENT && view_of(parent)->size != NULL && strip_suffix(request, stripped) &&
         view_find(parent, stripped) == VIEW_NONE) {
         status = attributes_find(fs, parent, stripped, joined, place, st);
     }

@@ -136,6 +136,15 @@ class Paths(Case):
             self.expect_event(appends)
             self.assertFalse(os.path.exists(path), "other programs see that path")
 
+    def test_fluent_bit_can_watch_its_path_after_a_rotation(self):
+        """Without a watch, it does not read the rest of the rotated topic."""
+        for name in "t", ".absolute/t":
+            with concurrent.futures.ThreadPoolExecutor(1) as thread:
+                thread.submit(pathlib.Path("/proc/thread-self/comm").write_text, "flb-pipeline").result()
+                fd = thread.submit(self.open, name).result()
+                self.shell(f"mv t old{len(name)} && echo entry >>t && stat {name} >/dev/null")
+                thread.submit(self.watch, path_of(fd), IN_MODIFY).result()
+
 
 class Writers(Case):
     def test_they_never_take_turns_on_a_readers_inode(self):
