@@ -218,6 +218,24 @@ static uint64_t lowest_of_last_answer(const struct open_file *file)
     return lowest;
 }
 
+/* The note's command goes by name, and the name of the open may belong to another topic by now. */
+static void leave_note(const struct fs *fs, const struct open_file *file, struct cut_off_facts facts)
+{
+    const struct topic_identity wanted = {
+        .id = file->topic_id, .created_ns = file->topic_created_ns, .name = facts.former_name};
+    struct service_topic *topic = NULL;
+    struct buffer note = {0};
+    if (service_topic_reopen(fs->log, &wanted, &topic, READ_NO_WAIT, NULL) == WALRUS_OK) {
+        facts.topic = service_topic_name(topic);
+    }
+    cut_off_write_note(&file->consuming->cut_off, &facts, &note);
+    if (note.length > 0) {
+        consuming_note(fs, file, EPIPE, "%.*s", (int)note.length, note.chars);
+    }
+    buffer_free(&note);
+    service_topic_close(topic);
+}
+
 void cat_batch_close(const struct fs *fs, struct open_file *file)
 {
     struct consuming *consuming = file->consuming;
@@ -231,15 +249,12 @@ void cat_batch_close(const struct fs *fs, struct open_file *file)
         consuming->cut_off.latest = lowest_of_last_answer(file);
         unsent_bytes = give_back(file, unsent_bytes);
     }
-    const struct cut_off_facts facts = {.topic = service_topic_name(file->topic),
+    const struct cut_off_facts facts = {.former_name = service_topic_name(file->topic),
                                         .group = consumer_group(consuming->consumer),
                                         .is_cat = consuming->reader.reads_all || consuming->batch.is_joined,
                                         .writes_to_file = consuming->reader.writes_to_file,
                                         .has_unsent_bytes = unsent_bytes > 0};
-    struct buffer note = {0};
-    cut_off_write_note(&consuming->cut_off, &facts, &note);
-    if (note.length > 0) {
-        consuming_note(fs, file, EPIPE, "%.*s", (int)note.length, note.chars);
+    if (cut_off_note_is_due(&consuming->cut_off, &facts)) {
+        leave_note(fs, file, facts);
     }
-    buffer_free(&note);
 }

@@ -85,19 +85,27 @@ static void add_advice(struct buffer *note, const struct cut_off_facts *facts, u
 {
     struct buffer path = {0};
     const char *group = facts->group != NULL ? facts->group : "default";
-    if (add_cursor_path(&path, group, facts->topic))
+    if (facts->topic == NULL)
+        buffer_printf(note, "write that number to the cursor of group '%.100s' on the topic that was %s", group,
+                      facts->former_name);
+    else if (add_cursor_path(&path, group, facts->topic))
         buffer_printf(note, "run in the mount: echo %" PRIu64 " >%.*s", sequence, (int)path.length, path.chars);
     else
         buffer_printf(note, "write that number to the cursor of group '%.100s' on %s", group, facts->topic);
     buffer_free(&path);
 }
 
+bool cut_off_note_is_due(const struct cut_off *state, const struct cut_off_facts *facts)
+{
+    bool has_stopped_early = (facts->is_cat || state->is_tail) && state->answered != 0;
+    return state->end != 0 && (state->has_failed || has_stopped_early || facts->has_unsent_bytes);
+}
+
 void cut_off_write_note(const struct cut_off *state, const struct cut_off_facts *facts, struct buffer *note)
 {
-    bool cat_has_failed = facts->is_cat && state->answered != 0;
-    if (state->end == 0 || !(state->has_failed || cat_has_failed || facts->has_unsent_bytes))
-        return;
     const char *program = facts->is_cat ? "cat" : "a reader";
+    if (state->is_tail)
+        program = "tail";
     if (state->has_failed && state->program[0] != '\0')
         program = state->program;
     uint64_t doubtful = facts->writes_to_file ? state->latest : MIN(state->older, state->newer);

@@ -6,6 +6,8 @@
  *
  * - Bytes were consumed that no read got, and they cannot go back to the group.
  * - The reader is a cat, and has not come back after its last answer. A cat stops early only if it fails.
+ * - The reader is a tail that follows, and has not come back. Some read to the end of the file before they print, so a
+ *   tail comes back only with its next fstat(2), or with a read after it has found the end.
  * - The reader has not come back, and a signal has ended it.
  *
  * Any other reader that stops early, such as `head -n 1`, has all that it wanted.
@@ -35,6 +37,7 @@ struct cut_off {
     uint64_t older;  /* the lowest in each of two spans of bytes, which together cover a full pipe */
     uint64_t newer;
     uint64_t newer_bytes;
+    bool is_tail; /* the last reader is a tail that follows */
 
     _Atomic pid_t answered; /* the thread that has not come back after its answer; 0: none, or an unknown one */
     atomic_bool has_failed; /* that thread's close has shown it; set after `program` */
@@ -53,14 +56,15 @@ void cut_off_look_at_closer(struct cut_off *state, const struct request *request
 
 /* What else is known at the last close. */
 struct cut_off_facts {
-    const char *topic;
-    const char *group; /* may be NULL for the default one */
+    const char *topic;       /* its present name; NULL if that is unknown */
+    const char *former_name; /* under which it was opened */
+    const char *group;       /* may be NULL for the default one */
     bool is_cat;
     bool writes_to_file; /* so a cat has lost nothing before its last answer */
     bool has_unsent_bytes;
 };
 
-/* Adds the text of the note, if one is due. */
+bool cut_off_note_is_due(const struct cut_off *state, const struct cut_off_facts *facts);
 void cut_off_write_note(const struct cut_off *state, const struct cut_off_facts *facts, struct buffer *note);
 
 /* For a restart. `record` may be NULL. */

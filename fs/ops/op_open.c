@@ -97,6 +97,15 @@ static int reply_stream(const struct request *request)
     return fuse_reply_buf(request->req, (const char *)&reply, sizeof reply);
 }
 
+/* When `tail -F` opens a name again, it does not seek to the end, by which the daemon otherwise knows it. */
+static bool may_be_reopened_by_tail(const struct request *request, const struct node *node, unsigned caller_kinds)
+{
+    if (view_of(node)->size != NULL) {
+        return (caller_kinds & CALLER_MAY_FOLLOW) != 0; /* uutils then waits for events */
+    }
+    return (request->file_info.flags & O_NONBLOCK) != 0; /* GNU then reads only if the size says so */
+}
+
 static void reply_open(struct request *request, struct node *node, const struct walrus_topic_info *info,
                        unsigned caller_kinds, struct open_file *file)
 {
@@ -113,8 +122,7 @@ static void reply_open(struct request *request, struct node *node, const struct 
     if (wants_read(request)) {
         atomic_store(&file->reader, fuse_req_ctx(request->req)->pid);
     }
-    /* That is how `tail -F` opens a name again. It then reads only if the size says so. */
-    if ((request->file_info.flags & O_NONBLOCK) != 0 && view_of(node)->size == NULL) {
+    if (may_be_reopened_by_tail(request, node, caller_kinds)) {
         tail_reader_check(request, file);
     }
     if (!was_open) {

@@ -1,5 +1,6 @@
 #include "fs/ops/tail_reader.h"
 
+#include "fs/consuming/consuming.h"
 #include "fs/ops/fs_revival.h"
 #include "fs/inotify/notifier.h"
 #include "fs/state/caller_kind.h"
@@ -126,6 +127,9 @@ bool tail_reader_tell_size(struct request *request, const struct node *node, str
     }
     uint64_t ahead = 1;
     if (search.locked != NULL) {
+        if (search.locked->consuming != NULL) {
+            cut_off_came_back(&search.locked->consuming->cut_off);
+        }
         ahead = may_wait ? bytes_ahead(search.locked) : 0;
         pthread_mutex_unlock(&search.locked->mutex);
     }

@@ -84,7 +84,7 @@ unsigned caller_kinds_of_opener(fuse_req_t req)
     if (caller == 0 || count == OPENER_CHECKS_MAX) {
         return 0;
     }
-    const unsigned kinds = caller_kinds_of(req) & (CALLER_MAPS_FIRST | CALLER_NEEDS_PATH);
+    const unsigned kinds = caller_kinds_of(req) & (CALLER_MAY_FOLLOW | CALLER_MAPS_FIRST | CALLER_NEEDS_PATH);
     *slot = kinds == 0 ? key + count + 1 : 0;
     return kinds;
 }

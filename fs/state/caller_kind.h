@@ -37,7 +37,7 @@ bool caller_follows(struct fs *fs, pid_t thread_id);
 /* True if the thread is not the only one of its process. */
 bool caller_has_threads(pid_t thread_id);
 
-/* Only CALLER_MAPS_FIRST and CALLER_NEEDS_PATH, but cheap enough to ask at each open. */
+/* Only CALLER_MAY_FOLLOW, CALLER_MAPS_FIRST and CALLER_NEEDS_PATH, but cheap enough to ask at each open. */
 unsigned caller_kinds_of_opener(fuse_req_t req);
 
 /* The caller's name as `ps` shows it. Empty if it cannot be read, which .walrus/errors says once. */

@@ -234,7 +234,8 @@ static bool handle_read(struct request *request, bool may_wait)
     uint64_t offset = position_of(file, (uint64_t)request->offset);
     bool takes = !is_within_last(file, offset);
     bool done = false;
-    if (offset == file->consuming->last_end) {
+    file->consuming->cut_off.is_tail = is_tail;
+    if (offset == file->consuming->last_end && (!is_tail || offset == file->tail.round_start)) {
         cut_off_came_back(&file->consuming->cut_off);
     }
     if (takes && offset != file->consuming->last_end) {

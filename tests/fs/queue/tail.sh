@@ -150,6 +150,49 @@ begin_blocked() {
 }
 each begin_blocked
 
+# ---- A tail that dies with entries that it has read to the end leaves a note. One that has printed all leaves none.
+step=dying
+notes() { grep -c "cut off.*$1" mnt/.walrus/errors; }
+begin_full() {
+    append -f '%01000.0f' 5 # more than the output buffer of GNU's tail, and less than the input buffer of busybox's
+    mkfifo "${t#*/}.out"
+    exec {reader}<>"${t#*/}.out"
+    dd if=/dev/zero of="${t#*/}.out" oflag=nonblock bs=4096 2>/dev/null
+    follow ".consume/$t" -f
+    eventually grep -q 'pipe_write' "/proc/${pids[$t]}/wchan"
+    stop_tail
+    eventually prints 1 notes "echo 0 >.cursor/$t"
+    exec {reader}<&-
+}
+each begin_full
+
+step=idle
+calls() { sed -n 's/^voluntary_ctxt_switches:\s*//p' "/proc/${pids[$t]}/status"; }
+has_slept() { [ "$(calls)" -ge "$1" ]; }
+end_idle() {
+    eventually has_slept $(($(calls) + 8)) # so it has asked the daemon again
+    stop_tail
+}
+each append 3
+each begin_queue
+each printed "1 2 3"
+each end_idle
+
+# ---- tail -F follows the topic that has the name after a rotation.
+step=rotated
+begin_rotation() { append 1 && follow "$t" -F -s "$([[ $tail = busybox* ]] && echo 1 || echo 0.1)"; }
+rotate() { mv "mnt/$t" "mnt/$t.1" && echo 3 >>"mnt/$t"; }
+each begin_rotation
+each printed 1
+each append 2 2
+each printed "1 2"
+each rotate
+each printed "1 2 3"
+each append 4 4
+each printed "1 2 3 4"
+each stop_tail
+expect "notes of idle tails" 0 "$(notes /idle-)" # only now, because the kernel tells of a close later
+
 # ---- uutils holds back what it reads. It prints that before a read fails, and when the queue is slow.
 has_consumed() { [ "$(<"mnt/.cursor/@held/$t")" -gt 0 ]; }
 begin_holding() {
