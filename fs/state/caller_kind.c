@@ -37,7 +37,7 @@ static const struct {
      {"mv", "7z", "7za", "7zr", "7zz", "bzip2", "bunzip2", "pbzip2", "lbzip2", "lbunzip2", "zstd", "unzstd", "zstdmt"}},
     {CALLER_NEVER_HANGS | CALLER_REPLACES | CALLER_MOVES,
      {"tar", "gzip", "gunzip", "xz", "xzcat", "unxz", "lzma", "lzcat", "unlzma"}},
-    {CALLER_READS_BACKWARDS, {"tac"}},
+    {CALLER_READS_BACKWARDS | CALLER_MAPS_FIRST, {"tac"}},
     {CALLER_NEVER_HANGS | CALLER_READS_BACKWARDS | CALLER_MAY_FOLLOW, {"tail", "gnutail", "uu-tail"}},
     {CALLER_REMOVES_TREES, {"rm", "walrus"}},
     {CALLER_READS_ALL, {"cat", "gnucat", "uu-cat"}},
