@@ -118,7 +118,7 @@ static bool handle_getattr(struct request *request, bool may_wait)
         /* The caller then reads the whole file and succeeds, so this does not belong in .walrus/errors. */
         fuse_reply_err(request->req, ESPIPE);
     } else if (page_cache_refuses_stat(request, node)) {
-        fuse_reply_err(request->req, EOVERFLOW); /* likewise */
+        fuse_reply_err(request->req, ENOENT); /* likewise; busybox's tac would report any other errno */
     } else {
         note_creation(node);
         return reply_attributes(request, node, may_wait);
