@@ -24,7 +24,7 @@ void notifier_stop(struct notifier *notifier);
 /* After notifier_stop(), when no thread submits changes. NULL is allowed. */
 void notifier_free(struct notifier *notifier);
 
-/* Has the watchers of a topic told, or with 0 those of the files in .walrus. Any thread; takes at most one leaf lock. */
+/* Has the watchers of a topic told, or with 0 those of .walrus. Any thread; takes at most one leaf lock. */
 void notifier_note(struct notifier *notifier, uint64_t topic_id);
 
 #endif

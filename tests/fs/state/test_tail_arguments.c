@@ -28,9 +28,9 @@ static void check(const char *command, bool wanted)
 static void test_following(void **state)
 {
     static const char *const commands[] = {
-        "tail -f t",      "tail -F t",      "tail t -f",          "tail -n 0 -f t",       "tail -qFn5 t",
-        "tail -fn +1 t",  "tail --follow",  "tail --follow=name", "tail --f=descriptor t", "tail -20f t",
-        "tail +1f t",     "tail -5cf t",    "tail -s 0.1 -vf t",  "busybox tail -f t",     "tail  -f t",
+        "tail -f t",      "tail -F t",     "tail t -f",          "tail -n 0 -f t",        "tail -qFn5 t",
+        "tail -fn +1 t",  "tail --follow", "tail --follow=name", "tail --f=descriptor t", "tail -20f t",
+        "tail +1f t",     "tail -5cf t",   "tail -s 0.1 -vf t",  "busybox tail -f t",     "tail  -f t",
         "tail -n0 - -F t"};
     (void)state;
     for (size_t i = 0; i < sizeof commands / sizeof commands[0]; i++) {
@@ -40,9 +40,9 @@ static void test_following(void **state)
 
 static void test_not_following(void **state)
 {
-    static const char *const commands[] = {"tail",          "tail f",      "tail -n 5 self", "tail -- -f",
-                                           "tail --retry t", "tail -20 t", "tail -n1F t",    "tail --=f t",
-                                           "tail --followed", "tail +off", "tail - f",       "-f t"};
+    static const char *const commands[] = {
+        "tail",        "tail f",      "tail -n 5 self",  "tail -- -f", "tail --retry t", "tail -20 t",
+        "tail -n1F t", "tail --=f t", "tail --followed", "tail +off",  "tail - f",       "-f t"};
     (void)state;
     for (size_t i = 0; i < sizeof commands / sizeof commands[0]; i++) {
         check(commands[i], false);
