@@ -61,7 +61,7 @@ fish)
         [ "$got" = "$1" ] || fail "fish: '$2' offers $got"
     }
     fish_offers "tail,top,topic,trim," "walrus t"
-    fish_offers "config,create,grow,info,ls,purge,restore,rm," "walrus topic "
+    fish_offers "config,create,grow,info,ls,purge,rename,restore,rm," "walrus topic "
     fish_offers "logs/,order book,orders," "walrus cat "
     fish_offers "logs/nginx,logs/sshd," "walrus cat logs/"
     fish_offers "billing," "walrus consume -g billi"
