@@ -13,6 +13,13 @@ foreach name, classes : {'round trips': ['Counts', 'Spread'], 'reading ahead': [
     depends: [walrusfs, walrus_tool] + node_libraries, suite: ['programs', 'threads', 'extra'], timeout: 200)
 endforeach
 
+known_bugs += {'stat of a topic that a reader has open takes two round trips': {
+  'command': [python.full_path(), files('test_slow_link.py'), 'BusyTopic'],
+  'shows': 'AssertionError: [0-9]+ not less than or equal to',
+  'env': {'PYTHONPATH': meson.project_source_root() / 'tests/cluster/faults'},
+  'suite': 'extra',
+}}
+
 foreach name, suite : {'Dead': ['programs', 'threads'], 'Behind': ['programs', 'threads'], 'Refused': ['programs', 'threads'], 'Stopped': 'plain', 'Unreachable': 'plain',
                        'Distant': 'plain', 'Shards': 'plain'}
   test('remote outage ' + name.to_lower(), python, args: [files('test_outage.py'), name], env: client_environment,

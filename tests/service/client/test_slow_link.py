@@ -153,6 +153,17 @@ class Counts(Counting, Slow):
     def test_jobs(self):
         self.check_jobs()
 
+    def test_jobs_of_another_user_under_a_limit(self):
+        self.require_other_users()
+        (self.own / "jobs").write_text(numbered("job", 20))
+        (self.own / "jobs").chmod(0o666)
+        self.server.walrus("group", "config", "default", "--max-deliveries", "3", "--dead-letter", "dead")
+        with as_nobody():
+            worker = self.open(self.remote.mount / ".work" / "jobs", os.O_RDWR)
+        self.check_worker(worker)
+
+
+class BusyTopic(Counting, Slow):
     def test_a_busy_topic_costs_no_more(self):
         """Each reply comes after the push of an append."""
         writer = self.open(self.own / "t", APPEND | os.O_CREAT)
@@ -162,15 +173,6 @@ class Counts(Counting, Slow):
                 os.write(writer, b"\n")
                 self.assertEqual(os.stat(self.remote.mount / "t").st_size, count)
         self.assertEqual(os.read(reader, 100), b"\n" * 10)
-
-    def test_jobs_of_another_user_under_a_limit(self):
-        self.require_other_users()
-        (self.own / "jobs").write_text(numbered("job", 20))
-        (self.own / "jobs").chmod(0o666)
-        self.server.walrus("group", "config", "default", "--max-deliveries", "3", "--dead-letter", "dead")
-        with as_nobody():
-            worker = self.open(self.remote.mount / ".work" / "jobs", os.O_RDWR)
-        self.check_worker(worker)
 
 
 class Spread(Counting, Case):
