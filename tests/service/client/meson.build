@@ -16,7 +16,8 @@ endforeach
 known_bugs += {'stat of a topic that a reader has open takes two round trips': {
   'command': [python.full_path(), files('test_slow_link.py'), 'BusyTopic'],
   'shows': 'AssertionError: [0-9]+ not less than or equal to',
-  'env': {'PYTHONPATH': meson.project_source_root() / 'tests/cluster/faults'},
+  'env': client_environment,
+  'depends': [walrusfs, walrus_tool] + node_libraries,
   'suite': 'extra',
 }}
 
