@@ -106,6 +106,20 @@ static bool may_be_reopened_by_tail(const struct request *request, const struct 
     return (request->file_info.flags & O_NONBLOCK) != 0; /* GNU then reads only if the size says so */
 }
 
+/*
+ * The first READ normally shows that the caller has read the topic. But busybox's mv copies with sendfile(2), for which
+ * the kernel sends none if the file is empty or cached.
+ */
+static void note_reader(const struct request *request, struct open_file *file, unsigned caller_kinds)
+{
+    const pid_t caller = fuse_req_ctx(request->req)->pid;
+    if ((caller_kinds & CALLER_OPENS_SOURCE) != 0) {
+        topic_uses_add(&request->fs->uses, file->topic_id, file->topic_created_ns, caller, TOPIC_READ);
+    } else if (wants_read(request)) {
+        atomic_store(&file->reader, caller);
+    }
+}
+
 static void reply_open(struct request *request, struct node *node, const struct walrus_topic_info *info,
                        unsigned caller_kinds, struct open_file *file)
 {
@@ -119,9 +133,7 @@ static void reply_open(struct request *request, struct node *node, const struct 
         fuse_reply_err(request->req, status);
         return;
     }
-    if (wants_read(request)) {
-        atomic_store(&file->reader, fuse_req_ctx(request->req)->pid);
-    }
+    note_reader(request, file, caller_kinds);
     if (may_be_reopened_by_tail(request, node, caller_kinds)) {
         tail_reader_check(request, file);
     }

@@ -14,6 +14,7 @@
 
 #define NAMES_MAX 24
 
+#define OPENER_KINDS (CALLER_MAY_FOLLOW | CALLER_MAPS_FIRST | CALLER_NEEDS_PATH | CALLER_OPENS_SOURCE)
 #define OPENER_SLOTS 256U
 #define OPENER_CHECKS_MAX 8 /* for one thread in one second */
 
@@ -33,8 +34,9 @@ static const struct {
     {CALLER_REPLACES,
      {"ld", "ld.bfd", "ld.gold", "ld.lld", "as", "strip", "objcopy", "cc", "c++", "gcc", "g++", "clang", "clang++",
       "x86_64-linux-gn", "aarch64-linux-g"}},
+    {CALLER_REPLACES | CALLER_MOVES | CALLER_OPENS_SOURCE, {"mv"}},
     {CALLER_REPLACES | CALLER_MOVES,
-     {"mv", "7z", "7za", "7zr", "7zz", "bzip2", "bunzip2", "pbzip2", "lbzip2", "lbunzip2", "zstd", "unzstd", "zstdmt"}},
+     {"7z", "7za", "7zr", "7zz", "bzip2", "bunzip2", "pbzip2", "lbzip2", "lbunzip2", "zstd", "unzstd", "zstdmt"}},
     {CALLER_NEVER_HANGS | CALLER_REPLACES | CALLER_MOVES,
      {"tar", "gzip", "gunzip", "xz", "xzcat", "unxz", "lzma", "lzcat", "unlzma"}},
     {CALLER_READS_BACKWARDS | CALLER_MAPS_FIRST, {"tac"}},
@@ -84,7 +86,7 @@ unsigned caller_kinds_of_opener(fuse_req_t req)
     if (caller == 0 || count == OPENER_CHECKS_MAX) {
         return 0;
     }
-    const unsigned kinds = caller_kinds_of(req) & (CALLER_MAY_FOLLOW | CALLER_MAPS_FIRST | CALLER_NEEDS_PATH);
+    const unsigned kinds = caller_kinds_of(req) & OPENER_KINDS;
     *slot = kinds == 0 ? key + count + 1 : 0;
     return kinds;
 }

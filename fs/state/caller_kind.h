@@ -22,6 +22,7 @@ enum caller_kind {
     CALLER_MAY_FOLLOW = 64,     /* follows a file if its arguments say so */
     CALLER_MAPS_FIRST = 128,    /* takes a mapping of what it opens for the whole; reads only if fstat(2) fails */
     CALLER_NEEDS_PATH = 256,    /* stops following a file when its path in /proc changes */
+    CALLER_OPENS_SOURCE = 512,  /* with CALLER_MOVES: opens a file for reading only to move it */
 };
 
 /* The flags of who makes the request. Where its name cannot be read, which is in another PID namespace, there are none.
@@ -37,7 +38,7 @@ bool caller_follows(struct fs *fs, pid_t thread_id);
 /* True if the thread is not the only one of its process. */
 bool caller_has_threads(pid_t thread_id);
 
-/* Only CALLER_MAY_FOLLOW, CALLER_MAPS_FIRST and CALLER_NEEDS_PATH, but cheap enough to ask at each open. */
+/* Only the flags from CALLER_MAY_FOLLOW on, but cheap enough to ask at each open. */
 unsigned caller_kinds_of_opener(fuse_req_t req);
 
 /* The caller's name as `ps` shows it. Empty if it cannot be read, which .walrus/errors says once. */

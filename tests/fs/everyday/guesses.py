@@ -13,7 +13,7 @@ import time
 from support import nodes
 from support.checks import wait_until
 from support.plain_mount import MountTest, run_mount_tests
-from support.programs import run
+from support.programs import WALRUS, run
 from support.remote_mount import RemoteMount, url_of
 
 TOP = pathlib.Path(__file__).resolve().parents[3]
@@ -47,6 +47,19 @@ class Names(MountTest):
         run("busybox", "mv", self.work / "t", self.topic, accepted=(1,))
         self.assertEqual(self.topic.read_text(), "one\ntwo\n")
         run("busybox", "rm", self.topic)
+
+    def test_mv_moves_a_trimmed_topic_away_but_does_not_replace_it(self):
+        """busybox copies with sendfile(2), which sends no read for an empty file."""
+        for mv in ["mv"], ["busybox", "mv"]:
+            topics = [self.mnt / f"{mv[0]}-{number}" for number in range(12)]  # more than OPENER_CHECKS_MAX
+            for topic in topics:
+                topic.write_text("one\n")
+                run(WALRUS, "-D", self.mnt, "trim", topic.name, 1)
+            (self.work / "other").write_text("other\n")
+            run(*mv, self.work / "other", topics[0], accepted=(1,))
+            run(*mv, *topics, self.work)
+            self.assertEqual([(topic.exists(), (self.work / topic.name).read_text()) for topic in topics],
+                             [(False, "")] * len(topics))
 
     def test_a_compressor_may_delete_what_another_of_its_threads_has_read(self):
         run("cp", self.topic, self.mnt / "other")  # this process must not be the topic's creator
