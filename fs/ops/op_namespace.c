@@ -17,6 +17,7 @@
 #include "fs/state/fs_state.h"
 #include "fs/ops/operations.h"
 #include "fs/cache/page_cache.h"
+#include "fs/remote/late_close.h"
 #include "fs/remote/root_lock.h"
 #include "fs/cache/shared_node.h"
 #include "fs/transport/queued_calls.h"
@@ -96,7 +97,11 @@ static void reply_name(struct request *request, const struct node *parent)
     struct stat st;
     struct root_holder holder;
     root_lock_begin(&holder, request);
+    const struct late_closes closes = late_close_find(request);
     int status = shared_node_find(request, parent, name, &place, &st);
+    if (status == 0 && late_close_await(request, closes, place.id)) {
+        status = shared_node_find(request, parent, name, &place, &st);
+    }
     bool is_kept = request->opcode == FUSE_LOOKUP && is_unanswered(status) && keep_directory(request, &place);
     root_lock_end(&holder, is_kept ? 0 : status);
     if (is_kept) {

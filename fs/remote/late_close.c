@@ -1,15 +1,12 @@
 #include "fs/remote/late_close.h"
 
-#include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include <linux/fuse.h>
 #include <utlist.h>
 
 #include "fs/state/fs_state.h"
 #include "fs/transport/request.h"
-#include "fs/views/attributes.h"
 #include "fs/views/file_append.h"
 #include "fs/views/kinds.h"
 #include "fs/views/view.h"
@@ -21,9 +18,9 @@
 struct closing {
     const struct request *request;
     uint64_t number;
+    uint64_t topic_id;
     struct closing *prev;
     struct closing *next;
-    char topic[WALRUS_NAME_MAX + 1];
 };
 
 /* A daemon has one mount. */
@@ -54,7 +51,7 @@ void late_close_begin(struct request *request)
         return;
     }
     closing->request = request;
-    (void)snprintf(closing->topic, sizeof closing->topic, "%s", service_topic_name(file->topic));
+    closing->topic_id = file->topic_id;
     pthread_mutex_lock(&closings.mutex);
     closing->number = ++closings.begun_count;
     DL_APPEND(closings.list, closing);
@@ -77,27 +74,24 @@ void late_close_end(struct request *request)
     free(closing);
 }
 
-/* The name of the topic that the request may be about, or NULL. */
-static const char *topic_of(const struct request *request, char joined[WALRUS_NAME_MAX + 1])
+/* The id of the request's topic or namespace, or 0. */
+static uint64_t subject_of(const struct request *request)
 {
     if (request->file != NULL) {
-        return request->file->topic != NULL ? service_topic_name(request->file->topic) : NULL;
+        return request->file->topic_id;
     }
     const struct node *node = node_table_find(&request->fs->nodes, request->node_id);
-    if (node == NULL || request->opcode != FUSE_LOOKUP) {
-        return node != NULL ? node->name : NULL;
-    }
-    return name_join(node, request->name, joined) == 0 ? joined : NULL;
+    return node != NULL ? node->id : 0;
 }
 
-static bool must_wait_locked(const struct request *request, const char *topic)
+static bool must_wait_locked(const struct request *request, uint64_t topic_id)
 {
     const struct closing *closing = closings.list;
     for (; closing != NULL && closing->number <= request->closes_before; closing = closing->next) {
         if (closing->request == request) {
             return false;
         }
-        if (strcmp(closing->topic, topic) == 0) {
+        if (closing->topic_id == topic_id) {
             return true;
         }
     }
@@ -117,13 +111,11 @@ static bool gives_up(const struct request *request)
             requester_interruption(&request->requester) != 0);
 }
 
-static bool run_after_closes(struct request *request, bool may_wait)
+static void await_closes(const struct request *request, uint64_t topic_id)
 {
-    char joined[WALRUS_NAME_MAX + 1];
-    const char *topic = topic_of(request, joined);
-    for (bool waits = topic != NULL; waits && !gives_up(request);) {
+    for (bool waits = true; waits && !gives_up(request);) {
         pthread_mutex_lock(&closings.mutex);
-        waits = must_wait_locked(request, topic);
+        waits = must_wait_locked(request, topic_id);
         if (waits) {
             wait_ms(&closings.ended, &closings.mutex, WAIT_LOOK_MS);
         }
@@ -132,6 +124,11 @@ static bool run_after_closes(struct request *request, bool may_wait)
             (void)workers_relieve();
         }
     }
+}
+
+static bool run_after_closes(struct request *request, bool may_wait)
+{
+    await_closes(request, subject_of(request));
     return request->after_closes(request, may_wait);
 }
 
@@ -144,4 +141,33 @@ void late_close_defer(struct request *request, bool (*handler)(struct request *r
     }
     request->after_closes = handler;
     request_defer(request, request->closes_before != 0 ? run_after_closes : handler);
+}
+
+static uint64_t bit_of(uint64_t topic_id)
+{
+    return (uint64_t)1 << (topic_id % 64);
+}
+
+struct late_closes late_close_find(const struct request *request)
+{
+    struct late_closes closes = {0};
+    if (request->closes_before == 0) {
+        return closes;
+    }
+    pthread_mutex_lock(&closings.mutex);
+    const struct closing *closing = closings.list;
+    for (; closing != NULL && closing->number <= request->closes_before; closing = closing->next) {
+        closes.topic_bits |= bit_of(closing->topic_id);
+    }
+    pthread_mutex_unlock(&closings.mutex);
+    return closes;
+}
+
+bool late_close_await(const struct request *request, struct late_closes closes, uint64_t topic_id)
+{
+    if ((closes.topic_bits & bit_of(topic_id)) == 0) {
+        return false;
+    }
+    await_closes(request, topic_id);
+    return true;
 }

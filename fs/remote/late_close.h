@@ -6,12 +6,13 @@
  * daemon opens files with FOPEN_NOFLUSH there, and hears only of the last close, through RELEASE.
  *
  * close(2) does not wait for RELEASE. If that request has a line to append, later requests for the same topic wait for
- * it here, so programs still see their entries, and in order.
+ * it here, so programs still see their entries, and in order. A topic is known by its id, because it can be renamed.
  */
 #ifndef WALRUSFS_LATE_CLOSE_H
 #define WALRUSFS_LATE_CLOSE_H
 
 #include <stdbool.h>
+#include <stdint.h>
 
 struct fs_options;
 struct open_file;
@@ -29,5 +30,17 @@ void late_close_end(struct request *request);
 
 /* As request_defer(), but the handler starts after the closes of its topic that have begun earlier. */
 void late_close_defer(struct request *request, bool (*handler)(struct request *request, bool may_wait));
+
+/* The topics that had a close under way at one moment. It may seem to include others. */
+struct late_closes {
+    uint64_t topic_bits;
+};
+
+/*
+ * A lookup learns its topic only from the log. Call the first before asking, and the second with the answer. If that
+ * returns true, the answer may lack a line, so ask again.
+ */
+struct late_closes late_close_find(const struct request *request);
+bool late_close_await(const struct request *request, struct late_closes closes, uint64_t topic_id);
 
 #endif

@@ -3,6 +3,7 @@
 
 On a newer kernel, a preloaded library lowers the protocol version that the daemon sees.
 """
+import itertools
 import os
 import shutil
 import subprocess
@@ -74,6 +75,25 @@ class LateClose(Outage):
             else:
                 self.assertEqual(topic.stat().st_size, len(wanted))
         self.assertEqual(topic.read_text(), wanted)
+
+    def test_later_calls_see_that_line_after_a_rename(self):
+        """The close first asks for the topic's settings, so a call that does not wait for it overtakes the line."""
+        mount = self.mount("remote").mount
+        self.way.delay = 0.03
+        for renamer, call in itertools.product((mount, self.server.mount), ("stat", "fstat", "write")):
+            name = f"{renamer.name}-{call}"
+            (self.server.mount / name).touch()
+            writer, path = os.open(mount / name, APPEND), self.open(mount / name, os.O_PATH)
+            os.write(writer, b"half")
+            os.rename(renamer / name, renamer / f"{name}.1")
+            topic = mount / f"{name}.1"
+            other = self.open(topic, APPEND) if call != "stat" else None  # the mount learns the new name
+            os.close(writer)
+            if call == "write":
+                os.write(other, b"whole\n")
+                self.assertEqual(topic.read_text(), "half\nwhole\n", name)
+            else:
+                self.assertEqual(os.stat(topic if call == "stat" else path).st_size, 5, name)
 
     def test_a_timeout_does_not_lose_the_line_of_a_closed_file(self):
         remote = self.mount("remote", "remote_timeout=1s")
