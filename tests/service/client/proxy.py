@@ -14,6 +14,7 @@ class Proxy(contextlib.AbstractContextManager):
         self.port = self.listener.getsockname()[1]
         self.sockets = []
         self.loses_replies = False
+        self.before_request = lambda: None  # runs before the node gets each part of what a client sends
         threading.Thread(target=self.accept, daemon=True).start()
 
     def __exit__(self, *_):
@@ -41,6 +42,8 @@ class Proxy(contextlib.AbstractContextManager):
         has_lost = False
         with contextlib.suppress(OSError):
             while part := source.recv(1 << 20):
+                if not is_reply:
+                    self.before_request()
                 has_lost = has_lost or (is_reply and self.loses_replies)
                 if not has_lost:
                     parts.put((time.monotonic() + self.delay, part))

@@ -4,6 +4,7 @@ import concurrent.futures
 import contextlib
 import errno
 import functools
+import itertools
 import json
 import os
 import pathlib
@@ -145,6 +146,21 @@ class Single(Served):
         first, second = remote.figure("requests"), remote.figure("requests")
         run("sh", "-c", 'for i in $(seq 50); do echo "$i" >>"$0"; done', remote.mount / "t")
         self.assertLessEqual(remote.figure("requests") - second - (second - first), 3 * 50 + 10)
+        remote.stop()
+
+    def test_a_creation_succeeds_while_another_client_creates_and_rotates_the_topic(self):
+        """The other client's topic has the name during one or two requests of the open, at each place in turn."""
+        remote = RemoteMount(self.cluster, self.url)
+        for first, count in itertools.product(range(6), (1, 2)):
+            path = self.server.mount / f"t-{first}-{count}"
+            steps = {first: path.touch, first + count: functools.partial(path.rename, f"{path}.1")}
+            remote.mount.stat()
+            self.way.before_request = lambda steps=steps, turn=itertools.count(): steps.get(next(turn), lambda: None)()
+            descriptor = os.open(remote.mount / path.name, APPEND | os.O_CREAT)
+            self.way.before_request = lambda: None
+            os.write(descriptor, b"line\n")
+            os.close(descriptor)
+            self.assertEqual("".join(each.read_text() for each in path.parent.glob(f"{path.name}*")), "line\n")
         remote.stop()
 
     def test_followers_share_one_connection(self):
