@@ -13,6 +13,7 @@ foreach name, classes : {'round trips': ['Counts', 'Spread'], 'reading ahead': [
     depends: [walrusfs, walrus_tool] + node_libraries, suite: ['programs', 'threads', 'extra'], timeout: 200)
 endforeach
 
+# docs/internals/remote-client.md says why the lookup's answer cannot serve the GETATTR.
 known_bugs += {'stat of a topic that a reader has open takes two round trips': {
   'command': [python.full_path(), files('test_slow_link.py'), 'BusyTopic'],
   'shows': 'AssertionError: [0-9]+ not less than or equal to',

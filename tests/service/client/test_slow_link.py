@@ -255,6 +255,16 @@ class Listings(Slow):
             self.assertEqual(os.stat(own.name, dir_fd=folder).st_size, 4)
             path, own = next(walk)
 
+    def test_the_answer_to_a_lookup_does_not_serve_a_later_fstat(self):
+        """The daemon gets the same two requests as for one stat(2) of the open topic."""
+        writer = self.open(self.own / "t", APPEND | os.O_CREAT)
+        reader = self.open(self.remote.mount / "t", os.O_RDONLY)
+        self.way.delay = 0.02  # the push of an append arrives after the fstat has begun
+        for count in range(1, 4):
+            self.open(self.remote.mount / "t", os.O_PATH)
+            os.write(writer, b"\n")
+            self.assertEqual(os.fstat(reader).st_size, count)
+
     def test_an_early_answer_for_a_directory_is_not_kept_either(self):
         """No push corrects that one."""
         walk = self.walk("/t")
