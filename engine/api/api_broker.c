@@ -5,6 +5,7 @@
 
 #include "api/api_consume.h"
 #include "base/error.h"
+#include "io/cache_id.h"
 #include "store/consume/leases.h"
 #include "store/consume/offsets.h"
 #include "store/state/log_state.h"
@@ -21,6 +22,12 @@ const struct walrus_announcer *walrus_announcer_use(const struct walrus_announce
 uint64_t walrus_log_id(const struct walrus_log *log)
 {
     return log->log_id;
+}
+
+void walrus_boot_name(char name[WALRUS_BOOT_NAME_MAX + 1])
+{
+    _Static_assert(WALRUS_BOOT_NAME_MAX == BOOT_ID_BYTES, "the name is usually the boot id");
+    cache_id_name_boot(name);
 }
 
 static enum walrus_code check_commit(const struct walrus_log *log, const struct walrus_commit *commit,

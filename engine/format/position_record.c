@@ -8,6 +8,7 @@
 enum {
     AT_CRC = 0,
     AT_COVERED = 4,
+    AT_CACHE_TAG = 4,
     AT_CACHE_ID = 8,
     AT_SEQUENCE = 16,
     AT_OFFSET = 24,
@@ -38,6 +39,7 @@ void position_record_encode(const struct position_record *record, uint64_t log_i
                             uint8_t bytes[POSITION_RECORD_BYTES])
 {
     memset(bytes, 0, POSITION_RECORD_BYTES);
+    store_le32(bytes + AT_CACHE_TAG, record->cache_tag);
     store_le64(bytes + AT_CACHE_ID, record->cache_id);
     store_le64(bytes + AT_SEQUENCE, record->sequence);
     store_le64(bytes + AT_OFFSET, record->offset);
@@ -52,6 +54,7 @@ bool position_record_decode(const uint8_t bytes[POSITION_RECORD_BYTES], uint64_t
     if (load_le32(bytes + AT_CRC) != checksum(bytes, log_id, slot))
         return false;
     *record = (struct position_record){.cache_id = load_le64(bytes + AT_CACHE_ID),
+                                       .cache_tag = load_le32(bytes + AT_CACHE_TAG),
                                        .sequence = load_le64(bytes + AT_SEQUENCE),
                                        .offset = load_le64(bytes + AT_OFFSET),
                                        .older = load_version(bytes + AT_OLDER),

@@ -17,7 +17,8 @@ struct slot_version {
 
 /* Where a cursor really stands while its slot has one of two versions, which are ahead of it. */
 struct position_record {
-    uint64_t cache_id; /* io/cache_id.h */
+    uint64_t cache_id;  /* io/cache_id.h */
+    uint32_t cache_tag; /* likewise; version 0.2.4 stores 0 */
     uint64_t sequence;
     uint64_t offset; /* may be 0 */
     struct slot_version older, newer;

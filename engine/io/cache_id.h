@@ -10,10 +10,21 @@
 
 #include <stdint.h>
 
+#define BOOT_ID_BYTES 36
+
 /*
  * The id for the file system of `fd`, or 0. It is known for ext4, XFS, btrfs, F2FS and tmpfs, given /sys and the
  * kernel's own boot id in /proc.
  */
 uint64_t cache_id_of(int fd);
+
+/*
+ * A shorter id that changes at the same events, or 0. It needs Linux 5.13 instead of the boot id, so it is also known
+ * in LXC and systemd-nspawn.
+ */
+uint32_t cache_tag_of(int fd);
+
+/* As walrus_boot_name(). */
+void cache_id_name_boot(char name[BOOT_ID_BYTES + 1]);
 
 #endif

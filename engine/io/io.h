@@ -114,7 +114,8 @@ struct io {
     _Atomic int map_error;   /* errno of a file that was to be mapped and could not: it is read and written instead */
     /* Small writes to new space are cheaper when it was filled with zeros before, by writes of this size; 0: not so. */
     size_t zeros_ahead_bytes;
-    uint64_t cache_id; /* cache_id.h; 0: unknown */
+    uint64_t cache_id;  /* cache_id.h; 0: unknown */
+    uint32_t cache_tag; /* likewise */
 };
 struct io_file {
     const struct io_ops *ops;

@@ -675,6 +675,7 @@ int io_fd_init(struct io_fd *self, const char *directory, const char *key, bool 
         return fd;
     self->io.ops = &io_fd_ops;
     self->io.cache_id = cache_id_of(fd);
+    self->io.cache_tag = cache_tag_of(fd);
     self->directory_fd = fd;
     self->path = absolute_path(directory, key);
     held_files_init(&self->files);

@@ -600,7 +600,8 @@ struct io *io_overlay_open(struct io *below)
     *overlay = (struct overlay){.io = {.ops = &overlay_ops,
                                        .no_threads = below->no_threads,
                                        .zeros_ahead_bytes = below->zeros_ahead_bytes,
-                                       .cache_id = below->cache_id},
+                                       .cache_id = below->cache_id,
+                                       .cache_tag = below->cache_tag},
                                 .below = below};
     pthread_mutex_init(&overlay->lock, NULL);
     below->only_read = below->only_looks = true;

@@ -91,6 +91,15 @@ const struct walrus_announcer *walrus_announcer_use(const struct walrus_announce
 /* The log's random id, which its backups and replicas share. */
 uint64_t walrus_log_id(const struct walrus_log *log);
 
+#define WALRUS_BOOT_NAME_MAX 36U
+
+/*
+ * Writes a text that changes whenever the machine starts, or "" if none is known. A server that finds the text it has
+ * stored knows that no power cut has lost its unsynced notes. The boot id of a container is never used. A container
+ * that hides the kernel's boot id gets another text than its host, and none before Linux 5.13.
+ */
+void walrus_boot_name(char name[WALRUS_BOOT_NAME_MAX + 1]);
+
 /* ---- committed offsets ------------------------------------------------------------------------------------------- */
 
 /* The limit of a commit's text, in bytes. */

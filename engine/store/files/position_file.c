@@ -63,8 +63,17 @@ bool position_file_put(struct position_file *positions, uint64_t slot, struct po
     if (!file)
         file = create_file(positions);
     record.cache_id = positions->io->cache_id;
+    record.cache_tag = positions->io->cache_tag;
     position_record_encode(&record, positions->log_id, slot, bytes);
     return file && io_full_write_bytes(file, bytes, sizeof(bytes), slot * POSITION_RECORD_BYTES) == 0;
+}
+
+/* The tag decides only in a container that hides the kernel's boot id. */
+static bool is_of_present_cache(const struct position_record *record, const struct io *io)
+{
+    if (io->cache_id != 0)
+        return record->cache_id == io->cache_id;
+    return io->cache_tag != 0 && record->cache_tag == io->cache_tag;
 }
 
 int position_file_correct(struct position_file *positions, uint64_t slot, struct cursor_record *copy)
@@ -72,7 +81,7 @@ int position_file_correct(struct position_file *positions, uint64_t slot, struct
     uint8_t bytes[POSITION_RECORD_BYTES];
     struct position_record record;
     struct io_file *file = atomic_load(&positions->file);
-    if (!file || positions->io->cache_id == 0 || SABOTAGED(positions_ignored))
+    if (!file || SABOTAGED(positions_ignored))
         return 0;
     int rc = io_read_padded(file, bytes, sizeof(bytes), slot * POSITION_RECORD_BYTES);
     if (rc < 0)
@@ -83,7 +92,7 @@ int position_file_correct(struct position_file *positions, uint64_t slot, struct
      * The file is never synced. Once the page cache is lost, the record may be older than the last read, and going back
      * to it would deliver entries twice.
      */
-    if (record.cache_id != positions->io->cache_id && !SABOTAGED(positions_outlive_cache))
+    if (!is_of_present_cache(&record, positions->io) && !SABOTAGED(positions_outlive_cache))
         return 0;
     copy->sequence = record.sequence;
     copy->offset = record.offset;

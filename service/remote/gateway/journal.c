@@ -19,6 +19,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <walrus/walrus_broker.h>
+
 #include "service/base/clock.h"
 #include "service/base/crc.h"
 #include "service/core/holders.h"
@@ -29,8 +31,7 @@
 #define VERSION 1
 #define RECORDS_BYTES_MAX ((uint64_t)16 << 20)
 #define RECORD_HEADER_BYTES 16 /* the length and the CRC-64 of what follows */
-#define BOOT_ID_BYTES 36
-#define RETRY_MS 1000U /* between attempts to replace an incomplete file */
+#define RETRY_MS 1000U         /* between attempts to replace an incomplete file */
 
 /* The numbers are stored. */
 enum record_kind {
@@ -44,7 +45,7 @@ struct journal {
     struct service *service;
     struct client_sessions sessions;
     struct session_effects effects;
-    char boot_id[BOOT_ID_BYTES + 1];
+    char boot_id[WALRUS_BOOT_NAME_MAX + 1];
     int directory_fd;
     pthread_rwlock_t lock;
     pthread_mutex_t mutex;     /* for writing a record */
@@ -564,9 +565,7 @@ enum walrus_code journal_open(struct service *service, int directory_fd, struct 
     pthread_rwlockattr_init(&fair);
     pthread_rwlockattr_setkind_np(&fair, PTHREAD_RWLOCK_PREFER_WRITER_NONRECURSIVE_NP);
     pthread_rwlock_init(&made->lock, &fair);
-    if (read_file(AT_FDCWD, "/proc/sys/kernel/random/boot_id", &bytes) == 0 && bytes.length >= BOOT_ID_BYTES)
-        memcpy(made->boot_id, bytes.bytes, BOOT_ID_BYTES);
-    buffer_clear(&bytes);
+    walrus_boot_name(made->boot_id);
     int status = read_file(directory_fd, JOURNAL_NAME, &bytes);
     enum walrus_code code = WALRUS_OK;
     if (status == 0)

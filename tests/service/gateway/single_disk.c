@@ -1,10 +1,17 @@
 /* A disk that fails the journal may end sessions. It never makes the server apply a change twice. */
 #include <fcntl.h>
+#include <sched.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/mman.h>
+#include <sys/mount.h>
 #include <sys/stat.h>
+#include <sys/statvfs.h>
 #include <unistd.h>
 
 #include "tests/service/gateway/single_server.h"
 
+#define BOOT_ID "/proc/sys/kernel/random/boot_id"
 #define APPENDS 4
 #define RETRY_MS 2000 /* the server tries to write a new file within this time */
 
@@ -181,6 +188,69 @@ static void the_renewal_of_a_long_file_keeps_its_results(void **state)
     }
 }
 
+/* As LXC and systemd-nspawn do. It lasts until umount(BOOT_ID). */
+static void cover_boot_id(const char *id)
+{
+    char path[] = "/tmp/walrus-boot-id-XXXXXX";
+    int fd = mkostemp(path, O_CLOEXEC);
+    assert_true(dprintf(fd, "%s\n", id) > 0);
+    close(fd);
+    assert_int_equal(mount(path, BOOT_ID, "none", MS_BIND, NULL), 0);
+    assert_int_equal(unlink(path), 0);
+}
+
+static void require_mount_namespace(void)
+{
+    if (unshare(CLONE_NEWNS) != 0 || mount("none", "/", "none", MS_REC | MS_PRIVATE, NULL) != 0) {
+        (void)printf("skipped: needs root for a mount namespace\n");
+        skip();
+    }
+}
+
+/* A container can have the same id after a power cut. Here it has the one that the file has stored. */
+static void the_boot_id_of_a_container_proves_nothing(void **state)
+{
+    char stored[64] = "";
+    (void)state;
+    require_mount_namespace();
+    FILE *file = fopen(BOOT_ID, "re");
+    assert_int_equal(fread(stored, 1, 36, file), 36);
+    assert_int_equal(fclose(file), 0);
+    server_kill();
+    cover_boot_id(stored);
+    server_start();
+    assert_int_equal(umount(BOOT_ID), 0);
+    assert_int_not_equal(server_attach(SESSION_RESUME), WALRUS_OK);
+}
+
+static void a_session_outlasts_a_restart_of_the_container(void **state)
+{
+    struct statvfs memory;
+    (void)state;
+    require_mount_namespace();
+    int fd = memfd_create("on-tmpfs", MFD_CLOEXEC);
+    assert_int_equal(fstatvfs(fd, &memory), 0);
+    close(fd);
+    if (memory.f_fsid == 0) {
+        (void)printf("skipped: needs Linux 5.13\n");
+        skip();
+    }
+    server_kill();
+    cover_boot_id("00000001-0000-4000-8000-000000000000");
+    server_start();
+    assert_int_equal(umount(BOOT_ID), 0);
+    OK(server_attach(SESSION_CREATE));
+    OK(server_append(1, "a"));
+
+    server_kill();
+    cover_boot_id("00000002-0000-4000-8000-000000000000");
+    server_start();
+    assert_int_equal(umount(BOOT_ID), 0);
+    OK(server_attach(SESSION_RESUME));
+    OK(server_append(1, "a"));
+    assert_int_equal(local_count("a", 1), 1);
+}
+
 int run_disk_tests(void)
 {
     const struct CMUnitTest disk[] = {
@@ -193,6 +263,8 @@ int run_disk_tests(void)
         SERVER_TEST(a_damaged_result_is_not_sent),
         SERVER_TEST(a_damaged_table_does_not_undo_a_revocation),
         SERVER_TEST(the_renewal_of_a_long_file_keeps_its_results),
+        SERVER_TEST(the_boot_id_of_a_container_proves_nothing),
+        SERVER_TEST(a_session_outlasts_a_restart_of_the_container),
     };
     return cmocka_run_group_tests(disk, NULL, NULL);
 }
