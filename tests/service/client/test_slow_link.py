@@ -168,11 +168,11 @@ class BusyTopic(Counting, Slow):
         """Each reply comes after the push of an append."""
         writer = self.open(self.own / "t", APPEND | os.O_CREAT)
         reader = self.open(self.remote.mount / "t", os.O_RDONLY)
-        with self.at_most(2 * 10):
-            for count in range(1, 11):
+        with self.at_most(100 + 20):
+            for count in range(1, 101):
                 os.write(writer, b"\n")
                 self.assertEqual(os.stat(self.remote.mount / "t").st_size, count)
-        self.assertEqual(os.read(reader, 100), b"\n" * 10)
+        self.assertEqual(os.read(reader, 200), b"\n" * 100)
 
 
 class Spread(Counting, Case):
