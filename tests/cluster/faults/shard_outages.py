@@ -13,8 +13,8 @@ import unittest
 
 from damage import copy_directory, damage_text
 from released import released_walrus
-from sharded import (FLAGS, await_balanced, await_status, convert, fill, folders_of, holders, insist,
-                     name_on_each_shard, node_of, places, read_when_possible, shard_in, shards_on, status_of)
+from sharded import (FLAGS, await_balanced, await_status, convert, current_places, fill, folders_of, holders, insist,
+                     name_on_each_shard, node_of, places, read_when_possible, shard_in, shards_on)
 from support.checks import PATIENCE_SECONDS, wait_until
 from support.nodes import Client, Cluster
 from support.programs import WALRUS, can_unshare, faketime_library, noise, numbered, run, run_tests
@@ -59,7 +59,7 @@ class Names(unittest.TestCase):
         for shard, name in name_on_each_shard(self.two, "old").items():
             (self.three.mount / ".batch").write_text(f"with-{name}\tx\n{name}\tx\nCOMMIT\n")
             self.two.walrus("batch", input=f"also-{name}\tx\n{name}\tx\nCOMMIT\n")
-            where = places(status_of(self.one))
+            where = current_places(self.one)
             self.assertEqual([where[f"with-{name}"], where[f"also-{name}"]], [shard] * 2)
 
     def test_undo_finds_its_shard(self):
@@ -72,13 +72,13 @@ class Names(unittest.TestCase):
             (self.one.mount / name).write_text("successor\n")
             self.three.walrus("topic", "restore", name, "--as", f"{name}-back")
             self.assertEqual((self.two.mount / f"{name}-back").read_text(), numbered(name, 20))
-            where = places(status_of(self.one))
+            where = current_places(self.one)
             self.assertEqual([where[name], where[f"{name}-back"]], [shard] * 2)
 
     def end_an_assignment(self):
         """Waits until a name that is gone for good comes back on another shard, which shows that janitors have run."""
         def has_moved():
-            seen.add(places(status_of(self.one))[name])
+            seen.add(current_places(self.one)[name])
             self.one.walrus("topic", "rm", name)
             time.sleep(0.3 * len(tries))  # a creation would keep the assignment alive
             tries.append(self.two.walrus("topic", "create", f"{name}-{len(tries)}"))
@@ -103,7 +103,7 @@ class Names(unittest.TestCase):
         with concurrent.futures.ThreadPoolExecutor(6) as pool:
             for turn in range(8):
                 self.assertEqual(list(pool.map(create, 2 * self.cluster.nodes)).count(0), 1)
-                self.assertIn("contested", places(status_of(self.one)))
+                self.assertIn("contested", current_places(self.one))
                 self.two.walrus("topic", "rm", "contested")
                 time.sleep(turn / 10)  # the janitor retires the name at some point in this range
 
@@ -241,7 +241,7 @@ class ShardDown(unittest.TestCase):
         self.assertTrue(read_when_possible(self.survivor.mount / self.up).endswith(b"more\n"))
         for number in range(4):
             insist(self.survivor, "produce", f"new{number}", input="x\n")
-        self.assertEqual({places(status_of(self.stranger))[f"new{number}"] for number in range(4)}, {1})
+        self.assertEqual({current_places(self.stranger)[f"new{number}"] for number in range(4)}, {1})
         insist(self.stranger, "topic", "config", "new0", "--retention", "age:1ms")
         wait_until(lambda: not insist(self.survivor, "cat", "new0"), "retention goes on")
         insist(self.stranger, "group", "create", "during", done="exists")

@@ -67,6 +67,28 @@ def places(status):
     return {topic["topic"]: topic["shard"] for topic in status["topics"]}
 
 
+class CaughtUp:
+    """A condition: every voter that answers has applied what any had applied in the first status.
+
+    A status lists each shard's topics from one of its copies, and does not wait for a copy that lags.
+    """
+
+    def __init__(self):
+        self.wanted = {}
+
+    def __call__(self, status):
+        applied = {shard["group"]: [copy["applied_index"] for copy in shard["nodes"]
+                                    if copy["voter"] and "applied_index" in copy] for shard in status["shards"]}
+        behind = [group for group, indexes in applied.items()
+                  if indexes and min(indexes) < self.wanted.setdefault(group, max(indexes))]
+        return not behind
+
+
+def current_places(node):
+    """The shard of each topic, with every change that has succeeded so far."""
+    return places(await_status(node, CaughtUp(), "every copy has caught up"))
+
+
 def folders_of(node):
     """The shards, without the directory, of which the node has files."""
     return {int(match[1]) for path in node.data.iterdir() if (match := re.fullmatch(r"\.shard-([1-9]\d*)", path.name))}
@@ -87,7 +109,9 @@ def await_balanced(cluster):
     def is_balanced(status):
         return (status["balanced"] and is_sound(status) and
                 {node["id"] for node in status["nodes"]} == {node.id for node in cluster.nodes} and
-                all(folders_of(node) == shards_on(status, node) for node in cluster.nodes))
+                all(folders_of(node) == shards_on(status, node) for node in cluster.nodes) and has_caught_up(status))
+
+    has_caught_up = CaughtUp()
     return await_status(cluster.nodes[0], is_balanced, "the cluster is balanced")
 
 
@@ -103,7 +127,7 @@ def insist(node, *words, done=None, **options):
     try:
         wait_until(succeeds, f"node {node.id} accepts {words}")
     except Exception:
-        print("the last answer:", result and result.stderr)
+        print("the last answer:", result and result.stdout + result.stderr)
         raise
     return result.stdout
 

@@ -5,8 +5,8 @@ import shutil
 import unittest
 
 from backups import EXIT_DAMAGED, attempt
-from sharded import (await_balanced, await_status, convert, holders, insist, name_on_each_shard, node_of, places,
-                     read_when_possible, shard_in, status_of)
+from sharded import (await_balanced, await_status, convert, current_places, holders, insist, name_on_each_shard,
+                     node_of, places, read_when_possible, shard_in, status_of)
 from support.checks import wait_until
 from support.nodes import Cluster
 from support.programs import WALRUS, run, run_tests
@@ -81,7 +81,7 @@ class ThreeShards(unittest.TestCase):
         return {shard: f"{stem}{shard}" for shard in self.anchors}
 
     def partition_on(self, shard, topic):
-        return next(name for name, place in places(status_of(self.node)).items()
+        return next(name for name, place in current_places(self.node).items()
                     if name.startswith(f"{topic}/") and place == shard)
 
 

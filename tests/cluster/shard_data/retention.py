@@ -5,7 +5,8 @@ import json
 import unittest
 
 from group_wire import Wire
-from sharded import FLAGS, await_status, convert, fill, holders, insist, name_on_each_shard, node_of, places, status_of
+from sharded import (FLAGS, await_status, convert, current_places, fill, holders, insist, name_on_each_shard, node_of,
+                     places)
 from support.checks import wait_until
 from support.nodes import Cluster
 from support.programs import WALRUS, run, run_tests
@@ -61,8 +62,7 @@ class Groups(unittest.TestCase):
         for name in ("orders/0", *name_on_each_shard(self.node, "known").values()):
             self.node.walrus("cursor", "set", "-g", "slow", name, "begin")
         self.node.walrus("topic", "grow", "--partitions", 2, "orders")
-        wait_until(lambda: "orders/1" in places(status_of(self.node)), "the status shows the partition")
-        self.assertEqual({places(status_of(self.node))[name] for name in ("orders/0", "orders/1")}, {1, 2})
+        self.assertEqual({current_places(self.node)[name] for name in ("orders/0", "orders/1")}, {1, 2})
         content = self.fill_and_consume("orders/1")
         self.await_retention("clock")
         self.assertEqual(self.first_of("orders/1"), 0)
