@@ -42,7 +42,8 @@ foreach each : [
     env: python_environment + {'WALRUS_TEST_PAUSE': pause_at_identity.full_path()},
     depends: node_programs + [pause_at_identity])
 endforeach
-# These build released versions from the git history.
+# These build released versions from the git history. An upgrade keeps both processors busy, and no call may time out
+# meanwhile, so it runs alone.
 foreach each : [
   ['upgrade.py', 'upgrade', ['From022.test_without_shards'], 'plain'],
   ['upgrade.py', 'upgrade with shards', ['From022.test_with_shards'], 'plain'],
@@ -55,7 +56,7 @@ foreach each : [
   ['copies.py', 'witness of 0.2.2', ['Released'], 'plain'],
 ]
   test('cluster ' + each[1], python, args: files(each[0]) + each[2], depends: node_programs, suite: [each[3], 'slow'], timeout: 600,
-    env: python_environment)
+    env: python_environment, is_parallel: each[0] != 'upgrade.py')
 endforeach
 if have_kafka
   test('cluster stored with Kafka', python, args: files('stored_kafka.py'), env: python_environment,
