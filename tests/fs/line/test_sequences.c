@@ -178,10 +178,13 @@ static bool take_over(struct program *program, struct program *other, const char
 static void accept_bytes(struct program *program, const char *text)
 {
     for (; *text != '\0'; text++) {
+        size_t length = strlen(program->line);
+
         if (*text == '\n') {
             end_line(program, true);
         } else {
-            strncat(program->line, text, 1);
+            program->line[length] = *text;
+            program->line[length + 1] = '\0';
         }
     }
 }
