@@ -6,4 +6,4 @@ from support.checks import expect
 with nodes.Cluster("-o", "config=none") as cluster:
     members = cluster.found()
     follower = next(node for node in members if node is not cluster.leader())
-    expect(run.run_table("all", follower.mount), "a row has failed")
+    expect(run.run_table("all", follower.mount, is_distant=True), "a row has failed")

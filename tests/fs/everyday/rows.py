@@ -14,7 +14,7 @@ import subprocess
 import tempfile
 import typing
 
-from support.checks import PATIENCE_SECONDS, expect, poll
+from support.checks import PATIENCE_SECONDS, Finding, expect, poll
 
 HERE = pathlib.Path(__file__).resolve().parent
 PATH = "/usr/sbin:/usr/bin:/sbin:/bin:" + os.environ["PATH"]
@@ -57,6 +57,7 @@ class Stated:
     warning: str = ""  # or it also prints lines with this,
     output: str = ""  # or it prints only this; with none of them, it takes the file for empty
     places: tuple = (TOPIC,)
+    is_distant: bool = False  # only on a cluster or a remote mount
 
     def is_shown_by(self, result, wanted, result_if_empty):
         if self.error:
@@ -72,7 +73,8 @@ class Stated:
 class Bench:
     """A directory on the mount and an ordinary one, for one row. Both have a file `log` of OLD lines."""
 
-    def __init__(self, mount, scratch):
+    def __init__(self, mount, scratch, is_distant):
+        self.is_distant = is_distant
         self.mount, self.scratch = mount, pathlib.Path(tempfile.mkdtemp(prefix="row-", dir=scratch))
         self.name = self.scratch.name
         self.plain, self.topic = self.scratch / "plain" / "log", mount / self.name / "log"
@@ -141,10 +143,13 @@ class Row:
     def missing(self):
         return [need for need in self.needs if not shutil.which(need, path=PATH) and not os.path.exists(need)]
 
-    def compare(self, place, wanted, got, result_if_empty=None):
+    def may_differ(self, bench, place):
+        return self.differs and place in self.differs.places and (bench.is_distant or not self.differs.is_distant)
+
+    def compare(self, bench, place, wanted, got, result_if_empty=None):
         """Returns True if the results are equal, and False for the stated difference."""
         expect(wanted.code == 0 and wanted.output, f"the row is wrong: an ordinary file gives {wanted.beside(b'')}")
-        is_stated = self.differs and place in self.differs.places
+        is_stated = self.may_differ(bench, place)
         expect(got == wanted or (is_stated and self.differs.is_shown_by(got, wanted, result_if_empty)),
                f"{got.beside(wanted.output)}\n    an ordinary file: {wanted.beside(got.output)}")
         return got == wanted
@@ -162,7 +167,8 @@ class Reads(Row):
         wanted = bench.run(self.script, bench.ordinary_file(path.name, content))
         if got != wanted and place in (STAT, ERRORS):  # the program's own calls may have changed the text
             wanted = bench.run(self.script, bench.ordinary_file(path.name, path.read_bytes()))
-        agrees = self.compare(place, wanted, got, lambda: bench.run(self.script, bench.ordinary_file(path.name, b"")))
+        agrees = self.compare(bench, place, wanted, got,
+                              lambda: bench.run(self.script, bench.ordinary_file(path.name, b"")))
         if place != DRAIN or not (agrees or self.differs.error or self.differs.warning):
             expect(bench.consumed() == consumed, f"it has consumed {bench.consumed() - consumed} entries")
         return agrees
@@ -172,7 +178,7 @@ class Changes(Row):
     """Works in a directory that has the file `log`. A stated failure must leave that file as it was."""
 
     def check(self, bench, place):
-        agrees = self.compare(place, bench.run(self.script, bench.plain), bench.run(self.script, bench.topic))
+        agrees = self.compare(bench, place, bench.run(self.script, bench.plain), bench.run(self.script, bench.topic))
         if not agrees and self.differs.error:
             expect(bench.topic.exists() and bench.topic.read_bytes() == lines(0, OLD), "it has failed, and changed log")
         return agrees
@@ -193,7 +199,12 @@ class Follows(Row):
         if place == TOPIC:
             self.follow(bench, bench.plain, bench.plain, self.old)
         old = {DRAIN: OLD, CONSUME: OLD, FOLLOW: 0}.get(place, self.old)
-        total = self.follow(bench, bench.path(place), bench.topic, old)
+        try:
+            total = self.follow(bench, bench.path(place), bench.topic, old)
+        except Finding as finding:
+            if self.may_differ(bench, place) and self.differs.error in str(finding):
+                return False
+            raise
         wanted = total if place in CONSUMING else 0
         expect(bench.consumed() == wanted, f"it has consumed {bench.consumed()} entries instead of {wanted}")
         return True

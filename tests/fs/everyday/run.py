@@ -5,6 +5,7 @@ usage: run.py common|extra|all MOUNT
 import concurrent.futures
 import contextlib
 import fnmatch
+import functools
 import os
 import pathlib
 import sys
@@ -40,9 +41,9 @@ def chosen_rows(part):
     return [row for row in rows if not row.missing()]
 
 
-def check_row(row, places, mount, scratch):
+def check_row(row, places, make_bench):
     """Returns the places where the row fails."""
-    bench, failed = Bench(mount, scratch), []
+    bench, failed = make_bench(), []
     for place in places:
         try:
             if not row.check(bench, place):
@@ -53,17 +54,18 @@ def check_row(row, places, mount, scratch):
     return failed
 
 
-def run_table(part, mount):
+def run_table(part, mount, is_distant):
     """Returns True if all is well."""
     is_stated, rows = check_table(), chosen_rows(part)
     for name in "one", "two":
         with contextlib.suppress(PermissionError):
             os.mkfifo(mount / name)  # so that .walrus/errors has lines
     with tempfile.TemporaryDirectory(prefix="walrus-everyday-") as scratch:
+        make_bench = functools.partial(Bench, mount, scratch, is_distant)
         # These run alone, because other rows would change .walrus/errors under them.
-        failed = {row: check_row(row, row.places, mount, scratch) for row in rows if not isinstance(row, Follows)}
+        failed = {row: check_row(row, row.places, make_bench) for row in rows if not isinstance(row, Follows)}
         with concurrent.futures.ThreadPoolExecutor(FOLLOWERS_AT_ONCE) as pool:
-            checks = [(row, pool.submit(check_row, row, [place], mount, scratch))
+            checks = [(row, pool.submit(check_row, row, [place], make_bench))
                       for row in rows if isinstance(row, Follows) for place in row.places]
         for row, check in checks:
             failed.setdefault(row, []).extend(check.result())
@@ -75,4 +77,5 @@ def run_table(part, mount):
 
 
 if __name__ == "__main__":
-    sys.exit(0 if run_table(sys.argv[1], pathlib.Path(sys.argv[2])) else 1)
+    is_remote = bool(os.environ.get("WALRUS_TEST_REMOTE"))
+    sys.exit(0 if run_table(sys.argv[1], pathlib.Path(sys.argv[2]), is_remote) else 1)

@@ -21,6 +21,8 @@ RUBY_STOPS_ROTATING = Stated("Ruby's `Logger` stops rotating", warning="Operatio
 RUBY_LOSES_LINES = Stated("it loses all later lines", output="0\n")
 SVLOGD_STOPS = Stated("`svlogd` hangs at its first rotation", error="unable to rename current")
 NO_LEADING_DOT = Stated("no leading `.` or `@`", error="Invalid argument")
+WRITER_TAKES_THE_PATH = Stated("On a cluster or a remote mount, any writer opens the topic", error="log (deleted)",
+                               is_distant=True)
 
 READERS = [
     Reads("cat $F"),
@@ -99,7 +101,8 @@ FOLLOWERS = [
     Follows("inotifywait", "exec 3<$F; inotifywait -m -e modify $F 2>&1 | while read -r _; do cat <&3; done", on=SIZED),
     Follows("node watch", "node -e 'fd = fs.openSync(process.env.F); ship = () => fs.writeSync(1, fs.readFileSync(fd));"
             " fs.watch(process.env.F, ship); ship()'", on=SIZED),
-    Follows("a shipper that watches /proc/self/fd", "python3 $HERE/shipper.py $F", needs="python3", on=SIZED),
+    Follows("a shipper that watches /proc/self/fd", "python3 $HERE/shipper.py $F", needs="python3", on=SIZED,
+            differs=WRITER_TAKES_THE_PATH),
     Follows("fluent-bit", "fluent_bit_ships $F", on=SIZED),
     Follows("rsyslogd imfile", "rsyslog_ships $F", on=SIZED),
     # These follow a file only if its reads wait.
