@@ -172,13 +172,30 @@ static enum walrus_code choose_deleted(struct creation *creation, char name[WALR
                                              : code;
 }
 
+/* As the engine does, and before the new name is checked or assigned. */
+static enum walrus_code check_renamed(struct router *router, const char *name, const struct walrus_node *node,
+                                      struct walrus_error *error)
+{
+    struct home home = {0};
+    if (node->partitions != 0)
+        return service_fail(error, WALRUS_E_NOT_TOPIC, 0, "rename '%s': a partitioned topic cannot be renamed", name);
+    if (node->kind != WALRUS_NODE_TOPIC)
+        return service_fail(error, WALRUS_E_NOT_TOPIC, 0,
+                            "rename '%s': a namespace cannot be renamed; rename each of its topics instead", name);
+    enum walrus_code code = units_top(name, home.name) ? names_find_home(router, name, &home, error) : WALRUS_OK;
+    if (code == WALRUS_OK && home.node.partitions != 0)
+        return service_fail(error, WALRUS_E_INVALID, EPERM, "rename '%s': a partition cannot be renamed", name);
+    return code;
+}
+
 /* A topic stays on its shard, so the new name must belong there. */
 static enum walrus_code choose_renamed(struct creation *creation, struct walrus_error *error)
 {
     struct walrus_node node;
     const struct query lookup = {QUERY_LOOKUP, .name = creation->mutation.name, .row = &node};
     creation->name = creation->mutation.other_name;
-    return names_ask(creation->router, &lookup, BARRIER_NAMES, &creation->shard, error);
+    enum walrus_code code = names_ask(creation->router, &lookup, BARRIER_NAMES, &creation->shard, error);
+    return code == WALRUS_OK ? check_renamed(creation->router, lookup.name, &node, error) : code;
 }
 
 enum walrus_code creation_submit(struct router *router, const struct mutation *mutation, struct walrus_error *error)

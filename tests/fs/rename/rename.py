@@ -412,6 +412,12 @@ class WithShards(Served, unittest.TestCase):
                               timeout=PATIENCE_SECONDS, check=False)
         self.assertEqual((done.returncode, os.listdir(self.here / other)), (1, ["t"]))
 
+    def test_what_cannot_be_renamed_is_refused_whatever_the_new_name_is(self):
+        self.command("topic", "create", "--partitions", 1, self.old)
+        for folder in self.names_on_two_shards():
+            for name, new_name in itertools.product((self.old, f"{self.old}/0", folder), (f"{folder}/t", "no/such")):
+                self.assertIn("cannot be renamed", self.node.attempt("topic", "rename", name, new_name).stderr)
+
     def test_a_name_that_another_shard_has_just_given_up_is_free(self):
         one, other = self.names_on_two_shards()
         self.command("topic", "rm", f"{other}/t", other)
