@@ -166,10 +166,31 @@ size_t cat_batch_send(struct open_file *file, uint64_t offset, struct take_read 
     return size;
 }
 
+/* If another call has the file, the tail only keeps a note that it may not need. */
+static void look_at_tail(struct open_file *file)
+{
+    if (pthread_mutex_trylock(&file->mutex) != 0) {
+        return;
+    }
+    if (tail_output_is_complete(file)) {
+        file->consuming->cut_off.may_hold = false;
+    }
+    pthread_mutex_unlock(&file->mutex);
+}
+
 bool cat_batch_flush(struct request *request, bool may_wait)
 {
-    (void)may_wait;
-    cut_off_look_at_closer(&open_file_of(request)->consuming->cut_off, request);
+    struct open_file *file = open_file_of(request);
+    struct cut_off *cut_off = &file->consuming->cut_off;
+    if (cut_off->is_tail && cut_off->may_hold) {
+        if (!may_wait) {
+            return false;
+        }
+        look_at_tail(file);
+    }
+    if (!cut_off_look_at_closer(cut_off, request, may_wait)) {
+        return false;
+    }
     fuse_reply_err(request->req, 0);
     return true;
 }

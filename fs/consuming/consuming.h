@@ -13,6 +13,7 @@
 
 #include "fs/consuming/read_pace.h"
 #include "fs/consuming/cut_off.h"
+#include "fs/consuming/tail_output.h"
 #include "service/consumer/consumer.h"
 
 struct fs;
@@ -49,6 +50,7 @@ struct consuming {
     struct batch_reader reader;
     struct batch batch;
     struct cut_off cut_off;
+    struct tail_output tail_output;
 
     bool take_waited;      /* the last job came after a commit or a sync */
     uint32_t worker_pid;   /* the opener of a file that holds entries */

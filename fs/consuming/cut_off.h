@@ -6,9 +6,12 @@
  *
  * - Bytes were consumed that no read got, and they cannot go back to the group.
  * - The reader is a cat, and has not come back after its last answer. A cat stops early only if it fails.
- * - The reader is a tail that follows, and has not come back. Some read to the end of the file before they print, so a
- *   tail comes back only with its next fstat(2), or with a read after it has found the end.
- * - The reader has not come back, and a signal has ended it.
+ * - The reader is a tail that follows, and may still hold entries.
+ * - The reader may still hold entries, and exits with a signal or an error while it has the file open.
+ * - The reader's output is broken: SIGPIPE ends it, or it is a tail whose writes fail (tail_output.h).
+ *
+ * A reader may hold entries from each answer on. That ends when it waits for the next entry. A reader that gets the end
+ * of the file instead may only then begin to write, so it holds them until it has paused and asked again.
  *
  * Any other reader that stops early, such as `head -n 1`, has all that it wanted.
  */
@@ -28,7 +31,7 @@ struct handover;
 struct handover_record;
 struct request;
 
-/* Zeroed, it describes a new file. The file's lock guards all that is not atomic, except `program`. */
+/* Zeroed, it describes a new file. The file's lock guards all that is not atomic, except the last two members. */
 struct cut_off {
     /* Sequences of the entries that the file has taken. Jobs that come again make them go back. */
     uint64_t first;
@@ -37,22 +40,32 @@ struct cut_off {
     uint64_t older;  /* the lowest in each of two spans of bytes, which together cover a full pipe */
     uint64_t newer;
     uint64_t newer_bytes;
-    bool is_tail; /* the last reader is a tail that follows */
+    uint64_t at_end_ms; /* when the reader was first seen at the end after its last answer; 0: not yet */
 
-    _Atomic pid_t answered; /* the thread that has not come back after its answer; 0: none, or an unknown one */
-    atomic_bool has_failed; /* that thread's close has shown it; set after `program` */
+    atomic_bool is_tail;    /* the last reader is a tail that follows */
+    atomic_bool may_hold;   /* the reader may have entries that it has not written yet */
+    _Atomic pid_t process;  /* of the first reader */
+    _Atomic pid_t reader;   /* the thread that got the last answer; 0: none, or an unknown one */
+    _Atomic pid_t answered; /* the same, but 0 once it has come back */
+    atomic_bool has_failed; /* set after the members below */
+    bool may_hold_all;      /* it has failed in a way that can lose everything that it took */
     char program[16];
 };
 
 /* A read has consumed `count` entries, which show as `bytes`. */
 void cut_off_took(struct cut_off *state, const struct walrus_entry *entries, size_t count, size_t bytes);
 
-/* Call these before a read gets bytes, and when a read asks for the next entry. */
+/* Call it before a read gets bytes. */
 void cut_off_answered(struct cut_off *state, pid_t thread_id);
-void cut_off_came_back(struct cut_off *state);
 
-/* For each close(2) of the file, without its lock. It does not wait. */
-void cut_off_look_at_closer(struct cut_off *state, const struct request *request);
+/* A reader other than a tail asks for the next entry. `would_wait`: the file has no end. */
+void cut_off_came_back(struct cut_off *state, bool would_wait);
+
+/* A read has found the end of the file. For a tail: it calls fstat(2), or reads again after the end. */
+void cut_off_at_end(struct cut_off *state);
+
+/* For each close(2) of the file, without its lock. False: it would have to wait. */
+bool cut_off_look_at_closer(struct cut_off *state, const struct request *request, bool may_wait);
 
 /* What else is known at the last close. */
 struct cut_off_facts {

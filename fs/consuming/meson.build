@@ -4,4 +4,5 @@ fs_sources += files(
   'cut_off.c',
   'nonblock_consumer.c',
   'read_pace.c',
+  'tail_output.c',
 )

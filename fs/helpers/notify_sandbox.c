@@ -18,13 +18,23 @@ static const int always_allowed[] = {SCMP_SYS(close),       SCMP_SYS(exit_group)
                                      SCMP_SYS(sigaltstack), SCMP_SYS(rt_sigreturn), SCMP_SYS(rt_sigprocmask),
                                      SCMP_SYS(getpid),      SCMP_SYS(gettid)};
 
+static int allow_probing(scmp_filter_ctx filter)
+{
+    const struct scmp_arg_cmp on_socket = SCMP_A0(SCMP_CMP_EQ, STDIN_FILENO);
+    int status = seccomp_rule_add_array(filter, SCMP_ACT_ALLOW, SCMP_SYS(recvmsg), 1, &on_socket);
+    if (status == 0) {
+        status = seccomp_rule_add(filter, SCMP_ACT_ALLOW, SCMP_SYS(pread64), 0);
+    }
+    return status == 0 ? seccomp_rule_add(filter, SCMP_ACT_ALLOW, SCMP_SYS(statx), 0) : status;
+}
+
 static int allow_job(scmp_filter_ctx filter, enum job job)
 {
     const struct scmp_arg_cmp path_only = SCMP_A2(SCMP_CMP_MASKED_EQ, NOTIFY_OPEN_FLAGS, NOTIFY_OPEN_FLAGS);
     /* Only the clone's socket may give it a descriptor, and not the daemon's. */
     const struct scmp_arg_cmp on_clone = SCMP_A0(SCMP_CMP_EQ, NOTIFY_CLONE_FD);
     if (job == JOB_PROBE) {
-        return seccomp_rule_add(filter, SCMP_ACT_ALLOW, SCMP_SYS(statx), 0);
+        return allow_probing(filter);
     }
     int status = seccomp_rule_add_array(filter, SCMP_ACT_ALLOW, SCMP_SYS(openat), 1, &path_only);
     if (status == 0) {

@@ -19,7 +19,10 @@
  */
 int notify_sandbox_enter(void);
 
-/* The same with CAP_SYS_PTRACE instead of CAP_FOWNER. Of the calls on files, only statx(2) works. */
+/*
+ * The same with CAP_SYS_PTRACE instead of CAP_FOWNER. It can open no file. It can call statx(2), and read a descriptor
+ * that the daemon sends.
+ */
 int probe_sandbox_enter(void);
 
 #endif

@@ -3,23 +3,30 @@
 #include <fcntl.h>
 #include <poll.h>
 #include <pthread.h>
-#include <stdint.h>
 #include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "fs/helpers/helper.h"
 #include "fs/helpers/notify_sandbox.h"
+#include "fs/process/answer.h"
 #include "service/base/clock.h"
 
 #define ANSWER_MS 1000
+#define EXIT_STATUS_FIELD 52U /* of /proc/PID/stat */
+
+enum question { IS_FILE, EXIT_STATUS, COUNTS };
 
 /* A question and its answer. The number tells an answer from one that came too late for an earlier question. */
 struct packet {
     uint64_t number;
+    int32_t question;
     int32_t thread_id;
-    int32_t is_file;
+    int64_t result; /* 0: no, or unknown */
+    struct output_counts counts;
 };
 
 static struct {
@@ -29,7 +36,7 @@ static struct {
 } child = {.fd = -1, .turn = PTHREAD_MUTEX_INITIALIZER};
 
 /* The output may be a topic, or on a network. So this must not ask its file system. */
-static bool look(pid_t thread_id)
+static bool writes_to_file(pid_t thread_id)
 {
     char path[48];
     struct statx st;
@@ -39,13 +46,45 @@ static bool look(pid_t thread_id)
     return S_ISREG(st.stx_mode) || S_ISCHR(st.stx_mode) || S_ISBLK(st.stx_mode);
 }
 
+static int exit_status_in(const char *text)
+{
+    const char *at = strrchr(text, ')'); /* ends the second field */
+    for (unsigned field = 2; at != NULL && field < EXIT_STATUS_FIELD; field++)
+        at = strchr(at + 1, ' ');
+    return at != NULL ? (int)strtol(at, NULL, 10) : 0;
+}
+
+static bool find_count(const char *text, const char *label, uint64_t *count)
+{
+    const char *at = strstr(text, label);
+    if (at != NULL)
+        *count = strtoull(at + strlen(label), NULL, 10);
+    return at != NULL;
+}
+
+static int64_t look(struct packet *packet, int fd)
+{
+    char text[2048] = "";
+    if (packet->question == IS_FILE)
+        return writes_to_file(packet->thread_id);
+    if (pread(fd, text, sizeof text - 1, 0) <= 0)
+        return 0;
+    if (packet->question == EXIT_STATUS)
+        return exit_status_in(text);
+    return find_count(text, "\nsyscw:", &packet->counts.write_count) &&
+           find_count(text, "\nwchar:", &packet->counts.written_bytes);
+}
+
 static _Noreturn void serve(enum sandbox_choice sandbox)
 {
     struct packet packet;
+    int fd = -1;
     if (sandbox != SANDBOX_OFF && probe_sandbox_enter() != 0 && sandbox == SANDBOX_ON)
         _exit(1);
-    while (recv(STDIN_FILENO, &packet, sizeof packet, 0) == sizeof packet) {
-        packet.is_file = look(packet.thread_id);
+    while (answer_receive_packet(STDIN_FILENO, (struct iovec){&packet, sizeof packet}, 0, &fd)) {
+        packet.result = look(&packet, fd);
+        if (fd >= 0)
+            close(fd);
         (void)send(STDIN_FILENO, &packet, sizeof packet, MSG_NOSIGNAL);
     }
     _exit(0);
@@ -65,23 +104,59 @@ static bool receive(struct packet *packet, uint64_t end_ms)
            recv(child.fd, packet, sizeof *packet, MSG_DONTWAIT) == sizeof *packet;
 }
 
-static bool ask_locked(pid_t thread_id, uint64_t end_ms)
+static int64_t ask_locked(struct packet *packet, int fd, uint64_t end_ms)
 {
-    struct packet packet = {.number = ++child.question_count, .thread_id = thread_id};
-    if (send(child.fd, &packet, sizeof packet, MSG_NOSIGNAL | MSG_DONTWAIT) != sizeof packet)
-        return false;
-    while (receive(&packet, end_ms)) {
-        if (packet.number == child.question_count)
-            return packet.is_file != 0;
+    packet->number = ++child.question_count;
+    if (!answer_send_packet(child.fd, (struct iovec){packet, sizeof *packet}, MSG_DONTWAIT, fd))
+        return 0;
+    while (receive(packet, end_ms)) {
+        if (packet->number == child.question_count)
+            return packet->result;
     }
-    return false;
+    return 0;
+}
+
+static int64_t ask(struct packet *packet, int fd)
+{
+    uint64_t end_ms = monotonic_ms() + ANSWER_MS;
+    pthread_mutex_lock(&child.turn);
+    int64_t result = ask_locked(packet, fd, end_ms);
+    pthread_mutex_unlock(&child.turn);
+    return result;
 }
 
 bool output_probe_is_file(pid_t thread_id)
 {
-    uint64_t end_ms = monotonic_ms() + ANSWER_MS;
-    pthread_mutex_lock(&child.turn);
-    bool is_file = ask_locked(thread_id, end_ms);
-    pthread_mutex_unlock(&child.turn);
-    return is_file;
+    return ask(&(struct packet){.question = IS_FILE, .thread_id = thread_id}, -1) != 0;
+}
+
+static int open_in_proc(pid_t thread_id, const char *name)
+{
+    char path[48];
+    (void)snprintf(path, sizeof path, "/proc/%ld/%s", (long)thread_id, name);
+    return open(path, O_RDONLY | O_CLOEXEC);
+}
+
+int output_probe_exit_status(pid_t thread_id)
+{
+    int fd = open_in_proc(thread_id, "stat");
+    if (fd < 0)
+        return 0;
+    int status = (int)ask(&(struct packet){.question = EXIT_STATUS}, fd);
+    close(fd);
+    return status;
+}
+
+int output_probe_open_counts(pid_t thread_id)
+{
+    return open_in_proc(thread_id, "io");
+}
+
+bool output_probe_read_counts(int counts_fd, struct output_counts *counts)
+{
+    struct packet packet = {.question = COUNTS};
+    if (ask(&packet, counts_fd) == 0)
+        return false;
+    *counts = packet.counts;
+    return true;
 }

@@ -1,13 +1,19 @@
 /*
- * output_probe.h - finds out whether a caller's standard output takes a large write in one piece.
+ * output_probe.h - finds out what becomes of a reader's output: where it goes, and whether the reader fails.
  *
- * Files and devices do. In a pipe or a socket, another writer can get in after 4 KiB. The daemon's sandbox hides the
- * descriptors of other processes, so a child process, walrus-probe, looks and answers only yes or no.
+ * The daemon's sandbox hides these facts about other processes, so a child process, walrus-probe, looks them up. It
+ * needs CAP_SYS_PTRACE for a reader that has another user or more capabilities than the child.
+ *
+ * The child can open no file. The daemon opens those of /proc, for which the kernel checks that right only at each
+ * read. The child answers with a few numbers, and never with the bytes of a file.
+ *
+ * Any thread may ask. Each question may wait for a second.
  */
 #ifndef WALRUSFS_OUTPUT_PROBE_H
 #define WALRUSFS_OUTPUT_PROBE_H
 
 #include <stdbool.h>
+#include <stdint.h>
 #include <sys/types.h>
 
 #include "fs/process/sandbox.h"
@@ -16,9 +22,24 @@
 void output_probe_start(enum sandbox_choice sandbox);
 
 /*
- * False also if the child cannot tell. It needs CAP_SYS_PTRACE for a caller that has another user or more
- * capabilities than the child. Any thread. May wait for a second.
+ * Whether the standard output takes a large write in one piece. Files and devices do. In a pipe or a socket, another
+ * writer can get in after 4 KiB. False also if the child cannot tell.
  */
 bool output_probe_is_file(pid_t thread_id);
+
+/* The status of an exiting thread, as wait(2) will give it. 0 also if the child cannot tell. */
+int output_probe_exit_status(pid_t thread_id);
+
+/* Of a whole process, on all its descriptors. */
+struct output_counts {
+    uint64_t write_count; /* also those that have failed */
+    uint64_t written_bytes;
+};
+
+/* Returns a descriptor for the call below, or -1. It still works while the process exits. The caller closes it. */
+int output_probe_open_counts(pid_t thread_id);
+
+/* False if the child cannot tell. The process must not be in an exec that waits for this daemon. */
+bool output_probe_read_counts(int counts_fd, struct output_counts *counts);
 
 #endif

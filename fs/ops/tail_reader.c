@@ -128,7 +128,7 @@ bool tail_reader_tell_size(struct request *request, const struct node *node, str
     uint64_t ahead = 1;
     if (search.locked != NULL) {
         if (search.locked->consuming != NULL) {
-            cut_off_came_back(&search.locked->consuming->cut_off);
+            cut_off_at_end(&search.locked->consuming->cut_off);
         }
         ahead = may_wait ? bytes_ahead(search.locked) : 0;
         pthread_mutex_unlock(&search.locked->mutex);

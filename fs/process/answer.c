@@ -4,13 +4,12 @@
 #include <string.h>
 #include <sys/socket.h>
 
-bool answer_send(int socket_fd, unsigned char code, int passed_fd)
+bool answer_send_packet(int socket_fd, struct iovec part, int flags, int passed_fd)
 {
     union {
         struct cmsghdr header;
         char bytes[CMSG_SPACE(sizeof(int))];
     } control = {.bytes = {0}};
-    struct iovec part = {&code, 1};
     struct msghdr message = {.msg_iov = &part, .msg_iovlen = 1};
     if (passed_fd >= 0) {
         message.msg_control = &control;
@@ -18,17 +17,20 @@ bool answer_send(int socket_fd, unsigned char code, int passed_fd)
         control.header = (struct cmsghdr){CMSG_LEN(sizeof passed_fd), SOL_SOCKET, SCM_RIGHTS};
         memcpy(CMSG_DATA(&control.header), &passed_fd, sizeof passed_fd);
     }
-    return sendmsg(socket_fd, &message, MSG_NOSIGNAL) == 1;
+    return sendmsg(socket_fd, &message, flags | MSG_NOSIGNAL) == (ssize_t)part.iov_len;
 }
 
-static int receive(int socket_fd, int flags, int *passed_fd)
+bool answer_send(int socket_fd, unsigned char code, int passed_fd)
+{
+    return answer_send_packet(socket_fd, (struct iovec){&code, 1}, 0, passed_fd);
+}
+
+bool answer_receive_packet(int socket_fd, struct iovec part, int flags, int *passed_fd)
 {
     union {
         struct cmsghdr header;
         char bytes[CMSG_SPACE(sizeof(int))];
     } control = {.bytes = {0}};
-    unsigned char code;
-    struct iovec part = {&code, 1};
     struct msghdr message = {
         .msg_iov = &part, .msg_iovlen = 1, .msg_control = &control, .msg_controllen = sizeof control};
     ssize_t got;
@@ -36,10 +38,16 @@ static int receive(int socket_fd, int flags, int *passed_fd)
         got = recvmsg(socket_fd, &message, flags | MSG_CMSG_CLOEXEC);
     } while (got < 0 && errno == EINTR);
     *passed_fd = -1;
-    if (got == 1 && message.msg_controllen >= CMSG_LEN(sizeof *passed_fd) && control.header.cmsg_type == SCM_RIGHTS) {
+    if (got > 0 && message.msg_controllen >= CMSG_LEN(sizeof *passed_fd) && control.header.cmsg_type == SCM_RIGHTS) {
         memcpy(passed_fd, CMSG_DATA(&control.header), sizeof *passed_fd);
     }
-    return got == 1 ? code : -1;
+    return got == (ssize_t)part.iov_len;
+}
+
+static int receive(int socket_fd, int flags, int *passed_fd)
+{
+    unsigned char code = 0;
+    return answer_receive_packet(socket_fd, (struct iovec){&code, 1}, flags, passed_fd) ? code : -1;
 }
 
 int answer_receive(int socket_fd, int *passed_fd)

@@ -206,6 +206,9 @@ static bool read_now(struct request *request, struct open_file *file, bool may_w
     if (status != 0 && is_tail && tail_end_round(&file->tail, (uint64_t)request->offset)) {
         status = 0; /* an error that lasts comes again at the next read */
     }
+    if (status == NOTHING_THERE && !is_tail) {
+        cut_off_at_end(&file->consuming->cut_off);
+    }
     if (status == NOTHING_THERE) {
         status = file->waiting != NULL && !is_tail ? EAGAIN : 0;
     }
@@ -223,6 +226,32 @@ static bool overtakes_nobody(const struct open_file *file)
     return !awaits_answer(file) && (file->waiting == NULL || waiting_is_idle(file->waiting));
 }
 
+/* Tells cut_off.h what a read at this offset shows of its reader. False: it would have to wait. */
+static bool note_reader(struct open_file *file, uint64_t offset, bool is_tail, bool may_wait)
+{
+    struct cut_off *cut_off = &file->consuming->cut_off;
+    atomic_store_explicit(&cut_off->is_tail, is_tail, memory_order_relaxed);
+    if (!is_tail) {
+        if (offset == file->consuming->last_end) {
+            cut_off_came_back(cut_off, file->waiting != NULL);
+        }
+        return true;
+    }
+    if (tail_output_needs_look(file, offset)) {
+        if (!may_wait) {
+            return false;
+        }
+        tail_output_look(file, offset);
+    }
+    if (file->consuming->tail_output.is_broken) {
+        cut_off->has_failed = true;
+    }
+    if (offset == file->consuming->last_end && offset == file->tail.round_start) {
+        cut_off_at_end(cut_off);
+    }
+    return true;
+}
+
 static bool handle_read(struct request *request, bool may_wait)
 {
     struct open_file *file = open_file_of(request);
@@ -234,14 +263,18 @@ static bool handle_read(struct request *request, bool may_wait)
     uint64_t offset = position_of(file, (uint64_t)request->offset);
     bool takes = !is_within_last(file, offset);
     bool done = false;
-    file->consuming->cut_off.is_tail = is_tail;
-    if (offset == file->consuming->last_end && (!is_tail || offset == file->tail.round_start)) {
-        cut_off_came_back(&file->consuming->cut_off);
+    if (!note_reader(file, offset, is_tail, may_wait)) {
+        open_file_unlock(file);
+        return false;
     }
     if (takes && offset != file->consuming->last_end) {
         fuse_reply_err(request->req, refusal(request, NULL, EINVAL,
                                              "cannot read at another offset: a consuming file can seek only within its "
                                              "last entry; read the topic or .peek instead"));
+        done = true;
+    } else if (is_tail && file->consuming->tail_output.is_broken) {
+        fuse_reply_err(request->req, refusal(request, NULL, EPIPE,
+                                             "tail gets no more entries, because it cannot write its output"));
         done = true;
     } else if (takes && is_tail && tail_round_is_over(&file->tail, offset, monotonic_ns())) {
         fuse_reply_buf(request->req, NULL, 0);

@@ -391,6 +391,32 @@ class Local(MountTest):
             self.assertEqual(self.follow_note(program, 10)[0], 10)
             self.assertEqual(self.cursor(), 10)
 
+    def test_a_reader_that_fails_after_the_end_leaves_a_note(self):
+        self.start(lines(20))
+        read_all = "import os; fd = os.open('mnt/.drain/t', 0)\nwhile os.read(fd, 999): pass\n"
+        for command in [[sys.executable, "-c", read_all], ["sh", "-c", "grep missing <mnt/.drain/t"],
+                        ["sh", "-c", "exec <mnt/.drain/t; read -r line; /bin/false; exit 0"],
+                        [sys.executable, "-c", read_all + "import time; time.sleep(0.3); os.read(fd, 9); os.abort()"]]:
+            subprocess.run(command, cwd=self.work, check=False)
+            (self.mnt / ".cursor/t").write_text("0\n")
+        self.restart()  # finishes the closes that are under way
+        self.assertEqual(self.notes(), [])
+        in_thread = f"import os, threading; t = threading.Thread(target=exec, args=[{read_all!r}]); t.start(); t.join()"
+        failing = [[sys.executable, "-c", read_all + "os._exit(1)"], [sys.executable, "-c", read_all + "os.abort()"],
+                   [sys.executable, "-c", in_thread + "; os._exit(3)"]]
+        failing += [["zstd", "-c", "mnt/.drain/t"]] if shutil.which("zstd") else []
+        for last, command in enumerate(failing, 20):
+            self.append(lines(1))  # equal notes would share a line
+            done = subprocess.run(command, cwd=self.work, check=False, capture_output=True)
+            if done.returncode != 0:  # another version of zstd may not go by the size
+                self.assertEqual(self.follow_note(os.path.basename(command[0]), 0), (0, last))
+
+    def test_the_note_of_a_failed_reader_covers_all_that_it_took(self):
+        self.start(b"%09999d\n" % 0 * 500)
+        script = "import os; fd = os.open('mnt/.drain/t', 0)\nwhile os.read(fd, 99999): pass\nos._exit(1)"
+        self.spawn(sys.executable, "-c", script).wait()
+        self.assertEqual(self.follow_note(os.path.basename(sys.executable), 0), (0, 499))
+
     def test_a_cat_gets_one_entry_for_each_read_if_nothing_separates_them(self):
         self.mount()
         (self.mnt / "t").touch()
