@@ -12,12 +12,12 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "fs/line/binary.h"
 #include "fs/line/line_record.h"
 #include "fs/revive/pending.h"
 #include "fs/state/fs_state.h"
 #include "fs/state/refusal.h"
 #include "fs/transport/request.h"
+#include "fs/views/binary_write.h"
 #include "fs/views/file_topic.h"
 #include "fs/views/kinds.h"
 #include "fs/views/view.h"
@@ -29,21 +29,12 @@
 /* An open makes the node current. A second barrier within this time would only slow down `printf x >>topic`. */
 #define OPEN_IS_CURRENT_MS 20U
 
-#define BINARY_ADVICE "write it to a new topic with framing=write"
-
-/*
- * What the first write looked like that has ended one line and begun another. A binary file's last line may be too
- * short to judge. A write that does not continue a line begins new data.
- */
-enum sample { SAMPLE_NONE, SAMPLE_TEXT, SAMPLE_BINARY };
-
 /* The file's mutex guards what is neither atomic nor constant. */
 struct appending {
     bool positioned;            /* constant: it was opened without O_APPEND, so the kernel sends a position */
     _Atomic uint64_t write_end; /* that position, unless somebody has moved it */
     uint64_t opened_ms;         /* constant: when the open arrived; 0 if the log is local, and after a restart */
-    bool is_binary_file;        /* this file has set framing=write, so the boundaries of its writes mean nothing */
-    enum sample sample;
+    struct binary_write binary;
     /* The lock owners in `lines`, so that the close of any other process needs no mutex. The rest is 0. */
     _Atomic uint64_t writers[LINES_MAX];
     struct lines lines;
@@ -239,63 +230,13 @@ static int check_whole(const struct request *request, const struct open_file *fi
 {
     const struct appending *appending = file->state;
     char text[160];
-    if (request->size <= request->fs->whole_write_bytes || appending->is_binary_file) {
+    if (request->size <= request->fs->whole_write_bytes || appending->binary.is_binary_file) {
         return 0;
     }
     (void)snprintf(text, sizeof text, "framing=write takes up to %zu bytes per write(2); use .batch for larger entries",
                    request->fs->whole_write_bytes);
     fs_note_refusal(request, EMSGSIZE, text);
     return EMSGSIZE;
-}
-
-static int refuse_binary_file(const struct call *call, const char *format)
-{
-    return refusal(call->request, NULL, EINVAL, "cannot store %s data in a topic of lines; " BINARY_ADVICE, format);
-}
-
-/*
- * Lines cannot hold a binary file, because the last one would get a newline. A topic that has never had an entry takes
- * framing=write instead, which adds no byte. Whoever may write a topic may also set that through .config, except that
- * a credential needs the right admin.
- */
-static int set_framing_write(struct call *call, const char *format)
-{
-    struct open_file *file = call->file;
-    struct walrus_topic_settings settings;
-    if (!call->may_wait) {
-        return LINE_WOULD_WAIT;
-    }
-    walrus_topic_settings_init(&settings);
-    settings.framing = WALRUS_FRAMING_WRITE;
-    enum walrus_code code = service_topic_configure(file->topic, &settings, WALRUS_SET_FRAMING, &call->error);
-    if (code == WALRUS_E_NOT_EMPTY) {
-        return refuse_binary_file(call, format);
-    }
-    if (code != WALRUS_OK) {
-        (void)refusal(call->request, NULL, call->error.system_errno, "cannot set framing=write for %s data: %s", format,
-                      call->error.message);
-        return status_of(call, code);
-    }
-    open_file_keep_settings(file, &(struct walrus_topic_info){.settings = settings});
-    ((struct appending *)file->state)->is_binary_file = true;
-    file->kept.is_unchanged = false;
-    return 0;
-}
-
-/* For a write that begins a line. Whole lines read back exactly, so a topic of lines takes them whatever they hold. */
-static int check_signature(struct call *call)
-{
-    const char *bytes = call->request->data;
-    size_t length = call->request->size;
-    bool keeps_lines = call->file->framing_is_final || call->file->drops_unfinished;
-    if (length == 0 || (keeps_lines && bytes[length - 1] == '\n')) {
-        return 0;
-    }
-    const char *format = binary_format_of(bytes, length);
-    if (format == NULL || memchr(bytes, '\n', length) == bytes + length - 1) { /* it is one whole line */
-        return 0;
-    }
-    return keeps_lines ? refuse_binary_file(call, format) : set_framing_write(call, format);
 }
 
 static int admit(void *context, bool begins_line)
@@ -313,38 +254,15 @@ static int admit(void *context, bool begins_line)
     if (file->framing == WALRUS_FRAMING_WRITE) {
         return check_whole(request, file);
     }
-    if (!begins_line) {
-        return 0;
-    }
-    ((struct appending *)file->state)->sample = SAMPLE_NONE;
-    return file->framing == WALRUS_FRAMING_LINE ? check_signature(call) : 0;
-}
-
-static void sample_write(const struct request *request, const struct open_file *file)
-{
     struct appending *appending = file->state;
-    const struct lines *lines = &appending->lines;
-    if (appending->sample == SAMPLE_NONE && lines->cutter.entry_count > 0 && lines_hold_start(lines)) {
-        appending->sample = binary_is_likely(request->data, request->size) ? SAMPLE_BINARY : SAMPLE_TEXT;
-    }
+    return begins_line ? binary_write_admit(&appending->binary, call->request, call->may_wait) : 0;
 }
 
-/* The line is stored or kept all the same, so a program that ignores this error loses nothing. */
 static int judge_start(void *context, const struct line_start *start)
 {
-    struct call *call = context;
+    const struct call *call = context;
     const struct appending *appending = call->file->state;
-    /* Appended data without any delimiter is a message, not a file. Its entry is exact, and a repeat would double it.
-     */
-    bool is_message = appending->sample == SAMPLE_NONE && !appending->positioned && !call->file->drops_unfinished;
-    if (is_message || call->file->framing == WALRUS_FRAMING_WRITE) {
-        return 0;
-    }
-    if (appending->sample != SAMPLE_BINARY && !binary_is_likely(start->bytes, start->length)) {
-        return 0;
-    }
-    return refusal(call->request, NULL, EINVAL, "binary data does not end in a delimiter, so %s; " BINARY_ADVICE,
-                   call->file->drops_unfinished ? "its end is dropped" : "one was added");
+    return binary_write_judge(&appending->binary, call->request, call->file, start, appending->positioned);
 }
 
 /* ---- messages ---- */
@@ -485,6 +403,7 @@ static void reply_write(struct request *request, int status)
 static void complete_write(struct request *request)
 {
     struct open_file *file = open_file_of(request);
+    struct appending *appending = file->state;
     struct walrus_error error;
     int status = 0;
     if (service_append_complete(file->topic, &request->pending, &error) != WALRUS_OK) {
@@ -497,7 +416,7 @@ static void complete_write(struct request *request)
         open_file_lock(file, true);
         (void)send_request(&call, LINE_OUTCOME, status);
         if (status == 0) {
-            sample_write(request, file);
+            binary_write_sample(&appending->binary, request, &appending->lines);
         } else {
             file_append_rewind(file, (uint64_t)request->offset); /* the kernel's position stays, too */
             file->kept.is_unchanged = false;
@@ -523,7 +442,7 @@ static bool handle_write(struct request *request, bool may_wait)
         return false;
     }
     if (status == 0) {
-        sample_write(request, file);
+        binary_write_sample(&appending->binary, request, &appending->lines);
     }
     if (appending->positioned && (status == 0 || status == LINE_IN_FLIGHT)) {
         atomic_store(&appending->write_end, (uint64_t)request->offset + request->size);
@@ -609,8 +528,7 @@ static void save_append(struct open_file *file, struct handover *state)
     const struct appending *appending = file->state;
     handover_put_number(state, "positioned", appending->positioned);
     handover_put_number(state, "write_end", atomic_load(&appending->write_end));
-    handover_put_number(state, "is_binary_file", appending->is_binary_file);
-    handover_put_number(state, "sample", appending->sample);
+    binary_write_save(&appending->binary, state);
     lines_save(&appending->lines, state);
 }
 
@@ -625,8 +543,7 @@ static int restore_append(struct fs *fs, struct open_file *file, const struct no
     }
     appending->positioned = handover_number(record, "positioned") != 0;
     atomic_store(&appending->write_end, handover_number(record, "write_end"));
-    appending->is_binary_file = handover_number(record, "is_binary_file") != 0;
-    appending->sample = (enum sample)handover_number(record, "sample");
+    binary_write_restore(&appending->binary, record);
     int status = lines_restore(&appending->lines, record);
     publish_writers(appending);
     return status;

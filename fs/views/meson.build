@@ -1,5 +1,6 @@
 fs_sources += files(
   'attributes.c',
+  'binary_write.c',
   'file_absolute.c',
   'file_append.c',
   'file_batch.c',
