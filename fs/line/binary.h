@@ -16,7 +16,7 @@ const char *binary_format_of(const void *data, size_t length);
 
 /*
  * True if `data` is text in no encoding: not in one that is based on bytes, nor in UTF-16 or UTF-32. It may begin and
- * end inside a character. In doubt the answer is false, as it mostly is for fewer than about 100 bytes.
+ * end inside a character. In doubt the answer is false, as it mostly is for fewer than about 30 bytes.
  */
 bool binary_is_likely(const void *data, size_t length);
 

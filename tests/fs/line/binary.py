@@ -5,6 +5,7 @@ import gzip
 import os
 import random
 import shutil
+import struct
 import subprocess
 
 from support.plain_mount import MountTest, run_mount_tests
@@ -96,6 +97,33 @@ class Binary(MountTest):
             self.assertNotEqual(self.shell(f"cp --sparse=never {name} mnt/").returncode, 0, name)
             self.assertIn(f"{name}: binary data does not end in a delimiter, so one was added", self.errors())
             self.assertEqual((self.mnt / name).read_bytes(), data + b"\n")
+
+    def is_refused(self, name, data):
+        """Either way, the data is stored."""
+        status = 0
+        try:
+            (self.mnt / name).write_bytes(data)
+        except OSError as error:
+            status = error.errno
+        self.assertIn(status, (0, errno.EINVAL))
+        self.assertEqual((self.mnt / name).read_bytes(), data.removesuffix(b"\n") + b"\n")
+        return status != 0
+
+    def test_short_binary_data_fails_too(self):
+        files = {"integers": struct.pack("<4i", 1, 2, 3, 4), "shorts": struct.pack(">6H", 1, 2, 3, 4, 5, 6),
+                 "doubles": struct.pack("<2d", 1, 2.5), "key": bytes.fromhex("9f11e2c4f017a8e9d604e1b3f5db88ee")}
+        self.assertEqual([name for name, data in files.items() if not self.is_refused(name, data)], [])
+        refused = sum(self.is_refused(f"noise{number}", self.dice.randbytes(63) + b"!") for number in range(100))
+        self.assertGreater(refused, 60)  # 86 on average
+
+    def test_short_text_may_have_a_stray_byte_and_separators(self):
+        texts = ["Köln", "Пн", "ошибка записи", "書き込み失敗", "Đập", "ሳንጎኛ", "α線", "😀!"]
+        encodings = ["utf-8", "utf-16", "utf-16-be", "utf-32", "cp1251", "cp037", "gb18030", "shift_jis"]
+        forms = ["{0}", "{0}\0{0}", "{0}\x1a", "\x02{0}\x03", "{0}\x1f{0}\x1e", "one\n{0}"]
+        lines = [form.format(text).encode(encoding, "replace")
+                 for text in texts for encoding in encodings for form in forms]
+        lines += [b"a\xffb", b"a\0\xff", b"1\x01\x01\x01\x01", b"name\0\0\0\0\0", b"user\0caf\xe9\x04"]
+        self.assertEqual([line for number, line in enumerate(lines) if self.is_refused(str(number), line)], [])
 
     def test_binary_lines_with_their_newlines_stay_lines(self):
         lines = [b"\x1f\x8b\x08 only looks like gzip\n", self.dice.randbytes(3000).replace(b"\n", b"") + b"\n"]

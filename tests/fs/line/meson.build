@@ -27,6 +27,7 @@ line_tests = {
     'Binary.test_archives_and_programs_are_copied_exactly',
     'Binary.test_a_topic_of_lines_refuses_an_archive_and_stays_as_it_is',
     'Binary.test_data_without_a_signature_fails_at_its_close_and_loses_nothing',
+    'Binary.test_short_binary_data_fails_too',
     'Binary.test_binary_lines_with_their_newlines_stay_lines',
     'Binary.test_a_topic_of_lines_takes_any_write_of_whole_lines',
     'Binary.test_an_appended_message_is_one_entry_without_its_newline_too',
