@@ -12,6 +12,7 @@
 #include "fs/process/device_hook.h"
 #include "fs/process/mounter.h"
 #include "fs/revive/ledger.h"
+#include "fs/revive/notice_process.h"
 #include "fs/revive/pending.h"
 #include "fs/transport/expiry.h"
 #include "fs/transport/fuse_uring_abi.h"
@@ -22,6 +23,9 @@
 
 /* FUSE_DIRECT_IO_ALLOW_MMAP of Linux 6.6: bit 36 of the flags of INIT. */
 #define SHARED_MAPPINGS_FLAG2 (1u << 4)
+
+/* Between transport_begin_notice() and transport_end_notice(). libfuse passes nothing else on to its write. */
+static _Thread_local bool notice_may_wait;
 
 /* FUSE_REQUEST_TIMEOUT of Linux 6.15: bit 42. The seconds are 16 bits of the reply that older headers call unused. */
 #define REQUEST_TIMEOUT_FLAG2 (1u << 10)
@@ -192,8 +196,8 @@ static ssize_t write_device(int fd, const struct iovec *parts, int part_count)
 {
     struct transport *transport = the_transport;
     struct fuse_out_header *out = parts[0].iov_base;
-    if (out->unique == 0) {
-        return device_writev(fd, parts, part_count); /* a notification */
+    if (out->unique == 0) { /* a notification */
+        return (notice_may_wait && ledger_is_on() ? notice_process_write : device_writev)(fd, parts, part_count);
     }
     struct request *request = request_current();
     if (request != NULL && request->opcode == FUSE_WRITE && request->requester.unique == out->unique &&
@@ -315,11 +319,13 @@ bool transport_begin_notice(struct transport *transport)
         transport->notice_count--;
         return false;
     }
+    notice_may_wait = true;
     return true;
 }
 
 void transport_end_notice(struct transport *transport)
 {
+    notice_may_wait = false;
     transport->notice_count--;
 }
 

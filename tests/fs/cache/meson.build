@@ -1,2 +1,8 @@
 test('mount shared inode', python, args: ['-B', files('shared_inode.py')], env: fs_environment,
   depends: [walrusfs, walrus_tool], suite: ['programs', 'threads'], timeout: 180)
+
+if get_option('b_sanitize') == 'none'
+  test('mount killed during a page fault', python,
+    args: ['-B', files('killed_daemon.py'), held_reply, 'KilledDaemon.test_a_revived_mount_goes_on'], env: fs_environment,
+    depends: [walrusfs, walrus_tool, held_reply], suite: 'plain', timeout: 180)
+endif

@@ -1,7 +1,7 @@
 /*
  * held_reply.c - to be preloaded into the daemon: an answer that contains the word in HELD_REPLY never leaves it, by
  * neither transport. That it is there to be sent is told by a file with the name in HELD_REPLY_FILE, which lies in the
- * data directory: the daemon writes nowhere else.
+ * data directory: the daemon writes nowhere else. With HELD_REPLY_ONCE, no answer is held once that file exists.
  */
 #include <dlfcn.h>
 #include <fcntl.h>
@@ -17,6 +17,8 @@
 static bool is_wanted(const void *bytes, size_t length)
 {
     const char *word = getenv("HELD_REPLY");
+    if (getenv("HELD_REPLY_ONCE") && access(getenv("HELD_REPLY_FILE"), F_OK) == 0)
+        return false;
     return word && memmem(bytes, length, word, strlen(word));
 }
 
