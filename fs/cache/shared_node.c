@@ -11,6 +11,7 @@
 #include "fs/state/node_size.h"
 #include "fs/transport/request.h"
 #include "fs/views/attributes.h"
+#include "fs/views/tail_name.h"
 #include "fs/views/view.h"
 #include "service/base/clock.h"
 
@@ -130,6 +131,7 @@ int shared_node_find(struct request *request, const struct node *parent, char jo
     struct fs *fs = request->fs;
     char stripped[WALRUS_NAME_MAX + 1];
     int status = attributes_find(fs, parent, request->name, joined, place, st);
+    status = tail_name_find(request, parent, status, joined, place, st);
     if (status == ENOENT && view_of(parent)->size != NULL && strip_suffix(request, stripped) &&
         view_find(parent, stripped) == VIEW_NONE) {
         status = attributes_find(fs, parent, stripped, joined, place, st);

@@ -26,6 +26,7 @@
 #include "fs/views/file_append.h"
 #include "fs/remote/listing_walk.h"
 #include "fs/cache/page_cache.h"
+#include "fs/views/tail_name.h"
 #include "fs/views/view.h"
 
 #define TOPIC_BYTES_MIN 4096 /* disk space of a topic with one small entry */
@@ -46,6 +47,10 @@ static bool reply_attributes(struct request *request, const struct node *node, b
     listing_walk_ask(request);
     int status = attributes_of_request(request, node, &st);
     listing_walk_note(request, status == 0 ? &st : NULL);
+    if (status == 0 && tail_name_tell_replaced(request, node, &st)) {
+        fuse_reply_attr(request->req, &st, 0);
+        return true;
+    }
     if (status == 0 && !tail_reader_tell_size(request, node, &st, may_wait)) {
         return false;
     }

@@ -6,6 +6,7 @@
 #include "fs/state/caller_kind.h"
 #include "fs/state/fs_state.h"
 #include "fs/transport/request.h"
+#include "fs/views/tail_name.h"
 #include "fs/views/view.h"
 
 /* GNU tail reads up to the size or the end of the file, so this only has to exceed any entry. */
@@ -44,9 +45,12 @@ void tail_reader_check(struct request *request, struct open_file *file)
     } else if (!is_control_file) {
         return;
     }
+    if (events != TAIL_POLLS) {
+        tail_name_begin(request, file);
+    }
     tail_start(&file->tail, &fs->tail_count, caller, events);
     fs_revival_keep_again(file);
-    if (events == TAIL_REGULARLY) {
+    if (events == TAIL_REGULARLY || file->tail.follows_name) {
         notifier_note(fs->notifier, file->topic_id);
     }
 }

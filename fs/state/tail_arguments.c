@@ -2,6 +2,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 /* --follow[=HOW], or any abbreviation: no other option begins with an f. */
 static bool is_long_follow(const char *word)
@@ -24,25 +25,37 @@ static bool is_count_with_follow(const char *word)
 }
 
 /* Short options, such as -f or -qFn5. What comes after c, n or s is a value. */
-static bool has_short_follow(const char *word)
+static bool has_short_option(const char *word, char option)
 {
-    if (word[0] != '-' || word[1] == '-') {
-        return false;
+    return word[0] == '-' && word[1] != '-' && memchr(word, option, strcspn(word, "cns")) != NULL;
+}
+
+static enum tail_follows follows_by(const char *word)
+{
+    if (is_long_follow(word)) {
+        return strstr(word, "=n") != NULL ? TAIL_FOLLOWS_NAME : TAIL_FOLLOWS_FILE;
     }
-    char first = word[strcspn(word, "fFcns")];
-    return first == 'f' || first == 'F';
+    if (has_short_option(word, 'F')) {
+        return TAIL_FOLLOWS_NAME;
+    }
+    return is_count_with_follow(word) || has_short_option(word, 'f') ? TAIL_FOLLOWS_FILE : TAIL_FOLLOWS_NOTHING;
+}
+
+enum tail_follows tail_arguments_read(FILE *words)
+{
+    char *word = NULL;
+    size_t capacity = 0;
+    enum tail_follows follows = TAIL_FOLLOWS_NOTHING;
+    bool has_name = getdelim(&word, &capacity, '\0', words) > 0; /* of the program */
+    while (has_name && getdelim(&word, &capacity, '\0', words) > 0 && strcmp(word, "--") != 0) {
+        enum tail_follows by_word = follows_by(word);
+        follows = MAX(follows, by_word);
+    }
+    free(word);
+    return follows;
 }
 
 bool tail_arguments_follow(FILE *words)
 {
-    char *word = NULL;
-    size_t capacity = 0;
-    bool follows = false;
-    bool has_more = getdelim(&word, &capacity, '\0', words) > 0; /* the program's name */
-    while (has_more && !follows) {
-        has_more = getdelim(&word, &capacity, '\0', words) > 0 && strcmp(word, "--") != 0;
-        follows = has_more && (is_long_follow(word) || is_count_with_follow(word) || has_short_follow(word));
-    }
-    free(word);
-    return follows;
+    return tail_arguments_read(words) != TAIL_FOLLOWS_NOTHING;
 }

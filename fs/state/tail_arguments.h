@@ -8,4 +8,9 @@
 /* True if the words ask for following. Each ends with a null byte, as in /proc/PID/cmdline. */
 bool tail_arguments_follow(FILE *words);
 
+enum tail_follows { TAIL_FOLLOWS_NOTHING, TAIL_FOLLOWS_FILE, TAIL_FOLLOWS_NAME };
+
+/* The same, with what it follows. -F and --follow=name win over -f. */
+enum tail_follows tail_arguments_read(FILE *words);
+
 #endif

@@ -17,6 +17,12 @@ enum tail_events {
     TAIL_REGULARLY = 2, /* a control file can get bytes without an append, as when a job becomes due */
 };
 
+/* One of a list that only grows, so that it can be read without a lock. */
+struct watched_name {
+    struct watched_name *earlier;
+    char text[];
+};
+
 /* Zero-initialize. */
 struct tail_state {
     atomic_bool is_checked;  /* the file's first reader was looked at */
@@ -26,6 +32,10 @@ struct tail_state {
     /* The topic's next sequence plus one: at tail's last fstat(2), and at the last one that a read has followed. */
     _Atomic uint64_t offered_mark;
     _Atomic uint64_t read_mark;
+    /* Of a tail that waits for events (fs/views/tail_name.h). */
+    struct watched_name *_Atomic watched; /* the topic's name as the tail knows it; may be NULL */
+    atomic_bool follows_name;
+    atomic_bool has_seen_other; /* it has called stat(2) on another topic with that name */
     /* A round is the reads from one end of the file to the next. Guarded by the file's mutex. */
     uint64_t round_start;
     uint64_t round_start_ns;
@@ -39,6 +49,16 @@ static inline bool tail_is(const struct tail_state *tail, pid_t thread_id)
 /* `count` has the number of followed files. */
 void tail_start(struct tail_state *tail, atomic_uint *count, pid_t thread_id, enum tail_events events);
 void tail_end(struct tail_state *tail, atomic_uint *count);
+
+/* The tail has closed the file. tail_end() may come much later. */
+void tail_stop_events(struct tail_state *tail);
+
+/* False if the thread is certainly not a tail that waits for events. Takes no lock. */
+bool tail_may_wait_for_events(pid_t thread_id);
+
+/* Without memory, the tail keeps its former name. The second call returns NULL if there is none. */
+void tail_watch_name(struct tail_state *tail, const char *name);
+const char *tail_watched_name(const struct tail_state *tail);
 
 /*
  * A tail that waits for events prints nothing before the end of the file. It loses what it holds if it is killed, or if

@@ -20,6 +20,7 @@ fs_sources += files(
   'held_entries.c',
   'last_line.c',
   'log_report.c',
+  'tail_name.c',
   'topic_names.c',
   'view.c',
 )

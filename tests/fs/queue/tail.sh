@@ -154,7 +154,7 @@ each begin_blocked
 step=dying
 notes() { grep -c "cut off.*$1" mnt/.walrus/errors; }
 begin_full() {
-    append -f '%01000.0f' 5 # more than the output buffer of GNU's tail, and less than the input buffer of busybox's
+    append -f '%01000.0f' "$1"
     mkfifo "${t#*/}.out"
     exec {reader}<>"${t#*/}.out"
     dd if=/dev/zero of="${t#*/}.out" oflag=nonblock bs=4096 2>/dev/null
@@ -164,19 +164,46 @@ begin_full() {
     eventually prints 1 notes "echo 0 >.cursor/$t"
     exec {reader}<&-
 }
-each begin_full
+each begin_full 5 # more than the output buffer of GNU's tail, and less than the input buffer of busybox's
+step=buffered each begin_full 2
+
+# ---- So does one whose pipe is closed, and it takes no more.
+step=closed
+has_exited() { process_has_exited "${pids[$t]}"; }
+feed_until_exit() { has_exited || ! append 1; }
+close_pipe() {
+    append 3
+    mkfifo "${t#*/}.out"
+    follow ".consume/$t" -f
+    head -n 1 "${t#*/}.out" >/dev/null
+    if [[ $tail = tail* ]]; then
+        eventually has_exited # it notices without a write
+    else
+        eventually feed_until_exit
+    fi
+    # A remote mount cannot see why an idle tail has exited.
+    [[ $tail = tail* && -n ${WALRUS_TEST_REMOTE:-} ]] || eventually prints 1 notes "echo 0 >.cursor/$t"
+}
+each close_pipe
 
 step=idle
 calls() { sed -n 's/^voluntary_ctxt_switches:\s*//p' "/proc/${pids[$t]}/status"; }
 has_slept() { [ "$(calls)" -ge "$1" ]; }
 end_idle() {
-    eventually has_slept $(($(calls) + 8)) # so it has asked the daemon again
+    local more=8 # so it has paused and asked the daemon again
+    [[ $tail != coreutils* ]] || more=50 # it makes many requests for each event
+    eventually has_slept $(($(calls) + more))
     stop_tail
 }
 each append 3
 each begin_queue
 each printed "1 2 3"
 each end_idle
+
+# The daemon compares what it has written with what it took, so it need not have been idle for long.
+step=idle-briefly
+stop_at_once() { append 3 && begin_queue && printed "1 2 3" && stop_tail; }
+[ -n "${WALRUS_TEST_REMOTE:-}" ] || each stop_at_once
 
 # ---- tail -F follows the topic that has the name after a rotation.
 step=rotated
@@ -232,7 +259,56 @@ prints_last() {
 }
 each prints_last
 
-# uutils does not follow its standard input. And for -F it would need an event for the deletion, which FUSE lacks.
+# ---- A rename or a deletion that raises no event, as one on another node or behind a control file.
+often() { [[ $tail = busybox* ]] || echo -s 0.1; }
+rename_elsewhere() { "$WALRUS" topic rename -D mnt "$t" "$1" >/dev/null || fail "the rename of $t"; }
+# shellcheck disable=SC2046
+begin_moving() { t=$t-$name && append 2 && follow "$1/$t" "$2" $(often); }
+got_two() { t=$t-$name && printed "1 2"; }
+
+# tail -F goes on with a new topic of the same name, even if that is larger.
+# Only uutils depends on events, so one row is enough for the others.
+only_for_uutils() { [[ ${tails[0]} = coreutils* ]] || rows=("$@"); }
+name=anew rows=(". -F" ".consume -F" ".peek -F")
+only_for_uutils ".consume -F"
+replace() { t=$t-$name && "$WALRUS" topic rm -D mnt "$t" >/dev/null && append 3 9; }
+got_replaced() { t=$t-$name && printed "$(seq -s ' ' 9)" && append 10 10; }
+end_replaced() { t=$t-$name && printed "$(seq -s ' ' 10)" && stop_tail; }
+for_rows begin_moving
+for_rows got_two
+for_rows replace
+for_rows got_replaced
+for_rows end_replaced
+
+name=aside
+only_for_uutils
+move_aside() { t=$t-$name && rename_elsewhere "$t.1" && append 3 9; }
+for_rows begin_moving
+for_rows got_two
+is_uring_twin || "$WALRUS" restart mnt >/dev/null || fail "the restart"
+for_rows move_aside
+for_rows got_replaced
+for_rows end_replaced
+
+# tail -f stays with the topic, also once another has its name. Only tail still finds it under that name.
+name=moved rows=(". -f" ".consume -f" ".drain/@g -f")
+only_for_uutils
+move_away() { t=$t-$name && rename_elsewhere "${t#*/}" && t=${t#*/} append 3 3; }
+take_name() {
+    t=$t-$name
+    printed "1 2 3"
+    [ ! -e "mnt/$1/$t" ] || fail "$1/$t is still there"
+    echo x | "$WALRUS" produce -D mnt "$t"
+    t=${t#*/} append 4 4
+}
+end_moved() { t=$t-$name && printed "1 2 3 4" && ends_quietly; }
+for_rows begin_moving
+for_rows got_two
+for_rows move_away
+for_rows take_name
+for_rows end_moved
+
+# uutils does not follow its standard input.
 [ "$1" != "coreutils tail" ] || tails=()
 
 # ---- It inherits a descriptor that has been read, in the same process too. With these options it does not seek.
@@ -247,22 +323,6 @@ rows=("-c 3" "-n +3")
 end_inherited() { t=$t-inherited && printed "2 3 4 5" && ends_quietly; }
 for_rows begin_inherited
 for_rows end_inherited
-
-# ---- tail -F goes on with a new topic of the same name.
-step=anew
-begin_by_name() {
-    append 2
-    case $tail in
-    busybox*) follow ".consume/$t" -F ;;
-    *) follow ".consume/$t" -F -s 0.1 ;;
-    esac
-}
-replace() { rm "mnt/$t" && append 3 4; }
-each begin_by_name
-each printed "1 2"
-each replace
-each printed "1 2 3 4"
-each stop_tail
 
 # ---- The daemon knows the other commands inside busybox as it knows its tail.
 if [[ $* == *busybox* ]]; then

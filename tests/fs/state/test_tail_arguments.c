@@ -9,7 +9,7 @@
 
 #include "fs/state/tail_arguments.h"
 
-static void check(const char *command, bool wanted)
+static void check(const char *command, enum tail_follows wanted)
 {
     char words[100];
     size_t length = strlen(command) + 1;
@@ -19,7 +19,7 @@ static void check(const char *command, bool wanted)
     }
     FILE *file = fmemopen(words, length, "r");
     assert_non_null(file);
-    if (tail_arguments_follow(file) != wanted) {
+    if (tail_arguments_read(file) != wanted) {
         fail_msg("wrong answer for: %s", command);
     }
     assert_int_equal(fclose(file), 0);
@@ -27,14 +27,24 @@ static void check(const char *command, bool wanted)
 
 static void test_following(void **state)
 {
-    static const char *const commands[] = {
-        "tail -f t",      "tail -F t",     "tail t -f",          "tail -n 0 -f t",        "tail -qFn5 t",
-        "tail -fn +1 t",  "tail --follow", "tail --follow=name", "tail --f=descriptor t", "tail -20f t",
-        "tail +1f t",     "tail -5cf t",   "tail -s 0.1 -vf t",  "busybox tail -f t",     "tail  -f t",
-        "tail -n0 - -F t"};
+    static const char *const commands[] = {"tail -f t",         "tail t -f",         "tail -n 0 -f t",
+                                           "tail -fn +1 t",     "tail --follow",     "tail --f=descriptor t",
+                                           "tail -20f t",       "tail +1f t",        "tail -5cf t",
+                                           "tail -s 0.1 -vf t", "busybox tail -f t", "tail  -f t",
+                                           "tail -f -- -F"};
     (void)state;
     for (size_t i = 0; i < sizeof commands / sizeof commands[0]; i++) {
-        check(commands[i], true);
+        check(commands[i], TAIL_FOLLOWS_FILE);
+    }
+}
+
+static void test_following_a_name(void **state)
+{
+    static const char *const commands[] = {"tail -F t",       "tail -qFn5 t", "tail --follow=name", "tail --f=n t",
+                                           "tail -n0 - -F t", "tail -f -F t", "tail -F -f t"};
+    (void)state;
+    for (size_t i = 0; i < sizeof commands / sizeof commands[0]; i++) {
+        check(commands[i], TAIL_FOLLOWS_NAME);
     }
 }
 
@@ -45,12 +55,13 @@ static void test_not_following(void **state)
         "tail -n1F t", "tail --=f t", "tail --followed", "tail +off",  "tail - f",       "-f t"};
     (void)state;
     for (size_t i = 0; i < sizeof commands / sizeof commands[0]; i++) {
-        check(commands[i], false);
+        check(commands[i], TAIL_FOLLOWS_NOTHING);
     }
 }
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_following), cmocka_unit_test(test_not_following)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(test_following), cmocka_unit_test(test_following_a_name),
+                                       cmocka_unit_test(test_not_following)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
