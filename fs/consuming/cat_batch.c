@@ -172,7 +172,7 @@ static void look_at_tail(struct open_file *file)
     if (pthread_mutex_trylock(&file->mutex) != 0) {
         return;
     }
-    if (tail_output_is_complete(file)) {
+    if (tail_output_is_complete(&file->consuming->tail_output, file)) {
         file->consuming->cut_off.may_hold = false;
     }
     pthread_mutex_unlock(&file->mutex);

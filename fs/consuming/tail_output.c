@@ -2,12 +2,10 @@
 
 #include <unistd.h>
 
-#include "fs/consuming/consuming.h"
 #include "fs/state/open_file.h"
 
-bool tail_output_needs_look(const struct open_file *file, uint64_t position)
+bool tail_output_needs_look(const struct tail_output *output, const struct open_file *file, uint64_t position)
 {
-    const struct tail_output *output = &file->consuming->tail_output;
     if (output->thread_id != file->tail.thread_id)
         return true;
     /* The other tails exit when a write fails. */
@@ -15,13 +13,12 @@ bool tail_output_needs_look(const struct open_file *file, uint64_t position)
     return output->has_counts && has_printed_round && position != output->last.position;
 }
 
-static void begin(struct open_file *file, uint64_t position)
+static void begin(struct tail_output *output, const struct open_file *file, uint64_t position, bool may_hold)
 {
-    struct tail_output *output = &file->consuming->tail_output;
     tail_output_fini(output);
     *output = (struct tail_output){.thread_id = file->tail.thread_id,
                                    .counts_fd = output_probe_open_counts(file->tail.thread_id),
-                                   .began_empty = !file->consuming->cut_off.may_hold,
+                                   .began_empty = !may_hold,
                                    .first.position = position};
     output->has_counts = output->counts_fd >= 0;
     if (output->has_counts && !output_probe_read_counts(output->counts_fd, &output->first.counts))
@@ -29,12 +26,11 @@ static void begin(struct open_file *file, uint64_t position)
     output->last = output->first;
 }
 
-void tail_output_look(struct open_file *file, uint64_t position)
+void tail_output_look(struct tail_output *output, const struct open_file *file, uint64_t position, bool may_hold)
 {
-    struct tail_output *output = &file->consuming->tail_output;
     const struct output_counts before = output->last.counts;
     if (output->thread_id != file->tail.thread_id) {
-        begin(file, position);
+        begin(output, file, position, may_hold);
         return;
     }
     output->last.position = position;
@@ -44,9 +40,8 @@ void tail_output_look(struct open_file *file, uint64_t position)
     output->is_broken = now->write_count > before.write_count && now->written_bytes == before.written_bytes;
 }
 
-bool tail_output_is_complete(const struct open_file *file)
+bool tail_output_is_complete(const struct tail_output *output, const struct open_file *file)
 {
-    const struct tail_output *output = &file->consuming->tail_output;
     struct output_counts now;
     if (!output->has_counts || !output->began_empty || !output_probe_read_counts(output->counts_fd, &now))
         return false;

@@ -34,12 +34,15 @@ struct tail_output {
     struct tail_sample last;
 };
 
-/* Before the file's tail reads at `position`. If the first call is true, make the second, which may wait. */
-bool tail_output_needs_look(const struct open_file *file, uint64_t position);
-void tail_output_look(struct open_file *file, uint64_t position);
+/*
+ * Before the file's tail reads at `position`. If the first call is true, make the second, which may wait. `may_hold`:
+ * the tail may have bytes that it has not written yet.
+ */
+bool tail_output_needs_look(const struct tail_output *output, const struct open_file *file, uint64_t position);
+void tail_output_look(struct tail_output *output, const struct open_file *file, uint64_t position, bool may_hold);
 
 /* True if the tail has written exactly as many bytes as it has read. May wait. */
-bool tail_output_is_complete(const struct open_file *file);
+bool tail_output_is_complete(const struct tail_output *output, const struct open_file *file);
 
 void tail_output_fini(struct tail_output *output);
 

@@ -230,6 +230,7 @@ static bool overtakes_nobody(const struct open_file *file)
 static bool note_reader(struct open_file *file, uint64_t offset, bool is_tail, bool may_wait)
 {
     struct cut_off *cut_off = &file->consuming->cut_off;
+    struct tail_output *output = &file->consuming->tail_output;
     atomic_store_explicit(&cut_off->is_tail, is_tail, memory_order_relaxed);
     if (!is_tail) {
         if (offset == file->consuming->last_end) {
@@ -237,13 +238,13 @@ static bool note_reader(struct open_file *file, uint64_t offset, bool is_tail, b
         }
         return true;
     }
-    if (tail_output_needs_look(file, offset)) {
+    if (tail_output_needs_look(output, file, offset)) {
         if (!may_wait) {
             return false;
         }
-        tail_output_look(file, offset);
+        tail_output_look(output, file, offset, cut_off->may_hold);
     }
-    if (file->consuming->tail_output.is_broken) {
+    if (output->is_broken) {
         cut_off->has_failed = true;
     }
     if (offset == file->consuming->last_end && offset == file->tail.round_start) {
