@@ -261,7 +261,7 @@ each prints_last
 
 # ---- A rename or a deletion that raises no event, as one on another node or behind a control file.
 often() { [[ $tail = busybox* ]] || echo -s 0.1; }
-rename_elsewhere() { "$WALRUS" topic rename -D mnt "$t" "$1" >/dev/null || fail "the rename of $t"; }
+rename_elsewhere() { "$WALRUS" topic rename -D "$DATA" "$t" "$1" >/dev/null || fail "the rename of $t"; }
 # shellcheck disable=SC2046
 begin_moving() { t=$t-$name && append 2 && follow "$1/$t" "$2" $(often); }
 got_two() { t=$t-$name && printed "1 2"; }
@@ -271,7 +271,7 @@ got_two() { t=$t-$name && printed "1 2"; }
 only_for_uutils() { [[ ${tails[0]} = coreutils* ]] || rows=("$@"); }
 name=anew rows=(". -F" ".consume -F" ".peek -F")
 only_for_uutils ".consume -F"
-replace() { t=$t-$name && "$WALRUS" topic rm -D mnt "$t" >/dev/null && append 3 9; }
+replace() { t=$t-$name && "$WALRUS" topic rm -D "$DATA" "$t" >/dev/null && append 3 9; }
 got_replaced() { t=$t-$name && printed "$(seq -s ' ' 9)" && append 10 10; }
 end_replaced() { t=$t-$name && printed "$(seq -s ' ' 10)" && stop_tail; }
 for_rows begin_moving
