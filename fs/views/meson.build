@@ -1,5 +1,6 @@
 fs_sources += files(
   'attributes.c',
+  'binary_write.c',
   'file_absolute.c',
   'file_append.c',
   'file_batch.c',
@@ -19,6 +20,7 @@ fs_sources += files(
   'held_entries.c',
   'last_line.c',
   'log_report.c',
+  'tail_name.c',
   'topic_names.c',
   'view.c',
 )
