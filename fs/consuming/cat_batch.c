@@ -272,6 +272,7 @@ void cat_batch_close(const struct fs *fs, struct open_file *file)
     }
     const struct cut_off_facts facts = {.former_name = service_topic_name(file->topic),
                                         .group = consumer_group(consuming->consumer),
+                                        .has_end = file->waiting == NULL,
                                         .is_cat = consuming->reader.reads_all || consuming->batch.is_joined,
                                         .writes_to_file = consuming->reader.writes_to_file,
                                         .has_unsent_bytes = unsent_bytes > 0};

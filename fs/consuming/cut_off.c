@@ -188,7 +188,7 @@ void cut_off_write_note(const struct cut_off *state, const struct cut_off_facts 
     if (state->has_failed && state->program[0] != '\0')
         program = state->program;
     uint64_t doubtful = facts->writes_to_file ? state->latest : MIN(state->older, state->newer);
-    if (state->has_failed && state->may_hold_all && !facts->is_cat)
+    if (state->has_failed && state->may_hold_all && facts->has_end && !facts->is_cat)
         doubtful = state->first;
     buffer_printf(note,
                   "%s was cut off after it took entries %" PRIu64 " to %" PRIu64

@@ -58,7 +58,7 @@ void cut_off_took(struct cut_off *state, const struct walrus_entry *entries, siz
 /* Call it before a read gets bytes. */
 void cut_off_answered(struct cut_off *state, pid_t thread_id);
 
-/* A reader other than a tail asks for the next entry. `would_wait`: the file has no end. */
+/* A reader other than a tail asks for the next entry, or polls in vain. `would_wait`: the file has no end. */
 void cut_off_came_back(struct cut_off *state, bool would_wait);
 
 /* A read has found the end of the file. For a tail: it calls fstat(2), or reads again after the end. */
@@ -72,6 +72,7 @@ struct cut_off_facts {
     const char *topic;       /* its present name; NULL if that is unknown */
     const char *former_name; /* under which it was opened */
     const char *group;       /* may be NULL for the default one */
+    bool has_end;            /* else no reader can put off its output until it has read everything */
     bool is_cat;
     bool writes_to_file; /* so a cat has lost nothing before its last answer */
     bool has_unsent_bytes;

@@ -361,7 +361,14 @@ static bool ready(struct request *request, struct open_file *file)
     if (awaits_answer(file)) {
         return false;
     }
-    return has_next(file) || status_at_end(request->fs, file, request->read_mode) != NOTHING_THERE;
+    if (has_next(file) || status_at_end(request->fs, file, request->read_mode) != NOTHING_THERE) {
+        return true;
+    }
+    /* Another thread may poll while the reader still works on its entry. */
+    if (fuse_req_ctx(request->req)->pid == file->consuming->cut_off.reader && !is_from_tail(request)) {
+        cut_off_came_back(&file->consuming->cut_off, true);
+    }
+    return false;
 }
 
 static void close_plain(struct fs *fs, struct open_file *file)

@@ -417,6 +417,23 @@ class Local(MountTest):
         self.spawn(sys.executable, "-c", script).wait()
         self.assertEqual(self.follow_note(os.path.basename(sys.executable), 0), (0, 499))
 
+    def test_the_note_of_a_failed_worker_does_not_go_back_to_its_start(self):
+        self.start(b"%09999d\n" % 0 * 500)
+        script = "import os; fd = os.open('mnt/.consume/t', 0)\nfor _ in range(500): os.read(fd, 99999)\nos._exit(1)"
+        self.spawn(sys.executable, "-c", script).wait()
+        self.assertIn(self.follow_note(os.path.basename(sys.executable), 0)[0], range(100, 400))
+
+    def test_a_reader_that_waits_in_poll_leaves_no_note(self):
+        self.start(lines(3))
+        poll = "import os, select; fd = os.open('mnt/.consume/t', 0)\nwhile select.select([fd], [], [], 0)[0]: "
+        for end in "os._exit(1)", "os.kill(os.getpid(), 15)":
+            self.spawn(sys.executable, "-c", f"{poll}os.read(fd, 999)\n{end}").wait()
+            self.append(lines(3))
+        self.restart()  # finishes the closes that are under way
+        self.assertEqual(self.notes(), [])
+        self.spawn(sys.executable, "-c", f"{poll}os.read(fd, 999); select.select([fd], [], []); os._exit(1)").wait()
+        self.assertEqual(self.follow_note(os.path.basename(sys.executable), 6), (6, 6))
+
     def test_a_cat_gets_one_entry_for_each_read_if_nothing_separates_them(self):
         self.mount()
         (self.mnt / "t").touch()

@@ -52,6 +52,7 @@ python_tests = {
     'Local.test_a_cat_that_cannot_write_says_how_to_get_its_entries_again',
     'Local.test_other_readers_leave_a_note_only_if_they_lose_something',
     'Local.test_a_reader_that_fails_after_the_end_leaves_a_note',
+    'Local.test_a_reader_that_waits_in_poll_leaves_no_note',
     'Local.test_a_restart_loses_and_repeats_nothing',
     'Local.test_a_kill_of_the_daemon_loses_at_most_the_read_that_fails',
   ], 'programs'],
