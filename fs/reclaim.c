@@ -45,6 +45,7 @@ static void give_back(struct reclaim *reclaim)
     workers_shrink(&fs->changers);
     workers_shrink(&fs->readers);
     workers_shrink(&fs->appenders);
+    workers_shrink(&fs->cachers);
     loop_free_spares(&fs->transport.loop);
     stale_nodes_prune(&reclaim->stale_nodes, fs);
     topic_uses_forget_ended(&fs->uses);

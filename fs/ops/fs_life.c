@@ -12,6 +12,7 @@
 #define CHANGERS_MAX 32
 #define READERS_MAX 8
 #define APPENDERS_MAX 32
+#define CACHERS_MAX 32
 
 void fs_prepare(struct fs *fs)
 {
@@ -39,26 +40,25 @@ int fs_init(struct fs *fs)
 /* A pool that passes work to another one starts after it and ends before it. */
 static int start_workers(struct fs *fs)
 {
-    int status = workers_start(&fs->changers, CHANGERS_MAX);
-    if (status != 0) {
-        return status;
-    }
-    status = workers_start(&fs->readers, READERS_MAX);
-    if (status == 0) {
-        status = workers_start(&fs->appenders, APPENDERS_MAX);
-        if (status == 0) {
-            /* A shard without a majority must not use up the workers of the others. */
-            fs->changers.is_elastic = fs->readers.is_elastic = fs->appenders.is_elastic = service_lookups_wait(fs->log);
-            return 0;
+    struct workers *const pools[] = {&fs->changers, &fs->readers, &fs->appenders, &fs->cachers};
+    const unsigned limits[] = {CHANGERS_MAX, READERS_MAX, APPENDERS_MAX, CACHERS_MAX};
+    for (size_t i = 0; i < sizeof pools / sizeof pools[0]; i++) {
+        int status = workers_start(pools[i], limits[i]);
+        if (status != 0) {
+            while (i > 0) {
+                workers_stop(pools[--i]);
+            }
+            return status;
         }
-        workers_stop(&fs->readers);
+        /* A shard without a majority must not use up the workers of the others. */
+        pools[i]->is_elastic = service_lookups_wait(fs->log);
     }
-    workers_stop(&fs->changers);
-    return status;
+    return 0;
 }
 
 static void stop_workers(struct fs *fs)
 {
+    workers_stop(&fs->cachers);
     workers_stop(&fs->appenders);
     workers_stop(&fs->readers);
     workers_stop(&fs->changers);

@@ -51,10 +51,9 @@ static bool reply_attributes(struct request *request, const struct node *node, b
         fuse_reply_attr(request->req, &st, 0);
         return true;
     }
-    if (status == 0 && !tail_reader_tell_size(request, node, &st, may_wait)) {
-        return false;
-    }
-    if (status == 0 && !page_cache_tell_size(request, node, &st, may_wait)) {
+    if (status == 0 &&
+        (!tail_reader_tell_size(request, node, &st, may_wait) || !page_cache_tell_size(request, node, &st, may_wait))) {
+        request->workers = &request->fs->cachers;
         return false;
     }
     if (status == 0 && request->fs->options->is_remote) {

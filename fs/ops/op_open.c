@@ -215,6 +215,7 @@ static bool handle_open(struct request *request, bool may_wait)
     struct walrus_topic_info info = {0};
     const unsigned kinds = view_wants_write(request->file_info.flags) ? 0 : caller_kinds_of_opener(request->req);
     if (node != NULL && !may_wait && shared_node_open_waits(node, kinds)) {
+        request->workers = &request->fs->cachers;
         return false;
     }
     int status = node != NULL ? open_node(request, node, may_wait, &info, &file) : ESTALE;

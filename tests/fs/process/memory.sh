@@ -27,11 +27,11 @@ bytes=$(stat -c %s "$WORK/lines")
 start -o sync=none,undo=1s,compress_delay=1h
 # The request that the loop receives into, what a ring keeps of its entries, and the heap: 1 MiB each.
 allowed=$(($(status_of RssAnon) + 2048 + 1024 * $(threads_named 'walrus-uring.*' | wc -l)))
-is_small() { [ "$(status_of RssAnon)" -le $allowed ] && [ "$(worker_count)" -eq 3 ]; }
+is_small() { [ "$(status_of RssAnon)" -le $allowed ] && [ "$(worker_count)" -eq 4 ]; }
 comes_to_rest() {
     echo "after $1: $(status_of RssAnon) KiB, $(worker_count) workers"
     holds_in_time is_small && return
-    fail "long after $1: $(status_of RssAnon) KiB of $allowed, $(worker_count) workers for three queues"
+    fail "long after $1: $(status_of RssAnon) KiB of $allowed, $(worker_count) workers for four queues"
     finish
 }
 for round in 0 1; do

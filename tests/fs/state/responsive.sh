@@ -73,18 +73,27 @@ for t in threads:
     pids+=($!)
     settled "${pids[@]}"
     python3 - "$policy" <<'PY' || fail "held up with sync=$policy"
-import faulthandler, os, select, sys, threading
+import contextlib, faulthandler, fcntl, mmap, os, select, sys, threading
 from support.checks import PATIENCE_SECONDS
 policy = sys.argv[1]
-faulthandler.dump_traceback_later(PATIENCE_SECONDS, exit=True)  # shows the call that is held up
+def give_up():
+    faulthandler.dump_traceback()  # shows the call that is held up
+    fcntl.flock(9, fcntl.LOCK_UN)  # else that call would keep this process from exiting
+    os._exit(1)
+watchdog = threading.Timer(PATIENCE_SECONDS, give_up)
+watchdog.daemon = True
+watchdog.start()
+@contextlib.contextmanager
 def append_soon():
     def append():
         with open(f'followed.{policy}', 'ab') as topic:
             topic.write(b'line\n')
-    threading.Timer(0.01, append).start()
+    timer = threading.Timer(0.01, append)
+    timer.start()
+    yield
+    timer.join()
 def follow():
-    with open(f'.follow/followed.{policy}', 'rb', buffering=0) as topic:
-        append_soon()
+    with open(f'.follow/followed.{policy}', 'rb', buffering=0) as topic, append_soon():
         assert topic.read(100) == b'line\n'
 def catch_up():
     with open(f'.follow/followed.{policy}', 'rb', buffering=0) as topic, open(f'followed.{policy}', 'ab') as writer:
@@ -94,8 +103,19 @@ def catch_up():
 def poll():
     with open(f'followed.{policy}', 'rb', buffering=0) as topic:
         topic.readall()
-        append_soon()
-        assert select.select([topic], [], [])[0]
+        events = select.poll()
+        events.register(topic, select.POLLIN)
+        with append_soon():
+            assert events.poll() and topic.read(100) == b'line\n'
+def grow_under_a_mapping():
+    """The kernel must drop its last page before it learns the new size."""
+    with open(f'crowded.{policy}', 'rb') as one, open(f'crowded.{policy}', 'rb') as other:
+        with mmap.mmap(one.fileno(), 0, prot=mmap.PROT_READ) as mapped:
+            assert mapped[-1:] == b'\n'
+            commit()
+            assert os.fstat(other.fileno()).st_size == len(mapped) + 5
+            commit()
+            assert other.seek(0, os.SEEK_END) == len(mapped) + 10
 def crowd():
     def append():
         with open(f'crowded.{policy}', 'ab', buffering=0) as topic:
@@ -116,6 +136,7 @@ for _ in range(20):
         poll()
         crowd()
         commit()
+        grow_under_a_mapping()
     for name in f'replay.{policy}', f'busy.{policy}':
         os.stat(name)
         open(name, 'rb').read()
