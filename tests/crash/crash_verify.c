@@ -1,5 +1,6 @@
 #include "crash_verify.h"
 
+#include <errno.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -396,7 +397,9 @@ static bool verify_cursor(struct walrus_topic *handle, const struct expected_log
         see_claims(cursor, seen);
         verify_claims(cursor, expected, wanted, count, seen, topic->name, finding);
     }
-    if (walrus_cursor_close(cursor, &error) != WALRUS_OK)
+    /* After a failed sync the log refuses changes, so the close cannot store the count of missed entries. */
+    const bool may_fail = atomic_load(&cursor->shared->topic->log->syncs.broken) != 0;
+    if (walrus_cursor_close(cursor, &error) != WALRUS_OK && !(may_fail && error.system_errno == EIO))
         finding_set(finding, "topic %s: close cursor of %s: %s", topic->name, group, why(&error));
     return !finding->found;
 }
