@@ -178,9 +178,10 @@ static enum walrus_code check_renamed(struct router *router, const char *name, c
 {
     struct home home = {0};
     if (node->partitions != 0)
-        return service_fail(error, WALRUS_E_NOT_TOPIC, 0, "rename '%s': a partitioned topic cannot be renamed", name);
+        return service_fail(error, WALRUS_E_NOT_TOPIC, EISDIR, "rename '%s': a partitioned topic cannot be renamed",
+                            name);
     if (node->kind != WALRUS_NODE_TOPIC)
-        return service_fail(error, WALRUS_E_NOT_TOPIC, 0,
+        return service_fail(error, WALRUS_E_NOT_TOPIC, EISDIR,
                             "rename '%s': a namespace cannot be renamed; rename each of its topics instead", name);
     enum walrus_code code = units_top(name, home.name) ? names_find_home(router, name, &home, error) : WALRUS_OK;
     if (code == WALRUS_OK && home.node.partitions != 0)
