@@ -194,8 +194,9 @@ class Main {
     }
 }
 END
-    java -XX:TieredStopAtLevel=1 -XX:-UsePerfData -cp "$TMP:/usr/share/java/log4j-api.jar:/usr/share/java/log4j-core.jar" \
-        "$TMP/Main.java"
+    echo "127.0.0.1 $HOSTNAME" >"$TMP/hosts" # Log4j complains if it cannot resolve that name
+    java -XX:TieredStopAtLevel=1 -XX:-UsePerfData -Djdk.net.hosts.file="$TMP/hosts" \
+        -cp "$TMP:/usr/share/java/log4j-api.jar:/usr/share/java/log4j-core.jar" "$TMP/Main.java"
 }
 
 # log4j_logs PATTERN: a RollingFile appender, which gives old files names of this pattern.
