@@ -591,8 +591,9 @@ class Remote(revive_remote.RemoteMount, Local):
     test_cat_drains_a_full_disk = test_a_kill_of_the_daemon_skips_nothing_at_least_once = None
     test_other_readers_take_only_what_they_need = test_a_file_that_holds_entries_gives_a_cat_one = None
     test_a_kill_of_the_daemon_loses_at_most_256_kib = None
-    # A remote mount does not look at a process that closes a file.
-    test_other_readers_leave_a_note_only_if_they_lose_something = None
+
+    def mount(self, *options, **more):
+        return super().mount("-o", "close_waits", *options, **more)  # the default from Linux 6.16 on
 
     def log_flags(self):
         return ["-D", self.url, "--credential", "credential"]

@@ -169,6 +169,8 @@ step=buffered each begin_full 2
 
 # ---- So does one whose pipe is closed, and it takes no more.
 step=closed
+# Before Linux 6.16, a remote mount cannot see why an idle tail has exited.
+misses_closes() { grep -qx close_waits=no "$MNT/.walrus/options"; }
 has_exited() { process_has_exited "${pids[$t]}"; }
 feed_until_exit() { has_exited || ! append 1; }
 close_pipe() {
@@ -181,8 +183,7 @@ close_pipe() {
     else
         eventually feed_until_exit
     fi
-    # A remote mount cannot see why an idle tail has exited.
-    [[ $tail = tail* && -n ${WALRUS_TEST_REMOTE:-} ]] || eventually prints 1 notes "echo 0 >.cursor/$t"
+    { [[ $tail = tail* ]] && misses_closes; } || eventually prints 1 notes "echo 0 >.cursor/$t"
 }
 each close_pipe
 
@@ -203,7 +204,7 @@ each end_idle
 # The daemon compares what it has written with what it took, so it need not have been idle for long.
 step=idle-briefly
 stop_at_once() { append 3 && begin_queue && printed "1 2 3" && stop_tail; }
-[ -n "${WALRUS_TEST_REMOTE:-}" ] || each stop_at_once
+misses_closes || each stop_at_once
 
 # ---- tail -F follows the topic that has the name after a rotation.
 step=rotated
