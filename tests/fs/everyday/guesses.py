@@ -89,6 +89,18 @@ class Names(MountTest):
         wait_until(gets_batches, "a reader that has become cat gets batches")
 
 
+class ProbingCp(MountTest):
+    def test_the_copy_has_every_entry(self):
+        """The cp of uutils 0.0.30 reads once to see whether a file of size 0 has data, and then opens it again."""
+        self.mount()
+        (self.mnt / "t").write_text("one\ntwo\n")
+        self.addCleanup(call_me, "python3")
+        call_me("cp")
+        with open(self.mnt / ".drain/t", "rb", buffering=0) as probe:
+            probe.read(os.fstat(probe.fileno()).st_blksize)
+        self.assertEqual((self.mnt / ".drain/t").read_text(), "one\ntwo\n", "the copy lacks an entry")
+
+
 class Remote(MountTest):
     def setUp(self):
         cluster = self.enterContext(nodes.Cluster(has_mounts=False))

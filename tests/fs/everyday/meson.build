@@ -6,6 +6,11 @@ test('mount everyday programs, extra', bash, args: [files('everyday.sh'), 'extra
   depends: [walrusfs, walrus_tool], suite: ['plain', 'extra'], timeout: 300)
 test('mount guesses', python, args: ['-B', files('guesses.py'), 'Names'], env: everyday_environment,
   depends: [walrusfs, walrus_tool], suite: 'programs', timeout: 120)
+known_bugs += {'the cp of uutils 0.0.30 loses the first entry of .drain': {
+  'command': [python.full_path(), '-B', files('guesses.py'), 'ProbingCp'],
+  'shows': 'the copy lacks an entry',
+  'env': everyday_environment,
+}}
 
 if have_cluster
   test('mount everyday programs remotely', bash, args: [files('everyday.sh'), 'all'], depends: [walrusfs, walrus_tool],
