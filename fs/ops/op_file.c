@@ -127,13 +127,6 @@ void op_write(fuse_req_t req, fuse_ino_t node_id, const char *data, size_t size,
     run_or(request, open_file_of(request)->kind->write, "cannot write this control file; append to the topic itself");
 }
 
-/* Closing it then has no effect. A consuming reader's close may leave a note, but does not need the log. */
-static bool is_written_by_others(const struct open_file *file, uint64_t lock_owner)
-{
-    return file->kind->write != NULL && atomic_load(&file->last_writer) != lock_owner &&
-           !file_append_awaits_close(file, lock_owner);
-}
-
 void op_flush(fuse_req_t req, fuse_ino_t node_id, struct fuse_file_info *file_info)
 {
     struct request *request = operation_begin_on_file(req, node_id, file_info);
@@ -149,13 +142,21 @@ void op_flush(fuse_req_t req, fuse_ino_t node_id, struct fuse_file_info *file_in
             file_lock_drop_owner(&fs->locks, node->inode_number, file_info->lock_owner);
         }
     }
-    /* A child that starts a program must not wait for a stuck write. */
-    if (operation_is_far(request) && is_written_by_others(open_file_of(request), file_info->lock_owner)) {
+    const struct open_file *file = open_file_of(request);
+    /* A consuming reader's close only looks at the reader, so it must wait for neither the disk nor a node. */
+    if (file->kind->write == NULL && file->kind->flush != NULL) {
+        request->workers = &fs->cachers;
+        request_run(request, file->kind->flush);
+        return;
+    }
+    /* Only a writer's close has an effect. A child that starts a program must not wait for a stuck write. */
+    if (operation_is_far(request) && atomic_load(&file->last_writer) != file_info->lock_owner &&
+        !file_append_awaits_close(file, file_info->lock_owner)) {
         fuse_reply_err(req, 0);
         return;
     }
     use_appenders_if_it_appends(request);
-    run_or(request, open_file_of(request)->kind->flush, NULL);
+    run_or(request, file->kind->flush, NULL);
 }
 
 void op_fsync(fuse_req_t req, fuse_ino_t node_id, int data_only, struct fuse_file_info *file_info)

@@ -593,7 +593,9 @@ class Remote(revive_remote.RemoteMount, Local):
     test_a_kill_of_the_daemon_loses_at_most_256_kib = None
 
     def mount(self, *options, **more):
-        return super().mount("-o", "close_waits", *options, **more)  # the default from Linux 6.16 on
+        """The daemon must see how a reader other than cat ends. From Linux 6.16 on, it does so by default."""
+        extra = ["-o", "close_waits"] if re.search("reader.*note|note.*failed", self._testMethodName) else []
+        return super().mount(*extra, *options, **more)
 
     def log_flags(self):
         return ["-D", self.url, "--credential", "credential"]

@@ -48,6 +48,10 @@ for policy in each every:100ms; do
     for ((i = 0; i < 50; i++)); do
         echo x >"quiet.$policy/synced$i"
     done
+    echo x >"drained.$policy"
+    sh -c 'read -r _; kill -STOP $$' <".drain/drained.$policy" &
+    reader=$!
+    eventually grep -q '^State:.T' "/proc/$reader/status"
     exec 9>"$SLOW_DISK"
     flock 9
     pids=()
@@ -83,6 +87,7 @@ def give_up():
 watchdog = threading.Timer(PATIENCE_SECONDS, give_up)
 watchdog.daemon = True
 watchdog.start()
+faulthandler.dump_traceback_later(2 * PATIENCE_SECONDS)  # a page fault would hold up the watchdog too
 @contextlib.contextmanager
 def append_soon():
     def append():
@@ -144,6 +149,8 @@ for _ in range(20):
     os.statvfs('.')
     open('.batch', 'wb').close()
 PY
+    kill -CONT "$reader"
+    holds_in_time process_has_exited "$reader" || fail "the exit of a reader is held up with sync=$policy"
     kill -0 "$syncer" || fail "the disk did not stand still"
     flock -u 9
     exec 9>&-
