@@ -192,7 +192,7 @@ static enum walrus_code check_renamed(struct router *router, const char *name, c
 /* A topic stays on its shard, so the new name must belong there. */
 static enum walrus_code choose_renamed(struct creation *creation, struct walrus_error *error)
 {
-    struct walrus_node node;
+    struct walrus_node node = {0};
     const struct query lookup = {QUERY_LOOKUP, .name = creation->mutation.name, .row = &node};
     creation->name = creation->mutation.other_name;
     enum walrus_code code = names_ask(creation->router, &lookup, BARRIER_NAMES, &creation->shard, error);
