@@ -99,7 +99,8 @@ class Campaign:
         tree, results = Tree(self.cache, run.suite), self.results / f"build-{run.name}"
         (results / "meson-logs").mkdir(parents=True)
         (results / "chosen.txt").write_text("".join(f"{test['name']}\n" for test in tests))
-        processes, patience = (3, 10) if run.kernel else (6, 3)
+        # Under emulation, a cluster does not start in time beside other tests.
+        processes, patience = (1, 10) if run.kernel else (6, 3)
         # Meson takes what is before a colon for a project's name.
         script = shlex.join(["meson", "test", "-C", BUILD, "--no-rebuild", f"--num-processes={processes}",
                              "--print-errorlogs", f"--timeout-multiplier={patience}",
