@@ -91,6 +91,7 @@ const struct walrus_announcer *walrus_announcer_use(const struct walrus_announce
 /* The log's random id, which its backups and replicas share. */
 uint64_t walrus_log_id(const struct walrus_log *log);
 
+/* The longest text of walrus_boot_name(), in bytes. */
 #define WALRUS_BOOT_NAME_MAX 36U
 
 /*
