@@ -11,6 +11,7 @@
 #include "fs/state/caller_kind.h"
 #include "fs/state/fs_state.h"
 #include "fs/transport/request.h"
+#include "fs/transport/requester.h"
 #include "fs/consuming/consuming.h"
 #include "service/base/buffer.h"
 #include "service/base/clock.h"
@@ -96,7 +97,9 @@ static enum walrus_code take_up_to(struct open_file *file, struct take_read read
                                    struct walrus_entries *entries, struct walrus_error *error)
 {
     struct consumer *consumer = file->consuming->consumer;
-    const struct consumer_room room = {read.size, file->delimiter_length};
+    const struct consumer_room room = {.bytes = read.size,
+                                       .delimiter_length = file->delimiter_length,
+                                       .keeps = file->consuming->may_probe && file->consuming->last_end == 0};
     uint8_t *memory = bytes > 0 ? allocate(file, bytes) : NULL;
     if (memory == NULL) {
         return consumer_send_one(consumer, room, read.may_wait, entries, error);
@@ -178,10 +181,37 @@ static void look_at_tail(struct open_file *file)
     pthread_mutex_unlock(&file->mutex);
 }
 
+/* A copier that closes the file without asking for a second entry has not copied the first. */
+static void give_back_probed(struct open_file *file, const struct request *request)
+{
+    struct consuming *consuming = file->consuming;
+    pid_t closer = fuse_req_ctx(request->req)->pid;
+    struct requester_state state;
+    if (closer == 0 || closer != consuming->cut_off.answered || consuming->last_start != 0 ||
+        consuming->entries.count == 0 || !requester_read_state(closer, &state) || !state.has_memory) {
+        return;
+    }
+    if (consumer_unsend(consuming->consumer, consuming->entries.items[0].sequence, 1, NULL) == WALRUS_OK) {
+        cut_off_gave_back_all(&consuming->cut_off);
+    } else {
+        cut_off_note_failure(&consuming->cut_off, request, true);
+    }
+}
+
 bool cat_batch_flush(struct request *request, bool may_wait)
 {
     struct open_file *file = open_file_of(request);
     struct cut_off *cut_off = &file->consuming->cut_off;
+    if (file->consuming->may_probe && cut_off->answered != 0) {
+        if (!may_wait) {
+            return false;
+        }
+        if (!open_file_lock_or_answer(request, true)) {
+            return true;
+        }
+        give_back_probed(file, request);
+        open_file_unlock(file);
+    }
     if (cut_off->is_tail && cut_off->may_hold) {
         if (!may_wait) {
             return false;

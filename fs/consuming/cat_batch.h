@@ -31,7 +31,7 @@ enum walrus_code cat_batch_take(struct fs *fs, struct open_file *file, struct ta
 /* Returns how many bytes a read gets at `offset`, which is within the last entry or batch, and counts them as sent. */
 size_t cat_batch_send(struct open_file *file, uint64_t offset, struct take_read read);
 
-/* The hook of struct file_kind for close(2). */
+/* The hook of struct file_kind for close(2). It gives back the entry that CALLER_PROBES has only looked at. */
 bool cat_batch_flush(struct request *request, bool may_wait);
 
 /* Call it before the consumer is closed. Gives back what no read has got, and notes what may be lost (cut_off.h). */

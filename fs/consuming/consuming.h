@@ -51,6 +51,7 @@ struct consuming {
     struct batch batch;
     struct cut_off cut_off;
     struct tail_output tail_output;
+    bool may_probe; /* the opener is CALLER_PROBES; constant */
 
     bool take_waited;      /* the last job came after a commit or a sync */
     uint32_t worker_pid;   /* the opener of a file that holds entries */

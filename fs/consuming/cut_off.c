@@ -75,7 +75,14 @@ void cut_off_at_end(struct cut_off *state)
         state->may_hold = false;
 }
 
-static void note_failure(struct cut_off *state, const struct request *request, bool may_hold_all)
+void cut_off_gave_back_all(struct cut_off *state)
+{
+    state->end = 0;
+    state->answered = 0;
+    state->may_hold = false;
+}
+
+void cut_off_note_failure(struct cut_off *state, const struct request *request, bool may_hold_all)
 {
     caller_name_of(request->req, state->program, sizeof state->program);
     state->may_hold_all = may_hold_all;
@@ -115,7 +122,7 @@ static void look_at_exit(struct cut_off *state, const struct request *request)
         return;
     /* A program such as zstd keeps much more than a pipe does, and its output is useless after an error. */
     bool was_streaming = state->is_tail || (WIFSIGNALED(exit_status) && WTERMSIG(exit_status) == SIGPIPE);
-    note_failure(state, request, !was_streaming);
+    cut_off_note_failure(state, request, !was_streaming);
 }
 
 /* The thread is gone by the last close, so this is the only moment to look at it. */
@@ -128,7 +135,7 @@ bool cut_off_look_at_closer(struct cut_off *state, const struct request *request
     bool is_exiting = !closer.has_memory;
     if (thread_id == state->answered && !state->is_tail &&
         ((is_exiting && requester_was_killed(thread_id)) || (caller_kinds_of(request->req) & CALLER_READS_ALL) != 0)) {
-        note_failure(state, request, false);
+        cut_off_note_failure(state, request, false);
         return true;
     }
     if (!is_exiting || (closer.process != state->process && thread_id != state->reader))

@@ -64,6 +64,12 @@ void cut_off_came_back(struct cut_off *state, bool would_wait);
 /* A read has found the end of the file. For a tail: it calls fstat(2), or reads again after the end. */
 void cut_off_at_end(struct cut_off *state);
 
+/* The group has got back every entry that the file took. */
+void cut_off_gave_back_all(struct cut_off *state);
+
+/* The maker of the request has lost entries. `may_hold_all`: perhaps all that it took. */
+void cut_off_note_failure(struct cut_off *state, const struct request *request, bool may_hold_all);
+
 /* For each close(2) of the file, without its lock. False: it would have to wait. */
 bool cut_off_look_at_closer(struct cut_off *state, const struct request *request, bool may_wait);
 

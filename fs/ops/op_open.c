@@ -11,6 +11,7 @@
 
 #include <linux/fuse.h>
 
+#include "fs/consuming/consuming.h"
 #include "fs/state/access.h"
 #include "fs/state/node_size.h"
 #include "fs/state/partition_names.h"
@@ -134,6 +135,9 @@ static void reply_open(struct request *request, struct node *node, const struct 
         return;
     }
     note_reader(request, file, caller_kinds);
+    if (file->consuming != NULL) {
+        file->consuming->may_probe = (caller_kinds & CALLER_PROBES) != 0;
+    }
     if (may_be_reopened_by_tail(request, node, caller_kinds)) {
         tail_reader_check(request, file);
     }

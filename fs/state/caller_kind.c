@@ -14,7 +14,7 @@
 
 #define NAMES_MAX 24
 
-#define OPENER_KINDS (CALLER_MAY_FOLLOW | CALLER_MAPS_FIRST | CALLER_NEEDS_PATH | CALLER_OPENS_SOURCE)
+#define OPENER_KINDS (CALLER_MAY_FOLLOW | CALLER_MAPS_FIRST | CALLER_NEEDS_PATH | CALLER_OPENS_SOURCE | CALLER_PROBES)
 #define OPENER_SLOTS 256U
 #define OPENER_CHECKS_MAX 8 /* for one thread in one second */
 
@@ -29,11 +29,12 @@ static const struct {
       "lftp", "tmux", "tmux: client", "tmux: server", "shellcheck"}},
     {CALLER_REPLACES,
      {"vi", "vim", "vim.basic", "vim.tiny", "vim.nox", "vim.gtk3", "gvim", "nvim", "view", "vimdiff", "ex", "editor",
-      "cp", "install", "unzip", "cpio", "bsdtar", "git", "sed", "patch", "emacs"}},
+      "install", "unzip", "cpio", "bsdtar", "git", "sed", "patch", "emacs"}},
     /* Linkers and what else writes object files; and compilers, which clear up after those when they fail. */
     {CALLER_REPLACES,
      {"ld", "ld.bfd", "ld.gold", "ld.lld", "as", "strip", "objcopy", "cc", "c++", "gcc", "g++", "clang", "clang++",
       "x86_64-linux-gn", "aarch64-linux-g"}},
+    {CALLER_REPLACES | CALLER_PROBES, {"cp"}},
     {CALLER_REPLACES | CALLER_MOVES | CALLER_OPENS_SOURCE, {"mv"}},
     {CALLER_REPLACES | CALLER_MOVES,
      {"7z", "7za", "7zr", "7zz", "bzip2", "bunzip2", "pbzip2", "lbzip2", "lbunzip2", "zstd", "unzstd", "zstdmt"}},

@@ -23,6 +23,7 @@ enum caller_kind {
     CALLER_MAPS_FIRST = 128,    /* takes a mapping of what it opens for the whole; reads only if fstat(2) fails */
     CALLER_NEEDS_PATH = 256,    /* stops following a file when its path in /proc changes */
     CALLER_OPENS_SOURCE = 512,  /* with CALLER_MOVES: opens a file for reading only to move it */
+    CALLER_PROBES = 1024,       /* may read once only to see whether there is data, and then open the file again */
 };
 
 /* The flags of who makes the request. Where its name cannot be read, which is in another PID namespace, there are none.

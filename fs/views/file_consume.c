@@ -44,7 +44,7 @@ static enum walrus_code next_entries(struct request *request, struct open_file *
     if (file->kind != &file_kind_nonblock) {
         return consuming_peek(file, request->size, error);
     }
-    const struct consumer_room room = {request->size, file->delimiter_length};
+    const struct consumer_room room = {.bytes = request->size, .delimiter_length = file->delimiter_length};
     enum walrus_code code = consumer_send_fitting(consuming->consumer, file->topic, room, &consuming->entries, error);
     if (consumer_is_sending(consuming->consumer)) {
         nonblock_consumer_note(request, file, consuming->entries.items[0].sequence);

@@ -189,6 +189,7 @@ enum walrus_code consumer_confirm(struct consumer *consumer, struct walrus_error
 struct consumer_room {
     size_t bytes;            /* of the reader's buffer */
     size_t delimiter_length; /* that each entry adds */
+    bool keeps;              /* so that consumer_unsend() can give back even a single entry */
 };
 
 /*

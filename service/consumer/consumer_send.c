@@ -205,8 +205,9 @@ static enum walrus_code send_next_locked(struct consumer *consumer, struct consu
     if (consumer->shared->repeats && batch_bytes > reply_bytes)
         batch_bytes = reply_bytes;
     const struct walrus_read_limits limits = batch_bytes > 0 ? all_that_fit(batch_bytes) : one;
+    const bool keeps = room.keeps || batch_bytes > reply_bytes;
     if (!consumer->shared->repeats || peek_locked(consumer, entries, NULL) != WALRUS_OK || !is_too_large(room, entries))
-        return read_locked(consumer, &limits, batch_bytes > reply_bytes ? WALRUS_KEEP : 0, entries, error);
+        return read_locked(consumer, &limits, keeps ? WALRUS_KEEP : 0, entries, error);
     struct consumer_part *part = calloc(1, sizeof *part);
     if (part == NULL)
         return service_fail_memory(error, "take an entry");
@@ -234,7 +235,7 @@ enum walrus_code consumer_send_one(struct consumer *consumer, struct consumer_ro
         return fail_busy(error);
     if (may_wait && (code = share_await(&shared->mutex, error)) != WALRUS_OK)
         return code;
-    if (consumer_is_blocked_locked(consumer) || !forget_arrived_locked(shared)) {
+    if (room.keeps || consumer_is_blocked_locked(consumer) || !forget_arrived_locked(shared)) {
         code = fail_busy(error);
     } else {
         shared->repeats = true; /* the group's consistency is not known here, and true is safe */
@@ -256,9 +257,23 @@ enum walrus_code consumer_send_batch(struct consumer *consumer, struct consumer_
     return end_call_locked(consumer, send_next_locked(consumer, room, batch_bytes, reply_bytes, entries, error));
 }
 
+static enum walrus_code release_part(struct consumer *consumer, struct walrus_error *error)
+{
+    consumer_sent(consumer, false);
+    enum walrus_code code = share_await(&consumer->shared->mutex, error);
+    if (code != WALRUS_OK)
+        return code;
+    code = service_cursor_release(consumer->cursor, consumer->part->sequence, 1, error);
+    consumer_end_part(consumer, (struct consumer_answer){0});
+    share_settle_locked(consumer->shared); /* forgets the part before another consumer can take its entry */
+    return end_call_locked(consumer, code);
+}
+
 enum walrus_code consumer_unsend(struct consumer *consumer, uint64_t sequence, uint64_t count,
                                  struct walrus_error *error)
 {
+    if (consumer->part != NULL && consumer->part->sequence == sequence && count == 1)
+        return release_part(consumer, error);
     begin_call(consumer);
     enum walrus_code code = share_await(&consumer->shared->mutex, error);
     if (code != WALRUS_OK)

@@ -90,15 +90,53 @@ class Names(MountTest):
 
 
 class ProbingCp(MountTest):
-    def test_the_copy_has_every_entry(self):
-        """The cp of uutils 0.0.30 reads once to see whether a file of size 0 has data, and then opens it again."""
-        self.mount()
-        (self.mnt / "t").write_text("one\ntwo\n")
+    """The cp of uutils 0.0.30 reads once to see whether a file of size 0 has data, and then opens it again."""
+
+    def setUp(self):
+        self.start()
         self.addCleanup(call_me, "python3")
+
+    def start(self):
+        super().setUp()
+        self.mount()
+        self.log = self.mnt
+
+    def probe(self, path):
         call_me("cp")
-        with open(self.mnt / ".drain/t", "rb", buffering=0) as probe:
-            probe.read(os.fstat(probe.fileno()).st_blksize)
-        self.assertEqual((self.mnt / ".drain/t").read_text(), "one\ntwo\n", "the copy lacks an entry")
+        file = self.enterContext(open(path, "rb", buffering=0))
+        file.read(os.fstat(file.fileno()).st_blksize)
+        return file
+
+    def test_the_copy_has_every_entry_once(self):
+        for group, consistency in ("strict", "strict"), ("repeating", "at-least-once:10"):
+            run(WALRUS, "-D", self.log, "group", "create", group, "--consistency", consistency)
+            for number, text in enumerate(["only\n", "one\ntwo\n", "x" * 300_000 + "\ntwo\n"]):
+                (self.mnt / f"{group}{number}").write_text(text)
+                queue = self.mnt / f".drain/@{group}/{group}{number}"
+                self.probe(queue).close()
+                self.assertTrue(queue.read_text() == text, f"the copy of {queue} differs")
+                self.assertEqual(queue.read_text(), "")
+        self.assertNotIn("cut off", (self.mnt / ".walrus/errors").read_text())
+
+    def test_a_cp_that_has_read_on_gives_nothing_back(self):
+        (self.mnt / "t").write_text("one\ntwo\nthree\n")
+        with self.probe(self.mnt / ".drain/t") as file:
+            self.assertEqual(file.read(100), b"two\n")
+        self.assertEqual((self.mnt / ".drain/t").read_text(), "three\n")
+
+    def test_an_entry_that_cannot_go_back_leaves_a_note(self):
+        (self.mnt / "t").write_text("one\ntwo\n")
+        with self.probe(self.mnt / ".drain/t"):
+            self.assertEqual(run("cat", self.mnt / ".drain/t"), "two\n")
+        wait_until(lambda: "echo 0 >.cursor/t" in (self.mnt / ".walrus/errors").read_text(), "the note")
+
+
+class RemoteProbingCp(ProbingCp):
+    def start(self):
+        cluster = self.enterContext(nodes.Cluster(has_mounts=False))
+        server = cluster.prepare_single("--cluster-key", cluster.key()).start()
+        self.mnt = RemoteMount(cluster, url_of(server.port)).mount
+        self.log = server.data
 
 
 class Remote(MountTest):
