@@ -181,14 +181,18 @@ static void look_at_tail(struct open_file *file)
     pthread_mutex_unlock(&file->mutex);
 }
 
-/* A copier that closes the file without asking for a second entry has not copied the first. */
+/* A copier that closes the file without asking for more has not copied its last entry. A killed one may have. */
+static bool ends_probe(const struct consuming *consuming, pid_t closer)
+{
+    struct requester_state state;
+    return consuming->may_probe && closer != 0 && closer == consuming->cut_off.answered &&
+           requester_read_state(closer, &state) && state.has_memory;
+}
+
 static void give_back_probed(struct open_file *file, const struct request *request)
 {
     struct consuming *consuming = file->consuming;
-    pid_t closer = fuse_req_ctx(request->req)->pid;
-    struct requester_state state;
-    if (closer == 0 || closer != consuming->cut_off.answered || consuming->last_start != 0 ||
-        consuming->entries.count == 0 || !requester_read_state(closer, &state) || !state.has_memory) {
+    if (consuming->last_start != 0 || consuming->entries.count == 0) {
         return;
     }
     if (consumer_unsend(consuming->consumer, consuming->entries.items[0].sequence, 1, NULL) == WALRUS_OK) {
@@ -202,8 +206,9 @@ bool cat_batch_flush(struct request *request, bool may_wait)
 {
     struct open_file *file = open_file_of(request);
     struct cut_off *cut_off = &file->consuming->cut_off;
-    if (file->consuming->may_probe && cut_off->answered != 0) {
+    if (ends_probe(file->consuming, fuse_req_ctx(request->req)->pid)) {
         if (!may_wait) {
+            request->workers = &request->fs->changers; /* this close waits for the log */
             return false;
         }
         if (!open_file_lock_or_answer(request, true)) {

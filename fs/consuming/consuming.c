@@ -76,6 +76,7 @@ int consuming_attach(struct fs *fs, struct open_file *file, const struct node *n
         .batch = {.is_joined = handover_number(record, "batch_reader") != 0},
         .peek = {.position = {.sequence = handover_number(record, "peek_sequence")},
                  .run = {handover_number(record, "peek_run_first"), handover_number(record, "peek_run_end")}},
+        .may_probe = handover_number(record, "may_probe") != 0,
         .piece_active = handover_number(record, "piece_active") != 0,
         .piece_done = handover_number(record, "piece_done")};
     cut_off_restore(&consuming->cut_off, record);
@@ -144,6 +145,9 @@ void consuming_save(struct open_file *file, struct handover *state)
         handover_put_number(state, "batch_reader", consuming->batch.is_joined ? consuming->reader.thread_id : 0);
         handover_put_number(state, "piece_active", consuming->piece_active);
         handover_put_number(state, "piece_done", consuming->piece_done);
+    }
+    if (consuming->may_probe) {
+        handover_put_number(state, "may_probe", true);
     }
     cut_off_save(&consuming->cut_off, state);
     consumer_save(consuming->consumer, state);

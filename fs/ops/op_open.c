@@ -126,6 +126,9 @@ static void reply_open(struct request *request, struct node *node, const struct 
 {
     /* The attributes of an open node have no timeout, and a withdrawal could make the kernel ignore a reader's size. */
     const bool was_open = view_of(node)->size != NULL && node->open_count > 0;
+    if (file->kind == &file_kind_drain || file->kind == &file_kind_take) {
+        file->consuming->may_probe = (caller_kinds & CALLER_PROBES) != 0;
+    }
     describe_to_kernel(request, file, node);
     page_cache_note_opener(request, node, caller_kinds);
     int status = shared_node_admit(request, node, info, caller_kinds);
@@ -135,9 +138,6 @@ static void reply_open(struct request *request, struct node *node, const struct 
         return;
     }
     note_reader(request, file, caller_kinds);
-    if (file->consuming != NULL) {
-        file->consuming->may_probe = (caller_kinds & CALLER_PROBES) != 0;
-    }
     if (may_be_reopened_by_tail(request, node, caller_kinds)) {
         tail_reader_check(request, file);
     }

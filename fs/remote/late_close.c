@@ -1,3 +1,4 @@
+#include "fs/consuming/consuming.h"
 #include "fs/remote/late_close.h"
 
 #include <stdlib.h>
@@ -40,7 +41,8 @@ bool late_close_is_needed(const struct fs_options *options, unsigned protocol_mi
 bool late_close_applies(const struct request *request, const struct open_file *file)
 {
     bool steers = file->kind == &file_kind_jobs && view_wants_write(request->file_info.flags);
-    return request->fs->closes_late && file->kind != &file_kind_batch && !steers;
+    bool may_give_back = file->consuming != NULL && file->consuming->may_probe;
+    return request->fs->closes_late && file->kind != &file_kind_batch && !steers && !may_give_back;
 }
 
 void late_close_begin(struct request *request)

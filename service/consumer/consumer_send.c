@@ -206,6 +206,7 @@ static enum walrus_code send_next_locked(struct consumer *consumer, struct consu
         batch_bytes = reply_bytes;
     const struct walrus_read_limits limits = batch_bytes > 0 ? all_that_fit(batch_bytes) : one;
     const bool keeps = room.keeps || batch_bytes > reply_bytes;
+    consumer->has_probed = room.keeps;
     if (!consumer->shared->repeats || peek_locked(consumer, entries, NULL) != WALRUS_OK || !is_too_large(room, entries))
         return read_locked(consumer, &limits, keeps ? WALRUS_KEEP : 0, entries, error);
     struct consumer_part *part = calloc(1, sizeof *part);
@@ -257,6 +258,12 @@ enum walrus_code consumer_send_batch(struct consumer *consumer, struct consumer_
     return end_call_locked(consumer, send_next_locked(consumer, room, batch_bytes, reply_bytes, entries, error));
 }
 
+static bool stands_at(struct consumer *consumer, uint64_t sequence)
+{
+    uint64_t next = 0;
+    return service_cursor_get(consumer->cursor, &next, NULL) == WALRUS_OK && next == sequence;
+}
+
 static enum walrus_code release_part(struct consumer *consumer, struct walrus_error *error)
 {
     consumer_sent(consumer, false);
@@ -264,8 +271,10 @@ static enum walrus_code release_part(struct consumer *consumer, struct walrus_er
     if (code != WALRUS_OK)
         return code;
     code = service_cursor_release(consumer->cursor, consumer->part->sequence, 1, error);
-    consumer_end_part(consumer, (struct consumer_answer){0});
-    share_settle_locked(consumer->shared); /* forgets the part before another consumer can take its entry */
+    /* After a failure the entry stays held until the cursor is closed. An acknowledgement would lose it. */
+    LL_DELETE(consumer->shared->parts, consumer->part);
+    free(consumer->part);
+    consumer->part = NULL;
     return end_call_locked(consumer, code);
 }
 
@@ -279,11 +288,10 @@ enum walrus_code consumer_unsend(struct consumer *consumer, uint64_t sequence, u
     if (code != WALRUS_OK)
         return code;
     share_settle_locked(consumer->shared);
-    /* A give-back moves the stored cursor back, so a crash would repeat what others have consumed since. */
-    uint64_t next = 0;
     bool is_kept = consumer->shared->last_reader == consumer;
-    if (is_kept && count > 0 && service_cursor_get(consumer->cursor, &next, NULL) == WALRUS_OK &&
-        next == sequence + count)
+    /* A give-back moves the stored cursor back, so a crash would repeat what others have consumed since. That risk is
+     * taken for a probed entry, which may be a job that came again and so lies before the cursor. */
+    if (is_kept && count > 0 && (consumer->has_probed || stands_at(consumer, sequence + count)))
         return end_call_locked(consumer, service_cursor_give_back(consumer->cursor, sequence, count, error));
     if (is_kept)
         stop_keeping_locked(consumer);

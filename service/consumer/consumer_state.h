@@ -74,6 +74,7 @@ struct consumer {
 
     /* CONSUMER_SHARES */
     bool is_sending;            /* it holds shared->mutex */
+    bool has_probed;            /* its last read was of a room that keeps */
     struct consumer_part *part; /* in shared->parts; NULL once it has ended */
 
     /* The others. The engine knows what a handle holds; `unsettled` is what the consumer believes that it holds. */

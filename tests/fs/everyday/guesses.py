@@ -118,6 +118,17 @@ class ProbingCp(MountTest):
                 self.assertEqual(queue.read_text(), "")
         self.assertNotIn("cut off", (self.mnt / ".walrus/errors").read_text())
 
+    def test_a_job_that_came_again_goes_back_too(self):
+        (self.mnt / "t").write_text("one\ntwo\nthree\n")
+        with open(self.mnt / ".work/t", "r+b", buffering=0) as first:
+            first.read(100)
+            with open(self.mnt / ".work/t", "r+b", buffering=0) as second:
+                second.read(100)
+                second.write(b"ack\n")
+            first.write(b"nack\n")
+        self.probe(self.mnt / ".drain/t").close()
+        self.assertEqual((self.mnt / ".drain/t").read_text(), "one\nthree\n")
+
     def test_a_cp_that_has_read_on_gives_nothing_back(self):
         (self.mnt / "t").write_text("one\ntwo\nthree\n")
         with self.probe(self.mnt / ".drain/t") as file:
