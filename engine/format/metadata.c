@@ -275,6 +275,17 @@ size_t metadata_of_dead_letter(struct walrus_slice metadata, const struct dead_l
     return length;
 }
 
+bool metadata_has_letter_headers(struct walrus_slice metadata)
+{
+    bool has_topic = false;
+    bool has_group = false;
+    for (struct walrus_field field; metadata_next(&metadata, &field);) {
+        has_topic |= is_header(&field, "walrus.topic");
+        has_group |= is_header(&field, "walrus.group");
+    }
+    return has_topic && has_group;
+}
+
 bool metadata_letter_group(struct walrus_slice metadata, char group[WALRUS_NAME_COMPONENT_MAX + 1])
 {
     struct walrus_slice name = NO_METADATA;

@@ -33,18 +33,20 @@ bool metadata_next(struct walrus_slice *rest, struct walrus_field *field);
  */
 bool metadata_find_not_before(struct walrus_slice metadata, struct walrus_slice *value);
 
-/*
- * A quick test before that search, for every entry that a group gets. False: no field's body starts with the length of
- * that header's name.
- */
-static inline bool metadata_may_have_not_before(struct walrus_slice metadata)
+/* A quick test before a search for a header. False: no field's body starts with the length of that header's name. */
+static inline bool metadata_may_have_header(struct walrus_slice metadata, size_t name_bytes)
 {
-    const size_t name_bytes = sizeof WALRUS_NOT_BEFORE - 1;
     const uint8_t *bytes = metadata.data;
     for (size_t at = 0; at + name_bytes < metadata.length; at += METADATA_FIELD_HEAD_BYTES + load_le16(bytes + at + 1))
         if (load_le16(bytes + at + METADATA_FIELD_HEAD_BYTES) == name_bytes)
             return true;
     return false;
+}
+
+/* For every entry that a group gets. */
+static inline bool metadata_may_have_not_before(struct walrus_slice metadata)
+{
+    return metadata_may_have_header(metadata, sizeof WALRUS_NOT_BEFORE - 1);
 }
 
 /* Returns why an append must refuse the metadata, or NULL. Sets *counted to the bytes that count for the limit. */
@@ -82,6 +84,15 @@ struct dead_letter_origin {
  * unchanged.
  */
 size_t metadata_of_dead_letter(struct walrus_slice metadata, const struct dead_letter_origin *origin, uint8_t *buffer);
+
+/* Whether the metadata names the topic and the group to which a redrive would give the entry. */
+bool metadata_has_letter_headers(struct walrus_slice metadata);
+
+/* The same, but quick enough for every append. */
+static inline bool metadata_is_dead_letter(struct walrus_slice metadata)
+{
+    return metadata_may_have_header(metadata, sizeof "walrus.topic" - 1) && metadata_has_letter_headers(metadata);
+}
 
 /* Gets the group in which a dead letter failed. False if the metadata is not that of a dead letter. */
 bool metadata_letter_group(struct walrus_slice metadata, char group[WALRUS_NAME_COMPONENT_MAX + 1]);

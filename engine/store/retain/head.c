@@ -11,6 +11,7 @@
 #include "store/files/sabotage.h"
 #include "store/read/seek.h"
 #include "store/topic/linger.h"
+#include "store/topic/retention_notes.h"
 #include "store/topic/sync.h"
 #include "store/write/producers.h"
 
@@ -196,6 +197,7 @@ enum walrus_code topic_trim(struct walrus_topic *topic, uint64_t sequence, bool 
         code = move.code;
         if (code != WALRUS_OK && error)
             *error = move.error;
+        retention_note_progress(topic); /* a dead letter that held back the rest may be gone */
     }
     pthread_mutex_unlock(&topic->trim_lock);
     topic_wake_passed(topic);

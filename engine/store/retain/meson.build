@@ -2,6 +2,7 @@ store_sources += files(
   'group_use.c',
   'head.c',
   'janitor.c',
+  'letter_hold.c',
   'pack_encoder.c',
   'pack_pace.c',
   'pack_round.c',

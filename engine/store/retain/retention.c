@@ -5,6 +5,7 @@
 #include "store/consume/group_cursor.h"
 #include "store/state/log_state.h"
 #include "store/read/seek.h"
+#include "store/retain/letter_hold.h"
 #include "store/retain/partition_hold.h"
 #include "store/retain/undo.h"
 
@@ -188,7 +189,8 @@ static size_t consumed_blocks_locked(const struct walrus_topic *topic, uint64_t 
     uint64_t consumed;
     if (!topic_consumed_locked(topic, &consumed))
         return 0;
-    return within_limit_locked(topic, keep_by_sequence_locked(topic, min_u64(consumed, hold)));
+    consumed = min_u64(consumed, min_u64(hold, letter_hold_locked(topic)));
+    return within_limit_locked(topic, keep_by_sequence_locked(topic, consumed));
 }
 
 /* Returns whether undo decides what the topic keeps. */
@@ -248,11 +250,43 @@ static void learn_newest(struct walrus_topic *topic, struct block *block, uint64
     pthread_mutex_unlock(&topic->lock);
 }
 
+/*
+ * Where the search for dead letters must have come before the blocks up to `keep` go as consumed. It reads no further,
+ * because each open would read again what undo keeps. The first entry shows at once that undo cannot free the usual
+ * dead-letter topic.
+ */
+static uint64_t end_to_check_locked(const struct walrus_topic *topic, size_t keep)
+{
+    uint64_t end = topic->undo.block_count > 0 ? topic->first.sequence + 1 : 0;
+    if (keep > 0)
+        end = max_u64(end, topic->blocks.items[keep]->first_sequence);
+    return min_u64(end, min_u64(letter_hold_locked(topic), topic->visible.sequence));
+}
+
+/* The first block that the retention `consumed` keeps. Gives the lock up while it searches for dead letters. */
+static size_t keep_consumed_locked(struct walrus_topic *topic, uint64_t now_ns, uint64_t horizon_ns, uint64_t hold)
+{
+    bool unsure;
+    size_t keep = keep_locked(topic, now_ns, horizon_ns, hold, &unsure);
+    if (letter_hold_checked_end_locked(topic) >= end_to_check_locked(topic, keep))
+        return keep;
+    bool has_advanced = letter_hold_search_locked(topic, end_to_check_locked(topic, keep));
+    keep = keep_locked(topic, now_ns, horizon_ns, hold, &unsure);
+    uint64_t checked_end = letter_hold_checked_end_locked(topic);
+    if (checked_end >= end_to_check_locked(topic, keep))
+        return keep;
+    if (has_advanced) /* the next look reads on */
+        janitor_note_topic(&topic->log->janitor, topic);
+    return (size_t)min_u64(keep, keep_by_sequence_locked(topic, checked_end));
+}
+
 /* The first block that stays. Gives the lock up while it reads a block. */
 static size_t find_keep_locked(struct walrus_topic *topic, uint64_t now_ns, uint64_t horizon_ns, uint64_t hold)
 {
     for (;;) {
         bool unsure;
+        if (retention_in_force_locked(topic).mode == WALRUS_RETAIN_CONSUMED)
+            return keep_consumed_locked(topic, now_ns, horizon_ns, hold);
         size_t keep = keep_locked(topic, now_ns, horizon_ns, hold, &unsure);
         if (!unsure)
             return keep;

@@ -155,6 +155,14 @@ struct topic_sighting {
     uint64_t monotonic_ns;
 };
 
+/* What is known of the topic's dead letters (retain/letter_hold.h). */
+struct topic_letters {
+    atomic_bool was_appended; /* one was, since the log was opened; set before that append */
+    /* the topic's lock */
+    bool is_found;        /* the entry `checked_end` is one */
+    uint64_t checked_end; /* no retained entry before it is one */
+};
+
 struct walrus_topic {
     struct walrus_log *log;
     uint64_t id;
@@ -209,6 +217,7 @@ struct walrus_topic {
     struct topic_faults *faults;       /* NULL: nothing went wrong yet */
     struct group_cursor *cursors;      /* one for each group that handles are or were open for; owned by the topic */
 
+    struct topic_letters letters;
     struct topic_undo undo;
     struct janitor_note janitor;
     struct topic_packing packing;

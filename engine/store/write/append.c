@@ -419,6 +419,8 @@ append_with_metadata(struct walrus_topic *topic, struct new_entry *entry, struct
     if (!entry->head)
         return error_set(error, WALRUS_E_NO_MEMORY, 0, "append to '%s': out of memory", topic->name);
     metadata_store(metadata, entry->head + RECORD_HEADER_BYTES);
+    if (metadata_is_dead_letter(metadata))
+        atomic_store(&topic->letters.was_appended, true);
     enum walrus_code code = append_one(topic, entry, flags, pending, receipt, error);
     if (entry->head != small)
         free(entry->head);

@@ -193,6 +193,8 @@ static enum walrus_code size_plan(struct batch_plan *plan, struct walrus_error *
             part->remaining_bytes += metadata_extension_bytes(part->metadata[i]);
             staged += metadata_extension_bytes(part->metadata[i]);
             has_metadata |= part->metadata[i].length > 0;
+            if (metadata_is_dead_letter(part->metadata[i]))
+                atomic_store(&part->topic->letters.was_appended, true);
         }
     }
     enum walrus_code code = has_metadata ? append_allow_metadata(plan->log, plan->flags, error) : WALRUS_OK;

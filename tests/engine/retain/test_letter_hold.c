@@ -1,0 +1,176 @@
+/* test_letter_hold.c - a dead letter is not consumed until the group "default" has finished it. */
+#include "undoing.h"
+
+#include <walrus/walrus_jobs.h>
+#include <walrus/walrus_metadata.h>
+#include <walrus/walrus_replica.h>
+
+#define PLAIN_COUNT 9U /* before the letter, and after it */
+#define LETTER PLAIN_COUNT
+#define ENTRY_COUNT (2 * PLAIN_COUNT + 1)
+
+enum way { BY_MOVE, BY_APPEND, BY_BATCH, WAY_COUNT };
+
+static void move_letter(struct temp_log *temp)
+{
+    struct walrus_topic *queue = filled_topic(temp, "queue", 1);
+    struct walrus_cursor *cursor = cursor_on(queue, NULL);
+    struct walrus_entries entries = {0};
+    OK(walrus_cursor_take(cursor, &(struct walrus_read_limits){0}, 0, 0, &entries, &failure));
+    OK(walrus_cursor_dead_letter(cursor, entries.items[0].sequence, "failed", &failure));
+    walrus_entries_free(&entries);
+    OK(walrus_cursor_close(cursor, &failure));
+    walrus_topic_close(queue);
+}
+
+/* A letter from another shard arrives by an append. */
+static void add_letter(struct temp_log *temp, struct walrus_topic *topic, enum way way)
+{
+    static const char payload[ENTRY_BYTES] = "letter";
+    const struct walrus_field fields[] = {{WALRUS_FIELD_HEADER, .name = {"walrus.topic", 12}, .value = {"q", 1}},
+                                          {WALRUS_FIELD_HEADER, .name = {"walrus.group", 12}, .value = {"g", 1}}};
+    const struct walrus_slice entries[] = {{payload, sizeof payload}, {"", 0}};
+    uint8_t bytes[64];
+    struct walrus_slice metadata[] = {{bytes, 0}, {NULL, 0}};
+    for (size_t i = 0; i < 2; i++)
+        OK(walrus_metadata_add(bytes, sizeof bytes, &metadata[0].length, &fields[i], &failure));
+    if (way == BY_MOVE)
+        move_letter(temp);
+    else
+        OK(walrus_append_with_metadata(topic, entries, metadata, way == BY_BATCH ? 2 : 1, 0, NULL, NULL, &failure));
+}
+
+static void alert_reads_all(struct walrus_topic *topic)
+{
+    struct walrus_cursor *cursor = NULL;
+    OK(walrus_cursor_open(topic, "alert", NULL, &cursor, &failure));
+    OK(walrus_cursor_set(cursor, info_of(topic).next_sequence, &failure));
+    OK(walrus_cursor_close(cursor, &failure));
+}
+
+static struct walrus_topic *topic_with_letter(struct temp_log *temp, enum way way)
+{
+    struct walrus_topic *topic = filled_topic(temp, "failed", PLAIN_COUNT);
+    add_letter(temp, topic, way);
+    append_keyed(topic, ENTRY_BYTES, PLAIN_COUNT);
+    OK(walrus_group_create(temp->log, "alert", NULL, &failure));
+    alert_reads_all(topic);
+    return topic;
+}
+
+static uint64_t first_after_undo(struct temp_log *temp, struct walrus_topic *topic)
+{
+    run_janitor(temp);
+    look_after_hours(temp, 2);
+    return info_of(topic).first_sequence;
+}
+
+static void a_letter_outlasts_other_groups_however_it_came(void **state)
+{
+    for (unsigned run = 0; run < 2 * WAY_COUNT; run++) {
+        struct temp_log *temp = undo_log(state, 1 << 20);
+        struct walrus_topic *topic = topic_with_letter(temp, run / 2);
+        if (run % 2 == 1) { /* the log then knows as little as of a letter that an older version wrote */
+            walrus_topic_close(topic);
+            reopen(temp);
+            topic = line_topic(temp, "failed");
+        }
+        assert_int_equal(first_after_undo(temp, topic), LETTER);
+        assert_int_equal(undo_of(temp).consumed_bytes, 0);
+        struct walrus_cursor *cursor = cursor_on(topic, NULL);
+        OK(walrus_cursor_cancel(cursor, &(struct walrus_run){0, UINT64_MAX}, 1, NULL, &failure));
+        OK(walrus_cursor_close(cursor, &failure));
+        assert_in_range(first_after_undo(temp, topic), ENTRY_COUNT - BLOCK_ENTRIES, ENTRY_COUNT);
+        walrus_topic_close(topic);
+        temp_log_close(temp);
+        temp_log_erase(temp);
+    }
+}
+
+static void the_hold_passes_to_the_next_letter_after_a_trim(void **state)
+{
+    struct temp_log *temp = undo_log(state, 1 << 20);
+    struct walrus_topic *topic = topic_with_letter(temp, BY_MOVE);
+    add_letter(temp, topic, BY_MOVE);
+    append_keyed(topic, ENTRY_BYTES, PLAIN_COUNT);
+    alert_reads_all(topic);
+    assert_int_equal(first_after_undo(temp, topic), LETTER);
+    OK(walrus_topic_trim(topic, LETTER + 1, &failure));
+    assert_in_range(first_after_undo(temp, topic), ENTRY_COUNT - BLOCK_ENTRIES + 1, ENTRY_COUNT);
+    walrus_topic_close(topic);
+    temp_log_close(temp);
+}
+
+static void a_limit_frees_letters(void **state)
+{
+    struct temp_log *temp = undo_log(state, 1 << 20);
+    struct walrus_topic *topic = topic_with_letter(temp, BY_MOVE);
+    const struct walrus_topic_settings settings = {.retention = {WALRUS_RETAIN_BYTES, 1}};
+    assert_int_equal(first_after_undo(temp, topic), LETTER);
+    OK(walrus_topic_configure(topic, &settings, WALRUS_SET_RETENTION, &failure));
+    assert_true(first_after_undo(temp, topic) > LETTER);
+    walrus_topic_close(topic);
+    temp_log_close(temp);
+}
+
+static void undo_does_not_count_on_a_topic_of_letters(void **state)
+{
+    struct temp_log *temp = undo_log(state, 1 << 20);
+    struct walrus_topic *topic = line_topic(temp, "failed");
+    for (unsigned i = 0; i < PLAIN_COUNT; i++)
+        add_letter(temp, topic, BY_APPEND);
+    OK(walrus_group_create(temp->log, "alert", NULL, &failure));
+    alert_reads_all(topic);
+    run_janitor(temp);
+    assert_int_equal(undo_of(temp).consumed_bytes, 0);
+    walrus_topic_close(topic);
+    temp_log_close(temp);
+}
+
+static void new_entries_without_letters_go_unread(void **state)
+{
+    struct temp_log *temp = undo_log(state, 1 << 20);
+    walrus_topic_close(topic_with_letter(temp, BY_MOVE));
+    struct walrus_topic *topic = filled_topic(temp, "plain", PLAIN_COUNT);
+    alert_reads_all(topic);
+    assert_int_equal(first_after_undo(temp, topic), PLAIN_COUNT - BLOCK_ENTRIES);
+    assert_int_equal(topic->letters.checked_end, 0);
+    walrus_topic_close(topic);
+    temp_log_close(temp);
+}
+
+static int note_trim(const struct walrus_expiry *expiry, void *sequence)
+{
+    if (strcmp(expiry->topic, "failed") == 0)
+        *(uint64_t *)sequence = expiry->sequence;
+    return 0;
+}
+
+static void a_replica_proposes_no_trim_of_a_letter(void **state)
+{
+    struct temp_log *temp = *state;
+    uint64_t sequence = 0;
+    temp->options.retention.mode = WALRUS_RETAIN_CONSUMED;
+    temp->options.block_bytes_max = 4096;
+    if (temp->disk)
+        OK(log_open_replica_on(memory_disk_open(temp->disk), &temp->options, &temp->log, &failure));
+    else
+        OK(walrus_open_replica(&temp->options, &temp->log, &failure));
+    walrus_topic_close(topic_with_letter(temp, BY_APPEND));
+    OK(walrus_expiry_list(temp->log, clock_realtime_ns(), note_trim, &sequence, &failure));
+    assert_int_equal(sequence, LETTER);
+    temp_log_close(temp);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        LOG_TEST(a_letter_outlasts_other_groups_however_it_came),
+        LOG_TEST(the_hold_passes_to_the_next_letter_after_a_trim),
+        LOG_TEST(a_limit_frees_letters),
+        LOG_TEST(undo_does_not_count_on_a_topic_of_letters),
+        LOG_TEST(new_entries_without_letters_go_unread),
+        LOG_TEST(a_replica_proposes_no_trim_of_a_letter),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
