@@ -40,6 +40,7 @@ struct place {
     uint64_t from_ns, until_ns; /* its time is in between */
     uint32_t length;
     uint32_t unit_index; /* in its batch: an entry with one above 0 cannot be without the one before it */
+    bool is_dead_letter;
 };
 
 /* An entry that a cursor has passed and that is not done with. */

@@ -146,6 +146,7 @@ bool move_to_dead_letters(struct run *run, struct model_topic *topic, struct wal
         return false;
     must(run, code, &error, "dead letter");
     model_add(target, topic->places[sequence].length, topic->places[sequence].key, 0, from_ns, now_ns());
+    target->places[target->count - 1].is_dead_letter = true;
     check_origin(run, target, name_of(run, topic), sequence, deliveries);
     target->durable = target->count;
     target->name_durable = true;

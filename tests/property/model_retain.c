@@ -40,6 +40,18 @@ static bool has_unused_group(const struct run *run)
     return false;
 }
 
+/* Without a cursor of the group "default", the first dead letter that may be there, or surely is, ends what is consumed. */
+static uint64_t before_letters(const struct model_topic *topic, uint64_t end, bool surely)
+{
+    if (topic->cursors[0].exists)
+        return end;
+    for (uint64_t at = surely ? topic->first : topic->first_high; at < end && at < topic->count; at++) {
+        if (topic->places[at].is_dead_letter)
+            return at;
+    }
+    return end;
+}
+
 /* The lowest position of the cursors that there are: as far as it may be durable, or as far as it is. */
 static uint64_t consumed(const struct run *run, const struct model_topic *topic, bool surely)
 {
@@ -54,7 +66,7 @@ static uint64_t consumed(const struct run *run, const struct model_topic *topic,
         if (cursor->exists && at < lowest)
             lowest = at;
     }
-    return lowest == UINT64_MAX ? 0 : lowest;
+    return lowest == UINT64_MAX ? 0 : before_letters(topic, lowest, surely);
 }
 
 /* The last entry with at least so many bytes of the stream from its beginning to the end. */
