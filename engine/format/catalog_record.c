@@ -47,7 +47,7 @@ enum {
     FIELD_RETENTION_BYTES = 40,
     FIELD_ANNOTATION = 41,
     FIELD_NAMESPACE_ID = 42,
-    FIELD_SPLIT_NS = 43,
+    FIELD_NAMED_NS = 43,
     FIELD_COMPRESSION = 44,
 };
 
@@ -158,8 +158,8 @@ size_t catalog_record_encode(const struct catalog_record *record, uint64_t log_i
         p = put_u32(p, FIELD_GID, record->gid);
         p = put_u32(p, FIELD_PARTITIONS, record->partitions);
     }
-    if (record->split_ns)
-        p = put_u64(p, FIELD_SPLIT_NS, record->split_ns);
+    if (record->named_ns)
+        p = put_u64(p, FIELD_NAMED_NS, record->named_ns);
     size_t body = (size_t)(p - bytes) - AT_BODY;
     size_t total = round_up(AT_BODY + body, 8);
     memset(p, 0, total - AT_BODY - body);
@@ -210,7 +210,7 @@ static const struct tagged_member members[] = {
     [FIELD_RETENTION_BYTES] = {NUMBER(retention_bytes)},
     [FIELD_ANNOTATION] = {TEXT(annotation)},
     [FIELD_NAMESPACE_ID] = {NUMBER(namespace_id)},
-    [FIELD_SPLIT_NS] = {NUMBER(split_ns)},
+    [FIELD_NAMED_NS] = {NUMBER(named_ns)},
     [FIELD_COMPRESSION] = {NUMBER(compression)},
 };
 

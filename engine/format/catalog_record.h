@@ -65,7 +65,7 @@ struct catalog_record {
     uint32_t backoff_ms;     /* groups; 0: none */
     uint32_t partitions;     /* namespaces; 0: none */
     uint64_t namespace_id;   /* restored: not 0 if the record also creates the namespace above `name` */
-    uint64_t split_ns;       /* topics: when a split made it partition 0; 0: never, or not recorded */
+    uint64_t named_ns;       /* topics: the last rename, or the split into partitions; 0: none is recorded */
     uint8_t drops_unfinished; /* topics: 1 for unfinished=drop */
     uint8_t has_stood; /* groups: 1: on a topic that it may stand on no more, so that it is not a new one */
     uint8_t is_temporary; /* group created: 1 if a commit made it, so that it can expire */

@@ -356,8 +356,8 @@ struct walrus_node {
     uint64_t created_ns; /* 0 for the root */
     /*
      * For a namespace: when a name was last created or removed in it. This is not stored; after an open it is the
-     * newest creation time of its children. For a topic: when walrus_topic_split() made it a partition. Never before
-     * created_ns.
+     * newest creation time of its children. For a topic: when it was last renamed, or walrus_topic_split() made it a
+     * partition. Never before created_ns.
      */
     uint64_t changed_ns;
 };

@@ -570,7 +570,7 @@ static void describe(const struct table_node *node, bool whole_name, struct walr
     out->attributes = node->topic ? node->topic->attributes : node->attributes;
     out->partitions = node->partitions;
     out->created_ns = node->topic ? node->topic->created_ns : node->created_ns;
-    uint64_t changed_ns = node->topic ? node->topic->split_ns : node->changed_ns;
+    uint64_t changed_ns = node->topic ? node->topic->named_ns : node->changed_ns;
     out->changed_ns = changed_ns > out->created_ns ? changed_ns : out->created_ns;
 }
 

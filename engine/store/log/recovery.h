@@ -135,7 +135,7 @@ struct topic_end {
 /* What the catalogue says of a node. */
 struct node_record {
     uint64_t time_ns;
-    uint64_t split_ns;
+    uint64_t named_ns;
     uint32_t mode;
     uint32_t uid;
     uint32_t gid;

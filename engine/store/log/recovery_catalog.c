@@ -194,7 +194,7 @@ enum walrus_code recovery_take_record(const struct catalog_record *record, void 
     struct found_node *node = recovery_node(recovery, record->node_id);
     if (!node)
         return error_system(error, -ENOMEM, "recovery");
-    node->record.split_ns = max_u64(node->record.split_ns, record->split_ns);
+    node->record.named_ns = max_u64(node->record.named_ns, record->named_ns);
     if (record->type == CATALOG_TOPIC_UNLINKED || record->type == CATALOG_TOPIC_RESTORED)
         return take_link(recovery, node, record) && take_split(recovery, record)
                    ? WALRUS_OK

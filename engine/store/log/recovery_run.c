@@ -93,7 +93,7 @@ static enum walrus_code find_topic(struct recovery *recovery, struct found_node 
     }
     topic->drops_unfinished = node->record.drops_unfinished == 1;
     topic->created_ns = node->record.time_ns;
-    topic->split_ns = node->record.split_ns;
+    topic->named_ns = node->record.named_ns;
     node->topic = topic;
     return recovery_walk(recovery, node, error);
 }

@@ -12,6 +12,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/bytes.h"
 #include "base/error.h"
 #include "base/stamp.h"
 #include "store/log/names.h"
@@ -22,6 +23,7 @@ struct rename {
     struct table_node *to;     /* reserved in the table */
     struct table_node *parent; /* of `to` */
     struct topic_name *name;
+    uint64_t named_ns;
 };
 
 static enum walrus_code check_source_locked(struct topic_table *table, const struct table_node *node,
@@ -93,6 +95,9 @@ static enum walrus_code prepare_locked(struct walrus_log *log, struct rename *re
         code = names_create_parents_locked(log, new_name, &attributes, &rename->parent, error);
     if (code != WALRUS_OK)
         return code;
+    /* Lookups show the rename only by a time after the creation, so that must hold with any clock. */
+    const struct walrus_topic *topic = rename->from->topic;
+    rename->named_ns = max_u64(stamp_time_ns(), max_u64(topic->named_ns, topic->created_ns + 1));
     rename->name = topic_name_create(new_name);
     rename->to = rename->name ? table_reserve(&log->names, new_name) : NULL;
     return rename->to ? WALRUS_OK : error_set(error, WALRUS_E_NO_MEMORY, 0, "out of memory");
@@ -100,8 +105,10 @@ static enum walrus_code prepare_locked(struct walrus_log *log, struct rename *re
 
 static enum walrus_code store(struct catalog *catalog, const struct rename *rename, struct walrus_error *error)
 {
-    struct catalog_record record = {
-        .type = CATALOG_TOPIC_RESTORED, .node_id = rename->from->id, .time_ns = stamp_time_ns()};
+    struct catalog_record record = {.type = CATALOG_TOPIC_RESTORED,
+                                    .node_id = rename->from->id,
+                                    .time_ns = stamp_time_ns(),
+                                    .named_ns = rename->named_ns};
     uint64_t ticket = 0;
     (void)snprintf(record.name, sizeof(record.name), "%s", rename->to->name);
     /* A crash must not keep the new name and lose the records of the topic or of its new namespaces. */
@@ -117,6 +124,7 @@ static void end(struct topic_table *table, struct rename *rename, bool is_stored
     pthread_mutex_lock(&table->lock);
     if (is_stored) {
         topic_rename(rename->from->topic, rename->name);
+        rename->from->topic->named_ns = rename->named_ns;
         table_move(table, rename->from, rename->to, rename->parent);
     } else {
         free(rename->name);

@@ -66,7 +66,7 @@ static enum walrus_code begin_locked(struct walrus_log *log, struct split *split
                                       .namespace_id = stamp_id(log->names.next_id)};
     /* Lookups show the split only by a time after the creation, so that must hold with any clock. */
     if (split->is_dated)
-        record->split_ns = max_u64(stamp_time_ns(), topic->created_ns + 1);
+        record->named_ns = max_u64(stamp_time_ns(), topic->created_ns + 1);
     (void)snprintf(record->name, sizeof(record->name), "%s/0", split->node->name);
     split->name = topic_name_create(record->name);
     split->first = table_node_create(record->name, split->node->topic);
@@ -91,7 +91,7 @@ static enum walrus_code finish_locked(struct walrus_log *log, struct split *spli
     if (!table_add(&log->names, node, split->first))
         return error_set(error, WALRUS_E_NO_MEMORY, 0, "out of memory; reopen the log to finish");
     topic_rename(node->topic, split->name);
-    node->topic->split_ns = max_u64(node->topic->split_ns, record->split_ns);
+    node->topic->named_ns = max_u64(node->topic->named_ns, record->named_ns);
     table_unindex(&log->names, node);
     node->topic = NULL;
     node->id = record->namespace_id;

@@ -169,7 +169,7 @@ struct walrus_topic {
     _Atomic(const char *) name; /* the text of one of `names`; changed under the names lock */
     struct topic_name *names;   /* names lock */
     uint64_t created_ns;
-    uint64_t split_ns;           /* names lock; as in its catalog record */
+    uint64_t named_ns;           /* names lock; as in its catalog record */
     uint64_t recovered_sequence; /* next_sequence when the log was opened */
     struct gap_list gaps;        /* entries that are gone; as it was when the log was opened */
     /* Changed under names lock and append_lock while the topic is empty, which no reader of entries finds it. */

@@ -319,7 +319,7 @@ void table_record(const struct table_node *node, enum catalog_record_type type, 
         .uid = attributes->uid,
         .gid = attributes->gid,
         .partitions = node->partitions,
-        .split_ns = node->topic && type == CATALOG_TOPIC_CREATED ? node->topic->split_ns : 0,
+        .named_ns = node->topic && type == CATALOG_TOPIC_CREATED ? node->topic->named_ns : 0,
     };
     if (node->topic)
         topic_settings_to_record(node->topic, record);

@@ -145,6 +145,20 @@ static void both_namespaces_show_the_change(void **state)
     temp_log_close(temp);
 }
 
+static void the_topic_remembers_when_it_got_its_name(void **state)
+{
+    struct temp_log *temp = *state;
+    temp_log_open(temp);
+    walrus_topic_close(line_topic(temp, "a"));
+    const uint64_t before_ns = clock_realtime_ns();
+    OK(walrus_topic_rename(temp->log, "a", "b", &failure));
+    const uint64_t renamed_ns = changed_ns_of(temp->log, "b");
+    assert_in_range(renamed_ns, before_ns, clock_realtime_ns());
+    reopen(temp);
+    assert_int_equal(changed_ns_of(temp->log, "b"), renamed_ns);
+    temp_log_close(temp);
+}
+
 static void each_refusal_has_its_reason_and_writes_nothing(void **state)
 {
     static const struct {
@@ -447,6 +461,7 @@ int main(void)
         LOG_TEST(new_namespaces_are_no_more_open_than_the_old_path),
         LOG_TEST(a_power_cut_that_keeps_the_new_name_keeps_its_namespace),
         LOG_TEST(both_namespaces_show_the_change),
+        LOG_TEST(the_topic_remembers_when_it_got_its_name),
         LOG_TEST(each_refusal_has_its_reason_and_writes_nothing),
         LOG_TEST(a_topic_that_a_reserved_group_consumes_keeps_its_name),
         LOG_TEST(unlinked_topics_keep_their_names),
