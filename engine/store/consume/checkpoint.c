@@ -493,7 +493,7 @@ static bool reserves_in_vain_locked(struct group_cursor *cursor)
         return false;
     uint64_t recent = pace_update(&reservation->pace);
     return reservation->end == 0 || recent < reservation->min_entries ||
-           reservation->end > cursor->claims.position.sequence + 2 * recent;
+           reservation->end > group_cursor_low_locked(cursor).sequence + 2 * recent;
 }
 
 /* On the worker's thread. After a failure, the next call that needs the checkpoint reports it. */

@@ -10,6 +10,29 @@
 /* The most that is read to find entries that are due later. A reservation ends where the reading does. */
 #define SCAN_BYTES_MAX (1U << 20)
 
+/*
+ * The slot must not pass a job that was delivered or is not due, because a power cut would lose that job. But a cancel
+ * far ahead leaves all entries before it outstanding, and those are as good as new. Returns where they end, or 0.
+ */
+static uint64_t end_of_untouched_locked(const struct group_cursor *cursor)
+{
+    const struct outstanding *set = &cursor->claims.outstanding;
+    const struct outstanding_range *range = outstanding_first(set);
+    uint64_t end = 0;
+    if (!range)
+        return UINT64_MAX;
+    if (set->held_entries > 0)
+        return 0;
+    /* A read has cut its own entry off the first range. */
+    for (unsigned i = 0; i < 2 && range && range->available && range->deliveries == 0; i++) {
+        if (i > 0 && range->first != end)
+            break;
+        end = range->end;
+        range = outstanding_from(set, end);
+    }
+    return end;
+}
+
 bool reserve_applies_locked(const struct group_cursor *cursor, const struct walrus_read_limits *limits,
                             const struct walrus_consistency *consistency, unsigned flags)
 {
@@ -21,10 +44,7 @@ bool reserve_applies_locked(const struct group_cursor *cursor, const struct walr
     /* Without an id of the page cache, an open cannot trust the exact position, so a kill would skip entries too. */
     if (cursor->topic->log->io->cache_id == 0 || !atomic_load(&cursor->exists))
         return false;
-    /* The slot must not pass an unfinished job, because a power cut would lose that job. */
-    if (cursor->claims.outstanding.root || cursor->checkpoint.moves != 0)
-        return false;
-    return !group_is_ordered(cursor->group);
+    return cursor->checkpoint.moves == 0 && !group_is_ordered(cursor->group) && end_of_untouched_locked(cursor) != 0;
 }
 
 /* Where a new reservation should end if the reader stands at `next`. 0: none is needed, or none is possible now. */
@@ -41,6 +61,7 @@ static uint64_t wanted_end_locked(struct group_cursor *cursor, uint64_t next)
         return 0;
     topic_view(cursor->topic, &view);
     uint64_t end = min_u64(next + (SABOTAGED(reserves_too_much) ? 2 * allowed : allowed), view.end_sequence);
+    end = min_u64(end, end_of_untouched_locked(cursor));
     if (reservation->scheduled_sequence >= next)
         end = min_u64(end, reservation->scheduled_sequence);
     return end > max_u64(next, reservation->end) ? end : 0;

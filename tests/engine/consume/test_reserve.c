@@ -216,6 +216,42 @@ static void a_job_for_later_is_never_reserved(void **state)
     close_jobs(temp, jobs);
 }
 
+static void the_entries_before_a_steered_job_share_syncs(void **state)
+{
+    struct temp_log *temp = *state;
+    const struct walrus_run steered = {READS, READS + 1};
+    for (unsigned cancels = 0; cancels < 2; cancels++) {
+        struct jobs jobs = open_fast(temp, ENTRIES);
+        if (cancels)
+            OK(walrus_cursor_cancel(jobs.cursor, &steered, 1, NULL, &failure));
+        else
+            OK(walrus_cursor_reschedule(jobs.cursor, &steered, 1, clock_realtime_ns() + (UINT64_C(1) << 45), NULL,
+                                        &failure));
+        read_up_to(jobs.cursor, 0, READS - 2);
+        assert_in_range(log_info_of(temp).checkpoints, 1, READS / 2);
+        assert_int_equal(after_kill(temp), READS - 2);
+        assert_int_equal(after_cut(temp), READS + 1); /* that job is finished or delayed */
+        read_up_to(jobs.cursor, READS - 2, READS);
+        assert_int_equal(state_of(jobs.topic).lag_entries, ENTRIES - READS - cancels);
+        read_up_to(jobs.cursor, READS + 1, READS + 2);
+        close_jobs(temp, jobs);
+        temp_log_erase(temp);
+    }
+}
+
+static void a_job_that_was_delivered_is_never_reserved(void **state)
+{
+    struct temp_log *temp = *state;
+    struct jobs jobs = open_fast(temp, ENTRIES);
+    OK(walrus_cursor_cancel(jobs.cursor, &(struct walrus_run){ENTRIES - 1, ENTRIES}, 1, NULL, &failure));
+    take_expect(jobs.cursor, READS + 1, 0, 0, READS + 1);
+    OK(walrus_cursor_release(jobs.cursor, 0, READS, &failure));
+    OK(walrus_cursor_give_back(jobs.cursor, READS, 1, &failure));
+    read_up_to(jobs.cursor, 0, READS - 2);
+    assert_int_equal(after_cut(temp), READS);
+    close_jobs(temp, jobs);
+}
+
 static void an_ordered_group_reserves_nothing(void **state)
 {
     struct temp_log *temp = *state;
@@ -332,6 +368,8 @@ int main(void)
         LOG_TEST(a_point_has_the_exact_position),
         LOG_TEST(a_move_ends_the_reservation),
         LOG_TEST(a_job_for_later_is_never_reserved),
+        LOG_TEST(the_entries_before_a_steered_job_share_syncs),
+        LOG_TEST(a_job_that_was_delivered_is_never_reserved),
         LOG_TEST(an_ordered_group_reserves_nothing),
         LOG_TEST(a_deleted_topic_comes_back_with_the_exact_position),
         LOG_TEST(on_a_full_disk_each_read_syncs),
