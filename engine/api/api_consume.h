@@ -29,4 +29,7 @@ static inline enum walrus_code api_check_queue(const struct walrus_queue_setting
 
 enum walrus_code api_check_group_name(const char *group, struct walrus_error *error);
 
+/* WALRUS_E_INVALID unless the runs ascend without overlap, and none is empty. */
+enum walrus_code api_check_runs(const struct walrus_run *runs, size_t run_count, struct walrus_error *error);
+
 #endif

@@ -475,22 +475,38 @@ static enum walrus_code open_origin(struct walrus_topic *letters, const char *na
     return code;
 }
 
-enum walrus_code walrus_cursor_redrive(struct walrus_cursor *cursor, uint64_t sequence, uint64_t count,
-                                       const char *target, uint64_t *moved, struct walrus_error *error)
+static enum walrus_code redrive(struct walrus_cursor *cursor, const struct walrus_run *runs, size_t run_count,
+                                const char *target, uint64_t *moved, struct walrus_error *error)
 {
     struct walrus_topic *topic = cursor->shared->topic;
     struct letter_target origin = {.is_redrive = true};
     struct room_wanted wanted = {.bytes = DEAD_LETTER_ROOM_BYTES};
     struct walrus_error own;
-    uint64_t end = sequence + min_u64(count, UINT64_MAX - sequence);
     uint64_t copies = 0;
     enum walrus_code code = open_origin(topic, target, &origin, &own);
     for (bool tries = code == WALRUS_OK; tries; tries = api_retry(topic->log, &wanted, &code, &own))
-        code = dead_letter_redrive(cursor, sequence, end, &origin, &copies, &own);
+        code = dead_letter_redrive(cursor, runs, run_count, &origin, &copies, &own);
     walrus_topic_close(origin.topic);
     if (moved)
         *moved = copies;
     return topic_note_fault(topic, code, &own, error);
+}
+
+enum walrus_code walrus_cursor_redrive(struct walrus_cursor *cursor, uint64_t sequence, uint64_t count,
+                                       const char *target, uint64_t *moved, struct walrus_error *error)
+{
+    const struct walrus_run run = {sequence, sequence + min_u64(count, UINT64_MAX - sequence)};
+    return redrive(cursor, &run, 1, target, moved, error);
+}
+
+enum walrus_code walrus_cursor_redrive_runs(struct walrus_cursor *cursor, const struct walrus_run *runs,
+                                            size_t run_count, const char *target, uint64_t *moved,
+                                            struct walrus_error *error)
+{
+    if (moved)
+        *moved = 0;
+    enum walrus_code code = api_check_runs(runs, run_count, error);
+    return code == WALRUS_OK ? redrive(cursor, runs, run_count, target, moved, error) : code;
 }
 
 enum walrus_code walrus_cursor_claim(struct walrus_cursor *cursor, uint64_t sequence, uint64_t count,

@@ -36,8 +36,7 @@ void walrus_cursor_set_worker(struct walrus_cursor *cursor, uint32_t pid, const 
     pthread_mutex_unlock(&cursor->shared->lock);
 }
 
-static enum walrus_code check_runs(struct walrus_cursor *cursor, const struct walrus_run *runs, size_t run_count,
-                                   struct walrus_error *error)
+enum walrus_code api_check_runs(const struct walrus_run *runs, size_t run_count, struct walrus_error *error)
 {
     if (!runs && run_count > 0)
         return error_set(error, WALRUS_E_INVALID, 0, "'runs' must not be NULL");
@@ -45,7 +44,14 @@ static enum walrus_code check_runs(struct walrus_cursor *cursor, const struct wa
         if (runs[i].first >= runs[i].end || (i > 0 && runs[i].first < runs[i - 1].end))
             return error_set(error, WALRUS_E_INVALID, 0, "the runs of jobs must ascend, and none may be empty");
     }
-    return log_check_writable(cursor->shared->topic->log, error);
+    return WALRUS_OK;
+}
+
+static enum walrus_code check_runs(struct walrus_cursor *cursor, const struct walrus_run *runs, size_t run_count,
+                                   struct walrus_error *error)
+{
+    enum walrus_code code = api_check_runs(runs, run_count, error);
+    return code == WALRUS_OK ? log_check_writable(cursor->shared->topic->log, error) : code;
 }
 
 enum walrus_code walrus_cursor_cancel(struct walrus_cursor *cursor, const struct walrus_run *runs, size_t run_count,

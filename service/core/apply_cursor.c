@@ -56,11 +56,32 @@ static enum walrus_code take_or_reject(const struct mutation *mutation, struct w
                                             detail_of(mutation), moved, error);
 }
 
+static enum walrus_code redrive_chosen(const struct mutation *mutation, struct walrus_cursor *cursor, uint64_t *moved)
+{
+    struct walrus_run *runs = calloc(mutation->count / 2 + 1, sizeof *runs);
+    size_t count = 0;
+    if (runs == NULL)
+        return service_fail_memory(mutation->result.error, mutation_name(mutation->kind));
+    for (uint64_t i = 0; i < mutation->count; i++) {
+        if (mutation->choice[i] != CHOSEN)
+            continue;
+        if (i == 0 || mutation->choice[i - 1] != CHOSEN)
+            runs[count++].first = mutation->sequence + i;
+        runs[count - 1].end = mutation->sequence + i + 1;
+    }
+    enum walrus_code code =
+        walrus_cursor_redrive_runs(cursor, runs, count, mutation->other_name, moved, mutation->result.error);
+    free(runs);
+    return code;
+}
+
 /* A refusal must have moved nothing. So after some letters it only ends the run, and the next attempt meets it. */
 static enum walrus_code redrive(const struct mutation *mutation, struct walrus_cursor *cursor, uint64_t *moved)
 {
-    enum walrus_code code = walrus_cursor_redrive(cursor, mutation->sequence, mutation->count, mutation->other_name,
-                                                  moved, mutation->result.error);
+    enum walrus_code code = mutation->has_choice
+                                ? redrive_chosen(mutation, cursor, moved)
+                                : walrus_cursor_redrive(cursor, mutation->sequence, mutation->count,
+                                                        mutation->other_name, moved, mutation->result.error);
     return *moved > 0 && !mutation_failed_locally(code) ? WALRUS_OK : code;
 }
 

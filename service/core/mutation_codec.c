@@ -71,6 +71,7 @@ static const struct number_field numbers[] = {
     NUMBER(extras_version),
     NUMBER(worker_pid),
     NUMBER(has_detail),
+    NUMBER(has_choice),
 };
 
 #define NUMBER_COUNT (sizeof numbers / sizeof numbers[0])
@@ -163,6 +164,8 @@ static size_t put_mutation(const struct mutation *mutation, void *bytes)
         put_text(&output, mutation->worker_machine);
     if (mutation->has_detail)
         put_text(&output, mutation->detail);
+    if (mutation->has_choice)
+        put_text(&output, mutation->choice);
     if ((operation_of(mutation->kind)->fields & FIELD_ENTRIES) != 0) {
         for (uint64_t i = 0; i < mutation->count; i++)
             put_payload(&output, mutation->slices[i].data, mutation->slices[i].length);
@@ -290,6 +293,8 @@ static void get_fields(struct wire_reader *input, uint64_t present, struct decod
         mutation->worker_machine = get_text(input);
     if (mutation->has_detail)
         mutation->detail = get_text(input);
+    if (mutation->has_choice)
+        mutation->choice = get_text(input);
     /* Whether a call would wait differs between replicas. */
     if (mutation_haste_flags(mutation) != 0)
         input->failed = true;

@@ -139,8 +139,8 @@ static const struct operation_type operations[OPERATIONS_END] = {
     CHANGE(JOBS_RESCHEDULE) = {"reschedule jobs", RIGHT_WRITE, FIELD_CURSOR | FIELD_START | FIELD_ENTRIES,
                                RESULT_NUMBER, RULES(CONSUME, HANDLE, 4, KEEPS_NO_MORE, ROUTINE)},
     CHANGE(SNOOZE) = {"snooze jobs", RIGHT_WRITE, RUN | FIELD_DELAY, RULES(CONSUME, HANDLE, 4, KEEPS_NO_MORE, ROUTINE)},
-    CHANGE(REDRIVE) = {"redrive dead letters", RIGHT_WRITE, RUN | FIELD_OTHER_NAME, RESULT_NUMBER,
-                       RULES(CONSUME, HANDLE, 4, KEEPS_NO_MORE, ROUTINE)},
+    CHANGE(REDRIVE) = {"redrive dead letters", RIGHT_WRITE, RUN | FIELD_OTHER_NAME | FIELD_CHOICE, RESULT_NUMBER,
+                       FIELD_CHOICE, RULES(CONSUME, HANDLE, 4, KEEPS_NO_MORE, ROUTINE)},
     CHANGE(COMPRESSION_SET) = {"turn compression on or off", RIGHT_ADMIN, FIELD_FLAGS | FIELD_TICKET, 0, FIELD_TICKET,
                                RULES(ROOT, SETTING, 4, KEEPS_NO_MORE, OTHER)},
     CHANGE(TOPIC_RENAME) = {"rename a topic", RIGHT_ADMIN, FIELD_NAME | FIELD_OTHER_NAME | FIELD_TICKET, 0,
@@ -294,6 +294,9 @@ const struct field_type field_types[FIELD_BITS] = {
     FIELD(DETAIL) = {{{SHORT_TEXT(detail, WALRUS_DETAIL_MAX)}},
                      PRESENT(IF_FLAG, has_detail),
                      .need = {LEVEL_4, "record why a job failed"}},
+    FIELD(CHOICE) = {{{SHORT_TEXT(choice, CHOICE_LENGTH_MAX)}},
+                     PRESENT(IF_FLAG, has_choice),
+                     .need = {LEVEL_5, "redrive scattered dead letters in one step"}},
     FIELD(EXTRAS) = {{{NUMBER(retention_bytes)},
                       {NUMBER(extras_version)},
                       {SHORT_TEXT(annotation, WALRUS_ANNOTATION_MAX)}},
@@ -437,6 +440,9 @@ enum walrus_code mutation_check(const struct mutation *mutation, struct walrus_e
         return refuse(operation, "machine", error);
     if (mutation->has_detail && mutation->detail == NULL)
         return refuse(operation, "detail", error);
+    if (mutation->has_choice && (mutation->choice == NULL || mutation->count > CHOICE_LENGTH_MAX ||
+                                 strnlen(mutation->choice, CHOICE_LENGTH_MAX + 1) != mutation->count))
+        return refuse(operation, "valid choice", error);
     if (mutation->kind == MUTATION_GROUP_SET_RULE) {
         enum walrus_code code = group_rule_check(mutation->id, mutation->sequence, error);
         if (code != WALRUS_OK)

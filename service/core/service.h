@@ -571,6 +571,13 @@ enum walrus_code service_cursor_reject_with_detail(struct service_cursor *cursor
 enum walrus_code service_cursor_redrive(struct service_cursor *cursor, uint64_t sequence, uint64_t count,
                                         const char *target, uint64_t *moved, struct walrus_error *error);
 
+/*
+ * The same for scattered letters. `choice` has a character for each entry from `sequence` on; see mutation.h.
+ * WALRUS_E_VERSION from a daemon before 0.2.5, or a cluster before level 5.
+ */
+enum walrus_code service_cursor_redrive_chosen(struct service_cursor *cursor, uint64_t sequence, const char *choice,
+                                               const char *target, uint64_t *moved, struct walrus_error *error);
+
 typedef int service_report_visitor(const struct service_cursor_report *report, void *context);
 
 struct service_topic_report {

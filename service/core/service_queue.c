@@ -245,3 +245,15 @@ enum walrus_code service_cursor_redrive(struct service_cursor *cursor, uint64_t 
     struct mutation redrive = {.kind = MUTATION_REDRIVE, .sequence = sequence, .count = count, .other_name = target};
     return submit_moving(cursor, &redrive, NULL, moved, error);
 }
+
+enum walrus_code service_cursor_redrive_chosen(struct service_cursor *cursor, uint64_t sequence, const char *choice,
+                                               const char *target, uint64_t *moved, struct walrus_error *error)
+{
+    struct mutation redrive = {.kind = MUTATION_REDRIVE,
+                               .sequence = sequence,
+                               .count = strlen(choice),
+                               .other_name = target,
+                               .has_choice = true,
+                               .choice = choice};
+    return submit_moving(cursor, &redrive, NULL, moved, error);
+}

@@ -136,6 +136,14 @@ enum walrus_code walrus_cursor_redrive(struct walrus_cursor *cursor, uint64_t se
                                        const char *target, uint64_t *moved, struct walrus_error *error);
 
 /*
+ * The same for the letters in `runs`, which share their syncs although other entries lie between them.
+ * WALRUS_E_INVALID unless the runs ascend without overlap.
+ */
+enum walrus_code walrus_cursor_redrive_runs(struct walrus_cursor *cursor, const struct walrus_run *runs,
+                                            size_t run_count, const char *target, uint64_t *moved,
+                                            struct walrus_error *error);
+
+/*
  * Stores whether a group (NULL: "default") is paused. The reads, peeks and takes of a paused group find no entry, and
  * its handles can still answer for those that they hold. Watches are woken when the pause ends.
  */

@@ -25,6 +25,7 @@
 /* A move takes three syncs, so a redrive moves several letters at once. */
 #define MOVE_ENTRIES_MAX 64U
 #define MOVE_BYTES_MAX (1U << 20)
+#define GATHER_READ_BYTES (16U << 10)
 /* What the header WALRUS_REDRIVE and an envelope add to a letter's metadata, at most. */
 #define REDRIVE_GROWTH_BYTES_MAX (2 * WALRUS_NAME_MAX + WALRUS_NAME_COMPONENT_MAX + 160)
 
@@ -149,7 +150,7 @@ static enum walrus_code append_copies(struct move *move, struct walrus_topic *so
     free(labels);
     /* After a failed sync the copies may still appear, so the next open has to decide. */
     if (code == WALRUS_OK)
-        queue_file_commit_move(move->file, move->stream, entries[0].sequence, move->count, move->place);
+        queue_file_commit_move(move->file, move->stream, move->records, move->count, move->place);
     else if (move->announced && !atomic_load(&target->refuses))
         queue_file_abandon_move(move->file);
     return code;
@@ -165,37 +166,67 @@ static void advance_slot_locked(struct walrus_cursor *handle)
     }
 }
 
-/*
- * Moves entries from run->first on, which are in one range, and sets run->end after the last. Gives up the lock for the
- * append. On failure the entries pass to `fallback`.
- */
-static enum walrus_code move_locked(struct walrus_cursor *handle, struct walrus_run *run,
-                                    const struct letter_target *target, const char *reason,
-                                    const struct claim_terms *fallback, struct walrus_error *error)
+/* Returns the neighbors among the entries from *index on, and moves *index past them. */
+static struct walrus_run next_neighbors(const struct walrus_entries *entries, size_t *index)
+{
+    struct walrus_run run = {entries->items[*index].sequence, entries->items[*index].sequence};
+    for (; *index < entries->count && entries->items[*index].sequence == run.end; ++*index)
+        run.end++;
+    return run;
+}
+
+static bool cut_entries(struct outstanding *set, const struct walrus_entries *entries)
+{
+    for (size_t i = 0; i < entries->count;) {
+        const struct walrus_run run = next_neighbors(entries, &i);
+        if (!outstanding_cut(set, run.first, run.end))
+            return false;
+    }
+    return true;
+}
+
+/* Without `terms`, the entries are finished. */
+static void pass_entries(struct outstanding *set, const struct walrus_entries *entries, const struct claim_terms *terms)
+{
+    for (size_t i = 0; i < entries->count;) {
+        const struct walrus_run run = next_neighbors(entries, &i);
+        if (terms)
+            outstanding_pass(set, run.first, run.end, terms);
+        else
+            outstanding_remove(set, run.first, run.end);
+    }
+}
+
+static enum walrus_code name_move(const struct group_cursor *cursor, uint64_t sequence,
+                                  const struct letter_target *target, enum walrus_code code, struct walrus_error *error)
+{
+    return error_prefix(error, code, "move entry %" PRIu64 " of '%s' %s '%s'", sequence, cursor->topic->name,
+                        target->is_redrive ? "back to" : "to the dead-letter topic",
+                        target->forward_to ? target->forward_to : target->topic->name);
+}
+
+/* Moves outstanding entries, which ascend. Gives up the lock for the append. On failure they pass to `fallback`. */
+static enum walrus_code move_entries_locked(struct walrus_cursor *handle, const struct walrus_entries *entries,
+                                            const struct letter_target *target, const char *reason,
+                                            const struct claim_terms *fallback, struct walrus_error *error)
 {
     struct group_cursor *cursor = handle->shared;
     struct outstanding *set = &cursor->claims.outstanding;
-    const uint64_t sequence = run->first;
-    const struct walrus_read_limits limits = {.max_entries = (size_t)min_u64(run->end - sequence, MOVE_ENTRIES_MAX),
-                                              .max_bytes = MOVE_BYTES_MAX};
-    struct walrus_position position = {.sequence = sequence};
-    struct walrus_entries entries = {0};
-    enum walrus_code code = topic_read_entries(cursor->topic, &position, &limits, &entries, error);
-    const uint64_t end = run->end = sequence + max_u64(entries.count, 1);
+    const uint64_t sequence = entries->items[0].sequence;
+    const uint64_t end = entries->items[entries->count - 1].sequence + 1;
     /* The move calls the entry finished, so the entry must be durable first; see ready_data() in queue_state.c. */
-    if (code == WALRUS_OK)
-        code = checkpoint_ready_data(cursor, end, error);
+    enum walrus_code code = checkpoint_ready_data(cursor, end, error);
     if (code == WALRUS_OK)
         code = queue_state_begin_locked(cursor, error);
     /* An earlier job of the key may be finished only in memory: by a plain read, or before the group was ordered. */
     if (code == WALRUS_OK && group_is_ordered(cursor->group))
         code = queue_state_save_pending_locked(cursor, error);
-    if (code == WALRUS_OK && !outstanding_cut(set, sequence, end))
+    if (code == WALRUS_OK && !cut_entries(set, entries))
         code = group_cursor_no_memory(cursor->topic, error);
     if (code == WALRUS_OK) {
         struct move move = {.file = &log_groups(cursor->topic->log)->queue,
                             .stream = cursor->checkpoint.stream,
-                            .count = entries.count};
+                            .count = entries->count};
         move.origin = (struct dead_letter_origin){.topic = cursor->topic->name,
                                                   .group = cursor->group->name,
                                                   .deliveries = outstanding_from(set, sequence)->deliveries,
@@ -204,28 +235,46 @@ static enum walrus_code move_locked(struct walrus_cursor *handle, struct walrus_
                                                   .keeps_old_detail = !log_steers_jobs(cursor->topic->log)};
         struct holder mover = {0};
         struct claim_terms moving = {&mover, NO_LEASE, .taken_ns = group_cursor_clock_ns(cursor->topic->log)};
-        outstanding_pass(set, sequence, end, &moving);
+        pass_entries(set, entries, &moving);
         cursor->checkpoint.moves++;
         group_cursor_unlock(cursor);
-        code = append_copies(&move, cursor->topic, target, entries.items, error);
+        code = append_copies(&move, cursor->topic, target, entries->items, error);
         pthread_mutex_lock(&cursor->lock);
         cursor->checkpoint.moves--;
         pthread_cond_broadcast(&cursor->checkpoint.ended);
         if (code == WALRUS_OK) {
-            outstanding_remove(set, sequence, end);
+            pass_entries(set, entries, NULL);
             cursor->queue.dead_letters += !target->is_redrive;
             cursor->queue.totals_changed = true;
         } else {
-            outstanding_pass(set, sequence, end, fallback);
+            pass_entries(set, entries, fallback);
         }
         cursor_worker_note_leases(cursor);
     }
     if (code == WALRUS_OK && !target->is_redrive)
         advance_slot_locked(handle);
+    return name_move(cursor, sequence, target, code, error);
+}
+
+/* Moves entries from run->first on, which are in one range, and sets run->end after the last. */
+static enum walrus_code move_locked(struct walrus_cursor *handle, struct walrus_run *run,
+                                    const struct letter_target *target, const char *reason,
+                                    const struct claim_terms *fallback, struct walrus_error *error)
+{
+    const struct walrus_read_limits limits = {.max_entries = (size_t)min_u64(run->end - run->first, MOVE_ENTRIES_MAX),
+                                              .max_bytes = MOVE_BYTES_MAX};
+    struct walrus_position position = {.sequence = run->first};
+    struct walrus_entries entries = {0};
+    enum walrus_code code = topic_read_entries(handle->shared->topic, &position, &limits, &entries, error);
+    if (code == WALRUS_OK && (entries.count == 0 || entries.items[0].sequence != run->first))
+        code = error_set(error, WALRUS_E_RANGE, 0, "it is gone");
+    run->end = run->first + max_u64(entries.count, 1);
+    if (code == WALRUS_OK)
+        code = move_entries_locked(handle, &entries, target, reason, fallback, error);
+    else
+        code = name_move(handle->shared, run->first, target, code, error);
     walrus_entries_free(&entries);
-    return error_prefix(error, code, "move entry %" PRIu64 " of '%s' %s '%s'", sequence, cursor->topic->name,
-                        target->is_redrive ? "back to" : "to the dead-letter topic",
-                        target->forward_to ? target->forward_to : target->topic->name);
+    return code;
 }
 
 /* Waits, perhaps without the lock, until a move can start. */
@@ -345,44 +394,111 @@ static bool concerns_one_letter(enum walrus_code code)
     return code == WALRUS_E_INVALID || code == WALRUS_E_NOT_FOUND || code == WALRUS_E_TOO_LARGE;
 }
 
-static enum walrus_code redrive_locked(struct walrus_cursor *handle, uint64_t first, uint64_t end,
+/* What is left of a redrive: the letters of `runs` from `sequence` on and before `end`. */
+struct redrive {
+    const struct walrus_run *runs;
+    size_t run_count;
+    uint64_t sequence;
+    uint64_t end;
+    bool goes_singly; /* to find the letter that has to stay */
+};
+
+/* Moves redrive->sequence into a run. False: none is left. */
+static bool enter_run(struct redrive *redrive)
+{
+    for (; redrive->run_count > 0; redrive->runs++, redrive->run_count--) {
+        redrive->sequence = max_u64(redrive->sequence, redrive->runs->first);
+        if (redrive->sequence < min_u64(redrive->runs->end, redrive->end))
+            return true;
+    }
+    return false;
+}
+
+/* Copies the next letters for one move. It ends before any letter that needs more care, or cannot be read. */
+static void gather_locked(struct group_cursor *cursor, struct redrive rest, struct walrus_entries *letters)
+{
+    struct entry_window window = {0};
+    uint64_t bytes = 0;
+    for (; letters->count < MOVE_ENTRIES_MAX && enter_run(&rest); rest.sequence++) {
+        const struct outstanding_range *range = outstanding_from(&cursor->claims.outstanding, rest.sequence);
+        const struct walrus_entry *entry = NULL;
+        if (!range || range->first > rest.sequence || !range->available ||
+            entry_window_get(&window, cursor->topic, rest.sequence, GATHER_READ_BYTES, &entry, NULL) != WALRUS_OK ||
+            !entry || entry->sequence != rest.sequence)
+            break;
+        bytes += entry->length;
+        if (bytes > MOVE_BYTES_MAX || !entries_add_copy(letters, entry))
+            break;
+    }
+    entries_settle(letters);
+    entry_window_free(&window);
+}
+
+/* Makes one move, which starts in `range`. */
+static enum walrus_code move_letters_locked(struct walrus_cursor *handle, struct redrive *redrive,
+                                            const struct outstanding_range *range, const struct letter_target *target,
+                                            uint64_t *moved, struct walrus_error *error)
+{
+    const struct claim_terms as_before = {.lease_end_ns = range->available ? NO_LEASE : range->lease_end_ns};
+    struct walrus_run run = {redrive->sequence, min_u64(range->end, min_u64(redrive->runs->end, redrive->end))};
+    struct walrus_entries letters = {0};
+    enum walrus_code code;
+    if (redrive->goes_singly)
+        run.end = run.first + 1;
+    else if (redrive->run_count > 1)
+        gather_locked(handle->shared, *redrive, &letters);
+    uint64_t count = letters.count;
+    if (count > 0) {
+        run.end = letters.items[count - 1].sequence + 1;
+        code = move_entries_locked(handle, &letters, target, NULL, &as_before, error);
+    } else {
+        code = move_locked(handle, &run, target, NULL, &as_before, error);
+        count = run.end - run.first;
+    }
+    walrus_entries_free(&letters);
+    if (code != WALRUS_OK)
+        return code;
+    *moved += count;
+    redrive->sequence = run.end;
+    return WALRUS_OK;
+}
+
+static enum walrus_code redrive_locked(struct walrus_cursor *handle, struct redrive redrive,
                                        const struct letter_target *target, uint64_t *moved, struct walrus_error *error)
 {
     struct group_cursor *cursor = handle->shared;
-    bool goes_singly = false; /* to find the letter that has to stay */
-    for (uint64_t sequence = first; sequence < end;) {
-        enum walrus_code code = reach_letters_locked(cursor, end, error);
-        const struct outstanding_range *range = outstanding_from(&cursor->claims.outstanding, sequence);
-        if (code != WALRUS_OK || !range || range->first >= end)
+    while (enter_run(&redrive)) {
+        enum walrus_code code = reach_letters_locked(cursor, redrive.end, error);
+        const struct outstanding_range *range = outstanding_from(&cursor->claims.outstanding, redrive.sequence);
+        if (code != WALRUS_OK || !range)
             return code;
-        sequence = max_u64(sequence, range->first);
-        if (range->holder && !range->available)
-            return error_set(error, WALRUS_E_BUSY, EBUSY, "a worker holds entry %" PRIu64 " of '%s'", sequence,
-                             cursor->topic->name);
-        const struct claim_terms as_before = {.lease_end_ns = range->available ? NO_LEASE : range->lease_end_ns};
-        struct walrus_run run = {sequence, goes_singly ? sequence + 1 : min_u64(range->end, end)};
-        code = move_locked(handle, &run, target, NULL, &as_before, error);
-        if (code == WALRUS_OK) {
-            *moved += run.end - run.first;
-            sequence = run.end;
-        } else if (concerns_one_letter(code) && !goes_singly) {
-            goes_singly = true;
-        } else {
-            return code;
+        if (range->first > redrive.sequence) {
+            redrive.sequence = range->first;
+            continue;
         }
+        if (range->holder && !range->available)
+            return error_set(error, WALRUS_E_BUSY, EBUSY, "a worker holds entry %" PRIu64 " of '%s'", redrive.sequence,
+                             cursor->topic->name);
+        code = move_letters_locked(handle, &redrive, range, target, moved, error);
+        if (code != WALRUS_OK && (!concerns_one_letter(code) || redrive.goes_singly))
+            return code;
+        redrive.goes_singly |= code != WALRUS_OK;
     }
     return WALRUS_OK;
 }
 
-enum walrus_code dead_letter_redrive(struct walrus_cursor *handle, uint64_t first, uint64_t end,
+enum walrus_code dead_letter_redrive(struct walrus_cursor *handle, const struct walrus_run *runs, size_t run_count,
                                      const struct letter_target *target, uint64_t *moved, struct walrus_error *error)
 {
     struct group_cursor *cursor = handle->shared;
     uint64_t moved_before = *moved;
     struct topic_view view;
     topic_view(cursor->topic, &view);
+    const struct redrive redrive = {.runs = runs,
+                                    .run_count = run_count,
+                                    .end = run_count > 0 ? min_u64(runs[run_count - 1].end, view.end_sequence) : 0};
     pthread_mutex_lock(&cursor->lock);
-    enum walrus_code code = redrive_locked(handle, first, min_u64(end, view.end_sequence), target, moved, error);
+    enum walrus_code code = redrive_locked(handle, redrive, target, moved, error);
     if (*moved > moved_before) {
         /* An open counts each move after the last totals as a dead letter. This writes the totals. */
         checkpoint_await_locked(cursor);

@@ -582,13 +582,13 @@ enum walrus_code queue_file_begin_move(struct queue_file *file, const struct que
     return rc == 0 ? WALRUS_OK : error_system(error, rc, "write %s", QUEUE_FILE_NAME);
 }
 
-void queue_file_commit_move(struct queue_file *file, const struct queue_stream *stream, uint64_t first, size_t count,
-                            uint64_t place)
+void queue_file_commit_move(struct queue_file *file, const struct queue_stream *stream,
+                            const struct queue_record *records, size_t count, uint64_t place)
 {
     pthread_rwlock_rdlock(&file->replace_lock);
     int rc = 0;
-    for (size_t i = 0; rc == 0 && i < count; i++)
-        rc = queue_io_write_moved(file->file, file->log_id, &stream->key, first + i, place + i * MOVE_BYTES);
+    for (size_t i = 0; rc == 0 && i < count; i++, place += MOVE_BYTES)
+        rc = queue_io_write_moved(file->file, file->log_id, &stream->key, records[i].move.sequence, place);
     uint64_t ticket = sync_point_note_write(&file->sync);
     if (rc == 0 && (file->is_replica || sync_point_wait(&file->sync, ticket) == 0))
         atomic_fetch_sub(&file->moves, 1);

@@ -114,16 +114,13 @@ void queue_file_put_off_replacing(struct queue_file *file, const struct queue_re
 enum walrus_code queue_file_restate(struct queue_file *file, struct queue_stream *stream, struct queue_records *records,
                                     struct walrus_error *error);
 
-/*
- * Makes the QUEUE_MOVING records of neighboring entries durable. After success, exactly one of the next two calls must
- * follow.
- */
+/* Makes QUEUE_MOVING records durable. After success, exactly one of the next two calls must follow. */
 enum walrus_code queue_file_begin_move(struct queue_file *file, const struct queue_stream *stream,
                                        const struct queue_record *records, size_t count, uint64_t *place,
                                        struct walrus_error *error);
 /* The copies are durable. If the file cannot record that, the next open does. */
-void queue_file_commit_move(struct queue_file *file, const struct queue_stream *stream, uint64_t first, size_t count,
-                            uint64_t place);
+void queue_file_commit_move(struct queue_file *file, const struct queue_stream *stream,
+                            const struct queue_record *records, size_t count, uint64_t place);
 /* The copies are certain not to appear. */
 void queue_file_abandon_move(struct queue_file *file);
 

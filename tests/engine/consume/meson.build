@@ -25,6 +25,7 @@ on_memory += {
   'offsets': files('test_offsets.c'),
   'ordered': files('test_ordered.c'),
   'queue_file': files('test_queue_file.c'),
+  'redrive_runs': files('test_redrive_runs.c'),
   'replica_consumers': files('test_replica_consumers.c'),
   'reserve': files('test_reserve.c'),
 }

@@ -220,6 +220,10 @@ static void choose_redrive(struct mutation *mutation)
             mutation->holder = sender.holders[slot];
             mutation->count = 1 + below(30);
             mutation->other_name = PICK(names);
+            if (below(2) == 0) {
+                mutation->has_choice = true;
+                mutation->choice = &"101100101110010011010110100101"[30 - mutation->count];
+            }
             return;
         }
     }
