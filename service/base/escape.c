@@ -67,6 +67,13 @@ bool utf8_is_valid(const void *bytes, size_t length)
     return true;
 }
 
+/* U+202A to U+202E and U+2066 to U+2069 change the direction of the text after them. */
+static bool changes_direction(const uint8_t at[3])
+{
+    return at[0] == 0xe2 &&
+           ((at[1] == 0x80 && at[2] >= 0xaa && at[2] <= 0xae) || (at[1] == 0x81 && at[2] >= 0xa6 && at[2] <= 0xa9));
+}
+
 /* The length of the character that starts here, or 0 if its first byte must be escaped. */
 static size_t printable_length(const uint8_t *at, size_t left)
 {
@@ -74,7 +81,8 @@ static size_t printable_length(const uint8_t *at, size_t left)
         return at[0] >= 0x20 && at[0] != 0x7f ? 1 : 0;
     }
     size_t length = utf8_character_length(at, left);
-    return length == 2 && at[0] == 0xc2 && at[1] < 0xa0 ? 0 : length;
+    bool is_control = (length == 2 && at[0] == 0xc2 && at[1] < 0xa0) || (length == 3 && changes_direction(at));
+    return is_control ? 0 : length;
 }
 
 size_t escape_plain_length(const void *bytes, size_t length)

@@ -1,7 +1,7 @@
 /*
- * escape.h - shows names and other users' text safely. Each byte of a control character (C0, DEL, C1) and each byte
- * that is not valid UTF-8 becomes \xHH. All other text stays as it is. Never apply this to a payload that is output as
- * data.
+ * escape.h - shows names and other users' text safely. Each byte of a control character (C0, DEL, C1, or a change
+ * of the text's direction) and each byte that is not valid UTF-8 becomes \xHH. All other text stays as it is. Never
+ * apply this to a payload that is output as data.
  */
 #ifndef WALRUS_SERVICE_ESCAPE_H
 #define WALRUS_SERVICE_ESCAPE_H

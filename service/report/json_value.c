@@ -79,23 +79,35 @@ struct sink {
     void *context;
 };
 
-/* jansson leaves C1 controls as they are, and a terminal would obey them. It never splits a character between calls. */
+/* Of a valid character with two or three bytes. */
+static unsigned code_point(const uint8_t *at, size_t length)
+{
+    if (length == 2)
+        return (at[0] & 0x1fU) << 6 | (at[1] & 0x3fU);
+    return (at[0] & 0x0fU) << 12 | (at[1] & 0x3fU) << 6 | (at[2] & 0x3fU);
+}
+
+/*
+ * jansson leaves the control characters beyond ASCII as they are, and a terminal would obey them. It never splits a
+ * character between calls.
+ */
 static int write_escaped(const char *data, size_t length, void *context)
 {
     const struct sink *sink = context;
-    const char *end = data + length;
-    const char *lead;
-    while ((lead = memchr(data, 0xc2, (size_t)(end - data))) != NULL && lead + 1 < end) {
-        char escape[8];
-        bool is_control = escape_plain_length(lead, 2) == 0;
-        if (sink->write(data, (size_t)(lead - data) + (is_control ? 0 : 2), sink->context) != 0)
+    size_t written = 0;
+    for (size_t at = 0; at < length; at++) {
+        const uint8_t *lead = (const uint8_t *)data + at;
+        size_t bytes = *lead >= 0xc2 ? utf8_character_length(lead, length - at) : 0;
+        if (bytes == 0 || escape_plain_length(lead, bytes) == bytes)
+            continue;
+        char escape[16];
+        int escape_length = snprintf(escape, sizeof escape, "\\u%04x", code_point(lead, bytes));
+        if (sink->write(data + written, at - written, sink->context) != 0 ||
+            sink->write(escape, (size_t)escape_length, sink->context) != 0)
             return -1;
-        if (is_control && sink->write(escape, (size_t)snprintf(escape, sizeof escape, "\\u%04x", (uint8_t)lead[1]),
-                                      sink->context) != 0)
-            return -1;
-        data = lead + 2;
+        written = at + bytes;
     }
-    return sink->write(data, (size_t)(end - data), sink->context);
+    return sink->write(data + written, length - written, sink->context);
 }
 
 static json_t *json_of_rule(const struct rule *rule, const void *rules)
