@@ -25,7 +25,7 @@ $ walrus job run reminders 1
 $ walrus job run --delay 2h --state later reminders
 $ walrus consume -n 1 --exec false --dead-letter failed reminders
 $ walrus job ls failed
-$ walrus job redrive failed
+$ walrus job redrive --all failed
 ```
 
 # SEE ALSO

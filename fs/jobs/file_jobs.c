@@ -9,6 +9,7 @@
 #include "fs/jobs/file_jobs.h"
 
 #include <errno.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -17,6 +18,7 @@
 #include "fs/transport/request.h"
 #include "fs/views/kinds.h"
 #include "fs/views/last_line.h"
+#include "service/consumer/topic_users.h"
 #include "service/core/handover.h"
 #include "service/jobs/job_json.h"
 #include "service/jobs/job_steer.h"
@@ -28,6 +30,7 @@
 /* Guarded by the open file's mutex. */
 struct jobs_file {
     struct job_pager pager;
+    bool is_group_sure; /* the path names the group, or the group is known to fit the topic */
     bool knows_order;
     uint64_t next_sequence; /* after the last job in the window */
     uint64_t window_start;  /* in the file */
@@ -56,8 +59,7 @@ static enum walrus_code fill_window(struct service *log, struct jobs_file *jobs,
         if (code != WALRUS_OK || job.state == 0) {
             break;
         }
-        json_add(&jobs->window, job_json(service_topic_name(jobs->pager.topic), jobs->group, &job));
-        buffer_append(&jobs->window, "\n", 1);
+        job_json_add_line(&jobs->window, service_topic_name(jobs->pager.topic), NULL, jobs->group, &job);
         jobs->next_sequence = job.sequence + 1;
     }
     /* The next window reports a failure that lasts. */
@@ -149,6 +151,26 @@ static bool parse_command(const char *line, size_t length, enum job_action *acti
     return errno == 0 && number[0] != '\0' && number[strspn(number, "0123456789")] == '\0';
 }
 
+static int check_group(struct request *request, const struct job_steering *steering)
+{
+    struct jobs_file *jobs = open_file_of(request)->state;
+    char text[ERROR_TEXT_BYTES + WALRUS_NAME_COMPONENT_MAX];
+    if (jobs->is_group_sure) {
+        return 0;
+    }
+    const struct topic_users users = topic_users_find(steering->topic, steering->group);
+    jobs->is_group_sure = !topic_users_are_others(&users);
+    if (jobs->is_group_sure) {
+        return 0;
+    }
+    (void)snprintf(text, sizeof text,
+                   "group 'default' has not used this topic, so nothing was changed; did you mean .jobs/@%s? "
+                   "Otherwise use .jobs/@default",
+                   users.other);
+    fs_note_refusal(request, ERANGE, text);
+    return ERANGE;
+}
+
 static int run_command(struct request *request, struct job_steering *steering, const char *line, size_t length)
 {
     struct walrus_error error;
@@ -156,6 +178,9 @@ static int run_command(struct request *request, struct job_steering *steering, c
     if (!parse_command(line, length, &steering->action, &sequence)) {
         fs_note_refusal(request, EINVAL, "invalid command: expected 'cancel SEQUENCE' or 'run SEQUENCE'");
         return EINVAL;
+    }
+    if (check_group(request, steering) != 0) {
+        return ERANGE;
     }
     if (steering->cursor == NULL &&
         service_cursor_open(steering->topic, steering->group, NULL, &steering->cursor, &error) != WALRUS_OK) {
@@ -308,6 +333,7 @@ static int open_jobs(struct request *request, struct open_file *file, const stru
     if (jobs == NULL) {
         return ENOMEM;
     }
+    jobs->is_group_sure = node->group != NULL;
     jobs->pager.topic = file->topic;
     jobs->pager.group = memcpy(jobs->group, group, group_bytes);
     file->state = jobs;

@@ -178,13 +178,20 @@ static enum walrus_code move_clipped_locked(struct open_file *file, enum offset_
     }
 }
 
+static void note_warning(const char *text, void *request)
+{
+    fs_note_refusal(request, ECANCELED, text);
+}
+
 static int move_cursor(struct request *request, struct open_file *file)
 {
     struct fs *fs = request->fs;
     struct walrus_error error;
     struct offset offset;
-    struct cursor_move move = {.topic = file->topic, .group = consumer_group(file->consuming->consumer)};
-    char text[CURSOR_MOVE_TEXT_BYTES];
+    const struct node *node = node_table_find(&fs->nodes, file->node_id);
+    struct cursor_move move = {.topic = file->topic,
+                               .group = consumer_group(file->consuming->consumer),
+                               .is_group_implied = node != NULL && node->group == NULL};
     int status = parse(request, &offset);
     if (status != 0) {
         return status;
@@ -202,8 +209,8 @@ static int move_cursor(struct request *request, struct open_file *file)
         consuming_note_missed(fs, file);
     }
     consumer_unlock(file->consuming->consumer);
-    if (status == 0 && cursor_move_describe(&move, text)) {
-        fs_note_refusal(request, ECANCELED, text);
+    if (status == 0) {
+        cursor_move_warn(&move, note_warning, request);
     }
     if (status == ERANGE) {
         note_range(request, file->topic);

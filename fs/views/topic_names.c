@@ -133,7 +133,9 @@ int view_choose_work(const struct request *request, const struct walrus_topic_in
     return check_consumer(request, info);
 }
 
-int view_choose_jobs(const struct request *request, const struct walrus_topic_info *info, const struct file_kind **kind)
+/* For .jobs and .cursor. A write to these can drop jobs, so it needs the rights of consuming. */
+int view_choose_steering(const struct request *request, const struct walrus_topic_info *info,
+                         const struct file_kind **kind)
 {
     (void)kind;
     if (!view_wants_write(request->file_info.flags)) {
@@ -141,7 +143,8 @@ int view_choose_jobs(const struct request *request, const struct walrus_topic_in
     }
     /* The kernel has checked only the right to write. */
     if (!access_allowed_request(request->req, &info->settings.attributes, ACCESS_READ)) {
-        return refusal(request, NULL, EACCES, "cannot steer jobs: that needs read and write permission on the topic");
+        return refusal(request, NULL, EACCES,
+                       "cannot steer jobs or move a cursor: that needs read and write permission on the topic");
     }
     return check_consumer(request, info);
 }

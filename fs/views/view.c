@@ -80,6 +80,7 @@ static const struct view views[] = {
      .has_groups = true,
      .writable = true,
      .kind = &file_kind_cursor,
+     .choose = view_choose_steering,
      .names = &view_names_groups},
     {.name = ".follow", .shape = VIEW_TREE, .file_mode = 0444, .directory_mode = 01555, .kind = &file_kind_follow},
     [VIEW_ABSOLUTE] = {.name = ".absolute",
@@ -112,7 +113,7 @@ static const struct view views[] = {
      .has_groups = true,
      .writable = true,
      .kind = &file_kind_jobs,
-     .choose = view_choose_jobs,
+     .choose = view_choose_steering,
      .names = &view_names_groups},
 };
 

@@ -123,7 +123,7 @@ int view_choose_consume(const struct request *request, const struct walrus_topic
                         const struct file_kind **kind);
 int view_choose_work(const struct request *request, const struct walrus_topic_info *info,
                      const struct file_kind **kind);
-int view_choose_jobs(const struct request *request, const struct walrus_topic_info *info,
-                     const struct file_kind **kind);
+int view_choose_steering(const struct request *request, const struct walrus_topic_info *info,
+                         const struct file_kind **kind);
 
 #endif

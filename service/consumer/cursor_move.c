@@ -5,6 +5,10 @@
 
 #include "service/core/backend.h"
 
+/* The listing reads each delayed job. */
+#define UNDELAYED_COUNT_MAX 1000U
+#define TEXT_BYTES (200U + WALRUS_NAME_COMPONENT_MAX)
+
 /* A report does not say where the held and waiting jobs are, so each may be before the target. */
 static uint64_t most_dropped_by_set(const struct service_cursor_report *report, const struct cursor_move *move)
 {
@@ -16,38 +20,102 @@ static uint64_t most_dropped_by_set(const struct service_cursor_report *report, 
     return most < report->cursor.lag_entries ? most : report->cursor.lag_entries;
 }
 
-static enum walrus_code set_instead(struct service_cursor *cursor, struct cursor_move *move, uint64_t passed,
-                                    struct walrus_error *error)
+static void note_delayed(const struct service_job *job, void *context)
 {
-    struct service_cursor_report report = {0};
-    enum walrus_code code = service_cursor_find(move->topic, move->group, &report, error);
-    if (code == WALRUS_OK) {
-        move->dropped = most_dropped_by_set(&report, move);
-        move->is_estimate = move->dropped > 0;
-    } else if (code == WALRUS_E_NOT_FOUND) { /* the group has no cursor yet */
-        move->dropped = passed;
-    } else {
-        return code;
+    struct cursor_move *move = context;
+    if (move->undelayed++ == 0)
+        move->first_undelayed = job->sequence;
+}
+
+static void count_delayed(struct cursor_move *move)
+{
+    struct service_job_page page = {
+        .from = move->to, .states = WALRUS_JOB_DELAYED, .visit = note_delayed, .context = move};
+    while (page.from != WALRUS_NO_JOB && move->undelayed < UNDELAYED_COUNT_MAX) {
+        page.max_jobs = UNDELAYED_COUNT_MAX - move->undelayed;
+        if (service_jobs_list(move->topic, move->group, &page, NULL) != WALRUS_OK)
+            return;
     }
-    return service_cursor_set(cursor, move->to, error);
+}
+
+/* The lag has grown by the revived jobs, by new entries, and by those that a move backward is meant to repeat. */
+static void compare_lags(struct cursor_move *move, const struct service_cursor_report *before)
+{
+    struct service_cursor_report after = {0};
+    struct walrus_topic_info info;
+    if (service_cursor_find(move->topic, move->group, &after, NULL) != WALRUS_OK ||
+        service_topic_info(move->topic, &info, NULL) != WALRUS_OK)
+        return;
+    if (move->to > move->from && after.cursor.durable_sequence < move->to)
+        move->first_kept = after.cursor.durable_sequence;
+    uint64_t explained = before->cursor.lag_entries + (info.next_sequence - before->next_sequence);
+    if (move->to < move->from)
+        explained += move->from - move->to;
+    uint64_t unfinished = after.cursor.lag_entries + move->dropped;
+    if (unfinished > explained && !move->is_estimate)
+        move->revived = unfinished - explained;
 }
 
 enum walrus_code cursor_move_submit(struct service_cursor *cursor, struct cursor_move *move, struct walrus_error *error)
 {
-    uint64_t passed = move->to > move->from ? move->to - move->from : 0;
+    const uint64_t passed = move->to > move->from ? move->to - move->from : 0;
     struct mutation mutation = {
         .kind = MUTATION_CURSOR_MOVE, .sequence = move->to - passed, .count = passed, .result.number = &move->dropped};
-    move->dropped = 0;
-    move->is_estimate = false;
+    struct service_cursor_report before = {0};
+    *move = (struct cursor_move){move->topic, move->group, move->is_group_implied,
+                                 move->from,  move->to,    .first_kept = WALRUS_NO_JOB};
+    /* The warnings need the right to read, which the move does not. */
+    const enum walrus_code found = service_cursor_find(move->topic, move->group, &before, NULL);
+    if (found == WALRUS_E_NOT_FOUND && move->is_group_implied)
+        move->users = topic_users_find(move->topic, move->group);
+    if (found == WALRUS_OK && before.backlog.delayed_entries > 0)
+        count_delayed(move);
     enum walrus_code code = service_submit_held(cursor, &mutation, error);
-    return code == WALRUS_E_VERSION ? set_instead(cursor, move, passed, error) : code;
+    if (code == WALRUS_E_VERSION) {
+        move->dropped = found == WALRUS_OK ? most_dropped_by_set(&before, move) : passed;
+        move->is_estimate = found != WALRUS_E_NOT_FOUND && move->dropped > 0;
+        code = service_cursor_set(cursor, move->to, error);
+    }
+    if (code == WALRUS_OK && found == WALRUS_OK)
+        compare_lags(move, &before);
+    return code;
 }
 
-bool cursor_move_describe(const struct cursor_move *move, char text[CURSOR_MOVE_TEXT_BYTES])
+static const char *jobs_noun(uint64_t count)
+{
+    return count == 1 ? "job" : "jobs";
+}
+
+void cursor_move_warn(const struct cursor_move *move, void (*warn)(const char *text, void *context), void *context)
 {
     const char *reason = "; jobs that are held or wait are kept only from version 0.2.4 and cluster level 4 on";
-    (void)snprintf(text, CURSOR_MOVE_TEXT_BYTES, "the move to %" PRIu64 " dropped %s%" PRIu64 " unfinished %s%s",
-                   move->to, move->is_estimate ? "up to " : "", move->dropped, move->dropped == 1 ? "job" : "jobs",
-                   move->is_estimate ? reason : "");
-    return move->dropped > 0;
+    char text[TEXT_BYTES];
+    if (move->dropped > 0) {
+        (void)snprintf(text, sizeof text, "the move to %" PRIu64 " dropped %s%" PRIu64 " unfinished %s%s", move->to,
+                       move->is_estimate ? "up to " : "", move->dropped, jobs_noun(move->dropped),
+                       move->is_estimate ? reason : "");
+        warn(text, context);
+    }
+    if (move->revived > 0) {
+        (void)snprintf(text, sizeof text,
+                       "%" PRIu64 " finished %s from %" PRIu64 " on will run again, even if cancelled; "
+                       "`walrus job cancel` skips single jobs",
+                       move->revived, jobs_noun(move->revived), move->to > move->from ? move->to : move->from);
+        warn(text, context);
+    }
+    if (move->undelayed > 0) {
+        (void)snprintf(text, sizeof text,
+                       "the move ended the delay of %s%" PRIu64 " %s; the first is %" PRIu64
+                       ", and `walrus job run --delay` postpones jobs again",
+                       move->undelayed >= UNDELAYED_COUNT_MAX ? "at least " : "", move->undelayed,
+                       jobs_noun(move->undelayed), move->first_undelayed);
+        warn(text, context);
+    }
+    if (topic_users_are_others(&move->users)) {
+        (void)snprintf(text, sizeof text,
+                       "group 'default' had not used this topic, and now holds back its retention; "
+                       "if you meant group '%s', `walrus cursor rm` undoes this move",
+                       move->users.other);
+        warn(text, context);
+    }
 }

@@ -2,25 +2,29 @@
 #ifndef WALRUS_SERVICE_CURSOR_MOVE_H
 #define WALRUS_SERVICE_CURSOR_MOVE_H
 
-#include "service/core/service.h"
-
-#define CURSOR_MOVE_TEXT_BYTES 200U
+#include "service/consumer/topic_users.h"
 
 struct cursor_move {
     struct service_topic *topic;
     const char *group;
-    uint64_t from; /* where the user saw the cursor */
+    bool is_group_implied; /* the user has named no group */
+    uint64_t from;         /* where the user saw the cursor */
     uint64_t to;
     /* results */
-    uint64_t dropped; /* unfinished jobs */
-    bool is_estimate; /* an older daemon or cluster has dropped all jobs before `to`; `dropped` is an upper limit */
+    uint64_t dropped;   /* unfinished jobs */
+    bool is_estimate;   /* an older daemon or cluster has dropped all jobs before `to`; `dropped` is an upper limit */
+    uint64_t revived;   /* finished or cancelled jobs after both positions; other clients can only lower this count */
+    uint64_t undelayed; /* jobs that have lost their delay, as far as they were counted */
+    uint64_t first_undelayed; /* the sequence of the first */
+    uint64_t first_kept;      /* the first job that stays unfinished before a move forward, or WALRUS_NO_JOB */
+    struct topic_users users; /* only if the group is implied and had no cursor */
 };
 
 /* As walrus_cursor_move(). A daemon before 0.2.4, or a cluster before level 4, gets service_cursor_set() instead. */
 enum walrus_code cursor_move_submit(struct service_cursor *cursor, struct cursor_move *move,
                                     struct walrus_error *error);
 
-/* What to tell the user about the dropped jobs, to follow the name of the group or file. False: there are none. */
-bool cursor_move_describe(const struct cursor_move *move, char text[CURSOR_MOVE_TEXT_BYTES]);
+/* Passes on each warning about a move that has succeeded. The texts follow the name of the topic or file. */
+void cursor_move_warn(const struct cursor_move *move, void (*warn)(const char *text, void *context), void *context);
 
 #endif

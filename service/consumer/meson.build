@@ -9,4 +9,5 @@ service_sources += files(
   'partitions.c',
   'partitions_remove.c',
   'sequence_runs.c',
+  'topic_users.c',
 )

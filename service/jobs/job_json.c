@@ -1,7 +1,10 @@
 #include "service/jobs/job_json.h"
 
+#include <string.h>
+
 #include "service/base/escape.h"
 #include "service/parse/words.h"
+#include "service/report/json.h"
 
 #define UTF8_TAIL_BYTES_MAX 3U
 
@@ -44,44 +47,124 @@ static size_t shown_length(const struct service_job *job)
     return length;
 }
 
-static json_t *time_json(uint64_t time_ns)
+/* A tree of jansson for each job would take most of the time of a listing. So jansson writes only the rare texts. */
+
+static void add_literal(struct buffer *line, const char *text)
 {
-    return time_ns != 0 ? json_u64(time_ns) : json_null();
+    buffer_append(line, text, strlen(text));
 }
 
-static bool set_key(json_t *object, const struct service_job *job)
+static void add_member(struct buffer *line, const char *name, const char *suffix)
 {
-    if (!job->has_key)
-        return json_object_set_new(object, "key", json_null()) == 0;
-    return json_set_bytes(object, "key", "key_base64", job->key.data, job->key.length);
+    add_literal(line, ",\"");
+    add_literal(line, name);
+    add_literal(line, suffix);
+    add_literal(line, "\":");
 }
 
-static bool set_header(json_t *object, const char *name, const char *binary_name, struct walrus_slice value)
+static void add_null(struct buffer *line, const char *name)
 {
-    return value.length == 0 || json_set_bytes(object, name, binary_name, value.data, value.length);
+    add_member(line, name, "");
+    add_literal(line, "null");
 }
 
-static bool set_failure(json_t *object, const struct service_job *job)
+/* As json_u64(). */
+static void add_number(struct buffer *line, const char *name, uint64_t value)
 {
-    return set_header(object, "failed_topic", "failed_topic_base64", job->failed_topic) &&
-           set_header(object, "failed_group", "failed_group_base64", job->failed_group) &&
-           set_header(object, "reason", "reason_base64", job->reason) &&
-           set_header(object, "detail", "detail_base64", job->detail);
+    if (value > INT64_MAX) {
+        add_null(line, name);
+        return;
+    }
+    add_member(line, name, "");
+    buffer_add_number(line, value);
 }
 
-json_t *job_json(const char *topic, const char *group, const struct service_job *job)
+static void add_unless_zero(struct buffer *line, const char *name, uint64_t value)
 {
-    bool has_worker = job->worker.pid != 0;
-    json_t *object = json_pack("{s:o, s:o, s:o, s:s, s:o, s:o, s:o, s:o, s:o, s:o, s:o}", "topic", json_name(topic),
-                               "group", json_name(group), "sequence", json_u64(job->sequence), "state",
-                               job_state_name(job->state), "deliveries", json_u64(job->deliveries), "due_ns",
-                               time_json(job->due_ns), "waits_for", json_u64(job->waits_for), "taken_ns",
-                               time_json(job->taken_ns), "pid", has_worker ? json_u64(job->worker.pid) : json_null(),
-                               "machine", has_worker ? json_name(job->worker.machine) : json_null(), "length",
-                               job->is_unreadable ? json_null() : json_u64(job->length));
-    if (object != NULL && set_key(object, job) && set_failure(object, job) &&
-        (job->is_unreadable || json_set_bytes(object, "start", "start_base64", job->start.data, shown_length(job))))
-        return object;
-    json_decref(object);
-    return NULL;
+    add_number(line, name, value != 0 ? value : UINT64_MAX);
+}
+
+/* False, with nothing added, if the text has a control character or is not UTF-8. */
+static bool add_plain_text(struct buffer *line, const void *text, size_t length)
+{
+    if (escape_plain_length(text, length) < length)
+        return false;
+    add_literal(line, "\"");
+    json_add_escaped(line, length > 0 ? text : "", length);
+    add_literal(line, "\"");
+    return true;
+}
+
+static void add_name(struct buffer *line, const char *name)
+{
+    if (!add_plain_text(line, name, strlen(name)))
+        json_add(line, json_name(name));
+}
+
+/* As json_set_bytes(). */
+static void add_bytes(struct buffer *line, const char *name, struct walrus_slice bytes)
+{
+    if (utf8_is_valid(bytes.data, bytes.length)) {
+        add_member(line, name, "");
+        if (!add_plain_text(line, bytes.data, bytes.length))
+            json_add(line, json_text(bytes.data, bytes.length));
+        return;
+    }
+    add_member(line, name, "_base64");
+    add_literal(line, "\"");
+    json_add_base64(line, bytes.data, bytes.length);
+    add_literal(line, "\"");
+}
+
+static void add_header(struct buffer *line, const char *name, struct walrus_slice value)
+{
+    if (value.length > 0)
+        add_bytes(line, name, value);
+}
+
+static void add_worker(struct buffer *line, const struct service_worker *worker)
+{
+    add_unless_zero(line, "pid", worker->pid);
+    if (worker->pid == 0) {
+        add_null(line, "machine");
+        return;
+    }
+    add_member(line, "machine", "");
+    add_name(line, worker->machine);
+}
+
+static void add_entry(struct buffer *line, const struct service_job *job)
+{
+    add_number(line, "length", job->is_unreadable ? UINT64_MAX : job->length);
+    if (job->has_key)
+        add_bytes(line, "key", job->key);
+    else
+        add_null(line, "key");
+    add_header(line, "failed_topic", job->failed_topic);
+    add_header(line, "failed_group", job->failed_group);
+    add_header(line, "reason", job->reason);
+    add_header(line, "detail", job->detail);
+    if (!job->is_unreadable)
+        add_bytes(line, "start", (struct walrus_slice){job->start.data, shown_length(job)});
+}
+
+void job_json_add_line(struct buffer *line, const char *topic, const uint32_t *partition, const char *group,
+                       const struct service_job *job)
+{
+    add_literal(line, "{\"topic\":");
+    add_name(line, topic);
+    add_member(line, "group", "");
+    add_name(line, group);
+    add_number(line, "sequence", job->sequence);
+    add_member(line, "state", "");
+    add_name(line, job_state_name(job->state));
+    add_number(line, "deliveries", job->deliveries);
+    add_unless_zero(line, "due_ns", job->due_ns);
+    add_number(line, "waits_for", job->waits_for);
+    add_unless_zero(line, "taken_ns", job->taken_ns);
+    add_worker(line, &job->worker);
+    add_entry(line, job);
+    if (partition != NULL)
+        add_number(line, "partition", *partition);
+    add_literal(line, "}\n");
 }

@@ -10,7 +10,8 @@ const char *job_state_name(uint32_t state);
 /* 0 if no state has this name. */
 uint32_t job_state_of_name(const char *name, size_t length);
 
-/* NULL without memory. */
-json_t *job_json(const char *topic, const char *group, const struct service_job *job);
+/* Adds the job's object and a newline. `partition` is NULL unless the topic was listed as a part of another. */
+void job_json_add_line(struct buffer *line, const char *topic, const uint32_t *partition, const char *group,
+                       const struct service_job *job);
 
 #endif

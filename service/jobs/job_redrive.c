@@ -1,122 +1,70 @@
 /*
- * job_redrive.c - reads the listing of a dead-letter topic, and sends neighbors of one origin back in one mutation.
+ * job_redrive.c - reads the listing of a dead-letter topic, and sends the letters for one topic back in one mutation.
  *
- * The engine skips a letter that is finished, so the listing may be out of date, and two redrives may run at once.
+ * The letters of several queues or partitions alternate, so a batch is open for each target. The engine skips a letter
+ * that is finished, so the listing may be out of date, and two redrives may run at once.
  */
-#include "service/consumer/partitions.h"
 #include "service/jobs/job_redrive.h"
 
 #include <errno.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
 
-#include "service/core/broker.h"
+#include "service/base/array.h"
+#include "service/consumer/partitions.h"
 #include "service/core/operation.h"
+#include "service/jobs/letter_route.h"
 
 /* A replica applies nothing else during one mutation. */
 #define BATCH_LETTERS_MAX 256U
 #define BATCH_BYTES_MAX (8U << 20)
-
-/* Both names are empty for an entry that is no dead letter. */
-struct origin {
-    char topic[WALRUS_NAME_MAX + 1];
-    char group[WALRUS_NAME_COMPONENT_MAX + 1];
-};
+/* Forged letters can name any number of topics. */
+#define PLACES_MAX 4096U
 
 struct batch {
-    struct origin origin;
-    struct walrus_run letters;
+    const char *target; /* belongs to the routes */
+    char group[WALRUS_NAME_COMPONENT_MAX + 1];
+    uint64_t first;
+    struct buffer choice; /* as in struct mutation, from `first` on */
+    uint64_t count;
     uint64_t bytes;
 };
 
-static bool copy_name(struct walrus_slice value, char *name, size_t size)
+/* A window ends when the letters reach too far for one choice. Its batches are then sent, and its routes forgotten. */
+struct window {
+    struct job_redrive *redrive;
+    struct walrus_run span;
+    struct letter_routes routes;
+    struct batch *batches;
+    size_t batch_count, batch_capacity;
+    struct walrus_run refused; /* neighbors that stay for one reason, and are not reported yet */
+    struct walrus_error why;
+    bool needs_neighbors; /* the daemon or the cluster is too old for a choice */
+};
+
+/* ---- letters that stay ------------------------------------------------------------------------------------------- */
+
+static void report_refused(struct window *window)
 {
-    if (value.length == 0 || value.length >= size || memchr(value.data, '\0', value.length) != NULL)
-        return false;
-    memcpy(name, value.data, value.length);
-    name[value.length] = '\0';
-    return walrus_name_is_valid(name);
+    if (window->refused.first < window->refused.end)
+        window->redrive->on_refusal(window->refused, &window->why, window->redrive->context);
+    window->refused = (struct walrus_run){0};
 }
 
-static struct origin origin_of(const struct service_job *job)
+/* Notes a failure that concerns only these letters, and returns any other. */
+static enum walrus_code note_outcome(struct window *window, struct walrus_run letters, enum walrus_code code,
+                                     const struct walrus_error *error)
 {
-    struct origin origin = {0};
-    if (copy_name(job->failed_topic, origin.topic, sizeof origin.topic) &&
-        copy_name(job->failed_group, origin.group, sizeof origin.group))
-        return origin;
-    return (struct origin){0};
-}
-
-/* A topic that was split has become its partition 0, so the letter goes there. `*target` may point to `room`. */
-static enum walrus_code find_target(struct service *log, const struct origin *origin, char room[WALRUS_NAME_MAX + 1],
-                                    const char **target, struct walrus_error *error)
-{
-    struct walrus_group_info group;
-    struct walrus_node node;
-    *target = origin->topic;
-    if (origin->topic[0] == '\0')
-        return service_fail(error, WALRUS_E_INVALID, EINVAL,
-                            "not a dead letter: the headers walrus.topic and walrus.group are missing or invalid");
-    enum walrus_code code = service_group_find(log, origin->group, &group, error);
-    if (code == WALRUS_OK)
-        code = service_lookup(log, origin->topic, &node, error);
-    if (code != WALRUS_OK || node.kind == WALRUS_NODE_TOPIC)
+    if (code == WALRUS_OK || (mutation_failed_locally(code) && code != WALRUS_E_PERMISSION))
         return code;
-    if (node.partitions == 0)
-        return service_fail(error, WALRUS_E_NOT_TOPIC, EISDIR, "'%s' is no longer a topic", origin->topic);
-    *target = split_topic_name(origin->topic, room);
-    return WALRUS_OK;
-}
-
-/* Whether each class of users that may write to the dead-letter topic also has `right` (of "others") on `node`. */
-static bool admits_writers(const struct walrus_attributes *letters, const struct walrus_attributes *node,
-                           uint32_t right)
-{
-    bool admits_group = (node->mode & right << 3) != 0;
-    bool admits_all = admits_group && (node->mode & right) != 0;
-    if ((letters->mode & S_IWOTH) != 0)
-        return admits_all;
-    return (letters->mode & S_IWGRP) == 0 || admits_all || (admits_group && node->gid == letters->gid);
-}
-
-/* A dead-letter topic that walrus creates has its source's owner, or root. One that got a namespace's owner needs
- * --from. */
-static bool has_fitting_owner(const struct walrus_node *letters, const struct walrus_node *target)
-{
-    return target->attributes.uid == letters->attributes.uid ||
-           (letters->attributes.uid == 0 && target->created_ns <= letters->created_ns);
-}
-
-/*
- * Whoever may write to the dead-letter topic can forge a letter, and a topic's name can pass to another user. So the
- * headers alone must not make the operator write where those users cannot, or to a stranger's topic.
- */
-static enum walrus_code check_trust(const struct job_redrive *redrive, const char *origin, const char *target,
-                                    struct walrus_error *error)
-{
-    const char *letters_name = service_topic_name(redrive->topic);
-    struct walrus_node letters = {0};
-    struct walrus_node node = {0};
-    enum walrus_code code = service_lookup(redrive->log, letters_name, &letters, error);
-    if (code == WALRUS_OK)
-        code = service_lookup(redrive->log, target, &node, error);
-    bool is_trusted =
-        has_fitting_owner(&letters, &node) && admits_writers(&letters.attributes, &node.attributes, S_IWOTH);
-    for (const char *slash = strchr(target, '/'); code == WALRUS_OK && slash != NULL; slash = strchr(slash + 1, '/')) {
-        char above[WALRUS_NAME_MAX + 1];
-        size_t length = (size_t)(slash - target);
-        if (strncmp(letters_name, target, length + 1) == 0) /* the writers have passed this namespace */
-            continue;
-        (void)snprintf(above, sizeof above, "%.*s", (int)length, target);
-        code = service_lookup(redrive->log, above, &node, error);
-        is_trusted = is_trusted && admits_writers(&letters.attributes, &node.attributes, S_IXOTH);
+    if (letters.first != window->refused.end || strcmp(error->message, window->why.message) != 0) {
+        report_refused(window);
+        window->refused.first = letters.first;
+        window->why = *error;
     }
-    if (code != WALRUS_OK || is_trusted)
-        return code;
-    return service_fail(error, WALRUS_E_PERMISSION, EACCES,
-                        "'%s' has another owner or fewer writers than '%s'; if the letters are genuine, add --from %s",
-                        target, letters_name, origin);
+    window->refused.end = letters.end;
+    return WALRUS_OK;
 }
 
 /* Kafka's members would never get the job, and their next commit would finish it. Other failures show in the move. */
@@ -138,67 +86,173 @@ static enum walrus_code check_no_kafka_members(struct service *log, const char *
     return code;
 }
 
-static enum walrus_code send_run(struct job_redrive *redrive, struct walrus_run letters, const char *target,
+/* ---- sending ----------------------------------------------------------------------------------------------------- */
+
+/* Moves *run to the batch's next neighbors, of which it takes at most `most`. False: there are no more. */
+static bool next_run(const struct batch *batch, uint64_t most, struct walrus_run *run)
+{
+    size_t at = run->end > batch->first ? run->end - batch->first : 0;
+    while (at < batch->choice.length && batch->choice.chars[at] != CHOSEN)
+        at++;
+    run->first = run->end = batch->first + at;
+    for (; at < batch->choice.length && batch->choice.chars[at] == CHOSEN && run->end - run->first < most; at++)
+        run->end++;
+    return run->first < run->end;
+}
+
+static void note_moved(struct job_redrive *redrive, const struct batch *batch, uint64_t moved)
+{
+    redrive->moved += moved;
+    if (moved > 0 && redrive->on_moved != NULL)
+        redrive->on_moved(batch->target, moved, redrive->context);
+}
+
+static enum walrus_code send_run(struct job_redrive *redrive, const struct batch *batch, struct walrus_run run,
                                  uint64_t *moved, struct walrus_error *error)
 {
     enum walrus_code code =
-        service_cursor_redrive(redrive->cursor, letters.first, letters.end - letters.first, target, moved, error);
-    redrive->moved += *moved;
-    if (*moved > 0 && redrive->on_moved != NULL)
-        redrive->on_moved(target, *moved, redrive->context);
+        service_cursor_redrive(redrive->cursor, run.first, run.end - run.first, batch->target, moved, error);
+    note_moved(redrive, batch, *moved);
     return code;
 }
 
-/* Reports a failure that concerns only these letters, and returns any other. */
-static enum walrus_code note_outcome(const struct job_redrive *redrive, struct walrus_run letters,
-                                     enum walrus_code code, const struct walrus_error *error)
+/* Ends at the first letter that has to stay. */
+static enum walrus_code send_together(struct window *window, struct batch *batch, struct walrus_error *error)
 {
-    if (code == WALRUS_OK || (mutation_failed_locally(code) && code != WALRUS_E_PERMISSION))
-        return code;
-    redrive->on_refusal(letters, error, redrive->context);
-    return WALRUS_OK;
-}
-
-static enum walrus_code send_singly(struct job_redrive *redrive, struct walrus_run letters, const char *target,
-                                    struct walrus_error *error)
-{
+    struct job_redrive *redrive = window->redrive;
     enum walrus_code code = WALRUS_OK;
-    for (uint64_t sequence = letters.first; code == WALRUS_OK && sequence < letters.end; sequence++) {
-        uint64_t moved = 0;
-        const struct walrus_run letter = {sequence, sequence + 1};
-        code = send_run(redrive, letter, target, &moved, error);
-        code = note_outcome(redrive, letter, code, error);
+    uint64_t moved = 0;
+    if (batch->count < batch->choice.length && !window->needs_neighbors) {
+        code = service_cursor_redrive_chosen(redrive->cursor, batch->first, batch->choice.chars, batch->target, &moved,
+                                             error);
+        note_moved(redrive, batch, moved);
+        window->needs_neighbors = code == WALRUS_E_VERSION;
+        if (!window->needs_neighbors)
+            return code;
+    }
+    for (struct walrus_run run = {0}; next_run(batch, UINT64_MAX, &run);) {
+        code = send_run(redrive, batch, run, &moved, error);
+        if (code != WALRUS_OK || moved < run.end - run.first)
+            break;
     }
     return code;
 }
 
-static enum walrus_code send_batch(struct job_redrive *redrive, const struct batch *batch, struct walrus_error *error)
+static enum walrus_code send_singly(struct window *window, const struct batch *batch, struct walrus_error *error)
 {
-    char room[WALRUS_NAME_MAX + 1];
-    const char *target = NULL;
-    uint64_t count = batch->letters.end - batch->letters.first;
-    uint64_t moved = 0;
-    if (count == 0)
-        return WALRUS_OK;
-    enum walrus_code code = find_target(redrive->log, &batch->origin, room, &target, error);
-    if (code == WALRUS_OK && redrive->from == NULL)
-        code = check_trust(redrive, batch->origin.topic, target, error);
-    if (code == WALRUS_OK)
-        code = check_no_kafka_members(redrive->log, target, batch->origin.group, error);
-    if (code != WALRUS_OK)
-        return note_outcome(redrive, batch->letters, code, error);
-    code = send_run(redrive, batch->letters, target, &moved, error);
-    if (moved == count || mutation_failed_locally(code))
-        return note_outcome(redrive, batch->letters, code, error);
-    /* One letter has ended the batch, or another redrive was faster. */
-    return send_singly(redrive, batch->letters, target, error);
+    enum walrus_code code = WALRUS_OK;
+    for (struct walrus_run letter = {0}; code == WALRUS_OK && next_run(batch, 1, &letter);) {
+        uint64_t moved = 0;
+        code = note_outcome(window, letter, send_run(window->redrive, batch, letter, &moved, error), error);
+    }
+    return code;
 }
 
-static bool can_join(const struct batch *batch, uint64_t sequence, const struct origin *origin)
+static enum walrus_code send_letters(struct window *window, struct batch *batch, struct walrus_error *error)
 {
-    return sequence == batch->letters.end && sequence - batch->letters.first < BATCH_LETTERS_MAX &&
-           batch->bytes < BATCH_BYTES_MAX && strcmp(origin->topic, batch->origin.topic) == 0 &&
-           strcmp(origin->group, batch->origin.group) == 0;
+    const uint64_t moved_before = window->redrive->moved;
+    enum walrus_code code = check_no_kafka_members(window->redrive->log, batch->target, batch->group, error);
+    if (code == WALRUS_OK) {
+        code = send_together(window, batch, error);
+        /* One letter has ended the batch, or another redrive was faster. */
+        if (window->redrive->moved - moved_before < batch->count && !mutation_failed_locally(code))
+            return send_singly(window, batch, error);
+    }
+    enum walrus_code outcome = WALRUS_OK;
+    for (struct walrus_run run = {0}; outcome == WALRUS_OK && next_run(batch, UINT64_MAX, &run);)
+        outcome = note_outcome(window, run, code, error);
+    return outcome;
+}
+
+/* Leaves the batch empty. */
+static enum walrus_code send_batch(struct window *window, struct batch *batch, struct walrus_error *error)
+{
+    if (batch->count == 0)
+        return WALRUS_OK;
+    char *end = buffer_reserve(&batch->choice, 1);
+    if (end == NULL)
+        return service_fail_memory(error, "redrive dead letters");
+    *end = '\0';
+    enum walrus_code code = send_letters(window, batch, error);
+    buffer_clear(&batch->choice);
+    batch->count = batch->bytes = 0;
+    return code;
+}
+
+static void clear_window(struct window *window)
+{
+    for (size_t i = 0; i < window->batch_count; i++)
+        buffer_free(&window->batches[i].choice);
+    window->batch_count = 0;
+    window->span = (struct walrus_run){0};
+    letter_routes_reset(&window->routes);
+}
+
+static enum walrus_code send_window(struct window *window, struct walrus_error *error)
+{
+    enum walrus_code code = WALRUS_OK;
+    for (size_t i = 0; code == WALRUS_OK && i < window->batch_count; i++)
+        code = send_batch(window, &window->batches[i], error);
+    clear_window(window);
+    return code;
+}
+
+/* ---- choosing ---------------------------------------------------------------------------------------------------- */
+
+/* Returns NULL without memory. */
+static struct batch *find_batch(struct window *window, const char *target, const char *group)
+{
+    for (size_t i = 0; i < window->batch_count; i++) {
+        if (strcmp(window->batches[i].target, target) == 0 && strcmp(window->batches[i].group, group) == 0)
+            return &window->batches[i];
+    }
+    if (!ARRAY_RESERVE(&window->batches, &window->batch_capacity, window->batch_count + 1))
+        return NULL;
+    struct batch *batch = &window->batches[window->batch_count++];
+    *batch = (struct batch){.target = target};
+    (void)snprintf(batch->group, sizeof batch->group, "%s", group);
+    return batch;
+}
+
+/* False without memory. */
+static bool add_to_batch(struct batch *batch, const struct service_job *letter)
+{
+    if (batch->count == 0)
+        batch->first = letter->sequence;
+    size_t skipped = letter->sequence - batch->first - batch->choice.length;
+    char *added = buffer_extend(&batch->choice, skipped + 1);
+    if (added == NULL)
+        return false;
+    memset(added, NOT_CHOSEN, skipped);
+    added[skipped] = CHOSEN;
+    batch->count++;
+    batch->bytes += letter->length;
+    return true;
+}
+
+static enum walrus_code add_letter(struct window *window, const struct service_job *letter,
+                                   const struct letter_origin *origin, struct walrus_error *error)
+{
+    const struct walrus_run place = {letter->sequence, letter->sequence + 1};
+    const char *target = NULL;
+    enum walrus_code code = WALRUS_OK;
+    if (place.end - window->span.first > CHOICE_LENGTH_MAX || window->routes.place_count >= PLACES_MAX)
+        code = send_window(window, error);
+    if (code != WALRUS_OK)
+        return code;
+    window->span = (struct walrus_run){window->span.end == 0 ? place.first : window->span.first, place.end};
+    code = letter_route(&window->routes, letter, origin, &target, error);
+    if (code != WALRUS_OK && note_outcome(window, place, code, error) == WALRUS_OK)
+        return WALRUS_OK;
+    if (code != WALRUS_OK) { /* an unavailable shard must not keep the earlier letters from the others */
+        (void)send_window(window, &(struct walrus_error){0});
+        return code;
+    }
+    struct batch *batch = find_batch(window, target, origin->group);
+    if (batch == NULL || !add_to_batch(batch, letter))
+        return service_fail_memory(error, "redrive dead letters");
+    bool is_full = batch->count == BATCH_LETTERS_MAX || batch->bytes >= BATCH_BYTES_MAX;
+    return is_full ? send_batch(window, batch, error) : WALRUS_OK;
 }
 
 /* A partitioned topic stands for its partitions. */
@@ -210,37 +264,48 @@ static bool comes_from(const char *origin, const char *topic)
                                           memcmp(origin, topic, length) == 0);
 }
 
-static enum walrus_code add_letter(struct job_redrive *redrive, struct batch *batch, const struct service_job *job,
-                                   struct walrus_error *error)
+static bool is_wanted(const struct job_redrive *redrive, const struct letter_origin *origin)
 {
-    const struct origin origin = origin_of(job);
-    enum walrus_code code = WALRUS_OK;
-    if (redrive->failed_in != NULL && strcmp(origin.group, redrive->failed_in) != 0)
-        return WALRUS_OK;
-    if (redrive->from != NULL && !comes_from(origin.topic, redrive->from))
-        return WALRUS_OK;
-    if (!can_join(batch, job->sequence, &origin)) {
-        code = send_batch(redrive, batch, error);
-        *batch = (struct batch){.origin = origin, .letters.first = job->sequence};
+    return (redrive->failed_in == NULL || strcmp(origin->group, redrive->failed_in) == 0) &&
+           (redrive->from == NULL || comes_from(origin->topic, redrive->from));
+}
+
+static enum walrus_code add_run(struct window *window, struct walrus_run run, struct walrus_error *error)
+{
+    struct job_redrive *redrive = window->redrive;
+    struct job_pager pager = {
+        .topic = redrive->topic, .group = redrive->group, .filter.key = redrive->key, .next_page = run.first};
+    const uint64_t chosen_before = redrive->chosen;
+    struct service_job job;
+    enum walrus_code code = run.first < window->span.end ? send_window(window, error) : WALRUS_OK;
+    while (code == WALRUS_OK && (code = job_pager_next(&pager, &job, error)) == WALRUS_OK && job.state != 0 &&
+           job.sequence < run.end) {
+        const struct letter_origin origin = letter_origin_of(&job);
+        if (!is_wanted(redrive, &origin))
+            continue;
+        redrive->chosen++;
+        code = add_letter(window, &job, &origin, error);
     }
-    batch->letters.end = job->sequence + 1;
-    batch->bytes += job->length;
-    redrive->chosen++;
+    job_pager_reset(&pager);
+    if (code == WALRUS_OK && redrive->chosen == chosen_before && redrive->on_empty_run != NULL)
+        redrive->on_empty_run(run, redrive->context);
     return code;
 }
 
-enum walrus_code job_redrive_run(struct job_redrive *redrive, struct walrus_run run, struct walrus_error *error)
+enum walrus_code job_redrive_runs(struct job_redrive *redrive, const struct walrus_run *runs, size_t run_count,
+                                  struct walrus_error *error)
 {
-    struct job_pager pager = {
-        .topic = redrive->topic, .group = redrive->group, .filter.key = redrive->key, .next_page = run.first};
-    struct batch batch = {0};
-    struct service_job job;
-    enum walrus_code code = job_pager_next(&pager, &job, error);
-    while (code == WALRUS_OK && job.state != 0 && job.sequence < run.end) {
-        code = add_letter(redrive, &batch, &job, error);
-        if (code == WALRUS_OK)
-            code = job_pager_next(&pager, &job, error);
-    }
-    job_pager_reset(&pager);
-    return code == WALRUS_OK ? send_batch(redrive, &batch, error) : code;
+    struct window window = {
+        .redrive = redrive,
+        .routes = {
+            .log = redrive->log, .letters = redrive->topic, .is_trusted = redrive->from != NULL, .to = redrive->to}};
+    enum walrus_code code = WALRUS_OK;
+    for (size_t i = 0; code == WALRUS_OK && i < run_count; i++)
+        code = add_run(&window, runs[i], error);
+    if (code == WALRUS_OK)
+        code = send_window(&window, error);
+    report_refused(&window);
+    clear_window(&window);
+    free(window.batches);
+    return code;
 }

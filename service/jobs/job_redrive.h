@@ -12,10 +12,13 @@ struct job_redrive {
     const char *key;               /* NULL: any, or none */
     const char *failed_in;         /* a group; NULL: any */
     const char *from;              /* the origin, which is then trusted; NULL: any that fits the topic's permissions */
+    const char *to;                /* only with `from`; NULL: the origin */
     /* Hears of the letters that have gone back. May be NULL. */
     void (*on_moved)(const char *target, uint64_t count, void *context);
     /* Hears of the letters that have to stay, and why. */
     void (*on_refusal)(struct walrus_run letters, const struct walrus_error *why, void *context);
+    /* Hears of each run in which no letter was chosen. May be NULL. */
+    void (*on_empty_run)(struct walrus_run run, void *context);
     void *context;
 
     /* Each call adds to these, also if it then fails. */
@@ -23,7 +26,11 @@ struct job_redrive {
     uint64_t moved;
 };
 
-/* Redrives the chosen letters in `run`. It goes on after one that has to stay, and fails only if the log does. */
-enum walrus_code job_redrive_run(struct job_redrive *redrive, struct walrus_run run, struct walrus_error *error);
+/*
+ * Redrives the chosen letters in `runs`, which may have any order. Each topic gets its letters in that order. The call
+ * goes on after a letter that has to stay, and fails only if the log does.
+ */
+enum walrus_code job_redrive_runs(struct job_redrive *redrive, const struct walrus_run *runs, size_t run_count,
+                                  struct walrus_error *error);
 
 #endif

@@ -7,6 +7,7 @@
 #include "service/core/broker.h"
 
 #define PIECE_RUNS 2048U
+#define CHECKED_DELAY_MS_MIN 1000U
 
 static enum walrus_code change_runs(struct job_steering *steering, const struct walrus_run *runs, size_t count,
                                     struct walrus_error *error)
@@ -35,6 +36,15 @@ static bool is_held(const struct job_steering *steering, uint64_t sequence)
     return found != WALRUS_NO_JOB && found == sequence;
 }
 
+bool job_outlasts_age_limit(struct service_topic *topic, uint32_t delay_ms)
+{
+    struct walrus_topic_info info;
+    /* A remote mount must ask its server, which is too slow for a quick retry. */
+    if (delay_ms < CHECKED_DELAY_MS_MIN || service_topic_info_with(topic, &info, READ_STALE, NULL) != WALRUS_OK)
+        return false;
+    return info.settings.retention.mode == WALRUS_RETAIN_AGE && delay_ms >= info.settings.retention.limit;
+}
+
 enum walrus_code job_steer_one(struct job_steering *steering, uint64_t sequence, struct walrus_error *error)
 {
     uint64_t before = steering->changed;
@@ -48,6 +58,27 @@ enum walrus_code job_steer_one(struct job_steering *steering, uint64_t sequence,
                             sequence);
     return service_fail(error, WALRUS_E_RANGE, ERANGE, "%" PRIu64 " is no unfinished job of group '%s' in '%s'",
                         sequence, steering->group, service_topic_name(steering->topic));
+}
+
+/*
+ * On a full disk the oldest jobs are cancelled, and then the call fails. A daemon sends no count with a failure, so
+ * this counts the jobs before the first one that is left. Each entry in `runs` was a job.
+ */
+static enum walrus_code change_piece(struct job_steering *steering, const struct walrus_run *runs, size_t count,
+                                     struct walrus_error *error)
+{
+    const uint64_t before = steering->changed;
+    enum walrus_code code = change_runs(steering, runs, count, error);
+    if (code != WALRUS_E_NO_SPACE || steering->action != JOB_CANCEL || steering->changed > before || count == 0)
+        return code;
+    struct job_pager pager = {.topic = steering->topic, .group = steering->group, .next_page = runs[0].first};
+    struct service_job left;
+    if (job_pager_next(&pager, &left, &(struct walrus_error){0}) == WALRUS_OK && left.state != 0) {
+        for (size_t i = 0; i < count && runs[i].end <= left.sequence; i++)
+            steering->changed += runs[i].end - runs[i].first;
+    }
+    job_pager_reset(&pager);
+    return code;
 }
 
 static enum walrus_code change_listed(struct job_steering *steering, struct job_pager *pager,
@@ -65,7 +96,7 @@ static enum walrus_code change_listed(struct job_steering *steering, struct job_
             continue;
         }
         if (count == PIECE_RUNS) {
-            code = change_runs(steering, runs, count, error);
+            code = change_piece(steering, runs, count, error);
             if (code != WALRUS_OK)
                 return code;
             count = 0;
@@ -73,7 +104,7 @@ static enum walrus_code change_listed(struct job_steering *steering, struct job_
         runs[count++] = (struct walrus_run){job.sequence, job.sequence + 1};
     }
     /* Also without a job, so that a user who may not steer is told. */
-    return code == WALRUS_OK ? change_runs(steering, runs, count, error) : code;
+    return code == WALRUS_OK ? change_piece(steering, runs, count, error) : code;
 }
 
 enum walrus_code job_steer_matching(struct job_steering *steering, const struct job_filter *filter, bool is_ordered,

@@ -22,4 +22,10 @@ enum walrus_code job_steer_one(struct job_steering *steering, uint64_t sequence,
 enum walrus_code job_steer_matching(struct job_steering *steering, const struct job_filter *filter, bool is_ordered,
                                     struct walrus_error *error);
 
+/* Whether a worker that gives a job back for so long needs this warning. */
+bool job_outlasts_age_limit(struct service_topic *topic, uint32_t delay_ms);
+
+#define JOB_AGE_LIMIT_WARNING                                                                                          \
+    "the topic's age limit ends before the job is due, so it may never run; raise that retention"
+
 #endif

@@ -57,5 +57,22 @@ class Redrive(GuardTest):
         self.create("jobs", 0o600, USER)
         self.assert_stays("jobs")
 
+    def test_letters_of_root_do_not_go_to_an_older_topic_that_took_the_name(self):
+        self.create("older", 0o600, USER)
+        self.fail_a_job("jobs")
+        self.set_rights("failed", 0o600)
+        os.unlink(self.mnt / "jobs")
+        os.rename(self.mnt / "older", self.mnt / "jobs")
+        self.assert_stays("jobs")
+        self.command("topic", "grow", "--partitions", "2", "jobs")
+        self.assertIn("add --from jobs", self.walrus("-D", "data", "job", "redrive", "failed").stderr)
+
+    def test_letters_of_root_go_to_a_users_topic_that_was_renamed_before(self):
+        self.create("older", 0o600, USER)
+        os.rename(self.mnt / "older", self.mnt / "jobs")
+        self.fail_a_job("jobs")
+        self.set_rights("failed", 0o600)
+        self.assert_goes_back("jobs")
+
 
 run_guard_tests()

@@ -14,6 +14,7 @@
 struct arguments {
     struct cli *cli;
     const char *group;
+    bool has_group;
     bool moves; /* `set` */
     bool dry_run;
     bool damaged;
@@ -31,6 +32,7 @@ static error_t parse(int key, char *argument, struct argp_state *state)
     switch (key) {
     case 'g':
         arguments->group = argument;
+        arguments->has_group = true;
         return 0;
     case CLI_KEY_DRY_RUN:
         arguments->dry_run = true;
@@ -173,44 +175,34 @@ static enum walrus_code move_clipped(struct service_cursor *cursor, enum offset_
     }
 }
 
-/* A move forward or in place can land before entries that were finished out of order. Other clients can only lower this count. */
-static uint64_t count_repeated(const struct cursor_move *move, const struct service_cursor_report *before,
-                               const struct service_cursor_report *after)
-{
-    struct walrus_topic_info info;
+struct move_notes {
+    const struct cli *cli;
+    char topic[WALRUS_NAME_MAX + sizeof ": "]; /* empty for a partition, because its notes name it already */
+};
 
-    if (before->next_sequence == 0 || service_topic_info(move->topic, &info, NULL) != WALRUS_OK)
-        return 0;
-    uint64_t explained = before->cursor.lag_entries + (info.next_sequence - before->next_sequence);
-    uint64_t unfinished = after->cursor.lag_entries + move->dropped;
-    return unfinished > explained && !move->is_estimate ? unfinished - explained : 0;
+static void note_warning(const char *text, void *context)
+{
+    const struct move_notes *notes = context;
+
+    cli_note(notes->cli, "%s%s", notes->topic, text);
 }
 
 /* Says which jobs will not run, and which will although they are before the cursor. */
-static void note_jobs(const struct cli *cli, const struct topic_part *part, struct service_cursor *cursor, const struct cursor_move *move,
-                      const struct service_cursor_report *before)
+static void note_jobs(const struct cli *cli, const struct topic_part *part, struct service_cursor *cursor,
+                      const struct cursor_move *move)
 {
-    char topic[WALRUS_NAME_MAX + sizeof ": "] = ""; /* the notes on a partition name it already */
-    struct service_cursor_report report = {0};
-    char text[CURSOR_MOVE_TEXT_BYTES];
+    struct move_notes notes = {.cli = cli};
     uint64_t missed = 0;
 
     if (!part->is_partition)
-        (void)snprintf(topic, sizeof topic, "%s: ", part->name);
-    if (cursor_move_describe(move, text))
-        cli_note(cli, "%s%s", topic, text);
+        (void)snprintf(notes.topic, sizeof notes.topic, "%s: ", part->name);
+    cursor_move_warn(move, note_warning, &notes);
     if (service_cursor_missed(cursor, &missed, NULL) == WALRUS_OK && missed > 0)
-        cli_note(cli, "%sgroup '%s' missed %" PRIu64 " %s, which retention or a trim removed", topic, move->group,
+        cli_note(cli, "%sgroup '%s' missed %" PRIu64 " %s, which retention or a trim removed", notes.topic, move->group,
                  missed, missed == 1 ? "entry" : "entries");
-    if (move->to < move->from || service_cursor_find(move->topic, move->group, &report, NULL) != WALRUS_OK)
-        return;
-    uint64_t repeated = count_repeated(move, before, &report);
-    if (repeated > 0)
-        cli_note(cli, "%s%" PRIu64 " finished %s from %" PRIu64 " on will run again; `walrus job cancel` skips single jobs",
-                 topic, repeated, repeated == 1 ? "job" : "jobs", move->to);
-    if (move->to > move->from && report.cursor.durable_sequence < move->to)
+    if (move->first_kept != WALRUS_NO_JOB)
         cli_note(cli, "%sthe jobs before %" PRIu64 " that are held or wait will still run; the first is %" PRIu64,
-                 topic, move->from, report.cursor.durable_sequence);
+                 notes.topic, move->from, move->first_kept);
 }
 
 static void print_move(const struct arguments *arguments, const struct topic_part *part, const struct cursor_move *move)
@@ -233,7 +225,7 @@ static int set(const struct topic_part *part, void *args)
 {
     struct arguments *arguments = args;
     enum offset_kind kind = arguments->to.at.from.kind;
-    struct cursor_move move = {.topic = part->topic, .group = arguments->group};
+    struct cursor_move move = {.topic = part->topic, .group = arguments->group, .is_group_implied = !arguments->has_group};
     struct walrus_error error = {0};
     struct service_cursor *cursor;
     uint64_t end;
@@ -255,12 +247,10 @@ static int set(const struct topic_part *part, void *args)
             return close_cursor(arguments, cursor, cli_fail(arguments->cli, &error, NULL));
         move.from = info.first_sequence;
     }
-    struct service_cursor_report before = {0};
-    (void)service_cursor_find(part->topic, move.group, &before, NULL); /* it may have no cursor yet */
     if (!arguments->dry_run && move_clipped(cursor, kind, &move, &error) != WALRUS_OK)
         return close_cursor(arguments, cursor, cli_fail(arguments->cli, &error, NULL));
     if (!arguments->dry_run)
-        note_jobs(arguments->cli, part, cursor, &move, &before);
+        note_jobs(arguments->cli, part, cursor, &move);
     move.from = old_position;
     print_move(arguments, part, &move);
     return close_cursor(arguments, cursor, CLI_OK);

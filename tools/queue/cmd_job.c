@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "service/base/clock.h"
+#include "service/consumer/topic_users.h"
 #include "service/core/broker.h"
 #include "service/jobs/job_json.h"
 #include "service/jobs/job_steer.h"
@@ -28,7 +29,10 @@ struct arguments {
 
     bool has_rules;
     struct group_rules rules;
+    struct topic_users users; /* before the command has changed any partition */
     struct job_table table;
+    struct buffer line;
+    uint64_t changed; /* in all partitions */
 };
 
 enum { KEY_STATE = CLI_KEY_PRIVATE, KEY_KEY, KEY_ALL, KEY_AT, KEY_DELAY };
@@ -110,31 +114,23 @@ static error_t parse(int key, char *argument, struct argp_state *state)
     }
 }
 
-struct consumers {
-    bool has_default;
-    char other[WALRUS_NAME_COMPONENT_MAX + 1];
-};
-
-static int note_consumer(const struct walrus_cursor_info *cursor, void *context)
+/* Without -g, all of a topic's entries look like ready jobs if its workers use another group. Returns an exit code. */
+static int check_group(struct arguments *arguments, const struct topic_part *part)
 {
-    struct consumers *consumers = context;
+    const struct topic_users *users = &arguments->users;
 
-    if (strcmp(cursor->group, "default") == 0)
-        consumers->has_default = true;
-    else
-        (void)snprintf(consumers->other, sizeof(consumers->other), "%s", cursor->group);
-    return 0;
-}
-
-/* Without -g, all of a topic's entries look like ready jobs if its workers use another group. */
-static void note_other_group(const struct cli *cli, struct service_topic *topic)
-{
-    struct consumers consumers = {0};
-
-    if (service_cursor_list(topic, note_consumer, &consumers, NULL) == WALRUS_OK && !consumers.has_default &&
-        consumers.other[0] != '\0')
-        cli_note(cli, "these are the jobs of group 'default', which has not used this topic; did you mean -g %s?",
-                 consumers.other);
+    if (arguments->steers || !arguments->has_group)
+        arguments->users = topic_users_find(part->topic, arguments->group);
+    if (arguments->has_group || !topic_users_are_others(users))
+        return CLI_OK;
+    if (arguments->steers)
+        return cli_error(arguments->cli, CLI_NO_INPUT,
+                         "group 'default' has not used '%s', so nothing was changed; did you mean -g %s? "
+                         "Otherwise add -g default",
+                         part->name, users->other);
+    cli_note(arguments->cli,
+             "these are the jobs of group 'default', which has not used this topic; did you mean -g %s?", users->other);
+    return CLI_OK;
 }
 
 /* Asks only once for all partitions. Returns an exit code. */
@@ -149,12 +145,11 @@ static int read_rules(struct arguments *arguments, const struct topic_part *part
                                 &arguments->rules, READ_FRESH, &error) != WALRUS_OK)
         return cli_fail_group(arguments->cli, &error);
     arguments->has_rules = true;
-    if (!arguments->has_group)
-        note_other_group(arguments->cli, part->topic);
-    if (arguments->rules.is_paused)
+    int status = check_group(arguments, part);
+    if (status == CLI_OK && arguments->rules.is_paused)
         cli_note(arguments->cli, "group '%s' is paused, so no job starts; `walrus group resume %s` ends that",
                  arguments->group, arguments->group);
-    return CLI_OK;
+    return status;
 }
 
 #define STATE_OPTION                                                                                                   \
@@ -175,11 +170,19 @@ static int read_rules(struct arguments *arguments, const struct topic_part *part
 
 static void print_job(struct arguments *arguments, const struct topic_part *part, const struct service_job *job)
 {
-    if (arguments->cli->json) {
-        out_json(&std_out, topic_part_json(part, job_json(service_topic_name(part->topic), arguments->group, job)));
+    struct buffer *line = &arguments->line;
+
+    if (!arguments->cli->json) {
+        job_table_add(&arguments->table, part, job);
         return;
     }
-    job_table_add(&arguments->table, part, job);
+    buffer_clear(line);
+    job_json_add_line(line, service_topic_name(part->topic), part->is_partition ? &part->index : NULL, arguments->group,
+                      job);
+    if (line->failed)
+        out_json(&std_out, NULL); /* reports the lack of memory */
+    else
+        out_write(&std_out, line->bytes, line->length);
 }
 
 static int list(const struct topic_part *part, struct arguments *arguments)
@@ -230,6 +233,7 @@ static int list_topic(struct service *log, void *args)
         }
     }
     topic_set_close(&set);
+    buffer_free(&arguments->line);
     if (!job_table_finish(&arguments->table) && status == CLI_OK) {
         (void)service_fail_memory(&error, "list the jobs");
         status = cli_fail(cli, &error, NULL);
@@ -346,6 +350,29 @@ static void print_changed(const struct cli *cli, const struct topic_part *part, 
                    steering->changed == 1 ? "job" : "jobs");
 }
 
+static int note_named_group(const struct walrus_group_info *group, void *has_named)
+{
+    *(bool *)has_named |= group->id != 0;
+    return 0;
+}
+
+/* Call it after the first change. The group may be the wrong one also if the workers' group has not started yet. */
+static void note_new_cursor(const struct arguments *arguments, const struct topic_part *part)
+{
+    const struct topic_users *users = &arguments->users;
+    bool may_be_wrong = users->other[0] != '\0';
+
+    if (users->has_group || users->has_letters)
+        return;
+    if (!may_be_wrong && !arguments->has_group)
+        (void)service_group_list(part->log, note_named_group, &may_be_wrong, NULL);
+    if (may_be_wrong)
+        cli_note(arguments->cli,
+                 "this changes only group '%s', which had not used '%s' and now holds back its retention; "
+                 "`walrus cursor rm -g %s %s` undoes that",
+                 arguments->group, part->name, arguments->group, part->name);
+}
+
 static int steer(const struct topic_part *part, void *args)
 {
     struct arguments *arguments = args;
@@ -372,6 +399,9 @@ static int steer(const struct topic_part *part, void *args)
         status = cli_fail(cli, &error, NULL);
     if (status == CLI_OK || steering.changed > 0)
         print_changed(cli, part, &steering);
+    if (arguments->changed == 0 && steering.changed > 0)
+        note_new_cursor(arguments, part);
+    arguments->changed += steering.changed;
     if (steering.changed > 0)
         print_notes(cli, &holders);
     buffer_free(&holders);
@@ -387,7 +417,14 @@ static int run_steering(struct cli *cli, int argc, char **argv, enum job_action 
     struct arguments arguments = {.cli = cli, .group = "default", .steers = true, .action = action};
 
     cli_parse(cli, argc, argv, &arguments);
-    return cli_on_topic(cli, cli->arguments[0], steer, &arguments);
+    int status = cli_on_topic(cli, cli->arguments[0], steer, &arguments);
+    if (status != CLI_OK || arguments.changed > 0)
+        return status;
+    if (arguments.filter.states != 0 || arguments.filter.key != NULL)
+        return cli_error(cli, CLI_NO_INPUT, "no job of group '%s' matches%s; `walrus job ls` lists them",
+                         arguments.group, action == JOB_RUN ? " that is not held" : "");
+    cli_note(cli, "group '%s' has no unfinished job%s", arguments.group, action == JOB_RUN ? " that is not held" : "");
+    return CLI_OK;
 }
 
 static int run_job_cancel(struct cli *cli, int argc, char **argv)
@@ -401,9 +438,10 @@ static int run_job_run(struct cli *cli, int argc, char **argv)
 }
 
 #define SELECTION_HELP                                                                                                 \
-    "Choose the jobs by the sequences that `walrus job ls` shows, by --key and --state, or with --all. A sequence "    \
-    "that is no unfinished job gives exit code 66. In a partitioned topic, sequences need a partition such as "        \
-    "TOPIC/0. A cluster needs level 4.\n"
+    "Choose the jobs by the sequences that `walrus job ls` shows, by --key and --state, or with --all. In a "          \
+    "partitioned topic, sequences need a partition such as TOPIC/0. A cluster needs level 4.\n"                        \
+    "The exit code is 66 if a sequence is no unfinished job, or if --key and --state match none. It is also 66, "      \
+    "and nothing changes, if -g is missing although only other groups than default use TOPIC.\n"
 
 static const struct argp_option cancel_options[] = {GROUP_OPTION, STATE_OPTION, KEY_OPTION, ALL_OPTION, {0}};
 

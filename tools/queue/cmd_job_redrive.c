@@ -1,5 +1,6 @@
 /* walrus job redrive - gives dead letters back to the groups in which they failed. */
 #include <inttypes.h>
+#include <stdlib.h>
 
 #include "service/core/broker.h"
 #include "service/jobs/job_json.h"
@@ -14,13 +15,15 @@ struct arguments {
     const char *key;
     const char *failed_in;
     const char *from;
+    const char *to;
     bool all;
 
+    uint64_t chosen;    /* in all partitions */
     json_t *targets;    /* for each topic, the number of jobs that went there */
     int refusal_status; /* the exit code for the last letter that had to stay */
 };
 
-enum { KEY_KEY = CLI_KEY_PRIVATE, KEY_AS, KEY_FROM, KEY_ALL };
+enum { KEY_KEY = CLI_KEY_PRIVATE, KEY_AS, KEY_FROM, KEY_TO, KEY_ALL };
 
 static void check_selection(const struct arguments *arguments, struct argp_state *state)
 {
@@ -33,6 +36,8 @@ static void check_selection(const struct arguments *arguments, struct argp_state
     }
     if (cli->argument_count > 1 && (arguments->key != NULL || arguments->failed_in != NULL || arguments->all))
         argp_error(state, "sequences do not go with --key, --group or --all");
+    if (arguments->to != NULL && arguments->from == NULL)
+        argp_error(state, "--to needs --from, which names the topic as `walrus job ls` shows it");
 }
 
 static error_t parse(int key, char *argument, struct argp_state *state)
@@ -59,6 +64,13 @@ static error_t parse(int key, char *argument, struct argp_state *state)
         if (!walrus_name_is_valid(argument))
             argp_error(state, "invalid --from '%s': expected a topic as `walrus job ls` shows it", argument);
         arguments->from = argument;
+        return 0;
+    case KEY_TO:
+        if (arguments->to != NULL)
+            argp_error(state, "--to can be given only once");
+        if (!walrus_name_is_valid(argument))
+            argp_error(state, "invalid --to '%s': expected a topic as `walrus topic ls` shows it", argument);
+        arguments->to = argument;
         return 0;
     case KEY_ALL:
         arguments->all = true;
@@ -116,35 +128,29 @@ static void report_targets(const struct arguments *arguments)
                  json_integer_value(count) == 1 ? "job" : "jobs", target);
 }
 
-static enum walrus_code redrive_named(struct arguments *arguments, struct job_redrive *redrive,
-                                      struct walrus_error *error)
+static void report_no_letter(struct walrus_run run, void *context)
 {
-    const struct cli *cli = arguments->cli;
-    enum walrus_code code = WALRUS_OK;
+    struct arguments *arguments = context;
 
-    for (unsigned i = 1; code == WALRUS_OK && i < cli->argument_count; i++) {
-        uint64_t chosen_before = redrive->chosen;
-        uint64_t sequence = 0;
-
-        (void)cli_parse_u64(cli->arguments[i], &sequence);
-        code = job_redrive_run(redrive, (struct walrus_run){sequence, sequence + 1}, error);
-        if (code == WALRUS_OK && redrive->chosen == chosen_before)
-            arguments->refusal_status = cli_error(
-                cli, CLI_NO_INPUT, "%" PRIu64 " is no waiting dead letter; `walrus job ls` lists them", sequence);
-    }
-    return code;
+    arguments->refusal_status = cli_error(
+        arguments->cli, CLI_NO_INPUT, "%" PRIu64 " is no waiting dead letter; `walrus job ls` lists them", run.first);
 }
 
-/* Somebody who has looked at the letters with `walrus consume` has finished them for that group. */
-static void explain_consumed(const struct job_redrive *redrive, const struct walrus_topic_info *info)
+static enum walrus_code redrive_named(const struct cli *cli, struct job_redrive *redrive, struct walrus_error *error)
 {
-    const struct arguments *arguments = redrive->context;
-    struct service_cursor_report report;
+    size_t count = cli->argument_count - 1;
+    struct walrus_run *runs = calloc(count, sizeof *runs);
 
-    if (service_cursor_find(redrive->topic, redrive->group, &report, NULL) != WALRUS_OK ||
-        report.cursor.lag_entries >= info->next_sequence - info->first_sequence)
-        return;
-    cli_note(arguments->cli, "found no waiting letter; to repeat finished ones, name another group with --as");
+    if (runs == NULL)
+        return service_fail_memory(error, "redrive dead letters");
+    for (size_t i = 0; i < count; i++) {
+        (void)cli_parse_u64(cli->arguments[i + 1], &runs[i].first);
+        runs[i].end = runs[i].first + 1;
+    }
+    redrive->on_empty_run = report_no_letter;
+    enum walrus_code code = job_redrive_runs(redrive, runs, count, error);
+    free(runs);
+    return code;
 }
 
 static void print_moved(const struct cli *cli, const struct topic_part *part, const struct job_redrive *redrive)
@@ -172,6 +178,7 @@ static int redrive_part(const struct topic_part *part, void *args)
                                   .key = arguments->key,
                                   .failed_in = arguments->failed_in,
                                   .from = arguments->from,
+                                  .to = arguments->to,
                                   .on_moved = count_moved,
                                   .on_refusal = report_refusal,
                                   .context = arguments};
@@ -184,17 +191,32 @@ static int redrive_part(const struct topic_part *part, void *args)
     /* The run ends at the letters that exist now, so that a job which fails again does not go round. */
     enum walrus_code code = service_topic_info_current(part->topic, &info, &error);
     if (code == WALRUS_OK && cli->argument_count > 1)
-        code = redrive_named(arguments, &redrive, &error);
+        code = redrive_named(cli, &redrive, &error);
     else if (code == WALRUS_OK)
-        code = job_redrive_run(&redrive, (struct walrus_run){0, info.next_sequence}, &error);
+        code = job_redrive_runs(&redrive, &(struct walrus_run){0, info.next_sequence}, 1, &error);
     int status = code == WALRUS_OK ? CLI_OK : cli_fail(cli, &error, NULL);
-    if (status == CLI_OK && redrive.chosen == 0)
-        explain_consumed(&redrive, &info);
+    arguments->chosen += redrive.chosen;
     if (status == CLI_OK || redrive.moved > 0)
         print_moved(cli, part, &redrive);
     if (service_cursor_close(redrive.cursor, &error) != WALRUS_OK && status == CLI_OK)
         return cli_fail(cli, &error, NULL);
     return status;
+}
+
+/* Without sequences, the choice may have been empty, or wider than its script meant. Returns an exit code. */
+static int judge_choice(const struct arguments *arguments)
+{
+    const struct cli *cli = arguments->cli;
+    bool has_filter = arguments->key != NULL || arguments->failed_in != NULL || arguments->from != NULL;
+
+    if (arguments->chosen == 0 && has_filter)
+        return cli_error(cli, CLI_NO_INPUT, "no waiting dead letter matches; `walrus job ls` lists them");
+    if (arguments->chosen == 0)
+        cli_note(cli, "no dead letter waits; group '%s' has redriven, cancelled or consumed any earlier ones",
+                 arguments->group);
+    else if (!has_filter && !arguments->all && json_object_size(arguments->targets) > 0)
+        cli_note(cli, "no letters were named, so all were chosen; add --all if that is meant");
+    return CLI_OK;
 }
 
 static int run_job_redrive(struct cli *cli, int argc, char **argv)
@@ -203,6 +225,8 @@ static int run_job_redrive(struct cli *cli, int argc, char **argv)
 
     cli_parse(cli, argc, argv, &arguments);
     int status = cli_on_topic(cli, cli->arguments[0], redrive_part, &arguments);
+    if (status == CLI_OK && cli->argument_count == 1)
+        status = judge_choice(&arguments);
     report_targets(&arguments);
     json_decref(arguments.targets);
     return status != CLI_OK ? status : arguments.refusal_status;
@@ -212,6 +236,7 @@ static const struct argp_option options[] = {
     {"group", 'g', "GROUP", 0, "only jobs that failed in this group", 0},
     {"as", KEY_AS, "GROUP", 0, "the group that consumes the dead-letter topic (default: default)", 0},
     {"from", KEY_FROM, "ORIGIN", 0, "only jobs from this topic, also if its owner or writers differ from TOPIC's", 0},
+    {"to", KEY_TO, "NAME", 0, "with --from: send the jobs to this topic, such as ORIGIN's name after a rename", 0},
     {"key", KEY_KEY, "KEY", 0, "only jobs with this key", 0},
     {"all", KEY_ALL, NULL, 0, "all waiting dead letters (the default)", 0},
     {0},
@@ -224,18 +249,19 @@ const struct command cmd_job_redrive = {
     .arguments = "TOPIC [SEQUENCE...]",
     .arguments_min = 1,
     .arguments_max = COMMAND_ARGUMENTS_ANY,
-    .doc = "Gives the dead letters in TOPIC back to the group in which they failed, and to no other. TOPIC is the "
-           "dead-letter topic, which `walrus group ls` shows. `walrus job ls TOPIC` lists the letters with their "
-           "origin and reason, and `walrus job cancel` discards some.\v"
-           "Each job goes to the end of its own topic with its bytes, key and headers, is due at once, and has no "
-           "deliveries. A redrive consumes the letters, so a second or interrupted one repeats nothing. You need "
-           "write permission on the jobs' topics. A cluster needs level 4.\n"
-           "Anyone who may write to TOPIC can forge a letter. So without --from, a letter stays if its topic has "
-           "another owner or fewer writers than TOPIC. Standard error gets the count for each topic.\n"
-           "A letter that cannot go back stays, and the others go on. The exit code is then 65 if it is no dead "
-           "letter, 66 if its topic or group is gone, 75 if a worker holds it or its group has Kafka members, and 77 "
-           "without permission.\n"
-           "--json: one object: topic, group (that of --as), redriven.",
+    .doc =
+        "Gives the dead letters in TOPIC back to the group in which they failed, and to no other. TOPIC is the "
+        "dead-letter topic, which `walrus group ls` shows. `walrus job ls TOPIC` lists the letters with their "
+        "origin and reason, and `walrus job cancel` discards some.\v"
+        "Each job goes to the end of its own topic with its bytes, key and headers, is due at once, and has no "
+        "deliveries. A redrive consumes the letters, so a second or interrupted one repeats nothing. You need "
+        "write permission on the jobs' topics. A cluster needs level 4.\n"
+        "Anyone who may write to TOPIC can forge a letter. So without --from, a letter stays if its topic has "
+        "another owner or fewer writers than TOPIC. Standard error gets the count for each topic.\n"
+        "A letter that cannot go back stays, and the others go on. The exit code is then 65 if it is no dead "
+        "letter, 66 if its topic or group is gone or its topic was renamed, 75 if a worker holds it or its group has "
+        "Kafka members, and 77 without permission. It is also 66 if --key, --group or --from matches no letter.\n"
+        "--json: one object: topic, group (that of --as), redriven.",
     .options = options,
     .run = run_job_redrive,
 };

@@ -108,6 +108,21 @@ class ThreeCopies(Letters):
         for group in "back", "bystander":
             self.assertEqual(node.walrus("consume", "-g", group, self.source), job)
 
+    def test_the_letters_of_two_topics_alternate(self):
+        self.prepare("mixed")
+        node = self.nodes[0]
+        sources = [self.source, name_on_each_shard(node, "near")[3]]
+        jobs, size = dict.fromkeys(sources, ""), 0
+        for turn in range(6):
+            self.source = sources[turn % 2]
+            jobs[self.source] += (job := self.fail_jobs(1, prefix=f"turn{turn}"))
+            size += len(job)
+            wait_until(lambda size=size: size_of(node.mount / self.target) == size, "the letter has arrived")
+        self.nodes[1].walrus("job", "redrive", "--all", self.target)
+        for source, own in jobs.items():
+            wait_until(lambda path=node.mount / source, own=own: size_of(path) == 2 * len(own), "the jobs are back")
+            self.assertEqual(node.walrus("consume", "-g", "mixed", source), own)
+
     def test_new_target_is_private(self):
         node = self.nodes[0]
         names = name_on_each_shard(node, "secret", "jobs")

@@ -42,7 +42,7 @@ expect "another group's letters" "failed: redrove 0 jobs" "$("$WALRUS" job redri
 expect "by key" "failed: redrove 1 job" "$("$WALRUS" job redrive --key b failed)"
 expect "by sequence" "failed: redrove 1 job" "$("$WALRUS" job redrive failed 0)"
 refused "no waiting dead letter" "$WALRUS" job redrive failed 0
-"$WALRUS" job redrive failed 2>&1 | grep -q "name another group with --as" || fail "no hint at consumed letters"
+"$WALRUS" job redrive failed 2>&1 | grep -q "redriven, cancelled or consumed" || fail "no hint at finished letters"
 expect "the copies" "2:ready:0 3:ready:0" "$(deliveries)"
 expect "peeking" "two one, one two" "$(xargs <"$MNT/.peek/@mail/jobs"), $(xargs <"$MNT/.peek/@billing/jobs")"
 expect "another group" "one two" "$(xargs <"$MNT/.drain/@billing/jobs")"

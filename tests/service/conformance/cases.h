@@ -61,6 +61,7 @@ void test_finding_a_renamed_topic(void **state);
 /* cases_jobs.c */
 void test_single_jobs(void **state);
 void test_redrive(void **state);
+void test_redrive_of_scattered_letters(void **state);
 
 /* cases_consume.c */
 void test_groups(void **state);

@@ -100,7 +100,7 @@ void test_redrive(void **state)
     OK(service_cursor_open(redrive.topic, NULL, NULL, &redrive.cursor, &error));
     FAILS(WALRUS_E_NOT_FOUND, service_cursor_redrive(redrive.cursor, 0, 1, "missing", NULL, &error));
     for (unsigned i = 1; i <= 2; i++) {
-        OK(job_redrive_run(&redrive, all, &error));
+        OK(job_redrive_runs(&redrive, &all, 1, &error));
         assert_int_equal(redrive.moved, 2);
         assert_int_equal(refused, i);
     }
@@ -112,4 +112,37 @@ void test_redrive(void **state)
     OK(service_cursor_close(worker, &error));
     OK(service_cursor_close(redrive.cursor, &error));
     service_topic_close(redrive.topic);
+}
+
+void test_redrive_of_scattered_letters(void **state)
+{
+    const struct walrus_read_limits all = {.max_bytes = 100};
+    struct walrus_entries entries = {0};
+    struct service_topic *letters = NULL;
+    struct service_cursor *worker = NULL;
+    struct service_cursor *cursor = NULL;
+    uint64_t moved = 0;
+    (void)state;
+    for (unsigned i = 0; i < 5; i++)
+        OK(service_append(topic, &"abcde"[i], 1, 0, NULL, &error));
+    OK(service_cursor_open(topic, NULL, NULL, &worker, &error));
+    OK(service_cursor_take(worker, &all, 0, 0, &entries, &error));
+    for (unsigned i = 0; i < 5; i++)
+        OK(service_cursor_fail(worker, i, "scattered", NULL, &error));
+    OK(service_topic_open(service, "scattered", 0, NULL, &letters, &error));
+    OK(service_cursor_open(letters, NULL, NULL, &cursor, &error));
+    const char *target = service_topic_name(topic);
+    FAILS(WALRUS_E_INVALID, service_cursor_redrive_chosen(cursor, UINT64_MAX, "101", target, &moved, &error));
+    OK(service_cursor_redrive_chosen(cursor, 1, "101101", target, &moved, &error));
+    assert_int_equal(moved, 3);
+    OK(service_cursor_redrive_chosen(cursor, 0, "11", target, &moved, &error));
+    assert_int_equal(moved, 1);
+    OK(service_cursor_take(worker, &all, 0, 0, &entries, &error));
+    assert_int_equal(entries.count, 4);
+    for (unsigned i = 0; i < 4; i++)
+        assert_memory_equal(entries.items[i].data, &"bdea"[i], 1);
+    walrus_entries_free(&entries);
+    OK(service_cursor_close(worker, &error));
+    OK(service_cursor_close(cursor, &error));
+    service_topic_close(letters);
 }
