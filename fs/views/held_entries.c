@@ -15,6 +15,7 @@
 #include "service/base/say.h"
 #include "service/consumer/guessed_rules.h"
 #include "service/core/handover.h"
+#include "service/jobs/job_steer.h"
 #include "service/parse/job_answer.h"
 
 /* ---- the opener ---- */
@@ -159,9 +160,10 @@ static enum walrus_code read_rules(struct fs *fs, struct open_file *file, struct
 static void note_moved(struct fs *fs, struct open_file *file, const struct consumer_rules *rules, uint64_t moved)
 {
     if (moved > 0) {
-        consuming_note(fs, file, ECANCELED, "%s: group '%s' moved %" PRIu64 " %s to '%s' after %" PRIu32 " deliveries",
+        consuming_note(fs, file, ECANCELED, "%s: group '%s' moved %" PRIu64 " %s to '%s' after %" PRIu32 " %s",
                        service_topic_name(file->topic), consumer_group(file->consuming->consumer), moved,
-                       moved == 1 ? "entry" : "entries", rules->settings.dead_letter, rules->settings.max_deliveries);
+                       moved == 1 ? "entry" : "entries", rules->settings.dead_letter, rules->settings.max_deliveries,
+                       rules->settings.max_deliveries == 1 ? "delivery" : "deliveries");
     }
 }
 
@@ -275,6 +277,10 @@ static enum walrus_code settle(struct fs *fs, struct open_file *file, const stru
     }
     enum walrus_code code = settle_unfinished(fs, file, answer, tally, error);
     file->consuming->owes_nack = code == WALRUS_E_TIMED_OUT;
+    if (code == WALRUS_OK && tally->lost + tally->dead_letters == 0 &&
+        job_outlasts_age_limit(file->topic, answer->time_ms)) {
+        consuming_note(fs, file, ETIME, "%s: " JOB_AGE_LIMIT_WARNING, service_topic_name(file->topic));
+    }
     return code;
 }
 

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "service/base/clock.h"
+#include "service/jobs/job_steer.h"
 #include "service/consumer/partitions.h"
 #include "tools/cli/output.h"
 
@@ -83,9 +84,9 @@ enum walrus_code job_source_take(struct job_source *source, struct walrus_entrie
     source->detail[0] = '\0';
     code = consumer_take(source->consumer, &rules, entries, &tally, error);
     if (tally.dead_letters > 0)
-        cli_note(source->cli, "moved %" PRIu64 " %s to '%s' after %" PRIu32 " deliveries (--max-deliveries)",
+        cli_note(source->cli, "moved %" PRIu64 " %s to '%s' after %" PRIu32 " %s (--max-deliveries)",
                  tally.dead_letters, tally.dead_letters == 1 ? "entry" : "entries", rules.settings.dead_letter,
-                 rules.settings.max_deliveries);
+                 rules.settings.max_deliveries, rules.settings.max_deliveries == 1 ? "delivery" : "deliveries");
     return code;
 }
 
@@ -200,6 +201,9 @@ enum walrus_code job_source_settle(struct job_source *source, const struct walru
     }
     if (code == WALRUS_OK && is_delayed && tally.dead_letters == 0 && due_ns > source->delayed_until_ns)
         source->delayed_until_ns = due_ns;
+    if (code == WALRUS_OK && is_delayed && tally.dead_letters == 0 &&
+        job_outlasts_age_limit(source->topic, source->delay_ms))
+        cli_note(source->cli, "entry %" PRIu64 ": " JOB_AGE_LIMIT_WARNING, entry->sequence);
     if (code == WALRUS_OK && tally.dead_letters > 0)
         cli_note(source->cli, "entry %" PRIu64 " was moved to '%s': %s", entry->sequence, source->rules.dead_letter,
                  why);
