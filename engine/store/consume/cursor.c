@@ -27,6 +27,8 @@
 #define READ_AHEAD_BYTES (64u << 10)
 /* What comes after a larger read is not read ahead: each cursor keeps the memory. */
 #define NEXT_BYTES_MAX (1u << 20)
+/* So many entries that wait to be handed out again are worth reading ahead. */
+#define LONG_RANGE_ENTRIES 64u
 
 struct walrus_consistency cursor_consistency(const struct walrus_cursor *handle)
 {
@@ -153,6 +155,28 @@ static enum walrus_code fetch_new(struct group_cursor *cursor, const struct walr
     return read_completely(cursor->topic, limits, after, entries, error);
 }
 
+/*
+ * A cancel far ahead leaves one long range, whose entries would each need a search of their block. False: the caller must
+ * read the entry itself, and then meets any failure.
+ */
+static bool fetch_from_window(struct group_cursor *cursor, struct walrus_entries *entries, struct cursor_run *run)
+{
+    struct entry_window *window = &cursor->schedule.of_old;
+    const struct walrus_entry *entry = NULL;
+    entries_reset(entries);
+    bool is_fetched = entry_window_get(window, cursor->topic, run->first, READ_AHEAD_BYTES, &entry, NULL) == WALRUS_OK &&
+                      entry && entry->sequence == run->first && entry->length <= NEXT_BYTES_MAX &&
+                      entries_add_copy(entries, entry);
+    if (!is_fetched) {
+        entry_window_free(window);
+        return false;
+    }
+    entries_settle(entries);
+    run->after = (struct walrus_position){.sequence = entry->sequence + 1,
+                                          .offset = entry->offset + entry->length + cursor->topic->delimiter_bytes};
+    return true;
+}
+
 /* Entries that were given back, as far as they stand one behind the other. */
 static enum walrus_code fetch_again(struct group_cursor *cursor, const struct outstanding_range *range,
                                     const struct walrus_read_limits *limits, struct walrus_entries *entries,
@@ -165,6 +189,9 @@ static enum walrus_code fetch_again(struct group_cursor *cursor, const struct ou
     bounded.max_entries = (size_t)(end - range->first);
     run->again = true;
     run->first = range->first;
+    if (limits->max_entries == 1 && range->end - range->first > LONG_RANGE_ENTRIES && !cursor->topic->log->is_replica &&
+        fetch_from_window(cursor, entries, run))
+        return WALRUS_OK;
     run->after = (struct walrus_position){.sequence = range->first,
                                           .offset = range->first_offset == OFFSET_UNKNOWN ? 0 : range->first_offset};
     return read_completely(cursor->topic, &bounded, &run->after, entries, error);
