@@ -249,6 +249,10 @@ static void a_job_that_was_delivered_is_never_reserved(void **state)
     OK(walrus_cursor_give_back(jobs.cursor, READS, 1, &failure));
     read_up_to(jobs.cursor, 0, READS - 2);
     assert_int_equal(after_cut(temp), READS);
+    take_expect(jobs.cursor, READS, 0, READS - 2, READS);
+    OK(walrus_cursor_give_back(jobs.cursor, READS - 2, READS, &failure));
+    read_up_to(jobs.cursor, READS - 2, READS + 10);
+    assert_int_equal(after_cut(temp), READS + 10);
     close_jobs(temp, jobs);
 }
 

@@ -162,6 +162,73 @@ static void a_replica_proposes_no_trim_of_a_letter(void **state)
     temp_log_close(temp);
 }
 
+/* ---- random steps against a model ---- */
+
+#define MODEL_STEPS 600U
+
+struct model {
+    uint64_t random;
+    struct walrus_topic *topic;
+    bool is_letter[MODEL_STEPS];
+    uint64_t first, end;
+    uint64_t alerted;  /* the cursor of the group "alert" */
+    uint64_t finished; /* that of the group "default", or UINT64_MAX */
+};
+
+static void take_step(struct temp_log *temp, struct model *model)
+{
+    const uint64_t drawn = random_next(&model->random) % 100;
+    const uint64_t place = model->first + random_next(&model->random) % (model->end - model->first + 1);
+    if (drawn < 60) {
+        append_keyed(model->topic, ENTRY_BYTES, 1);
+        model->end++;
+    } else if (drawn < 66) {
+        add_letter(temp, model->topic, drawn % 2 == 0 ? BY_MOVE : BY_APPEND);
+        model->is_letter[model->end++] = true;
+    } else if (drawn < 85) {
+        alert_reads_all(model->topic);
+        model->alerted = model->end;
+    } else if (drawn < 87) {
+        consume_to(model->topic, place);
+        model->finished = place;
+    } else if (drawn < 94 && model->finished != UINT64_MAX) {
+        OK(walrus_cursor_delete(model->topic, NULL, &failure));
+        model->finished = UINT64_MAX;
+    } else if (drawn < 96) {
+        OK(walrus_topic_trim(model->topic, place, &failure));
+        model->first = place;
+    } else {
+        walrus_topic_close(model->topic);
+        reopen(temp);
+        model->topic = line_topic(temp, "failed");
+    }
+}
+
+static uint64_t first_wanted(const struct model *model)
+{
+    uint64_t first = model->first;
+    while (first < model->alerted &&
+           (model->finished == UINT64_MAX ? !model->is_letter[first] : first < model->finished))
+        first++;
+    return first;
+}
+
+static void retention_frees_all_but_the_letters_that_wait(void **state)
+{
+    struct temp_log *temp = undo_log(state, 1 << 20);
+    struct model model = {.random = random_seed("steps"), .topic = line_topic(temp, "failed"), .finished = UINT64_MAX};
+    OK(walrus_group_create(temp->log, "alert", NULL, &failure));
+    alert_reads_all(model.topic);
+    for (unsigned step = 0; step < MODEL_STEPS; step++) {
+        take_step(temp, &model);
+        const uint64_t wanted = first_wanted(&model);
+        model.first = first_after_undo(temp, model.topic);
+        assert_in_range(wanted, model.first, model.first + BLOCK_ENTRIES);
+    }
+    walrus_topic_close(model.topic);
+    temp_log_close(temp);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -171,6 +238,7 @@ int main(void)
         LOG_TEST(undo_does_not_count_on_a_topic_of_letters),
         LOG_TEST(new_entries_without_letters_go_unread),
         LOG_TEST(a_replica_proposes_no_trim_of_a_letter),
+        LOG_TEST(retention_frees_all_but_the_letters_that_wait),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -128,8 +128,8 @@ void test_redrive_of_scattered_letters(void **state)
     OK(service_cursor_open(topic, NULL, NULL, &worker, &error));
     OK(service_cursor_take(worker, &all, 0, 0, &entries, &error));
     for (unsigned i = 0; i < 5; i++)
-        OK(service_cursor_fail(worker, i, "scattered", NULL, &error));
-    OK(service_topic_open(service, "scattered", 0, NULL, &letters, &error));
+        OK(service_cursor_fail(worker, i, "dead", NULL, &error));
+    OK(service_topic_open(service, "dead", 0, NULL, &letters, &error));
     OK(service_cursor_open(letters, NULL, NULL, &cursor, &error));
     const char *target = service_topic_name(topic);
     FAILS(WALRUS_E_INVALID, service_cursor_redrive_chosen(cursor, UINT64_MAX, "101", target, &moved, &error));
