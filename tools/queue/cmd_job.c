@@ -418,13 +418,12 @@ static int run_steering(struct cli *cli, int argc, char **argv, enum job_action 
 
     cli_parse(cli, argc, argv, &arguments);
     int status = cli_on_topic(cli, cli->arguments[0], steer, &arguments);
-    if (status != CLI_OK || arguments.changed > 0)
-        return status;
-    if (arguments.filter.states != 0 || arguments.filter.key != NULL)
-        return cli_error(cli, CLI_NO_INPUT, "no job of group '%s' matches%s; `walrus job ls` lists them",
-                         arguments.group, action == JOB_RUN ? " that is not held" : "");
-    cli_note(cli, "group '%s' has no unfinished job%s", arguments.group, action == JOB_RUN ? " that is not held" : "");
-    return CLI_OK;
+    bool has_filter = arguments.filter.states != 0 || arguments.filter.key != NULL;
+    /* This is no failure, because a script may repeat its command. */
+    if (status == CLI_OK && arguments.changed == 0)
+        cli_note(cli, "nothing was changed: group '%s' has no %s job%s", arguments.group,
+                 has_filter ? "matching" : "unfinished", action == JOB_RUN ? " that is not held" : "");
+    return status;
 }
 
 static int run_job_cancel(struct cli *cli, int argc, char **argv)
@@ -440,8 +439,9 @@ static int run_job_run(struct cli *cli, int argc, char **argv)
 #define SELECTION_HELP                                                                                                 \
     "Choose the jobs by the sequences that `walrus job ls` shows, by --key and --state, or with --all. In a "          \
     "partitioned topic, sequences need a partition such as TOPIC/0. A cluster needs level 4.\n"                        \
-    "The exit code is 66 if a sequence is no unfinished job, or if --key and --state match none. It is also 66, "      \
-    "and nothing changes, if -g is missing although only other groups than default use TOPIC.\n"
+    "A sequence that is no unfinished job gives exit code 66. Any other choice may match nothing, which standard "     \
+    "error then says. If -g is missing although only other groups than default use TOPIC, nothing changes and the "    \
+    "exit code is 66.\n"
 
 static const struct argp_option cancel_options[] = {GROUP_OPTION, STATE_OPTION, KEY_OPTION, ALL_OPTION, {0}};
 

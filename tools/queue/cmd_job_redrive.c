@@ -203,20 +203,19 @@ static int redrive_part(const struct topic_part *part, void *args)
     return status;
 }
 
-/* Without sequences, the choice may have been empty, or wider than its script meant. Returns an exit code. */
-static int judge_choice(const struct arguments *arguments)
+/* Without sequences, the choice may have been empty, or wider than its script meant. */
+static void note_choice(const struct arguments *arguments)
 {
     const struct cli *cli = arguments->cli;
     bool has_filter = arguments->key != NULL || arguments->failed_in != NULL || arguments->from != NULL;
 
     if (arguments->chosen == 0 && has_filter)
-        return cli_error(cli, CLI_NO_INPUT, "no waiting dead letter matches; `walrus job ls` lists them");
-    if (arguments->chosen == 0)
+        cli_note(cli, "nothing was changed: no waiting dead letter matches; `walrus job ls` lists them");
+    else if (arguments->chosen == 0)
         cli_note(cli, "no dead letter waits; group '%s' has redriven, cancelled or consumed any earlier ones",
                  arguments->group);
     else if (!has_filter && !arguments->all && json_object_size(arguments->targets) > 0)
         cli_note(cli, "no letters were named, so all were chosen; add --all if that is meant");
-    return CLI_OK;
 }
 
 static int run_job_redrive(struct cli *cli, int argc, char **argv)
@@ -226,7 +225,7 @@ static int run_job_redrive(struct cli *cli, int argc, char **argv)
     cli_parse(cli, argc, argv, &arguments);
     int status = cli_on_topic(cli, cli->arguments[0], redrive_part, &arguments);
     if (status == CLI_OK && cli->argument_count == 1)
-        status = judge_choice(&arguments);
+        note_choice(&arguments);
     report_targets(&arguments);
     json_decref(arguments.targets);
     return status != CLI_OK ? status : arguments.refusal_status;
@@ -260,7 +259,7 @@ const struct command cmd_job_redrive = {
         "another owner or fewer writers than TOPIC. Standard error gets the count for each topic.\n"
         "A letter that cannot go back stays, and the others go on. The exit code is then 65 if it is no dead "
         "letter, 66 if its topic or group is gone or its topic was renamed, 75 if a worker holds it or its group has "
-        "Kafka members, and 77 without permission. It is also 66 if --key, --group or --from matches no letter.\n"
+        "Kafka members, and 77 without permission.\n"
         "--json: one object: topic, group (that of --as), redriven.",
     .options = options,
     .run = run_job_redrive,

@@ -37,7 +37,10 @@ eventually has_lost_entries watched
 expect "a second redrive" 0 "$(redrive --all watched)"
 said "no dead letter waits"
 ! grep -e --as "$WORK/said" || fail "that advice would run the jobs twice"
-expect "a filter that matches nothing" 66 "$(redrive --key nobody watched)"
+for filter in --key=nobody --group=alert --from=nowhere; do
+    expect "$filter matches nothing" 0 "$(redrive $filter watched)"
+    said "nothing was changed"
+done
 
 # ---- The letters of several partitions share syncs, and each partition keeps their order.
 "$WALRUS" topic create --partitions 4 wide

@@ -21,13 +21,14 @@ cursors() { cat "${@/#/$MNT/.stat/}" | sed -n 's/^group\.\([a-z]*\)\.lag .*/\1/p
 say() { echo "$2" >"$MNT/$1"; }
 notes() { sed -n "s|.* \.cursor/$1: ||p" "$MNT/.walrus/errors"; }
 
-# ---- A choice that matches nothing fails, and leaves no cursor.
+# ---- A choice that matches nothing says so, and leaves no cursor. Scripts repeat a filter, so only a sequence fails.
 seq 0 3 | "$WALRUS" produce --entry-key ann fresh
 touch "$MNT/empty"
-for choice in "9" "--key bob" "--state held"; do
-    for verb in cancel run; do
-        # shellcheck disable=SC2086 # a choice has several words
-        expect "job $verb $choice" 66 "$(outcome job $verb fresh $choice)"
+for verb in cancel run; do
+    expect "job $verb of a missing sequence" 66 "$(outcome job $verb fresh 9)"
+    for filter in --key=bob --state=held; do
+        expect "job $verb $filter" 0 "$(outcome job $verb $filter fresh)"
+        said "nothing was changed"
     done
 done
 expect "all jobs of an empty queue" 0 "$(outcome job cancel --all empty)"

@@ -211,7 +211,7 @@ def run_all(runner):
     run("batch", stdin=b"".join(b"@header\twalrus.%s=\xff\n" % name for name in names) + b"letters\tforged\n")
     run("job ls", "letters")
     run("job run", "split", "--all")
-    run("job cancel", "split", "--key", "none", code=66)
+    run("job cancel", "split", "--key", "none")
     for command in ("consume", "cursor get"):
         run(command, "split")
     run("group describe", "default")
