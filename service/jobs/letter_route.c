@@ -67,6 +67,25 @@ static enum walrus_code find_first_letter(const struct letter_routes *routes, ui
     return code;
 }
 
+/* When a topic was last renamed, or else created. After a split, only its directory has that time. */
+static enum walrus_code find_rename_time(struct service *log, const char *name, const struct walrus_node *node,
+                                         uint64_t *time_ns, struct walrus_error *error)
+{
+    char directory[WALRUS_NAME_MAX + 1];
+    struct walrus_node above;
+    size_t length = 0;
+    uint32_t index = 0;
+    *time_ns = node->changed_ns;
+    if (node->changed_ns <= node->created_ns || !partitions_parse_name(name, &length, &index) || index != 0)
+        return WALRUS_OK;
+    (void)snprintf(directory, sizeof directory, "%.*s", (int)length, name);
+    enum walrus_code code = service_lookup(log, directory, &above, error);
+    if (code == WALRUS_OK && above.partitions > 0 && above.created_ns >= node->created_ns &&
+        above.created_ns < node->changed_ns)
+        *time_ns = above.created_ns;
+    return code;
+}
+
 /* A topic that was split has become its partition 0. */
 static enum walrus_code find_topic(struct service *log, struct place *place, struct walrus_error *error)
 {
@@ -139,8 +158,11 @@ static enum walrus_code describe_place(struct letter_routes *routes, struct plac
         return code;
     place->first_letter = UINT64_MAX;
     code = find_topic(routes->log, place, error);
+    uint64_t named_ns = place->node.changed_ns;
+    if (code == WALRUS_OK && place->is_split)
+        code = find_rename_time(routes->log, place->topic, &place->node, &named_ns, error);
     if (code == WALRUS_OK)
-        code = find_first_letter(routes, place->node.changed_ns, &place->first_letter, error);
+        code = find_first_letter(routes, named_ns, &place->first_letter, error);
     if (code == WALRUS_OK)
         code = find_partitions(routes->log, place, error);
     if (code == WALRUS_OK && !routes->is_trusted)
@@ -242,13 +264,15 @@ static enum walrus_code find_suspects(struct letter_routes *routes, struct place
     for (size_t at = 0; code == WALRUS_OK && at < routes->renamed.length;) {
         struct suspect suspect = {0};
         struct walrus_node node;
+        uint64_t renamed_ns = 0;
         at += (size_t)snprintf(suspect.name, sizeof suspect.name, "%s", routes->renamed.chars + at) + 1;
         if (service_lookup(routes->log, suspect.name, &node, NULL) != WALRUS_OK || node.id == place->node.id ||
-            !has_had_failures(routes->log, suspect.name, place->key.group))
+            find_rename_time(routes->log, suspect.name, &node, &renamed_ns, NULL) != WALRUS_OK ||
+            renamed_ns <= node.created_ns || !has_had_failures(routes->log, suspect.name, place->key.group))
             continue;
         code = find_first_letter(routes, node.created_ns, &suspect.letters.first, error);
         if (code == WALRUS_OK)
-            code = find_first_letter(routes, node.changed_ns, &suspect.letters.end, error);
+            code = find_first_letter(routes, renamed_ns, &suspect.letters.end, error);
         if (code == WALRUS_OK)
             buffer_append(&place->suspects, &suspect, sizeof suspect);
     }
@@ -261,7 +285,6 @@ static enum walrus_code check_not_renamed(struct letter_routes *routes, struct p
                                           struct walrus_error *error)
 {
     const struct suspect *youngest = NULL;
-    uint64_t first_since_creation = UINT64_MAX;
     enum walrus_code code = WALRUS_OK;
     if (letter >= place->first_letter)
         return WALRUS_OK;
@@ -273,10 +296,7 @@ static enum walrus_code check_not_renamed(struct letter_routes *routes, struct p
             (youngest == NULL || suspect->letters.first > youngest->letters.first))
             youngest = suspect;
     }
-    /* A split changes a name too, and several queues often grow on one day. */
-    if (code == WALRUS_OK && youngest != NULL && place->is_split)
-        code = find_first_letter(routes, place->node.created_ns, &first_since_creation, error);
-    if (code != WALRUS_OK || youngest == NULL || letter >= first_since_creation)
+    if (code != WALRUS_OK || youngest == NULL)
         return code;
     return service_fail(error, WALRUS_E_NOT_FOUND, ENOENT,
                         "'%s' may have been renamed to '%s' since; choose the topic with --from %s --to TOPIC",

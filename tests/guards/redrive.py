@@ -67,6 +67,13 @@ class Redrive(GuardTest):
         self.command("topic", "grow", "--partitions", "2", "jobs")
         self.assertIn("add --from jobs", self.walrus("-D", "data", "job", "redrive", "failed").stderr)
 
+    def test_letters_of_root_go_to_a_users_topic_that_has_grown(self):
+        self.create("jobs", 0o600, USER)
+        self.fail_a_job("jobs")
+        self.set_rights("failed", 0o600)
+        self.command("topic", "grow", "--partitions", "2", "jobs")
+        self.assert_goes_back("jobs/0")
+
     def test_letters_of_root_go_to_a_users_topic_that_was_renamed_before(self):
         self.create("older", 0o600, USER)
         os.rename(self.mnt / "older", self.mnt / "jobs")

@@ -22,7 +22,8 @@ extern "C" {
  * mode admits. WALRUS_E_NOT_TOPIC for a namespace, and WALRUS_E_INVALID for a partition or for a group's dead-letter
  * topic.
  *
- * The topic remembers the time of the split, and lookups show it as a `changed_ns` after `created_ns`.
+ * The topic remembers the time of the split, and lookups show it as a `changed_ns` after `created_ns`. If the topic
+ * had such a time already, as after a rename, the namespace gets that one as its creation time.
  */
 enum walrus_code walrus_topic_split(struct walrus_log *log, const char *name, uint32_t partitions,
                                     struct walrus_error *error);

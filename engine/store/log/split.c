@@ -56,9 +56,10 @@ static enum walrus_code begin_locked(struct walrus_log *log, struct split *split
 {
     const struct walrus_topic *topic = split->node->topic;
     struct catalog_record *record = &split->record;
+    /* The split replaces the topic's time of a rename, so the namespace keeps that as its time of creation. */
     *record = (struct catalog_record){.type = CATALOG_TOPIC_RESTORED,
                                       .node_id = topic->id,
-                                      .time_ns = topic->created_ns,
+                                      .time_ns = max_u64(topic->created_ns, topic->named_ns),
                                       .mode = namespace_mode(topic->attributes.mode),
                                       .uid = topic->attributes.uid,
                                       .gid = topic->attributes.gid,

@@ -105,7 +105,14 @@ expect "after a rename back" "0 back" "$(redrive --all rotated) $(<"$MNT/.peek/s
 echo again >>"$MNT/replaced"
 fail_jobs replaced rotated
 rm "$MNT/replaced" && touch "$MNT/replaced"
+"$WALRUS" topic grow --partitions 2 large 2>/dev/null # it has had dead letters too, but a split is no rename
 expect "to a topic that was created again" "0 again" "$(redrive --all rotated) $(<"$MNT/.peek/replaced")"
+echo moved >>"$MNT/first"
+fail_jobs first rotated
+mv "$MNT/first" "$MNT/second" && touch "$MNT/first"
+"$WALRUS" topic grow --partitions 2 second 2>/dev/null
+expect "after a rename and a split" 66 "$(redrive --all rotated)"
+said "'first' may have been renamed to 'second/0'"
 
 # ---- A message counts one delivery.
 "$WALRUS" group create once --max-deliveries 1 --dead-letter tired
