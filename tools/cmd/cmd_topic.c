@@ -5,6 +5,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "service/consumer/topic_users.h"
 #include "service/parse/topic_config.h"
 #include "tools/cmd/commands.h"
 #include "tools/cli/output.h"
@@ -348,6 +349,24 @@ static void print_info(const char *name, const struct topic_report *report)
     print_groups(report);
 }
 
+/* No lag shows these letters, because their group has no cursor. */
+static void note_waiting_letters(const struct cli *cli, struct service *log, const char *name,
+                                 const struct topic_report *report)
+{
+    enum walrus_retention_mode mode = report->info.settings.retention.mode;
+    struct service_topic *topic = NULL;
+
+    if ((mode != WALRUS_RETAIN_CONSUMED && mode != WALRUS_RETAIN_DEFAULT) || report->group_count == 0 ||
+        service_topic_open(log, name, 0, NULL, &topic, NULL) != WALRUS_OK)
+        return;
+    if (topic_users_find(topic, "default").has_letters)
+        cli_note(cli,
+                 "dead letters in '%s' wait for group 'default', and hold back retention; redrive them, give the topic "
+                 "an age limit, or drop them with `walrus job cancel --all %s`",
+                 name, name);
+    service_topic_close(topic);
+}
+
 static int print_topics(struct service *log, void *args)
 {
     const struct cli *cli = args;
@@ -363,6 +382,7 @@ static int print_topics(struct service *log, void *args)
             if (i > 0)
                 out_text(&std_out, "\n");
             print_info(cli->arguments[i], &report);
+            note_waiting_letters(cli, log, cli->arguments[i], &report);
         }
         topic_report_free(&report);
     }

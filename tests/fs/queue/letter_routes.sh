@@ -30,10 +30,13 @@ same "the letters" "$WORK/entries" <(cat "$MNT/.drain/@alert/watched")
 dd if="$WORK/entries" of="$MNT/marker" bs=30001 status=none # in several blocks
 same "the marker" "$WORK/entries" <(cat "$MNT/.drain/@alert/marker")
 eventually has_lost_entries marker
+info_notes() { { "$WALRUS" topic info "$@" >/dev/null; } 2>&1; }
+info_notes watched | grep -q "walrus job cancel --all watched" || fail "topic info does not say what holds the letters"
 expect "a cancel needs no -g there" "watched: cancelled 1 job" "$("$WALRUS" job cancel watched 9 2>&1)"
 expect "a redrive without a choice" "0 9" "$(redrive watched) $(count_jobs large)"
 said "all were chosen"
 eventually has_lost_entries watched
+expect "notes on topics that no letter holds back" "" "$(info_notes watched marker large)"
 expect "a second redrive" 0 "$(redrive --all watched)"
 said "no dead letter waits"
 ! grep -e --as "$WORK/said" || fail "that advice would run the jobs twice"
