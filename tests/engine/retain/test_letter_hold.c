@@ -5,6 +5,8 @@
 #include <walrus/walrus_metadata.h>
 #include <walrus/walrus_replica.h>
 
+#define SEGMENT "segment-0000000000000001"
+#define DAMAGED 4U
 #define PLAIN_COUNT 9U /* before the letter, and after it */
 #define LETTER PLAIN_COUNT
 #define ENTRY_COUNT (2 * PLAIN_COUNT + 1)
@@ -139,6 +141,29 @@ static void new_entries_without_letters_go_unread(void **state)
     temp_log_close(temp);
 }
 
+/* The same call repairs it. */
+static void flip_entry(struct temp_log *temp, uint64_t place)
+{
+    file_flip(temp, SEGMENT, place + ENTRY_BYTES / 2, 0);
+}
+
+static uint64_t place_of_entry(struct temp_log *temp, uint64_t sequence)
+{
+    uint8_t payload[ENTRY_BYTES];
+    payload_fill(payload, sizeof payload, sequence);
+    return file_find(temp, SEGMENT, payload, sizeof payload);
+}
+
+static void damage_neither_holds_entries_nor_hides_a_letter(void **state)
+{
+    struct temp_log *temp = undo_log(state, 1 << 20);
+    struct walrus_topic *topic = topic_with_letter(temp, BY_APPEND);
+    flip_entry(temp, place_of_entry(temp, DAMAGED));
+    assert_int_equal(first_after_undo(temp, topic), LETTER);
+    walrus_topic_close(topic);
+    temp_log_close(temp);
+}
+
 static int note_trim(const struct walrus_expiry *expiry, void *sequence)
 {
     if (strcmp(expiry->topic, "failed") == 0)
@@ -157,6 +182,12 @@ static void a_replica_proposes_no_trim_of_a_letter(void **state)
     else
         OK(walrus_open_replica(&temp->options, &temp->log, &failure));
     walrus_topic_close(topic_with_letter(temp, BY_APPEND));
+    /* A damaged entry may be a letter, which another replica can supply. */
+    const uint64_t place = place_of_entry(temp, DAMAGED);
+    flip_entry(temp, place);
+    OK(walrus_expiry_list(temp->log, clock_realtime_ns(), note_trim, &sequence, &failure));
+    assert_in_range(sequence, 0, DAMAGED);
+    flip_entry(temp, place);
     OK(walrus_expiry_list(temp->log, clock_realtime_ns(), note_trim, &sequence, &failure));
     assert_int_equal(sequence, LETTER);
     temp_log_close(temp);
@@ -237,6 +268,7 @@ int main(void)
         LOG_TEST(a_limit_frees_letters),
         LOG_TEST(undo_does_not_count_on_a_topic_of_letters),
         LOG_TEST(new_entries_without_letters_go_unread),
+        LOG_TEST(damage_neither_holds_entries_nor_hides_a_letter),
         LOG_TEST(a_replica_proposes_no_trim_of_a_letter),
         LOG_TEST(retention_frees_all_but_the_letters_that_wait),
     };
