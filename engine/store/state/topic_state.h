@@ -155,13 +155,21 @@ struct topic_sighting {
     uint64_t monotonic_ns;
 };
 
+/* What is known of the topic's dead letters (retain/letter_hold.h). */
+struct topic_letters {
+    atomic_bool was_appended; /* one was, since the log was opened; set before that append */
+    /* the topic's lock */
+    bool is_found;        /* the entry `checked_end` is one */
+    uint64_t checked_end; /* no retained entry before it is one */
+};
+
 struct walrus_topic {
     struct walrus_log *log;
     uint64_t id;
     _Atomic(const char *) name; /* the text of one of `names`; changed under the names lock */
     struct topic_name *names;   /* names lock */
     uint64_t created_ns;
-    uint64_t split_ns;           /* names lock; as in its catalog record */
+    uint64_t named_ns;           /* names lock; as in its catalog record */
     uint64_t recovered_sequence; /* next_sequence when the log was opened */
     struct gap_list gaps;        /* entries that are gone; as it was when the log was opened */
     /* Changed under names lock and append_lock while the topic is empty, which no reader of entries finds it. */
@@ -209,6 +217,7 @@ struct walrus_topic {
     struct topic_faults *faults;       /* NULL: nothing went wrong yet */
     struct group_cursor *cursors;      /* one for each group that handles are or were open for; owned by the topic */
 
+    struct topic_letters letters;
     struct topic_undo undo;
     struct janitor_note janitor;
     struct topic_packing packing;
