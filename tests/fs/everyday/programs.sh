@@ -201,6 +201,8 @@ END
 
 # log4j_logs PATTERN: a RollingFile appender, which gives old files names of this pattern.
 log4j_logs() {
+    mkdir -p "$TMP/META-INF/services" # Debian's build of 2.26 lacks this file
+    echo org.apache.logging.log4j.core.impl.Log4jProvider >"$TMP/META-INF/services/org.apache.logging.log4j.spi.Provider"
     cat >"$TMP/log4j2.xml" <<END
 <Configuration>
   <Appenders>
