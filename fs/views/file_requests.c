@@ -18,6 +18,7 @@
 #include "fs/state/access.h"
 #include "fs/state/fs_state.h"
 #include "fs/transport/request.h"
+#include "fs/transport/requester.h"
 #include "service/control/control_handover.h"
 #include "service/request/permission.h"
 #include "service/request/reply.h"
@@ -86,7 +87,10 @@ static enum walrus_code execute(struct request *request, const struct operation_
                                 struct walrus_error *error)
 {
     struct requests *requests = open_file_of(request)->state;
-    const struct request_caller caller = {request->fs->log, RIGHT_ANY, is_read_only(request->fs), &requests->handles};
+    struct request_caller caller = {request->fs->log, RIGHT_ANY, is_read_only(request->fs), &requests->handles};
+    struct requester_state state;
+    if (operation->arguments.worker_pid != 0 && requester_read_state(fuse_req_ctx(request->req)->pid, &state))
+        caller.pid = (uint32_t)state.process;
     return reply_to_request(&caller, operation, reply, error);
 }
 

@@ -11,6 +11,7 @@
 #include <poll.h>
 #include <stdlib.h>
 #include <sys/eventfd.h>
+#include <sys/socket.h>
 #include <sys/param.h>
 #include <sys/stat.h>
 #include <sys/socket.h>
@@ -101,11 +102,20 @@ static void send_long_list(void *context)
         (void)control_session_send_part(session);
 }
 
+static uint32_t pid_of_client(const struct control_session *session)
+{
+    struct ucred peer;
+    socklen_t length = sizeof peer;
+    return getsockopt(session->fd, SOL_SOCKET, SO_PEERCRED, &peer, &length) == 0 ? (uint32_t)peer.pid : 0;
+}
+
 static enum walrus_code operate(struct control_session *session, const struct operation_request *request,
                                 struct walrus_error *error)
 {
-    const struct request_caller caller = caller_of(session);
+    struct request_caller caller = caller_of(session);
     struct reply reply = {&session->reply, &session->entries, &session->payload, send_long_list, session};
+    if (request->arguments.worker_pid != 0)
+        caller.pid = pid_of_client(session);
     if (request->number != READ_OPERATION(QUERY_TOPIC_WAIT) && request->number != READ_OPERATION(QUERY_TOPIC_WATCH))
         return reply_to_request(&caller, request, &reply, error);
     const struct operation_type *wait = operation_of(request->number);

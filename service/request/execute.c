@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 /* One request while it runs. */
 struct execution {
@@ -52,6 +53,18 @@ static enum walrus_code open_topic(const struct execution *run, struct service_t
     return code;
 }
 
+/* A container may share this machine's name. Its worker's own pid would then name another process. */
+static struct service_worker worker_of(const struct execution *run)
+{
+    const struct mutation *open = &run->request->arguments;
+    struct service_worker worker = {.pid = open->worker_pid};
+    if (open->worker_pid == 0)
+        return worker;
+    (void)snprintf(worker.machine, sizeof worker.machine, "%s", open->worker_machine);
+    const struct service_worker seen = service_worker_here(run->caller->pid);
+    return seen.pid != 0 && strcmp(seen.machine, worker.machine) == 0 ? seen : worker;
+}
+
 static enum walrus_code open_handle(const struct execution *run)
 {
     const struct mutation *open = &run->request->arguments;
@@ -65,9 +78,7 @@ static enum walrus_code open_handle(const struct execution *run)
                                      .style = CONSUMER_REMOTE,
                                      .group = open->name,
                                      .consistency = open->has_consistency ? &open->consistency : NULL,
-                                     .worker.pid = open->worker_pid};
-    if (open->worker_pid != 0)
-        (void)snprintf(config.worker.machine, sizeof config.worker.machine, "%s", open->worker_machine);
+                                     .worker = worker_of(run)};
     return consumer_open(&config, &handle->consumer, run->error);
 }
 

@@ -24,6 +24,7 @@ struct request_caller {
     /* For a change whose place in the order of changes is decided. NULL: the change is submitted to the service. */
     change_applier *apply;
     void *apply_context;
+    uint32_t pid; /* of a client on this machine that opens a cursor, as the kernel names it to us; 0: not known */
 };
 
 /* Where the results of unbounded size go. The functions end the series with a non-zero result. */
