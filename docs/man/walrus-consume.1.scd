@@ -24,6 +24,7 @@ $ walrus tail -n 2 orders
 $ walrus peek -n 1 orders
 $ walrus consume -n 2 -f "%o %s\n" orders
 $ walrus consume -n 2 --exec cat --job-timeout 1m --max-deliveries 3 --dead-letter failed orders
+$ walrus consume -n 2 -j 2 orders -- echo order {}
 $ walrus consume --exec "grep -q ." --retries 3 --backoff 10ms --dead-letter failed orders
 ```
 

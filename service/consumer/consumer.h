@@ -153,6 +153,11 @@ enum walrus_code consumer_settle(struct consumer *consumer, enum consumer_outcom
                                  const struct consumer_rules *rules, struct consumer_tally *tally,
                                  struct walrus_error *error);
 
+/* The same for one of them. */
+enum walrus_code consumer_settle_one(struct consumer *consumer, uint64_t sequence, enum consumer_outcome outcome,
+                                     const struct consumer_rules *rules, struct consumer_tally *tally,
+                                     struct walrus_error *error);
+
 /*
  * Releases the unsettled entries, which the consumer's user has not seen. After a failure they may stay held until the
  * consumer closes, as after a failed take, but no later settling covers them.

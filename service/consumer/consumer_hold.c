@@ -278,6 +278,22 @@ enum walrus_code consumer_settle(struct consumer *consumer, enum consumer_outcom
     return code;
 }
 
+enum walrus_code consumer_settle_one(struct consumer *consumer, uint64_t sequence, enum consumer_outcome outcome,
+                                     const struct consumer_rules *rules, struct consumer_tally *tally,
+                                     struct walrus_error *error)
+{
+    const struct change settle = {.apply = settle_run, .outcome = outcome, .rules = rules, .tally = tally};
+    assert(consumer->style == CONSUMER_HOLDS);
+    enum walrus_code code = reserve_run(consumer, error);
+    if (code != WALRUS_OK || (code = consumer_await(consumer, error)) != WALRUS_OK)
+        return code;
+    code = change_run(consumer, &settle, &(struct sequence_run){sequence, 1}, error);
+    consumer_unlock(consumer);
+    if (code == WALRUS_OK || code == WALRUS_E_DELETED)
+        sequence_runs_remove(&consumer->unsettled, (struct sequence_run){sequence, 1});
+    return code;
+}
+
 /* ---- deadlines --------------------------------------------------------------------------------------------------- */
 
 static enum walrus_code claim_run(struct consumer *consumer, struct sequence_run run, struct walrus_error *error)

@@ -5,6 +5,7 @@
 #include <limits.h>
 #include <signal.h>
 #include <stdarg.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -17,7 +18,7 @@
 #include "tools/cli/remote_log.h"
 #include "tools/cli/rule_options.h"
 
-static volatile sig_atomic_t stop_signal;
+static atomic_int stop_signal;
 
 static error_t parse_global(int key, char *argument, struct argp_state *state)
 {
@@ -264,11 +265,13 @@ void cli_set_subject(const char *name)
 
 static void say(const struct cli *cli, const char *about, const char *format, va_list arguments)
 {
+    flockfile(stderr);
     fprintf(stderr, cli->command != NULL ? "walrus %s: " : "walrus: ", cli->command != NULL ? cli->command->name : "");
     if (about != NULL)
         fprintf(stderr, "%s: ", about);
     vfprintf(stderr, format, arguments);
     fputc('\n', stderr);
+    funlockfile(stderr);
 }
 
 int cli_error(const struct cli *cli, int exit_code, const char *format, ...)

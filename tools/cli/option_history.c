@@ -137,6 +137,7 @@ const struct added_options option_history[] = {
     {"0.2.4", "serve", "compress"},
     {"0.2.4", "stat", "space"},
 
+    {"0.2.5", "consume", "jobs"},
     {"0.2.5", "topic rename", ""},
 };
 

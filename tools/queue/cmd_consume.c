@@ -1,5 +1,8 @@
 /* walrus consume and walrus peek - their options. consume_loop.c does the work. */
+#include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
+#include <sys/resource.h>
 
 #include "service/base/clock.h"
 #include "service/parse/words.h"
@@ -7,6 +10,7 @@
 #include "tools/queue/consume_loop.h"
 
 #define GRACE_NS 2000000000U /* for the reader to take what was begun, when a signal ends the program */
+#define SPARE_FILES 64U
 #define BACKOFF_DEFAULT_NS 1000000000U
 #define BACKOFF_LIMIT_NS ((uint64_t)3600 * 1000000000U)
 #define KILL_AFTER_DEFAULT_NS ((uint64_t)5 * 1000000000U)
@@ -31,15 +35,56 @@ static uint64_t parse_time(const char *option, const char *argument, struct argp
     return cli_duration_option(state, option, argument, 0, UINT64_MAX, "a time such as 500ms, 30s or 2m");
 }
 
+static unsigned parse_jobs(const char *argument, struct argp_state *state)
+{
+    struct rlimit files;
+    uint64_t count = 0;
+
+    if (!cli_parse_u64(argument, &count) || count == 0 || count > WORKER_JOBS_MAX)
+        argp_error(state, "invalid value '%s' for --jobs (expected 1 to %u)", argument, WORKER_JOBS_MAX);
+    unsigned needed = (unsigned)count * WORKER_FILES_PER_JOB + SPARE_FILES;
+    if (count > 1 && getrlimit(RLIMIT_NOFILE, &files) == 0 && files.rlim_cur < needed)
+        argp_error(state, "--jobs %s needs %u open files; raise the limit with `ulimit -n`", argument, needed);
+    return (unsigned)count;
+}
+
+/* argp moves `--` before all arguments, so only the line as it was typed shows which of them follow it. */
+static unsigned count_quoted(const struct consume *consume, const struct argp_state *state)
+{
+    for (int i = 1; state->quoted > 0 && i < state->argc; i++) {
+        if (consume->typed[i] == state->argv[state->quoted - 1])
+            return MIN((unsigned)(state->argc - i - 1), consume->cli->argument_count);
+    }
+    return 0;
+}
+
+/* The words after `--` are a command if a topic comes before them. Otherwise `--` only ends the options. */
+static void split_arguments(struct consume *consume, struct argp_state *state)
+{
+    struct cli *cli = consume->cli;
+    struct job_command *command = &consume->worker.command;
+    unsigned quoted = count_quoted(consume, state);
+
+    if (quoted == cli->argument_count && quoted > 1 && command->script == NULL)
+        argp_error(state, "name the topic before --, and the command after it");
+    if (quoted == cli->argument_count)
+        return;
+    cli->argument_count -= quoted;
+    command->words = cli->arguments + cli->argument_count;
+    command->word_count = quoted;
+    if (job_command_refusal(command) != NULL)
+        argp_error(state, "%s", job_command_refusal(command));
+}
+
 static void check_options(struct consume *consume, struct argp_state *state)
 {
     const struct queue_options *queue = &consume->source.options;
-    bool runs_jobs = consume->worker.command != NULL;
+    bool runs_jobs = job_command_is_given(&consume->worker.command);
 
     if (consume->printing.count == 0)
         argp_error(state, "-n must be 1 or more");
     if (!runs_jobs && consume->has_worker_option)
-        argp_error(state, "--stdin, --retries, --backoff, --stop-timeout and --kill-after need --exec");
+        argp_error(state, "--jobs, --stdin, --retries, --backoff, --stop-timeout and --kill-after need --exec, or a command after --");
     if (runs_jobs && consume->has_ack && !consume->takes)
         argp_error(state, "--exec cannot be combined with --ack=auto: the command's exit code acknowledges the entry");
     consume->takes = consume->takes || runs_jobs;
@@ -86,7 +131,11 @@ static error_t parse(int key, char *argument, struct argp_state *state)
             argp_error(state, "invalid value '%s' for --ack (expected auto or manual)", argument);
         return 0;
     case KEY_EXEC:
-        consume->worker.command = argument;
+        consume->worker.command.script = argument;
+        return 0;
+    case 'j':
+        consume->worker.slot_count = parse_jobs(argument, state);
+        consume->has_worker_option = true;
         return 0;
     case KEY_STDIN:
         consume->worker.input_kind = word_is(argument, strlen(argument), "file") ? JOB_INPUT_FILE : JOB_INPUT_PIPE;
@@ -121,6 +170,7 @@ static error_t parse(int key, char *argument, struct argp_state *state)
     case KEY_MAX_DELIVERIES:
         return queue_options_parse(key, argument, state, &consume->source.options);
     case ARGP_KEY_END:
+        split_arguments(consume, state);
         check_options(consume, state);
         return 0;
     default:
@@ -152,12 +202,40 @@ static int resolve_paths(struct consume *consume)
             return CLI_USAGE;
         memcpy(queue->dead_letter, name, strlen(name) + 1);
     }
-    consume->source.name = consume->cli->arguments[0];
-    if (queue_options_have(&consume->source.options, GROUP_DEAD_LETTER) &&
-        job_source_is_own(&consume->source, queue->dead_letter))
-        return cli_error(consume->cli, CLI_USAGE, "--dead-letter cannot be '%s', the topic that is consumed",
-                         queue->dead_letter);
     return CLI_OK;
+}
+
+/* Returns an exit code, having printed the reason. The caller frees consume->topics in any case. */
+static int list_topics(struct consume *consume)
+{
+    const struct queue_options *queue = &consume->source.options;
+
+    consume->topics = calloc(consume->cli->argument_count, sizeof(*consume->topics));
+    if (consume->topics == NULL)
+        return cli_error(consume->cli, CLI_UNAVAILABLE, "out of memory");
+    consume->topic_count = consume->cli->argument_count;
+    for (unsigned i = 0; i < consume->topic_count; i++) {
+        struct consume_topic *topic = &consume->topics[i];
+
+        topic->source = consume->source;
+        topic->source.name = topic->name = consume->cli->arguments[i];
+        if (queue_options_have(queue, GROUP_DEAD_LETTER) && job_source_is_own(&topic->source, queue->rules.queue.dead_letter))
+            return cli_error(consume->cli, CLI_USAGE, "--dead-letter cannot be '%s', the topic that is consumed",
+                             queue->rules.queue.dead_letter);
+    }
+    return CLI_OK;
+}
+
+static int open_worker(struct consume *consume)
+{
+    struct worker *worker = &consume->worker;
+
+    worker->cli = consume->cli;
+    consume->source.plan = (struct delivery_plan){
+        .kill_after_ns = worker->limits.kill_after_ns, .retries = worker->retries, .backoff_ns = worker->backoff_ns};
+    job_command_warn(consume->cli, &worker->command);
+    int failure = worker_open(worker);
+    return failure == 0 ? CLI_OK : cli_error(consume->cli, CLI_UNAVAILABLE, "cannot run jobs: %s", strerror(failure));
 }
 
 static int run(struct consume *consume, struct cli *cli, int argc, char **argv)
@@ -165,9 +243,15 @@ static int run(struct consume *consume, struct cli *cli, int argc, char **argv)
     consume->cli = cli;
     consume->printing.count = UINT64_MAX;
     consume->group = "default";
+    consume->worker.slot_count = 1;
     consume->worker.backoff_ns = BACKOFF_DEFAULT_NS;
     consume->worker.limits.kill_after_ns = KILL_AFTER_DEFAULT_NS;
+    consume->typed = calloc((size_t)argc, sizeof(*argv));
+    if (consume->typed == NULL)
+        return cli_error(cli, CLI_UNAVAILABLE, "out of memory");
+    memcpy(consume->typed, argv, (size_t)argc * sizeof(*argv));
     cli_parse(cli, argc, argv, consume);
+    free(consume->typed);
     cli->only_reads = consume->peek;
     consume->source.cli = cli;
     consume->source.group = consume->group;
@@ -176,7 +260,15 @@ static int run(struct consume *consume, struct cli *cli, int argc, char **argv)
     consume->look.cli = cli;
     consume->last_ns = monotonic_ns();
     int status = resolve_paths(consume);
-    return status == CLI_OK ? consume_log(consume) : status;
+    if (status == CLI_OK && consume->source.runs_jobs)
+        status = open_worker(consume);
+    if (status == CLI_OK)
+        status = list_topics(consume);
+    if (status == CLI_OK)
+        status = consume_log(consume);
+    worker_close(&consume->worker);
+    free(consume->topics);
+    return status;
 }
 
 static int run_consume(struct cli *cli, int argc, char **argv)
@@ -211,6 +303,7 @@ static const struct argp_option consume_options[] = {
      "run `sh -c CMD` for each entry, with the entry on its standard input. Exit code 0 acknowledges the entry. If the "
      "job fails and there is no dead-letter topic, give the entry back and exit with code 69",
      1},
+    {"jobs", 'j', "N", 0, "run up to N jobs side by side (default 1)", 1},
     {"stdin", KEY_STDIN, "pipe|file", 0,
      "give the job its entry through a pipe (the default), or as a file in memory, in which it can seek", 1},
     {"retries", KEY_RETRIES, "N", 0, "run a failed job up to N more times", 1},
@@ -225,7 +318,7 @@ static const struct argp_option consume_options[] = {
      "too",
      1},
     {"stop-timeout", KEY_STOP_TIMEOUT, "TIME", 0,
-     "on SIGTERM, SIGINT or SIGHUP, let the running job go on for up to TIME (default: end it at once)", 1},
+     "on SIGTERM, SIGINT or SIGHUP, let running jobs go on for up to TIME (default: end them at once)", 1},
     {"kill-after", KEY_KILL_AFTER, "TIME", 0, "send SIGKILL this long after asking a job to exit (default 5s)", 1},
     {0},
 };
@@ -235,12 +328,17 @@ const struct command cmd_consume = {
     .summary = "print the next entries of a topic, or run a job for each",
     .waits_for_mount = true,
     .parse = parse,
-    .arguments = "TOPIC",
+    .arguments = "TOPIC...\nTOPIC... -- COMMAND [ARGUMENT...]",
     .arguments_min = 1,
-    .arguments_max = 1,
+    .arguments_max = COMMAND_ARGUMENTS_ANY,
     .doc =
         "Prints the next entries of a topic and moves the group's cursor past them. Without -n, it consumes all "
         "entries. The exit code is 1 if there are none.\v"
+        "Of several topics, an earlier one has priority: a later one is consumed only while the earlier ones have "
+        "nothing ready.\n"
+        "A COMMAND after -- works as with --exec, but runs without a shell. Each ARGUMENT that is {} is replaced by the "
+        "entry. If a command cannot run at all, the entry is given back without counting the delivery, and the exit code "
+        "is 69.\n"
         "If writing the output fails, the entries that were not written are given back.\n"
         "With --exec or --ack=manual, an entry that is not acknowledged is delivered again, also after a kill. "
         "While the log is mounted, several workers of one group share the entries.\n"
@@ -251,7 +349,7 @@ const struct command cmd_consume = {
         "A job finds WALRUS_ENTRY_TOPIC, WALRUS_ENTRY_SEQUENCE, WALRUS_ENTRY_DELIVERY (1, 2, ... across workers) and "
         "WALRUS_ENTRY_ATTEMPT (1, 2, ... within one delivery) in its environment, and the entry's metadata in "
         "WALRUS_ENTRY_KEY, WALRUS_ENTRY_HEADER_NAME, WALRUS_ENTRY_PRODUCER_TIME and WALRUS_ENTRY_NULL. The worker ends all processes of "
-        "a job before it gives the entry back, and kills them if it loses its daemon.\n"
+        "a job before it gives the entry back, and if the job is cancelled. It kills them if it loses its daemon.\n"
         "--job-timeout, --max-deliveries and --dead-letter default to the settings of `walrus group config`.\n"
         "--json: one object per entry: sequence, offset, time_ns, length, and data (text) or base64.",
     .options = consume_options,

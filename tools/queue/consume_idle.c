@@ -9,6 +9,7 @@
 
 struct survey {
     struct consume *consume;
+    struct consume_topic *topic;
     struct consume_lane *lane; /* whose cursors are being reported; NULL: they do not matter */
 };
 
@@ -20,9 +21,9 @@ static void note_topic(const char *name, const struct service_topic_report *repo
     uint64_t index = 0;
 
     survey->lane = NULL;
-    if (slash == NULL || !cli_parse_u64(slash + 1, &index) || index >= consume->set.found.count)
+    if (slash == NULL || !cli_parse_u64(slash + 1, &index) || index >= survey->topic->set.found.count)
         return;
-    struct consume_lane *lane = &consume->lanes[index];
+    struct consume_lane *lane = &survey->topic->lanes[index];
     lane->is_quiet = false;
     if (lane->consumer == NULL || report->info.id != lane->topic_id)
         return;
@@ -41,10 +42,10 @@ static int note_cursor(const struct service_cursor_report *report, void *context
     return 0;
 }
 
-static enum walrus_code survey_lanes(struct consume *consume, struct walrus_error *error)
+static enum walrus_code survey_lanes(struct consume *consume, struct consume_topic *topic, struct walrus_error *error)
 {
-    const struct partitions *found = &consume->set.found;
-    struct survey survey = {.consume = consume};
+    const struct partitions *found = &topic->set.found;
+    struct survey survey = {.consume = consume, .topic = topic};
     const struct service_report_reader reader = {.topic = note_topic, .report = note_cursor, .context = &survey};
     size_t name_bytes = strlen(found->name) + INDEX_BYTES;
     char **names = malloc(found->count * (sizeof(*names) + name_bytes));
@@ -54,22 +55,22 @@ static enum walrus_code survey_lanes(struct consume *consume, struct walrus_erro
     for (uint32_t i = 0; i < found->count; i++) {
         names[i] = (char *)(names + found->count) + i * name_bytes;
         (void)snprintf(names[i], name_bytes, "%s/%" PRIu32, found->name, i);
-        consume->lanes[i].is_quiet = consume->lanes[i].consumer == NULL; /* unless it has been created since */
+        topic->lanes[i].is_quiet = topic->lanes[i].consumer == NULL; /* unless it has been created since */
     }
     enum walrus_code code = service_topic_reports(found->service, names, found->count, &reader, error);
     free(names);
     return code;
 }
 
-void consume_find_quiet_lanes(struct consume *consume)
+void consume_find_quiet_lanes(struct consume *consume, struct consume_topic *topic)
 {
     struct walrus_error error;
 
-    if (consume->follow && consume->set.found.count > 1 && !consume->lacks_reports) {
-        if (survey_lanes(consume, &error) == WALRUS_OK)
+    if (consume->follow && topic->set.found.count > 1 && !consume->lacks_reports) {
+        if (survey_lanes(consume, topic, &error) == WALRUS_OK)
             return;
         consume->lacks_reports = !error_is_outage(&error);
     }
-    for (uint32_t i = 0; i < consume->set.found.count; i++)
-        consume->lanes[i].is_quiet = false;
+    for (uint32_t i = 0; i < topic->set.found.count; i++)
+        topic->lanes[i].is_quiet = false;
 }

@@ -8,6 +8,6 @@
  * Sets `is_quiet` of each lane. A lane is quiet only if the report shows that its turn would find nothing. So whatever
  * is unusual, such as a deletion or a failure, is left to that turn.
  */
-void consume_find_quiet_lanes(struct consume *consume);
+void consume_find_quiet_lanes(struct consume *consume, struct consume_topic *topic);
 
 #endif

@@ -7,13 +7,20 @@
 #include "service/base/outage.h"
 #include "tools/cli/remote_log.h"
 #include "tools/queue/consume_idle.h"
+#include "tools/queue/consume_jobs.h"
 #include "tools/report/replay.h"
 
-#define IDLE_POLL_MS 50             /* and a millisecond for each further partition */
+#define IDLE_POLL_MS 50 /* and a millisecond for each further partition */
+#define JOB_WAIT_MS 1000
 #define MISSED_CHECK_NS 1000000000U /* between two checks for entries that the group has missed */
 
 /* In place of an exit code: with --follow, close the log and look again. Others could not append meanwhile. */
 #define ALONE (-1)
+
+static struct consume_topic *topics_end(const struct consume *consume)
+{
+    return consume->topics + consume->topic_count;
+}
 
 static int fail(struct consume *consume, const struct walrus_error *error)
 {
@@ -47,20 +54,29 @@ static void note_due(struct consume *consume, const struct consume_lane *lane)
         consume->due_ns = due_ns;
 }
 
-static bool is_due(const struct consume *consume)
+static bool awaits_delayed_jobs(const struct consume *consume)
 {
     uint64_t now_ns = monotonic_ns();
 
-    return (consume->due_ns != 0 && now_ns >= consume->due_ns) ||
-           (!consume->follow && now_ns >= consume->source.delayed_until_ns);
+    for (struct consume_topic *topic = consume->topics; topic < topics_end(consume); topic++) {
+        if (now_ns < topic->source.delayed_until_ns)
+            return true;
+    }
+    return false;
+}
+
+static bool is_due(const struct consume *consume)
+{
+    return (consume->due_ns != 0 && monotonic_ns() >= consume->due_ns) ||
+           (!consume->follow && !awaits_delayed_jobs(consume));
 }
 
 #define ASK_FOR_DELAYED_NS 1000000000U /* a report takes time for each job that waits */
 
 /* False if none of the jobs that this worker has delayed can be left, as after a cancel. */
-static bool may_have_delayed(const struct consume *consume)
+static bool may_have_delayed(const struct consume *consume, struct consume_topic *topic)
 {
-    for (const struct consume_lane *lane = consume->lanes; lane < consume->lanes + consume->set.found.count; lane++) {
+    for (struct consume_lane *lane = topic->lanes; lane < topic->lanes + topic->set.found.count; lane++) {
         struct service_cursor_report report;
 
         if (lane->consumer != NULL &&
@@ -73,46 +89,85 @@ static bool may_have_delayed(const struct consume *consume)
 
 static int idle_ms(const struct consume *consume)
 {
-    return IDLE_POLL_MS + (int)consume->set.found.count - 1;
+    uint32_t lane_count = 0;
+
+    for (struct consume_topic *topic = consume->topics; topic < topics_end(consume); topic++)
+        lane_count += topic->set.found.count;
+    return IDLE_POLL_MS + (int)lane_count - 1;
 }
 
-/* Nothing is there now. CLI_OK: look again. */
+/* After a wait, each lane gets a turn again, unless a report shows that it would find nothing. */
+static void begin_round(struct consume *consume)
+{
+    consume->round++;
+    for (struct consume_topic *topic = consume->topics; topic < topics_end(consume); topic++) {
+        consume_find_quiet_lanes(consume, topic);
+        for (struct consume_lane *lane = topic->lanes; lane < topic->lanes + topic->set.found.count; lane++) {
+            if (lane->is_quiet)
+                lane->empty_round = consume->round;
+        }
+    }
+}
+
+static int look_at_empty_lanes(struct consume *consume, struct consume_topic *topic, bool is_served)
+{
+    struct walrus_topic_info info;
+    struct walrus_error error = {0};
+
+    for (struct consume_lane *lane = topic->lanes; lane < topic->lanes + topic->set.found.count; lane++) {
+        if (lane->consumer == NULL || lane->is_quiet)
+            continue;
+        if (service_topic_info(lane->topic, &info, &error) != WALRUS_OK)
+            return fail(consume, &error);
+        if (info.deleted)
+            return cli_error(consume->cli, CLI_NO_INPUT, "topic '%s' was deleted", topic->name);
+        lane->seen_ns = info.appended_ns;
+        if (!is_served)
+            note_due(consume, lane);
+    }
+    return CLI_OK;
+}
+
+/* Nothing is there now, and no job runs. CLI_OK: look again. */
 static int wait_for_more(struct consume *consume)
 {
     bool is_served = look_is_served(&consume->look);
-    struct walrus_topic_info info;
-    struct walrus_error error = {0};
 
     if (consume_has_timed_out(consume))
         return CLI_TIMEOUT;
     /* Without a daemon, this look may be the last one before the delay ends. */
     if (!consume->follow && (!is_served || monotonic_ns() >= consume->asks_for_delayed_ns)) {
         consume->asks_for_delayed_ns = monotonic_ns() + ASK_FOR_DELAYED_NS;
-        if (!may_have_delayed(consume))
-            consume->source.delayed_until_ns = 0;
+        for (struct consume_topic *topic = consume->topics; topic < topics_end(consume); topic++) {
+            if (!may_have_delayed(consume, topic))
+                topic->source.delayed_until_ns = 0;
+        }
     }
     consume->due_ns = 0;
-    for (struct consume_lane *lane = consume->lanes; lane < consume->lanes + consume->set.found.count; lane++) {
-        if (lane->consumer == NULL || lane->is_quiet)
-            continue;
-        if (service_topic_info(lane->topic, &info, &error) != WALRUS_OK)
-            return fail(consume, &error);
-        if (info.deleted)
-            return cli_error(consume->cli, CLI_NO_INPUT, "topic '%s' was deleted", consume->set.found.name);
-        lane->seen_ns = info.appended_ns;
-        if (!is_served)
-            note_due(consume, lane);
+    for (struct consume_topic *topic = consume->topics; topic < topics_end(consume); topic++) {
+        int status = look_at_empty_lanes(consume, topic, is_served);
+
+        if (status != CLI_OK)
+            return status;
     }
     if (!is_served)
         return ALONE;
+    worker_reap(&consume->worker);
     out_idle(&std_out, idle_ms(consume));
-    consume->round++;
-    consume_find_quiet_lanes(consume);
-    for (struct consume_lane *lane = consume->lanes; lane < consume->lanes + consume->set.found.count; lane++) {
-        if (lane->is_quiet)
-            lane->empty_round = consume->round;
-    }
+    begin_round(consume);
     return CLI_OK;
+}
+
+/* Jobs run, and there is no room or no entry for another. */
+static enum walrus_code wait_for_jobs(struct consume *consume, struct walrus_error *error)
+{
+    bool has_room = consume_jobs_have_room(consume);
+    uint64_t round = consume->round;
+    enum walrus_code code = consume_jobs_wait(consume, has_room ? idle_ms(consume) : JOB_WAIT_MS, error);
+
+    if (code == WALRUS_OK && has_room && consume->round == round)
+        begin_round(consume);
+    return code;
 }
 
 /* Otherwise a paused group would look like an empty one. */
@@ -184,51 +239,77 @@ static int open_cursor(struct consume *consume, const struct topic_part *part)
     return CLI_OK;
 }
 
-/* Makes it the lane's turn, and opens its cursor if that is still to do. */
-static int enter_lane(struct consume *consume, uint32_t index)
+/* Makes it the lane's turn. */
+static struct topic_part select_lane(struct consume *consume, struct consume_topic *topic, uint32_t index)
+{
+    const struct topic_part part = topic_set_part(&topic->set, index);
+
+    consume->topic = topic;
+    consume->lane = &topic->lanes[index];
+    consume->lane->topic = part.topic;
+    topic->last_lane = index;
+    cli_set_subject(consume_subject(consume));
+    return part;
+}
+
+/* The same, and opens the lane's cursor if that is still to do. */
+static int enter_lane(struct consume *consume, struct consume_topic *topic, uint32_t index)
 {
     struct walrus_error error = {0};
     int status = CLI_OK;
 
-    consume->lane = &consume->lanes[index];
-    consume->lane->is_quiet = false;
-    if (topic_set_read(&consume->set, index, &error) != WALRUS_OK)
+    topic->lanes[index].is_quiet = false;
+    if (topic_set_read(&topic->set, index, &error) != WALRUS_OK)
         return fail(consume, &error);
-    const struct topic_part part = topic_set_part(&consume->set, index);
-    consume->lane->topic = part.topic;
+    const struct topic_part part = select_lane(consume, topic, index);
     if (part.topic != NULL && consume->lane->consumer == NULL)
         status = open_cursor(consume, &part);
-    job_source_use(&consume->source, part.topic, consume->lane->consumer);
+    job_source_use(&topic->source, part.topic, consume->lane->consumer);
     return status;
 }
 
-/*
- * The lanes take turns. One that was empty a moment ago is passed over while others have entries, so that a single busy
- * partition does not pay for all the others. False if all were found empty since the last batch or wait.
- */
-static bool choose_lane(const struct consume *consume, uint32_t *index)
+/* The lanes of a topic take turns. This finds the next that was not empty in this round, or in the last `rest_ns`. */
+static bool find_lane(const struct consume *consume, const struct consume_topic *topic, uint64_t rest_ns,
+                      uint32_t *index)
 {
-    uint32_t count = consume->set.found.count;
-    uint32_t last = (uint32_t)(consume->lane - consume->lanes);
+    uint32_t count = topic->set.found.count;
     uint64_t now_ns = monotonic_ns();
-    bool found = false;
 
     for (uint32_t step = 1; step <= count; step++) {
-        const struct consume_lane *lane = &consume->lanes[(last + step) % count];
-        bool rests = now_ns - lane->empty_ns < (uint64_t)idle_ms(consume) * 1000000U;
-
-        if (lane->empty_round == consume->round || (found && rests))
-            continue;
-        *index = (last + step) % count;
-        found = true;
-        if (!rests)
-            break;
+        *index = (topic->last_lane + step) % count;
+        if (topic->lanes[*index].empty_round != consume->round && now_ns - topic->lanes[*index].empty_ns >= rest_ns)
+            return true;
     }
-    return found;
+    return false;
 }
 
-/* *status is not CLI_OK if the command must exit. */
-static enum walrus_code take_turn(struct consume *consume, int *status, struct walrus_error *error)
+/*
+ * An earlier topic comes first. A partition that was empty a moment ago is passed over while other lanes have entries,
+ * so that a single busy one does not pay for all the others. NULL if all were found empty since the last batch or wait.
+ */
+static struct consume_topic *choose_lane(const struct consume *consume, uint32_t *index)
+{
+    uint64_t rest_ns = (uint64_t)idle_ms(consume) * 1000000U;
+
+    for (struct consume_topic *topic = consume->topics; topic < topics_end(consume); topic++) {
+        if (find_lane(consume, topic, topic->set.found.count > 1 ? rest_ns : 0, index))
+            return topic;
+    }
+    for (struct consume_topic *topic = consume->topics; topic < topics_end(consume); topic++) {
+        if (find_lane(consume, topic, 0, index))
+            return topic;
+    }
+    return NULL;
+}
+
+static enum walrus_code hand_on(struct consume *consume, struct walrus_error *error)
+{
+    if (consume->source.runs_jobs)
+        return consume_jobs_start(consume, error);
+    return consume->takes ? consume_ask(consume, error) : consume_deliver(consume, error);
+}
+
+static enum walrus_code take_turn(struct consume *consume, struct walrus_error *error)
 {
     struct consume_lane *lane = consume->lane;
     enum walrus_code code = lane->consumer != NULL ? consume_read(consume, error) : WALRUS_OK;
@@ -247,7 +328,7 @@ static enum walrus_code take_turn(struct consume *consume, int *status, struct w
     else if (code == WALRUS_E_RANGE && consume->peek)
         code = replay_pass_freed(consume->cli, lane->topic, &lane->place.position, UINT64_MAX, error);
     else if (code == WALRUS_OK)
-        code = consume->takes ? consume_settle(consume, status, error) : consume_deliver(consume, error);
+        code = hand_on(consume, error);
     if (code == WALRUS_OK)
         consume->last_ns = monotonic_ns();
     lane->empty_ns = 0;
@@ -255,43 +336,75 @@ static enum walrus_code take_turn(struct consume *consume, int *status, struct w
     return code;
 }
 
-static int consume_all(struct consume *consume)
+static enum walrus_code refresh_topics(struct consume *consume, struct walrus_error *error)
+{
+    for (struct consume_topic *topic = consume->topics; topic < topics_end(consume); topic++) {
+        enum walrus_code code = topic_set_refresh(&topic->set, error);
+
+        if (code != WALRUS_OK)
+            return code;
+    }
+    return WALRUS_OK;
+}
+
+/* Returns CLI_OK when there is nothing more to take. Jobs may still be running. */
+static int take_all(struct consume *consume)
 {
     struct walrus_error error = {0};
     uint64_t round = 0;
     bool awaits_delayed = false; /* an entry may have been due only after its lane was found empty */
-    int status = CLI_OK;
 
     while (consume->printing.count > 0 && std_out.error == 0 && cli_stop_signal() == 0) {
         uint32_t index = 0;
 
         if (round != consume->round)
-            awaits_delayed = monotonic_ns() < consume->source.delayed_until_ns;
+            awaits_delayed = awaits_delayed_jobs(consume);
         round = consume->round;
-        if (topic_set_refresh(&consume->set, &error) != WALRUS_OK)
+        bool has_room = consume_jobs_have_room(consume);
+        if (has_room && refresh_topics(consume, &error) != WALRUS_OK)
             return fail(consume, &error);
-        bool has_lane = choose_lane(consume, &index);
-        if (!has_lane && !consume->follow && !awaits_delayed)
+        struct consume_topic *topic = has_room ? choose_lane(consume, &index) : NULL;
+        enum walrus_code code = WALRUS_OK;
+        int status = CLI_OK;
+        if (topic != NULL) {
+            status = enter_lane(consume, topic, index);
+            code = status == CLI_OK ? take_turn(consume, &error) : WALRUS_OK;
+        } else if (consume->worker.busy_count > 0) {
+            code = wait_for_jobs(consume, &error);
+        } else if (consume->follow || awaits_delayed) {
+            status = wait_for_more(consume);
+        } else {
             break;
-        int result = has_lane ? enter_lane(consume, index) : wait_for_more(consume);
-        if (result != CLI_OK)
-            return result;
-        if (!has_lane || take_turn(consume, &status, &error) == WALRUS_OK)
-            continue;
-        if (consume_is_outage(consume, &error))
-            return consume->printing.count > 0 ? ALONE : status;
-        return cli_fail(consume->cli, &error, NULL);
+        }
+        if (code != WALRUS_OK || status != CLI_OK)
+            return code != WALRUS_OK ? fail(consume, &error) : status;
     }
-    return status != CLI_OK ? status : ended(consume);
+    return CLI_OK;
 }
 
-static int close_lanes(struct consume *consume, bool has_run, int status)
+static int consume_all(struct consume *consume)
+{
+    struct walrus_error error = {0};
+    int status = take_all(consume);
+
+    /* Whatever has gone wrong, the running jobs may finish. Only the first failure is reported. */
+    while (consume->worker.busy_count > 0) {
+        if (consume_jobs_wait(consume, JOB_WAIT_MS, &error) != WALRUS_OK && status == CLI_OK)
+            status = fail(consume, &error);
+    }
+    if (status == ALONE && consume->printing.count == 0)
+        return consume->status;
+    if (status != CLI_OK)
+        return status;
+    return consume->status != CLI_OK ? consume->status : ended(consume);
+}
+
+static int close_lanes(struct consume *consume, struct consume_topic *topic, bool has_run, int status)
 {
     struct walrus_error error = {0};
 
-    for (uint32_t i = 0; i < consume->set.found.count; i++) {
-        consume->lane = &consume->lanes[i];
-        (void)topic_set_part(&consume->set, i);
+    for (uint32_t i = 0; i < topic->set.found.count; i++) {
+        (void)select_lane(consume, topic, i);
         if (has_run)
             note_missed(consume);
         if (consumer_close(consume->lane->consumer, &error) != WALRUS_OK && !consume_is_outage(consume, &error) &&
@@ -310,30 +423,49 @@ static bool outlasts_outages(const struct consume *consume)
     return consume->follow && (consume->served || ((consume->takes || consume->peek) && !has_time_limit));
 }
 
-static int consume_topic(struct consume *consume)
+static int open_topic(struct consume *consume, struct consume_topic *topic)
 {
-    struct service *log = consume->look.log;
-    struct topic_set *set = &consume->set;
     struct walrus_error error = {0};
-    int status = cli_check_topic_name(consume->cli, consume->cli->arguments[0]);
+    int status = cli_check_topic_name(consume->cli, topic->name);
 
-    if (status != CLI_OK)
-        return status;
-    consume->on_cluster = outlasts_outages(consume) && cli_log_is_replica(consume->cli, log);
-    consume->acknowledges = consume->on_cluster || cli_log_is_on_network(consume->cli);
-    if (topic_set_open(set, log, consume->cli->arguments[0], 0, NULL, &error) != WALRUS_OK)
+    if (status == CLI_OK && topic_set_open(&topic->set, consume->look.log, topic->name, 0, NULL, &error) != WALRUS_OK)
         return error_is_outage(&error) ? fail(consume, &error) : cli_fail(consume->cli, &error, NULL);
-    job_source_begin(&consume->source, log);
-    /* With a cursor in each partition, retention keeps for the group what it has not reached yet. */
-    for (uint32_t i = 0; status == CLI_OK && i < set->found.count; i++)
-        status = enter_lane(consume, i);
+    job_source_begin(&topic->source, consume->look.log);
+    return status;
+}
+
+/* With a cursor in each partition, retention keeps for the group what it has not reached yet. */
+static int open_lanes(struct consume *consume, struct consume_topic *topic)
+{
+    int status = CLI_OK;
+
+    for (uint32_t i = 0; status == CLI_OK && i < topic->set.found.count; i++)
+        status = enter_lane(consume, topic, i);
+    if (status == CLI_OK && !consume->peek)
+        topic->last_lane = topic_set_any(&topic->set);
+    return status;
+}
+
+static int consume_topics(struct consume *consume)
+{
+    int status = CLI_OK;
+
+    consume->on_cluster = outlasts_outages(consume) && cli_log_is_replica(consume->cli, consume->look.log);
+    consume->acknowledges = consume->on_cluster || cli_log_is_on_network(consume->cli);
+    /* All topics first, so that a mistyped name leaves no cursor on the others. */
+    for (unsigned i = 0; status == CLI_OK && i < consume->topic_count; i++)
+        status = open_topic(consume, &consume->topics[i]);
+    for (unsigned i = 0; status == CLI_OK && i < consume->topic_count; i++)
+        status = open_lanes(consume, &consume->topics[i]);
     bool runs = status == CLI_OK;
-    if (runs && !consume->peek)
-        consume->lane = &consume->lanes[topic_set_any(set)];
     consume->round++;
-    status = close_lanes(consume, runs, runs ? consume_all(consume) : status);
-    worker_end(&consume->worker);
-    topic_set_close(set);
+    if (runs)
+        status = consume_all(consume);
+    for (struct consume_topic *topic = consume->topics; topic < topics_end(consume); topic++)
+        status = close_lanes(consume, topic, runs, status);
+    worker_leave_log(&consume->worker);
+    for (struct consume_topic *topic = consume->topics; topic < topics_end(consume); topic++)
+        topic_set_close(&topic->set);
     return status;
 }
 
@@ -361,6 +493,7 @@ static int look_again(struct consume *consume)
     do {
         enum walrus_code code;
 
+        worker_reap(&consume->worker);
         if (consume_has_timed_out(consume))
             return CLI_TIMEOUT;
         if (!consume->served && !is_due(consume) && look_is_same(&consume->look))
@@ -386,7 +519,7 @@ int consume_log(struct consume *consume)
     int status = consume->served ? look_again(consume) : cli_open_log(consume->cli, false, &consume->look.log);
 
     while (status == CLI_OK && consume->look.log != NULL) {
-        status = consume_topic(consume);
+        status = consume_topics(consume);
         if (status == CLI_NOTHING && !consume->follow)
             note_pause(consume);
         if (service_is_cut_off(consume->look.log) && consume->served && consume->follow && consume->printing.count > 0)

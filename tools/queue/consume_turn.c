@@ -86,11 +86,18 @@ static enum walrus_code acknowledge_batch(struct consume *consume, size_t count,
 
 /* ---- consuming ---- */
 
+const char *consume_subject(const struct consume *consume)
+{
+    bool is_one_of_many = consume->topic->set.found.is_directory || consume->topic_count > 1;
+
+    return is_one_of_many && consume->lane->topic != NULL ? service_topic_name(consume->lane->topic) : NULL;
+}
+
 enum walrus_code consume_read(struct consume *consume, struct walrus_error *error)
 {
     struct walrus_read_limits limits = {.max_bytes = READ_BYTES, .max_entries = WALRUS_BATCH_ENTRIES_MAX};
     /* Each partition gets its share of -n. */
-    uint64_t share = (consume->printing.count - 1) / consume->set.found.count + 1;
+    uint64_t share = (consume->printing.count - 1) / consume->topic->set.found.count + 1;
 
     if (share < limits.max_entries)
         limits.max_entries = (size_t)share;
@@ -98,7 +105,7 @@ enum walrus_code consume_read(struct consume *consume, struct walrus_error *erro
         return consumer_peek(consume->lane->consumer, consume->lane->topic, &consume->lane->place, &limits,
                              &consume->entries, error);
     if (consume->takes)
-        return job_source_take(&consume->source, &consume->entries, error);
+        return job_source_take(&consume->topic->source, &consume->entries, error);
     if (consume->acknowledges)
         return take_batch(consume, limits, error);
     return consumer_read(consume->lane->consumer, &limits, WALRUS_KEEP, &consume->entries, error);
@@ -176,12 +183,12 @@ static bool keeps_entry(struct consume *consume, const struct walrus_entry *entr
 {
     struct walrus_error error;
 
-    if (given->verb == JOB_FAIL && consume->source.rules.dead_letter[0] == '\0') {
+    if (given->verb == JOB_FAIL && consume->topic->source.rules.dead_letter[0] == '\0') {
         cli_note(consume->cli, "entry %" PRIu64 " is still held: `fail` needs a dead-letter topic; use --dead-letter",
                  entry->sequence);
         return true;
     }
-    if (given->verb == JOB_EXTEND && job_source_extend(&consume->source, given->time_ms, &error) != WALRUS_OK)
+    if (given->verb == JOB_EXTEND && job_source_extend(&consume->topic->source, given->time_ms, &error) != WALRUS_OK)
         cli_note(consume->cli, "entry %" PRIu64 " keeps its deadline: %s", entry->sequence, error.message);
     return given->verb == JOB_EXTEND;
 }
@@ -201,7 +208,7 @@ static enum consumer_outcome outcome_of(enum job_verb verb)
 }
 
 /* Prints the entry and reads the answer. Without one, this entry is the last. */
-static enum consumer_outcome ask(struct consume *consume, const struct walrus_entry *entry, int *status)
+static enum consumer_outcome ask(struct consume *consume, const struct walrus_entry *entry)
 {
     struct job_answer given = {0};
     bool was_refused = false;
@@ -214,39 +221,42 @@ static enum consumer_outcome ask(struct consume *consume, const struct walrus_en
            keeps_entry(consume, entry, &given))
         was_refused |= given.verb == JOB_FAIL;
     if (answer == ANSWER_GIVEN) {
-        consume->source.has_delay = given.has_time;
-        consume->source.delay_ms = given.time_ms;
-        memcpy(consume->source.detail, given.reason, sizeof given.reason);
+        consume->topic->source.has_delay = given.has_time;
+        consume->topic->source.delay_ms = given.time_ms;
+        memcpy(consume->topic->source.detail, given.reason, sizeof given.reason);
         return outcome_of(given.verb);
     }
     if (answer == ANSWER_INVALID || was_refused)
-        *status = CLI_DATA;
+        consume->status = CLI_DATA;
     return cli_stop_signal() != 0 ? CONSUMER_RELEASE : CONSUMER_GIVE_BACK;
 }
 
-enum walrus_code consume_settle(struct consume *consume, int *status, struct walrus_error *error)
+enum walrus_code consume_ask(struct consume *consume, struct walrus_error *error)
 {
     const struct walrus_entry *entry = &consume->entries.items[0];
-    bool runs_jobs = consume->worker.command != NULL;
-    enum consumer_outcome outcome =
-        runs_jobs ? worker_run(&consume->worker, &consume->source, &consume->lane->printer, entry, status)
-                  : ask(consume, entry, status);
+    enum consumer_outcome outcome = ask(consume, entry);
+    const char *why =
+        outcome == CONSUMER_DEAD_LETTER ? "the answer was `fail`" : "it has reached the limit of --max-deliveries";
 
     consume->taken++;
-    /* A job that was taken away, or lost with its daemon, does not count for -n. */
-    if (!consume->worker.cut_off && (outcome == CONSUMER_GIVE_BACK || outcome == CONSUMER_RELEASE))
+    consume_count_outcome(consume, outcome);
+    return consume_settle(consume, &consume->topic->source, entry, outcome, why, error);
+}
+
+void consume_count_outcome(struct consume *consume, enum consumer_outcome outcome)
+{
+    if (outcome == CONSUMER_GIVE_BACK || outcome == CONSUMER_RELEASE)
         consume->printing.count = 0;
-    else if (!consume->worker.cut_off && consume->printing.count != UINT64_MAX)
+    else if (consume->printing.count != UINT64_MAX && consume->printing.count > 0)
         consume->printing.count--;
-    const char *why = "it has reached the limit of --max-deliveries";
-    if (runs_jobs) {
-        why = consume->worker.why;
-        (void)snprintf(consume->source.detail, sizeof consume->source.detail, "%s", why);
-    } else if (outcome == CONSUMER_DEAD_LETTER) {
-        why = "the answer was `fail`";
-    }
-    enum walrus_code code = job_source_settle(&consume->source, entry, outcome, why, error);
+}
+
+enum walrus_code consume_settle(struct consume *consume, struct job_source *source, const struct walrus_entry *entry,
+                                enum consumer_outcome outcome, const char *why, struct walrus_error *error)
+{
+    enum walrus_code code = job_source_settle(source, entry, outcome, why, error);
+
     while (repeats(consume, code, error))
-        code = job_source_settle(&consume->source, entry, outcome, why, error);
+        code = job_source_settle(source, entry, outcome, why, error);
     return code;
 }

@@ -25,8 +25,18 @@ struct consume_lane {
     bool is_quiet; /* the last report showed nothing to do, and it has had no turn since (consume_idle.h) */
 };
 
+/* One topic of the command line. */
+struct consume_topic {
+    const char *name;
+    struct job_source source;
+    struct topic_set set;
+    struct consume_lane lanes[PARTITIONS_MAX];
+    uint32_t last_lane; /* that had a turn */
+};
+
 struct consume {
     struct cli *cli;
+    char **typed; /* while the options are parsed: the words of the command line, in their order */
     struct look look;
     const char *group;
     struct printing printing; /* its count is that of the entries still wanted */
@@ -34,9 +44,9 @@ struct consume {
     bool served; /* --served: never has the log for itself */
     bool peek;
     bool has_ack;
-    bool takes;           /* rather than reads: each entry is acknowledged or given back by itself */
-    struct worker worker; /* --exec: its command, or NULL */
-    struct job_source source;
+    bool takes;                   /* rather than reads: each entry is acknowledged or given back by itself */
+    struct worker worker;         /* if it has a command */
+    struct job_source source;     /* the options; each topic has a copy */
     const char *dead_letter_path; /* --dead-letter, if that is a path */
     bool has_worker_option;
     bool has_timeout;
@@ -44,14 +54,16 @@ struct consume {
     bool has_consistency;
     struct walrus_consistency consistency;
 
-    bool on_cluster;    /* with --follow --served, a cluster node serves the log */
-    bool acknowledges;  /* takes each batch, and acknowledges it once it is written */
-    bool in_outage;     /* the user knows that it has no majority */
-    bool lacks_reports; /* the server does not report on topics, or not to this user */
-    struct topic_set set;
-    struct consume_lane lanes[PARTITIONS_MAX];
-    struct consume_lane *lane; /* whose turn it is */
-    uint64_t round;            /* goes up with each batch and each wait */
+    bool on_cluster;              /* with --follow --served, a cluster node serves the log */
+    bool acknowledges;            /* takes each batch, and acknowledges it once it is written */
+    bool in_outage;               /* the user knows that it has no majority */
+    bool lacks_reports;           /* the server does not report on topics, or not to this user */
+    struct consume_topic *topics; /* an earlier one has priority */
+    unsigned topic_count;
+    struct consume_topic *topic; /* whose turn it is */
+    struct consume_lane *lane;   /* likewise */
+    uint64_t round;              /* goes up with each batch, each job that ends, and each wait */
+    int status;                  /* the exit code, if an entry has made the command stop */
     struct walrus_entries entries;
     struct ack_input input;
     uint64_t due_ns; /* on a log without a daemon: when a delayed entry may be due, on the monotonic clock; 0: never */
@@ -67,6 +79,9 @@ bool consume_has_timed_out(const struct consume *consume);
 /* True if the error means that the cluster has no majority and the command outlasts that. Tells the user once. */
 bool consume_is_outage(struct consume *consume, const struct walrus_error *error);
 
+/* What notes about the lane begin with, or NULL. */
+const char *consume_subject(const struct consume *consume);
+
 /* Fills consume->entries from the lane. They may be none. */
 enum walrus_code consume_read(struct consume *consume, struct walrus_error *error);
 
@@ -76,7 +91,14 @@ enum walrus_code consume_skip_damage(struct consume *consume, struct walrus_erro
 /* Writes the batch out. If that fails, gives back what has not left the process. */
 enum walrus_code consume_deliver(struct consume *consume, struct walrus_error *error);
 
-/* Hands the entry that was taken on, and settles it. *status is not CLI_OK if the command must exit. */
-enum walrus_code consume_settle(struct consume *consume, int *status, struct walrus_error *error);
+/* --ack=manual: prints the entry that was taken, and settles it as the answer says. */
+enum walrus_code consume_ask(struct consume *consume, struct walrus_error *error);
+
+/* Counts a taken entry for -n. One that goes back for the next consumer is the last. */
+void consume_count_outcome(struct consume *consume, enum consumer_outcome outcome);
+
+/* job_source_settle(), which is repeated during an outage. */
+enum walrus_code consume_settle(struct consume *consume, struct job_source *source, const struct walrus_entry *entry,
+                                enum consumer_outcome outcome, const char *why, struct walrus_error *error);
 
 #endif

@@ -4,10 +4,9 @@
 #include <fcntl.h>
 #include <inttypes.h>
 #include <poll.h>
-#include <signal.h>
-#include <spawn.h>
 #include <stdio.h>
-#include <stdlib.h>
+#include <sys/eventfd.h>
+#include <sys/param.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -17,24 +16,22 @@
 
 #define NEVER UINT64_MAX
 #define POLL_MS 10         /* where nothing wakes us */
-#define SIGNAL_POLL_MS 200 /* a signal can arrive just before poll() */
+#define SIGNAL_POLL_MS 200 /* the thread that gets a stop signal may be waiting for the log */
 
-struct job {
+struct run {
+    struct job *job;
     struct job_processes processes;
     int pidfd; /* of the leader; -1 where the kernel has none */
-    struct job_input *input;
-    const struct job_limits *limits;
-    struct job_result *result;
 };
 
-static volatile sig_atomic_t interrupted_again;
+static atomic_bool interrupted_again;
 
-static uint64_t after(uint64_t duration_ns)
+static uint64_t later_by(uint64_t time_ns, uint64_t duration_ns)
 {
-    uint64_t now_ns = monotonic_ns();
-
-    return duration_ns < NEVER - now_ns ? now_ns + duration_ns : NEVER;
+    return duration_ns < NEVER - time_ns ? time_ns + duration_ns : NEVER;
 }
+
+/* ---- starting ---- */
 
 static bool has_terminal(void)
 {
@@ -45,36 +42,60 @@ static bool has_terminal(void)
     return terminal >= 0;
 }
 
-static int spawn(const char *command, const struct job_input *input, struct job_identity *identity)
+void job_identify(struct job *job)
 {
-    char *arguments[] = {"/bin/sh", "-c", (char *)command, NULL};
-    posix_spawn_file_actions_t actions;
-    posix_spawnattr_t attributes;
-    sigset_t defaults;
+    struct job_identity *identity = &job->record->identity;
 
-    if (setenv(JOB_MARK_VARIABLE, identity->mark, 1) != 0)
-        return errno;
-    sigemptyset(&defaults);
-    sigaddset(&defaults, SIGPIPE); /* main() ignores it */
-    posix_spawnattr_init(&attributes);
-    posix_spawnattr_setsigdefault(&attributes, &defaults);
-    posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETSIGDEF | (identity->own_session ? POSIX_SPAWN_SETSID : 0));
-    posix_spawn_file_actions_init(&actions);
-    int failure = posix_spawn_file_actions_adddup2(&actions, input->fd, STDIN_FILENO);
-    if (failure == 0 && input->anchor >= 0) /* this only clears close-on-exec */
-        failure = posix_spawn_file_actions_adddup2(&actions, input->anchor, input->anchor);
-    if (failure == 0)
-        failure = posix_spawn(&identity->leader, arguments[0], &actions, &attributes, arguments, environ);
-    posix_spawn_file_actions_destroy(&actions);
-    posix_spawnattr_destroy(&attributes);
-    return failure;
+    (void)snprintf(identity->mark, sizeof(identity->mark), "%d-%" PRIu64, (int)getpid(), monotonic_ns());
+    identity->own_session = job->limits.stop_ns > 0 || !has_terminal();
 }
 
+/* A handler must not run in the worker's memory. What the worker's caller has ignored stays so. */
+static void reset_signals(const sigset_t *blocked)
+{
+    const struct sigaction standard = {.sa_handler = SIG_DFL};
+    struct sigaction action;
+
+    for (int number = 1; number < NSIG; number++) {
+        if (sigaction(number, NULL, &action) == 0 && action.sa_handler != SIG_DFL && action.sa_handler != SIG_IGN)
+            sigaction(number, &standard, NULL);
+    }
+    sigaction(SIGPIPE, &standard, NULL); /* main() ignores it */
+    sigprocmask(SIG_SETMASK, blocked, NULL);
+}
+
+/* It runs in the worker's memory, so it must not allocate or take a lock. */
+static __attribute__((noinline)) _Noreturn void become_leader(const struct job *job)
+{
+    struct job_record *record = job->record;
+
+    record->leader = getpid();
+    if ((!record->identity.own_session || setsid() >= 0) && dup2(job->input.fd, STDIN_FILENO) >= 0 &&
+        (job->input.anchor < 0 || fcntl(job->input.anchor, F_SETFD, 0) == 0)) {
+        reset_signals(&job->blocked_signals);
+        execvpe(job->arguments[0], job->arguments, job->variables);
+    }
+    record->start_failure = errno;
+    _exit(127);
+}
+
+/* With posix_spawn(), a worker that dies in the call would leave a job that its guard does not know. */
+static __attribute__((noinline)) pid_t start_leader(const struct job *job)
+{
+    pid_t leader = vfork(); // NOLINT(clang-analyzer-security.insecureAPI.vfork)
+
+    if (leader == 0)
+        become_leader(job); // NOLINT(clang-analyzer-unix.Vfork)
+    return leader;
+}
+
+/* ---- waiting ---- */
+
 /* The leader stays a zombie, so that its pid and session id are not reused while we look for its children. */
-static bool leader_exited(const struct job *job, bool *succeeded)
+static bool leader_exited(const struct run *run, bool *succeeded)
 {
     siginfo_t info = {0};
-    int status = waitid(P_PID, (id_t)job->processes.identity.leader, &info, WEXITED | WNOHANG | WNOWAIT);
+    int status = waitid(P_PID, (id_t)run->processes.leader, &info, WEXITED | WNOHANG | WNOWAIT);
 
     if (succeeded != NULL)
         *succeeded = info.si_code == CLD_EXITED && info.si_status == 0;
@@ -88,135 +109,156 @@ static bool is_told_to_stop(void)
 
 static bool is_interrupted_again(void)
 {
-    return interrupted_again != 0;
+    return interrupted_again;
 }
 
-bool job_daemon_is_lost(const struct job_limits *limits, int ms)
+static bool await_daemon_loss(const struct job_limits *limits, int ms)
 {
     return poll(&(struct pollfd){.fd = limits->daemon_fd, .events = POLLRDHUP}, 1, ms) > 0;
 }
 
-/* Sleeps until the leader exits, the daemon is lost, the feeder exits, or `ms` have passed. */
-static void watch(const struct job *job, int ms)
+bool job_daemon_is_lost(const struct job_limits *limits)
 {
-    struct pollfd events[] = {{.fd = job->limits->daemon_fd, .events = POLLRDHUP},
-                              {.fd = job->input->anchor},
-                              {.fd = job->pidfd, .events = POLLIN}};
+    return await_daemon_loss(limits, 0);
+}
 
-    if (poll(events, 3, ms) <= 0)
+/* Sleeps until the leader exits, the daemon is lost, the feeder exits, the worker wakes us, or `ms` have passed. */
+static void watch(const struct run *run, int ms)
+{
+    struct job *job = run->job;
+    struct pollfd events[] = {{.fd = job->limits.daemon_fd, .events = POLLRDHUP},
+                              {.fd = job->input.anchor},
+                              {.fd = job->wake_fd, .events = POLLIN},
+                              {.fd = run->pidfd, .events = POLLIN}};
+
+    if (poll(events, sizeof(events) / sizeof(events[0]), ms) <= 0)
         return;
-    job->result->cut_off = events[0].revents != 0;
-    job->result->starved = events[1].revents != 0 && !job_input_complete(job->input);
+    job->result.cut_off = events[0].revents != 0;
+    job->result.starved = events[1].revents != 0 && !job_input_complete(&job->input);
+    if (events[2].revents != 0)
+        (void)eventfd_read(job->wake_fd, &(eventfd_t){0});
 }
 
 static bool is_broken(const struct job *job)
 {
-    return job->result->cut_off || job->result->starved;
+    return job->result.cut_off || job->result.starved;
 }
 
-static void await_leader(const struct job *job, uint64_t deadline_ns, bool (*give_up)(void))
+static bool may_go_on(const struct run *run)
+{
+    return !leader_exited(run, NULL) && !is_broken(run->job) && !run->job->is_lost;
+}
+
+static void await_leader(const struct run *run, uint64_t deadline_ns, bool (*give_up)(void))
 {
     uint64_t now_ns;
 
-    while (!leader_exited(job, NULL) && !give_up() && !is_broken(job) && (now_ns = monotonic_ns()) < deadline_ns) {
+    while (may_go_on(run) && !give_up() && (now_ns = monotonic_ns()) < deadline_ns) {
         uint64_t left_ms = (deadline_ns - now_ns) / 1000000U + 1;
-        uint64_t most_ms = job->pidfd >= 0 ? SIGNAL_POLL_MS : POLL_MS;
+        uint64_t most_ms = run->pidfd >= 0 ? SIGNAL_POLL_MS : POLL_MS;
 
-        watch(job, (int)(left_ms < most_ms ? left_ms : most_ms));
+        watch(run, (int)MIN(left_ms, most_ms));
     }
 }
 
 static void on_second_interrupt(int number)
 {
     (void)number;
-    interrupted_again = 1;
+    interrupted_again = true;
 }
 
-static void let_finish(const struct cli *cli, const struct job *job, uint64_t stop_ns, uint64_t timeout_at_ns)
+static void let_finish(const struct run *run, uint64_t timeout_at_ns)
 {
-    struct sigaction action = {.sa_handler = on_second_interrupt};
-    struct sigaction before;
+    static atomic_flag has_told = ATOMIC_FLAG_INIT;
+    const struct job *job = run->job;
+    uint64_t stop_at_ns = later_by(monotonic_ns(), job->limits.stop_ns);
     char time[NUMBER_TEXT_MAX];
-    uint64_t stop_at_ns = after(stop_ns);
 
-    sigaction(SIGINT, &action, &before);
-    cli_note(cli, "stopping: waiting up to %s for the running job; press Ctrl-C to end it now",
-             duration_text(stop_ns, time));
-    await_leader(job, stop_at_ns < timeout_at_ns ? stop_at_ns : timeout_at_ns, is_interrupted_again);
-    sigaction(SIGINT, &before, NULL);
+    if (!atomic_flag_test_and_set(&has_told)) {
+        sigaction(SIGINT, &(struct sigaction){.sa_handler = on_second_interrupt}, NULL);
+        cli_error(job->cli, 0, "stopping: waiting up to %s for the running job; press Ctrl-C to end it now",
+                  duration_text(job->limits.stop_ns, time));
+    }
+    await_leader(run, MIN(stop_at_ns, timeout_at_ns), is_interrupted_again);
 }
 
-static void end_processes(const struct cli *cli, struct job *job, int signal_number, uint64_t kill_after_ns)
+/* ---- ending ---- */
+
+static void end_processes(struct run *run, int signal_number)
 {
-    uint64_t kill_at_ns = after(kill_after_ns);
+    struct job *job = run->job;
+    uint64_t kill_after_ns = job->limits.kill_after_ns;
+    uint64_t kill_at_ns = later_by(monotonic_ns(), kill_after_ns);
     char time[NUMBER_TEXT_MAX];
 
-    if (job_processes_signal(&job->processes, signal_number) == 0)
+    if (job_processes_signal(&run->processes, signal_number) == 0)
         return;
-    (void)job_processes_signal(&job->processes, SIGCONT);
-    while (job_processes_signal(&job->processes, 0) > 0) {
+    (void)job_processes_signal(&run->processes, SIGCONT);
+    while (job_processes_signal(&run->processes, 0) > 0) {
         if (monotonic_ns() >= kill_at_ns) {
-            cli_note(cli, "the job did not exit within %s (--kill-after); sending SIGKILL",
-                     kill_after_ns > 0 ? duration_text(kill_after_ns, time) : "0s");
-            job_processes_kill(&job->processes);
+            cli_error(job->cli, 0, "the job did not exit within %s (--kill-after); sending SIGKILL",
+                      kill_after_ns > 0 ? duration_text(kill_after_ns, time) : "0s");
+            job_processes_kill(&run->processes);
             return;
         }
         /* The background commands of a shell ignore SIGINT. */
-        if (signal_number != SIGTERM && leader_exited(job, NULL)) {
+        if (signal_number != SIGTERM && leader_exited(run, NULL)) {
             signal_number = SIGTERM;
-            (void)job_processes_signal(&job->processes, SIGTERM);
+            (void)job_processes_signal(&run->processes, SIGTERM);
         }
-        if (job_daemon_is_lost(job->limits, POLL_MS)) {
-            job->result->cut_off = true;
-            job_processes_kill(&job->processes);
+        if (await_daemon_loss(&job->limits, POLL_MS)) {
+            job->result.cut_off = true;
+            job_processes_kill(&run->processes);
         }
     }
 }
 
-static void supervise(const struct cli *cli, struct job *job)
+static void supervise(struct run *run, uint64_t timeout_at_ns)
 {
-    const struct job_limits *limits = job->limits;
-    struct job_result *result = job->result;
-    uint64_t timeout_at_ns = limits->timeout_ns > 0 ? after(limits->timeout_ns) : NEVER;
+    struct job *job = run->job;
+    struct job_result *result = &job->result;
     bool succeeded;
 
-    await_leader(job, timeout_at_ns, is_told_to_stop);
-    if (limits->stop_ns > 0 && is_told_to_stop() && !leader_exited(job, NULL) && !is_broken(job))
-        let_finish(cli, job, limits->stop_ns, timeout_at_ns);
-    bool exited = leader_exited(job, &succeeded);
-    if (exited && succeeded)
+    await_leader(run, timeout_at_ns, is_told_to_stop);
+    if (job->limits.stop_ns > 0 && is_told_to_stop() && may_go_on(run))
+        let_finish(run, timeout_at_ns);
+    result->was_ended = !leader_exited(run, &succeeded);
+    if (!result->was_ended && succeeded)
         return;
     /* No time to clean up: the next daemon hands the entry out again as soon as it runs. */
     if (is_broken(job)) {
-        job_processes_kill(&job->processes);
+        job_processes_kill(&run->processes);
         return;
     }
-    result->timed_out = !exited && monotonic_ns() >= timeout_at_ns;
-    result->stopped = is_told_to_stop() && !result->timed_out && (!exited || limits->stop_ns == 0);
-    end_processes(cli, job, result->stopped ? cli_stop_signal() : SIGTERM, limits->kill_after_ns);
+    result->timed_out = job->record->was_overdue || (result->was_ended && monotonic_ns() >= timeout_at_ns);
+    end_processes(run, result->was_ended && !result->timed_out && is_told_to_stop() ? cli_stop_signal() : SIGTERM);
 }
 
-int job_run(const struct cli *cli, struct job_guard *guard, const char *command, struct job_input *input,
-            const struct job_limits *limits, struct job_result *result)
+void job_run(struct job *job)
 {
-    struct job job = {.input = input, .limits = limits, .result = result};
-    struct job_identity *identity = &job.processes.identity;
+    const struct job_limits *limits = &job->limits;
+    struct job_record *record = job->record;
+    uint64_t timeout_at_ns = limits->timeout_ns > 0 ? later_by(monotonic_ns(), limits->timeout_ns) : NEVER;
 
-    *result = (struct job_result){.wait_status = -1};
-    snprintf(identity->mark, sizeof(identity->mark), "%d-%" PRIu64, (int)getpid(), monotonic_ns());
-    identity->own_session = limits->stop_ns > 0 || !has_terminal();
-    job_guard_watch(guard, identity);
-    int failure = spawn(command, input, identity);
-    if (failure == 0) {
-        job_guard_watch(guard, identity);
-        job.pidfd = (int)syscall(SYS_pidfd_open, identity->leader, 0);
-        supervise(cli, &job);
-        if (job.pidfd >= 0)
-            close(job.pidfd);
+    record->ends_by_ns = limits->timeout_ns > 0 ? later_by(timeout_at_ns, limits->kill_after_ns) : 0;
+    record->was_overdue = false;
+    record->start_failure = 0;
+    job->result = (struct job_result){.wait_status = -1};
+    pid_t leader = start_leader(job);
+    if (leader < 0) {
+        job->result.start_failure = errno;
+        job_input_close(&job->input);
+        return;
     }
-    job_guard_watch(guard, NULL);
-    while (failure == 0 && waitpid(identity->leader, &result->wait_status, 0) < 0 && errno == EINTR)
-        continue;
-    job_processes_free(&job.processes);
-    return failure;
+    struct run run = {.job = job,
+                      .processes = {.identity = record->identity, .leader = leader},
+                      .pidfd = (int)syscall(SYS_pidfd_open, leader, 0)};
+    supervise(&run, timeout_at_ns);
+    job->result.start_failure = record->start_failure;
+    record->leader = 0;
+    (void)waitpid(leader, &job->result.wait_status, 0);
+    if (run.pidfd >= 0)
+        close(run.pidfd);
+    job_processes_free(&run.processes);
+    job_input_close(&job->input);
 }

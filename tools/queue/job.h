@@ -1,7 +1,8 @@
-/* job.h - runs the command of consume --exec once, within its time limits. Not thread-safe. */
+/* job.h - runs the command of a job once, within its time limits. */
 #ifndef WALRUS_TOOLS_JOB_H
 #define WALRUS_TOOLS_JOB_H
 
+#include <signal.h>
 #include <stdbool.h>
 #include <stdint.h>
 
@@ -17,25 +18,42 @@ struct job_limits {
 };
 
 struct job_result {
-    int wait_status; /* of the shell */
+    int start_failure; /* an errno if the command was not executed */
+    int wait_status;   /* of the leader */
+    bool was_ended;    /* the leader did not exit by itself */
     bool timed_out;
-    bool stopped; /* a stop signal reached the job */
     bool cut_off; /* the daemon was lost, so another worker may get the entry */
     bool starved; /* the feeder died before the job had the whole entry */
 };
 
-/*
- * Runs `sh -c command` with `input` as its standard input, and waits for it. Unless the job exits with 0 in time and
- * on its own, none of its processes runs any more on return. Returns 0, or an errno if the job could not start.
- * The guard must have been started.
- *
- * The job gets a session of its own. On a terminal it stays in the worker's process group instead, so that prompts and
- * Ctrl-Z work, unless limits->stop_ns requires that Ctrl-C does not reach it.
- */
-int job_run(const struct cli *cli, struct job_guard *guard, const char *command, struct job_input *input,
-            const struct job_limits *limits, struct job_result *result);
+/* While job_run() runs, other threads may only set `is_lost` and write to `wake_fd`. */
+struct job {
+    const struct cli *cli;
+    char *const *arguments; /* the first is searched in PATH */
+    char *const *variables;
+    struct job_input input; /* job_run() closes it */
+    sigset_t blocked_signals;
+    struct job_limits limits;
+    struct job_record *record; /* of a guard that runs; filled by job_identify() */
+    int wake_fd;               /* an eventfd that makes job_run() look at `is_lost` and at stop signals */
+    atomic_bool is_lost;       /* the log has taken the entry away, so the command must end */
+    struct job_result result;
+};
 
-/* Waits up to `ms` for the end of the connection to the daemon. Returns whether it has ended. */
-bool job_daemon_is_lost(const struct job_limits *limits, int ms);
+/*
+ * Gives the job its mark, and decides on its session. A job gets a session of its own. On a terminal it stays in the
+ * worker's process group instead, so that prompts and Ctrl-Z work, unless limits.stop_ns requires that Ctrl-C does not
+ * reach it. Not thread-safe.
+ */
+void job_identify(struct job *job);
+
+/*
+ * Runs the command, waits for it, and fills job->result. Unless the job exits with 0 in time and on its own, none of
+ * its processes runs any more on return. The calling thread must have all signals blocked.
+ */
+void job_run(struct job *job);
+
+/* Whether the connection to the daemon has ended. */
+bool job_daemon_is_lost(const struct job_limits *limits);
 
 #endif

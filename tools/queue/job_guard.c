@@ -4,63 +4,80 @@
 #include <fcntl.h>
 #include <poll.h>
 #include <signal.h>
-#include <stdatomic.h>
-#include <stdbool.h>
 #include <sys/mman.h>
 #include <sys/prctl.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
-#define EXEC_MS 20 /* for a leader that is inside execve(), where its environment cannot be read yet */
+#include "service/base/clock.h"
 
-/* Shared memory, so that a job costs no message. */
-struct job_guard_page {
-    atomic_bool running;
-    struct job_identity identity;
-};
+#define LOOK_MS 1000
+#define LATE_NS 2000000000U /* a busy worker may be this late; the log's grace period is longer */
 
-static _Noreturn void run_guard(int lifeline, const struct job_guard_page *page)
+static void kill_job(struct job_processes *processes)
+{
+    job_processes_kill(processes);
+    job_processes_free(processes);
+}
+
+static void kill_if_overdue(struct job_record *record)
+{
+    uint64_t ends_by_ns = record->ends_by_ns;
+    uint64_t now_ns = monotonic_ns();
+
+    if (ends_by_ns == 0 || now_ns < ends_by_ns || now_ns - ends_by_ns < LATE_NS || record->was_overdue)
+        return;
+    struct job_processes processes = {.leader = record->leader};
+    processes.identity = record->identity;
+    /* The worker may have gone on to its next job meanwhile. */
+    if (processes.leader == 0 || record->leader != processes.leader || record->ends_by_ns != ends_by_ns)
+        return;
+    record->was_overdue = true;
+    kill_job(&processes);
+}
+
+static _Noreturn void run_guard(int lifeline, struct job_record *records, size_t count)
 {
     sigset_t all;
-    char byte;
 
     /* What kills the worker's process group, or all processes of its name, must spare the guard. */
     sigfillset(&all);
     sigprocmask(SIG_SETMASK, &all, NULL);
     setsid();
     prctl(PR_SET_NAME, "job-guard");
-    while (read(lifeline, &byte, 1) < 0 && errno == EINTR)
-        continue;
-    if (atomic_load(&page->running)) {
-        struct job_processes processes = {.identity = page->identity};
-
-        if (processes.identity.leader == 0)
-            poll(NULL, 0, EXEC_MS);
-        job_processes_kill(&processes);
+    while (poll(&(struct pollfd){.fd = lifeline, .events = POLLIN}, 1, LOOK_MS) <= 0) {
+        for (size_t i = 0; i < count; i++)
+            kill_if_overdue(&records[i]);
+    }
+    for (size_t i = 0; i < count; i++) {
+        if (records[i].leader > 0)
+            kill_job(&(struct job_processes){.identity = records[i].identity, .leader = records[i].leader});
     }
     _exit(0);
 }
 
-int job_guard_start(struct job_guard *guard)
+int job_guard_start(struct job_guard *guard, size_t record_count)
 {
+    size_t bytes = record_count * sizeof(struct job_record);
     int ends[2];
 
-    if (guard->page != NULL)
+    if (guard->pid > 0)
         return 0;
-    struct job_guard_page *page = mmap(NULL, sizeof(*page), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
-    if (page == MAP_FAILED)
+    job_guard_stop(guard);
+    struct job_record *records = mmap(NULL, bytes, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+    if (records == MAP_FAILED)
         return errno;
     if (pipe2(ends, O_CLOEXEC) != 0) {
         int failure = errno;
 
-        munmap(page, sizeof(*page));
+        munmap(records, bytes);
         return failure;
     }
-    *guard = (struct job_guard){.pid = fork(), .lifeline = ends[1], .page = page};
+    *guard = (struct job_guard){.pid = fork(), .lifeline = ends[1], .records = records, .record_count = record_count};
     int failure = guard->pid < 0 ? errno : 0;
     if (guard->pid == 0) {
         close(ends[1]);
-        run_guard(ends[0], page);
+        run_guard(ends[0], records, record_count);
     }
     close(ends[0]);
     if (failure != 0)
@@ -68,20 +85,13 @@ int job_guard_start(struct job_guard *guard)
     return failure;
 }
 
-void job_guard_watch(struct job_guard *guard, const struct job_identity *identity)
-{
-    if (identity != NULL)
-        guard->page->identity = *identity;
-    atomic_store(&guard->page->running, identity != NULL);
-}
-
 void job_guard_stop(struct job_guard *guard)
 {
-    if (guard->page == NULL)
+    if (guard->records == NULL)
         return;
     close(guard->lifeline);
     while (guard->pid > 0 && waitpid(guard->pid, NULL, 0) < 0 && errno == EINTR)
         continue;
-    munmap(guard->page, sizeof(*guard->page));
+    munmap(guard->records, guard->record_count * sizeof(*guard->records));
     *guard = (struct job_guard){0};
 }

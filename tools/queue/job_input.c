@@ -9,7 +9,6 @@
 #include <sys/resource.h>
 #include <sys/socket.h>
 #include <sys/syscall.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 #define PIPE_DEFAULT_BYTES ((size_t)64 << 10)
@@ -84,9 +83,6 @@ static int start_feeder(struct job_input *input, int pipe_end, const struct buff
 {
     int ends[2];
 
-    /* Earlier feeders may have outlived their jobs. No job runs now. */
-    while (waitpid(-1, NULL, WNOHANG) > 0)
-        continue;
     if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends) != 0)
         return errno;
     input->anchor = fcntl(ends[0], F_DUPFD_CLOEXEC, ANCHOR_FD_MIN);

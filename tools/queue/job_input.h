@@ -21,7 +21,7 @@ struct job_input {
     int anchor; /* the job must inherit it; -1 if there is no feeder. poll() reports POLLHUP when the feeder exits */
 };
 
-/* Returns 0 or an errno. Call job_input_close() in both cases. */
+/* Returns 0 or an errno. Call job_input_close() in both cases. The calling thread must reap the feeder. */
 int job_input_open(struct job_input *input, enum job_input_kind kind, const struct buffer *bytes);
 
 /* Call it once the feeder has exited. Returns false if it left the entry incomplete. */

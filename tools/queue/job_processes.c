@@ -11,6 +11,7 @@
 
 #include <utlist.h>
 
+#include "service/base/invariant.h"
 #include "service/base/signals.h"
 
 #define KILL_POLL_MS 5
@@ -81,16 +82,28 @@ static bool is_known(const struct job_processes *processes, pid_t pid)
     return process != NULL;
 }
 
+static bool has_leaders_id(const struct job_processes *processes, const struct job_process *process)
+{
+    return process->pid == processes->leader ||
+           (processes->identity.own_session && process->session == processes->leader);
+}
+
 static bool belongs(const struct job_processes *processes, const struct job_process *process)
 {
-    const struct job_identity *identity = &processes->identity;
+    return (!processes->leader_is_gone && has_leaders_id(processes, process)) || is_known(processes, process->parent) ||
+           is_known(processes, process->session) || has_mark(process->pid, processes->identity.mark);
+}
 
-    /* An unknown leader is 0, and so is the session of many unrelated processes, as in a container. */
-    if (identity->leader > 0 &&
-        (process->pid == identity->leader || (identity->own_session && process->session == identity->leader)))
-        return true;
-    return is_known(processes, process->parent) || is_known(processes, process->session) ||
-           has_mark(process->pid, identity->mark);
+/* The kernel gives the leader's pid to no other process while the leader or its session exists. */
+static void note_if_leader_is_gone(struct job_processes *processes)
+{
+    struct job_process leader;
+
+    for (const struct job_process *process = processes->known; process != NULL; process = process->next) {
+        if (has_leaders_id(processes, process))
+            return;
+    }
+    processes->leader_is_gone |= !read_process(processes->leader, &leader);
 }
 
 static void forget_exited(struct job_processes *processes)
@@ -135,9 +148,10 @@ static bool find_more(struct job_processes *processes, DIR *proc, unsigned long 
 }
 
 /* Without /proc, only the leader and its process group can be reached, and a zombie looks like a running process. */
-static size_t signal_blindly(const struct job_identity *identity, int signal_number)
+static size_t signal_blindly(const struct job_processes *processes, int signal_number)
 {
-    bool reached = (identity->own_session ? signal_group : signal_process)(identity->leader, signal_number) == 0;
+    bool reached =
+        (processes->identity.own_session ? signal_group : signal_process)(processes->leader, signal_number) == 0;
     return reached && signal_number != SIGKILL;
 }
 
@@ -147,18 +161,21 @@ size_t job_processes_signal(struct job_processes *processes, int signal_number)
     size_t count = 0;
     char link[16] = "";
 
+    /* As an id of a session, 0 would match many unrelated processes. */
+    INVARIANT(processes->leader > 0);
     /* The /proc of another PID namespace would name other processes. */
     if (readlink("/proc/self", link, sizeof(link) - 1) < 0 || strtol(link, NULL, 10) != getpid() ||
         !read_process(getpid(), &self))
-        return signal_blindly(&processes->identity, signal_number);
+        return signal_blindly(processes, signal_number);
     DIR *proc = opendir("/proc");
     if (proc == NULL)
-        return signal_blindly(&processes->identity, signal_number);
+        return signal_blindly(processes, signal_number);
     forget_exited(processes);
     /* A child can be listed before its parent once pids have wrapped. A job that forks must not keep us here. */
     if (find_more(processes, proc, self.start))
         (void)find_more(processes, proc, self.start);
     closedir(proc);
+    note_if_leader_is_gone(processes);
     /* Oldest first: a shell must not see its child die and start the next command. */
     for (const struct job_process *process = processes->known; process != NULL; process = process->next)
         count += signal_process(process->pid, signal_number) == 0;

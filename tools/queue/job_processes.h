@@ -15,15 +15,16 @@
 
 struct job_identity {
     char mark[48];    /* the value of JOB_MARK_VARIABLE, unique to this job */
-    pid_t leader;     /* the job's first process; 0 if not known */
-    bool own_session; /* the leader started a session */
+    bool own_session; /* the leader starts a session */
 };
 
 struct job_process;
 
-/* Set `identity` and zero the rest. Release it with job_processes_free(). */
+/* Set `identity` and `leader`, and zero the rest. Release it with job_processes_free(). */
 struct job_processes {
     struct job_identity identity;
+    pid_t leader;        /* the job's first process */
+    bool leader_is_gone; /* and its session too, so its pid may name another process by now */
     struct job_process *known;
 };
 

@@ -5,7 +5,10 @@
 #include <string.h>
 
 #include "service/base/clock.h"
+#include "service/base/outage.h"
 #include "service/consumer/partitions.h"
+#include "service/core/broker.h"
+#include "service/core/mutation.h"
 #include "tools/cli/output.h"
 
 #define RULES_MAX_AGE_NS 1000000000U /* a running worker follows `group config` within this time */
@@ -76,16 +79,17 @@ enum walrus_code job_source_take(struct job_source *source, struct walrus_entrie
         return code;
     struct consumer_rules rules = {.settings = source->rules,
                                    .stores_deliveries = source->runs_jobs && !source->old_daemon};
-    /* Nobody else may get the entry until the worker has ended the job. */
+    /* Nobody else may get the entry until the worker has ended the job, unless the worker is frozen. */
+    source->plan.timeout_ms = source->rules.job_timeout_ms;
     if (source->runs_jobs)
-        rules.settings.job_timeout_ms = 0;
+        rules.settings.job_timeout_ms = delivery_time_ms(&source->plan);
     source->has_delay = false;
     source->detail[0] = '\0';
     code = consumer_take(source->consumer, &rules, entries, &tally, error);
     if (tally.dead_letters > 0)
-        cli_note(source->cli, "moved %" PRIu64 " %s to '%s' after %" PRIu32 " deliveries (--max-deliveries)",
+        cli_note(source->cli, "moved %" PRIu64 " %s to '%s' after %" PRIu32 " %s (--max-deliveries)",
                  tally.dead_letters, tally.dead_letters == 1 ? "entry" : "entries", rules.settings.dead_letter,
-                 rules.settings.max_deliveries);
+                 rules.settings.max_deliveries, noun_for(rules.settings.max_deliveries, "delivery", "deliveries"));
     return code;
 }
 
@@ -100,12 +104,26 @@ uint32_t job_source_deliveries(const struct job_source *source, uint64_t sequenc
     return deliveries;
 }
 
-bool job_source_has_lost(const struct job_source *source, uint64_t sequence)
+/* A cluster closes the cursors of a node that was out of reach. */
+static bool seems_lost(const struct job_source *source, uint64_t sequence)
 {
     uint32_t deliveries;
+    enum walrus_code code = service_cursor_deliveries(consumer_cursor(source->consumer), sequence, &deliveries, NULL);
 
-    return !source->old_daemon &&
-           service_cursor_deliveries(consumer_cursor(source->consumer), sequence, &deliveries, NULL) == WALRUS_E_RANGE;
+    return code == WALRUS_E_RANGE || code == WALRUS_E_DELETED;
+}
+
+bool job_source_has_lost(const struct job_source *source, uint64_t sequence)
+{
+    struct walrus_topic_info info;
+    struct walrus_error error;
+
+    if (source->old_daemon || !seems_lost(source, sequence))
+        return false;
+    /* After a failover, a node may not have applied the take yet. This read makes it catch up. */
+    if (service_topic_info_current(source->topic, &info, &error) != WALRUS_OK && error_is_outage(&error))
+        return false;
+    return seems_lost(source, sequence);
 }
 
 /* For a daemon of 0.2.0. A kill before the acknowledgement leaves the entry in both topics. */
@@ -150,7 +168,17 @@ static enum walrus_code submit(const struct job_source *source, const struct wal
     if ((outcome == CONSUMER_REJECT && rules.settings.max_deliveries == 0 && !rules.has_delay) ||
         (outcome == CONSUMER_RELEASE && source->old_daemon))
         outcome = CONSUMER_GIVE_BACK;
-    return consumer_settle(source->consumer, outcome, &rules, tally, error);
+    return consumer_settle_one(source->consumer, entry->sequence, outcome, &rules, tally, error);
+}
+
+bool job_source_acknowledge_run(struct job_source *source, uint64_t first, uint64_t count)
+{
+    struct mutation done = {.kind = MUTATION_ACKNOWLEDGE, .sequence = first, .count = count};
+    struct walrus_error error;
+    enum walrus_code code = consumer_submit(source->consumer, &done, &error);
+
+    source->is_repeat = source->is_repeat || code == WALRUS_E_TIMED_OUT;
+    return code == WALRUS_OK;
 }
 
 enum walrus_code job_source_extend(struct job_source *source, uint32_t timeout_ms, struct walrus_error *error)
@@ -194,8 +222,7 @@ enum walrus_code job_source_settle(struct job_source *source, const struct walru
         cli_note(source->cli,
                  "entry %" PRIu64 " is no longer held by this consumer: %sthe cursor of group '%s' was moved, "
                  "or the job was cancelled",
-                 entry->sequence, source->rules.job_timeout_ms > 0 && !source->runs_jobs ? "it timed out, or " : "",
-                 source->group);
+                 entry->sequence, source->rules.job_timeout_ms > 0 ? "it timed out, or " : "", source->group);
         return WALRUS_OK;
     }
     if (code == WALRUS_OK && is_delayed && tally.dead_letters == 0 && due_ns > source->delayed_until_ns)

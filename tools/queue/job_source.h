@@ -10,6 +10,7 @@
 
 #include "service/consumer/consumer.h"
 #include "tools/cli/cli.h"
+#include "tools/queue/delivery_time.h"
 #include "tools/queue/queue_options.h"
 
 struct job_source {
@@ -18,6 +19,7 @@ struct job_source {
     const char *group;
     struct queue_options options; /* they override the group's settings */
     bool runs_jobs;               /* the caller enforces the job timeout itself */
+    struct delivery_plan plan;    /* of such a caller; its timeout is ignored */
     bool has_backoff;             /* --backoff overrides the group's */
     uint32_t backoff_ms;
 
@@ -28,9 +30,9 @@ struct job_source {
     struct walrus_queue_settings rules; /* in force */
     uint64_t rules_ns;                  /* when the group's settings were read */
     uint32_t group_backoff_ms;
-    bool has_delay; /* for the held entry, if it is rejected */
+    bool has_delay; /* for the entry that is settled next, if it is rejected */
     uint32_t delay_ms;
-    char detail[WALRUS_DETAIL_MAX + 1]; /* for the held entry, if it becomes a dead letter */
+    char detail[WALRUS_DETAIL_MAX + 1]; /* for that entry, if it becomes a dead letter */
     uint64_t delayed_until_ns; /* by then, all entries that this source has delayed are due; on the monotonic clock */
     bool old_daemon;
     bool is_repeat; /* the last attempt to settle timed out, and may have been applied since */
@@ -39,7 +41,7 @@ struct job_source {
 /* Call it for each connection to the log. */
 void job_source_begin(struct job_source *source, struct service *service);
 
-/* Selects the topic or partition while no entry is held. The handles must outlive the source's use. */
+/* Selects the topic or partition for the calls below. The handles must outlive the source's use. */
 void job_source_use(struct job_source *source, struct service_topic *topic, struct consumer *consumer);
 
 /* True if `dead_letter` is the topic that is consumed, or one of its partitions. */
@@ -56,6 +58,9 @@ bool job_source_has_lost(const struct job_source *source, uint64_t sequence);
 
 /* Gives the held entry `timeout_ms` from now. An entry that was lost meanwhile is reported when it is settled. */
 enum walrus_code job_source_extend(struct job_source *source, uint32_t timeout_ms, struct walrus_error *error);
+
+/* Acknowledges consecutive entries with one call. After false, settle each by itself, which reports what is wrong. */
+bool job_source_acknowledge_run(struct job_source *source, uint64_t first, uint64_t count);
 
 /* Ends the hold. `why` says how a job failed, for the notes. An entry that was lost meanwhile is only reported.
  * The call may be repeated after a failure. */

@@ -2,156 +2,431 @@
 
 #include <errno.h>
 #include <inttypes.h>
+#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/eventfd.h>
+#include <sys/param.h>
+#include <sys/wait.h>
+#include <unistd.h>
 
 #include "service/base/clock.h"
+#include "service/base/invariant.h"
 #include "service/parse/rule_text.h"
 #include "tools/cli/child.h"
-#include "tools/queue/job_metadata.h"
+#include "tools/queue/delivery_time.h"
 
-#define BACKOFF_MOST_NS ((uint64_t)60 * 1000000000u)
+#define NS_PER_MS 1000000U
+#define HOLD_CHECK_NS 250000000U        /* between two questions to the log whether a running job is still ours */
+#define HOLD_CHECK_PER_JOB_NS 10000000U /* the same for each job, if there are many */
+#define ARGUMENT_BYTES_MAX 131071U      /* the kernel's limit, with pages of 4 KiB */
 
-static void set_number(const char *name, uint64_t value)
+int worker_open(struct worker *worker)
 {
-    char number[24];
-
-    snprintf(number, sizeof(number), "%" PRIu64, value);
-    setenv(name, number, 1);
+    worker->ended_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+    if (worker->ended_fd < 0)
+        return errno;
+    worker->slots = calloc(worker->slot_count, sizeof(*worker->slots));
+    if (worker->slots != NULL)
+        return 0;
+    close(worker->ended_fd);
+    return ENOMEM;
 }
 
-static void set_environment(const struct job_source *source, const struct entry_printer *printer, uint64_t sequence)
+void worker_close(struct worker *worker)
 {
-    uint32_t deliveries = job_source_deliveries(source, sequence);
-
-    setenv("WALRUS_ENTRY_TOPIC", printer->topic, 1);
-    if (printer->is_partition)
-        set_number("WALRUS_ENTRY_PARTITION", printer->partition);
-    else
-        unsetenv("WALRUS_ENTRY_PARTITION");
-    set_number("WALRUS_ENTRY_SEQUENCE", sequence);
-    if (deliveries > 0)
-        set_number("WALRUS_ENTRY_DELIVERY", deliveries);
-    else
-        unsetenv("WALRUS_ENTRY_DELIVERY");
+    if (worker->slots == NULL)
+        return;
+    for (struct worker_slot *slot = worker->slots; slot < worker->slots + worker->slot_count; slot++) {
+        job_runner_close(&slot->runner);
+        job_environment_free(&slot->environment);
+        buffer_free(&slot->argument);
+        free(slot->arguments);
+        walrus_entries_free(&slot->entries);
+    }
+    free(worker->slots);
+    worker->slots = NULL;
+    close(worker->ended_fd);
 }
 
-/* Returns 0 or an errno. */
-static int run_once(struct worker *worker, const struct cli *cli, const struct entry_printer *printer,
-                    const struct walrus_entry *entry, struct job_result *result)
+void worker_reap(struct worker *worker)
+{
+    pid_t child;
+
+    /* A job's leader is the child of a runner's thread. */
+    while (worker->slots != NULL && (child = waitpid(-1, NULL, WNOHANG | __WNOTHREAD)) > 0) {
+        if (child == worker->guard.pid)
+            worker->guard.pid = 0;
+    }
+}
+
+void worker_leave_log(struct worker *worker)
+{
+    INVARIANT(worker->busy_count == 0);
+    job_guard_stop(&worker->guard);
+}
+
+/* A guard that was killed can be replaced only between jobs. */
+bool worker_has_room(const struct worker *worker)
+{
+    return worker->busy_count == 0 || (worker->busy_count < worker->slot_count && worker->guard.pid > 0);
+}
+
+void worker_select(const struct worker_slot *slot)
+{
+    job_source_use(slot->origin.source, slot->origin.topic, slot->origin.consumer);
+    cli_set_subject(slot->origin.subject);
+}
+
+void worker_free_slot(struct worker *worker, struct worker_slot *slot)
+{
+    INVARIANT(slot->state == SLOT_DONE);
+    slot->state = SLOT_FREE;
+    worker->busy_count--;
+}
+
+static uint64_t sequence_of(const struct worker_slot *slot)
+{
+    return slot->entries.items[0].sequence;
+}
+
+/* ---- how a job ends ---- */
+
+static void finish(struct worker_slot *slot, enum consumer_outcome outcome)
+{
+    slot->outcome = outcome;
+    slot->state = SLOT_DONE;
+}
+
+static void explain(struct worker_slot *slot, const char *why)
+{
+    (void)snprintf(slot->why, sizeof(slot->why), "%s", why);
+}
+
+/* The delivery does not count, and no other job is taken. */
+static void finish_by_own_fault(struct worker_slot *slot)
+{
+    slot->stops_worker = true;
+    finish(slot, CONSUMER_RELEASE);
+}
+
+static void finish_without_start(const struct worker *worker, struct worker_slot *slot, int failure)
+{
+    if (worker->command.script != NULL)
+        (void)snprintf(slot->why, sizeof(slot->why), "cannot start the command: %s", strerror(failure));
+    else
+        (void)snprintf(slot->why, sizeof(slot->why), "cannot run '%.200s': %s", worker->command.words[0],
+                       strerror(failure));
+    finish_by_own_fault(slot);
+}
+
+static void finish_without_daemon(const struct worker *worker, struct worker_slot *slot, const char *what)
+{
+    cli_note(worker->cli, "entry %" PRIu64 ": the daemon is gone, so the job %s; the entry will be delivered again",
+             sequence_of(slot), what);
+    explain(slot, "the daemon was lost");
+    slot->cut_off = true;
+    finish(slot, CONSUMER_RELEASE);
+}
+
+/* Settling reports the loss. */
+static void finish_as_lost(struct worker_slot *slot)
+{
+    explain(slot, "the job was taken away");
+    slot->cut_off = true;
+    finish(slot, CONSUMER_RELEASE);
+}
+
+static void finish_as_failed(struct worker_slot *slot)
+{
+    const struct walrus_queue_settings *rules = &slot->origin.source->rules;
+
+    if (rules->max_deliveries > 0) {
+        finish(slot, CONSUMER_REJECT);
+    } else if (rules->dead_letter[0] != '\0') {
+        finish(slot, CONSUMER_DEAD_LETTER);
+    } else {
+        slot->stops_worker = true;
+        finish(slot, CONSUMER_GIVE_BACK);
+    }
+}
+
+static void retry_or_fail(const struct worker *worker, struct worker_slot *slot)
+{
+    char pause[NUMBER_TEXT_MAX];
+
+    if (slot->attempt > worker->retries) {
+        finish_as_failed(slot);
+        return;
+    }
+    cli_note(worker->cli, "entry %" PRIu64 ": %s; retry %" PRIu64 " of %" PRIu64 " in %s", sequence_of(slot), slot->why,
+             slot->attempt, worker->retries, duration_text(slot->pause_ns, pause));
+    slot->retry_at_ns = monotonic_ns() + slot->pause_ns;
+    slot->pause_ns = retry_pause_after(slot->pause_ns);
+    slot->state = SLOT_PAUSED;
+}
+
+static void explain_failure(struct worker_slot *slot, const struct job_result *result)
+{
+    const struct group_rules rules = {.queue.job_timeout_ms = (uint32_t)(slot->timeout_ns / NS_PER_MS)};
+    char text[CHILD_END_MAX];
+    char timeout[RULE_TEXT_MAX];
+
+    if (result->timed_out)
+        (void)snprintf(slot->why, sizeof(slot->why), "the command did not finish within %s (--job-timeout)",
+                       rule_text(&group_rule_table.rows[GROUP_JOB_TIMEOUT], &rules, timeout));
+    else
+        (void)snprintf(slot->why, sizeof(slot->why), "the command %s", child_end_text(result->wait_status, text));
+}
+
+static void judge_failure(const struct worker *worker, struct worker_slot *slot, const struct job_result *result)
+{
+    char why[JOB_WHY_MAX];
+
+    explain_failure(slot, result);
+    if (result->starved) {
+        explain(slot, "the process that wrote the entry to the command was killed");
+        finish_by_own_fault(slot);
+    } else if (cli_stop_signal() != 0) {
+        /* Without --stop-timeout, a Ctrl-C also reaches the job itself. */
+        bool was_stopped = !result->timed_out && (result->was_ended || worker->limits.stop_ns == 0);
+
+        finish(slot, was_stopped ? CONSUMER_RELEASE : CONSUMER_GIVE_BACK);
+    } else if (!result->was_ended && !result->timed_out &&
+               job_blame_worker(&worker->command, result->wait_status, why)) {
+        explain(slot, why);
+        finish_by_own_fault(slot);
+    } else {
+        retry_or_fail(worker, slot);
+    }
+}
+
+static void judge_attempt(const struct worker *worker, struct worker_slot *slot)
+{
+    const struct job *job = &slot->runner.job;
+    const struct job_result *result = &job->result;
+
+    if (result->start_failure != 0) {
+        finish_without_start(worker, slot, result->start_failure);
+    } else if (job->is_lost) {
+        if (result->was_ended)
+            cli_note(worker->cli, "entry %" PRIu64 ": ended the command, because the job was taken away",
+                     sequence_of(slot));
+        finish_as_lost(slot);
+    } else if (result->cut_off && !child_succeeded(result->wait_status)) {
+        finish_without_daemon(worker, slot, "was killed");
+    } else if (!result->timed_out && child_succeeded(result->wait_status)) {
+        finish(slot, CONSUMER_ACKNOWLEDGE);
+    } else {
+        judge_failure(worker, slot, result);
+    }
+}
+
+/* ---- starting ---- */
+
+static void print_into(struct buffer *bytes, const struct worker_slot *slot)
 {
     static struct out printed;
-    struct buffer bytes = {0};
-    struct job_input input;
-    /* First, so that the guard inherits nothing of the input. */
-    int failure = job_guard_start(&worker->guard);
 
-    if (failure == 0)
-        failure = job_metadata_export(entry);
-    if (failure != 0)
-        return failure;
     out_init(&printed, -1);
-    printed.memory = &bytes;
-    if (!print_entry(&printed, printer, entry))
-        bytes.failed = true;
-    failure = job_input_open(&input, worker->input_kind, &bytes);
+    printed.memory = bytes;
+    if (!print_entry(&printed, slot->origin.printer, &slot->entries.items[0]))
+        bytes->failed = true;
+}
+
+/* The payload, or what -f or --json prints without its last newline. False if that cannot be an argument. */
+static bool fill_argument(struct worker_slot *slot)
+{
+    const struct entry_printer *printer = slot->origin.printer;
+    struct buffer *text = &slot->argument;
+
+    buffer_free(text);
+    if (printer->format == NULL && !printer->json) {
+        buffer_append(text, slot->entries.items[0].data, MIN(slot->entries.items[0].length, ARGUMENT_BYTES_MAX + 1));
+    } else {
+        print_into(text, slot);
+        text->length -= text->length > 0 && text->chars[text->length - 1] == '\n';
+    }
+    bool fits =
+        text->length == 0 || (text->length <= ARGUMENT_BYTES_MAX && memchr(text->chars, 0, text->length) == NULL);
+    buffer_append(text, "", 1);
+    return fits;
+}
+
+/* Fills the runner's job. Returns 0 or an errno. */
+static int prepare_attempt(struct worker *worker, struct worker_slot *slot)
+{
+    struct job *job = &slot->runner.job;
+    struct buffer bytes = {0};
+    /* First, so that the guard inherits nothing of the input. */
+    int failure = worker->busy_count == 1 ? job_guard_start(&worker->guard, worker->slot_count) : 0;
+
+    if (failure != 0 || (failure = job_runner_open(&slot->runner, worker->ended_fd)) != 0)
+        return failure;
+    job->cli = worker->cli;
+    job->limits = worker->limits;
+    job->limits.timeout_ns = slot->timeout_ns;
+    job->record = &worker->guard.records[slot - worker->slots];
+    job->is_lost = false;
+    job_identify(job);
+    const struct job_facts facts = {.printer = slot->origin.printer,
+                                    .entry = &slot->entries.items[0],
+                                    .deliveries = slot->deliveries,
+                                    .attempt = slot->attempt,
+                                    .mark = job->record->identity.mark};
+    free(slot->arguments);
+    slot->arguments = job_command_arguments(&worker->command, slot->argument.chars);
+    if (slot->arguments == NULL || slot->argument.failed || job_environment_fill(&slot->environment, &facts) != 0)
+        return ENOMEM;
+    job->arguments = slot->arguments;
+    job->variables = slot->environment.variables;
+    print_into(&bytes, slot);
+    failure = job_input_open(&job->input, worker->input_kind, &bytes);
     buffer_free(&bytes);
-    if (failure == 0)
-        failure = job_run(cli, &worker->guard, worker->command, &input, &worker->limits, result);
-    job_input_close(&input);
+    if (failure != 0)
+        job_input_close(&job->input);
     return failure;
 }
 
-static void explain(struct worker *worker, const struct job_result *result)
+static void start_attempt(struct worker *worker, struct worker_slot *slot)
 {
-    char text[CHILD_END_MAX];
-    char timeout[RULE_TEXT_MAX];
-    const struct group_rules rules = {.queue.job_timeout_ms = (uint32_t)(worker->limits.timeout_ns / 1000000u)};
-
-    if (result->timed_out)
-        snprintf(worker->why, sizeof(worker->why), "the command did not finish within %s (--job-timeout)",
-                 rule_text(&group_rule_table.rows[GROUP_JOB_TIMEOUT], &rules, timeout));
-    else if (result->starved)
-        snprintf(worker->why, sizeof(worker->why), "the process that wrote the entry to the command was killed");
-    else
-        snprintf(worker->why, sizeof(worker->why), "the command %s", child_end_text(result->wait_status, text));
-}
-
-/* A stop signal, or the loss of the daemon, ends the pause. */
-static void back_off(const struct worker *worker, uint64_t wait_ns)
-{
-    uint64_t until_ns = monotonic_ns() + wait_ns;
-    uint64_t now_ns;
-
-    while (cli_stop_signal() == 0 && (now_ns = monotonic_ns()) < until_ns &&
-           !job_daemon_is_lost(&worker->limits, (int)((until_ns - now_ns) / 1000000u) + 1))
-        continue;
-}
-
-static enum consumer_outcome give_up(struct worker *worker, const struct cli *cli, const struct walrus_entry *entry,
-                            const char *what)
-{
-    cli_note(cli, "entry %" PRIu64 ": the daemon is gone, so the job %s; the entry will be delivered again",
-             entry->sequence, what);
-    snprintf(worker->why, sizeof(worker->why), "the daemon was lost");
-    worker->cut_off = true;
-    return CONSUMER_RELEASE;
-}
-
-enum consumer_outcome worker_run(struct worker *worker, const struct job_source *source, const struct entry_printer *printer,
-                        const struct walrus_entry *entry, int *status)
-{
-    uint64_t wait_ns = worker->backoff_ns;
-    struct job_result result = {0};
-    char wait[NUMBER_TEXT_MAX];
-
-    worker->limits.timeout_ns = (uint64_t)source->rules.job_timeout_ms * 1000000u;
-    worker->limits.daemon_fd = service_connection_fd(source->service);
-    worker->cut_off = false;
-    set_environment(source, printer, entry->sequence);
-    for (uint64_t attempt = 1;; attempt++) {
-        if (cli_stop_signal() != 0) {
-            snprintf(worker->why, sizeof(worker->why), "the worker was stopped");
-            return CONSUMER_RELEASE;
-        }
-        if (job_daemon_is_lost(&worker->limits, 0))
-            return give_up(worker, source->cli, entry, attempt > 1 ? "is not retried" : "was not started");
-        /* The next job of its key may be running by now. Settling reports the loss. */
-        if (attempt > 1 && job_source_has_lost(source, entry->sequence)) {
-            worker->cut_off = true;
-            return CONSUMER_GIVE_BACK;
-        }
-        set_number("WALRUS_ENTRY_ATTEMPT", attempt);
-        int failure = run_once(worker, source->cli, printer, entry, &result);
-        if (failure != 0) {
-            snprintf(worker->why, sizeof(worker->why), "cannot start the command: %s", strerror(failure));
-            *status = CLI_UNAVAILABLE;
-            return CONSUMER_RELEASE;
-        }
-        if (result.cut_off && !child_succeeded(result.wait_status))
-            return give_up(worker, source->cli, entry, "was killed");
-        if (!result.timed_out && child_succeeded(result.wait_status))
-            return CONSUMER_ACKNOWLEDGE;
-        explain(worker, &result);
-        if (cli_stop_signal() != 0)
-            return result.stopped ? CONSUMER_RELEASE : CONSUMER_GIVE_BACK;
-        if (attempt > worker->retries)
-            break;
-        cli_note(source->cli, "entry %" PRIu64 ": %s; retry %" PRIu64 " of %" PRIu64 " in %s", entry->sequence,
-                 worker->why, attempt, worker->retries, duration_text(wait_ns, wait));
-        back_off(worker, wait_ns);
-        wait_ns = wait_ns * 2 < BACKOFF_MOST_NS ? wait_ns * 2 : BACKOFF_MOST_NS;
+    slot->attempt++;
+    if (cli_stop_signal() != 0) {
+        explain(slot, "the worker was stopped");
+        finish(slot, CONSUMER_RELEASE);
+        return;
     }
-    if (source->rules.max_deliveries > 0)
-        return CONSUMER_REJECT;
-    if (source->rules.dead_letter[0] != '\0')
-        return CONSUMER_DEAD_LETTER;
-    *status = CLI_UNAVAILABLE;
-    return CONSUMER_GIVE_BACK;
+    if (job_daemon_is_lost(&worker->limits)) {
+        finish_without_daemon(worker, slot, slot->attempt > 1 ? "is not retried" : "was not started");
+        return;
+    }
+    if (slot->attempt > 1 && job_source_has_lost(slot->origin.source, sequence_of(slot))) {
+        finish_as_lost(slot);
+        return;
+    }
+    int failure = prepare_attempt(worker, slot);
+    if (failure != 0) {
+        finish_without_start(worker, slot, failure);
+        return;
+    }
+    slot->state = SLOT_RUNNING;
+    slot->held_ns = monotonic_ns();
+    job_runner_start(&slot->runner);
 }
 
-void worker_end(struct worker *worker)
+static void end_command(struct worker_slot *slot)
 {
-    job_guard_stop(&worker->guard);
+    slot->runner.job.is_lost = true;
+    job_runner_wake(&slot->runner);
+}
+
+/* After a move of the cursor, the worker can take a job that it is still running. That run is void, and ends first. */
+static void drop_earlier_run(struct worker *worker, const struct consumer *consumer, uint64_t sequence)
+{
+    for (struct worker_slot *slot = worker->slots; slot < worker->slots + worker->slot_count; slot++) {
+        if (slot->state == SLOT_FREE || slot->origin.consumer != consumer || sequence_of(slot) != sequence)
+            continue;
+        if (slot->state == SLOT_RUNNING)
+            end_command(slot);
+        while (job_runner_is_busy(&slot->runner))
+            sleep_ms(1);
+        cli_note(worker->cli, "entry %" PRIu64 " was delivered again, so its earlier run was ended", sequence);
+        finish_as_lost(slot);
+        worker_free_slot(worker, slot);
+    }
+}
+
+void worker_start(struct worker *worker, const struct job_origin *origin, struct walrus_entries *entries)
+{
+    struct worker_slot *slot = worker->slots;
+
+    INVARIANT(worker->busy_count < worker->slot_count);
+    drop_earlier_run(worker, origin->consumer, entries->items[0].sequence);
+    while (slot->state != SLOT_FREE)
+        slot++;
+    const struct walrus_entries spare = slot->entries;
+    slot->entries = *entries;
+    *entries = spare;
+    worker->busy_count++;
+    worker->limits.daemon_fd = service_connection_fd(origin->source->service);
+    slot->origin = *origin;
+    slot->deliveries = job_source_deliveries(origin->source, sequence_of(slot));
+    slot->timeout_ns = (uint64_t)origin->source->rules.job_timeout_ms * NS_PER_MS;
+    slot->pause_ns = worker->backoff_ns;
+    slot->attempt = 0;
+    slot->cut_off = slot->stops_worker = false;
+    if (job_command_takes_argument(&worker->command) && !fill_argument(slot)) {
+        explain(slot, "the job cannot be an argument, because it has a NUL byte or 128 KiB or more");
+        finish_as_failed(slot);
+        return;
+    }
+    start_attempt(worker, slot);
+}
+
+/* ---- waiting ---- */
+
+static uint64_t next_hold_check_ns(const struct worker *worker, const struct worker_slot *slot)
+{
+    return slot->held_ns + MAX(HOLD_CHECK_NS, (uint64_t)worker->busy_count * HOLD_CHECK_PER_JOB_NS);
+}
+
+static void check_hold(const struct worker *worker, struct worker_slot *slot)
+{
+    if (monotonic_ns() < next_hold_check_ns(worker, slot))
+        return;
+    bool is_lost = job_source_has_lost(slot->origin.source, sequence_of(slot));
+    slot->held_ns = monotonic_ns();
+    if (is_lost && slot->state == SLOT_RUNNING)
+        end_command(slot);
+    else if (is_lost)
+        finish_as_lost(slot);
+}
+
+static void tend(struct worker *worker, struct worker_slot *slot)
+{
+    worker_select(slot);
+    if (slot->state == SLOT_RUNNING && !job_runner_is_busy(&slot->runner))
+        judge_attempt(worker, slot);
+    else if (slot->state == SLOT_PAUSED &&
+             (monotonic_ns() >= slot->retry_at_ns || cli_stop_signal() != 0 || job_daemon_is_lost(&worker->limits)))
+        start_attempt(worker, slot);
+    else
+        check_hold(worker, slot);
+}
+
+static bool is_active(const struct worker_slot *slot)
+{
+    return slot->state == SLOT_RUNNING || slot->state == SLOT_PAUSED;
+}
+
+static int time_to_sleep_ms(const struct worker *worker, int most_ms)
+{
+    uint64_t now_ns = monotonic_ns();
+    uint64_t until_ns = now_ns + (uint64_t)most_ms * NS_PER_MS;
+
+    for (const struct worker_slot *slot = worker->slots; slot < worker->slots + worker->slot_count; slot++) {
+        if (is_active(slot))
+            until_ns = MIN(until_ns, next_hold_check_ns(worker, slot));
+        if (slot->state == SLOT_PAUSED)
+            until_ns = cli_stop_signal() != 0 ? now_ns : MIN(until_ns, slot->retry_at_ns);
+    }
+    return until_ns > now_ns ? (int)((until_ns - now_ns + NS_PER_MS - 1) / NS_PER_MS) : 0;
+}
+
+void worker_wait(struct worker *worker, int ms)
+{
+    struct worker_slot *end = worker->slots + worker->slot_count;
+
+    for (const struct worker_slot *slot = worker->slots; cli_stop_signal() != 0 && slot < end; slot++) {
+        if (slot->state == SLOT_RUNNING)
+            job_runner_wake(&slot->runner);
+    }
+    if (poll(&(struct pollfd){.fd = worker->ended_fd, .events = POLLIN}, 1, time_to_sleep_ms(worker, ms)) > 0)
+        (void)eventfd_read(worker->ended_fd, &(eventfd_t){0});
+    worker_reap(worker);
+    for (struct worker_slot *slot = worker->slots; slot < end; slot++) {
+        if (is_active(slot))
+            tend(worker, slot);
+    }
 }

@@ -1,30 +1,94 @@
-/* worker.h - consume --exec: runs a command for an entry, and retries it if it fails. Not thread-safe. */
+/*
+ * worker.h - runs a command for each entry, several side by side, and decides what becomes of the entries.
+ *
+ * A job has a slot from its take until it is settled. Each attempt runs on the slot's own thread (job_runner.h).
+ * Everything else, and every call of the log, happens on the one thread that makes the calls below.
+ */
 #ifndef WALRUS_TOOLS_WORKER_H
 #define WALRUS_TOOLS_WORKER_H
 
-#include "tools/cli/format.h"
+#include "tools/queue/job_blame.h"
+#include "tools/queue/job_environment.h"
+#include "tools/queue/job_runner.h"
 #include "tools/queue/job_source.h"
-#include "tools/queue/job.h"
 
+#define WORKER_JOBS_MAX 1024U
+#define WORKER_FILES_PER_JOB 4U
+
+/* Where an entry was taken. All of it must outlive the job. */
+struct job_origin {
+    struct job_source *source;
+    struct service_topic *topic;
+    struct consumer *consumer;
+    const struct entry_printer *printer;
+    const char *subject; /* for cli_set_subject() */
+};
+
+enum slot_state { SLOT_FREE, SLOT_RUNNING, SLOT_PAUSED, SLOT_DONE };
+
+struct worker_slot {
+    enum slot_state state;
+    struct job_origin origin;
+    struct walrus_entries entries; /* has one entry */
+    uint32_t deliveries;
+    uint64_t timeout_ns;
+    uint64_t attempt;
+    uint64_t pause_ns;    /* before the next retry */
+    uint64_t retry_at_ns; /* SLOT_PAUSED */
+    uint64_t held_ns;     /* when the job was last known to be ours */
+    struct job_runner runner;
+    struct job_environment environment;
+    struct buffer argument; /* for {} */
+    char **arguments;
+
+    /* SLOT_DONE */
+    enum consumer_outcome outcome;
+    char why[JOB_WHY_MAX]; /* how the job failed */
+    bool cut_off;          /* it did not finish because the daemon was lost, or the job was taken away */
+    bool stops_worker;     /* with an error */
+};
+
+/* Set the first group of members, and zero the rest. */
 struct worker {
-    const char *command; /* for sh -c */
+    const struct cli *cli;
+    struct job_command command;
+    unsigned slot_count;
     uint64_t retries;    /* after the first attempt */
     uint64_t backoff_ns; /* before the first retry; it doubles for each further one, up to a minute */
     enum job_input_kind input_kind;
     struct job_limits limits;
+
+    struct worker_slot *slots;
+    unsigned busy_count; /* slots that are not free */
+    int ended_fd;        /* the runners' eventfd */
     struct job_guard guard;
-    char why[160]; /* how the last job failed */
-    bool cut_off;  /* it did not finish because the daemon was lost, or the job was taken away */
 };
 
-/*
- * Runs the command for the entry that `source` holds. The command reads the entry, as `printer` prints it, from its
- * standard input. Returns how to settle the entry. Sets *status to an exit code if the worker must not go on.
- */
-enum consumer_outcome worker_run(struct worker *worker, const struct job_source *source, const struct entry_printer *printer,
-                        const struct walrus_entry *entry, int *status);
+/* Returns 0 or an errno. */
+int worker_open(struct worker *worker);
+void worker_close(struct worker *worker);
 
-/* Call it before closing the log. */
-void worker_end(struct worker *worker);
+bool worker_has_room(const struct worker *worker);
+
+/*
+ * Starts the job for the entry that was just taken, and leaves other `entries` in their place. The command reads the
+ * entry, as the printer prints it, from its standard input. The worker must have room, and no slot may be done.
+ */
+void worker_start(struct worker *worker, const struct job_origin *origin, struct walrus_entries *entries);
+
+/* Waits up to `ms` for an attempt to end. Then starts the retries that are due, and ends the commands of lost jobs. */
+void worker_wait(struct worker *worker, int ms);
+
+/* Points the job's source, and the subject of notes, to the slot's topic. */
+void worker_select(const struct worker_slot *slot);
+
+/* Call it for a slot that is done, once its entry is settled. */
+void worker_free_slot(struct worker *worker, struct worker_slot *slot);
+
+/* Reaps the children that are no jobs. A container's first process inherits all orphans. */
+void worker_reap(struct worker *worker);
+
+/* Call it when no slot is busy, before closing the log. */
+void worker_leave_log(struct worker *worker);
 
 #endif

@@ -60,7 +60,7 @@ touch go
 until_true test -e ended || fail "the job did not reach the end"
 cmp copy large || fail "the job of a killed worker got a part"
 
-# ---- without the feeder, the job is ended and the entry stays
+# ---- without the feeder, the job is ended and the entry stays, with no delivery counted
 start_slow_job starved
 kill -9 "$feeder"
 touch go
@@ -68,7 +68,7 @@ wait "$worker"
 [ $? = 69 ] || fail "the worker did not fail"
 err_has "was given back"
 [ ! -e ended ] || fail "the job saw an end inside the entry"
-expect 0 "$WALRUS" peek starved
+expect 0 "$WALRUS" consume --exec '[ "$WALRUS_ENTRY_DELIVERY" = 1 ] && cat' starved
 out_is large
 
 # ---- without all three, the job waits

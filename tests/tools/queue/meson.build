@@ -3,10 +3,13 @@ tool_tests += {
   'consume': [files('consume.sh'), 'programs'],
   'groups': [files('groups.sh'), 'programs'],
   'job input': [files('job_input.sh'), 'programs'],
+  'parallel jobs': [files('parallel_jobs.sh'), 'programs'],
+  'worker faults': [files('worker_faults.sh'), 'programs'],
   'workers': [files('workers.sh'), 'programs'],
 }
 
 test('tools job guard', executable('test_job_guard', 'test_job_guard.c', dependencies: [tool_dep, cmocka]), suite: 'unit')
+test('tools shell text', executable('test_shell_text', 'test_shell_text.c', dependencies: [tool_dep, cmocka]), suite: 'unit')
 
 foreach shell : ['bash', 'zsh', 'fish']
   test('tools completion quoting in ' + shell, python, args: [files('completion_quoting.py'), shell], env: tool_environment,
@@ -14,7 +17,7 @@ foreach shell : ['bash', 'zsh', 'fish']
 endforeach
 
 if get_option('mount')
-  foreach name : ['daemon_loss', 'dead_letter_readers'] + (have_cluster ? ['outage'] : [])
+  foreach name : ['daemon_loss', 'dead_letter_readers', 'job_processes'] + (have_cluster ? ['outage'] : [])
     test('tools ' + name.replace('_', ' '), bash, args: files(name + '.sh'), depends: [walrus_tool, walrusfs],
       env: {'WALRUS': walrus_tool.full_path(), 'WALRUSFS': walrusfs.full_path()}, suite: 'programs', timeout: 120)
   endforeach

@@ -1,5 +1,6 @@
 /*
- * test_job_guard.c - a worker dies before it has told its guard the job's leader. The guard must end only the job.
+ * test_job_guard.c - a worker dies with one job that runs and one that it has only prepared. The guard must end only
+ * the first.
  *
  * The test runs in a PID namespace of its own. There, a process shows session 0 until it starts a session.
  */
@@ -51,11 +52,13 @@ static _Noreturn void be_the_worker(int report_fd)
     struct job_guard guard = {0};
     pid_t pids[PROCESS_COUNT];
 
-    if (job_guard_start(&guard) != 0)
+    if (job_guard_start(&guard, 2) != 0)
         _exit(1);
-    job_guard_watch(&guard, &(struct job_identity){.mark = MARK, .own_session = true});
+    guard.records[0].identity = (struct job_identity){.mark = "1-1", .own_session = true};
+    guard.records[1].identity = (struct job_identity){.mark = MARK, .own_session = true};
     pids[GUARD] = guard.pid;
     pids[JOB] = start_sleeper(JOB_MARK_VARIABLE "=" MARK, true);
+    guard.records[1].leader = pids[JOB];
     pids[BYSTANDER] = start_sleeper("OTHER=1", false);
     _exit(write(report_fd, pids, sizeof(pids)) == sizeof(pids) ? 0 : 1);
 }
@@ -68,7 +71,7 @@ static int ending_signal(pid_t pid)
     return WIFSIGNALED(status) ? WTERMSIG(status) : 0;
 }
 
-static void a_guard_without_a_leader_ends_only_the_job(void **state)
+static void a_guard_ends_only_the_job(void **state)
 {
     pid_t pids[PROCESS_COUNT];
     int ends[2];
@@ -107,7 +110,7 @@ static void an_unknown_process_gets_no_signal(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_guard_without_a_leader_ends_only_the_job),
+        cmocka_unit_test(a_guard_ends_only_the_job),
         cmocka_unit_test(an_unknown_process_gets_no_signal),
     };
     int status;

@@ -1,0 +1,121 @@
+#!/bin/bash
+# The processes of a job end when the job is taken away or its worker fails, also in a container.
+# shellcheck source=tests/fs/lib.sh
+# shellcheck disable=SC2016,SC2119,SC2317 # the job expands its own command; conditions are called by name
+. "$(dirname "$0")/../../fs/lib.sh"
+: "${WALRUS:=walrus}"
+setup
+cd "$WORK" || exit 99
+export WALRUS_DATA_DIR=$DATA
+start
+
+# The job `hang` leaves its pid in the file `hanging`. Any other job prints its text.
+cat >job <<'END'
+read -r step
+[ "$step.$(cat hanging 2>/dev/null)" != hang. ] || { echo $$ >hanging; exec sleep 600; }
+echo "$step"
+END
+start_hanging() { # TOPIC COMMAND...: sets worker
+    rm -f hanging
+    echo hang >>"mnt/$1"
+    "${@:2}" "$1" --exec 'exec sh job' >ran 2>said &
+    worker=$!
+    eventually test -s hanging
+}
+has_run() { [ "$(xargs <ran)" = "$1" ]; }
+command_has_ended() { process_has_exited "$(<hanging)"; }
+
+# ---- A cancel or a move of the cursor ends the command. The worker goes on, and the job does not count for -n.
+for steer in 'job cancel t 0' 'cursor set t end'; do
+    start_hanging t "$WALRUS" consume --follow -n 1
+    # shellcheck disable=SC2086
+    "$WALRUS" $steer >/dev/null 2>&1 || fail "$steer"
+    eventually command_has_ended
+    echo next >>mnt/t
+    wait $worker
+    expect "after $steer" "0 next" "$? $(<ran)"
+    grep -q 'ended the command' said || fail "the worker said: $(<said)"
+done
+
+# ---- A worker that gets its own job again runs it once at a time, and acknowledges the new run.
+start_hanging again "$WALRUS" consume -j 2
+"$WALRUS" cursor set again 0 >/dev/null
+wait $worker
+expect "after a move back" "0 hang " "$? $(<ran) $(<mnt/.peek/again)"
+command_has_ended || fail "the first run goes on"
+
+# ---- A free slot gets new jobs, and a job for an earlier topic overtakes the others.
+touch mnt/urgent
+start_hanging usual "$WALRUS" consume -j 2 --follow urgent
+echo free >>mnt/usual
+eventually has_run free
+kill $worker
+wait $worker
+seq 3 >>mnt/backlog
+expect "the order" "1 now 2 3" "$("$WALRUS" consume urgent backlog --exec 'read -r n; echo $n
+    [ $n != 1 ] || echo now >>mnt/urgent' | xargs)"
+
+# ---- The guard ends a command past its timeout if the worker is frozen.
+rm hanging
+echo hang >>mnt/frozen
+"$WALRUS" consume --job-timeout 1s --kill-after 0 --exec 'trap "" TERM; echo $$ >hanging; kill -STOP $PPID; exec sleep 600' \
+    frozen 2>said &
+worker=$!
+holds_in_time grep -qs -e '^State:.T' -e 'did not finish' "/proc/$worker/status" said
+if grep -qs '^State:.T' "/proc/$worker/status" || leave_out "a frozen worker: the job timed out before it ran"; then
+    eventually command_has_ended
+    kill -CONT $worker
+fi
+wait $worker
+
+# ---- A guard that was killed is replaced for the next job.
+printf 'first\nhang\n' >>mnt/guarded
+rm -f hanging
+"$WALRUS" consume guarded --exec 'guard=$(pgrep -P $PPID -x job-guard); [ $WALRUS_ENTRY_SEQUENCE = 0 ] || exec sh job
+    kill -9 $guard; while [ -e /proc/$guard ]; do sleep 0.02; done' &
+worker=$!
+eventually test -s hanging
+kill -9 $worker
+wait $worker 2>/dev/null
+eventually command_has_ended
+
+# ---- The guard knows a job although the worker dies in the call that starts it, and the job drops its environment.
+if strace -o /dev/null true 2>/dev/null || leave_out "a kill during a start needs strace"; then
+    rm hanging
+    echo hang >>mnt/starting
+    strace -f -o trace -e trace=vfork -e inject=vfork:delay_exit=80s \
+        "$WALRUS" consume starting -- env -i /bin/sh -c 'echo $PPID >worker; echo $$ >hanging; exec sleep 600' 2>/dev/null &
+    tracer=$!
+    eventually test -s hanging
+    kill -9 "$(<worker)" $tracer
+    wait $tracer 2>/dev/null
+    eventually command_has_ended
+fi
+
+# ---- As a container's first process, the worker reaps orphans, has its true pid listed, and reports a signal.
+if unshare --pid --fork --mount-proc true 2>/dev/null || leave_out "a container needs root"; then
+    in_container() { exec unshare --pid --fork --kill-child --mount-proc "$@"; }
+    has_no_zombies() { ! pgrep -r Z -P "$1"; }
+    seq 5 >>mnt/orphans
+    in_container "$WALRUS" consume -j 2 --follow --exec 'x=$(sleep 0.01 &); cat' orphans >ran &
+    box=$!
+    has_run_all() { [ "$(wc -l <ran)" = 5 ]; }
+    eventually has_run_all
+    first=$(pgrep -P $box)
+    eventually has_no_zombies "$first"
+    kill "$first"
+    wait $box
+    expect "the exit code after SIGTERM" 143 $?
+
+    # Only the mount shows the log to the second container.
+    for hidden in "$WORK/nothing" "$DATA"; do
+        mkdir -p "$hidden"
+        start_hanging ./boxed in_container sh -c 'mount -t tmpfs none "$0" && topic=$2 && exec "$1" consume "./mnt/$topic" "$3" "$4"' \
+            "$hidden" "$WALRUS"
+        first=$(pgrep -P $worker)
+        expect "the listed worker" "$first" "$("$WALRUS" job ls --json --state held boxed | jq .pid)"
+        kill "$first"
+        wait $worker
+    done
+fi
+finish

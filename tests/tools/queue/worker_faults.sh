@@ -1,0 +1,108 @@
+#!/bin/bash
+# A worker that cannot work stops and blames no job, and a job's own failure stays the job's.
+# shellcheck source=tests/tools/lib.sh
+# shellcheck disable=SC2016 # the job expands its own command
+. "$(dirname "$0")/../lib.sh"
+cd "$tmp" || exit 99
+
+script() { printf '%b' "$2" >"$1" && chmod +x "$1"; }
+script no-interpreter '#!/no/such/sh\n'
+script no-env-interpreter '#!/usr/bin/env no-such-sh\n'
+script dos '#!/bin/sh\r\ntrue\r\n'
+script exits '#!/bin/sh\nexit "$1"\n'
+script calls-missing '#!/bin/sh\nno-such-program\n'
+echo true >not-executable
+mkdir directory
+
+# ---- No job is at fault, so none is counted, retried or moved.
+seq 3 | expect 0 "$WALRUS" produce t
+expect 0 "$WALRUS" group config default --dead-letter failed --max-deliveries 1
+stops() { # MESSAGE ARGUMENT...
+    expect 69 "$WALRUS" consume --retries 1 --backoff 1h t "${@:2}"
+    err_has "entry 0 was given back: $1"
+}
+stops "cannot run './missing': No such file" --exec ./missing
+stops "cannot run './missing'" --exec ./missing -j 3
+stops "cannot run './missing'" --exec 'read -r job; X=1 exec ./missing "$job" 2>&1'
+stops "cannot run 'no-such-program'" --exec 'cat | no-such-program'
+stops "cannot run './not-executable': Permission denied" --exec ./not-executable
+stops "cannot run './directory'" --exec ./directory
+stops "cannot run '/no/such/sh', the interpreter" --exec ./no-interpreter
+stops "cannot run 'no-such-sh', the interpreter" --exec ./no-env-interpreter
+stops "cannot run '/bin/sh\\" --exec ./dos
+stops "cannot read the script 'missing.sh'" --exec 'sh missing.sh'
+stops "the command of --exec has a syntax error" --exec 'echo "a'
+stops "cannot run './missing': No such file" -- ./missing
+stops "cannot run './not-executable': Permission denied" -- ./not-executable
+stops "cannot run 'no-such-sh', the interpreter" -- ./no-env-interpreter
+stops "cannot read the script 'missing.sh'" -- sh missing.sh {}
+
+mkfifo pipe
+exec 5<>pipe
+exec 6>pipe 5<&-
+"$WALRUS" consume --exec cat t >&6 2>err
+[ $? = 69 ] || fail "a worker whose output has no reader"
+err_has "nobody reads the worker's output"
+exec 6>&-
+
+expect 66 "$WALRUS" cat failed
+expect 0 "$WALRUS" consume --exec 'echo "$WALRUS_ENTRY_DELIVERY"' t
+out_is <(printf '1\n1\n1\n')
+
+# ---- A script that disappears stops the worker at the next job.
+script vanishes '#!/bin/sh\nrm "$0"\n'
+seq 3 | expect 0 "$WALRUS" produce u
+expect 69 "$WALRUS" consume --exec ./vanishes u
+expect 0 "$WALRUS" peek u
+out_is <(seq 2 3)
+
+# ---- The same exit codes are a job's own failure if its command can run.
+fails() { # CODE ARGUMENT...
+    echo job | expect 0 "$WALRUS" produce own
+    expect 0 "$WALRUS" consume own "${@:2}"
+    err_has "was moved to 'failed': the command exited with code $1"
+}
+for code in 2 126 127; do
+    fails $code --exec "exit $code"
+    fails $code --exec "./exits $code"
+    fails $code -- ./exits $code
+    fails $code -- sh exits $code
+done
+fails 127 --exec ./calls-missing
+fails 127 --exec '$(cat)'
+fails 127 --exec './missing || exit 127'
+fails 127 --exec 'cd directory && ../exits 127'
+fails 127 --exec 'cat >/dev/null && ./made-by-the-job'
+
+# ---- --exec says that it has no argument for the job, but only to a command that seems to expect one.
+for command in 'true {}' 'true "$1"' 'true "$@"'; do
+    echo job | expect 0 "$WALRUS" produce hints
+    expect 0 "$WALRUS" consume --exec "$command; [ \$# = 0 ]" hints
+    err_has "on standard input"
+done
+expect 1 "$WALRUS" consume --exec "awk '{ print \$1 }' | xargs -I{} echo {}" hints
+[ ! -s err ] || fail "a needless warning: $(cat err)"
+
+# ---- After --, a whole argument {} is the job, and never code.
+printf '%s\n' 'a b' '$(touch ran); "' '' | expect 0 "$WALRUS" produce words
+expect 0 "$WALRUS" consume words -- sh -c 'printf "<%s|%s|%s>" "$1" "$2" "$(cat)"' sh {} 'x{}'
+out_is <(printf '<%s|x{}|%s>' 'a b' 'a b' '$(touch ran); "' '$(touch ran); "' '' '')
+err_has "'x{}' stays as it is"
+[ ! -e ran ] || fail "a job ran as code"
+echo job | expect 0 "$WALRUS" produce words
+expect 64 "$WALRUS" consume words -- {}
+expect 64 "$WALRUS" consume words -- sh -c {}
+expect 64 "$WALRUS" consume words -- env /bin/bash -e -c {}
+expect 64 "$WALRUS" consume words --exec true -- true
+expect 64 "$WALRUS" consume -- words true
+expect 0 "$WALRUS" consume --peek -- words
+expect 0 "$WALRUS" consume -f '%o:%s\n' words -- printf '<%s>' {}
+out_is <(printf '<3:job>')
+
+# ---- A job that cannot be an argument fails by itself.
+{ printf 'a\0b\n%131072s\n%131071s\n' x y; } | expect 0 "$WALRUS" produce odd
+expect 0 "$WALRUS" consume odd -- sh -c 'echo ${#1}' sh {}
+out_is <(echo 131071)
+[ "$(grep -c "moved to 'failed': the job cannot be an argument" err)" = 2 ] || fail "said: $(cat err)"
+
+finish

@@ -1,0 +1,29 @@
+/* job_command.h - the command of a worker, and how it gets a job as an argument. */
+#ifndef WALRUS_TOOLS_JOB_COMMAND_H
+#define WALRUS_TOOLS_JOB_COMMAND_H
+
+#include "tools/cli/cli.h"
+
+#define JOB_SHELL "/bin/sh"
+
+/* It has a script, or words, or neither. */
+struct job_command {
+    const char *script; /* of --exec, for sh -c */
+    char *const *words; /* that follow `--`; each one that is {} stands for the job */
+    unsigned word_count;
+};
+
+bool job_command_is_given(const struct job_command *command);
+
+bool job_command_takes_argument(const struct job_command *command);
+
+/* Returns why the command is refused, or NULL. */
+const char *job_command_refusal(const struct job_command *command);
+
+/* Says how to get the job, if the command seems to expect it in a place where it will not be. */
+void job_command_warn(const struct cli *cli, const struct job_command *command);
+
+/* The list for execve(), with `job` in place of {}. It borrows its strings. The caller frees it. NULL: no memory. */
+char **job_command_arguments(const struct job_command *command, char *job);
+
+#endif

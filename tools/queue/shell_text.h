@@ -1,0 +1,27 @@
+/*
+ * shell_text.h - what can be told about a shell command without running it. It knows only the common part of the
+ * language, and claims nothing about the rest.
+ */
+#ifndef WALRUS_TOOLS_SHELL_TEXT_H
+#define WALRUS_TOOLS_SHELL_TEXT_H
+
+#include <limits.h>
+#include <stdbool.h>
+
+#define SHELL_CALL_WORDS 2
+
+/* The first words of a simple command, without their quotes. A word is "" if it is missing or has an expansion. */
+struct shell_call {
+    char words[SHELL_CALL_WORDS][PATH_MAX];
+};
+
+/*
+ * Finds the program that every run of `script` calls, and whose failure is then that of the script. False if there is
+ * none, or if an earlier command might create that program or change where it is searched.
+ */
+bool shell_find_main_call(const char *script, struct shell_call *call);
+
+/* Returns "$1", "$@", "$*" or "{}" if the script seems to expect an argument in that place, and otherwise NULL. */
+const char *shell_find_placeholder(const char *script);
+
+#endif
