@@ -300,7 +300,7 @@ static const char *picture_label(const struct mount_side *side)
     if (side->server == SERVER_WALRUS)
         return side->label != NULL ? side->label : side->name;
     if (side->server == SERVER_NONE)
-        return "a plain file";
+        return side->label != NULL ? side->label : "a plain file";
     return side->server == SERVER_BARE ? "a minimal FUSE server" : "";
 }
 
@@ -559,9 +559,10 @@ const struct command cmd_bench_mount = {
         "descriptor (echo to an open file); colocation (one writer with other mount options); drain and drain-strict "
         "(cat .drain with at-least-once:1000 and with the default, strict); consume (walrus consume); each10x1 (ten "
         "writers with sync=each). These use sync=none unless they name another setting.\n\n"
-        "Four more rows use the default settings, except for compression: cat-drain, cat-drain-follower and "
+        "Five more rows use the default settings, except for compression: cat-drain, cat-drain-follower and "
         "cat-drain-remote (cat .drain "
-        "against walrus consume, on a local mount, on a follower of three nodes and on a remote mount); and sed-drain "
+        "against walrus consume, on a local mount, on a follower of three nodes and on a remote mount); commands (walrus "
+        "consume -j 4 against xargs -P 4 -n 1, which run true for up to 5,000 lines); and sed-drain "
         "(sed on .drain, strict against at-least-once:1000, up to 100,000 lines). --walrusfs and --transport apply "
         "only to local mounts.\n\n"
         "Four rows run only when they are named: sustained-cat-in, sustained-cat-out, sustained-echo and "
