@@ -28,6 +28,13 @@ enum walrus_code walrus_jobs_list(struct walrus_topic *topic, const char *group,
     return topic_note_fault(topic, code, &own, error);
 }
 
+void walrus_cursor_keep_keys(struct walrus_cursor *cursor)
+{
+    pthread_mutex_lock(&cursor->shared->lock);
+    lost_jobs_join(&cursor->shared->lost_jobs, &cursor->key_keeper, &cursor->holder);
+    pthread_mutex_unlock(&cursor->shared->lock);
+}
+
 void walrus_cursor_set_worker(struct walrus_cursor *cursor, uint32_t pid, const char *machine)
 {
     pthread_mutex_lock(&cursor->shared->lock);

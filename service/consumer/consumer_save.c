@@ -99,6 +99,8 @@ void consumer_save(struct consumer *consumer, struct handover *state)
     if (consumer->worker.pid != 0) {
         handover_put_number(state, "worker_pid", consumer->worker.pid);
         handover_put_text(state, "worker_machine", consumer->worker.machine);
+        if (consumer->worker.keeps_keys)
+            handover_put_number(state, "worker_keeps_keys", 1);
     }
     if (consumer->style == CONSUMER_SHARES) {
         save_pieces(consumer, state);
@@ -175,6 +177,7 @@ enum walrus_code consumer_restore(const struct consumer_config *config, const st
     struct consumer *made = NULL;
     const char *machine = handover_text(*record, "worker_machine");
     saved.worker.pid = (uint32_t)handover_number(*record, "worker_pid");
+    saved.worker.keeps_keys = handover_number(*record, "worker_keeps_keys") != 0;
     (void)snprintf(saved.worker.machine, sizeof saved.worker.machine, "%s", machine != NULL ? machine : "");
     if (config->style == CONSUMER_REMOTE) {
         saved.group = handover_text(*record, "group");

@@ -97,6 +97,7 @@ enum walrus_code holders_open(struct holder_table *table, const struct mutation 
     holder->consistency = open->consistency;
     memcpy(holder->group, open->name, group_bytes);
     holder->worker.pid = open->worker_pid;
+    holder->worker.keeps_keys = open->keeps_keys;
     if (open->worker_pid != 0)
         (void)snprintf(holder->worker.machine, sizeof holder->worker.machine, "%s", open->worker_machine);
     enum walrus_code code =
@@ -106,6 +107,8 @@ enum walrus_code holders_open(struct holder_table *table, const struct mutation 
         walrus_cursor_set_holder(opened, engine_id(holder->id));
         if (open->worker_pid != 0)
             walrus_cursor_set_worker(opened, open->worker_pid, open->worker_machine);
+        if (holder->worker.keeps_keys)
+            walrus_cursor_keep_keys(opened);
         code = add(table, holder, error);
     }
     if (code == WALRUS_OK)
@@ -271,6 +274,7 @@ int holders_list(struct holder_table *table,
                                       .name = holder->group,
                                       .has_consistency = holder->has_consistency,
                                       .consistency = holder->consistency,
+                                      .keeps_keys = holder->worker.keeps_keys,
                                       .worker_pid = holder->worker.pid,
                                       .worker_machine = holder->worker.machine};
         result = visit(&open, holder->cursor, context);

@@ -152,6 +152,7 @@ struct mutation {
     uint64_t retention_bytes;
     uint64_t extras_version;
     const char *annotation;
+    bool keeps_keys;     /* see walrus_cursor_keep_keys() */
     uint32_t worker_pid; /* 0: no worker is named */
     const char *worker_machine;
     bool has_detail;

@@ -71,6 +71,7 @@ static const struct number_field numbers[] = {
     NUMBER(extras_version),
     NUMBER(worker_pid),
     NUMBER(has_detail),
+    NUMBER(keeps_keys),
 };
 
 #define NUMBER_COUNT (sizeof numbers / sizeof numbers[0])

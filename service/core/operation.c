@@ -14,6 +14,7 @@ _Static_assert(READ_OPERATION(QUERY_KIND_END) <= READ_OPERATIONS_END && MUTATION
 #define CHANGE(kind) [MUTATION_##kind]
 #define RUN (FIELD_CURSOR | FIELD_START | FIELD_COUNT)
 #define TAKE (FIELD_CURSOR | FIELD_FLAGS | FIELD_LIMITS)
+#define OPEN_OPTIONS (FIELD_CONSISTENCY | FIELD_WORKER | FIELD_KEEPS_KEYS)
 #define METADATA (FIELD_METADATA | FIELD_DUE_TIME)
 #define RULES(needs, way, first_level, effect, class)                                                                  \
     .permission = PERMIT_##needs, .route = ROUTE_##way, .level = (first_level), .retention = RETENTION_##effect,       \
@@ -57,9 +58,8 @@ static const struct operation_type operations[OPERATIONS_END] = {
                                FIELD_CONSISTENCY | FIELD_TICKET, RULES(ROOT, SETTING, 1, MAY_KEEP_MORE, OTHER)},
     CHANGE(GROUP_DELETE) = {"delete a group", RIGHT_ADMIN, FIELD_NAME | FIELD_TICKET, 0, FIELD_TICKET,
                             RULES(ROOT, SETTING, 1, MAY_KEEP_MORE, OTHER)},
-    CHANGE(CURSOR_OPEN) = {"open a cursor", RIGHT_ANY, FIELD_TOPIC | FIELD_NAME | FIELD_CONSISTENCY | FIELD_WORKER,
-                           RESULT_CURSOR, FIELD_CONSISTENCY | FIELD_WORKER,
-                           RULES(READ, HANDLE, 1, MAY_KEEP_MORE, ROUTINE)},
+    CHANGE(CURSOR_OPEN) = {"open a cursor", RIGHT_ANY, FIELD_TOPIC | FIELD_NAME | OPEN_OPTIONS, RESULT_CURSOR,
+                           OPEN_OPTIONS, RULES(READ, HANDLE, 1, MAY_KEEP_MORE, ROUTINE)},
     CHANGE(CURSOR_CLOSE) = {"close a cursor", RIGHT_ANY, FIELD_CURSOR,
                             RULES(ANYONE, HANDLE, 1, KEEPS_NO_MORE, ROUTINE)},
     CHANGE(CURSOR_READ) = {"consume", RIGHT_WRITE, TAKE, RESULT_ENTRIES, .haste = WALRUS_NONBLOCK | WALRUS_AT_HAND,
@@ -288,6 +288,7 @@ const struct field_type field_types[FIELD_BITS] = {
                        .need = {LEVEL_2, "append as an idempotent producer"}},
     /* An earlier level would store the header, and deliver the entry at once. */
     FIELD(DUE_TIME) = {.presence = {PRESENT_IF_DUE_TIME}, .need = {LEVEL_3, "deliver an entry later"}},
+    FIELD(KEEPS_KEYS) = {PRESENT(IF_FLAG, keeps_keys), .need = {LEVEL_5, "keep the keys of lost jobs"}},
     FIELD(WORKER) = {{{NUMBER(worker_pid)}, {SHORT_TEXT(worker_machine, WALRUS_MACHINE_MAX)}},
                      PRESENT(IF_NONZERO, worker_pid),
                      .need = {LEVEL_4, "name the worker of a cursor"}},

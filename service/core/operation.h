@@ -48,7 +48,8 @@ enum operation_field {
     FIELD_DUE_TIME = 1 << 19, /* has no bytes; a daemon that would ignore walrus.not-before refuses the request */
     FIELD_WORKER = 1 << 20,   /* worker_pid and worker_machine */
     FIELD_DETAIL = 1 << 21,
-    FIELD_EXTRAS = 1 << 24, /* retention_bytes, extras_version and annotation */
+    FIELD_KEEPS_KEYS = 1 << 22, /* has no bytes */
+    FIELD_EXTRAS = 1 << 24,     /* retention_bytes, extras_version and annotation */
     FIELD_TICKET = 1 << 25,
     FIELD_METADATA = 1 << 26, /* of the entries that follow */
     /* Each of these runs to the end of a request, so it has a higher bit than all other fields. */

@@ -408,6 +408,7 @@ typedef int service_cursor_visitor(const struct walrus_cursor_info *cursor, void
 struct service_worker {
     uint32_t pid; /* 0: unknown */
     char machine[WALRUS_MACHINE_MAX + 1];
+    bool keeps_keys; /* walrus_cursor_keep_keys(); only for opening a handle */
 };
 
 /* A process of this machine. */

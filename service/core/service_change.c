@@ -539,7 +539,12 @@ static enum walrus_code submit_open(struct service_cursor *cursor, struct mutati
         struct mutation named = *open;
         named.worker_pid = worker->pid;
         named.worker_machine = worker->machine;
+        named.keeps_keys = worker->keeps_keys;
         enum walrus_code code = service_submit_held(cursor, &named, error);
+        if (code == WALRUS_E_VERSION && named.keeps_keys) {
+            named.keeps_keys = false;
+            code = service_submit_held(cursor, &named, error);
+        }
         if (code != WALRUS_E_VERSION)
             return code;
         service->omits_worker_until_ms = monotonic_ms() + WORKER_RETRY_MS;

@@ -57,12 +57,14 @@ static enum walrus_code open_topic(const struct execution *run, struct service_t
 static struct service_worker worker_of(const struct execution *run)
 {
     const struct mutation *open = &run->request->arguments;
-    struct service_worker worker = {.pid = open->worker_pid};
+    struct service_worker worker = {.pid = open->worker_pid, .keeps_keys = open->keeps_keys};
     if (open->worker_pid == 0)
         return worker;
     (void)snprintf(worker.machine, sizeof worker.machine, "%s", open->worker_machine);
     const struct service_worker seen = service_worker_here(run->caller->pid);
-    return seen.pid != 0 && strcmp(seen.machine, worker.machine) == 0 ? seen : worker;
+    if (seen.pid != 0 && strcmp(seen.machine, worker.machine) == 0)
+        worker.pid = seen.pid;
+    return worker;
 }
 
 static enum walrus_code open_handle(const struct execution *run)

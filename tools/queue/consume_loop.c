@@ -203,12 +203,14 @@ static int open_cursor(struct consume *consume, const struct topic_part *part)
     struct service *log = part->log;
     struct walrus_error error = {0};
     struct walrus_topic_info info;
+    struct service_worker worker = service_worker_here((uint32_t)getpid());
+    worker.keeps_keys = consume->source.runs_jobs;
     const struct consumer_config config = {.service = log,
                                            .topic = consume->lane->topic,
                                            .style = CONSUMER_HOLDS,
                                            .group = consume->group,
                                            .consistency = &consume->consistency,
-                                           .worker = service_worker_here((uint32_t)getpid())};
+                                           .worker = worker};
 
     if ((!consume->has_consistency && inherit_consistency(consume, log, &error) != WALRUS_OK) ||
         service_topic_info(consume->lane->topic, &info, &error) != WALRUS_OK)

@@ -218,7 +218,11 @@ enum walrus_code job_source_settle(struct job_source *source, const struct walru
     bool was_applied = tally.lost > 0 && source->is_repeat;
 
     source->is_repeat = code == WALRUS_E_TIMED_OUT || (source->is_repeat && code == WALRUS_E_IO);
-    if (tally.lost > 0 && !was_applied) {
+    /* The log keeps the key of a lost job for us until then. */
+    if (tally.lost > 0 && source->runs_jobs && outcome != CONSUMER_RELEASE && !source->old_daemon)
+        code = consumer_settle_one(source->consumer, entry->sequence, CONSUMER_RELEASE, NULL,
+                                   &(struct consumer_tally){0}, error);
+    if (code == WALRUS_OK && tally.lost > 0 && !was_applied) {
         cli_note(source->cli,
                  "entry %" PRIu64 " is no longer held by this consumer: %sthe cursor of group '%s' was moved, "
                  "or the job was cancelled",

@@ -61,6 +61,13 @@ enum walrus_code walrus_jobs_list(struct walrus_topic *topic, const char *group,
 void walrus_cursor_set_worker(struct walrus_cursor *cursor, uint32_t pid, const char *machine);
 
 /*
+ * For a worker that ends the jobs that it loses. If a cancel or a move of the cursor takes a job of an ordered group
+ * from this handle, no job of its key is handed out until the handle calls walrus_cursor_release() for the lost job
+ * (which gives WALRUS_E_RANGE) or is closed, or the job's timeout passes. walrus_cursor_deliveries() shows such a loss.
+ */
+void walrus_cursor_keep_keys(struct walrus_cursor *cursor);
+
+/*
  * Finishes the jobs in `runs` without running them. Their holders lose them, and get WALRUS_E_RANGE for an answer.
  * Sequences that are no jobs are ignored, so {0, UINT64_MAX} cancels all. `*cancelled` (may be NULL) is the number of
  * jobs, also on failure. WALRUS_E_INVALID unless the runs ascend without overlap.

@@ -2,6 +2,7 @@ store_sources += files(
   'claims.c',
   'compaction.c',
   'key_order.c',
+  'lost_jobs.c',
   'outstanding.c',
   'range_tree.c',
 )

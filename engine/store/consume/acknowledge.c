@@ -442,6 +442,10 @@ enum walrus_code cursor_give_back(struct walrus_cursor *handle, uint64_t sequenc
     while (may_delay && !queue_state_ready_locked(cursor))
         ;
     group_cursor_expire_locked(cursor);
+    if (lost_jobs_give_back(&cursor->lost_jobs, &handle->holder, sequence, count)) {
+        cursor_worker_note_leases(cursor);
+        cursor->wake_due = true;
+    }
     code = cursor_check_held_locked(handle, sequence, count, error);
     if (code != WALRUS_OK && handle->kept_end != 0) { /* read, and not taken */
         checkpoint_await_locked(cursor);

@@ -26,6 +26,10 @@ enum { BACKOFF_SHIFT = 32 };
 #define MAGIC UINT64_C(0x31437375726c6177) /* "walrusC1" */
 #define WORD_BYTES sizeof(uint64_t)
 
+/* In a cursor's count of keepers: the number of lost jobs and their words follow the keepers. */
+#define HAS_LOST_JOBS (UINT64_C(1) << 63)
+enum { LOST_SEQUENCE, LOST_KEY, LOST_LEASE_END, LOST_HOLDER, LOST_WORDS };
+
 void consumer_snapshot_identify(struct walrus_cursor *handle, uint64_t holder_id)
 {
     struct group_cursor *cursor = handle->shared;
@@ -131,6 +135,17 @@ static void put_range(struct outstanding_range *range, void *context)
     put_words(writer, &range->key, range->key != NO_KEY);
 }
 
+static void put_lost_jobs(struct writer *writer, const struct lost_jobs *lost)
+{
+    put_words(writer, &(uint64_t){lost->count}, lost->count > 0);
+    for (size_t i = 0; i < lost->count; i++) {
+        const struct lost_job *job = &lost->items[i];
+        uint64_t end_ns = job->lease_end_ns == NO_LEASE ? 0 : job->lease_end_ns + writer->clock_offset_ns;
+        uint64_t holder_id = cursor_of_holder(job->holder)->holder_id;
+        put_words(writer, (uint64_t[]){job->sequence, job->key, end_ns, holder_id}, LOST_WORDS);
+    }
+}
+
 static void put_cursor_locked(struct writer *writer, struct group_cursor *cursor)
 {
     const struct walrus_cursor *keeper;
@@ -147,11 +162,13 @@ static void put_cursor_locked(struct writer *writer, struct group_cursor *cursor
         [RANGES] = cursor->claims.outstanding.range_count | (keyed_end != 0 ? HAS_KEYED_END : 0),
     };
     DL_COUNT2(cursor->keepers, keeper, words[KEEPERS], kept_next);
+    words[KEEPERS] |= cursor->lost_jobs.count > 0 ? HAS_LOST_JOBS : 0;
     put_words(writer, words, CURSOR_WORDS);
     put_words(writer, &keyed_end, keyed_end != 0);
     outstanding_each(&cursor->claims.outstanding, put_range, writer);
     for (keeper = cursor->keepers; keeper; keeper = keeper->kept_next)
         put_words(writer, (uint64_t[]){keeper->kept_first, keeper->kept_end, keeper->holder_id}, KEEPER_WORDS);
+    put_lost_jobs(writer, &cursor->lost_jobs);
 }
 
 static enum walrus_code export_with(struct walrus_log *log, uint64_t clock_offset_ns, void **bytes, size_t *size,
@@ -230,8 +247,14 @@ static bool skip_cursor(struct reader *reader, const uint64_t cursor[CURSOR_WORD
             return false;
         previous_end = words[END];
     }
-    for (uint64_t i = 0; i < cursor[KEEPERS]; i++)
+    for (uint64_t i = 0; i < (cursor[KEEPERS] & ~HAS_LOST_JOBS); i++)
         if (!get_words(reader, words, KEEPER_WORDS) || words[FIRST] >= words[END] || words[END] > cursor[POSITION])
+            return false;
+    uint64_t lost_count = 0;
+    if (!get_words(reader, &lost_count, (cursor[KEEPERS] & HAS_LOST_JOBS) != 0))
+        return false;
+    for (uint64_t i = 0; i < lost_count; i++)
+        if (!get_words(reader, words, LOST_WORDS) || words[LOST_KEY] == NO_KEY)
             return false;
     return true;
 }
@@ -284,6 +307,25 @@ static bool get_range_locked(struct reader *reader, struct group_cursor *cursor,
     return outstanding_restore(into, &range);
 }
 
+/* False when out of memory. */
+static bool get_lost_jobs_locked(struct reader *reader, struct group_cursor *cursor, bool has_some)
+{
+    uint64_t offset_ns = group_cursor_clock_offset_ns(cursor->topic->log), count = 0, words[LOST_WORDS];
+    lost_jobs_clear(&cursor->lost_jobs);
+    (void)get_words(reader, &count, has_some);
+    for (uint64_t i = 0; i < count && get_words(reader, words, LOST_WORDS); i++) {
+        const struct walrus_cursor *handle = find_handle_locked(cursor, words[LOST_HOLDER]);
+        struct lost_job job = {words[LOST_SEQUENCE], words[LOST_KEY], NO_LEASE,
+                               handle ? handle->key_keeper.holder : NULL};
+        if (words[LOST_LEASE_END] != 0)
+            job.lease_end_ns = group_cursor_local_time(words[LOST_LEASE_END], offset_ns);
+        if (job.holder && !lost_jobs_add(&cursor->lost_jobs, &job))
+            return false;
+    }
+    cursor_worker_note_leases(cursor);
+    return true;
+}
+
 static enum walrus_code get_cursor_locked(struct reader reader, const uint64_t words[CURSOR_WORDS],
                                           struct group_cursor *cursor, struct walrus_error *error)
 {
@@ -320,11 +362,13 @@ static enum walrus_code get_cursor_locked(struct reader reader, const uint64_t w
     while (cursor->keepers)
         kept_end_locked(cursor->keepers);
     uint64_t kept[KEEPER_WORDS];
-    for (uint64_t i = 0; i < words[KEEPERS] && get_words(&reader, kept, KEEPER_WORDS); i++) {
+    for (uint64_t i = 0; i < (words[KEEPERS] & ~HAS_LOST_JOBS) && get_words(&reader, kept, KEEPER_WORDS); i++) {
         struct walrus_cursor *handle = find_handle_locked(cursor, kept[HOLDER]);
         if (handle)
             kept_begin_locked(handle, kept[FIRST], kept[END]);
     }
+    if (!get_lost_jobs_locked(&reader, cursor, (words[KEEPERS] & HAS_LOST_JOBS) != 0))
+        return no_memory(error);
     return queue_state_rewrite_locked(cursor, error);
 }
 

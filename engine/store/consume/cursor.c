@@ -565,6 +565,7 @@ enum walrus_code cursor_close(struct walrus_cursor *handle, struct walrus_error 
     kept_end_locked(handle);
     bool given_back = delay_held_locked(handle);
     given_back |= outstanding_release(&cursor->claims.outstanding, &handle->holder);
+    given_back |= lost_jobs_leave(&cursor->lost_jobs, &handle->key_keeper);
     if (given_back)
         cursor_worker_note_leases(cursor);
     checkpoint_await_locked(cursor);

@@ -29,6 +29,17 @@ void cursor_take_position_locked(struct group_cursor *cursor, const struct walru
     go_to_locked(cursor, to);
 }
 
+enum walrus_code cursor_begin_taking_away_locked(struct group_cursor *cursor, struct walrus_error *error)
+{
+    return lost_jobs_begin(&cursor->lost_jobs) ? WALRUS_OK : group_cursor_no_memory(cursor->topic, error);
+}
+
+void cursor_end_taking_away_locked(struct group_cursor *cursor)
+{
+    lost_jobs_end(&cursor->lost_jobs, &cursor->claims.outstanding);
+    cursor_worker_note_leases(cursor);
+}
+
 /* Finds the target of a set or a move. On success the caller has the lock, and nobody is writing the cursor. */
 static enum walrus_code lock_for_target(struct walrus_cursor *handle, uint64_t sequence, struct walrus_position *to,
                                         struct walrus_error *error)
@@ -57,9 +68,12 @@ enum walrus_code cursor_set(struct walrus_cursor *handle, uint64_t sequence, str
     enum walrus_code code = lock_for_target(handle, sequence, &to, error);
     if (code != WALRUS_OK)
         return code;
-    code = queue_state_reset_locked(cursor, (struct cursor_place){to.sequence, to.offset}, error);
+    code = cursor_begin_taking_away_locked(cursor, error);
+    if (code == WALRUS_OK)
+        code = queue_state_reset_locked(cursor, (struct cursor_place){to.sequence, to.offset}, error);
     if (code == WALRUS_OK)
         cursor_take_position_locked(cursor, &to);
+    cursor_end_taking_away_locked(cursor);
     pthread_mutex_unlock(&cursor->lock);
     if (code == WALRUS_OK)
         topic_wake(cursor->topic);
@@ -95,7 +109,10 @@ enum walrus_code cursor_move(struct walrus_cursor *handle, uint64_t from, uint64
     if (code != WALRUS_OK)
         return code;
     group_cursor_expire_locked(handle->shared);
-    code = move_locked(handle->shared, from, &target, dropped, error);
+    code = cursor_begin_taking_away_locked(handle->shared, error);
+    if (code == WALRUS_OK)
+        code = move_locked(handle->shared, from, &target, dropped, error);
+    cursor_end_taking_away_locked(handle->shared);
     group_cursor_unlock(handle->shared);
     return code;
 }

@@ -270,6 +270,8 @@ void group_cursor_expire_locked(struct group_cursor *cursor)
     /* Statistics settle too, on one replica only. The result of a call must not show whether they did. */
     if (log->is_replica)
         group_cursor_settle_locked(cursor);
+    if (cursor->lost_jobs.count > 0)
+        cursor->wake_due |= lost_jobs_expire(&cursor->lost_jobs, group_cursor_clock_ns(log));
 }
 
 const struct outstanding_range *group_cursor_again_locked(struct group_cursor *cursor)

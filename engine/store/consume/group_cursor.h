@@ -23,6 +23,7 @@
 #include "format/cursor_slot.h"
 #include "format/position_record.h"
 #include "store/claims/claims.h"
+#include "store/claims/lost_jobs.h"
 #include "store/read/entry_window.h"
 #include "store/consume/group_table.h"
 #include "store/queue/queue_file.h"
@@ -168,6 +169,7 @@ struct group_cursor {
     struct reservation reservation;
     struct cursor_queue queue;
     struct cursor_schedule schedule;
+    struct lost_jobs lost_jobs;
 
     /* cursor_worker.lock */
     struct group_cursor *queue_next;              /* among those that wait for a checkpoint */
@@ -192,6 +194,7 @@ struct walrus_cursor {
     struct walrus_cursor *kept_next, *kept_prev;
     uint64_t holder_id; /* 0: none */
     struct walrus_cursor *identified_next, *identified_prev;
+    struct key_keeper key_keeper;
     uint32_t worker_pid; /* walrus_cursor_set_worker() */
     char worker_machine[WALRUS_MACHINE_MAX + 1];
 };

@@ -105,7 +105,8 @@ static struct job examine(const struct search *search, const struct walrus_entry
         return job;
     job.key = search->is_ordered ? schedule_key_of(entry) : NO_KEY;
     job.waits_for_key = outstanding_has_key_before(search->set, job.key, run_first) ||
-                        outstanding_has_key_before(&search->peeked, job.key, run_first);
+                        outstanding_has_key_before(&search->peeked, job.key, run_first) ||
+                        lost_jobs_have_key(&search->cursor->lost_jobs, job.key);
     uint64_t due_ns = job.audience == FOR_ALL_GROUPS && obeys_header(job.range) ? not_before_of(entry) : 0;
     job.due_ns = due_ns > search->now_ns ? due_ns : 0;
     return job;
@@ -285,11 +286,15 @@ static enum walrus_code find_ready(struct search *search, struct job *job, bool 
             cursor->schedule.stopped_at_runs = search->set->range_count;
             return WALRUS_OK;
         }
+        /* Behind a lost job, a long range of its key is ready. Each search would have to read it again. */
+        bool skips_range =
+            next.range && next.range->key == next.key && lost_jobs_have_key(&cursor->lost_jobs, next.key);
+        uint64_t end = skips_range ? next.range->end : sequence + 1;
         if (!pass_over(search, &next))
             return group_cursor_no_memory(cursor->topic, error);
         search->passed_entries++;
         search->passed_bytes += entry->length + metadata_before(entry->data).length;
-        go_to(search, sequence + 1);
+        go_to(search, end);
     }
 }
 
@@ -499,6 +504,10 @@ static enum walrus_code end_order(struct walrus_topic *topic, void *group, struc
         return WALRUS_OK;
     pthread_mutex_lock(&cursor->lock);
     outstanding_drop_keys(&cursor->claims.outstanding);
+    if (cursor->lost_jobs.count > 0) {
+        lost_jobs_clear(&cursor->lost_jobs);
+        cursor_worker_note_leases(cursor);
+    }
     cursor->wake_due = true;
     group_cursor_unlock(cursor);
     group_cursor_release(cursor);

@@ -4,6 +4,7 @@
 #include "store/claims/backoff.h"
 #include "store/consume/acknowledge.h"
 #include "store/consume/checkpoint.h"
+#include "store/consume/cursor_move.h"
 #include "store/consume/cursor_table.h"
 #include "store/consume/queue_state.h"
 #include "store/state/log_state.h"
@@ -154,7 +155,10 @@ enum walrus_code jobs_cancel(struct walrus_cursor *handle, const struct walrus_r
     enum walrus_code code = begin(handle, run_count > 0 ? runs[0] : NO_JOBS, error);
     if (code != WALRUS_OK)
         return code;
-    code = cancel_locked(handle->shared, (struct selection){runs, run_count}, cancelled, error);
+    code = cursor_begin_taking_away_locked(handle->shared, error);
+    if (code == WALRUS_OK)
+        code = cancel_locked(handle->shared, (struct selection){runs, run_count}, cancelled, error);
+    cursor_end_taking_away_locked(handle->shared);
     finish(handle->shared);
     return code;
 }

@@ -59,8 +59,10 @@ static enum walrus_code open_in_session(struct client *client, struct known_curs
     struct exchange exchange;
     open.cursor = &opened;
     open.result.error = error;
-    if (!names_worker)
+    if (!names_worker) {
         open.worker_pid = 0;
+        open.keeps_keys = false;
+    }
     exchange_begin(&exchange, client, &open);
     enum walrus_code code = connection_change(&exchange.connection, client->service, &open);
     pthread_mutex_lock(&client->mutex);

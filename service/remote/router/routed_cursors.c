@@ -133,6 +133,7 @@ static enum walrus_code open_cursor(struct route *route, const struct mutation *
     cursor->has_consistency = open->has_consistency;
     cursor->consistency = open->consistency;
     cursor->worker.pid = open->worker_pid;
+    cursor->worker.keeps_keys = open->keeps_keys;
     if (open->worker_pid != 0)
         (void)snprintf(cursor->worker.machine, sizeof cursor->worker.machine, "%s", open->worker_machine);
     enum walrus_code code = cursor_on_route(cursor, open->topic, route, &inner, error);

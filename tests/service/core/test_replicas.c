@@ -207,6 +207,7 @@ static void choose_for_topic(struct mutation *mutation)
         mutation->holder = (struct holder_id){1 + below(3), ++sender.last_number};
         mutation->worker_pid = (uint32_t)below(3);
         mutation->worker_machine = "host";
+        mutation->keeps_keys = mutation->worker_pid != 0;
         choose_consistency(mutation);
     }
 }

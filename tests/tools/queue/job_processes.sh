@@ -37,6 +37,29 @@ for steer in 'job cancel t 0' 'cursor set t end'; do
     grep -q 'ended the command' said || fail "the worker said: $(<said)"
 done
 
+# ---- In an ordered group, the next job of the key waits until the cancelled command is gone, also after a restart.
+"$WALRUS" group create sorted --ordered
+printf 'key:%s\n' hang next | "$WALRUS" produce --key-separator : keyed
+rm hanging
+"$WALRUS" consume -g sorted --kill-after 10m --exec 'trap "touch told" TERM; echo $$ >hanging
+    until [ -e go ]; do sleep 0.02; done' -n 1 --follow keyed 2>said &
+worker=$!
+eventually test -s hanging
+"$WALRUS" restart mnt >/dev/null 2>&1 || fail "restart"
+expect "the next job before the cancel" "" "$("$WALRUS" consume -g sorted keyed)"
+"$WALRUS" job cancel -g sorted keyed 0 >/dev/null 2>&1
+expect "the next job at the cancel" "" "$("$WALRUS" consume -g sorted keyed)"
+eventually test -e told
+expect "the next job while the command is ending" "" "$("$WALRUS" consume -g sorted keyed)"
+touch go
+wait $worker
+expect "the worker, and what it has left" "0 " "$? $("$WALRUS" peek -g sorted keyed)"
+
+# ---- A command that ends before its worker has noticed the cancel frees its key too.
+printf 'key:%s\n' first second | "$WALRUS" produce --key-separator : quick
+expect "jobs around a cancel" "first second" "$("$WALRUS" consume -g sorted quick --exec 'cat
+    [ $WALRUS_ENTRY_SEQUENCE = 1 ] || "$WALRUS" job cancel -g sorted quick 0 >&2' 2>/dev/null | xargs)"
+
 # ---- A worker that gets its own job again runs it once at a time, and acknowledges the new run.
 start_hanging again "$WALRUS" consume -j 2
 "$WALRUS" cursor set again 0 >/dev/null
