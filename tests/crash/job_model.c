@@ -19,6 +19,7 @@
 #define HOUR_NS (HOUR_MS * UINT64_C(1000000))
 #define LATEST_HOURS 4U
 #define RUN_MAX 4U
+#define KEEPER (JOB_HANDLES - 1) /* this handle keeps the keys of the jobs that it loses */
 
 /* ---- time ---- */
 
@@ -74,13 +75,35 @@ static bool is_due(const struct job_model *model, const struct model_job *job)
            (job->deliveries > 0 || job->is_rescheduled || job->due_hour <= model->hour);
 }
 
+static bool is_kept(const struct job_model *model, unsigned key)
+{
+    for (size_t i = 0; key != 0 && i < model->count; i++)
+        if (model->keeps_key[i] && model->jobs[i].key == key)
+            return true;
+    return false;
+}
+
+/* Call it before the model changes, for the jobs that a cancel or a move takes from their holders. */
+static void take_away(struct job_model *model, size_t first, size_t end)
+{
+    for (size_t i = first; model->is_ordered && i < end; i++) {
+        const struct model_job *job = &model->jobs[i];
+        model->keeps_key[i] |= job->state == JOB_HELD && job->holder == KEEPER && job->key != 0;
+    }
+}
+
+static void forget_kept_keys(struct job_model *model)
+{
+    memset(model->keeps_key, 0, sizeof model->keeps_key);
+}
+
 static bool is_ready(const struct job_model *model, size_t sequence)
 {
     const struct model_job *job = &model->jobs[sequence];
     for (size_t earlier = model->first; model->is_ordered && job->key != 0 && earlier < sequence; earlier++)
         if (model->jobs[earlier].key == job->key && model->jobs[earlier].state != JOB_FINISHED)
             return false;
-    return job->state == JOB_WAITING && is_due(model, job);
+    return job->state == JOB_WAITING && is_due(model, job) && !is_kept(model, job->key);
 }
 
 /* model->count if there is none. */
@@ -117,10 +140,12 @@ static void check_figures(struct job_model *model, bool has_met_all)
     uint64_t of_key[KEYS + 1] = {0};
     uint64_t waiting = 0;
     uint64_t later = 0;
+    uint64_t kept = 0;
     for (size_t i = model->first; i < model->count; i++) {
         const struct model_job *job = &model->jobs[i];
         if (job->state == JOB_FINISHED)
             continue;
+        kept += of_key[job->key] == 0 && is_kept(model, job->key);
         waiting += model->is_ordered && job->key != 0 && of_key[job->key]++ > 0;
         later += job->state == JOB_WAITING && job->deliveries == 0 && !job->is_rescheduled && !is_due(model, job);
     }
@@ -130,7 +155,7 @@ static void check_figures(struct job_model *model, bool has_met_all)
         return;
     /* A job that waits for its key may not have been asked for its time yet. */
     if (schedule.waiting_for_key != waiting || schedule.due_later > later ||
-        (has_met_all && schedule.due_later + waiting < later))
+        (has_met_all && schedule.due_later + waiting + kept < later))
         differ(model, "%" PRIu64 " jobs wait for their key and %" PRIu64 " are due later, not %" PRIu64 " and %" PRIu64,
                schedule.waiting_for_key, schedule.due_later, waiting, later);
 }
@@ -260,6 +285,25 @@ static void answer(struct job_model *model)
     }
 }
 
+/* Releases the first lost job from `from` on. False if there is none. */
+static bool release_lost_from(struct job_model *model, size_t from)
+{
+    while (from < model->count && !model->keeps_key[from])
+        from++;
+    if (from == model->count)
+        return false;
+    model->keeps_key[from] = false;
+    if (walrus_cursor_release(model->handles[KEEPER], from, 1, NULL) != WALRUS_E_RANGE)
+        differ(model, "job %zu is still held, though it was taken away", from);
+    return true;
+}
+
+static void release_lost(struct job_model *model)
+{
+    if (!release_lost_from(model, random_between(&model->random, 0, model->count)))
+        (void)release_lost_from(model, 0);
+}
+
 /* ---- other calls ---- */
 
 static void append_job(struct job_model *model, unsigned key, unsigned due_hour)
@@ -296,12 +340,15 @@ static void change_order(struct job_model *model)
     model->changes_order = true;
     (void)succeeds(model, walrus_group_set_ordered(model->log, NULL, is_ordered, &failure));
     model->is_ordered = is_ordered;
+    if (!is_ordered)
+        forget_kept_keys(model);
 }
 
 static void move_cursor(struct job_model *model)
 {
     model->moves_to = random_between(&model->random, model->first, model->count);
     (void)succeeds(model, walrus_cursor_set(model->handles[0], model->moves_to, &failure));
+    take_away(model, 0, model->count);
     start_again(model, model->moves_to);
 }
 
@@ -318,6 +365,7 @@ static void move_and_keep(struct job_model *model)
         model->jobs[i].may_be_rescheduled = true;
     }
     (void)succeeds(model, walrus_cursor_move(model->handles[0], from, to, NULL, &failure));
+    take_away(model, from < to ? from : to, model->count);
     for (size_t i = from; i < to; i++) {
         model->jobs[i].state = JOB_FINISHED;
         model->jobs[i].is_promised = true;
@@ -341,6 +389,7 @@ static void cancel(struct job_model *model)
     for (size_t i = run.first; i < run.end; i++)
         model->jobs[i].may_finish = true;
     (void)succeeds(model, walrus_cursor_cancel(model->handles[0], &run, 1, NULL, &failure));
+    take_away(model, run.first, run.end);
     for (size_t i = run.first; i < run.end; i++) {
         model->jobs[i].is_promised |= model->jobs[i].state != JOB_FINISHED;
         model->jobs[i].state = JOB_FINISHED;
@@ -448,14 +497,18 @@ static void trim(struct job_model *model)
 static void open_handle(struct job_model *model, unsigned holder)
 {
     const struct walrus_consistency lax = {WALRUS_AT_LEAST_ONCE, holder * 5};
-    (void)succeeds(model,
-                   walrus_cursor_open(model->topic, NULL, holder > 0 ? &lax : NULL, &model->handles[holder], &failure));
+    enum walrus_code code =
+        walrus_cursor_open(model->topic, NULL, holder > 0 ? &lax : NULL, &model->handles[holder], &failure);
+    if (succeeds(model, code) && holder == KEEPER)
+        walrus_cursor_keep_keys(model->handles[holder]);
 }
 
 static void close_handle(struct job_model *model, unsigned holder)
 {
     (void)succeeds(model, walrus_cursor_close(model->handles[holder], &failure));
     model->handles[holder] = NULL;
+    if (holder == KEEPER)
+        forget_kept_keys(model);
     for (size_t i = 0; i < model->count; i++)
         if (model->jobs[i].state == JOB_HELD && model->jobs[i].holder == holder)
             model->jobs[i].state = JOB_WAITING;
@@ -487,7 +540,8 @@ void job_model_call(struct job_model *model)
         const char *name;
     } calls[] = {{150, append, "append"},
                  {255, take, "take"},
-                 {330, answer, "answer"},
+                 {320, answer, "answer"},
+                 {10, release_lost, "release a lost job"},
                  {80, read_or_peek, "read or peek"},
                  {45, pass_an_hour, "wait"},
                  {15, change_order, "change the order"},
@@ -516,6 +570,8 @@ void job_model_call(struct job_model *model)
 
 void job_model_drain(struct job_model *model)
 {
+    while (release_lost_from(model, 0))
+        ;
     for (unsigned hours = 0; hours <= LATEST_HOURS; hours++, pass_an_hour(model)) {
         do {
             while (model->difference[0] == '\0' && hand_out(model, BY_TAKE, 0, RUN_MAX) > 0)
@@ -542,6 +598,7 @@ static bool open_log(struct job_model *model, struct memory_disk *disk)
                                            .batch_entries_max = WALRUS_BATCH_ENTRIES_MAX,
                                            .segment_bytes = 64 << 10,
                                            .block_bytes_max = packing_is_forced ? 16 << 10 : 4 << 10};
+    forget_kept_keys(model);
     model->log = NULL;
     model->topic = NULL;
     memset((void *)model->handles, 0, sizeof model->handles);

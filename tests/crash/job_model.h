@@ -55,6 +55,7 @@ struct job_model {
     uint64_t held_back;   /* calls that had to leave out a job for its key or its time */
     char difference[200]; /* the first one; empty: none */
     struct model_job jobs[JOBS_MAX];
+    bool keeps_key[JOBS_MAX]; /* the job was taken from the last handle, which has not released it yet */
 };
 
 /* Makes a log on an empty disk. */

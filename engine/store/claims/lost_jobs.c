@@ -50,20 +50,7 @@ static bool shorten(struct lost_jobs *lost, size_t count)
     return true;
 }
 
-/* It notes every job that could be lost, so that nothing can fail after the change. */
-bool lost_jobs_begin(struct lost_jobs *lost)
-{
-    for (const struct key_keeper *keeper = lost->keepers; keeper; keeper = keeper->next) {
-        for (const struct outstanding_range *range = keeper->holder->first; range; range = range->next) {
-            const struct lost_job job = {range->first, range->key, range->lease_end_ns, keeper->holder};
-            if (range->key != NO_KEY && !range->available && !lost_jobs_add(lost, &job))
-                return false;
-        }
-    }
-    return true;
-}
-
-void lost_jobs_end(struct lost_jobs *lost, const struct outstanding *set)
+void lost_jobs_drop_held(struct lost_jobs *lost, const struct outstanding *set)
 {
     size_t kept = 0;
     for (size_t i = 0; i < lost->count; i++) {

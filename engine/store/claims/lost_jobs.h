@@ -36,15 +36,11 @@ struct lost_jobs {
 void lost_jobs_join(struct lost_jobs *lost, struct key_keeper *keeper, const struct holder *holder);
 bool lost_jobs_leave(struct lost_jobs *lost, struct key_keeper *keeper);
 
-/*
- * Put these two around a change that can take jobs from their holders, with no other change in between. The first
- * returns false when out of memory. The second must follow even then, and also if the change has failed.
- */
-bool lost_jobs_begin(struct lost_jobs *lost);
-void lost_jobs_end(struct lost_jobs *lost, const struct outstanding *set);
-
 /* The job's holder must have joined. False when out of memory. */
 bool lost_jobs_add(struct lost_jobs *lost, const struct lost_job *job);
+
+/* Forgets the jobs that their holder still has. */
+void lost_jobs_drop_held(struct lost_jobs *lost, const struct outstanding *set);
 
 bool lost_jobs_have_key(const struct lost_jobs *lost, uint64_t key);
 

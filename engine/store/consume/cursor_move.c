@@ -8,6 +8,7 @@
 #include "store/consume/cursor.h"
 #include "store/consume/kept.h"
 #include "store/consume/queue_state.h"
+#include "store/consume/schedule.h"
 #include "store/read/seek.h"
 #include "store/topic/watch.h"
 
@@ -29,14 +30,38 @@ void cursor_take_position_locked(struct group_cursor *cursor, const struct walru
     go_to_locked(cursor, to);
 }
 
+static enum walrus_code note_as_lost_locked(struct group_cursor *cursor, const struct outstanding_range *range,
+                                            struct walrus_error *error)
+{
+    for (uint64_t sequence = range->first; sequence < range->end; sequence++) {
+        struct lost_job job = {sequence, NO_KEY, range->lease_end_ns, range->holder};
+        enum walrus_code code = schedule_find_key_locked(cursor, range, sequence, &job.key, error);
+        if (code != WALRUS_OK)
+            return code;
+        if (job.key != NO_KEY && !lost_jobs_add(&cursor->lost_jobs, &job))
+            return group_cursor_no_memory(cursor->topic, error);
+    }
+    return WALRUS_OK;
+}
+
+/* It notes every job that could be lost, so that nothing can fail after the change. */
 enum walrus_code cursor_begin_taking_away_locked(struct group_cursor *cursor, struct walrus_error *error)
 {
-    return lost_jobs_begin(&cursor->lost_jobs) ? WALRUS_OK : group_cursor_no_memory(cursor->topic, error);
+    if (!group_is_ordered(cursor->group))
+        return WALRUS_OK;
+    for (const struct key_keeper *keeper = cursor->lost_jobs.keepers; keeper; keeper = keeper->next) {
+        for (const struct outstanding_range *range = keeper->holder->first; range; range = range->next) {
+            enum walrus_code code = range->available ? WALRUS_OK : note_as_lost_locked(cursor, range, error);
+            if (code != WALRUS_OK)
+                return code;
+        }
+    }
+    return WALRUS_OK;
 }
 
 void cursor_end_taking_away_locked(struct group_cursor *cursor)
 {
-    lost_jobs_end(&cursor->lost_jobs, &cursor->claims.outstanding);
+    lost_jobs_drop_held(&cursor->lost_jobs, &cursor->claims.outstanding);
     cursor_worker_note_leases(cursor);
 }
 

@@ -12,7 +12,10 @@ enum walrus_code cursor_move(struct walrus_cursor *handle, uint64_t from, uint64
 /* The last step of a set, once the cursor is durable at `to`. Needs the lock. */
 void cursor_take_position_locked(struct group_cursor *cursor, const struct walrus_position *to);
 
-/* lost_jobs_begin() and lost_jobs_end() for the cursor. Keep the lock in between. */
+/*
+ * Put these two around a change that can take jobs from their holders (lost_jobs.h), and keep the lock in between. The
+ * second must follow even if the first or the change has failed.
+ */
 enum walrus_code cursor_begin_taking_away_locked(struct group_cursor *cursor, struct walrus_error *error);
 void cursor_end_taking_away_locked(struct group_cursor *cursor);
 

@@ -450,6 +450,22 @@ void schedule_note_taken_locked(struct group_cursor *cursor, const struct walrus
     }
 }
 
+enum walrus_code schedule_find_key_locked(struct group_cursor *cursor, const struct outstanding_range *range,
+                                          uint64_t sequence, uint64_t *key, struct walrus_error *error)
+{
+    *key = range->key;
+    if (*key != NO_KEY || sequence < cursor->claims.outstanding.keyed_end)
+        return WALRUS_OK;
+    const struct walrus_entry *entry = NULL;
+    enum walrus_code code = read_entry(&(struct search){.cursor = cursor}, sequence, &entry, error);
+    if (code == WALRUS_OK && entry && entry->sequence == sequence)
+        *key = schedule_key_of(entry);
+    shrink(&cursor->schedule.of_old);
+    /* A damaged job can be cancelled. A replica must fail, because the others read the key. */
+    bool is_gone = code == WALRUS_E_RANGE || (code == WALRUS_E_DAMAGED && !cursor->topic->log->is_replica);
+    return is_gone ? WALRUS_OK : code;
+}
+
 /* ---- figures and settings ---- */
 
 /* While all workers are busy, no search comes to the jobs behind theirs. This counts those that wait for their key. */

@@ -72,6 +72,10 @@ enum walrus_code schedule_search_locked(struct group_cursor *cursor, const struc
 /* Notes the keys of entries that an ordered group has just taken. Without memory, the next search does that. */
 void schedule_note_taken_locked(struct group_cursor *cursor, const struct walrus_entries *entries);
 
+/* The key of an entry of `range` in an ordered group, which no search may have read yet. NO_KEY if it is gone. */
+enum walrus_code schedule_find_key_locked(struct group_cursor *cursor, const struct outstanding_range *range,
+                                          uint64_t sequence, uint64_t *key, struct walrus_error *error);
+
 /* As walrus_cursor_schedule(). */
 struct walrus_schedule_info schedule_describe_locked(struct group_cursor *cursor);
 

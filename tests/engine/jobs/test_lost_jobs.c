@@ -76,6 +76,25 @@ static void a_moved_cursor_waits_for_the_worker_too(void **state)
     close_jobs(*state, rig.jobs);
 }
 
+/* `walrus restart` claims the jobs of each worker, and no search may have come to them yet. */
+static void a_claimed_job_keeps_its_key(void **state)
+{
+    struct temp_log *temp = *state;
+    struct rig rig = {.jobs = open_jobs(temp, 0)};
+    OK(walrus_group_set_ordered(temp->log, NULL, true, &failure));
+    append_keys(rig.jobs.topic, "abab");
+    OK(walrus_cursor_open(rig.jobs.topic, NULL, NULL, &rig.worker, &failure));
+    walrus_cursor_keep_keys(rig.worker);
+    OK(walrus_cursor_claim(rig.worker, 0, 2, 0, &failure));
+    cancel(rig, 1);
+    acknowledge(rig.worker, 0, 1);
+    take_job(rig.jobs.cursor, NULL, 2, 1);
+    take_none(rig.jobs.cursor);
+    FAILS(WALRUS_E_RANGE, walrus_cursor_release(rig.worker, 1, 1, &failure));
+    take_job(rig.jobs.cursor, NULL, 3, 1);
+    close_rig(temp, rig);
+}
+
 static void the_timeout_frees_the_key_and_wakes_the_workers(void **state)
 {
     struct rig rig = open_rig(*state, "aa", 300);
@@ -124,6 +143,7 @@ int main(void)
     const struct CMUnitTest tests[] = {LOG_TEST(a_cancelled_job_keeps_its_key_until_it_is_released),
                                        LOG_TEST(a_job_that_stays_held_frees_its_key_as_usual),
                                        LOG_TEST(a_moved_cursor_waits_for_the_worker_too),
+                                       LOG_TEST(a_claimed_job_keeps_its_key),
                                        LOG_TEST(the_timeout_frees_the_key_and_wakes_the_workers),
                                        LOG_TEST(a_search_gets_past_a_long_run_of_the_key),
                                        LOG_TEST(the_exported_state_has_the_key)};
