@@ -16,6 +16,8 @@
 
 #include "tools/queue/job_processes.h"
 
+#define JOB_GUARD_RECORDS_MAX 1024U
+
 /* One job, in memory that the worker, the guard and a starting job share. The worker fills it while `leader` is 0. */
 struct job_record {
     _Atomic pid_t leader; /* set by that process; the worker clears it before it reaps the process */

@@ -14,6 +14,7 @@
 #include <signal.h>
 #include <stdio.h>
 #include <sys/mount.h>
+#include <sys/ptrace.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -95,6 +96,28 @@ static void a_guard_ends_only_the_job(void **state)
     assert_int_equal(ending_signal(pids[BYSTANDER]), SIGTERM);
 }
 
+/* A tracer keeps the first job from exiting, as a file system can that hangs. */
+static void a_job_that_cannot_exit_holds_up_no_other(void **state)
+{
+    struct job_guard guard = {0};
+    pid_t jobs[2];
+    int status;
+
+    (void)state;
+    assert_int_equal(job_guard_start(&guard, 2), 0);
+    for (unsigned i = 0; i < 2; i++) {
+        guard.records[i].identity = (struct job_identity){.mark = MARK, .own_session = true};
+        guard.records[i].leader = jobs[i] = start_sleeper("OTHER=1", true);
+    }
+    assert_int_equal(ptrace(PTRACE_SEIZE, jobs[0], NULL, PTRACE_O_TRACEEXIT), 0);
+    close(guard.lifeline);
+    guard.lifeline = -1;
+    assert_int_equal(ending_signal(jobs[1]), SIGKILL);
+    while (waitpid(jobs[0], &status, 0) == jobs[0] && WIFSTOPPED(status))
+        (void)ptrace(PTRACE_CONT, jobs[0], NULL, NULL);
+    job_guard_stop(&guard);
+}
+
 static void an_unknown_process_gets_no_signal(void **state)
 {
     (void)state;
@@ -111,6 +134,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_guard_ends_only_the_job),
+        cmocka_unit_test(a_job_that_cannot_exit_holds_up_no_other),
         cmocka_unit_test(an_unknown_process_gets_no_signal),
     };
     int status;
