@@ -320,7 +320,7 @@ static void describe_holders(const struct arguments *arguments, const struct top
             continue;
         buffer_printf(notes, "job %" PRIu64 " was held by ", job.sequence);
         job_describe_worker(notes, &job);
-        buffer_printf(notes, ", which goes on; end that worker if it hangs");
+        buffer_printf(notes, ", which loses it; `walrus consume` ends its command, other workers go on");
         buffer_append(notes, "", 1);
     }
     job_pager_reset(&pager);
@@ -414,8 +414,8 @@ const struct command cmd_job_cancel = {
     .arguments = "TOPIC [SEQUENCE...]",
     .arguments_min = 1,
     .arguments_max = COMMAND_ARGUMENTS_ANY,
-    .doc = "Finishes jobs for one group without running them, durably. A worker that holds one is not stopped, but "
-           "loses the job as after a timeout. Standard error names that worker.\v" SELECTION_HELP
+    .doc = "Finishes jobs for one group without running them, durably. A worker that holds one loses it, and "
+           "`walrus consume` ends its command. Standard error names that worker.\v" SELECTION_HELP
            "--json: one object: topic, group, cancelled.",
     .options = cancel_options,
     .run = run_job_cancel,
