@@ -6,3 +6,5 @@ test('cluster delays', bash, args: files('delays.sh'), env: python_environment +
   depends: node_programs, suite: ['programs', 'threads', 'extra'], timeout: 300)
 test('cluster workers', python, args: files('workers.py'), env: python_environment,
   depends: node_programs, suite: ['programs', 'threads', 'extra'], timeout: 300)
+test('cluster commands of jobs', python, args: files('commands.py'), env: python_environment,
+  depends: node_programs, suite: ['programs', 'threads', 'extra'], timeout: 300)

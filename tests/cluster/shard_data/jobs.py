@@ -51,10 +51,14 @@ class Moves(unittest.TestCase):
             self.assertEqual(b"".join(os.read(queue, 100) for queue in queues).decode(), numbered("job", HELD_COUNT))
             rival = Command(other, "rival", "cat", other.mount / ".consume" / "jobs")
             user.walrus("produce", "side", input="start\n")
-            user.walrus("group", "create", "worker", "reader")
+            user.walrus("group", "create", "worker", "reader", "busy")
             idlers = [start_walrus(user, "worker", "consume", "-g", "worker", "--follow", "--exec", "cat", "side"),
                       start_walrus(user, "tail", "tail", "-f", "side"),
                       Command(user, "reader", "cat", user.mount / ".consume" / "@reader" / "side")]
+            go = user.data.parent / "go"
+            busy = start_walrus(user, "busy", "consume", "-g", "busy", "-n", 1, "--exec",
+                                f"cat; until [ -e {go} ]; do sleep 0.1; done; echo finished", "side")
+            busy.await_text(busy.output, "start")
 
             def check_rival(text):
                 """A job that was given back would come before the new one. Those who wait on the node go on."""
@@ -79,6 +83,9 @@ class Moves(unittest.TestCase):
             for queue in queues:
                 self.assertEqual(os.write(queue, b"ack\n"), 4)
             self.assertEqual(rival.output().count("job"), 1)
+            go.touch()
+            wait_until(lambda: busy.process.poll() is not None, "the busy worker has ended")
+            self.assertEqual((busy.output(), busy.messages()), ("start\nfinished\n", ""))
             for idler in idlers:
                 self.assertEqual((idler.output(), idler.messages()), ("start\nbefore\naway\nback\n", ""))
 
