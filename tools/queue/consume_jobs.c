@@ -11,8 +11,10 @@ bool consume_jobs_have_room(const struct consume *consume)
 
 static void count_job(struct consume *consume, struct worker_slot *slot)
 {
-    /* A job that was taken away, or lost with its daemon, does not count for -n. */
-    if (!slot->cut_off)
+    /* A job does not count for -n if it was lost with its daemon, or while no command ran. */
+    if (slot->was_taken_away)
+        consume_count_entry(consume);
+    else if (!slot->cut_off)
         consume_count_outcome(consume, slot->outcome);
     if (slot->stops_worker)
         consume->status = CLI_UNAVAILABLE;
@@ -89,7 +91,8 @@ enum walrus_code consume_jobs_start(struct consume *consume, struct walrus_error
                                       .printer = &consume->lane->printer,
                                       .subject = consume_subject(consume)};
 
-    worker_start(&consume->worker, &origin, &consume->entries);
+    if (worker_start(&consume->worker, &origin, &consume->entries))
+        consume_count_entry(consume);
     return settle_all(consume, error);
 }
 

@@ -243,12 +243,18 @@ enum walrus_code consume_ask(struct consume *consume, struct walrus_error *error
     return consume_settle(consume, &consume->topic->source, entry, outcome, why, error);
 }
 
+void consume_count_entry(struct consume *consume)
+{
+    if (consume->printing.count != UINT64_MAX && consume->printing.count > 0)
+        consume->printing.count--;
+}
+
 void consume_count_outcome(struct consume *consume, enum consumer_outcome outcome)
 {
     if (outcome == CONSUMER_GIVE_BACK || outcome == CONSUMER_RELEASE)
         consume->printing.count = 0;
-    else if (consume->printing.count != UINT64_MAX && consume->printing.count > 0)
-        consume->printing.count--;
+    else
+        consume_count_entry(consume);
 }
 
 enum walrus_code consume_settle(struct consume *consume, struct job_source *source, const struct walrus_entry *entry,

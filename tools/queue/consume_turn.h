@@ -94,7 +94,10 @@ enum walrus_code consume_deliver(struct consume *consume, struct walrus_error *e
 /* --ack=manual: prints the entry that was taken, and settles it as the answer says. */
 enum walrus_code consume_ask(struct consume *consume, struct walrus_error *error);
 
-/* Counts a taken entry for -n. One that goes back for the next consumer is the last. */
+/* Counts a taken entry for -n. */
+void consume_count_entry(struct consume *consume);
+
+/* The same, but one that goes back for the next consumer is the last. */
 void consume_count_outcome(struct consume *consume, enum consumer_outcome outcome);
 
 /* job_source_settle(), which is repeated during an outage. */

@@ -104,26 +104,32 @@ uint32_t job_source_deliveries(const struct job_source *source, uint64_t sequenc
     return deliveries;
 }
 
-/* A cluster closes the cursors of a node that was out of reach. */
-static bool seems_lost(const struct job_source *source, uint64_t sequence)
+static enum walrus_code ask_for_hold(const struct job_source *source, uint64_t sequence)
 {
     uint32_t deliveries;
-    enum walrus_code code = service_cursor_deliveries(consumer_cursor(source->consumer), sequence, &deliveries, NULL);
 
-    return code == WALRUS_E_RANGE || code == WALRUS_E_DELETED;
+    return service_cursor_deliveries(consumer_cursor(source->consumer), sequence, &deliveries, NULL);
 }
 
 bool job_source_has_lost(const struct job_source *source, uint64_t sequence)
 {
-    struct walrus_topic_info info;
+    struct walrus_topic_info topic;
+    struct walrus_group_info group;
     struct walrus_error error;
+    enum walrus_code code = source->old_daemon ? WALRUS_OK : ask_for_hold(source, sequence);
 
-    if (source->old_daemon || !seems_lost(source, sequence))
+    if (code != WALRUS_E_RANGE && code != WALRUS_E_DELETED)
         return false;
     /* After a failover, a node may not have applied the take yet. This read makes it catch up. */
-    if (service_topic_info_current(source->topic, &info, &error) != WALRUS_OK && error_is_outage(&error))
+    enum walrus_code topic_code = service_topic_info_current(source->topic, &topic, &error);
+    if (topic_code != WALRUS_OK && error_is_outage(&error))
         return false;
-    return seems_lost(source, sequence);
+    code = ask_for_hold(source, sequence);
+    if (code != WALRUS_E_DELETED)
+        return code == WALRUS_E_RANGE;
+    /* A cluster closes the cursors of a node that was out of reach. After a deletion, nobody else gets the job. */
+    return topic_code == WALRUS_OK && !topic.deleted &&
+           service_group_find(source->service, source->group, &group, &error) == WALRUS_OK;
 }
 
 /* For a daemon of 0.2.0. A kill before the acknowledgement leaves the entry in both topics. */

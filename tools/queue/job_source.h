@@ -53,7 +53,7 @@ enum walrus_code job_source_take(struct job_source *source, struct walrus_entrie
 /* How often the group has taken the held entry, this time included. 0 if that is not known. */
 uint32_t job_source_deliveries(const struct job_source *source, uint64_t sequence);
 
-/* True if the held entry was taken away, as by a cancel. False if that is not known. */
+/* True if the held entry was taken away, as by a cancel. False if that is not known, or its topic or group is gone. */
 bool job_source_has_lost(const struct job_source *source, uint64_t sequence);
 
 /* Gives the held entry `timeout_ms` from now. An entry that was lost meanwhile is reported when it is settled. */

@@ -207,12 +207,16 @@ static void judge_attempt(const struct worker *worker, struct worker_slot *slot)
     const struct job *job = &slot->runner.job;
     const struct job_result *result = &job->result;
 
-    if (result->start_failure != 0) {
+    if (result->start_failure == E2BIG && job_command_takes_argument(&worker->command)) {
+        explain(slot, "the job is too long for the command's arguments");
+        finish_as_failed(slot);
+    } else if (result->start_failure != 0) {
         finish_without_start(worker, slot, result->start_failure);
     } else if (job->is_lost) {
         if (result->was_ended)
             cli_note(worker->cli, "entry %" PRIu64 ": ended the command, because the job was taken away",
                      sequence_of(slot));
+        slot->was_taken_away = true;
         finish_as_lost(slot);
     } else if (result->cut_off && !child_succeeded(result->wait_status)) {
         finish_without_daemon(worker, slot, "was killed");
@@ -322,7 +326,7 @@ static void end_command(struct worker_slot *slot)
 }
 
 /* After a move of the cursor, the worker can take a job that it is still running. That run is void, and ends first. */
-static void drop_earlier_run(struct worker *worker, const struct consumer *consumer, uint64_t sequence)
+static bool drop_earlier_run(struct worker *worker, const struct consumer *consumer, uint64_t sequence)
 {
     for (struct worker_slot *slot = worker->slots; slot < worker->slots + worker->slot_count; slot++) {
         if (slot->state == SLOT_FREE || slot->origin.consumer != consumer || sequence_of(slot) != sequence)
@@ -334,15 +338,17 @@ static void drop_earlier_run(struct worker *worker, const struct consumer *consu
         cli_note(worker->cli, "entry %" PRIu64 " was delivered again, so its earlier run was ended", sequence);
         finish_as_lost(slot);
         worker_free_slot(worker, slot);
+        return true;
     }
+    return false;
 }
 
-void worker_start(struct worker *worker, const struct job_origin *origin, struct walrus_entries *entries)
+bool worker_start(struct worker *worker, const struct job_origin *origin, struct walrus_entries *entries)
 {
     struct worker_slot *slot = worker->slots;
 
     INVARIANT(worker->busy_count < worker->slot_count);
-    drop_earlier_run(worker, origin->consumer, entries->items[0].sequence);
+    bool has_dropped = drop_earlier_run(worker, origin->consumer, entries->items[0].sequence);
     while (slot->state != SLOT_FREE)
         slot++;
     const struct walrus_entries spare = slot->entries;
@@ -355,13 +361,14 @@ void worker_start(struct worker *worker, const struct job_origin *origin, struct
     slot->timeout_ns = (uint64_t)origin->source->rules.job_timeout_ms * NS_PER_MS;
     slot->pause_ns = worker->backoff_ns;
     slot->attempt = 0;
-    slot->cut_off = slot->stops_worker = false;
+    slot->cut_off = slot->was_taken_away = slot->stops_worker = false;
     if (job_command_takes_argument(&worker->command) && !fill_argument(slot)) {
         explain(slot, "the job cannot be an argument, because it has a NUL byte or 128 KiB or more");
         finish_as_failed(slot);
-        return;
+    } else {
+        start_attempt(worker, slot);
     }
-    start_attempt(worker, slot);
+    return has_dropped;
 }
 
 /* ---- waiting ---- */

@@ -12,7 +12,7 @@
 #include "tools/queue/job_runner.h"
 #include "tools/queue/job_source.h"
 
-#define WORKER_JOBS_MAX 1024U
+#define WORKER_JOBS_MAX JOB_GUARD_RECORDS_MAX
 #define WORKER_FILES_PER_JOB 4U
 
 /* Where an entry was taken. All of it must outlive the job. */
@@ -45,6 +45,7 @@ struct worker_slot {
     enum consumer_outcome outcome;
     char why[JOB_WHY_MAX]; /* how the job failed */
     bool cut_off;          /* it did not finish because the daemon was lost, or the job was taken away */
+    bool was_taken_away;   /* while its command ran */
     bool stops_worker;     /* with an error */
 };
 
@@ -73,8 +74,9 @@ bool worker_has_room(const struct worker *worker);
 /*
  * Starts the job for the entry that was just taken, and leaves other `entries` in their place. The command reads the
  * entry, as the printer prints it, from its standard input. The worker must have room, and no slot may be done.
+ * Returns true if it has ended an earlier run of the same job, whose slot is then free without being settled.
  */
-void worker_start(struct worker *worker, const struct job_origin *origin, struct walrus_entries *entries);
+bool worker_start(struct worker *worker, const struct job_origin *origin, struct walrus_entries *entries);
 
 /* Waits up to `ms` for an attempt to end. Then starts the retries that are due, and ends the commands of lost jobs. */
 void worker_wait(struct worker *worker, int ms);

@@ -25,9 +25,9 @@ start_hanging() { # TOPIC COMMAND...: sets worker
 has_run() { [ "$(xargs <ran)" = "$1" ]; }
 command_has_ended() { process_has_exited "$(<hanging)"; }
 
-# ---- A cancel or a move of the cursor ends the command. The worker goes on, and the job does not count for -n.
+# ---- A cancel or a move of the cursor ends the command. The worker goes on, and the job counts for -n.
 for steer in 'job cancel t 0' 'cursor set t end'; do
-    start_hanging t "$WALRUS" consume --follow -n 1
+    start_hanging t "$WALRUS" consume --follow -n 2
     # shellcheck disable=SC2086
     "$WALRUS" $steer >/dev/null 2>&1 || fail "$steer"
     eventually command_has_ended
@@ -37,16 +37,44 @@ for steer in 'job cancel t 0' 'cursor set t end'; do
     grep -q 'ended the command' said || fail "the worker said: $(<said)"
 done
 
+# ---- -n also limits commands that take their own job away.
+seq 3 >>mnt/own
+expect "runs with -n 1" 1 "$("$WALRUS" consume -n 1 own 2>/dev/null --exec 'cat
+    "$WALRUS" job cancel own $WALRUS_ENTRY_SEQUENCE >&2; exec sleep 600' | xargs)"
+echo 1 >>mnt/rewound
+expect "runs with -j 2 -n 2" "1 1" "$("$WALRUS" consume -j 2 -n 2 rewound 2>/dev/null --exec 'cat; echo >>rewinds
+    [ "$(wc -l <rewinds)" = 4 ] || { "$WALRUS" cursor set rewound 0 >&2; exec sleep 600; }' | xargs)"
+
+# ---- A command may finish if its job can reach no other worker. The witness is ended after the others were checked.
+"$WALRUS" group create doomed
+for topic in deleted trimmed renamed split witness; do echo $topic >>mnt/$topic; done
+await_go='touch "began-$(cat)"; until [ -e go ]; do sleep 0.02; done; echo finished'
+"$WALRUS" consume -j 5 -n 5 deleted trimmed renamed split witness --exec "$await_go" >ran 2>said &
+worker=$!
+echo group >>mnt/ungrouped
+"$WALRUS" consume -g doomed ungrouped --exec "$await_go" >ran-too 2>/dev/null &
+other=$!
+for topic in deleted trimmed renamed split witness group; do eventually test -e began-$topic; done
+for change in 'restart mnt' 'group rm doomed' 'topic rm deleted' 'trim trimmed end' 'topic rename renamed moved' \
+    'topic grow --partitions 2 split' 'job cancel witness 0'; do
+    # shellcheck disable=SC2086
+    "$WALRUS" $change >/dev/null 2>problem || fail "$change: $(<problem)"
+done
+eventually grep -q 'witness.*ended the command' said
+touch go
+wait $worker $other
+expect "the commands that have finished" 5 "$(cat ran ran-too | wc -l)"
+rm go
+
 # ---- In an ordered group, the next job of the key waits until the cancelled command is gone, also after a restart.
 "$WALRUS" group create sorted --ordered
 printf 'key:%s\n' hang next | "$WALRUS" produce --key-separator : keyed
 rm hanging
 "$WALRUS" consume -g sorted --kill-after 10m --exec 'trap "touch told" TERM; echo $$ >hanging
-    until [ -e go ]; do sleep 0.02; done' -n 1 --follow keyed 2>said &
+    until [ -e go ]; do sleep 0.02; done' -n 2 --follow keyed 2>said &
 worker=$!
 eventually test -s hanging
 "$WALRUS" restart mnt >/dev/null 2>&1 || fail "restart"
-expect "the next job before the cancel" "" "$("$WALRUS" consume -g sorted keyed)"
 "$WALRUS" job cancel -g sorted keyed 0 >/dev/null 2>&1
 expect "the next job at the cancel" "" "$("$WALRUS" consume -g sorted keyed)"
 eventually test -e told

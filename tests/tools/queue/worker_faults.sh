@@ -104,5 +104,9 @@ out_is <(printf '<3:job>')
 expect 0 "$WALRUS" consume odd -- sh -c 'echo ${#1}' sh {}
 out_is <(echo 131071)
 [ "$(grep -c "moved to 'failed': the job cannot be an argument" err)" = 2 ] || fail "said: $(cat err)"
+printf '%100000s\nshort\n' x | expect 0 "$WALRUS" produce repeated
+expect 0 prlimit --stack=1048576 "$WALRUS" consume repeated -- echo {} {} {}
+out_is <(echo short short short)
+err_has "entry 0 was moved to 'failed': the job is too long"
 
 finish
