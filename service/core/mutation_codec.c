@@ -72,6 +72,7 @@ static const struct number_field numbers[] = {
     NUMBER(worker_pid),
     NUMBER(has_detail),
     NUMBER(has_choice),
+    NUMBER(keeps_keys),
 };
 
 #define NUMBER_COUNT (sizeof numbers / sizeof numbers[0])

@@ -4,12 +4,6 @@ foreach name, row : {
   'a frozen worker keeps its job': ['deadlines.sh', 'frozen_worker_loses_its_job', 'no deadline for the job of a frozen worker'],
   'due_ns is not the time that was set': ['deadlines.sh', 'due_time_is_exact', 'the due times: .* got \'[0-9]{19}'],
   'a hanging worker is not named after a restart': ['deadlines.sh', 'hanging_worker_is_named_after_a_restart', 'restart is not named', 'extra'],
-  'a cancelled command runs on': ['workers.sh', 'cancelled_command_ends_before_its_key_goes_on', 'next job starts: .* got \'running\''],
-  'a job outlives a worker that dies while starting it': ['workers.sh', 'job_of_a_killed_worker_ends', 'the job runs on without its worker'],
-  'a worker as the first process leaves zombies': ['workers.sh', 'first_process_leaves_no_zombies', 'have left [0-9]+ zombies'],
-  'job ls names pid 1 for a worker in a container': ['workers.sh', 'held_job_names_its_own_worker', 'worker.s pid: .* got \'1\''],
-  'a mistyped command empties the queue': ['workers.sh', 'mistyped_command_blames_no_job', 'jobs that wait after ./missing: .* got \'\''],
-  'a command with a placeholder finishes jobs in silence': ['workers.sh', 'placeholder_finishes_no_job_in_silence', 'got no job and no hint'],
   'a remote mount counts too many redeliveries': ['dead_letters.sh', 'remote_mount_counts_redeliveries', 'got \'group.default.redeliveries 2\''],
 }
   known_bugs += {name: {'command': [bash.full_path(), files(row[0]), row[1]], 'shows': row[2], 'suite': row.get(3, [])}}
