@@ -202,7 +202,6 @@ int main(int argc, char **argv)
     if (cli_stop_signal() != 0) {
         signal(cli_stop_signal(), SIG_DFL);
         raise(cli_stop_signal());
-        return 128 + cli_stop_signal(); /* the first process of a container cannot die of its own signal */
     }
     return status;
 }

@@ -156,7 +156,7 @@ if unshare --pid --fork --mount-proc true 2>/dev/null || leave_out "a container 
     eventually has_no_zombies "$first"
     kill "$first"
     wait $box
-    expect "the exit code after SIGTERM" 143 $?
+    expect "the exit code after SIGTERM, which cannot end the first process" 0 $?
 
     # Only the mount shows the log to the second container.
     for hidden in "$WORK/nothing" "$DATA"; do
