@@ -10,7 +10,7 @@ endif
 # One static library per layer; tests/structure/test_includes.py checks that none includes a layer above its own. What
 # they define is hidden, so that calls within the library are direct; nor does it leave the libraries that are installed.
 base = static_library('walrus-base', 'base/checksum.c', 'base/checksum_fold.c', 'base/error.c', 'base/thread.c',
-  'base/stamp.c', 'base/value_text.c',
+  'base/stamp.c', 'base/system_clock.c', 'base/value_text.c',
   include_directories: [engine_private, engine_public], gnu_symbol_visibility: 'hidden', dependencies: [isal, threads])
 format = static_library('walrus-format', 'format/acknowledged_record.c', 'format/block_header.c', 'format/catalog_record.c', 'format/cursor_slot.c',
   'format/file_header.c', 'format/journal_frame.c', 'format/manifest.c', 'format/mark_record.c', 'format/metadata.c', 'format/name.c', 'format/not_before.c', 'format/note_record.c', 'format/pack_frame.c', 'format/pack_index.c', 'format/pack_sections.c', 'format/position_record.c', 'format/queue_record.c', 'format/record_header.c', 'format/record_run.c',
@@ -42,6 +42,7 @@ api_sources = files(
   'api/api_broker.c',
   'api/api_compress.c',
   'api/api_cursor.c',
+  'api/api_deadlines.c',
   'api/api_groups.c',
   'api/api_error.c',
   'api/api_files.c',

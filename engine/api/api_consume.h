@@ -27,6 +27,18 @@ static inline enum walrus_code api_check_queue(const struct walrus_queue_setting
     return WALRUS_OK;
 }
 
+/* How much of what undo keeps is freed at a time when a move finds no space. */
+#define DEAD_LETTER_ROOM_BYTES 65536u
+
+struct letter_target;
+
+/* Opens or creates the topic to which the dead letters of `source` are appended. The caller closes target->topic. */
+enum walrus_code api_open_dead_letter(struct walrus_topic *source, const char *name, struct letter_target *target,
+                                      struct walrus_error *error);
+
+/* Call it before a job of the log can be in its last delivery. */
+void api_prepare_timer(struct walrus_log *log);
+
 enum walrus_code api_check_group_name(const char *group, struct walrus_error *error);
 
 #endif

@@ -19,7 +19,6 @@
 #include "store/consume/cursor_report.h"
 #include "store/consume/cursor_move.h"
 #include "store/consume/cursor_table.h"
-#include "store/consume/cursor_worker.h"
 #include "store/consume/dead_letter.h"
 #include "store/consume/letter_readers.h"
 #include "store/state/log_state.h"
@@ -208,9 +207,6 @@ enum walrus_code walrus_cursor_give_back(struct walrus_cursor *cursor, uint64_t 
 
 /* ---- work queues ---- */
 
-/* How much of what undo keeps is freed at a time when a move finds no space. */
-#define DEAD_LETTER_ROOM_BYTES 65536u
-
 /* Checks the caller's settings, or gets the group's into `stored`. Sets *max_deliveries to the limit in force. */
 static enum walrus_code resolve_settings(const struct walrus_cursor *cursor,
                                          const struct walrus_queue_settings **settings,
@@ -288,8 +284,8 @@ static enum walrus_code open_at_home(struct walrus_topic *source, const char *na
     return code;
 }
 
-static enum walrus_code open_dead_letter(struct walrus_topic *source, const char *name, struct letter_target *target,
-                                         struct walrus_error *error)
+enum walrus_code api_open_dead_letter(struct walrus_topic *source, const char *name, struct letter_target *target,
+                                      struct walrus_error *error)
 {
     enum walrus_code code =
         atomic_load(&source->log->replica_forwards_dead_letters) ? open_transit(source, name, target, error) : WALRUS_OK;
@@ -303,7 +299,7 @@ static enum walrus_code move_exhausted(struct walrus_cursor *cursor, const struc
                                        struct walrus_error *error)
 {
     struct letter_target target = {.detail = detail};
-    enum walrus_code code = open_dead_letter(cursor->shared->topic, dead_letter, &target, error);
+    enum walrus_code code = api_open_dead_letter(cursor->shared->topic, dead_letter, &target, error);
     struct room_wanted wanted = {.bytes = DEAD_LETTER_ROOM_BYTES};
     for (bool tries = code == WALRUS_OK; tries; tries = api_retry(target.topic->log, &wanted, &code, error))
         code = dead_letter_move_exhausted(cursor, jobs, &target, moved, error);
@@ -324,13 +320,17 @@ enum walrus_code walrus_cursor_take_jobs(struct walrus_cursor *cursor, const str
     if (!limits || !entries)
         return entries_outcome(entries,
                                error_set(error, WALRUS_E_INVALID, 0, "'limits' and 'entries' must not be NULL"));
-    enum walrus_code code = api_check_flags(flags, WALRUS_NONBLOCK, error);
+    unsigned before_last = log_moves_overdue_jobs(topic->log) ? WALRUS_BEFORE_LAST : 0;
+    enum walrus_code code = api_check_flags(flags, WALRUS_NONBLOCK | before_last, error);
     if (code == WALRUS_OK)
         code = resolve_settings(cursor, &settings, &stored, &terms.max_deliveries, error);
     if (code != WALRUS_OK)
         return entries_outcome(entries, code);
     struct walrus_error own;
     terms.lease_ms = settings->job_timeout_ms;
+    terms.dead_letter = settings->dead_letter;
+    terms.stops_before_last = (flags & WALRUS_BEFORE_LAST) != 0;
+    api_prepare_timer(topic->log);
     PROBE3(read_begin, topic->id, topic->name, PROBE_READ_TAKE);
     while (code == WALRUS_OK) {
         uint64_t exhausted = NOTHING_EXHAUSTED;
@@ -451,7 +451,7 @@ enum walrus_code walrus_cursor_fail(struct walrus_cursor *cursor, uint64_t seque
         code = cursor_deliveries(cursor, sequence, &deliveries, error);
     if (code != WALRUS_OK)
         return code;
-    code = open_dead_letter(topic, dead_letter, &target, &own);
+    code = api_open_dead_letter(topic, dead_letter, &target, &own);
     struct room_wanted wanted = {.bytes = DEAD_LETTER_ROOM_BYTES};
     for (bool tries = code == WALRUS_OK; tries; tries = api_retry(topic->log, &wanted, &code, &own))
         code = dead_letter_move_held(cursor, sequence, &target, &own);
@@ -496,12 +496,25 @@ enum walrus_code walrus_cursor_redrive(struct walrus_cursor *cursor, uint64_t se
 enum walrus_code walrus_cursor_claim(struct walrus_cursor *cursor, uint64_t sequence, uint64_t count,
                                      uint32_t job_timeout_ms, struct walrus_error *error)
 {
+    const struct walrus_queue_settings settings = {.job_timeout_ms = job_timeout_ms};
+    return walrus_cursor_claim_jobs(cursor, sequence, count, &settings, error);
+}
+
+enum walrus_code walrus_cursor_claim_jobs(struct walrus_cursor *cursor, uint64_t sequence, uint64_t count,
+                                          const struct walrus_queue_settings *settings, struct walrus_error *error)
+{
+    struct walrus_topic *topic = cursor->shared->topic;
+    struct walrus_queue_settings stored;
     struct walrus_error own;
-    enum walrus_code code = log_check_writable(cursor->shared->topic->log, error);
+    uint32_t max_deliveries = 0;
+    enum walrus_code code = resolve_settings(cursor, &settings, &stored, &max_deliveries, error);
     if (code != WALRUS_OK || count == 0)
         return code;
-    code = cursor_claim(cursor, sequence, count, job_timeout_ms, &own);
-    return topic_note_fault(cursor->shared->topic, code, &own, error);
+    const struct take_terms terms = {.lease_ms = settings->job_timeout_ms,
+                                     .max_deliveries = log_moves_overdue_jobs(topic->log) ? max_deliveries : 0,
+                                     .dead_letter = settings->dead_letter};
+    api_prepare_timer(topic->log);
+    return topic_note_fault(topic, cursor_claim(cursor, sequence, count, &terms, &own), &own, error);
 }
 
 enum walrus_code walrus_cursor_missed(struct walrus_cursor *cursor, uint64_t *missed_entries,
@@ -562,19 +575,6 @@ bool walrus_cursor_is_searching(const struct walrus_cursor *cursor)
     return atomic_load(&cursor->is_searching);
 }
 
-uint64_t walrus_consumers_next_deadline(struct walrus_log *log)
-{
-    return cursor_worker_next_deadline(log);
-}
-
-enum walrus_code walrus_consumers_expire(struct walrus_log *log, struct walrus_error *error)
-{
-    enum walrus_code code = log_check_writable(log, error);
-    if (code == WALRUS_OK)
-        cursor_worker_expire(log);
-    return code;
-}
-
 void walrus_cursor_set_holder(struct walrus_cursor *cursor, uint64_t holder_id)
 {
     consumer_snapshot_identify(cursor, holder_id);
@@ -594,5 +594,6 @@ enum walrus_code walrus_consumers_import(struct walrus_log *log, const void *byt
     if (!bytes)
         return error_set(error, WALRUS_E_INVALID, 0, "'bytes' must not be NULL");
     enum walrus_code code = log_check_writable(log, error);
+    api_prepare_timer(log);
     return code == WALRUS_OK ? error_pass(error, consumer_snapshot_import(log, bytes, size, &own), &own) : code;
 }

@@ -136,6 +136,11 @@ void walrus_replica_steer_jobs(struct walrus_log *log)
     atomic_store(&log->replica_steers_jobs, true);
 }
 
+void walrus_replica_move_overdue_jobs(struct walrus_log *log)
+{
+    atomic_store(&log->replica_moves_overdue_jobs, true);
+}
+
 void walrus_replica_schedule_jobs(struct walrus_log *log)
 {
     atomic_store(&log->replica_schedules_jobs, true);

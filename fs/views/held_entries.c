@@ -30,11 +30,10 @@ void held_entries_save(struct open_file *file, struct handover *state)
     const struct caller *opener = file->state;
     handover_put_number(state, "opener_gid", opener->gid);
     handover_put_bytes(state, "opener_groups", opener->groups, (size_t)opener->group_count * sizeof(gid_t));
-    uint64_t due_ms = atomic_load(&file->answer_due_ms);
-    if (due_ms != 0) {
-        handover_put_number(state, "answer_due_ms", due_ms);
-        handover_put_number(state, "job_sequence", file->consuming->job_sequence);
-    }
+    handover_put_number(state, "answer_due_ms", atomic_load(&file->answer_due_ms));
+    /* Also without a timeout, because `extend` can set one later. */
+    handover_put_number(state, "has_job_sequence", true);
+    handover_put_number(state, "job_sequence", file->consuming->job_sequence);
 }
 
 int held_entries_restore(struct open_file *file, const struct handover_record *record)
@@ -53,7 +52,8 @@ int held_entries_restore(struct open_file *file, const struct handover_record *r
     opener->gid = (gid_t)handover_number(record, "opener_gid");
     opener->group_count = (int)(length / sizeof(gid_t));
     uint64_t due_ms = handover_number(record, "answer_due_ms");
-    file->consuming->job_sequence = due_ms != 0 ? handover_number(record, "job_sequence") : WALRUS_NO_JOB;
+    bool has_sequence = due_ms != 0 || handover_number(record, "has_job_sequence") != 0;
+    file->consuming->job_sequence = has_sequence ? handover_number(record, "job_sequence") : WALRUS_NO_JOB;
     atomic_store(&file->answer_due_ms, due_ms);
     return 0;
 }

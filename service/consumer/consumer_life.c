@@ -360,6 +360,7 @@ enum walrus_code consumer_close(struct consumer *consumer, struct walrus_error *
     leave_share(consumer->shared);
     sequence_runs_free(&consumer->unsettled);
     free(consumer->last_queue);
+    free(consumer->dead_letter);
     free(consumer);
     return code;
 }

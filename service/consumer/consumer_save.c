@@ -16,6 +16,7 @@
 #include <string.h>
 
 #include "service/base/buffer.h"
+#include "service/core/backend.h"
 #include "service/core/handover.h"
 
 static const char *run_record_of(const struct consumer *consumer)
@@ -24,6 +25,27 @@ static const char *run_record_of(const struct consumer *consumer)
 }
 
 /* ---- saving ------------------------------------------------------------------------------------------------------ */
+
+void consumer_note_limit(struct consumer *consumer, uint32_t max_deliveries, const char *dead_letter)
+{
+    consumer->max_deliveries = 0;
+    if (max_deliveries == 0 || dead_letter == NULL)
+        return;
+    if (consumer->dead_letter == NULL || strcmp(consumer->dead_letter, dead_letter) != 0) {
+        free(consumer->dead_letter);
+        consumer->dead_letter = strdup(dead_letter);
+    }
+    if (consumer->dead_letter != NULL)
+        consumer->max_deliveries = max_deliveries;
+}
+
+static void save_limit(struct handover *state, uint32_t max_deliveries, const char *dead_letter)
+{
+    if (max_deliveries == 0 || handover_is_brief(state))
+        return;
+    handover_put_number(state, "max_deliveries", max_deliveries);
+    handover_put_text(state, "dead_letter", dead_letter);
+}
 
 static void save_pieces(struct consumer *consumer, struct handover *state)
 {
@@ -51,6 +73,10 @@ static void save_remote(const struct consumer *consumer, struct handover *state)
     handover_put_number(state, "consistency_entries", consumer->consistency.interval_entries);
     handover_put_number(state, "taken_end", consumer->taken_end);
     handover_put_number(state, "lease_ms", queue.job_timeout_ms);
+    if (consumer->lease_is_groups)
+        save_limit(state, queue.max_deliveries, queue.dead_letter);
+    else
+        save_limit(state, consumer->max_deliveries, consumer->dead_letter);
     for (size_t i = 0; i < consumer->unsettled.count; i++) {
         const struct sequence_run *run = &consumer->unsettled.items[i];
         for (uint64_t sequence = run->first; sequence - run->first < run->count; sequence++)
@@ -84,6 +110,7 @@ static void save_holding(const struct consumer *consumer, struct handover *state
     for (size_t i = 0; i < consumer->unsettled.count; i++)
         believed += consumer->unsettled.items[i].count;
     handover_put_number(state, "held_deadline_ms", consumer->deadline_ms);
+    save_limit(state, consumer->max_deliveries, consumer->dead_letter);
     uint64_t held = handover_is_brief(state) ? 0 : save_held(consumer, state); /* a crash gives all entries back */
     if (held < believed) {
         handover_begin(state, run_record_of(consumer));
@@ -111,6 +138,25 @@ void consumer_save(struct consumer *consumer, struct handover *state)
 }
 
 /* ---- restoring --------------------------------------------------------------------------------------------------- */
+
+enum walrus_code consumer_claim(struct consumer *consumer, struct sequence_run run, uint32_t timeout_ms,
+                                struct walrus_error *error)
+{
+    if (consumer->max_deliveries > 0) {
+        struct mutation claim = {.kind = MUTATION_CLAIM,
+                                 .sequence = run.first,
+                                 .count = run.count,
+                                 .has_queue = true,
+                                 .lease_ms = timeout_ms,
+                                 .max_deliveries = consumer->max_deliveries,
+                                 .other_name = consumer->dead_letter};
+        enum walrus_code code = service_submit_held(consumer->cursor, &claim, error);
+        /* The worker must keep its job even if a server is too old for the limit, or refuses its dead-letter topic. */
+        if (code == WALRUS_OK || code == WALRUS_E_RANGE || code == WALRUS_E_TIMED_OUT)
+            return code;
+    }
+    return service_cursor_claim(consumer->cursor, run.first, run.count, timeout_ms, error);
+}
 
 static enum walrus_code restore_pieces(struct consumer *consumer, const struct handover_record *record,
                                        struct walrus_error *error)
@@ -154,6 +200,8 @@ static enum walrus_code restore_held(struct consumer *consumer, const struct han
     consumer->deadline_ms = handover_number(*record, "held_deadline_ms");
     consumer->lease_ms = (uint32_t)handover_number(*record, "lease_ms"); /* a client's lease starts again */
     consumer->lost_count = handover_number(*record, "held_lost_some");
+    consumer_note_limit(consumer, (uint32_t)handover_number(*record, "max_deliveries"),
+                        handover_text(*record, "dead_letter"));
     enum walrus_code code = WALRUS_OK;
     const struct handover_record *saved;
     while (code == WALRUS_OK && (saved = handover_following(*record, run_record_of(consumer))) != NULL) {

@@ -83,8 +83,13 @@ struct consumer {
     uint64_t deadline_ms;           /* of the last consumer_take(), on the monotonic clock; 0: none */
     uint32_t lease_ms;              /* of the last take that was submitted */
     bool lease_is_groups;           /* that take used the group's job timeout instead */
+    uint32_t max_deliveries;        /* of the last take with settings of its own; 0: no limit */
+    char *dead_letter;              /* of that limit */
 
-    struct walrus_queue_settings *last_queue; /* guessed_rules.c: the group's settings at the last take; or NULL */
+    /* guessed_rules.c */
+    struct walrus_queue_settings *last_queue; /* the group's settings at the last take; or NULL */
+    unsigned take_flags;                      /* for walrus_cursor_take_jobs() */
+    uint64_t omits_flags_until_ms;            /* after an older server or level has refused them */
 
     const char *group; /* in `names`, after the topic */
     char names[];
@@ -122,6 +127,13 @@ void consumer_begin_part_locked(struct consumer *consumer, struct consumer_part 
 
 /* Lets the next thread that locks acknowledge the consumer's part, if it has one, once `last_answer` has arrived. */
 void consumer_end_part(struct consumer *consumer, struct consumer_answer last_answer);
+
+/* Remembers the delivery limit of a take, for a restart. Without memory it remembers none. */
+void consumer_note_limit(struct consumer *consumer, uint32_t max_deliveries, const char *dead_letter);
+
+/* Claims a run under that limit, so that the log still moves a job whose last delivery times out. */
+enum walrus_code consumer_claim(struct consumer *consumer, struct sequence_run run, uint32_t timeout_ms,
+                                struct walrus_error *error);
 
 /* Holds again what is still available of a saved run. Adds it to `unsettled`, and the rest to `lost_count`. */
 enum walrus_code consumer_reclaim(struct consumer *consumer, struct sequence_run run, struct walrus_error *error);

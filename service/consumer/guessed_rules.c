@@ -3,8 +3,11 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "service/base/clock.h"
 #include "service/consumer/consumer_state.h"
 #include "service/core/backend.h"
+
+#define OMIT_FLAGS_MS 10000
 
 /* Remembers nothing where reading the rules is cheap. Without memory, the next take reads them first too. */
 static void remember_rules(struct consumer *consumer, const struct consumer_rules *rules)
@@ -25,9 +28,10 @@ static void forget_rules(struct consumer *consumer)
 
 /*
  * False if the rules must be read first. A move to the dead-letter topic cannot be undone, and needs the user's right
- * to write that topic. So a take with guessed rules moves no entry, except on behalf of root.
+ * to write that topic. So except on behalf of root, a take with guessed rules moves no entry, and makes no last
+ * delivery, after whose timeout the log would move the entry.
  */
-static bool guess_rules(const struct consumer *consumer, const struct rule_source *source, struct consumer_rules *rules)
+static bool guess_rules(struct consumer *consumer, const struct rule_source *source, struct consumer_rules *rules)
 {
     /* After a wrong guess, the release would also give back the entries that the user has seen. */
     if (consumer->last_queue == NULL || consumer_has_unsettled(consumer))
@@ -36,9 +40,16 @@ static bool guess_rules(const struct consumer *consumer, const struct rule_sourc
     if (rules->settings.max_deliveries == 0)
         return true;
     rules->follows_group = source->uid == 0;
-    if (!rules->follows_group)
+    if (rules->follows_group || !source->is_far)
+        return source->is_far;
+    if (monotonic_ms() < consumer->omits_flags_until_ms) {
         rules->settings.max_deliveries = UINT32_MAX; /* any limit makes the delivery count durable */
-    return source->is_far;
+        return true;
+    }
+    if (rules->settings.max_deliveries == 1) /* each delivery is the last */
+        return false;
+    consumer->take_flags = WALRUS_BEFORE_LAST;
+    return true;
 }
 
 static bool ask_after_take(struct consumer *consumer, enum query_kind kind, void *row)
@@ -50,8 +61,8 @@ static bool ask_after_take(struct consumer *consumer, enum query_kind kind, void
 }
 
 /*
- * True if the limit would have changed the take. A take moves an entry that is past the limit, and gives the last
- * delivery no backoff.
+ * True if the limit would have changed the take. A take moves an entry that is past the limit. It gives the last
+ * delivery no backoff, and a log that knows WALRUS_BEFORE_LAST moves the entry after its timeout.
  */
 static bool has_reached_limit(struct consumer *consumer, uint64_t sequence, const struct walrus_queue_settings *queue)
 {
@@ -63,6 +74,8 @@ static bool has_reached_limit(struct consumer *consumer, uint64_t sequence, cons
         return true;
     if (deliveries != queue->max_deliveries)
         return deliveries > queue->max_deliveries;
+    if (monotonic_ms() >= consumer->omits_flags_until_ms)
+        return true;
     return !ask_after_take(consumer, QUERY_GROUP_BACKOFF, &backoff_ms) || backoff_ms != 0;
 }
 
@@ -86,19 +99,35 @@ static bool was_guess_right(struct consumer *consumer, const struct walrus_entri
            !has_reached_limit(consumer, entries->items[0].sequence, now);
 }
 
+/* Sets *is_done unless the take has to be repeated with the present rules. */
+static enum walrus_code take_by_guess(struct consumer *consumer, struct consumer_rules *rules,
+                                      struct walrus_entries *entries, struct consumer_tally *tally, bool *is_done,
+                                      struct walrus_error *error)
+{
+    enum walrus_code code = consumer_take(consumer, rules, entries, tally, error);
+    bool has_flags = consumer->take_flags != 0;
+    consumer->take_flags = 0;
+    if (has_flags && code == WALRUS_E_INVALID)
+        consumer->omits_flags_until_ms = monotonic_ms() + OMIT_FLAGS_MS;
+    if (has_flags && (code == WALRUS_E_INVALID || code == WALRUS_E_BUSY))
+        return WALRUS_OK;
+    *is_done = code != WALRUS_OK || was_guess_right(consumer, entries, rules);
+    if (*is_done)
+        return code;
+    entries->count = 0;
+    return consumer_release_unseen(consumer, error);
+}
+
 static enum walrus_code take(struct consumer *consumer, const struct rule_source *source, struct consumer_rules *rules,
                              struct walrus_entries *entries, struct consumer_tally *tally, struct walrus_error *error)
 {
     enum walrus_code code = WALRUS_OK;
-    if (guess_rules(consumer, source, rules)) {
-        code = consumer_take(consumer, rules, entries, tally, error);
-        if (code != WALRUS_OK || was_guess_right(consumer, entries, rules))
-            return code;
-        entries->count = 0;
-        code = consumer_release_unseen(consumer, error);
-    }
-    if (code == WALRUS_OK)
-        code = source->read(source->context, rules, error);
+    bool is_done = false;
+    if (guess_rules(consumer, source, rules))
+        code = take_by_guess(consumer, rules, entries, tally, &is_done, error);
+    if (code != WALRUS_OK || is_done)
+        return code;
+    code = source->read(source->context, rules, error);
     return code == WALRUS_OK ? consumer_take(consumer, rules, entries, tally, error) : code;
 }
 

@@ -4,7 +4,8 @@
  * On a cluster, reading the rules before a take waits for another machine. So a consumer takes with the rules of its
  * last take, and checks them afterwards. Reading them then does not wait: the cursor's shard has applied the take, and
  * a client has got the settings with its reply. If the present rules would have led to another result, the consumer
- * releases the job, reads the rules and takes again.
+ * releases the job, reads the rules and takes again. The log counts each take of a repeated job, so a guess stops
+ * before a job that is about to reach its limit.
  */
 #ifndef WALRUS_SERVICE_GUESSED_RULES_H
 #define WALRUS_SERVICE_GUESSED_RULES_H

@@ -348,7 +348,7 @@ static enum walrus_code execute(struct service *service, struct mutation *mutati
     case MUTATION_GROUP_SET_RULE:
         return group_rule_set(log, mutation->name, mutation->id, mutation->sequence, error);
     case MUTATION_EXPIRE:
-        return walrus_consumers_expire(log, error);
+        return apply_expire(service, mutation);
     case MUTATION_APPEND_TOPICS:
         return append_to_topics(service, mutation);
     case MUTATION_OFFSETS_COMMIT:

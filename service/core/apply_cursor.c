@@ -2,10 +2,12 @@
 
 #include <assert.h>
 #include <errno.h>
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "service/base/say.h"
 #include "service/core/holders.h"
 
 /* Sets `*settings` to `room`, or to NULL if the mutation has no settings. */
@@ -56,6 +58,16 @@ static enum walrus_code take_or_reject(const struct mutation *mutation, struct w
                                             detail_of(mutation), moved, error);
 }
 
+static enum walrus_code claim(const struct mutation *mutation, struct walrus_cursor *cursor)
+{
+    struct walrus_queue_settings room = {.job_timeout_ms = mutation->lease_ms};
+    const struct walrus_queue_settings *settings;
+    enum walrus_code code = queue_of(mutation, &room, &settings);
+    if (code != WALRUS_OK)
+        return code;
+    return walrus_cursor_claim_jobs(cursor, mutation->sequence, mutation->count, &room, mutation->result.error);
+}
+
 /* A refusal must have moved nothing. So after some letters it only ends the run, and the next attempt meets it. */
 static enum walrus_code redrive(const struct mutation *mutation, struct walrus_cursor *cursor, uint64_t *moved)
 {
@@ -103,7 +115,7 @@ static enum walrus_code change_cursor(const struct mutation *mutation, struct wa
     case MUTATION_RELEASE:
         return walrus_cursor_release(cursor, mutation->sequence, mutation->count, error);
     case MUTATION_CLAIM:
-        return walrus_cursor_claim(cursor, mutation->sequence, mutation->count, mutation->lease_ms, error);
+        return claim(mutation, cursor);
     case MUTATION_EXTEND:
         return walrus_cursor_extend(cursor, mutation->sequence, mutation->count, mutation->lease_ms, error);
     case MUTATION_SNOOZE:
@@ -164,7 +176,7 @@ enum walrus_code apply_to_cursor(struct service *service, const struct mutation 
 
 /* Letters that went into transit have left the topic as it was. */
 static void locate_dead_letters(struct service *service, const struct service_topic *topic, uint64_t count,
-                                uint64_t time_ns, struct dead_letters *letters)
+                                uint64_t time_ns, const struct dead_letters *letters)
 {
     struct walrus_topic *engine = NULL;
     struct walrus_topic_info info;
@@ -172,24 +184,55 @@ static void locate_dead_letters(struct service *service, const struct service_to
         return;
     if (walrus_topic_info(engine, &info, NULL) == WALRUS_OK && info.next_sequence >= count &&
         info.appended_ns >= time_ns)
-        *letters = (struct dead_letters){topic->id, info.next_sequence - count, count};
+        letters->note(letters->context, topic->id, info.next_sequence - count, count);
     walrus_topic_close(engine);
+}
+
+static void tell_appended(struct service *service, const struct mutation *mutation, const char *name, uint64_t count)
+{
+    struct walrus_node node;
+    if (walrus_lookup(service->log, name, &node, NULL) != WALRUS_OK)
+        return;
+    struct service_topic topic = {.id = node.id, .name = name};
+    if (mutation->result.dead_letters != NULL)
+        locate_dead_letters(service, &topic, count, mutation->stamp.time_ns, mutation->result.dead_letters);
+    service_tell_applied(service, &(struct mutation){.kind = MUTATION_APPEND, .topic = &topic});
 }
 
 static void tell_dead_letters(struct service *service, const struct mutation *mutation, const char *group,
                               uint64_t count)
 {
     struct walrus_queue_settings settings;
-    struct walrus_node node;
     const char *name = mutation->other_name;
     if (!mutation_names_target(mutation) && !mutation->has_queue)
         name = walrus_group_get_queue(service->log, group, &settings, NULL) == WALRUS_OK ? settings.dead_letter : NULL;
-    if (name != NULL && walrus_lookup(service->log, name, &node, NULL) == WALRUS_OK) {
-        struct service_topic topic = {.id = node.id, .name = name};
-        if (mutation->result.dead_letters != NULL)
-            locate_dead_letters(service, &topic, count, mutation->stamp.time_ns, mutation->result.dead_letters);
-        service_tell_applied(service, &(struct mutation){.kind = MUTATION_APPEND, .topic = &topic});
+    if (name != NULL)
+        tell_appended(service, mutation, name, count);
+}
+
+struct expiring {
+    struct service *service;
+    const struct mutation *mutation;
+};
+
+/* No worker is there to report these moves. */
+static void tell_overdue(const struct walrus_overdue_report *report, void *context)
+{
+    const struct expiring *expiring = context;
+    if (report->moved > 0) {
+        tell_appended(expiring->service, expiring->mutation, report->dead_letter, report->moved);
+        say(SAY_INFO, "%s: group '%s' moved %" PRIu64 " %s to '%s', because the last delivery timed out", report->topic,
+            report->group, report->moved, report->moved == 1 ? "entry" : "entries", report->dead_letter);
     }
+    if (report->refusal != NULL)
+        say(SAY_WARN, "%s: a job of group '%s' stays in the queue after its last delivery: %s", report->topic,
+            report->group, report->refusal->message);
+}
+
+enum walrus_code apply_expire(struct service *service, const struct mutation *mutation)
+{
+    struct expiring expiring = {service, mutation};
+    return walrus_consumers_expire_with(service->log, tell_overdue, &expiring, mutation->result.error);
 }
 
 void tell_affected(struct service *service, const struct mutation *mutation, uint64_t affected)

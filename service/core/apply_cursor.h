@@ -13,6 +13,9 @@ enum walrus_code apply_to_cursor(struct service *service, const struct mutation 
 /* Tells the listeners what such a mutation did to those entries. */
 void tell_affected(struct service *service, const struct mutation *mutation, uint64_t affected);
 
+/* Executes MUTATION_EXPIRE, and tells the listeners of its dead letters. */
+enum walrus_code apply_expire(struct service *service, const struct mutation *mutation);
+
 /* Executes MUTATION_GROUP_SET_QUEUE. */
 enum walrus_code apply_group_queue(struct walrus_log *log, const struct mutation *mutation);
 

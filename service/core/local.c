@@ -622,8 +622,6 @@ static enum walrus_code local_query(struct service *service, struct query *query
 
 const struct service_reads local_reads = {local_query, topic_close, watch_create, watch_destroy, topic_linger};
 
-static const struct service_backend local_backend = {.reads = &local_reads, .applies_inline = true};
-
 void local_set_directory(struct service *service, const char *directory)
 {
     service->directory_fd = open(directory, O_PATH | O_DIRECTORY | O_CLOEXEC);
@@ -634,6 +632,22 @@ static enum walrus_code on_compress_step(const struct walrus_slice *argument, st
 {
     return compress_answer(service, compress_step_here, argument, reply, error);
 }
+
+/* As a mutation, the moves of overdue jobs wait for a pause and reach the listeners. */
+static enum walrus_code on_timer(void *service)
+{
+    return service_submit(service, &(struct mutation){.kind = MUTATION_EXPIRE}, NULL);
+}
+
+static enum walrus_code close_local(struct service *service, struct walrus_error *error)
+{
+    (void)error;
+    walrus_consumers_set_timer(service->log, NULL, NULL);
+    return WALRUS_OK;
+}
+
+static const struct service_backend local_backend = {
+    .reads = &local_reads, .applies_inline = true, .close = close_local};
 
 enum walrus_code service_open_local(const struct walrus_options *options, struct service **service,
                                     struct walrus_error *error)
@@ -658,6 +672,7 @@ enum walrus_code service_open_local(const struct walrus_options *options, struct
         return code;
     }
     local_set_directory(made, options->data_dir);
+    walrus_consumers_set_timer(log, on_timer, made);
     const struct service_offer packing = {COMPRESS_STEP_REQUEST, .changes = true, .handle = on_compress_step,
                                           .context = made};
     code = service_offer(made, &packing, error);

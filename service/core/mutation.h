@@ -53,9 +53,9 @@ enum mutation_kind {
     MUTATION_REJECT = 34,    /* number: likewise */
     MUTATION_RELEASE = 35,
     MUTATION_DEAD_LETTER = 36, /* other_name: the dead-letter topic */
-    MUTATION_CLAIM = 37,
+    MUTATION_CLAIM = 37,       /* with has_queue, as walrus_cursor_claim_jobs() */
     MUTATION_TAKE_MISSED = 38, /* number: entries missed */
-    MUTATION_EXPIRE = 39,      /* ends the leases and job timeouts that are due */
+    MUTATION_EXPIRE = 39,      /* ends the leases and job timeouts that are due, and moves overdue jobs */
     MUTATION_DELAY = 40,       /* number: entries moved to the dead-letter topic */
     MUTATION_EXTEND = 41,
     MUTATION_GROUP_SET_BACKOFF = 42, /* delay_ms: the backoff */
@@ -92,11 +92,10 @@ struct holder_id {
     uint64_t number;  /* within that session, from 1 */
 };
 
-/* The entries that a mutation has appended to a dead-letter topic. */
+/* Is told of the entries that a mutation appends to dead-letter topics. */
 struct dead_letters {
-    uint64_t topic_id;
-    uint64_t first_sequence;
-    uint64_t count;
+    void (*note)(void *context, uint64_t topic_id, uint64_t first_sequence, uint64_t count);
+    void *context;
 };
 
 /* Where the outcome goes. Each pointer may be NULL, as all are where the submitter is on another node. */
@@ -107,7 +106,7 @@ struct mutation_result {
     struct walrus_entries *entries;
     struct service_topic **topic;
     uint64_t *number;
-    struct dead_letters *dead_letters; /* only for a caller that applies one mutation at a time */
+    const struct dead_letters *dead_letters; /* only for a caller that applies one mutation at a time */
     bool *is_searching; /* set if a take or read has found nothing only because a replica limits its search */
 };
 

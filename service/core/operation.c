@@ -98,7 +98,7 @@ static const struct operation_type operations[OPERATIONS_END] = {
     CHANGE(DEAD_LETTER) = {"move a job to a dead-letter topic", RIGHT_WRITE,
                            FIELD_CURSOR | FIELD_OTHER_NAME | FIELD_START | FIELD_DETAIL, 0, FIELD_DETAIL,
                            RULES(CONSUME, HANDLE, 1, KEEPS_NO_MORE, ROUTINE)},
-    CHANGE(CLAIM) = {"claim entries", RIGHT_WRITE, RUN | FIELD_MILLISECONDS,
+    CHANGE(CLAIM) = {"claim entries", RIGHT_WRITE, RUN | FIELD_MILLISECONDS | FIELD_QUEUE, 0, FIELD_QUEUE,
                      RULES(CONSUME, HANDLE, 1, KEEPS_NO_MORE, ROUTINE)},
     CHANGE(TAKE_MISSED) = {"count missed entries", RIGHT_WRITE, FIELD_CURSOR, RESULT_NUMBER,
                            RULES(CONSUME, HANDLE, 1, KEEPS_NO_MORE, MISSED)},
@@ -455,6 +455,8 @@ static struct level_need need_of_settings(const struct mutation *mutation)
     } else if (mutation->kind == MUTATION_GROUP_SET_RULE) {
         const struct rule *rule = group_rule_of_tag(mutation->id);
         need = (struct level_need){rule->level, rule->action};
+    } else if (mutation->kind == MUTATION_CLAIM && mutation->has_queue) {
+        need = (struct level_need){LEVEL_5, "claim jobs under a delivery limit"};
     }
     if (need.action == NULL)
         need.action = mutation_name(mutation->kind);
@@ -494,7 +496,7 @@ void mutation_resolve(struct mutation *mutation, uint64_t time_ns)
     mutation->stamp.time_ns = time_ns;
     /* Only these can create a name; the frequent kinds are spared two system calls. */
     if (mutation->name != NULL || mutation->other_name != NULL || operation_moves_letters(operation) ||
-        operation->route == ROUTE_NEW_NAME) {
+        operation->route == ROUTE_NEW_NAME || mutation->kind == MUTATION_EXPIRE) {
         mutation->stamp.uid = geteuid();
         mutation->stamp.gid = getegid();
     }

@@ -247,6 +247,8 @@ static enum walrus_code check_letters(const struct check *check, const char *sou
     struct walrus_queue_settings groups = {0};
     bool is_allowed = true;
     enum walrus_code code = WALRUS_OK;
+    if (change->kind == MUTATION_CLAIM && !change->has_queue) /* it does not follow the group's settings */
+        return WALRUS_OK;
     if (!change->has_queue && !mutation_names_target(change))
         code = service_group_get_queue_with(check->scope.shard, group, &groups, check->scope.mode, check->error);
     const char *target = code == WALRUS_OK ? permission_letter_target(change, &groups, source) : NULL;

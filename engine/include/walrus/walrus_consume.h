@@ -280,6 +280,12 @@ enum walrus_code walrus_group_get_ordered(struct walrus_log *log, const char *gr
 uint32_t walrus_backoff_delay_ms(uint32_t backoff_ms, uint32_t deliveries, uint64_t seed);
 
 /*
+ * A flag of walrus_cursor_take_jobs(), for a caller that has not checked its right to the dead-letter topic yet. If the
+ * next entry has at most one delivery left, the call takes and moves nothing, and fails with WALRUS_E_BUSY.
+ */
+#define WALRUS_BEFORE_LAST (1U << 21)
+
+/*
  * Takes entries as walrus_cursor_take() does, under queue settings (NULL: the group's).
  *
  * The delivery counts are written before the call returns, so they survive a kill of the process. With max_deliveries
@@ -291,6 +297,10 @@ uint32_t walrus_backoff_delay_ms(uint32_t backoff_ms, uint32_t deliveries, uint6
  * also on failure. If a move fails, the entry stays in the queue. For lack of space it is delayed by a second, and the
  * call goes on to the next entry. After another failure, and on a replica, the call fails. The limit does not apply to
  * consumers of the dead-letter topic itself.
+ *
+ * An entry whose last delivery ends by its job timeout is overdue. A thread of the log then moves it without waiting
+ * for a take; see walrus_consumers_expire(). If the handles of a cursor name different dead-letter topics, the entry goes
+ * to that of the latest last delivery.
  */
 enum walrus_code walrus_cursor_take_jobs(struct walrus_cursor *cursor, const struct walrus_read_limits *limits,
                                          unsigned flags, const struct walrus_queue_settings *settings,
@@ -318,7 +328,8 @@ enum walrus_code walrus_cursor_reject(struct walrus_cursor *cursor, uint64_t seq
 /*
  * As walrus_cursor_reject(), but the entries are delivered again only after delay_ms, whatever the group's backoff is.
  * Later entries go on meanwhile, and watches are woken when the delay ends. The delay is written before the call
- * returns, so it survives a kill of the process. Power loss or a full disk may shorten it.
+ * returns, so it survives a kill of the process. Power loss or a full disk may shorten it. Delays count the time that
+ * the machine sleeps, and job timeouts do not.
  */
 enum walrus_code walrus_cursor_delay(struct walrus_cursor *cursor, uint64_t sequence, uint64_t count, uint32_t delay_ms,
                                      const struct walrus_queue_settings *settings, uint64_t *dead_letters,
@@ -360,6 +371,13 @@ enum walrus_code walrus_cursor_dead_letter(struct walrus_cursor *cursor, uint64_
  */
 enum walrus_code walrus_cursor_claim(struct walrus_cursor *cursor, uint64_t sequence, uint64_t count,
                                      uint32_t job_timeout_ms, struct walrus_error *error);
+
+/*
+ * As walrus_cursor_claim(), under the queue settings (NULL: the group's) of the take. An entry that has reached
+ * max_deliveries is in its last delivery again, and can become overdue.
+ */
+enum walrus_code walrus_cursor_claim_jobs(struct walrus_cursor *cursor, uint64_t sequence, uint64_t count,
+                                          const struct walrus_queue_settings *settings, struct walrus_error *error);
 
 /*
  * Gets the number of entries that retention or a trim removed before the group consumed them, and resets it, so one
@@ -437,7 +455,8 @@ bool walrus_cursor_is_searching(const struct walrus_cursor *cursor);
 
 /*
  * Returns the earliest end of a lease, job timeout or delay in nanoseconds since the epoch, or UINT64_MAX if there is
- * none. The time may be too early, never too late. Delays count only while a handle is open on their cursor.
+ * none. The time may be too early, never too late. Delays count only while a handle is open on their cursor. While an
+ * entry is overdue, the time is in the past.
  *
  * On a replica, leases end only against the stamped time of a call that takes, reads, acknowledges or gives back, or of
  * walrus_consumers_expire(). Peeking and the statistics end none. The results of WALRUS_NONBLOCK and WALRUS_AT_HAND
@@ -445,8 +464,36 @@ bool walrus_cursor_is_searching(const struct walrus_cursor *cursor);
  */
 uint64_t walrus_consumers_next_deadline(struct walrus_log *log);
 
-/* Ends every lease, job timeout and delay of the log that is due at the time of the call, and wakes the watches. */
+/*
+ * Ends every lease, job timeout and delay of the log that is due at the time of the call, and wakes the watches. Then
+ * moves the overdue entries to their dead-letter topics. A log that is no replica does all this by itself, but
+ * walrus_log_pause_retention() also pauses those moves.
+ *
+ * If a move is refused, the entry is no longer overdue, and the next take reports why. If a move lacks space or memory,
+ * or has another failure of a single replica, the call fails and the entry stays overdue.
+ */
 enum walrus_code walrus_consumers_expire(struct walrus_log *log, struct walrus_error *error);
+
+/* What has become of the overdue entries of one cursor. It is valid during the call that hands it out. */
+struct walrus_overdue_report {
+    const char *topic;
+    const char *group;
+    const char *dead_letter;
+    uint64_t moved;
+    const struct walrus_error *refusal; /* why the others stay in the queue; NULL if no move was refused */
+};
+
+/* As walrus_consumers_expire(), and calls visit (may be NULL) after the moves of each cursor. visit must not expire. */
+enum walrus_code walrus_consumers_expire_with(struct walrus_log *log,
+                                              void (*visit)(const struct walrus_overdue_report *report, void *context),
+                                              void *context, struct walrus_error *error);
+
+/*
+ * For a program that must know of each change of its log. When entries are overdue, the log's thread calls `expire` instead
+ * of moving them. That function should call walrus_consumers_expire_with() and return its result. The thread repeats it
+ * within a second if the moves have failed. NULL ends this, and waits for a call that is running.
+ */
+void walrus_consumers_set_timer(struct walrus_log *log, enum walrus_code (*expire)(void *context), void *context);
 
 /* Gives a handle the id under which export and import know it. Ids must be unique for a cursor; 0 is "no id". */
 void walrus_cursor_set_holder(struct walrus_cursor *cursor, uint64_t holder_id);

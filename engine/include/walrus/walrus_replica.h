@@ -70,6 +70,12 @@ void walrus_replica_schedule_jobs(struct walrus_log *log);
  */
 void walrus_replica_steer_jobs(struct walrus_log *log);
 
+/*
+ * Makes walrus_consumers_expire() move overdue jobs on a replica, as on other logs, and allows WALRUS_BEFORE_LAST.
+ * Version 0.2.4 differs, so all replicas must call this at the same change, and again after each open.
+ */
+void walrus_replica_move_overdue_jobs(struct walrus_log *log);
+
 /* The namespace in which dead letters wait for another log. */
 #define WALRUS_TRANSIT_NAMESPACE "walrus-transit-5d1c7e40"
 

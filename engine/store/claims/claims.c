@@ -136,8 +136,7 @@ static uint64_t due_time(const struct outstanding_range *range, struct claims_cl
     if (!outstanding_is_delayed(range))
         return 0;
     uint64_t due_ns = range->lease_end_ns + clock.offset_ns;
-    if (range->is_later || range->is_rescheduled)
-        due_ns -= clock.jump_ns;
+    due_ns -= range->is_later || range->is_rescheduled ? clock.jump_ns : clock.slept_ns;
     return min_u64(due_ns, INT64_MAX);
 }
 

@@ -64,7 +64,8 @@ void claims_list_done(const struct claims *claims, uint64_t first, uint64_t end,
 /* Turns the times of the claims into times since the epoch. */
 struct claims_clock {
     uint64_t offset_ns;
-    uint64_t jump_ns; /* the part of the offset that the due times of later and rescheduled jobs have not followed */
+    uint64_t jump_ns;  /* the part of the offset that the due times of later and rescheduled jobs have not followed */
+    uint64_t slept_ns; /* likewise for all other delays */
 };
 
 /*

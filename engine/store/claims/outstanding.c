@@ -83,6 +83,19 @@ static void unlink_holder(struct outstanding_range *range)
     range->holder = NULL;
 }
 
+static bool is_overdue(const struct outstanding_range *range)
+{
+    return range->is_last && !range->holder;
+}
+
+static void note_overdue(struct outstanding *set, const struct outstanding_range *range)
+{
+    bool is_only = set->overdue_first >= set->overdue_end;
+    set->overdue_first = is_only ? range->first : min_u64(set->overdue_first, range->first);
+    set->overdue_end = is_only ? range->end : max_u64(set->overdue_end, range->end);
+    set->has_new_overdue = true;
+}
+
 static void count(struct outstanding *set, const struct outstanding_range *range, int sign)
 {
     uint64_t entries = (range->end - range->first) * (uint64_t)(int64_t)sign;
@@ -96,6 +109,10 @@ static void count(struct outstanding *set, const struct outstanding_range *range
         set->later_entries += entries;
     if (range->key != NO_KEY)
         set->keyed_entries += entries;
+    if (range->is_last)
+        set->last_entries += entries;
+    if (sign > 0 && is_overdue(range))
+        note_overdue(set, range);
     set->has_rescheduled |= range->is_rescheduled;
 }
 
@@ -134,6 +151,7 @@ static void copy_terms(struct outstanding_range *to, const struct outstanding_ra
     to->backoff_ms = from->backoff_ms;
     to->key = from->key;
     to->is_later = from->is_later;
+    to->is_last = from->is_last;
     to->is_as_loaded = from->is_as_loaded;
     to->is_rescheduled = from->is_rescheduled;
     link_holder(to, from->holder);
@@ -148,6 +166,7 @@ static void hand_over(struct outstanding *set, struct outstanding_range *range, 
     range->lease_end_ns = claim->lease_end_ns;
     range->taken_ns = claim->taken_ns;
     range->revocable = claim->revocable;
+    range->is_last = claim->is_last;
     range->deliveries = deliveries_changed(range->deliveries, claim->deliveries);
     link_holder(range, claim->holder);
     count(set, range, 1);
@@ -164,7 +183,7 @@ static bool same_kind(const struct outstanding_range *a, const struct outstandin
     return a->end == b->first && a->holder == b->holder && a->available == b->available &&
            a->lease_end_ns == b->lease_end_ns && a->deliveries == b->deliveries && a->revocable == b->revocable &&
            a->backoff_ms == b->backoff_ms && same_second(a->taken_ns, b->taken_ns) && a->key == b->key &&
-           a->is_rescheduled == b->is_rescheduled && !a->is_later && !b->is_later;
+           a->is_rescheduled == b->is_rescheduled && a->is_last == b->is_last && !a->is_later && !b->is_later;
 }
 
 /* Joins the range that ends at `sequence` with the one that begins there, if they are of a kind. */
@@ -213,6 +232,18 @@ struct outstanding_range *outstanding_from(const struct outstanding *set, uint64
 struct outstanding_range *outstanding_first_available(const struct outstanding *set)
 {
     return set->root && set->root->any_ready ? range_tree_ready_from(set->root, 0) : NULL;
+}
+
+struct outstanding_range *outstanding_first_overdue(struct outstanding *set)
+{
+    struct outstanding_range *range = NULL;
+    while (set->overdue_first < set->overdue_end && (range = outstanding_from(set, set->overdue_first))) {
+        if (is_overdue(range))
+            return range;
+        set->overdue_first = range->end;
+    }
+    set->overdue_first = set->overdue_end = 0;
+    return NULL;
 }
 
 bool outstanding_has_key_before(const struct outstanding *set, uint64_t key, uint64_t sequence)
@@ -273,7 +304,7 @@ void outstanding_clear(struct outstanding *set)
     free(set->spare);
     set->root = set->spare = set->by_key = NULL;
     set->held_entries = set->given_back_entries = set->later_entries = set->range_count = 0;
-    set->keyed_entries = set->key_count = set->keyed_end = set->keyed_ranges = 0;
+    set->keyed_entries = set->key_count = set->keyed_end = set->keyed_ranges = set->last_entries = 0;
     set->delayed_entries = 0; /* by an atomic store, which assigning the struct is not */
 }
 
@@ -286,7 +317,7 @@ bool outstanding_add(struct outstanding *set, const struct outstanding_span *spa
         before->lease_end_ns == claim->lease_end_ns && before->available == !claim->holder &&
         before->deliveries == deliveries && before->revocable == claim->revocable &&
         before->backoff_ms == claim->backoff_ms && same_second(before->taken_ns, claim->taken_ns) &&
-        !before->is_rescheduled) {
+        !before->is_rescheduled && !before->is_last && !claim->is_last) {
         before->end = span->end;
         before->end_offset = span->end_offset;
         *(claim->holder ? &set->held_entries : &set->given_back_entries) += span->end - span->first;
@@ -636,18 +667,23 @@ void outstanding_mark_later(struct outstanding *set)
         change_all(set, set->root, mark_later, NULL);
 }
 
-static void follow_jump(struct outstanding_range *range, const void *jump_ns)
+struct jump {
+    uint64_t jump_ns, slept_ns;
+};
+
+static void follow_jump(struct outstanding_range *range, const void *context)
 {
+    const struct jump *jump = context;
     if (range->is_later) {
         range->is_later = false;
         range->available = true;
         range->lease_end_ns = NO_LEASE;
-    } else if (range->is_rescheduled && outstanding_is_delayed(range)) {
-        range->lease_end_ns -= min_u64(*(const uint64_t *)jump_ns, range->lease_end_ns - 1);
+    } else if (outstanding_is_delayed(range)) {
+        range->lease_end_ns -= min_u64(range->is_rescheduled ? jump->jump_ns : jump->slept_ns, range->lease_end_ns - 1);
     }
 }
 
-void outstanding_follow_jump(struct outstanding *set, uint64_t jump_ns)
+void outstanding_follow_jump(struct outstanding *set, uint64_t jump_ns, uint64_t slept_ns)
 {
-    change_all(set, set->root, follow_jump, &jump_ns);
+    change_all(set, set->root, follow_jump, &(struct jump){jump_ns, slept_ns});
 }

@@ -8,6 +8,9 @@
  * the state of that one is, so only a removal lets the next job of a key go. A range is *ready* if it is available and
  * does not wait.
  *
+ * A range that is in its last delivery under a limit is *overdue* once the job timeout has taken it from its holder. It is
+ * available like any other, and stays overdue until it changes hands.
+ *
  * A set of disjoint ranges, neighbours of the same kind joined, so that memory is bounded by what is outstanding and
  * not by how many entries were ever taken: a consumer that acknowledges in the order of taking has one range.
  *
@@ -48,6 +51,9 @@ struct outstanding {
     uint64_t keyed_end; /* the keys of the entries before it are known */
     bool has_released;  /* a removal has ended a wait for a key; the owner resets it */
     bool has_rescheduled; /* some range is or was rescheduled */
+    bool has_new_overdue; /* a range has become overdue; the owner resets it */
+    uint64_t last_entries; /* in their last delivery, or overdue */
+    uint64_t overdue_first, overdue_end; /* no range outside of these is overdue */
     uint64_t random;
     struct outstanding_range *spare; /* saves an allocation for each take */
 };
@@ -72,6 +78,9 @@ struct outstanding_range *outstanding_first(const struct outstanding *set);
 struct outstanding_range *outstanding_from(const struct outstanding *set, uint64_t sequence);
 /* The lowest range that is ready. */
 struct outstanding_range *outstanding_first_available(const struct outstanding *set);
+
+/* The lowest range that is overdue. */
+struct outstanding_range *outstanding_first_overdue(struct outstanding *set);
 
 /* Whether an entry before `sequence` has the key. False for NO_KEY. */
 bool outstanding_has_key_before(const struct outstanding *set, uint64_t key, uint64_t sequence);
@@ -98,6 +107,7 @@ struct claim_terms {
     uint64_t taken_ns;
     bool revocable;
     uint32_t backoff_ms;
+    bool is_last;   /* the delivery is their last; without a holder, they are overdue */
     int deliveries; /* added to the count of each entry: -1, 0 or 1 */
 };
 
@@ -130,9 +140,10 @@ void outstanding_mark_later(struct outstanding *set);
 
 /*
  * The system's clock has jumped ahead. The entries that are due later become available, so that their headers are read
- * again, and the delays of rescheduled entries get shorter by the jump.
+ * again, and the delays of rescheduled entries get shorter by the jump. All other delays get shorter by `slept_ns`, the
+ * part of the jump during which the machine slept. Leases stay, because their holders have slept too.
  */
-void outstanding_follow_jump(struct outstanding *set, uint64_t jump_ns);
+void outstanding_follow_jump(struct outstanding *set, uint64_t jump_ns, uint64_t slept_ns);
 
 /* Adds a copy of a range, from its public fields, without joining it to a neighbour. False when out of memory. */
 bool outstanding_restore(struct outstanding *set, const struct outstanding_range *range);

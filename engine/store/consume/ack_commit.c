@@ -70,7 +70,8 @@ static bool hold_locked(struct group_cursor *cursor, struct queued_ack *ack)
                                        .lease_end_ns = range->available ? 1 : range->lease_end_ns, /* 1: long over */
                                        .taken_ns = range->taken_ns,
                                        .revocable = range->revocable,
-                                       .backoff_ms = range->backoff_ms};
+                                       .backoff_ms = range->backoff_ms,
+                                       .is_last = range->is_last};
     ack->holder = (struct holder){0};
     const struct claim_terms held = {.holder = &ack->holder, .lease_end_ns = NO_LEASE, .taken_ns = range->taken_ns};
     outstanding_pass(set, ack->first, end_of(ack), &held);

@@ -9,6 +9,7 @@
 #include "format/not_before.h"
 #include "store/consume/checkpoint.h"
 #include "store/consume/kept.h"
+#include "store/consume/overdue.h"
 #include "store/consume/queue_state.h"
 #include "store/consume/schedule.h"
 #include "store/files/sabotage.h"
@@ -58,6 +59,16 @@ static bool hold_run_locked(struct walrus_cursor *handle, const struct cursor_ru
     return true;
 }
 
+/* Under a limit, repeated entries come alone, so all of a run have one count. */
+static bool is_last_delivery_locked(const struct group_cursor *cursor, const struct cursor_run *run,
+                                    const struct take_terms *terms)
+{
+    if (terms->max_deliveries == 0)
+        return false;
+    uint32_t earlier = run->again ? outstanding_from(&cursor->claims.outstanding, run->first)->deliveries : 0;
+    return earlier >= terms->max_deliveries - 1;
+}
+
 static enum walrus_code deliver_locked(struct walrus_cursor *handle, const struct cursor_run *run,
                                        const struct take_terms *terms, const struct walrus_entries *entries,
                                        uint32_t backoff_ms, struct walrus_error *error)
@@ -65,6 +76,10 @@ static enum walrus_code deliver_locked(struct walrus_cursor *handle, const struc
     struct group_cursor *cursor = handle->shared;
     uint64_t first = run->first, end = run->after.sequence;
     uint64_t repeated = run->again ? outstanding_delivered(&cursor->claims.outstanding, first, end) : 0;
+    bool is_last = is_last_delivery_locked(cursor, run, terms);
+    bool is_marked = is_last && log_moves_overdue_jobs(cursor->topic->log);
+    if (is_marked && !overdue_set_target_locked(cursor, terms->dead_letter))
+        return group_cursor_no_memory(cursor->topic, error);
     enum walrus_code code = WALRUS_OK;
     cursor->queue.redeliveries += repeated;
     cursor->queue.totals_changed |= repeated > 0;
@@ -72,11 +87,8 @@ static enum walrus_code deliver_locked(struct walrus_cursor *handle, const struc
     if (terms->as_jobs || backoff_ms != 0)
         code = queue_state_save_deliveries_locked(cursor, first, end, 1, error);
     struct claim_terms claim = claim_of(handle, terms->lease_ms, terms->as_jobs, 1);
-    /* After its last delivery an entry only moves, so it need not wait. Under a limit, repeated ones come alone. */
-    bool is_last = backoff_ms != 0 && terms->max_deliveries > 0 &&
-                   (run->again ? outstanding_from(&cursor->claims.outstanding, first)->deliveries : 0) >=
-                       terms->max_deliveries - 1;
-    claim.backoff_ms = is_last ? 0 : backoff_ms;
+    claim.backoff_ms = is_last ? 0 : backoff_ms; /* after its last delivery an entry only moves, so it need not wait */
+    claim.is_last = is_marked;
     if (code == WALRUS_OK && !hold_run_locked(handle, run, entries, &claim))
         code = group_cursor_no_memory(cursor->topic, error);
     if (code != WALRUS_OK) {
@@ -157,6 +169,9 @@ static enum walrus_code take_locked(struct walrus_cursor *handle, const struct w
         return code;
     if (stores_counts && nonblock && (limited || !cursor->checkpoint.stream))
         return would_block(cursor, error);
+    if (terms->stops_before_last && is_last_delivery_locked(cursor, &run, terms))
+        return error_set(error, WALRUS_E_BUSY, EBUSY, "entry %" PRIu64 " of '%s' has at most one delivery left",
+                         run.first, cursor->topic->name);
     if (limited && run.again &&
         outstanding_from(&cursor->claims.outstanding, run.first)->deliveries >= terms->max_deliveries) {
         *exhausted = run.first;
@@ -216,8 +231,34 @@ enum walrus_code cursor_take(struct walrus_cursor *handle, const struct walrus_r
     return code;
 }
 
+static bool has_last_locked(const struct group_cursor *cursor, uint64_t first, uint64_t end, uint32_t max_deliveries)
+{
+    const struct outstanding_range *range;
+    for (; first < end && (range = outstanding_from(&cursor->claims.outstanding, first)); first = range->end) {
+        if (max_deliveries > 0 && range->deliveries >= max_deliveries)
+            return true;
+    }
+    return false;
+}
+
+static void hold_claimed_locked(struct walrus_cursor *handle, uint64_t first, uint64_t end,
+                                const struct take_terms *terms)
+{
+    struct outstanding *set = &handle->shared->claims.outstanding;
+    struct claim_terms claim = claim_of(handle, terms->lease_ms, true, 0);
+    uint32_t backoff_ms = atomic_load(&handle->shared->group->backoff_ms);
+    const struct outstanding_range *range;
+    while (first < end && (range = outstanding_from(set, first)) && range->first < end) {
+        uint64_t range_end = range->end;
+        claim.is_last = terms->max_deliveries > 0 && range->deliveries >= terms->max_deliveries;
+        claim.backoff_ms = claim.is_last ? 0 : backoff_ms;
+        outstanding_pass(set, first, range_end, &claim);
+        first = range_end;
+    }
+}
+
 static enum walrus_code claim_locked(struct walrus_cursor *handle, uint64_t first, uint64_t count,
-                                     uint32_t job_timeout_ms, struct walrus_error *error)
+                                     const struct take_terms *terms, struct walrus_error *error)
 {
     struct group_cursor *cursor = handle->shared;
     struct claims *claims = &cursor->claims;
@@ -238,24 +279,24 @@ static enum walrus_code claim_locked(struct walrus_cursor *handle, uint64_t firs
     if (code != WALRUS_OK)
         return code;
     if (!claims_extend(claims, end) || !claims_drop_gaps(claims, &cursor->topic->gaps) ||
+        (has_last_locked(cursor, first, end, terms->max_deliveries) &&
+         !overdue_set_target_locked(cursor, terms->dead_letter)) ||
         !outstanding_cut(&claims->outstanding, first, end))
         return group_cursor_no_memory(cursor->topic, error);
-    struct claim_terms claim = claim_of(handle, job_timeout_ms, true, 0);
-    claim.backoff_ms = atomic_load(&cursor->group->backoff_ms);
-    outstanding_pass(&claims->outstanding, first, end, &claim);
+    hold_claimed_locked(handle, first, end, terms);
     cursor_worker_note_leases(cursor);
     return WALRUS_OK;
 }
 
-enum walrus_code cursor_claim(struct walrus_cursor *handle, uint64_t sequence, uint64_t count, uint32_t job_timeout_ms,
-                              struct walrus_error *error)
+enum walrus_code cursor_claim(struct walrus_cursor *handle, uint64_t sequence, uint64_t count,
+                              const struct take_terms *terms, struct walrus_error *error)
 {
     enum walrus_code code = cursor_lock(handle, 0, error);
     if (code != WALRUS_OK)
         return code;
     code = end_reservation_locked(handle->shared, false, error);
     if (code == WALRUS_OK)
-        code = claim_locked(handle, sequence, count, job_timeout_ms, error);
+        code = claim_locked(handle, sequence, count, terms, error);
     group_cursor_unlock(handle->shared);
     return code;
 }
@@ -485,6 +526,7 @@ enum walrus_code cursor_extend(struct walrus_cursor *handle, uint64_t sequence, 
         at = range->end;
         claim.taken_ns = range->taken_ns;
         claim.backoff_ms = range->backoff_ms;
+        claim.is_last = range->is_last;
         outstanding_pass(set, first, at, &claim);
     }
     cursor_worker_note_leases(cursor);

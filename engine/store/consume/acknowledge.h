@@ -18,6 +18,8 @@ struct take_terms {
     uint32_t lease_ms;       /* 0: no lease */
     bool as_jobs;            /* the end of the lease takes the entries away, and the counts are written */
     uint32_t max_deliveries; /* 0: no limit; only with as_jobs */
+    const char *dead_letter; /* with a limit */
+    bool stops_before_last;  /* WALRUS_BEFORE_LAST */
 };
 
 #define NOTHING_EXHAUSTED UINT64_MAX
@@ -45,8 +47,8 @@ enum walrus_code cursor_give_back(struct walrus_cursor *handle, uint64_t sequenc
                                   const struct return_terms *terms, struct walrus_error *error);
 enum walrus_code cursor_extend(struct walrus_cursor *handle, uint64_t sequence, uint64_t count, uint32_t job_timeout_ms,
                                struct walrus_error *error);
-enum walrus_code cursor_claim(struct walrus_cursor *handle, uint64_t sequence, uint64_t count, uint32_t job_timeout_ms,
-                              struct walrus_error *error);
+enum walrus_code cursor_claim(struct walrus_cursor *handle, uint64_t sequence, uint64_t count,
+                              const struct take_terms *terms, struct walrus_error *error);
 enum walrus_code cursor_deliveries(struct walrus_cursor *handle, uint64_t sequence, uint32_t *deliveries,
                                    struct walrus_error *error);
 

@@ -2,6 +2,7 @@
 
 #include <inttypes.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include <utlist.h>
 
@@ -10,7 +11,9 @@
 #include "base/checksum.h"
 #include "base/error.h"
 #include "store/consume/checkpoint.h"
+#include "store/consume/cursor_list.h"
 #include "store/consume/kept.h"
+#include "store/consume/overdue.h"
 #include "store/consume/queue_state.h"
 #include "store/state/log_state.h"
 
@@ -18,10 +21,13 @@
 enum { TOPIC, GROUP, POSITION, OVERTAKEN, REDELIVERIES, DEAD_LETTERS, MISSED, RANGES, KEEPERS, CURSOR_WORDS };
 enum { FIRST, END, HOLDER, KEEPER_WORDS, LEASE_END = KEEPER_WORDS, TAKEN, DELIVERIES, FLAGS, RANGE_WORDS };
 enum { FLAG_AVAILABLE = 1, FLAG_REVOCABLE = 2, FLAG_DELAYED = 4, FLAG_LATER = 8, FLAG_KEY = 16, FLAG_RESCHEDULED = 32 };
-enum { BACKOFF_SHIFT = 32 };
+enum { FLAG_LAST = 64, BACKOFF_SHIFT = 32 };
 
 /* In a cursor's count of ranges: one more word follows the cursor, which says how far the keys are known. */
 #define HAS_KEYED_END (UINT64_C(1) << 63)
+/* Likewise: the dead-letter topic of the ranges with FLAG_LAST follows, in words that end with a zero byte. */
+#define HAS_TARGET (UINT64_C(1) << 62)
+#define RANGE_COUNT(word) ((word) & ~(HAS_KEYED_END | HAS_TARGET))
 
 #define MAGIC UINT64_C(0x31437375726c6177) /* "walrusC1" */
 #define WORD_BYTES sizeof(uint64_t)
@@ -36,54 +42,6 @@ void consumer_snapshot_identify(struct walrus_cursor *handle, uint64_t holder_id
     if (holder_id != 0)
         DL_APPEND2(cursor->identified, handle, identified_prev, identified_next);
     pthread_mutex_unlock(&cursor->lock);
-}
-
-/* ---- the cursors of a log ---- */
-
-struct cursor_list {
-    struct group_cursor **items; /* sorted by key, each with a reference to it and to its topic */
-    size_t count;
-};
-
-static int compare_keys(const void *key, const void *item)
-{
-    const struct cursor_key *a = key, *b = &(*(struct group_cursor *const *)item)->link.key;
-    if (a->topic_id != b->topic_id)
-        return a->topic_id < b->topic_id ? -1 : 1;
-    return (a->group_id > b->group_id) - (a->group_id < b->group_id);
-}
-
-static int compare_cursors(const void *a, const void *b)
-{
-    return compare_keys(&(*(struct group_cursor *const *)a)->link.key, b);
-}
-
-static bool list_cursors(struct walrus_log *log, struct cursor_list *list)
-{
-    struct group_table *groups = log_groups(log);
-    pthread_mutex_lock(&groups->cursors_lock);
-    *list = (struct cursor_list){.items = calloc(HASH_COUNT(groups->cursors) + 1, sizeof(*list->items))};
-    for (struct cursor_link *link = groups->cursors; list->items && link; link = link->hh.next) {
-        struct group_cursor *cursor = (struct group_cursor *)link;
-        if (!topic_try_acquire(cursor->topic))
-            continue;
-        group_cursor_acquire(cursor);
-        list->items[list->count++] = cursor;
-    }
-    pthread_mutex_unlock(&groups->cursors_lock);
-    if (list->items)
-        qsort(list->items, list->count, sizeof(*list->items), compare_cursors);
-    return list->items != NULL;
-}
-
-static void release_cursors(struct cursor_list *list)
-{
-    for (size_t i = 0; i < list->count; i++) {
-        struct walrus_topic *topic = list->items[i]->topic;
-        group_cursor_release(list->items[i]);
-        topic_release(topic);
-    }
-    free(list->items);
 }
 
 static enum walrus_code no_memory(struct walrus_error *error)
@@ -110,6 +68,16 @@ static void put_words(struct writer *writer, const uint64_t *words, size_t count
         store_le64(writer->bytes + writer->size, words[i]);
 }
 
+static void put_name(struct writer *writer, const char *name)
+{
+    size_t length = strlen(name);
+    for (size_t at = 0; at <= length; at += WORD_BYTES) {
+        uint8_t bytes[WORD_BYTES] = {0};
+        memcpy(bytes, name + at, min_u64(length - at, WORD_BYTES));
+        put_words(writer, &(uint64_t){load_le64(bytes)}, 1);
+    }
+}
+
 static void put_range(struct outstanding_range *range, void *context)
 {
     struct writer *writer = context;
@@ -127,6 +95,7 @@ static void put_range(struct outstanding_range *range, void *context)
     }
     words[FLAGS] |= range->key != NO_KEY ? FLAG_KEY : 0;
     words[FLAGS] |= range->is_rescheduled ? FLAG_RESCHEDULED : 0;
+    words[FLAGS] |= range->is_last && (words[HOLDER] != 0 || !range->holder) ? FLAG_LAST : 0;
     put_words(writer, words, RANGE_WORDS);
     put_words(writer, &range->key, range->key != NO_KEY);
 }
@@ -136,6 +105,7 @@ static void put_cursor_locked(struct writer *writer, struct group_cursor *cursor
     const struct walrus_cursor *keeper;
     group_cursor_settle_locked(cursor);
     uint64_t keyed_end = cursor->claims.outstanding.keyed_end;
+    bool has_target = cursor->claims.outstanding.last_entries > 0;
     uint64_t words[CURSOR_WORDS] = {
         [TOPIC] = cursor->topic->id,
         [GROUP] = cursor->group->id,
@@ -144,11 +114,14 @@ static void put_cursor_locked(struct writer *writer, struct group_cursor *cursor
         [REDELIVERIES] = cursor->queue.redeliveries,
         [DEAD_LETTERS] = cursor->queue.dead_letters,
         [MISSED] = cursor->queue.missed,
-        [RANGES] = cursor->claims.outstanding.range_count | (keyed_end != 0 ? HAS_KEYED_END : 0),
+        [RANGES] = cursor->claims.outstanding.range_count | (keyed_end != 0 ? HAS_KEYED_END : 0) |
+                   (has_target ? HAS_TARGET : 0),
     };
     DL_COUNT2(cursor->keepers, keeper, words[KEEPERS], kept_next);
     put_words(writer, words, CURSOR_WORDS);
     put_words(writer, &keyed_end, keyed_end != 0);
+    if (has_target)
+        put_name(writer, cursor->queue.letter_target);
     outstanding_each(&cursor->claims.outstanding, put_range, writer);
     for (keeper = cursor->keepers; keeper; keeper = keeper->kept_next)
         put_words(writer, (uint64_t[]){keeper->kept_first, keeper->kept_end, keeper->holder_id}, KEEPER_WORDS);
@@ -159,7 +132,7 @@ static enum walrus_code export_with(struct walrus_log *log, uint64_t clock_offse
 {
     struct writer writer = {.clock_offset_ns = clock_offset_ns};
     struct cursor_list list;
-    if (!list_cursors(log, &list))
+    if (!cursor_list_fill(log, NULL, &list))
         return no_memory(error);
     put_words(&writer, &(uint64_t){MAGIC}, 1);
     enum walrus_code code = WALRUS_OK;
@@ -172,7 +145,7 @@ static enum walrus_code export_with(struct walrus_log *log, uint64_t clock_offse
             put_cursor_locked(&writer, cursor);
         pthread_mutex_unlock(&cursor->lock);
     }
-    release_cursors(&list);
+    cursor_list_free(&list);
     put_words(&writer, &(uint64_t){crc32c(0, writer.bytes, writer.size)}, 1);
     if (code == WALRUS_OK && writer.failed)
         code = no_memory(error);
@@ -217,15 +190,32 @@ static bool get_words(struct reader *reader, uint64_t *words, size_t count)
     return true;
 }
 
+/* The name stays in the snapshot. NULL: it is invalid. */
+static const char *get_name(struct reader *reader)
+{
+    const char *name = (const char *)reader->next;
+    size_t left = (size_t)(reader->end - reader->next);
+    size_t length = strnlen(name, left);
+    size_t size = round_up(length + 1, WORD_BYTES);
+    if (length == 0 || length > WALRUS_NAME_MAX || size > left)
+        return NULL;
+    reader->next += size;
+    return name;
+}
+
 /* Reads past the ranges and keepers of a cursor. False: they are invalid. */
 static bool skip_cursor(struct reader *reader, const uint64_t cursor[CURSOR_WORDS])
 {
     uint64_t words[RANGE_WORDS], previous_end = 0, extra = 0;
     if (!get_words(reader, &extra, (cursor[RANGES] & HAS_KEYED_END) != 0) || extra > cursor[POSITION])
         return false;
-    for (uint64_t i = 0; i < (cursor[RANGES] & ~HAS_KEYED_END); i++) {
+    bool has_target = (cursor[RANGES] & HAS_TARGET) != 0;
+    if (has_target && !get_name(reader))
+        return false;
+    for (uint64_t i = 0; i < RANGE_COUNT(cursor[RANGES]); i++) {
         if (!get_words(reader, words, RANGE_WORDS) || words[FIRST] < previous_end || words[FIRST] >= words[END] ||
             words[END] > cursor[POSITION] || words[DELIVERIES] > UINT32_MAX ||
+            ((words[FLAGS] & FLAG_LAST) != 0 && (!has_target || (words[FLAGS] & FLAG_DELAYED) != 0)) ||
             !get_words(reader, &extra, (words[FLAGS] & FLAG_KEY) != 0))
             return false;
         previous_end = words[END];
@@ -269,6 +259,7 @@ static bool get_range_locked(struct reader *reader, struct group_cursor *cursor,
                                       .is_rescheduled = (words[FLAGS] & FLAG_RESCHEDULED) != 0};
     (void)get_words(reader, &range.key, (words[FLAGS] & FLAG_KEY) != 0);
     struct walrus_cursor *handle = find_handle_locked(cursor, words[HOLDER]);
+    range.is_last = (words[FLAGS] & FLAG_LAST) != 0 && (handle || words[HOLDER] == 0);
     if (handle) {
         range.holder = &handle->holder;
         range.lease_end_ns = words[LEASE_END] == 0 ? NO_LEASE : group_cursor_local_time(words[LEASE_END], offset_ns);
@@ -299,7 +290,10 @@ static enum walrus_code get_cursor_locked(struct reader reader, const uint64_t w
                          "restore group '%s' on '%s': it stands at %" PRIu64 ", but the topic ends at %" PRIu64,
                          cursor->group->name, cursor->topic->name, words[POSITION], view.end_sequence);
     (void)get_words(&reader, &claims.outstanding.keyed_end, (words[RANGES] & HAS_KEYED_END) != 0);
-    for (uint64_t i = 0; i < (words[RANGES] & ~HAS_KEYED_END); i++) {
+    if ((words[RANGES] & HAS_TARGET) != 0 && !overdue_set_target_locked(cursor, get_name(&reader)))
+        return no_memory(error);
+    group_cursor_follow_clock_locked(cursor); /* an earlier jump or sleep must not shorten the new delays */
+    for (uint64_t i = 0; i < RANGE_COUNT(words[RANGES]); i++) {
         if (!get_range_locked(&reader, cursor, &claims.outstanding)) {
             outstanding_clear(&claims.outstanding);
             return no_memory(error);
@@ -315,6 +309,7 @@ static enum walrus_code get_cursor_locked(struct reader reader, const uint64_t w
     cursor->opened_first = 0;
     cursor->settled_first = 0;
     group_cursor_settle_locked(cursor);
+    group_cursor_note_overdue_locked(cursor);
     cursor_worker_note_leases(cursor);
     cursor->wake_due = true;
     while (cursor->keepers)
@@ -336,21 +331,20 @@ enum walrus_code consumer_snapshot_import(struct walrus_log *log, const void *by
     if (!is_valid(bytes, size))
         return error_set(error, WALRUS_E_DAMAGED, 0,
                          "the consumer state (%zu bytes) is damaged or from a newer version", size);
-    if (!list_cursors(log, &list))
+    if (!cursor_list_fill(log, NULL, &list))
         return no_memory(error);
     struct reader reader = {(const uint8_t *)bytes + WORD_BYTES, (const uint8_t *)bytes + size - WORD_BYTES};
     enum walrus_code code = WALRUS_OK;
     while (code == WALRUS_OK && get_words(&reader, words, CURSOR_WORDS)) {
-        struct cursor_key key = {words[TOPIC], words[GROUP]};
-        struct group_cursor **found = bsearch(&key, list.items, list.count, sizeof(*list.items), compare_keys);
+        struct group_cursor *found = cursor_list_find(&list, (struct cursor_key){words[TOPIC], words[GROUP]});
         /* A cursor is missing if its topic was deleted and only open handles kept it. */
         if (found) {
-            pthread_mutex_lock(&(*found)->lock);
-            code = get_cursor_locked(reader, words, *found, error);
-            group_cursor_unlock(*found);
+            pthread_mutex_lock(&found->lock);
+            code = get_cursor_locked(reader, words, found, error);
+            group_cursor_unlock(found);
         }
         (void)skip_cursor(&reader, words);
     }
-    release_cursors(&list);
+    cursor_list_free(&list);
     return code;
 }

@@ -1,12 +1,15 @@
 #include "store/consume/cursor_worker.h"
 
 #include <string.h>
+#include <sys/timerfd.h>
 #include <time.h>
+#include <unistd.h>
 
 #include <utlist.h>
 
 #include "base/bytes.h"
 #include "base/clock.h"
+#include "base/system_clock.h"
 #include "store/consume/group_cursor.h"
 #include "store/state/log_state.h"
 
@@ -37,6 +40,7 @@ static void end_leases(struct group_cursor *cursor, uint64_t now_ns)
     pthread_mutex_lock(&cursor->lock);
     group_cursor_follow_clock_locked(cursor);
     cursor->wake_due |= outstanding_expire(&cursor->claims.outstanding, now_ns);
+    group_cursor_note_overdue_locked(cursor);
     cursor_worker_note_leases(cursor);
     group_cursor_unlock(cursor);
 }
@@ -46,6 +50,68 @@ static void leave_locked(struct cursor_worker *worker, struct group_cursor *curs
     if (cursor->has_lease)
         DL_DELETE2(worker->leases, cursor, lease_prev, lease_next);
     cursor->has_lease = false;
+}
+
+/* ---- sleeping ---- */
+
+static bool set_alarm(const struct cursor_worker *worker, uint64_t in_ns)
+{
+    const struct itimerspec time = {.it_value = {(time_t)(in_ns / 1000000000u), (long)(in_ns % 1000000000u)}};
+    return timerfd_settime(worker->alarm_fd, 0, &time, NULL) == 0;
+}
+
+static void wake_locked(struct cursor_worker *worker)
+{
+    if (worker->awaits_alarm)
+        (void)set_alarm(worker, 1);
+    else
+        pthread_cond_signal(&worker->thread.wake);
+}
+
+static bool has_delays_locked(const struct cursor_worker *worker)
+{
+    const struct group_cursor *cursor = worker->leases;
+    while (cursor && !cursor->has_delays)
+        cursor = cursor->lease_next;
+    return cursor != NULL;
+}
+
+/* If the machine has slept since the last call, makes the cursors with delays due for a look, and returns true. */
+static bool notice_sleep_locked(struct cursor_worker *worker)
+{
+    uint64_t slept_ns = system_clock_slept_ns(worker->clock);
+    if (slept_ns == worker->slept_ns)
+        return false;
+    worker->slept_ns = slept_ns;
+    for (struct group_cursor *cursor = worker->leases; cursor; cursor = cursor->lease_next) {
+        if (cursor->has_delays)
+            cursor->lease_end_ns = 0;
+    }
+    return true;
+}
+
+/*
+ * A wait on a condition does not count the time that the machine sleeps, and delays must. So while there are delays, the
+ * thread waits for a timer that does. Without a descriptor for it, only the next call on the cursor notices the sleep.
+ */
+static void sleep_locked(struct cursor_worker *worker, uint64_t until_ns)
+{
+    bool needs_alarm = !worker->is_stopping && has_delays_locked(worker);
+    if (needs_alarm && notice_sleep_locked(worker))
+        return;
+    if (needs_alarm && worker->alarm_fd < 0)
+        worker->alarm_fd = timerfd_create(CLOCK_BOOTTIME, TFD_CLOEXEC);
+    if (!needs_alarm || !set_alarm(worker, until_ns - min_u64(clock_monotonic_ns(), until_ns - 1))) {
+        worker_thread_sleep_locked(&worker->thread, until_ns);
+        return;
+    }
+    uint64_t expirations;
+    worker->awaits_alarm = true;
+    pthread_mutex_unlock(&worker->thread.lock);
+    ssize_t got = read(worker->alarm_fd, &expirations, sizeof(expirations));
+    (void)got; /* after an interruption the thread only looks early */
+    pthread_mutex_lock(&worker->thread.lock);
+    worker->awaits_alarm = false;
 }
 
 /* ---- the thread ---- */
@@ -144,25 +210,34 @@ static void *run(void *argument)
         if (worker->later && worker->later_ns < next_ns)
             next_ns = worker->later_ns;
         worker->wake_ns = next_ns;
-        worker_thread_sleep_locked(&worker->thread, next_ns);
+        sleep_locked(worker, next_ns);
     }
     pthread_mutex_unlock(&worker->thread.lock);
     return NULL;
 }
 
-void cursor_worker_init(struct cursor_worker *worker)
+void cursor_worker_init(struct cursor_worker *worker, struct system_clock *clock)
 {
     memset(worker, 0, sizeof(*worker));
+    worker->clock = clock;
+    worker->alarm_fd = -1;
+    worker->slept_ns = system_clock_slept_ns(worker->clock);
     worker_thread_init(&worker->thread, "walrus-cursors");
 }
 
 void cursor_worker_stop(struct cursor_worker *worker)
 {
+    pthread_mutex_lock(&worker->thread.lock);
+    worker->is_stopping = true;
+    wake_locked(worker);
+    pthread_mutex_unlock(&worker->thread.lock);
     worker_thread_end(&worker->thread);
 }
 
 void cursor_worker_fini(struct cursor_worker *worker)
 {
+    if (worker->alarm_fd >= 0)
+        close(worker->alarm_fd);
     worker_thread_fini(&worker->thread);
 }
 
@@ -178,7 +253,7 @@ bool cursor_worker_ask_checkpoint(struct group_cursor *cursor, cursor_worker_tas
         worker->task = task;
         LL_APPEND2(worker->queue, cursor, queue_next);
         atomic_store(&worker->asked, true);
-        pthread_cond_signal(&worker->thread.wake);
+        wake_locked(worker);
     }
     pthread_mutex_unlock(&worker->thread.lock);
     return asked;
@@ -191,7 +266,7 @@ bool cursor_worker_ask_later(struct group_cursor *cursor, cursor_worker_visit *v
     bool asked = worker_thread_ready_locked(&worker->thread, run, worker);
     if (asked && !worker->later) {
         worker->later_ns = clock_monotonic_ns() + LATER_NS;
-        pthread_cond_signal(&worker->thread.wake);
+        wake_locked(worker);
     }
     if (asked) {
         hold(cursor);
@@ -211,10 +286,11 @@ void cursor_worker_note_lease(struct group_cursor *cursor, uint64_t lease_end_ns
     if (lease_end_ns != NO_LEASE) {
         cursor->lease_end_ns = lease_end_ns;
         cursor->has_lease = true;
+        cursor->has_delays = !log->is_replica && cursor->claims.outstanding.delayed_entries > 0;
         DL_APPEND2(worker->leases, cursor, lease_prev, lease_next);
         if (!log->is_replica && worker_thread_ready_locked(&worker->thread, run, worker) &&
-            lease_end_ns < worker->wake_ns)
-            pthread_cond_signal(&worker->thread.wake);
+            (lease_end_ns < worker->wake_ns || (cursor->has_delays && !worker->awaits_alarm)))
+            wake_locked(worker);
     }
     pthread_mutex_unlock(&worker->thread.lock);
 }

@@ -1,6 +1,6 @@
 /*
  * cursor_worker.h - a thread of the log for what consumers should not wait for: checkpoints ahead of time, and waking
- * others when a lease ends. It starts with the first thing there is to do.
+ * others when a lease or a delay ends. It starts with the first thing there is to do.
  *
  * Without it (no thread to be had) everything works the same: checkpoints are waited for, and what a lease held is
  * found free by whoever takes next; only nobody is woken for it.
@@ -16,6 +16,7 @@
 #include "base/thread.h"
 
 struct group_cursor;
+struct system_clock;
 struct walrus_log;
 
 #define CHECKPOINTS_AT_ONCE 64u
@@ -26,6 +27,7 @@ typedef void cursor_worker_visit(struct group_cursor *cursor);
 
 struct cursor_worker {
     struct worker_thread thread; /* a cursor's lock may be held when its lock is taken, not the other way round */
+    struct system_clock *clock;  /* the log's */
     /* its lock */
     struct group_cursor *queue; /* wait for a checkpoint; each with a reference, and one to its topic */
     cursor_worker_task *task;   /* for the cursors in the queue */
@@ -35,9 +37,13 @@ struct cursor_worker {
     struct group_cursor *leases;
     _Atomic bool asked; /* something was put into the queue since the worker looked; read without the lock */
     uint64_t wake_ns;   /* when it means to look at the leases again */
+    uint64_t slept_ns;  /* system_clock_slept_ns() at its last look at the delays */
+    int alarm_fd;       /* a timer that counts the time that the machine sleeps; -1 until a delay needs it */
+    bool awaits_alarm;  /* it waits for that, and not for the thread's condition */
+    bool is_stopping;
 };
 
-void cursor_worker_init(struct cursor_worker *worker);
+void cursor_worker_init(struct cursor_worker *worker, struct system_clock *clock);
 /* Ends the thread when it is through with its queue. */
 void cursor_worker_stop(struct cursor_worker *worker);
 void cursor_worker_fini(struct cursor_worker *worker);

@@ -283,6 +283,30 @@ enum walrus_code dead_letter_move_exhausted(struct walrus_cursor *handle, const 
     return code;
 }
 
+enum walrus_code dead_letter_move_overdue(struct group_cursor *cursor, const struct letter_target *target,
+                                          uint64_t *moved, struct walrus_error *error)
+{
+    /* No close may follow that would store the slot, so each move does. */
+    struct walrus_cursor handle = {.shared = cursor, .has_own = true, .own.mode = WALRUS_STRICTLY_AT_ONCE};
+    const struct claim_terms overdue = {.lease_end_ns = NO_LEASE, .is_last = true};
+    const struct outstanding_range *range;
+    enum walrus_code code;
+    pthread_mutex_lock(&cursor->lock);
+    while ((code = prepare_locked(cursor, error)) == WALRUS_OK &&
+           (range = outstanding_first_overdue(&cursor->claims.outstanding))) {
+        struct walrus_run job = {range->first, range->first + 1};
+        code = move_locked(&handle, &job, target, "max-deliveries", &overdue, error);
+        *moved += code == WALRUS_OK;
+        bool is_trimmed = code == WALRUS_E_RANGE && job.first < atomic_load(&cursor->topic->first.sequence);
+        if (code != WALRUS_OK && !is_trimmed)
+            break;
+    }
+    cursor->claims.outstanding.has_new_overdue = false; /* the caller decides when to try again */
+    cursor->wake_due |= code != WALRUS_OK;              /* a take may have found nothing while the move held the job */
+    group_cursor_unlock(cursor);
+    return code;
+}
+
 void dead_letter_postpone(struct walrus_cursor *handle, uint64_t first, uint32_t max_deliveries)
 {
     struct group_cursor *cursor = handle->shared;
@@ -312,7 +336,8 @@ enum walrus_code dead_letter_move_held(struct walrus_cursor *handle, uint64_t se
         struct claim_terms held = {.holder = &handle->holder,
                                    .lease_end_ns = range->available ? 1 : range->lease_end_ns, /* 1: long over */
                                    .taken_ns = range->taken_ns,
-                                   .revocable = range->revocable};
+                                   .revocable = range->revocable,
+                                   .is_last = range->is_last};
         code = move_locked(handle, &(struct walrus_run){sequence, sequence + 1}, target, "rejected", &held, error);
     }
     group_cursor_unlock(cursor);

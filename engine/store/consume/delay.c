@@ -18,8 +18,7 @@ static uint64_t due_of(const struct outstanding_range *range, const struct retur
 void delay_run_locked(struct group_cursor *cursor, uint64_t first, uint64_t end, const struct return_terms *terms)
 {
     struct outstanding *set = &cursor->claims.outstanding;
-    if (set->has_rescheduled) /* an earlier jump of the clock must not shorten the new delay */
-        group_cursor_follow_clock_locked(cursor);
+    group_cursor_follow_clock_locked(cursor); /* an earlier jump or sleep must not shorten the new delay */
     uint64_t now_ns = group_cursor_clock_ns(cursor->topic->log);
     uint64_t delayed_before = set->delayed_entries;
     for (uint64_t at = first; at < end;) {

@@ -6,11 +6,12 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/stamp.h"
+#include "base/system_clock.h"
 #include "store/files/sabotage.h"
 #include "store/state/log_state.h"
 #include "store/topic/watch.h"
 
-#define CLOCK_STEP_NS INT64_C(1000000000)
+#define CLOCK_STEP_NS UINT64_C(1000000000)
 
 enum walrus_code group_cursor_no_memory(const struct walrus_topic *topic, struct walrus_error *error)
 {
@@ -35,6 +36,7 @@ struct group_cursor *group_cursor_create(struct walrus_topic *topic, struct grou
     cursor->schedule.runs_max = WALRUS_PASSED_RUNS_MAX;
     cursor->schedule.joins_from = LATER_JOINS_FROM;
     cursor->schedule.clock_offset_ns = group_cursor_clock_offset_ns(topic->log);
+    cursor->schedule.slept_ns = system_clock_slept_ns(topic->log->clock);
     cursor->schedule.clock_looked_ns = clock_monotonic_ns();
     pthread_mutex_init(&cursor->lock, NULL);
     pthread_cond_init(&cursor->checkpoint.ended, NULL);
@@ -58,6 +60,7 @@ void group_cursor_release(struct group_cursor *cursor)
     entry_window_free(&cursor->schedule.of_new);
     entry_window_free(&cursor->schedule.of_old);
     queue_records_free(&cursor->queue.unsaved_runs);
+    free(cursor->queue.letter_target);
     pthread_cond_destroy(&cursor->acks.round_ended);
     pthread_mutex_destroy(&cursor->acks.lock);
     pthread_cond_destroy(&cursor->checkpoint.ended);
@@ -247,26 +250,61 @@ uint64_t group_cursor_clock_ns(const struct walrus_log *log)
 
 uint64_t group_cursor_clock_offset_ns(const struct walrus_log *log)
 {
-    return log->is_replica ? 0 : clock_realtime_ns() - clock_monotonic_ns();
+    return log->is_replica ? 0 : system_clock_offset_ns(log->clock);
+}
+
+static uint64_t growth(uint64_t before_ns, uint64_t now_ns)
+{
+    return (int64_t)(now_ns - before_ns) > 0 ? now_ns - before_ns : 0;
+}
+
+struct claims_clock group_cursor_claims_clock(const struct group_cursor *cursor)
+{
+    if (cursor->topic->log->is_replica)
+        return (struct claims_clock){0};
+    struct claims_clock clock = {.offset_ns = system_clock_offset_ns(cursor->topic->log->clock)};
+    /* The system's clock goes on during a sleep, so there was none unless the offset has changed. */
+    if (clock.offset_ns != cursor->schedule.clock_offset_ns) {
+        clock.jump_ns = growth(cursor->schedule.clock_offset_ns, clock.offset_ns);
+        clock.slept_ns = growth(cursor->schedule.slept_ns, system_clock_slept_ns(cursor->topic->log->clock));
+    }
+    return clock;
+}
+
+static void follow_jump_locked(struct group_cursor *cursor)
+{
+    const struct claims_clock clock = group_cursor_claims_clock(cursor);
+    cursor->schedule.clock_offset_ns = clock.offset_ns;
+    cursor->schedule.slept_ns += clock.slept_ns;
+    if (max_u64(clock.jump_ns, clock.slept_ns) <= CLOCK_STEP_NS || cursor->claims.outstanding.delayed_entries == 0)
+        return;
+    outstanding_follow_jump(&cursor->claims.outstanding, clock.jump_ns, clock.slept_ns);
+    cursor->wake_due = true;
 }
 
 void group_cursor_follow_clock_locked(struct group_cursor *cursor)
 {
-    uint64_t offset_ns = group_cursor_clock_offset_ns(cursor->topic->log);
-    uint64_t jump_ns = offset_ns - cursor->schedule.clock_offset_ns;
-    if ((int64_t)jump_ns > CLOCK_STEP_NS && cursor->claims.outstanding.delayed_entries > 0) {
-        outstanding_follow_jump(&cursor->claims.outstanding, jump_ns);
-        cursor->wake_due = true;
-    }
-    cursor->schedule.clock_offset_ns = offset_ns;
+    follow_jump_locked(cursor);
     cursor->schedule.clock_looked_ns = clock_monotonic_ns();
+}
+
+void group_cursor_note_overdue_locked(struct group_cursor *cursor)
+{
+    if (!cursor->claims.outstanding.has_new_overdue)
+        return;
+    cursor->claims.outstanding.has_new_overdue = false;
+    atomic_store(&cursor->queue.has_overdue, true);
+    log_note_overdue(cursor->topic->log);
 }
 
 void group_cursor_expire_locked(struct group_cursor *cursor)
 {
     const struct walrus_log *log = cursor->topic->log;
-    if (outstanding_next_lease_end(&cursor->claims.outstanding) != NO_LEASE)
+    if (outstanding_next_lease_end(&cursor->claims.outstanding) != NO_LEASE) {
+        follow_jump_locked(cursor);
         cursor->wake_due |= outstanding_expire(&cursor->claims.outstanding, group_cursor_clock_ns(log));
+        group_cursor_note_overdue_locked(cursor);
+    }
     /* Statistics settle too, on one replica only. The result of a call must not show whether they did. */
     if (log->is_replica)
         group_cursor_settle_locked(cursor);

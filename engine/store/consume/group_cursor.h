@@ -101,6 +101,8 @@ struct cursor_queue {
     uint64_t unsaved, unsaved_first, unsaved_end;
     /* If not empty, the runs that hold all of them. Among many delayed entries, that span is too long to list. */
     struct queue_records unsaved_runs;
+    char *letter_target;     /* the dead-letter topic of the latest last delivery (overdue.h); NULL: there was none */
+    atomic_bool has_overdue; /* it may have such jobs; read without the lock */
 };
 
 /* The figures count all entries of a shared range as due once one is. So a few entries get a range each. */
@@ -114,6 +116,7 @@ struct cursor_schedule {
     size_t stopped_at_runs;             /* a search has met that limit with so many ranges; 0: none has */
     bool met_redriven; /* the last read came to a redriven job */
     uint64_t clock_offset_ns;           /* when somebody last looked */
+    uint64_t slept_ns;                  /* system_clock_slept_ns() then */
     uint64_t clock_looked_ns;           /* that time, by the monotonic clock */
     atomic_bool is_used;                /* there was a search; a trim reads it without the lock */
 };
@@ -174,6 +177,7 @@ struct group_cursor {
     struct group_cursor *later_next;              /* among those whose slot lags */
     struct group_cursor *lease_next, *lease_prev; /* among those with leases */
     bool has_lease;
+    bool has_delays;
     uint64_t lease_end_ns;
 };
 
@@ -252,9 +256,13 @@ static inline void cursor_advance_locked(struct group_cursor *cursor, const stru
 void group_cursor_settle_locked(struct group_cursor *cursor);
 /* The totals to store. A crash ends all holds, so held jobs that a trim has removed count as missed. Needs the lock. */
 struct queue_totals group_cursor_totals_locked(const struct group_cursor *cursor);
-/* Delays run by the monotonic clock. If the system's clock has jumped ahead, the due times are read again. Needs the
- * lock, which group_cursor_unlock() must release. */
+/* What the cursor's times have not followed yet, since nobody follows the clock without a handle. Needs the lock. */
+struct claims_clock group_cursor_claims_clock(const struct group_cursor *cursor);
+/* Delays run by the monotonic clock. If the system's clock has jumped ahead or the machine has slept, they are
+ * corrected. Needs the lock, which group_cursor_unlock() must release. */
 void group_cursor_follow_clock_locked(struct group_cursor *cursor);
+/* Tells the log's timer of jobs that have become overdue (overdue.h). Needs the lock. */
+void group_cursor_note_overdue_locked(struct group_cursor *cursor);
 /* Ends the leases that are due. On a replica every call that changes the cursor starts with it, and nothing else ends
  * leases. Needs the lock, which group_cursor_unlock() must release. */
 void group_cursor_expire_locked(struct group_cursor *cursor);

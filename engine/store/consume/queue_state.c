@@ -17,14 +17,6 @@ static struct queue_file *file_of(const struct group_cursor *cursor)
     return &log_groups(cursor->topic->log)->queue;
 }
 
-/* Nobody follows the clock for a cursor without a handle, so it may have jumped ahead since the last look. */
-static struct claims_clock clock_of(const struct group_cursor *cursor)
-{
-    uint64_t offset_ns = group_cursor_clock_offset_ns(cursor->topic->log);
-    int64_t jump_ns = (int64_t)(offset_ns - cursor->schedule.clock_offset_ns);
-    return (struct claims_clock){.offset_ns = offset_ns, .jump_ns = jump_ns > 0 ? (uint64_t)jump_ns : 0};
-}
-
 static void add_totals(struct queue_records *records, struct queue_totals totals)
 {
     queue_records_add(records, &(struct queue_record){.kind = QUEUE_TOTALS, .totals = totals});
@@ -246,7 +238,7 @@ void queue_state_save_delays_locked(struct group_cursor *cursor, uint64_t first,
     cursor->queue.claims_changed = true;
     if (log->read_only_errno != 0 || atomic_load(&cursor->group->deleted))
         return;
-    claims_list_deliveries(&cursor->claims, first, end, 0, clock_of(cursor), &records);
+    claims_list_deliveries(&cursor->claims, first, end, 0, group_cursor_claims_clock(cursor), &records);
     (void)store(cursor, &records, false, NULL);
 }
 
@@ -331,7 +323,7 @@ static enum walrus_code write_kind(struct piece_writer *writer, enum queue_recor
 {
     const struct claims *claims = &writer->cursor->claims;
     struct queue_records *records = &writer->records;
-    const struct claims_clock clock = clock_of(writer->cursor);
+    const struct claims_clock clock = group_cursor_claims_clock(writer->cursor);
     enum walrus_code code = WALRUS_OK;
     for (uint64_t first = part.first, end = 0; code == WALRUS_OK && first < part.end; first = end) {
         end = end_of_piece(&claims->outstanding, first, part.end);

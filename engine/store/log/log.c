@@ -8,6 +8,7 @@
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "base/error.h"
+#include "base/system_clock.h"
 #include "base/random.h"
 #include "format/record_header.h"
 #include "io/io_mirror.h"
@@ -15,6 +16,7 @@
 #include "io/lock_file.h"
 #include "store/consume/cursor_table.h"
 #include "store/consume/cursor_worker.h"
+#include "store/consume/overdue.h"
 #include "store/consume/group_table.h"
 #include "store/consume/read_ahead.h"
 #include "store/files/filled_holes.h"
@@ -134,6 +136,7 @@ struct walrus_log *log_allocate(void)
     struct {
         struct walrus_log log;
         struct group_table groups;
+        struct system_clock clock;
         struct cursor_worker cursor_worker;
         struct read_ahead read_ahead;
         struct producer_table producers;
@@ -141,6 +144,7 @@ struct walrus_log *log_allocate(void)
     if (!whole)
         return NULL;
     whole->log.groups = &whole->groups;
+    whole->log.clock = &whole->clock;
     whole->log.cursor_worker = &whole->cursor_worker;
     whole->log.read_ahead = &whole->read_ahead;
     whole->log.producers = &whole->producers;
@@ -187,6 +191,8 @@ static void release_parts(struct walrus_log *log)
     packer_fini(&log->packer);
     frame_cache_fini(&log->frames);
     janitor_fini(&log->janitor);
+    pthread_mutex_destroy(&log->timer.call_lock);
+    pthread_mutex_destroy(&log->timer.round_lock);
     marker_fini(&log->marker);
     if (log->catalog.file)
         catalog_close(&log->catalog);
@@ -313,7 +319,7 @@ static enum walrus_code open_on(struct io *io, const struct walrus_options *opti
     }
     notes_init(&made->notes, io, &made->syncs, is_replica);
     producers_init(made->producers);
-    cursor_worker_init(log_cursor_worker(made));
+    cursor_worker_init(log_cursor_worker(made), made->clock);
     read_ahead_init(log_read_ahead(made));
     journal_init(&made->journal, io, options->journal_bytes, &made->syncs);
     segment_set_init(&made->segments, io, options->segment_bytes, &made->syncs,
@@ -321,6 +327,8 @@ static enum walrus_code open_on(struct io *io, const struct walrus_options *opti
     if (is_replica) /* the Raft log needs the free space too */
         made->segments.reserve_ahead_bytes = REPLICA_RESERVE_AHEAD_BYTES;
     janitor_init(&made->janitor, made);
+    pthread_mutex_init(&made->timer.call_lock, NULL);
+    pthread_mutex_init(&made->timer.round_lock, NULL);
     packer_init(&made->packer, made);
     frame_cache_init(&made->frames);
     marker_init(&made->marker, made, write_mark, options->mark_bytes, io->no_threads);
@@ -441,6 +449,7 @@ enum walrus_code log_close(struct walrus_log *log, struct walrus_error *error)
     /* There is nobody to wait for, and nothing that this process may write. What the log takes goes with it. */
     if (log->births != lock_file_births)
         return WALRUS_OK;
+    overdue_stop_timer(log);
     packer_stop(&log->packer);
     cursor_worker_stop(log_cursor_worker(log));
     read_ahead_stop(log_read_ahead(log));

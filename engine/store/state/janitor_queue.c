@@ -73,6 +73,14 @@ void janitor_note_all(struct janitor *janitor)
     pthread_mutex_unlock(&janitor->worker.lock);
 }
 
+void janitor_note_overdue(struct janitor *janitor)
+{
+    pthread_mutex_lock(&janitor->worker.lock);
+    janitor->has_overdue = true;
+    janitor_wake_locked(janitor);
+    pthread_mutex_unlock(&janitor->worker.lock);
+}
+
 void janitor_note_topic(struct janitor *janitor, struct walrus_topic *topic)
 {
     pthread_mutex_lock(&janitor->worker.lock);

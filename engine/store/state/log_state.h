@@ -89,6 +89,18 @@ struct log_undo {
     _Atomic uint64_t releases;       /* blocks and topics that were kept and have been freed */
 };
 
+/* What moves overdue jobs to their dead-letter topics (consume/overdue.h). */
+struct log_timer {
+    atomic_bool has_overdue;
+    /* walrus_consumers_expire(). The store cannot name it, so the API sets it before any job can be overdue. */
+    enum walrus_code (*_Atomic expire_itself)(struct walrus_log *log, struct walrus_error *error);
+    pthread_mutex_t call_lock;                 /* guards the next three, and is held over the janitor's call */
+    enum walrus_code (*expire)(void *context); /* of walrus_consumers_set_timer() */
+    void *context;
+    bool is_stopped;
+    pthread_mutex_t round_lock; /* held over a round of moves; after `call_lock`, and before all other locks */
+};
+
 /* How topics reach the parts of the store above them. Set when the log is opened. */
 struct log_hooks {
     void (*detach_topic)(struct walrus_topic *topic); /* frees its cursors and watches; NULL in an inspection */
@@ -116,6 +128,7 @@ struct walrus_log {
     atomic_bool replica_forwards_dead_letters;
     atomic_bool replica_schedules_jobs;
     atomic_bool replica_steers_jobs;
+    atomic_bool replica_moves_overdue_jobs;
     uint64_t log_id;
     _Atomic uint64_t salts; /* of the blocks that are made: random at the open, then moved on for each */
     struct catalog catalog;
@@ -132,10 +145,12 @@ struct walrus_log {
     struct queue_file *queue; /* part of `groups`; NULL until it is loaded */
     /* Called before a topic gets a block of `bytes`; NULL until the log is open. */
     void (*before_growth)(struct walrus_log *log, uint64_t bytes);
+    struct system_clock *clock; /* converts the times of leases and delays */
     struct cursor_worker *cursor_worker;
     struct read_ahead *read_ahead;
     struct flusher flusher;
     struct janitor janitor;
+    struct log_timer timer;
     struct packer packer;
     struct frame_cache frames;
     struct batch_order batch_order;
@@ -203,6 +218,20 @@ static inline bool log_schedules_jobs(const struct walrus_log *log)
 static inline bool log_steers_jobs(const struct walrus_log *log)
 {
     return !log->is_replica || atomic_load(&log->replica_steers_jobs);
+}
+
+/* See walrus_replica_move_overdue_jobs(). */
+static inline bool log_moves_overdue_jobs(const struct walrus_log *log)
+{
+    return !log->is_replica || atomic_load(&log->replica_moves_overdue_jobs);
+}
+
+/* Some cursor has overdue jobs. On a replica, only a stamped call may move them. */
+static inline void log_note_overdue(struct walrus_log *log)
+{
+    atomic_store(&log->timer.has_overdue, true);
+    if (!log->is_replica)
+        janitor_note_overdue(&log->janitor);
 }
 
 /* What undo keeps and could free. */

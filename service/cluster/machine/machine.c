@@ -165,16 +165,26 @@ static enum walrus_code apply_purge(struct machine *machine, struct mutation *mu
     return code;
 }
 
-/* Taking or rejecting a job can append it to a dead-letter topic. */
+struct letter_notes {
+    struct step *step;
+    bool has_failed;
+};
+
+static void note_letters(void *context, uint64_t topic_id, uint64_t first_sequence, uint64_t count)
+{
+    struct letter_notes *notes = context;
+    notes->has_failed |= note_appended(notes->step, topic_id, first_sequence, count) != WALRUS_OK;
+}
+
+/* Taking or rejecting a job can append it to a dead-letter topic, and so can the end of its timeout. */
 static enum walrus_code apply_other(struct step *step, struct mutation *mutation)
 {
-    struct dead_letters letters = {0};
+    struct letter_notes notes = {.step = step};
+    const struct dead_letters letters = {note_letters, &notes};
     mutation->result.dead_letters = &letters;
     enum walrus_code code = mutation_apply(step->machine->service, mutation);
     mutation->result.dead_letters = NULL;
-    if (letters.count > 0 && note_appended(step, letters.topic_id, letters.first_sequence, letters.count) != WALRUS_OK)
-        return WALRUS_E_NO_MEMORY;
-    return code;
+    return notes.has_failed ? WALRUS_E_NO_MEMORY : code;
 }
 
 /*
@@ -409,6 +419,8 @@ void machine_apply_level(struct machine *machine)
         walrus_replica_schedule_jobs(machine->service->log);
     if (machine->level >= LEVEL_4)
         walrus_replica_steer_jobs(machine->service->log);
+    if (machine->level >= LEVEL_5)
+        walrus_replica_move_overdue_jobs(machine->service->log);
 }
 
 static enum walrus_code command_fence(struct step *step, const uint8_t *body, size_t size)

@@ -1,0 +1,142 @@
+/* api_deadlines.c - ends the leases that are due, and moves the jobs that are overdue (store/consume/overdue.h). */
+#include <walrus/walrus.h>
+
+#include <errno.h>
+
+#include "api/api_consume.h"
+#include "api/api_room.h"
+#include "store/consume/cursor_list.h"
+#include "store/consume/cursor_worker.h"
+#include "store/consume/dead_letter.h"
+#include "store/consume/overdue.h"
+#include "store/state/log_state.h"
+#include "store/topic/topic_faults.h"
+
+struct reporter {
+    void (*visit)(const struct walrus_overdue_report *report, void *context);
+    void *context;
+};
+
+/* Whether every replica has had this failure, because it follows from the names and settings of the log. */
+static bool is_refusal(enum walrus_code code)
+{
+    switch (code) {
+    case WALRUS_E_INVALID:
+    case WALRUS_E_BUSY:
+    case WALRUS_E_NOT_FOUND:
+    case WALRUS_E_EXISTS:
+    case WALRUS_E_NOT_TOPIC:
+    case WALRUS_E_NOT_NAMESPACE:
+    case WALRUS_E_TOO_MANY:
+    case WALRUS_E_TOO_LARGE:
+    case WALRUS_E_NAME_TOO_LONG:
+    case WALRUS_E_RANGE:
+    case WALRUS_E_DELETED:
+        return true;
+    default:
+        return false;
+    }
+}
+
+static bool must_be_repeated(const struct walrus_log *log, enum walrus_code code)
+{
+    if (log->is_replica) /* the other replicas may have moved the job */
+        return !is_refusal(code);
+    return (code == WALRUS_E_NO_SPACE || code == WALRUS_E_NO_MEMORY) && !atomic_load(&log->syncs.any_failed);
+}
+
+static enum walrus_code move_to(struct group_cursor *cursor, const char *dead_letter, uint64_t *moved,
+                                struct walrus_error *error)
+{
+    struct letter_target target = {0};
+    struct room_wanted wanted = {.bytes = DEAD_LETTER_ROOM_BYTES};
+    enum walrus_code code = api_open_dead_letter(cursor->topic, dead_letter, &target, error);
+    for (bool tries = code == WALRUS_OK; tries; tries = api_retry(cursor->topic->log, &wanted, &code, error))
+        code = dead_letter_move_overdue(cursor, &target, moved, error);
+    walrus_topic_close(target.topic);
+    return code;
+}
+
+/* Fails only if the move must be repeated. */
+static enum walrus_code move_jobs_of(struct group_cursor *cursor, struct reporter reporter, struct walrus_error *error)
+{
+    struct walrus_topic *topic = cursor->topic;
+    char dead_letter[WALRUS_NAME_MAX + 1];
+    struct walrus_error own;
+    if (!overdue_find(cursor, dead_letter))
+        return WALRUS_OK;
+    /* Since the take, the topic may have been deleted, or renamed to its dead-letter topic. */
+    if (atomic_load(&topic->deleted) || strcmp(dead_letter, topic->name) == 0) {
+        overdue_give_up(cursor);
+        return WALRUS_OK;
+    }
+    struct walrus_overdue_report report = {
+        .topic = topic->name, .group = cursor->group->name, .dead_letter = dead_letter};
+    enum walrus_code code = topic_note_fault(topic, move_to(cursor, dead_letter, &report.moved, &own), &own, NULL);
+    if (code != WALRUS_OK && !must_be_repeated(topic->log, code)) {
+        overdue_give_up(cursor);
+        report.refusal = &own;
+        code = WALRUS_OK;
+    }
+    if (reporter.visit && (report.moved > 0 || report.refusal))
+        reporter.visit(&report, reporter.context);
+    return error_pass(error, code, &own);
+}
+
+/* Cursors can share a dead-letter topic, so all replicas must take them in one order, and pass over none. */
+static enum walrus_code move_overdue_jobs(struct walrus_log *log, struct reporter reporter, struct walrus_error *error)
+{
+    struct cursor_list list;
+    enum walrus_code failure = WALRUS_OK;
+    if (!cursor_list_fill(log, overdue_is_noted, &list))
+        return error_system(error, -ENOMEM, "move jobs to their dead-letter topics");
+    for (size_t i = 0; i < list.count && (failure == WALRUS_OK || !log->is_replica); i++) {
+        enum walrus_code code = move_jobs_of(list.items[i], reporter, error);
+        if (code != WALRUS_OK)
+            failure = code;
+    }
+    cursor_list_free(&list);
+    return failure;
+}
+
+enum walrus_code walrus_consumers_expire_with(struct walrus_log *log,
+                                              void (*visit)(const struct walrus_overdue_report *report, void *context),
+                                              void *context, struct walrus_error *error)
+{
+    enum walrus_code code = log_check_writable(log, error);
+    if (code != WALRUS_OK)
+        return code;
+    cursor_worker_expire(log);
+    pthread_mutex_lock(&log->timer.round_lock);
+    if (atomic_exchange(&log->timer.has_overdue, false))
+        code = move_overdue_jobs(log, (struct reporter){visit, context}, error);
+    if (code != WALRUS_OK)
+        log_note_overdue(log);
+    pthread_mutex_unlock(&log->timer.round_lock);
+    return code;
+}
+
+enum walrus_code walrus_consumers_expire(struct walrus_log *log, struct walrus_error *error)
+{
+    return walrus_consumers_expire_with(log, NULL, NULL, error);
+}
+
+uint64_t walrus_consumers_next_deadline(struct walrus_log *log)
+{
+    const uint64_t long_ago_ns = 1;
+    return atomic_load(&log->timer.has_overdue) ? long_ago_ns : cursor_worker_next_deadline(log);
+}
+
+void walrus_consumers_set_timer(struct walrus_log *log, enum walrus_code (*expire)(void *context), void *context)
+{
+    pthread_mutex_lock(&log->timer.call_lock);
+    log->timer.expire = expire;
+    log->timer.context = context;
+    pthread_mutex_unlock(&log->timer.call_lock);
+}
+
+void api_prepare_timer(struct walrus_log *log)
+{
+    if (!atomic_load(&log->timer.expire_itself))
+        atomic_store(&log->timer.expire_itself, walrus_consumers_expire);
+}
