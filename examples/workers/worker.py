@@ -5,8 +5,8 @@ import io
 import signal
 import sys
 
-# The group's --job-timeout takes a job back, but does not stop this program. Without a deadline of its own, one job
-# that hangs would stop every worker in turn. Keep the deadline below the group's timeout.
+# The group's --job-timeout takes a job back, but does not stop this program. With a deadline of its own, below the
+# group's timeout, the program goes on after a job that hangs.
 DEADLINE_SECONDS = float(sys.argv[2]) if len(sys.argv) > 2 else 240
 
 

@@ -132,7 +132,7 @@ foreach name, source : on_memory
     dependencies: [walrus_dep, cmocka])
   programs += {name: program}
   test(name + ' on memory', program, env: (name in with_many_opens ? many_opens : {}) + {'WALRUS_TEST_BACKEND': 'memory'},
-    suite: ['unit', 'on-memory'] + (name in ['ordered', 'reserve'] ? ['threads'] : []), timeout: 120)
+    suite: ['unit', 'on-memory'] + (name in ['deadlines', 'ordered', 'reserve'] ? ['threads'] : []), timeout: 120)
 endforeach
 # Each sync of the simulated disk takes time in proportion to the file, so a million would take too long.
 test('300000 jobs passed over', programs['many_passed'], env: {'WALRUS_TEST_BACKEND': 'memory', 'WALRUS_TEST_JOBS': '300000'},

@@ -6,6 +6,7 @@ import os
 
 import accounts
 import events
+import overdue
 import placement
 import reopening
 import retention
@@ -34,6 +35,7 @@ class OpenFile:
     is_orphan: bool = False  # its topic or group has been deleted
     is_lost: bool = False  # a restore has taken its topic away
     has_moved: bool = False  # an event may have made it open its topic again on another node
+    last_job: int | None = None  # the sequence of its latest job, if that delivery was the last under a limit
 
 
 def refusal_in(result):
@@ -145,7 +147,9 @@ class Pair:
                 not rules.modes_allow(self.reference, USERS["guest"].uid, "parts/0", "w"):
             return self.grow_as_owner(step)
         topic = self.name_of(self.files[step.user, step.arguments[0]]) if step.call in ("put", "get") else step.topic
-        with accounts.checked(self.reference, step, topic):
+        noting = overdue.noting_take(self, step, self.files[step.user, step.arguments[0]]) if step.call == "get" \
+            else contextlib.nullcontext()
+        with accounts.checked(self.reference, step, topic), noting:
             result = self.call(step)
         if step.kind in ("rename", "undo"):
             for file in self.files.values():
@@ -391,10 +395,12 @@ class Pair:
 
     def expire(self, step):
         key = (step.user, step.arguments[0])
-        if self.files[key].view == "work" and self.name_of(self.files[key]):
-            with self.giving_back([key]):
-                return self.call(step._replace(call="put", arguments=[key[1], "extend 1ms\n"]))
-        return "EBADF"
+        file = self.files[key]
+        if file.view != "work" or not self.name_of(file):
+            return "EBADF"
+        is_last = file.last_job is not None and self.holds_job(key)
+        with overdue.awaiting_move(self, step, file) if is_last else contextlib.nullcontext(), self.giving_back([key]):
+            return self.call(step._replace(call="put", arguments=[key[1], "extend 1ms\n"]))
 
     def full_disk(self, step):
         # On a full disk, the default retention does not keep consumed entries for undo.

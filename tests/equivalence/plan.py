@@ -272,7 +272,7 @@ def answer(plan):
         return slot[0], "put", [slot[1], word + "\n"]
 
 
-@kind(4)
+@kind(12)
 def expire(plan):
     if slot := plan.worker():
         return slot[0], "expire", [slot[1]]

@@ -156,6 +156,22 @@ def failing_jobs():
     yield peek("shop/y", "e4\ne1\n")
 
 
+def hanging_jobs():
+    """No read follows the last timeout. The guest's mount guesses the rules. With shards, the letter may travel."""
+    yield command("group_create", "group create hung --max-deliveries 2 --dead-letter failed")
+    yield from new_topic("failed", "")
+    yield from new_topic("shop/w", "e1\n")
+    yield worker(0, "shop/w", group="hung", user="guest")
+    yield get(0, "e1\n", "guest")
+    yield step("expire", "expire", 0, user="guest")
+    yield step("answer", "put", 0, "ack\n", user="guest", gives="ERANGE")
+    yield get(0, "e1\n", "guest")
+    yield step("expire", "expire", 0, user="guest")
+    yield step("read", "read", "failed", gives="e1\n")
+    yield close(0, "guest")
+    yield step("group_create", "rmdir", ".consume/@hung")
+
+
 def keys_and_due_times(topic):
     """Leaves e1 held, e2 waiting for it, e3 due later, e5 delayed and e7 ready. e4 and e6 are finished out of order."""
     yield command("group_config", "group config g --ordered job-timeout=1h")
@@ -221,7 +237,7 @@ def reopened_server():
 
 
 def steps(setup):
-    tour = [*names(), *settings(), *streams(), *kafka(), *failing_jobs()]
+    tour = [*names(), *settings(), *streams(), *kafka(), *failing_jobs(), *hanging_jobs()]
     tour += [*keys_and_due_times("shop/x"), *descriptions()]
     if setup == "server":
         tour += [event("restart_mount"), *remaining_jobs(), *reopened_server()]

@@ -218,6 +218,7 @@ void acknowledge(struct run *run);
 void acknowledge_newest(struct run *run);
 void give_back(struct run *run);
 void dead_letter(struct run *run);
+void time_out_job(struct run *run);
 void set_cursor(struct run *run);
 void delete_cursor(struct run *run);
 void close_a_handle(struct run *run);
@@ -242,6 +243,11 @@ void recover_cursor(struct run *run, struct model_topic *topic, unsigned group, 
 /* The name that the topic had before any split. */
 const char *unsplit_name_of(struct run *run, const struct model_topic *topic);
 bool move_to_dead_letters(struct run *run, struct model_topic *topic, struct walrus_cursor *handle, uint64_t sequence);
+/* Lets the job timeout of a held entry pass, and waits for the log's timer. Returns whether that has moved the entry. */
+bool await_timer(struct run *run, struct model_topic *topic, struct walrus_cursor *handle, uint64_t sequence);
+/* Adds the copy of an entry that was moved since `from_ns`, and checks its headers. */
+void add_dead_letter(struct run *run, struct model_topic *topic, struct model_topic *target, const struct taken *moved,
+                     uint64_t from_ns);
 
 /* ---- renames and splits (model_rename.c, model_split.c) ---- */
 

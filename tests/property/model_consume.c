@@ -3,6 +3,7 @@
  */
 #include "model.h"
 
+#include <stdio.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -523,6 +524,71 @@ void dead_letter(struct run *run)
         return;
     remove_taken(grip.cursor, at, 1);
     model_promise_done(grip.cursor, sequence, 1);
+    check_cursors(run, grip.topic);
+}
+
+/* A limit that no entry has reached, and that makes the next delivery the last for those with the highest count. */
+static uint32_t tight_limit(const struct model_cursor *cursor)
+{
+    uint32_t highest = 0;
+    for (size_t i = 0; i < cursor->taken_count; i++) {
+        if (cursor->taken[i].available && cursor->taken[i].deliveries > highest)
+            highest = cursor->taken[i].deliveries;
+    }
+    return highest + 1;
+}
+
+/* Takes one job under the settings. NULL: there is none. */
+static struct taken *take_one_job(struct run *run, struct grip *grip, const struct walrus_queue_settings *settings)
+{
+    const struct walrus_read_limits one = {.max_entries = 1};
+    struct walrus_entries entries = {0};
+    struct walrus_error error = {0};
+    uint64_t before = grip->topic->first;
+    note_limit(run, grip->topic);
+    must(run, walrus_cursor_take_jobs(grip->handle->cursor, &one, 0, settings, &entries, NULL, &error), &error, "take");
+    struct handout handout = check_handout(run, grip, &entries, before, first_now(run, grip->topic), &one);
+    bool is_empty = entries.count == 0;
+    cursor_is_made(run, grip);
+    walrus_entries_free(&entries);
+    if (is_empty)
+        return NULL;
+    if (!handout.again)
+        grip->cursor->taken[grip->cursor->taken_count++] = (struct taken){.sequence = grip->cursor->position++};
+    struct taken *taken = &grip->cursor->taken[handout.waiting];
+    uint32_t deliveries = taken->deliveries + 1;
+    *taken = (struct taken){taken->sequence, grip->number, false, deliveries, deliveries, deliveries};
+    return taken;
+}
+
+void time_out_job(struct run *run)
+{
+    struct grip grip;
+    struct model_topic *target = some_topic(run);
+    if (!some_grip(run, &grip) || target == grip.topic || target->count + 4 * BATCH_MAX > PLACES_MAX ||
+        grip.cursor->taken_count == TAKEN_MAX)
+        return;
+    struct walrus_queue_settings settings = {.max_deliveries = tight_limit(grip.cursor)};
+    settings.max_deliveries += random_percent(&run->random, 30);
+    snprintf(settings.dead_letter, sizeof settings.dead_letter, "%s", name_of(run, target));
+    struct taken *taken = take_one_job(run, &grip, &settings);
+    if (!taken)
+        return;
+    const struct taken job = *taken;
+    uint64_t from_ns = now_ns();
+    bool has_moved = await_timer(run, grip.topic, grip.handle->cursor, job.sequence);
+    if (has_moved) {
+        remove_taken(grip.cursor, (size_t)(taken - grip.cursor->taken), 1);
+        model_promise_done(grip.cursor, job.sequence, 1);
+        add_dead_letter(run, grip.topic, target, &job, from_ns);
+    } else {
+        let_go(taken);
+    }
+    bool is_last = job.deliveries == settings.max_deliveries;
+    if (has_moved != is_last && (has_moved || learn_first(run, grip.topic) <= job.sequence))
+        differ(run, "%s, group '%s': entry %" PRIu64 " %s after %u of %u deliveries", name_of(run, grip.topic),
+               group_names[grip.group], job.sequence, has_moved ? "has moved" : "stays", job.deliveries,
+               settings.max_deliveries);
     check_cursors(run, grip.topic);
 }
 

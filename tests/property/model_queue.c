@@ -3,6 +3,7 @@
 
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 
 #include <walrus/walrus_metadata.h>
 
@@ -130,6 +131,49 @@ static void check_origin(struct run *run, struct model_topic *target, const char
     walrus_entries_free(&entries);
 }
 
+void add_dead_letter(struct run *run, struct model_topic *topic, struct model_topic *target, const struct taken *moved,
+                     uint64_t from_ns)
+{
+    model_add(target, topic->places[moved->sequence].length, topic->places[moved->sequence].key, 0, from_ns, now_ns());
+    check_origin(run, target, name_of(run, topic), moved->sequence, moved->deliveries);
+    target->durable = target->count;
+    target->name_durable = true;
+    run->tally.dead_letters++;
+}
+
+static uint64_t count_letters(struct run *run, struct model_topic *topic, struct walrus_cursor *handle)
+{
+    struct walrus_error error = {0};
+    struct walrus_cursor_info info;
+    struct walrus_queue_info queue;
+    must(run, walrus_cursor_find(topic->handle, handle->shared->group->name, &info, &queue, &error), &error,
+         "find cursor");
+    return queue.dead_letters;
+}
+
+static bool has_timer_run(struct walrus_log *log, struct walrus_cursor *handle, uint64_t sequence)
+{
+    uint32_t deliveries;
+    /* The deadline is long past until the timer has begun with an overdue job. */
+    return walrus_cursor_deliveries(handle, sequence, &deliveries, NULL) == WALRUS_E_RANGE &&
+           walrus_consumers_next_deadline(log) > 1;
+}
+
+bool await_timer(struct run *run, struct model_topic *topic, struct walrus_cursor *handle, uint64_t sequence)
+{
+    struct walrus_error error = {0};
+    uint64_t before = count_letters(run, topic, handle);
+    must(run, walrus_cursor_extend(handle, sequence, 1, 1, &error), &error, "extend");
+    usleep(1500);
+    if (run->threads && !COMES_TRUE(has_timer_run(run->log, handle, sequence)))
+        differ(run, "%s: the timer does not end the delivery of %" PRIu64, name_of(run, topic), sequence);
+    /* A take or a report ends the delivery even if the log's thread is still busy with that. */
+    (void)count_letters(run, topic, handle);
+    /* With threads, this only waits for the end of the timer's round. */
+    must(run, walrus_consumers_expire(run->log, &error), &error, "expire");
+    return count_letters(run, topic, handle) > before;
+}
+
 bool move_to_dead_letters(struct run *run, struct model_topic *topic, struct walrus_cursor *handle, uint64_t sequence)
 {
     struct model_topic *target = some_topic(run);
@@ -145,10 +189,6 @@ bool move_to_dead_letters(struct run *run, struct model_topic *topic, struct wal
     if (target == topic || (code == WALRUS_E_RANGE && learn_first(run, topic) > sequence))
         return false;
     must(run, code, &error, "dead letter");
-    model_add(target, topic->places[sequence].length, topic->places[sequence].key, 0, from_ns, now_ns());
-    check_origin(run, target, name_of(run, topic), sequence, deliveries);
-    target->durable = target->count;
-    target->name_durable = true;
-    run->tally.dead_letters++;
+    add_dead_letter(run, topic, target, &(struct taken){.sequence = sequence, .deliveries = deliveries}, from_ns);
     return true;
 }

@@ -38,7 +38,7 @@ static void one_call(struct run *run)
         unsigned share;
         void (*call)(struct run *run);
         const char *name;
-    } calls[] = {{270, append_one, "append_one"},
+    } calls[] = {{255, append_one, "append_one"},
                  {70, append_batch, "append_batch"},
                  {40, append_shared, "append_shared"},
                  {70, seek_and_read, "seek_and_read"},
@@ -50,6 +50,7 @@ static void one_call(struct run *run)
                  {60, acknowledge, "acknowledge"},
                  {20, give_back, "give_back"},
                  {20, dead_letter, "dead_letter"},
+                 {15, time_out_job, "time_out_job"},
                  {25, set_cursor, "set_cursor"},
                  {4, delete_cursor, "delete_cursor"},
                  {12, close_a_handle, "close_a_handle"},

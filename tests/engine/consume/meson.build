@@ -18,6 +18,7 @@ on_backends += {
 }
 on_memory += {
   'ack_commit': files('test_ack_commit.c'),
+  'deadlines': files('test_deadlines.c'),
   'due_later': files('test_due_later.c'),
   'full_queue': files('test_full_queue.c'),
   'job_accounts': files('test_job_accounts.c'),

@@ -22,6 +22,7 @@ struct replica {
     uint64_t last_first[HANDLES], last_count[HANDLES]; /* what each handle got last */
     struct walrus_entries entries;
     bool schedules; /* its entries have keys and due times */
+    bool moves_overdue;
 };
 
 /* Everything that a caller sees of one call. */
@@ -44,6 +45,8 @@ static void open_replica(struct replica *replica)
     OK(walrus_topic_open(replica->log, "jobs", WALRUS_CREATE, NULL, &replica->topic, &failure));
     for (size_t i = 0; i < HANDLES; i++)
         open_handle(replica, i);
+    if (replica->moves_overdue)
+        walrus_replica_move_overdue_jobs(replica->log);
     if (replica->schedules) {
         walrus_replica_schedule_jobs(replica->log);
         replica->handles[0]->shared->schedule.runs_max = 60;
@@ -114,8 +117,12 @@ static void append_some(struct replica *replica, uint64_t random)
 
 static struct result apply(struct replica *replica, uint64_t random)
 {
-    static const struct walrus_queue_settings settings = {.job_timeout_ms = 20, .max_deliveries = 3, "dead"};
+    struct walrus_queue_settings settings = {.job_timeout_ms = 20, .max_deliveries = 3, "dead"};
     size_t index = random_next(&random) % HANDLES;
+    if (replica->moves_overdue && index == 0)
+        settings = (struct walrus_queue_settings){.job_timeout_ms = 20, .max_deliveries = 1, "dead/refused"};
+    else if (replica->moves_overdue && index == 1)
+        settings = (struct walrus_queue_settings){.job_timeout_ms = 20, .max_deliveries = 2, "a name of 3 words"};
     struct walrus_cursor *handle = replica->handles[index];
     struct walrus_read_limits limits = {.max_bytes = random_next(&random) % 12000};
     uint64_t first = replica->last_first[index] + random_next(&random) % (replica->last_count[index] + 1) / 2;
@@ -191,7 +198,7 @@ static void assert_same_state(struct replica replicas[2])
     free(bytes[1]);
 }
 
-static void compare_replicas(struct temp_log *temp, bool schedules)
+static void compare_replicas(struct temp_log *temp, bool schedules, bool moves_overdue)
 {
     struct replica replicas[2];
     struct walrus_stamp stamp = {.time_ns = 1000 * MS};
@@ -199,14 +206,20 @@ static void compare_replicas(struct temp_log *temp, bool schedules)
     walrus_stamp_use(&stamp);
     for (size_t i = 0; i < 2; i++) {
         replicas[i] = (struct replica){.options = temp->options, .disk = memory_disk_create(), .schedules = schedules};
+        replicas[i].moves_overdue = moves_overdue;
         replicas[i].options.block_bytes_max = i == 0 ? 1u << 20 : 4096;
         open_replica(&replicas[i]);
+        struct walrus_topic *dead = NULL; /* so that the name below it is refused from the start */
+        OK(walrus_topic_open(replicas[i].log, "dead", WALRUS_CREATE, NULL, &dead, &failure));
+        walrus_topic_close(dead);
     }
     for (unsigned step = 0; step < STEPS; step++) {
         uint64_t call = random_next(&random);
         stamp.time_ns += random_next(&random) % (2 * MS);
         struct result results[2] = {apply(&replicas[0], call), apply(&replicas[1], call)};
         assert_memory_equal(&results[0], &results[1], sizeof(results[0]));
+        for (size_t i = 0; moves_overdue && step % 8 == 0 && i < 2; i++)
+            OK(walrus_consumers_expire(replicas[i].log, &failure));
         if (random_next(&random) % 4 == 0)
             look(&replicas[1], stamp.time_ns + 100 * MS);
         if (random_next(&random) % 200 == 0)
@@ -224,12 +237,82 @@ static void compare_replicas(struct temp_log *temp, bool schedules)
 
 static void replicas_agree(void **state)
 {
-    compare_replicas(*state, false);
+    compare_replicas(*state, false, false);
 }
 
 static void replicas_agree_on_keys_and_due_times(void **state)
 {
-    compare_replicas(*state, true);
+    compare_replicas(*state, true, false);
+}
+
+static void replicas_agree_on_overdue_jobs(void **state)
+{
+    compare_replicas(*state, true, true);
+}
+
+static void only_a_stamp_at_the_newest_level_moves_an_overdue_job(void **state)
+{
+    static const struct walrus_queue_settings once = {.job_timeout_ms = 5, .max_deliveries = 1, .dead_letter = "dead"};
+    struct temp_log *temp = *state;
+    struct replica replica = {.options = temp->options, .disk = memory_disk_create()};
+    struct walrus_stamp stamp = {.time_ns = 1000 * MS};
+    walrus_stamp_use(&stamp);
+    open_replica(&replica);
+    append_keyed(replica.topic, 10, 2);
+    FAILS(WALRUS_E_INVALID, walrus_cursor_take_jobs(replica.handles[0], &one, WALRUS_BEFORE_LAST, &once,
+                                                    &replica.entries, NULL, &failure));
+    take_job(replica.handles[0], &once, 0, 1);
+    replica.moves_overdue = true;
+    restore_from_snapshot(&replica);
+    take_job(replica.handles[0], &once, 1, 1);
+    restore_from_snapshot(&replica);
+    stamp.time_ns = 1005 * MS;
+    FAILS(WALRUS_E_RANGE, walrus_cursor_acknowledge(replica.handles[0], 1, 1, &failure));
+    restore_from_snapshot(&replica);
+    assert_true(walrus_consumers_next_deadline(replica.log) <= stamp.time_ns);
+    memory_disk_fail(replica.disk, MEMORY_DISK_WRITE, 1, ENOSPC, MEMORY_FAULT_FOR_GOOD);
+    FAILS(WALRUS_E_NO_SPACE, walrus_consumers_expire(replica.log, &failure));
+    memory_disk_clear_faults(replica.disk);
+    assert_int_equal(queue_of(replica.topic).dead_letters, 0);
+    OK(walrus_consumers_expire(replica.log, &failure));
+    assert_int_equal(queue_of(replica.topic).dead_letters, 1);
+    assert_int_equal(walrus_consumers_next_deadline(replica.log), UINT64_MAX);
+    take_job(replica.handles[0], NULL, 0, 2);
+    close_replica(&replica);
+    walrus_stamp_use(NULL);
+}
+
+/* The replicas have opened the cursors in different orders, as one does that has loaded an image. */
+static void overdue_jobs_arrive_in_the_order_of_their_topics(void **state)
+{
+    static const struct walrus_queue_settings once = {.job_timeout_ms = 5, .max_deliveries = 1, .dead_letter = "dead"};
+    struct temp_log *temp = *state;
+    struct replica replica = {.options = temp->options, .disk = memory_disk_create(), .moves_overdue = true};
+    struct walrus_stamp stamp = {.time_ns = 1000 * MS};
+    struct walrus_topic *topics[3];
+    struct walrus_cursor *handles[2];
+    walrus_stamp_use(&stamp);
+    open_replica(&replica);
+    for (size_t i = 0; i < 3; i++)
+        OK(walrus_topic_open(replica.log, (const char *[]){"a", "b", "dead"}[i], WALRUS_CREATE, NULL, &topics[i],
+                             &failure));
+    for (size_t i = 2; i-- > 0;) {
+        append_keyed(topics[i], 10 + i, 1);
+        handles[i] = open_cursor(topics[i], &strict);
+        take_job(handles[i], &once, 0, 1);
+    }
+    stamp.time_ns = 1005 * MS;
+    OK(walrus_consumers_expire(replica.log, &failure));
+    for (size_t i = 0; i < 2; i++) {
+        OK(walrus_read_entries(topics[2], &(struct walrus_position){.sequence = i}, &one, &replica.entries, &failure));
+        assert_int_equal(replica.entries.items[0].length, 10 + i);
+        close_cursor(handles[i]);
+    }
+    for (size_t i = 0; i < 3; i++)
+        walrus_topic_close(topics[i]);
+    walrus_entries_free(&replica.entries);
+    close_replica(&replica);
+    walrus_stamp_use(NULL);
 }
 
 static void only_a_stamp_ends_a_job(void **state)
@@ -348,6 +431,9 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {LOG_TEST(replicas_agree),
                                        LOG_TEST(replicas_agree_on_keys_and_due_times),
+                                       LOG_TEST(replicas_agree_on_overdue_jobs),
+                                       LOG_TEST(only_a_stamp_at_the_newest_level_moves_an_overdue_job),
+                                       LOG_TEST(overdue_jobs_arrive_in_the_order_of_their_topics),
                                        LOG_TEST(only_a_stamp_ends_a_job),
                                        LOG_TEST(delays_follow_the_stamps),
                                        LOG_TEST(a_clock_that_was_ahead_lengthens_no_stored_delay),

@@ -4,6 +4,7 @@ mount_tests += {
   'crowd': [[files('crowd.sh'), '1000'], ['programs', 'threads']],
   'crowd of 10000': [[files('crowd.sh'), '10000'], ['programs', 'threads', 'extra'], ['programs', 'threads']],
   'cursor': [files('cursor.sh'), 'programs'],
+  'deadlines': [files('deadlines.sh'), ['programs', 'threads']],
   'delays': [files('delays.sh'), ['programs', 'threads']],
   'example workers': [[files('example_workers.sh'), 'shell', 'python'], ['programs', 'threads'], 'plain'],
   'example workers, other languages': [[files('example_workers.sh'), 'node', 'java', 'go'], ['plain', 'extra']],
@@ -32,6 +33,10 @@ if get_option('b_sanitize') == 'none'
     dependencies: [uring, meson.get_compiler('c').find_library('dl', required: false)])
   delivery_environment = {'WALRUSFS': walrusfs.full_path(), 'WALRUS': walrus_tool.full_path(),
     'HELD_REPLY_LIBRARY': held_reply.full_path()}
+  slept_library = shared_library('slept', 'slept.c')
+  test('mount deadlines after a sleep', bash, args: files('deadlines.sh'),
+    env: delivery_environment + {'SLEPT_LIBRARY': slept_library.full_path()},
+    depends: [walrusfs, walrus_tool, slept_library], suite: 'plain', timeout: 120)
   test('mount delivery', bash, args: files('delivery.sh'), env: delivery_environment,
     depends: [walrusfs, walrus_tool, held_reply], suite: 'plain', timeout: 120)
   test('mount delivery through io_uring', bash, args: files('delivery.sh'),

@@ -101,9 +101,9 @@ expect "the overdue workers" "slow: pid $$ of group 'hasty' has not answered job
 slow: pid $$ of group 'patient' has not answered job 1" "$(grep -o "slow: pid .* job [0-9]*" .walrus/errors)"
 
 # ---- A dead letter says if its last delivery ended with a nack, and has no detail after a timeout.
+eventually test -s failed
 echo nack >&5
-read -r _ <&5
-expect "the letters" $'1 max-deliveries: the worker answered nack\n2 max-deliveries: ' \
+expect "the letters" $'2 max-deliveries: \n1 max-deliveries: the worker answered nack' \
     "$("$WALRUS" cat -f '%s %{walrus.reason}: %{walrus.detail}\n' failed)"
 exec 5>&- 6>&- 7>&-
 

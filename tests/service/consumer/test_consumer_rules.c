@@ -63,12 +63,14 @@ static void rules_are_read_only_at_first_and_after_a_change(void **state)
 static void a_dead_letter_needs_rules_that_were_read(void **state)
 {
     (void)state;
-    const struct walrus_queue_settings limited = {.max_deliveries = 2, .dead_letter = "dead"};
+    const struct walrus_queue_settings limited = {.max_deliveries = 3, .dead_letter = "dead"};
     struct consumer *worker = rig_open(CONSUMER_HOLDS);
     struct consumer_tally tally = {0};
     assert_int_equal(run_job(worker, limited, CONSUMER_GIVE_BACK, &tally), 0);
     assert_int_equal(run_job(worker, limited, CONSUMER_GIVE_BACK, &tally), 0);
     assert_int_equal(read_count, 0);
+    assert_int_equal(run_job(worker, limited, CONSUMER_GIVE_BACK, &tally), 0);
+    assert_int_equal(read_count, 1); /* the timeout of a last delivery would move the job */
     assert_int_equal(run_job(worker, limited, CONSUMER_ACKNOWLEDGE, &tally), 1);
     assert_int_equal(read_count, 1);
     assert_int_equal(tally.dead_letters, 1);

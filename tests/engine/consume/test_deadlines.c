@@ -1,0 +1,294 @@
+/* test_deadlines.c - the log moves overdue jobs by itself, and delays count the time that the machine sleeps. */
+#include "scheduling.h"
+
+#include <sys/timerfd.h>
+
+#include "base/clock.h"
+#include "store/consume/cursor_worker.h"
+
+#define HOUR_MS 3600000U
+
+static const struct walrus_queue_settings twice = {
+    .job_timeout_ms = HOUR_MS, .max_deliveries = 2, .dead_letter = "dead"};
+static const struct walrus_queue_settings once = {
+    .job_timeout_ms = HOUR_MS, .max_deliveries = 1, .dead_letter = "dead"};
+
+static void time_out(struct jobs jobs, uint64_t sequence)
+{
+    uint32_t deliveries = 0;
+    OK(walrus_cursor_extend(jobs.cursor, sequence, 1, 1, &failure));
+    EVENTUALLY(walrus_cursor_deliveries(jobs.cursor, sequence, &deliveries, NULL) == WALRUS_E_RANGE);
+}
+
+/* Does the timer's work, if it has not yet. */
+static uint64_t letters_by_now(struct temp_log *temp, struct jobs jobs)
+{
+    OK(walrus_consumers_expire(temp->log, &failure));
+    return queue_of(jobs.topic).dead_letters;
+}
+
+static void only_the_last_timeout_moves_a_job(void **state)
+{
+    struct temp_log *temp = *state;
+    struct jobs jobs = open_jobs(temp, 2);
+    take_job(jobs.cursor, &twice, 0, 1);
+    time_out(jobs, 0);
+    assert_int_equal(letters_by_now(temp, jobs), 0);
+    take_job(jobs.cursor, &twice, 0, 2);
+    assert_int_equal(letters_by_now(temp, jobs), 0);
+    time_out(jobs, 0);
+    EVENTUALLY(queue_of(jobs.topic).dead_letters == 1);
+    assert_int_equal(letters_by_now(temp, jobs), 1);
+    assert_int_equal(durable(jobs.topic), 1);
+    assert_int_equal(walrus_consumers_next_deadline(temp->log), UINT64_MAX);
+    assert_int_equal(take_job(jobs.cursor, &twice, 1, 1), 0);
+    close_jobs(temp, jobs);
+}
+
+static void the_terms_of_the_take_decide(void **state)
+{
+    struct temp_log *temp = *state;
+    struct jobs jobs = open_jobs(temp, 1);
+    OK(walrus_group_set_queue(temp->log, NULL, &once, &failure));
+    take_job(jobs.cursor, &no_settings, 0, 1);
+    time_out(jobs, 0);
+    assert_int_equal(letters_by_now(temp, jobs), 0);
+    take_job(jobs.cursor, &(struct walrus_queue_settings){.max_deliveries = 2, .dead_letter = "own"}, 0, 2);
+    time_out(jobs, 0);
+    assert_int_equal(letters_by_now(temp, jobs), 1);
+    OK(walrus_lookup(temp->log, "own", &(struct walrus_node){0}, &failure));
+    FAILS(WALRUS_E_NOT_FOUND, walrus_lookup(temp->log, "dead", &(struct walrus_node){0}, &failure));
+    close_jobs(temp, jobs);
+}
+
+static void a_job_that_is_released_or_held_stays(void **state)
+{
+    struct temp_log *temp = *state;
+    struct jobs jobs = open_jobs(temp, 3);
+    for (uint64_t sequence = 0; sequence < 3; sequence++)
+        take_job(jobs.cursor, &once, sequence, 1);
+    OK(walrus_cursor_release(jobs.cursor, 0, 1, &failure));
+    time_out(jobs, 1);
+    assert_int_equal(letters_by_now(temp, jobs), 1);
+    acknowledge(jobs.cursor, 2, 1);
+    take_job(jobs.cursor, &once, 0, 1);
+    close_jobs(temp, jobs);
+}
+
+static void a_claim_goes_on_with_the_last_delivery(void **state)
+{
+    struct temp_log *temp = *state;
+    struct jobs jobs = open_jobs(temp, 2);
+    take_job(jobs.cursor, &twice, 0, 1);
+    take_job(jobs.cursor, &twice, 1, 1);
+    time_out(jobs, 1);
+    take_job(jobs.cursor, &twice, 1, 2);
+    close_jobs(temp, jobs);
+    jobs = open_jobs(temp, 0);
+    OK(walrus_cursor_claim_jobs(jobs.cursor, 0, 2, &twice, &failure));
+    time_out(jobs, 0);
+    time_out(jobs, 1);
+    assert_int_equal(letters_by_now(temp, jobs), 1);
+    take_job(jobs.cursor, &twice, 0, 2);
+    close_jobs(temp, jobs);
+}
+
+static void a_take_can_stop_before_the_last_delivery(void **state)
+{
+    struct temp_log *temp = *state;
+    struct jobs jobs = open_jobs(temp, 1);
+    struct walrus_entries entries = {0};
+    OK(walrus_cursor_take_jobs(jobs.cursor, &one, WALRUS_BEFORE_LAST, &twice, &entries, NULL, &failure));
+    OK(walrus_cursor_give_back(jobs.cursor, 0, 1, &failure));
+    FAILS(WALRUS_E_BUSY,
+          walrus_cursor_take_jobs(jobs.cursor, &one, WALRUS_BEFORE_LAST, &twice, &entries, NULL, &failure));
+    FAILS(WALRUS_E_BUSY,
+          walrus_cursor_take_jobs(jobs.cursor, &one, WALRUS_BEFORE_LAST, &once, &entries, NULL, &failure));
+    assert_int_equal(entries.count, 0);
+    assert_int_equal(queue_of(jobs.topic).redeliveries, 0);
+    take_job(jobs.cursor, &twice, 0, 2);
+    walrus_entries_free(&entries);
+    close_jobs(temp, jobs);
+}
+
+static void a_pause_holds_the_move_back_but_a_close_does_not(void **state)
+{
+    struct temp_log *temp = *state;
+    struct jobs jobs = open_jobs(temp, 1);
+    walrus_log_pause_retention(temp->log, true);
+    take_job(jobs.cursor, &once, 0, 1);
+    time_out(jobs, 0);
+    close_cursor(jobs.cursor);
+    jobs.cursor = NULL;
+    EVENTUALLY(other_threads_sleep());
+    assert_int_equal(queue_of(jobs.topic).dead_letters, 0);
+    walrus_log_pause_retention(temp->log, false);
+    EVENTUALLY(queue_of(jobs.topic).dead_letters == 1);
+    close_jobs(temp, jobs);
+}
+
+struct timer {
+    struct walrus_log *log;
+    _Atomic uint64_t moved, refusals, failures;
+};
+
+static void note_report(const struct walrus_overdue_report *report, void *context)
+{
+    struct timer *timer = context;
+    timer->moved += report->moved;
+    timer->refusals += report->refusal != NULL;
+}
+
+static enum walrus_code on_timer(void *context)
+{
+    struct timer *timer = context;
+    enum walrus_code code = walrus_consumers_expire_with(timer->log, note_report, timer, NULL);
+    timer->failures += code != WALRUS_OK;
+    return code;
+}
+
+static void a_refused_move_is_left_to_the_next_take(void **state)
+{
+    struct temp_log *temp = *state;
+    struct jobs jobs = open_jobs(temp, 1);
+    struct timer timer = {.log = temp->log};
+    walrus_consumers_set_timer(temp->log, on_timer, &timer);
+    OK(walrus_namespace_create(temp->log, "dead", NULL, &failure));
+    take_job(jobs.cursor, &once, 0, 1);
+    time_out(jobs, 0);
+    EVENTUALLY(timer.refusals == 1);
+    OK(walrus_namespace_remove(temp->log, "dead", &failure));
+    assert_int_equal(letters_by_now(temp, jobs), 0);
+    assert_int_equal(walrus_consumers_next_deadline(temp->log), UINT64_MAX);
+    append_keyed(jobs.topic, 10, 1);
+    assert_int_equal(take_job(jobs.cursor, &once, 1, 1), 1);
+    close_jobs(temp, jobs);
+}
+
+static void a_move_is_repeated_when_there_is_space(void **state)
+{
+    struct temp_log *temp = *state;
+    struct jobs jobs = open_jobs(temp, 1);
+    struct timer timer = {.log = temp->log};
+    walrus_consumers_set_timer(temp->log, on_timer, &timer);
+    take_job(jobs.cursor, &once, 0, 1);
+    memory_disk_fail(temp->disk, MEMORY_DISK_WRITE, 1, ENOSPC, MEMORY_FAULT_FOR_GOOD);
+    time_out(jobs, 0);
+    EVENTUALLY(timer.failures > 0);
+    memory_disk_clear_faults(temp->disk);
+    EVENTUALLY(timer.moved == 1);
+    close_jobs(temp, jobs);
+}
+
+/* ---- clocks ---- */
+
+/* The clocks cannot be moved, so this moves what the log knows of them. */
+static void pretend_jump(struct group_cursor *cursor, uint64_t slept_ns)
+{
+    pthread_mutex_lock(&cursor->lock);
+    cursor->schedule.clock_offset_ns -= 2 * HOUR_NS;
+    cursor->schedule.slept_ns -= slept_ns;
+    pthread_mutex_unlock(&cursor->lock);
+}
+
+/* Job 0 is delayed for an hour, and job 1 is held for one. */
+static struct jobs open_delayed_and_held(struct temp_log *temp)
+{
+    struct jobs jobs = open_jobs(temp, 2);
+    take_job(jobs.cursor, &twice, 0, 1);
+    take_job(jobs.cursor, &twice, 1, 1);
+    OK(walrus_cursor_delay(jobs.cursor, 0, 1, HOUR_MS, NULL, NULL, &failure));
+    EVENTUALLY(other_threads_sleep());
+    return jobs;
+}
+
+static void a_sleep_ends_a_delay_but_no_timeout(void **state)
+{
+    struct temp_log *temp = *state;
+    struct jobs jobs = open_delayed_and_held(temp);
+    pretend_jump(jobs.cursor->shared, 0);
+    take_none(jobs.cursor);
+    pretend_jump(jobs.cursor->shared, 2 * HOUR_NS);
+    take_job(jobs.cursor, &twice, 0, 2);
+    acknowledge(jobs.cursor, 1, 1);
+    pretend_jump(jobs.cursor->shared, 2 * HOUR_NS);
+    OK(walrus_cursor_delay(jobs.cursor, 0, 1, HOUR_MS, NULL, NULL, &failure));
+    take_none(jobs.cursor);
+    close_jobs(temp, jobs);
+}
+
+static void a_sleep_counts_without_a_handle(void **state)
+{
+    struct temp_log *temp = *state;
+    struct jobs jobs = open_delayed_and_held(temp);
+    struct group_cursor *cursor = jobs.cursor->shared;
+    close_cursor(jobs.cursor);
+    jobs.cursor = NULL;
+    pretend_jump(cursor, 2 * HOUR_NS);
+    close_jobs(temp, jobs);
+    jobs = open_jobs(temp, 0);
+    take_job(jobs.cursor, &twice, 0, 2);
+    close_jobs(temp, jobs);
+}
+
+static void a_waiter_is_woken_after_a_sleep_without_polling(void **state)
+{
+    struct temp_log *temp = *state;
+    struct jobs jobs = open_delayed_and_held(temp);
+    struct cursor_worker *worker = log_cursor_worker(temp->log);
+    _Atomic unsigned wakes = 0;
+    struct itimerspec alarm;
+    struct walrus_watch *watcher = watch(jobs.topic, count_wake, &wakes);
+    pretend_jump(jobs.cursor->shared, 2 * HOUR_NS);
+    pthread_mutex_lock(&worker->thread.lock);
+    assert_true(worker->awaits_alarm);
+    assert_int_equal(timerfd_gettime(worker->alarm_fd, &alarm), 0);
+    assert_in_range(alarm.it_value.tv_sec, 3000, 3600);
+    worker->slept_ns -= 2 * HOUR_NS;
+    /* The kernel does this when the machine wakes. */
+    assert_int_equal(timerfd_settime(worker->alarm_fd, 0, &(struct itimerspec){.it_value.tv_nsec = 1}, NULL), 0);
+    pthread_mutex_unlock(&worker->thread.lock);
+    EVENTUALLY(wakes > 0);
+    take_job(jobs.cursor, &twice, 0, 2);
+    walrus_watch_destroy(watcher);
+    close_jobs(temp, jobs);
+}
+
+static int check_due(const struct walrus_job *job, void *due_ns)
+{
+    assert_int_equal(job->due_ns, *(const uint64_t *)due_ns);
+    return 0;
+}
+
+static void a_due_time_stays_exact(void **state)
+{
+    struct temp_log *temp = *state;
+    struct jobs jobs = open_jobs(temp, 20);
+    uint64_t due_ns = clock_realtime_ns() + HOUR_NS;
+    uint64_t next = 0;
+    for (uint64_t sequence = 0; sequence < 20; sequence++)
+        OK(walrus_cursor_reschedule(jobs.cursor, &(struct walrus_run){sequence, sequence + 1}, 1, due_ns, NULL,
+                                    &failure));
+    OK(walrus_jobs_list(jobs.topic, NULL, &(struct walrus_job_filter){0}, check_due, &due_ns, &next, &failure));
+    close_jobs(temp, jobs);
+    jobs = open_jobs(temp, 0);
+    OK(walrus_jobs_list(jobs.topic, NULL, &(struct walrus_job_filter){0}, check_due, &due_ns, &next, &failure));
+    close_jobs(temp, jobs);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {LOG_TEST(only_the_last_timeout_moves_a_job),
+                                       LOG_TEST(the_terms_of_the_take_decide),
+                                       LOG_TEST(a_job_that_is_released_or_held_stays),
+                                       LOG_TEST(a_claim_goes_on_with_the_last_delivery),
+                                       LOG_TEST(a_take_can_stop_before_the_last_delivery),
+                                       LOG_TEST(a_pause_holds_the_move_back_but_a_close_does_not),
+                                       LOG_TEST(a_refused_move_is_left_to_the_next_take),
+                                       LOG_TEST(a_move_is_repeated_when_there_is_space),
+                                       LOG_TEST(a_sleep_ends_a_delay_but_no_timeout),
+                                       LOG_TEST(a_sleep_counts_without_a_handle),
+                                       LOG_TEST(a_waiter_is_woken_after_a_sleep_without_polling),
+                                       LOG_TEST(a_due_time_stays_exact)};
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
