@@ -92,8 +92,8 @@ static enum walrus_code take_locked(struct consumer *consumer, const struct cons
     if (!rules->stores_deliveries && settings->job_timeout_ms == 0 && settings->max_deliveries == 0 &&
         rules->forbidden_limit == 0)
         return service_cursor_take(consumer->cursor, &one, 0, 0, entries, error);
-    enum walrus_code code = service_cursor_take_jobs(consumer->cursor, &one, 0, rules->follows_group ? NULL : settings,
-                                                     entries, &moved, error);
+    enum walrus_code code = service_cursor_take_jobs(consumer->cursor, &one, consumer->take_flags,
+                                                     rules->follows_group ? NULL : settings, entries, &moved, error);
     tally->dead_letters += moved;
     if (code == WALRUS_E_VERSION && settings->max_deliveries == 0) /* a daemon of 0.2.0 has only leases */
         return service_cursor_take(consumer->cursor, &one, 0, settings->job_timeout_ms, entries, error);
@@ -125,8 +125,10 @@ enum walrus_code consumer_take(struct consumer *consumer, const struct consumer_
     if (!consumer_is_blocked_locked(consumer))
         code = take_locked(consumer, rules, entries, tally, error);
     consumer_unlock(consumer);
-    if (code == WALRUS_OK && entries->count > 0)
+    if (code == WALRUS_OK && entries->count > 0) {
         note_job(consumer, entries->items[0].sequence, rules->settings.job_timeout_ms);
+        consumer_note_limit(consumer, rules->settings.max_deliveries, rules->settings.dead_letter);
+    }
     return code;
 }
 
@@ -153,8 +155,10 @@ bool consumer_take_at_hand(struct consumer *consumer, struct walrus_entries *ent
     bool has_taken = service_cursor_take(consumer->cursor, &one, WALRUS_AT_HAND, 0, entries, NULL) == WALRUS_OK &&
                      entries->count > 0;
     consumer_unlock(consumer);
-    if (has_taken)
+    if (has_taken) {
         note_job(consumer, entries->items[0].sequence, 0);
+        consumer_note_limit(consumer, 0, NULL);
+    }
     return has_taken;
 }
 
@@ -285,7 +289,7 @@ static enum walrus_code claim_run(struct consumer *consumer, struct sequence_run
     uint64_t now_ms = monotonic_ms();
     uint64_t left_ms = consumer->deadline_ms > now_ms ? consumer->deadline_ms - now_ms : 1;
     uint32_t timeout_ms = consumer->deadline_ms > 0 ? (uint32_t)left_ms : consumer->lease_ms;
-    return service_cursor_claim(consumer->cursor, run.first, run.count, timeout_ms, error);
+    return consumer_claim(consumer, run, timeout_ms, error);
 }
 
 static enum walrus_code reclaim_run(struct consumer *consumer, const struct change *change, struct sequence_run run,
@@ -407,6 +411,7 @@ static void note_submitted(struct consumer *consumer, const struct mutation *mut
     case MUTATION_TAKE_JOBS:
         consumer->lease_ms = mutation->lease_ms;
         consumer->lease_is_groups = mutation->kind == MUTATION_TAKE_JOBS && !mutation->has_queue;
+        consumer_note_limit(consumer, mutation->max_deliveries, mutation->other_name);
         if (entries != NULL && entries->count > 0)
             note_taken(consumer, entries->items[entries->count - 1].sequence + 1);
         break;

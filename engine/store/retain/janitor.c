@@ -10,6 +10,7 @@
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "store/files/idle_space.h"
+#include "store/consume/overdue.h"
 #include "store/retain/head.h"
 #include "store/consume/group_cursor.h"
 #include "store/state/log_state.h"
@@ -417,7 +418,7 @@ void janitor_look(struct janitor *janitor, uint64_t now_ns)
 static bool is_due_locked(const struct janitor *janitor)
 {
     return janitor->blocks || janitor->files_due || janitor->all_due || janitor->topics || janitor->undo_due ||
-           janitor->room_wanted > 0 || janitor->idle_at_ns <= clock_monotonic_ns();
+           janitor->room_wanted > 0 || janitor->has_overdue || janitor->idle_at_ns <= clock_monotonic_ns();
 }
 
 static bool has_dates_locked(const struct janitor *janitor)
@@ -499,7 +500,8 @@ static void *run(void *argument)
         if (janitor->worker.ending)
             break;
         pthread_mutex_unlock(&janitor->worker.lock);
-        bool all = go_round(janitor, &freed_much);
+        bool all = overdue_run_timer(janitor->log);
+        all = go_round(janitor, &freed_much) && all;
         bool rests = freed_much && may_rest(janitor->log);
         was_busy = was_busy || freed_much;
         pthread_mutex_lock(&janitor->worker.lock);
