@@ -41,4 +41,7 @@ void api_prepare_timer(struct walrus_log *log);
 
 enum walrus_code api_check_group_name(const char *group, struct walrus_error *error);
 
+/* WALRUS_E_INVALID unless the runs ascend without overlap, and none is empty. */
+enum walrus_code api_check_runs(const struct walrus_run *runs, size_t run_count, struct walrus_error *error);
+
 #endif

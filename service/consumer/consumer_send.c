@@ -205,8 +205,10 @@ static enum walrus_code send_next_locked(struct consumer *consumer, struct consu
     if (consumer->shared->repeats && batch_bytes > reply_bytes)
         batch_bytes = reply_bytes;
     const struct walrus_read_limits limits = batch_bytes > 0 ? all_that_fit(batch_bytes) : one;
+    const bool keeps = room.keeps || batch_bytes > reply_bytes;
+    consumer->has_probed = room.keeps;
     if (!consumer->shared->repeats || peek_locked(consumer, entries, NULL) != WALRUS_OK || !is_too_large(room, entries))
-        return read_locked(consumer, &limits, batch_bytes > reply_bytes ? WALRUS_KEEP : 0, entries, error);
+        return read_locked(consumer, &limits, keeps ? WALRUS_KEEP : 0, entries, error);
     struct consumer_part *part = calloc(1, sizeof *part);
     if (part == NULL)
         return service_fail_memory(error, "take an entry");
@@ -234,7 +236,7 @@ enum walrus_code consumer_send_one(struct consumer *consumer, struct consumer_ro
         return fail_busy(error);
     if (may_wait && (code = share_await(&shared->mutex, error)) != WALRUS_OK)
         return code;
-    if (consumer_is_blocked_locked(consumer) || !forget_arrived_locked(shared)) {
+    if (room.keeps || consumer_is_blocked_locked(consumer) || !forget_arrived_locked(shared)) {
         code = fail_busy(error);
     } else {
         shared->repeats = true; /* the group's consistency is not known here, and true is safe */
@@ -256,19 +258,40 @@ enum walrus_code consumer_send_batch(struct consumer *consumer, struct consumer_
     return end_call_locked(consumer, send_next_locked(consumer, room, batch_bytes, reply_bytes, entries, error));
 }
 
+static bool stands_at(struct consumer *consumer, uint64_t sequence)
+{
+    uint64_t next = 0;
+    return service_cursor_get(consumer->cursor, &next, NULL) == WALRUS_OK && next == sequence;
+}
+
+static enum walrus_code release_part(struct consumer *consumer, struct walrus_error *error)
+{
+    consumer_sent(consumer, false);
+    enum walrus_code code = share_await(&consumer->shared->mutex, error);
+    if (code != WALRUS_OK)
+        return code;
+    code = service_cursor_release(consumer->cursor, consumer->part->sequence, 1, error);
+    /* After a failure the entry stays held until the cursor is closed. An acknowledgement would lose it. */
+    LL_DELETE(consumer->shared->parts, consumer->part);
+    free(consumer->part);
+    consumer->part = NULL;
+    return end_call_locked(consumer, code);
+}
+
 enum walrus_code consumer_unsend(struct consumer *consumer, uint64_t sequence, uint64_t count,
                                  struct walrus_error *error)
 {
+    if (consumer->part != NULL && consumer->part->sequence == sequence && count == 1)
+        return release_part(consumer, error);
     begin_call(consumer);
     enum walrus_code code = share_await(&consumer->shared->mutex, error);
     if (code != WALRUS_OK)
         return code;
     share_settle_locked(consumer->shared);
-    /* A give-back moves the stored cursor back, so a crash would repeat what others have consumed since. */
-    uint64_t next = 0;
     bool is_kept = consumer->shared->last_reader == consumer;
-    if (is_kept && count > 0 && service_cursor_get(consumer->cursor, &next, NULL) == WALRUS_OK &&
-        next == sequence + count)
+    /* A give-back moves the stored cursor back, so a crash would repeat what others have consumed since. That risk is
+     * taken for a probed entry, which may be a job that came again and so lies before the cursor. */
+    if (is_kept && count > 0 && (consumer->has_probed || stands_at(consumer, sequence + count)))
         return end_call_locked(consumer, service_cursor_give_back(consumer->cursor, sequence, count, error));
     if (is_kept)
         stop_keeping_locked(consumer);
