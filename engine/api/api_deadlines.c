@@ -5,7 +5,9 @@
 
 #include "api/api_consume.h"
 #include "api/api_room.h"
+#include "base/bytes.h"
 #include "store/consume/cursor_list.h"
+#include "store/consume/cursor_table.h"
 #include "store/consume/cursor_worker.h"
 #include "store/consume/dead_letter.h"
 #include "store/consume/overdue.h"
@@ -50,10 +52,18 @@ static enum walrus_code move_to(struct group_cursor *cursor, const char *dead_le
 {
     struct letter_target target = {0};
     struct room_wanted wanted = {.bytes = DEAD_LETTER_ROOM_BYTES};
-    enum walrus_code code = api_open_dead_letter(cursor->topic, dead_letter, &target, error);
+    struct walrus_cursor *handle = NULL; /* keeps the cursor from being deleted during the move */
+    enum walrus_code code = group_cursor_enter(cursor->topic, cursor->group, &handle, error);
+    if (code != WALRUS_OK)
+        return code;
+    /* No close follows that would store the slot, so each move does. */
+    handle->has_own = true;
+    handle->own.mode = WALRUS_STRICTLY_AT_ONCE;
+    code = api_open_dead_letter(cursor->topic, dead_letter, &target, error);
     for (bool tries = code == WALRUS_OK; tries; tries = api_retry(cursor->topic->log, &wanted, &code, error))
-        code = dead_letter_move_overdue(cursor, &target, moved, error);
+        code = dead_letter_move_overdue(handle, &target, moved, error);
     walrus_topic_close(target.topic);
+    group_cursor_leave(handle);
     return code;
 }
 
@@ -92,6 +102,7 @@ static enum walrus_code move_overdue_jobs(struct walrus_log *log, struct reporte
         return error_system(error, -ENOMEM, "move jobs to their dead-letter topics");
     for (size_t i = 0; i < list.count && (failure == WALRUS_OK || !log->is_replica); i++) {
         enum walrus_code code = move_jobs_of(list.items[i], reporter, error);
+        overdue_note_again(list.items[i]);
         if (code != WALRUS_OK)
             failure = code;
     }
@@ -108,10 +119,10 @@ enum walrus_code walrus_consumers_expire_with(struct walrus_log *log,
         return code;
     cursor_worker_expire(log);
     pthread_mutex_lock(&log->timer.round_lock);
-    if (atomic_exchange(&log->timer.has_overdue, false))
+    if (atomic_exchange(&log->timer.due_ns, UINT64_MAX) != UINT64_MAX)
         code = move_overdue_jobs(log, (struct reporter){visit, context}, error);
     if (code != WALRUS_OK)
-        log_note_overdue(log);
+        log_note_overdue(log, 0);
     pthread_mutex_unlock(&log->timer.round_lock);
     return code;
 }
@@ -124,7 +135,12 @@ enum walrus_code walrus_consumers_expire(struct walrus_log *log, struct walrus_e
 uint64_t walrus_consumers_next_deadline(struct walrus_log *log)
 {
     const uint64_t long_ago_ns = 1;
-    return atomic_load(&log->timer.has_overdue) ? long_ago_ns : cursor_worker_next_deadline(log);
+    uint64_t due_ns = atomic_load(&log->timer.due_ns);
+    if (due_ns == 0)
+        return long_ago_ns;
+    if (due_ns != UINT64_MAX)
+        due_ns += group_cursor_clock_offset_ns(log);
+    return min_u64(due_ns, cursor_worker_next_deadline(log));
 }
 
 void walrus_consumers_set_timer(struct walrus_log *log, enum walrus_code (*expire)(void *context), void *context)

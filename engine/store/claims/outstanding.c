@@ -83,17 +83,17 @@ static void unlink_holder(struct outstanding_range *range)
     range->holder = NULL;
 }
 
-static bool is_overdue(const struct outstanding_range *range)
+static bool is_orphaned(const struct outstanding_range *range)
 {
     return range->is_last && !range->holder;
 }
 
-static void note_overdue(struct outstanding *set, const struct outstanding_range *range)
+static void note_orphan(struct outstanding *set, const struct outstanding_range *range)
 {
-    bool is_only = set->overdue_first >= set->overdue_end;
-    set->overdue_first = is_only ? range->first : min_u64(set->overdue_first, range->first);
-    set->overdue_end = is_only ? range->end : max_u64(set->overdue_end, range->end);
-    set->has_new_overdue = true;
+    bool is_only = set->orphans_first >= set->orphans_end;
+    set->orphans_first = is_only ? range->first : min_u64(set->orphans_first, range->first);
+    set->orphans_end = is_only ? range->end : max_u64(set->orphans_end, range->end);
+    set->has_new_orphan = true;
 }
 
 static void count(struct outstanding *set, const struct outstanding_range *range, int sign)
@@ -111,8 +111,8 @@ static void count(struct outstanding *set, const struct outstanding_range *range
         set->keyed_entries += entries;
     if (range->is_last)
         set->last_entries += entries;
-    if (sign > 0 && is_overdue(range))
-        note_overdue(set, range);
+    if (sign > 0 && is_orphaned(range))
+        note_orphan(set, range);
     set->has_rescheduled |= range->is_rescheduled;
 }
 
@@ -183,7 +183,8 @@ static bool same_kind(const struct outstanding_range *a, const struct outstandin
     return a->end == b->first && a->holder == b->holder && a->available == b->available &&
            a->lease_end_ns == b->lease_end_ns && a->deliveries == b->deliveries && a->revocable == b->revocable &&
            a->backoff_ms == b->backoff_ms && same_second(a->taken_ns, b->taken_ns) && a->key == b->key &&
-           a->is_rescheduled == b->is_rescheduled && a->is_last == b->is_last && !a->is_later && !b->is_later;
+           a->is_rescheduled == b->is_rescheduled && a->is_last == b->is_last && !a->is_later && !b->is_later &&
+           (!is_orphaned(a) || a->taken_ns == b->taken_ns);
 }
 
 /* Joins the range that ends at `sequence` with the one that begins there, if they are of a kind. */
@@ -234,16 +235,38 @@ struct outstanding_range *outstanding_first_available(const struct outstanding *
     return set->root && set->root->any_ready ? range_tree_ready_from(set->root, 0) : NULL;
 }
 
-struct outstanding_range *outstanding_first_overdue(struct outstanding *set)
+static struct outstanding_range *orphan_from(const struct outstanding *set, uint64_t sequence)
 {
     struct outstanding_range *range = NULL;
-    while (set->overdue_first < set->overdue_end && (range = outstanding_from(set, set->overdue_first))) {
-        if (is_overdue(range))
+    for (; sequence < set->orphans_end && (range = outstanding_from(set, sequence)); sequence = range->end) {
+        if (is_orphaned(range))
             return range;
-        set->overdue_first = range->end;
     }
-    set->overdue_first = set->overdue_end = 0;
     return NULL;
+}
+
+static struct outstanding_range *first_orphan(struct outstanding *set)
+{
+    struct outstanding_range *range = orphan_from(set, set->orphans_first);
+    set->orphans_first = range ? range->first : set->orphans_end;
+    return range;
+}
+
+struct outstanding_range *outstanding_first_overdue(struct outstanding *set, uint64_t now_ns)
+{
+    struct outstanding_range *range = first_orphan(set);
+    while (range && range->taken_ns > now_ns)
+        range = orphan_from(set, range->end);
+    return range;
+}
+
+uint64_t outstanding_overdue_from(struct outstanding *set)
+{
+    uint64_t from_ns = NO_LEASE;
+    const struct outstanding_range *range = first_orphan(set);
+    for (; range && from_ns > 0; range = orphan_from(set, range->end))
+        from_ns = min_u64(from_ns, range->taken_ns);
+    return from_ns;
 }
 
 bool outstanding_has_key_before(const struct outstanding *set, uint64_t key, uint64_t sequence)

@@ -8,8 +8,8 @@
  * the state of that one is, so only a removal lets the next job of a key go. A range is *ready* if it is available and
  * does not wait.
  *
- * A range that is in its last delivery under a limit is *overdue* once the job timeout has taken it from its holder. It is
- * available like any other, and stays overdue until it changes hands.
+ * A range is *orphaned* if it has lost its holder in its last delivery under a limit. It is available like any other,
+ * and stays orphaned until it changes hands. From the time in its `taken_ns` on it is also *overdue*.
  *
  * A set of disjoint ranges, neighbours of the same kind joined, so that memory is bounded by what is outstanding and
  * not by how many entries were ever taken: a consumer that acknowledges in the order of taking has one range.
@@ -51,9 +51,9 @@ struct outstanding {
     uint64_t keyed_end; /* the keys of the entries before it are known */
     bool has_released;  /* a removal has ended a wait for a key; the owner resets it */
     bool has_rescheduled; /* some range is or was rescheduled */
-    bool has_new_overdue; /* a range has become overdue; the owner resets it */
-    uint64_t last_entries; /* in their last delivery, or overdue */
-    uint64_t overdue_first, overdue_end; /* no range outside of these is overdue */
+    bool has_new_orphan; /* a range was orphaned; the owner resets it */
+    uint64_t last_entries; /* in their last delivery, or orphaned */
+    uint64_t orphans_first, orphans_end; /* no range outside of these is orphaned */
     uint64_t random;
     struct outstanding_range *spare; /* saves an allocation for each take */
 };
@@ -80,7 +80,10 @@ struct outstanding_range *outstanding_from(const struct outstanding *set, uint64
 struct outstanding_range *outstanding_first_available(const struct outstanding *set);
 
 /* The lowest range that is overdue. */
-struct outstanding_range *outstanding_first_overdue(struct outstanding *set);
+struct outstanding_range *outstanding_first_overdue(struct outstanding *set, uint64_t now_ns);
+
+/* The earliest time from which a range is overdue. NO_LEASE: none is orphaned. */
+uint64_t outstanding_overdue_from(struct outstanding *set);
 
 /* Whether an entry before `sequence` has the key. False for NO_KEY. */
 bool outstanding_has_key_before(const struct outstanding *set, uint64_t key, uint64_t sequence);
@@ -107,7 +110,7 @@ struct claim_terms {
     uint64_t taken_ns;
     bool revocable;
     uint32_t backoff_ms;
-    bool is_last;   /* the delivery is their last; without a holder, they are overdue */
+    bool is_last;   /* the delivery is their last; without a holder, they are orphaned */
     int deliveries; /* added to the count of each entry: -1, 0 or 1 */
 };
 

@@ -92,6 +92,8 @@ static void put_range(struct outstanding_range *range, void *context)
     } else if (outstanding_is_delayed(range)) {
         words[LEASE_END] = range->lease_end_ns + writer->clock_offset_ns;
         words[FLAGS] = FLAG_DELAYED | (range->is_later ? FLAG_LATER : 0);
+    } else if (range->is_last && !range->holder && range->taken_ns != 0) {
+        words[TAKEN] = range->taken_ns + writer->clock_offset_ns;
     }
     words[FLAGS] |= range->key != NO_KEY ? FLAG_KEY : 0;
     words[FLAGS] |= range->is_rescheduled ? FLAG_RESCHEDULED : 0;
@@ -271,6 +273,8 @@ static bool get_range_locked(struct reader *reader, struct group_cursor *cursor,
         range.lease_end_ns = group_cursor_local_time(min_u64(words[LEASE_END], INT64_MAX), offset_ns);
         range.available = false;
         range.is_later = (words[FLAGS] & FLAG_LATER) != 0;
+    } else if (range.is_last && words[TAKEN] != 0) {
+        range.taken_ns = group_cursor_local_time(min_u64(words[TAKEN], INT64_MAX), offset_ns);
     }
     return outstanding_restore(into, &range);
 }

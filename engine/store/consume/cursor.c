@@ -14,6 +14,7 @@
 #include "store/consume/cursor_table.h"
 #include "store/consume/delay.h"
 #include "store/consume/kept.h"
+#include "store/consume/overdue.h"
 #include "store/consume/queue_state.h"
 #include "store/consume/read_ahead.h"
 #include "store/consume/reserve.h"
@@ -590,7 +591,9 @@ enum walrus_code cursor_close(struct walrus_cursor *handle, struct walrus_error 
     struct walrus_topic *topic = cursor->topic;
     pthread_mutex_lock(&cursor->lock);
     kept_end_locked(handle);
-    bool given_back = delay_held_locked(handle);
+    bool given_back = handle->holder.first != NULL;
+    overdue_orphan_locked(handle);
+    given_back |= delay_held_locked(handle);
     given_back |= outstanding_release(&cursor->claims.outstanding, &handle->holder);
     if (given_back)
         cursor_worker_note_leases(cursor);

@@ -332,26 +332,24 @@ enum walrus_code dead_letter_move_exhausted(struct walrus_cursor *handle, const 
     return code;
 }
 
-enum walrus_code dead_letter_move_overdue(struct group_cursor *cursor, const struct letter_target *target,
+enum walrus_code dead_letter_move_overdue(struct walrus_cursor *handle, const struct letter_target *target,
                                           uint64_t *moved, struct walrus_error *error)
 {
-    /* No close may follow that would store the slot, so each move does. */
-    struct walrus_cursor handle = {.shared = cursor, .has_own = true, .own.mode = WALRUS_STRICTLY_AT_ONCE};
+    struct group_cursor *cursor = handle->shared;
     const struct claim_terms overdue = {.lease_end_ns = NO_LEASE, .is_last = true};
     const struct outstanding_range *range;
     enum walrus_code code;
     pthread_mutex_lock(&cursor->lock);
     while ((code = prepare_locked(cursor, error)) == WALRUS_OK &&
-           (range = outstanding_first_overdue(&cursor->claims.outstanding))) {
+           (range = outstanding_first_overdue(&cursor->claims.outstanding, group_cursor_clock_ns(cursor->topic->log)))) {
         struct walrus_run job = {range->first, range->first + 1};
-        code = move_locked(&handle, &job, target, "max-deliveries", &overdue, error);
+        code = move_locked(handle, &job, target, "max-deliveries", &overdue, error);
         *moved += code == WALRUS_OK;
         bool is_trimmed = code == WALRUS_E_RANGE && job.first < atomic_load(&cursor->topic->first.sequence);
         if (code != WALRUS_OK && !is_trimmed)
             break;
     }
-    cursor->claims.outstanding.has_new_overdue = false; /* the caller decides when to try again */
-    cursor->wake_due |= code != WALRUS_OK;              /* a take may have found nothing while the move held the job */
+    cursor->wake_due |= code != WALRUS_OK; /* a take may have found nothing while the move held the job */
     group_cursor_unlock(cursor);
     return code;
 }

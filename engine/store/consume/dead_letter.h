@@ -33,7 +33,7 @@ enum walrus_code dead_letter_move_exhausted(struct walrus_cursor *handle, const 
                                             struct walrus_error *error);
 
 /* Moves the overdue jobs (overdue.h) likewise. After a failure the rest are still overdue. */
-enum walrus_code dead_letter_move_overdue(struct group_cursor *cursor, const struct letter_target *target,
+enum walrus_code dead_letter_move_overdue(struct walrus_cursor *handle, const struct letter_target *target,
                                           uint64_t *moved, struct walrus_error *error);
 
 /* Delays the exhausted jobs from `first` on for a moment, so that others can run while there is no space for a move. */

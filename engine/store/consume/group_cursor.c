@@ -290,11 +290,13 @@ void group_cursor_follow_clock_locked(struct group_cursor *cursor)
 
 void group_cursor_note_overdue_locked(struct group_cursor *cursor)
 {
-    if (!cursor->claims.outstanding.has_new_overdue)
+    struct outstanding *set = &cursor->claims.outstanding;
+    if (!set->has_new_orphan)
         return;
-    cursor->claims.outstanding.has_new_overdue = false;
-    atomic_store(&cursor->queue.has_overdue, true);
-    log_note_overdue(cursor->topic->log);
+    set->has_new_orphan = false;
+    uint64_t from_ns = outstanding_overdue_from(set);
+    atomic_store(&cursor->queue.has_orphans, from_ns != NO_LEASE);
+    log_note_overdue(cursor->topic->log, from_ns);
 }
 
 void group_cursor_expire_locked(struct group_cursor *cursor)

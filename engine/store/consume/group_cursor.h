@@ -102,7 +102,7 @@ struct cursor_queue {
     /* If not empty, the runs that hold all of them. Among many delayed entries, that span is too long to list. */
     struct queue_records unsaved_runs;
     char *letter_target;     /* the dead-letter topic of the latest last delivery (overdue.h); NULL: there was none */
-    atomic_bool has_overdue; /* it may have such jobs; read without the lock */
+    atomic_bool has_orphans; /* it may have orphaned jobs; read without the lock */
 };
 
 /* The figures count all entries of a shared range as due once one is. So a few entries get a range each. */
@@ -261,7 +261,7 @@ struct claims_clock group_cursor_claims_clock(const struct group_cursor *cursor)
 /* Delays run by the monotonic clock. If the system's clock has jumped ahead or the machine has slept, they are
  * corrected. Needs the lock, which group_cursor_unlock() must release. */
 void group_cursor_follow_clock_locked(struct group_cursor *cursor);
-/* Tells the log's timer of jobs that have become overdue (overdue.h). Needs the lock. */
+/* Tells the log's timer of jobs that were orphaned (overdue.h). Needs the lock. */
 void group_cursor_note_overdue_locked(struct group_cursor *cursor);
 /* Ends the leases that are due. On a replica every call that changes the cursor starts with it, and nothing else ends
  * leases. Needs the lock, which group_cursor_unlock() must release. */

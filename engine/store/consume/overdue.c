@@ -4,7 +4,12 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/bytes.h"
+#include "base/clock.h"
 #include "store/state/log_state.h"
+
+/* The worker may be alive, and claim its job again once its mount or its node has restarted. */
+#define ORPHAN_WAIT_NS UINT64_C(600000000000)
 
 bool overdue_set_target_locked(struct group_cursor *cursor, const char *dead_letter)
 {
@@ -18,9 +23,31 @@ bool overdue_set_target_locked(struct group_cursor *cursor, const char *dead_let
     return true;
 }
 
+void overdue_orphan_locked(struct walrus_cursor *handle)
+{
+    struct group_cursor *cursor = handle->shared;
+    struct outstanding *set = &cursor->claims.outstanding;
+    if (set->last_entries == 0)
+        return;
+    uint64_t latest_ns = group_cursor_clock_ns(cursor->topic->log) + ORPHAN_WAIT_NS;
+    for (const struct outstanding_range *range = handle->holder.first, *next = NULL; range; range = next) {
+        const struct claim_terms orphaned = {
+            .lease_end_ns = NO_LEASE, .taken_ns = min_u64(range->lease_end_ns, latest_ns), .is_last = true};
+        next = range->next;
+        if (range->is_last)
+            outstanding_pass(set, range->first, range->end, &orphaned);
+    }
+    group_cursor_note_overdue_locked(cursor);
+}
+
 bool overdue_is_noted(const struct group_cursor *cursor)
 {
-    return atomic_load(&cursor->queue.has_overdue);
+    return atomic_load(&cursor->queue.has_orphans);
+}
+
+static const struct outstanding_range *first_overdue_locked(struct group_cursor *cursor)
+{
+    return outstanding_first_overdue(&cursor->claims.outstanding, group_cursor_clock_ns(cursor->topic->log));
 }
 
 /* One replica may have a note that another lacks, so this must end no lease. */
@@ -28,22 +55,27 @@ bool overdue_find(struct group_cursor *cursor, char dead_letter[WALRUS_NAME_MAX 
 {
     pthread_mutex_lock(&cursor->lock);
     group_cursor_settle_locked(cursor);
-    bool is_found = outstanding_first_overdue(&cursor->claims.outstanding) != NULL;
+    bool is_found = first_overdue_locked(cursor) != NULL;
     if (is_found)
         (void)snprintf(dead_letter, WALRUS_NAME_MAX + 1, "%s", cursor->queue.letter_target);
-    else
-        atomic_store(&cursor->queue.has_overdue, false);
     group_cursor_unlock(cursor);
     return is_found;
 }
 
 void overdue_give_up(struct group_cursor *cursor)
 {
-    struct outstanding *set = &cursor->claims.outstanding;
     const struct outstanding_range *range = NULL;
     pthread_mutex_lock(&cursor->lock);
-    while ((range = outstanding_first_overdue(set)))
-        outstanding_pass(set, range->first, range->end, &CLAIM_NONE);
+    while ((range = first_overdue_locked(cursor)))
+        outstanding_pass(&cursor->claims.outstanding, range->first, range->end, &CLAIM_NONE);
+    group_cursor_unlock(cursor);
+}
+
+void overdue_note_again(struct group_cursor *cursor)
+{
+    pthread_mutex_lock(&cursor->lock);
+    cursor->claims.outstanding.has_new_orphan = true;
+    group_cursor_note_overdue_locked(cursor);
     group_cursor_unlock(cursor);
 }
 
@@ -52,8 +84,9 @@ bool overdue_run_timer(struct walrus_log *log)
     struct janitor *janitor = &log->janitor;
     struct log_timer *timer = &log->timer;
     pthread_mutex_lock(&janitor->worker.lock);
-    bool is_due = janitor->has_overdue && !janitor->paused;
-    janitor->has_overdue &= !is_due;
+    bool is_due = janitor->timer_at_ns <= clock_monotonic_ns() && !janitor->paused;
+    if (is_due)
+        janitor->timer_at_ns = UINT64_MAX;
     pthread_mutex_unlock(&janitor->worker.lock);
     if (!is_due)
         return true;

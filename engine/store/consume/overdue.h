@@ -1,10 +1,12 @@
 /*
- * overdue.h - jobs whose last delivery has timed out, and which no consumer may be left to move.
+ * overdue.h - jobs whose last delivery has ended without an answer, and which no consumer may be left to move.
  *
  * A take under a limit marks the last delivery of a job, and gives the cursor its dead-letter topic. So a move follows
- * the terms, and the permissions, of a consumer that could have made it with its next take. When the job timeout ends
- * that delivery, the job is overdue (claims/outstanding.h), and walrus_consumers_expire() moves it. The janitor makes
- * that call, because a move may wait for the thread that ends leases. On a replica the caller makes it under a stamp.
+ * the terms, and the permissions, of a consumer that could have made it with its next take. When the job timeout or
+ * the close of its handle ends that delivery, the job is orphaned (claims/outstanding.h). It is overdue from its
+ * timeout on, or ten minutes after the close if that is earlier. walrus_consumers_expire() then moves it. The janitor
+ * makes that call, because a move may wait for the thread that ends leases. On a replica the caller makes it under a
+ * stamp.
  *
  * The mark is only in memory and in exported state. A job that has lost it, or whose move was refused, is moved or
  * reported by the next take.
@@ -17,14 +19,20 @@
 /* Call it before a delivery is marked. False when out of memory. Needs the lock. */
 bool overdue_set_target_locked(struct group_cursor *cursor, const char *dead_letter);
 
-/* Whether the cursor may have overdue jobs. Takes no lock. */
+/* For the close of a handle: gives back its jobs that are in their last delivery. Needs the lock. */
+void overdue_orphan_locked(struct walrus_cursor *handle);
+
+/* Whether the cursor may have orphaned jobs. Takes no lock. */
 bool overdue_is_noted(const struct group_cursor *cursor);
 
-/* Gets the dead-letter topic if the cursor has overdue jobs. Otherwise it forgets the note, and returns false. */
+/* Gets the dead-letter topic if the cursor has overdue jobs. Otherwise it returns false. */
 bool overdue_find(struct group_cursor *cursor, char dead_letter[WALRUS_NAME_MAX + 1]);
 
 /* Leaves the overdue jobs to the next take. */
 void overdue_give_up(struct group_cursor *cursor);
+
+/* Ends a cursor's part in a round of moves: tells the timer of the orphaned jobs that are left. */
+void overdue_note_again(struct group_cursor *cursor);
 
 /* For the janitor, which holds no lock: has the overdue jobs moved, if there are any. False: try again later. */
 bool overdue_run_timer(struct walrus_log *log);

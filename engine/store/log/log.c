@@ -16,8 +16,8 @@
 #include "io/lock_file.h"
 #include "store/consume/cursor_table.h"
 #include "store/consume/cursor_worker.h"
-#include "store/consume/overdue.h"
 #include "store/consume/group_table.h"
+#include "store/consume/overdue.h"
 #include "store/consume/read_ahead.h"
 #include "store/files/filled_holes.h"
 #include "store/files/idle_space.h"
@@ -145,6 +145,7 @@ struct walrus_log *log_allocate(void)
         return NULL;
     whole->log.groups = &whole->groups;
     whole->log.clock = &whole->clock;
+    whole->log.timer.due_ns = UINT64_MAX;
     whole->log.cursor_worker = &whole->cursor_worker;
     whole->log.read_ahead = &whole->read_ahead;
     whole->log.producers = &whole->producers;

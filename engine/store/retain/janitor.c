@@ -415,15 +415,20 @@ void janitor_look(struct janitor *janitor, uint64_t now_ns)
 
 /* ---- the thread ---- */
 
+static uint64_t wake_time_locked(const struct janitor *janitor)
+{
+    return min_u64(janitor->idle_at_ns, janitor->timer_at_ns);
+}
+
 static bool is_due_locked(const struct janitor *janitor)
 {
     return janitor->blocks || janitor->files_due || janitor->all_due || janitor->topics || janitor->undo_due ||
-           janitor->room_wanted > 0 || janitor->has_overdue || janitor->idle_at_ns <= clock_monotonic_ns();
+           janitor->room_wanted > 0 || wake_time_locked(janitor) <= clock_monotonic_ns();
 }
 
 static bool has_dates_locked(const struct janitor *janitor)
 {
-    return janitor->date_count > 0 || janitor->idle_at_ns != UINT64_MAX;
+    return janitor->date_count > 0 || wake_time_locked(janitor) != UINT64_MAX;
 }
 
 static void sleep_locked(struct janitor *janitor, uint64_t sleep_ns)
@@ -435,7 +440,7 @@ static void wait_for_work_locked(struct janitor *janitor)
 {
     while (!janitor->worker.ending && (janitor->paused || !is_due_locked(janitor))) {
         if (janitor->paused || janitor->date_count == 0) {
-            worker_thread_sleep_locked(&janitor->worker, janitor->paused ? UINT64_MAX : janitor->idle_at_ns);
+            worker_thread_sleep_locked(&janitor->worker, janitor->paused ? UINT64_MAX : wake_time_locked(janitor));
             continue;
         }
         /* Where the clock was set back, the dates are another one's: all topics get new ones. */
@@ -444,7 +449,7 @@ static void wait_for_work_locked(struct janitor *janitor)
         janitor->slept_ns = now_ns;
         if (!janitor->topics && janitor->date_count > 0) {
             uint64_t until_ns = clock_monotonic_ns() + min_u64(janitor->earliest_ns - now_ns, SLEEP_MAX_NS);
-            worker_thread_sleep_locked(&janitor->worker, min_u64(until_ns, janitor->idle_at_ns));
+            worker_thread_sleep_locked(&janitor->worker, min_u64(until_ns, wake_time_locked(janitor)));
         }
     }
 }
@@ -521,7 +526,7 @@ void janitor_init(struct janitor *janitor, struct walrus_log *log)
 {
     *janitor = (struct janitor){
         .log = log, .run = log->io->no_threads ? NULL : run, .clear_now = clear, .blocks_end = &janitor->blocks};
-    janitor->idle_at_ns = UINT64_MAX;
+    janitor->idle_at_ns = janitor->timer_at_ns = UINT64_MAX;
     pthread_mutex_init(&janitor->round_lock, NULL);
     worker_thread_init(&janitor->worker, "walrus-janitor");
 }

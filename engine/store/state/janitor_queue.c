@@ -73,11 +73,13 @@ void janitor_note_all(struct janitor *janitor)
     pthread_mutex_unlock(&janitor->worker.lock);
 }
 
-void janitor_note_overdue(struct janitor *janitor)
+void janitor_note_overdue(struct janitor *janitor, uint64_t from_ns)
 {
     pthread_mutex_lock(&janitor->worker.lock);
-    janitor->has_overdue = true;
-    janitor_wake_locked(janitor);
+    if (from_ns < janitor->timer_at_ns) {
+        janitor->timer_at_ns = from_ns;
+        janitor_wake_locked(janitor);
+    }
     pthread_mutex_unlock(&janitor->worker.lock);
 }
 

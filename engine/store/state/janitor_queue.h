@@ -26,7 +26,7 @@ struct janitor {
     bool paused;          /* the thread frees nothing; changed with round_lock held too */
     bool files_due;       /* a segment file may be without blocks */
     bool undo_due;        /* an unlinked topic has expired */
-    bool has_overdue;     /* jobs wait for their move to a dead-letter topic */
+    uint64_t timer_at_ns; /* monotonic: when to move overdue jobs (consume/overdue.h); UINT64_MAX: never */
     uint64_t room_wanted; /* bytes that an append needs, which could not wait for them */
     bool all_due;         /* all topics are to be looked at */
     struct block *blocks; /* to be cleared in this order: each names the next in next_gone */
@@ -50,8 +50,8 @@ void janitor_note_reserved(struct janitor *janitor, uint64_t idle_ns);
 void janitor_note_topic(struct janitor *janitor, struct walrus_topic *topic);
 /* Any topic may. */
 void janitor_note_all(struct janitor *janitor);
-/* Jobs are overdue (consume/overdue.h). */
-void janitor_note_overdue(struct janitor *janitor);
+/* Jobs are overdue from that time of the monotonic clock on. */
+void janitor_note_overdue(struct janitor *janitor, uint64_t from_ns);
 /* Nobody refers to the topic any more. */
 void janitor_forget_topic(struct janitor *janitor, struct walrus_topic *topic);
 

@@ -91,14 +91,14 @@ struct log_undo {
 
 /* What moves overdue jobs to their dead-letter topics (consume/overdue.h). */
 struct log_timer {
-    atomic_bool has_overdue;
+    _Atomic uint64_t due_ns; /* by the cursors' clock; no job is overdue earlier. UINT64_MAX: none will be */
     /* walrus_consumers_expire(). The store cannot name it, so the API sets it before any job can be overdue. */
     enum walrus_code (*_Atomic expire_itself)(struct walrus_log *log, struct walrus_error *error);
     pthread_mutex_t call_lock;                 /* guards the next three, and is held over the janitor's call */
     enum walrus_code (*expire)(void *context); /* of walrus_consumers_set_timer() */
     void *context;
     bool is_stopped;
-    pthread_mutex_t round_lock; /* held over a round of moves; after `call_lock`, and before all other locks */
+    pthread_mutex_t round_lock; /* excludes a round of moves; after `call_lock`, and before all other locks */
 };
 
 /* How topics reach the parts of the store above them. Set when the log is opened. */
@@ -226,12 +226,14 @@ static inline bool log_moves_overdue_jobs(const struct walrus_log *log)
     return !log->is_replica || atomic_load(&log->replica_moves_overdue_jobs);
 }
 
-/* Some cursor has overdue jobs. On a replica, only a stamped call may move them. */
-static inline void log_note_overdue(struct walrus_log *log)
+/* Some cursor has jobs that are overdue from that time on. On a replica, only a stamped call may move them. */
+static inline void log_note_overdue(struct walrus_log *log, uint64_t from_ns)
 {
-    atomic_store(&log->timer.has_overdue, true);
+    uint64_t due_ns = atomic_load(&log->timer.due_ns);
+    while (from_ns < due_ns && !atomic_compare_exchange_weak(&log->timer.due_ns, &due_ns, from_ns))
+        ;
     if (!log->is_replica)
-        janitor_note_overdue(&log->janitor);
+        janitor_note_overdue(&log->janitor, from_ns);
 }
 
 /* What undo keeps and could free. */

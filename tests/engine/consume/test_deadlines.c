@@ -127,6 +127,27 @@ static void a_pause_holds_the_move_back_but_a_close_does_not(void **state)
     close_jobs(temp, jobs);
 }
 
+static void a_closed_handle_leaves_its_deadline(void **state)
+{
+    struct temp_log *temp = *state;
+    struct jobs jobs = open_jobs(temp, 3);
+    uint64_t start_ns = clock_realtime_ns();
+    take_job(jobs.cursor, &twice, 0, 1);
+    take_job(jobs.cursor, &once, 1, 1);
+    take_job(jobs.cursor, &once, 2, 1);
+    OK(walrus_cursor_extend(jobs.cursor, 2, 1, 200, &failure));
+    close_cursor(jobs.cursor);
+    jobs.cursor = NULL;
+    EVENTUALLY(queue_of(jobs.topic).dead_letters == 1);
+    assert_int_equal(letters_by_now(temp, jobs), 1);
+    assert_in_range(walrus_consumers_next_deadline(temp->log), start_ns + HOUR_NS / 7, start_ns + HOUR_NS / 2);
+    jobs.cursor = open_cursor(jobs.topic, &strict);
+    OK(walrus_cursor_claim(jobs.cursor, 0, 2, 0, &failure));
+    acknowledge(jobs.cursor, 0, 2);
+    take_none(jobs.cursor);
+    close_jobs(temp, jobs);
+}
+
 struct timer {
     struct walrus_log *log;
     _Atomic uint64_t moved, refusals, failures;
@@ -284,6 +305,7 @@ int main(void)
                                        LOG_TEST(a_claim_goes_on_with_the_last_delivery),
                                        LOG_TEST(a_take_can_stop_before_the_last_delivery),
                                        LOG_TEST(a_pause_holds_the_move_back_but_a_close_does_not),
+                                       LOG_TEST(a_closed_handle_leaves_its_deadline),
                                        LOG_TEST(a_refused_move_is_left_to_the_next_take),
                                        LOG_TEST(a_move_is_repeated_when_there_is_space),
                                        LOG_TEST(a_sleep_ends_a_delay_but_no_timeout),

@@ -282,6 +282,35 @@ static void only_a_stamp_at_the_newest_level_moves_an_overdue_job(void **state)
     walrus_stamp_use(NULL);
 }
 
+static void a_replica_moves_the_job_of_a_closed_handle_after_ten_minutes(void **state)
+{
+    static const struct walrus_queue_settings once = {.max_deliveries = 1, .dead_letter = "dead"};
+    struct temp_log *temp = *state;
+    struct replica replica = {.options = temp->options, .disk = memory_disk_create(), .moves_overdue = true};
+    struct walrus_stamp stamp = {.time_ns = 1000 * MS};
+    walrus_stamp_use(&stamp);
+    open_replica(&replica);
+    append_keyed(replica.topic, 10, 2);
+    for (uint64_t sequence = 0; sequence < 2; sequence++)
+        take_job(replica.handles[sequence], &once, sequence, 1);
+    for (size_t i = 0; i < 2; i++, stamp.time_ns += MS) {
+        close_cursor(replica.handles[i]);
+        open_handle(&replica, i);
+    }
+    for (uint64_t moved = 0; moved < 2; moved++) {
+        restore_from_snapshot(&replica);
+        stamp.time_ns = (601000 + moved) * MS - 1;
+        OK(walrus_consumers_expire(replica.log, &failure));
+        assert_int_equal(queue_of(replica.topic).dead_letters, moved);
+        assert_int_equal(walrus_consumers_next_deadline(replica.log), ++stamp.time_ns);
+        OK(walrus_consumers_expire(replica.log, &failure));
+        assert_int_equal(queue_of(replica.topic).dead_letters, moved + 1);
+    }
+    assert_int_equal(walrus_consumers_next_deadline(replica.log), UINT64_MAX);
+    close_replica(&replica);
+    walrus_stamp_use(NULL);
+}
+
 /* The replicas have opened the cursors in different orders, as one does that has loaded an image. */
 static void overdue_jobs_arrive_in_the_order_of_their_topics(void **state)
 {
@@ -433,6 +462,7 @@ int main(void)
                                        LOG_TEST(replicas_agree_on_keys_and_due_times),
                                        LOG_TEST(replicas_agree_on_overdue_jobs),
                                        LOG_TEST(only_a_stamp_at_the_newest_level_moves_an_overdue_job),
+                                       LOG_TEST(a_replica_moves_the_job_of_a_closed_handle_after_ten_minutes),
                                        LOG_TEST(overdue_jobs_arrive_in_the_order_of_their_topics),
                                        LOG_TEST(only_a_stamp_ends_a_job),
                                        LOG_TEST(delays_follow_the_stamps),

@@ -63,6 +63,17 @@ hanging_job_becomes_a_dead_letter() {
     exec 5>&- 6>&-
 }
 
+job_of_a_killed_worker_becomes_a_dead_letter() {
+    local worker
+    walrus group create killed --job-timeout 2s --max-deliveries 1 --dead-letter left
+    echo poison >>mnt/fatal
+    { read -r _ && kill -9 "$BASHPID"; } <>mnt/.work/@killed/fatal &
+    worker=$!
+    wait "$worker" 2>/dev/null
+    eventually grep -qsx poison mnt/left
+    eventually has_no_job -g killed fatal
+}
+
 # as_other_user TOPIC SCRIPT: runs the script with a file of the group `guests` on descriptor 5.
 as_other_user() {
     export PATIENCE
@@ -149,6 +160,7 @@ else
     start
 fi
 hanging_job_becomes_a_dead_letter
+job_of_a_killed_worker_becomes_a_dead_letter
 due_time_is_exact
 frozen_worker_has_a_deadline
 if [ -z "${WALRUS_TEST_REMOTE-}" ]; then
