@@ -235,7 +235,7 @@ static void begin_freeing(struct walrus_log *log, const struct walrus_point *fir
     }
 }
 
-static enum walrus_code capture_point(struct walrus_log *log, struct walrus_point **point, struct walrus_error *error)
+static enum walrus_code capture_locked(struct walrus_log *log, struct walrus_point **point, struct walrus_error *error)
 {
     enum walrus_code code = log->is_replica ? producers_save(log, false, error) : WALRUS_OK;
     cursors_save_finished(log);
@@ -255,6 +255,15 @@ static enum walrus_code capture_point(struct walrus_log *log, struct walrus_poin
     }
     return code != WALRUS_OK ? code
                              : error_set(error, WALRUS_E_BUSY, 0, "cannot capture a point: the catalog keeps changing");
+}
+
+/* The caller has stopped its own threads, but cannot stop the log's moves of overdue jobs. */
+static enum walrus_code capture_point(struct walrus_log *log, struct walrus_point **point, struct walrus_error *error)
+{
+    pthread_mutex_lock(&log->timer.round_lock);
+    enum walrus_code code = capture_locked(log, point, error);
+    pthread_mutex_unlock(&log->timer.round_lock);
+    return code;
 }
 
 enum walrus_code walrus_point_create(struct walrus_log *log, struct walrus_point **point, struct walrus_error *error)

@@ -2,6 +2,9 @@
 #include "scheduling.h"
 
 #include <sys/timerfd.h>
+#include <unistd.h>
+
+#include <walrus/walrus_backup.h>
 
 #include "base/clock.h"
 #include "store/consume/cursor_worker.h"
@@ -201,6 +204,43 @@ static void a_move_is_repeated_when_there_is_space(void **state)
     close_jobs(temp, jobs);
 }
 
+struct slow_timer {
+    struct walrus_log *log;
+    atomic_bool has_begun, has_ended;
+};
+
+static void linger(const struct walrus_overdue_report *report, void *context)
+{
+    struct slow_timer *timer = context;
+    (void)report;
+    timer->has_begun = true;
+    usleep(100000);
+    timer->has_ended = true;
+}
+
+static enum walrus_code on_slow_timer(void *context)
+{
+    struct slow_timer *timer = context;
+    return walrus_consumers_expire_with(timer->log, linger, timer, NULL);
+}
+
+/* A program can stop its own threads for a point, but not those of the log. */
+static void a_point_waits_for_a_round_of_moves(void **state)
+{
+    struct temp_log *temp = *state;
+    struct jobs jobs = open_jobs(temp, 1);
+    struct slow_timer timer = {.log = temp->log};
+    struct walrus_point *point = NULL;
+    walrus_consumers_set_timer(temp->log, on_slow_timer, &timer);
+    take_job(jobs.cursor, &once, 0, 1);
+    time_out(jobs, 0);
+    EVENTUALLY(timer.has_begun);
+    OK(walrus_point_create(temp->log, &point, &failure));
+    assert_true(timer.has_ended);
+    walrus_point_release(point);
+    close_jobs(temp, jobs);
+}
+
 /* ---- clocks ---- */
 
 /* The clocks cannot be moved, so this moves what the log knows of them. */
@@ -308,6 +348,7 @@ int main(void)
                                        LOG_TEST(a_closed_handle_leaves_its_deadline),
                                        LOG_TEST(a_refused_move_is_left_to_the_next_take),
                                        LOG_TEST(a_move_is_repeated_when_there_is_space),
+                                       LOG_TEST(a_point_waits_for_a_round_of_moves),
                                        LOG_TEST(a_sleep_ends_a_delay_but_no_timeout),
                                        LOG_TEST(a_sleep_counts_without_a_handle),
                                        LOG_TEST(a_waiter_is_woken_after_a_sleep_without_polling),
