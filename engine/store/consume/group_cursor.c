@@ -302,9 +302,13 @@ void group_cursor_note_overdue_locked(struct group_cursor *cursor)
 void group_cursor_expire_locked(struct group_cursor *cursor)
 {
     const struct walrus_log *log = cursor->topic->log;
-    if (outstanding_next_lease_end(&cursor->claims.outstanding) != NO_LEASE) {
-        follow_jump_locked(cursor);
-        cursor->wake_due |= outstanding_expire(&cursor->claims.outstanding, group_cursor_clock_ns(log));
+    struct outstanding *set = &cursor->claims.outstanding;
+    if (outstanding_next_lease_end(set) != NO_LEASE) {
+        uint64_t now_ns = group_cursor_clock_ns(log);
+        /* Only delays follow the other clocks, and the end of a lease can begin one. */
+        if (set->delayed_entries > 0 || outstanding_next_lease_end(set) <= now_ns)
+            follow_jump_locked(cursor);
+        cursor->wake_due |= outstanding_expire(set, now_ns);
         group_cursor_note_overdue_locked(cursor);
     }
     /* Statistics settle too, on one replica only. The result of a call must not show whether they did. */
