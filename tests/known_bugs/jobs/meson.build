@@ -1,5 +1,6 @@
 # Each row: what a user sees: [script, case, the failure that it prints, further suites (optional)].
 foreach name, row : {
+  'a last delivery loses its deadline with the daemon': ['deadlines.sh', 'deadline_outlasts_the_daemon', 'no dead letter without a take', 'extra'],
   'a cancelled command runs on': ['workers.sh', 'cancelled_command_ends_before_its_key_goes_on', 'next job starts: .* got \'running\''],
   'a job outlives a worker that dies while starting it': ['workers.sh', 'job_of_a_killed_worker_ends', 'the job runs on without its worker'],
   'a worker as the first process leaves zombies': ['workers.sh', 'first_process_leaves_no_zombies', 'have left [0-9]+ zombies'],
