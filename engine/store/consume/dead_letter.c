@@ -332,6 +332,28 @@ enum walrus_code dead_letter_move_exhausted(struct walrus_cursor *handle, const 
     return code;
 }
 
+enum walrus_code dead_letter_move_overdue(struct walrus_cursor *handle, const struct letter_target *target,
+                                          uint64_t *moved, struct walrus_error *error)
+{
+    struct group_cursor *cursor = handle->shared;
+    const struct claim_terms overdue = {.lease_end_ns = NO_LEASE, .is_last = true};
+    const struct outstanding_range *range;
+    enum walrus_code code;
+    pthread_mutex_lock(&cursor->lock);
+    while ((code = prepare_locked(cursor, error)) == WALRUS_OK &&
+           (range = outstanding_first_overdue(&cursor->claims.outstanding, group_cursor_clock_ns(cursor->topic->log)))) {
+        struct walrus_run job = {range->first, range->first + 1};
+        code = move_locked(handle, &job, target, "max-deliveries", &overdue, error);
+        *moved += code == WALRUS_OK;
+        bool is_trimmed = code == WALRUS_E_RANGE && job.first < atomic_load(&cursor->topic->first.sequence);
+        if (code != WALRUS_OK && !is_trimmed)
+            break;
+    }
+    cursor->wake_due |= code != WALRUS_OK; /* a take may have found nothing while the move held the job */
+    group_cursor_unlock(cursor);
+    return code;
+}
+
 void dead_letter_postpone(struct walrus_cursor *handle, uint64_t first, uint32_t max_deliveries)
 {
     struct group_cursor *cursor = handle->shared;
@@ -361,7 +383,8 @@ enum walrus_code dead_letter_move_held(struct walrus_cursor *handle, uint64_t se
         struct claim_terms held = {.holder = &handle->holder,
                                    .lease_end_ns = range->available ? 1 : range->lease_end_ns, /* 1: long over */
                                    .taken_ns = range->taken_ns,
-                                   .revocable = range->revocable};
+                                   .revocable = range->revocable,
+                                   .is_last = range->is_last};
         code = move_locked(handle, &(struct walrus_run){sequence, sequence + 1}, target, "rejected", &held, error);
     }
     group_cursor_unlock(cursor);

@@ -143,7 +143,7 @@ if strace -o /dev/null true 2>/dev/null || leave_out "a kill during a start need
     eventually command_has_ended
 fi
 
-# ---- As a container's first process, the worker reaps orphans, has its true pid listed, and reports a signal.
+# ---- As a container's first process, the worker reaps orphans, has its true pid listed, and stops at a signal.
 if unshare --pid --fork --mount-proc true 2>/dev/null || leave_out "a container needs root"; then
     in_container() { exec unshare --pid --fork --kill-child --mount-proc "$@"; }
     has_no_zombies() { ! pgrep -r Z -P "$1"; }
