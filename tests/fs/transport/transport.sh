@@ -181,7 +181,9 @@ int io_uring_submit(struct io_uring *ring)
     return real(ring);
 }
 /* The daemon registers all entries but the first of each CPU through this call. */
-int io_uring_enter2(unsigned fd, unsigned count, unsigned wanted, unsigned flags, sigset_t *mask, size_t size)
+/* Versions of liburing declare it with different types. */
+int enter2(unsigned, unsigned, unsigned, unsigned, sigset_t *, size_t) __asm__("io_uring_enter2");
+int enter2(unsigned fd, unsigned count, unsigned wanted, unsigned flags, sigset_t *mask, size_t size)
 {
     int (*real)(unsigned, unsigned, unsigned, unsigned, sigset_t *, size_t) = dlsym(RTLD_NEXT, "io_uring_enter2");
     for (unsigned i = 0; own_ring != NULL && is("refused-later") && i < *own_ring->sq.kring_entries; i++) {
