@@ -40,6 +40,8 @@ foreach each : [
     'a client does not hear of a node that serves', 'extra'],
   ['cursor rm misses a Kafka group of another shard', 'clients.py', 'Clients.test_kafka_group_on_another_shard',
     'the refusal does not say that the cursor is missing: .*no group', []],
+  ['an idle worker keeps a cluster writing', 'clients.py', 'Clients.test_idle_worker',
+    'an idle worker writes to the Raft log', 'extra'],
 ]
   known_bugs += {each[0]: {'command': [python.full_path(), files(each[1]), each[2]], 'shows': 'Finding: ' + each[3], 'suite': each[4],
     'env': cluster_bug_environment, 'depends': [walrusfs, walrus_tool], 'timeout': 'slow' in [each[4]] ? 600 : 200}}
