@@ -242,8 +242,8 @@ static void tell_overdue(const struct walrus_overdue_report *report, void *conte
     const struct expiring *expiring = context;
     if (report->moved > 0) {
         tell_appended(expiring->service, expiring->mutation, report->dead_letter, report->moved);
-        say(SAY_INFO, "%s: group '%s' moved %" PRIu64 " %s to '%s', because the last delivery got no answer", report->topic,
-            report->group, report->moved, report->moved == 1 ? "entry" : "entries", report->dead_letter);
+        say(SAY_INFO, "%s: group '%s' moved %" PRIu64 " %s to '%s', because the last delivery got no answer",
+            report->topic, report->group, report->moved, report->moved == 1 ? "entry" : "entries", report->dead_letter);
     }
     if (report->refusal != NULL)
         say(SAY_WARN, "%s: a job of group '%s' stays in the queue after its last delivery: %s", report->topic,

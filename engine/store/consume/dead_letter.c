@@ -340,8 +340,9 @@ enum walrus_code dead_letter_move_overdue(struct walrus_cursor *handle, const st
     const struct outstanding_range *range;
     enum walrus_code code;
     pthread_mutex_lock(&cursor->lock);
-    while ((code = prepare_locked(cursor, error)) == WALRUS_OK &&
-           (range = outstanding_first_overdue(&cursor->claims.outstanding, group_cursor_clock_ns(cursor->topic->log)))) {
+    while (
+        (code = prepare_locked(cursor, error)) == WALRUS_OK &&
+        (range = outstanding_first_overdue(&cursor->claims.outstanding, group_cursor_clock_ns(cursor->topic->log)))) {
         struct walrus_run job = {range->first, range->first + 1};
         code = move_locked(handle, &job, target, "max-deliveries", &overdue, error);
         *moved += code == WALRUS_OK;

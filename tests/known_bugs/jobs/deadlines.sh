@@ -1,6 +1,6 @@
 #!/bin/bash
 # The deadline of a job's last delivery is only in memory.
-# shellcheck disable=SC2317 # run_case calls the functions
+# shellcheck disable=SC2317,SC2119 # run_case calls the functions; start needs no options
 # shellcheck source=tests/known_bugs/cases.sh
 . "$(dirname "$0")/../cases.sh"
 
