@@ -368,12 +368,12 @@ static void a_second_request_replaces_a_silent_directory_until_the_fence_closes(
 
 static void a_change_of_members_waits_for_the_directory_that_counts(void **state)
 {
-    enum { RUNS, REPLAYS, NOT_CHOSEN, FENCED, CASE_COUNT };
+    enum { RUNS, REPLAYS, OUTVOTED, FENCED, CASE_COUNT };
     (void)state;
     for (unsigned i = 0; i < CASE_COUNT; i++) {
         begin_in_directory();
         directory->has_begun = i != REPLAYS;
-        fence->directory_id = i == NOT_CHOSEN ? OTHER_GROUP : DIRECTORY_ID;
+        fence->directory_id = i == OUTVOTED ? OTHER_GROUP : DIRECTORY_ID;
         fence->floor = i == FENCED;
         assert_int_equal(conversion_await_directory(mock.node), i == RUNS);
     }
