@@ -240,7 +240,7 @@ static void a_lost_claim_consumes_nothing(void **state)
     OK(consumer_send_fitting(reader, rig_topic, small, &rig_entries, NULL));
     assert_int_equal(rig_first(), 1);
     consumer_lock(client);
-    OK(consumer_move_locked(client, &(struct cursor_move){.to = 1}, NULL));
+    OK(consumer_move_locked(client, &(struct cursor_move){.topic = rig_topic, .to = 1}, NULL));
     consumer_unlock(client);
     OK(consumer_send_claimed(reader, NULL));
     assert_int_equal(rig_take(client), 1);
