@@ -21,7 +21,8 @@ static bool await_worker_end(int lifeline, int ms)
     return poll(&(struct pollfd){.fd = lifeline, .events = POLLIN}, 1, ms) > 0;
 }
 
-static void kill_if_overdue(struct job_record *record, int lifeline)
+/* `job` is the record's place among the jobs that are being killed. Its leader is 0 while it is none of them. */
+static void add_if_overdue(struct job_record *record, struct job_processes *job)
 {
     uint64_t ends_by_ns = record->ends_by_ns;
     uint64_t now_ns = monotonic_ns();
@@ -34,30 +35,36 @@ static void kill_if_overdue(struct job_record *record, int lifeline)
     if (processes.leader == 0 || record->leader != processes.leader || record->ends_by_ns != ends_by_ns)
         return;
     record->was_overdue = true;
-    while (job_processes_signal(&processes, SIGKILL) > 0 && !await_worker_end(lifeline, KILL_POLL_MS))
-        continue;
-    job_processes_free(&processes);
+    job_processes_free(job);
+    *job = processes;
+}
+
+static void add_if_started(const struct job_record *record, struct job_processes *job)
+{
+    if (record->leader == 0 || record->leader == job->leader)
+        return;
+    job_processes_free(job);
+    *job = (struct job_processes){.identity = record->identity, .leader = record->leader};
 }
 
 /*
- * A killed process can take any time to exit, as in a call to a file system that hangs. The other jobs must not wait
- * for that: they would run on, or end and leave their pids to unrelated processes.
+ * Signals each job once, and returns true if any is left. A killed process can take any time to exit, as in a call to
+ * a file system that hangs. The other jobs must not wait for that: they would run on, or end and leave their pids to
+ * unrelated processes.
  */
-static void kill_all(const struct job_record *records, struct job_processes *jobs, size_t count)
+static bool kill_each(struct job_processes *jobs, size_t count)
 {
-    size_t left = 0;
+    bool is_any_left = false;
 
-    for (size_t i = 0; i < count; i++) {
-        if (records[i].leader > 0)
-            jobs[left++] = (struct job_processes){.identity = records[i].identity, .leader = records[i].leader};
+    for (struct job_processes *job = jobs; job < jobs + count; job++) {
+        if (job->leader == 0)
+            continue;
+        if (job_processes_signal(job, SIGKILL) > 0)
+            is_any_left = true;
+        else
+            job->leader = 0;
     }
-    while (left > 0) {
-        for (size_t i = left; i-- > 0;) {
-            if (job_processes_signal(&jobs[i], SIGKILL) == 0)
-                jobs[i] = jobs[--left];
-        }
-        poll(NULL, 0, left > 0 ? KILL_POLL_MS : 0);
-    }
+    return is_any_left;
 }
 
 static _Noreturn void run_guard(int lifeline, struct job_record *records, size_t count)
@@ -70,11 +77,14 @@ static _Noreturn void run_guard(int lifeline, struct job_record *records, size_t
     sigprocmask(SIG_SETMASK, &all, NULL);
     setsid();
     prctl(PR_SET_NAME, "job-guard");
-    while (!await_worker_end(lifeline, LOOK_MS)) {
+    while (!await_worker_end(lifeline, kill_each(jobs, count) ? KILL_POLL_MS : LOOK_MS)) {
         for (size_t i = 0; i < count; i++)
-            kill_if_overdue(&records[i], lifeline);
+            add_if_overdue(&records[i], &jobs[i]);
     }
-    kill_all(records, jobs, count);
+    for (size_t i = 0; i < count; i++)
+        add_if_started(&records[i], &jobs[i]);
+    while (kill_each(jobs, count))
+        poll(NULL, 0, KILL_POLL_MS);
     _exit(0);
 }
 

@@ -19,6 +19,7 @@
 #include <unistd.h>
 
 #include "service/base/signals.h"
+#include "tests/support/comes_true.h"
 #include "tools/queue/job_guard.h"
 
 #define MARK "1-2"
@@ -97,25 +98,46 @@ static void a_guard_ends_only_the_job(void **state)
 }
 
 /* A tracer keeps the first job from exiting, as a file system can that hangs. */
-static void a_job_that_cannot_exit_holds_up_no_other(void **state)
+static void end_jobs_beside_a_stuck_one(bool are_overdue)
 {
     struct job_guard guard = {0};
     pid_t jobs[2];
     int status;
 
-    (void)state;
     assert_int_equal(job_guard_start(&guard, 2), 0);
     for (unsigned i = 0; i < 2; i++) {
         guard.records[i].identity = (struct job_identity){.mark = MARK, .own_session = true};
         guard.records[i].leader = jobs[i] = start_sleeper("OTHER=1", true);
     }
     assert_int_equal(ptrace(PTRACE_SEIZE, jobs[0], NULL, PTRACE_O_TRACEEXIT), 0);
-    close(guard.lifeline);
-    guard.lifeline = -1;
+    if (are_overdue) {
+        guard.records[0].ends_by_ns = 1;
+        assert_true(COMES_TRUE(guard.records[0].was_overdue));
+        assert_false(guard.records[1].was_overdue);
+        guard.records[1].ends_by_ns = 1;
+        assert_true(COMES_TRUE(guard.records[1].was_overdue));
+    } else {
+        close(guard.lifeline);
+        guard.lifeline = -1;
+    }
     assert_int_equal(ending_signal(jobs[1]), SIGKILL);
+    guard.records[1].leader = 0;
     while (waitpid(jobs[0], &status, 0) == jobs[0] && WIFSTOPPED(status))
         (void)ptrace(PTRACE_CONT, jobs[0], NULL, NULL);
+    guard.records[0].leader = 0;
     job_guard_stop(&guard);
+}
+
+static void a_job_that_cannot_exit_holds_up_no_other(void **state)
+{
+    (void)state;
+    end_jobs_beside_a_stuck_one(false);
+}
+
+static void an_overdue_job_that_cannot_exit_holds_up_no_other(void **state)
+{
+    (void)state;
+    end_jobs_beside_a_stuck_one(true);
 }
 
 static void an_unknown_process_gets_no_signal(void **state)
@@ -135,6 +157,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_guard_ends_only_the_job),
         cmocka_unit_test(a_job_that_cannot_exit_holds_up_no_other),
+        cmocka_unit_test(an_overdue_job_that_cannot_exit_holds_up_no_other),
         cmocka_unit_test(an_unknown_process_gets_no_signal),
     };
     int status;
