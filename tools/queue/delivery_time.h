@@ -10,6 +10,8 @@
 #include <stdint.h>
 
 #define DELIVERY_GRACE_MS 10000U /* for starting commands and for the answer, on a busy machine */
+#define DELIVERY_LATE_MS 4000U   /* an attempt that would leave more of the grace used up needs a later deadline */
+#define DELIVERY_GUARD_MS 4000U  /* what the guard of a frozen worker needs of the grace */
 #define RETRY_PAUSE_MOST_NS UINT64_C(60000000000)
 
 struct delivery_plan {

@@ -240,6 +240,8 @@ void job_run(struct job *job)
     struct job_record *record = job->record;
     uint64_t timeout_at_ns = limits->timeout_ns > 0 ? later_by(monotonic_ns(), limits->timeout_ns) : NEVER;
 
+    if (job->ends_by_ns > 0)
+        timeout_at_ns = MIN(timeout_at_ns, job->ends_by_ns - limits->kill_after_ns);
     record->ends_by_ns = limits->timeout_ns > 0 ? later_by(timeout_at_ns, limits->kill_after_ns) : 0;
     record->was_overdue = false;
     record->start_failure = 0;

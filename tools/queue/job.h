@@ -34,6 +34,7 @@ struct job {
     struct job_input input; /* job_run() closes it */
     sigset_t blocked_signals;
     struct job_limits limits;
+    uint64_t ends_by_ns;       /* a late start shortens the timeout, so that SIGKILL comes by then; 0: no limit */
     struct job_record *record; /* of a guard that runs; filled by job_identify() */
     int wake_fd;               /* an eventfd that makes job_run() look at `is_lost` and at stop signals */
     atomic_bool is_lost;       /* the log has taken the entry away, so the command must end */

@@ -86,6 +86,8 @@ enum walrus_code job_source_take(struct job_source *source, struct walrus_entrie
         rules.settings.job_timeout_ms = delivery_time_ms(&source->plan);
     source->has_delay = false;
     source->detail[0] = '\0';
+    uint64_t timeout_ns = rules.settings.job_timeout_ms * UINT64_C(1000000);
+    source->deadline_ns = timeout_ns > 0 ? monotonic_ns() + timeout_ns : 0;
     code = consumer_take(source->consumer, &rules, entries, &tally, error);
     if (tally.dead_letters > 0)
         cli_note(source->cli, "moved %" PRIu64 " %s to '%s' after %" PRIu32 " %s (--max-deliveries)",
@@ -191,6 +193,14 @@ bool job_source_acknowledge_run(struct job_source *source, uint64_t first, uint6
 enum walrus_code job_source_extend(struct job_source *source, uint32_t timeout_ms, struct walrus_error *error)
 {
     return consumer_extend(source->consumer, timeout_ms, &(struct consumer_tally){0}, error);
+}
+
+enum walrus_code job_source_extend_one(struct job_source *source, uint64_t sequence, uint32_t timeout_ms,
+                                       struct walrus_error *error)
+{
+    struct mutation extend = {.kind = MUTATION_EXTEND, .sequence = sequence, .count = 1, .lease_ms = timeout_ms};
+
+    return consumer_submit(source->consumer, &extend, error);
 }
 
 /* The source applies even the group's backoff itself, so that it knows how long to wait. */

@@ -29,6 +29,7 @@ struct job_source {
     struct consumer *consumer;
     struct walrus_queue_settings rules; /* in force */
     uint64_t rules_ns;                  /* when the group's settings were read */
+    uint64_t deadline_ns;               /* the log lets the last entry be held at least until then; 0: no limit */
     uint32_t group_backoff_ms;
     bool has_delay; /* for the entry that is settled next, if it is rejected */
     uint32_t delay_ms;
@@ -58,6 +59,10 @@ bool job_source_has_lost(const struct job_source *source, uint64_t sequence);
 
 /* Gives the held entry `timeout_ms` from now. An entry that was lost meanwhile is reported when it is settled. */
 enum walrus_code job_source_extend(struct job_source *source, uint32_t timeout_ms, struct walrus_error *error);
+
+/* The same for one of several. WALRUS_E_RANGE if it was lost. */
+enum walrus_code job_source_extend_one(struct job_source *source, uint64_t sequence, uint32_t timeout_ms,
+                                       struct walrus_error *error);
 
 /* Acknowledges consecutive entries with one call. After false, settle each by itself, which reports what is wrong. */
 bool job_source_acknowledge_run(struct job_source *source, uint64_t first, uint64_t count);

@@ -271,6 +271,7 @@ static int prepare_attempt(struct worker *worker, struct worker_slot *slot)
     job->cli = worker->cli;
     job->limits = worker->limits;
     job->limits.timeout_ns = slot->timeout_ns;
+    job->ends_by_ns = slot->deadline_ns > 0 ? slot->deadline_ns - (uint64_t)DELIVERY_GUARD_MS * NS_PER_MS : 0;
     job->record = &worker->guard.records[slot - worker->slots];
     job->is_lost = false;
     job_identify(job);
@@ -293,8 +294,33 @@ static int prepare_attempt(struct worker *worker, struct worker_slot *slot)
     return failure;
 }
 
+/* After a stall of the worker, the attempts that are left may not fit before the log's deadline any more. */
+static enum walrus_code secure_time(const struct worker *worker, struct worker_slot *slot, struct walrus_error *error)
+{
+    const struct delivery_plan rest = {.timeout_ms = (uint32_t)(slot->timeout_ns / NS_PER_MS),
+                                       .kill_after_ns = worker->limits.kill_after_ns,
+                                       .retries = worker->retries - (slot->attempt - 1),
+                                       .backoff_ns = slot->pause_ns};
+    uint64_t rest_ms = delivery_time_ms(&rest);
+    uint64_t call_ms = 0; /* a slow log gets as much more as its last answer took */
+
+    while (slot->deadline_ns > 0 && monotonic_ms() + rest_ms > slot->deadline_ns / NS_PER_MS + DELIVERY_LATE_MS) {
+        uint64_t asked_ms = monotonic_ms();
+        uint32_t timeout_ms = (uint32_t)MIN(rest_ms + call_ms, UINT32_MAX);
+        enum walrus_code code = job_source_extend_one(slot->origin.source, sequence_of(slot), timeout_ms, error);
+
+        if (code != WALRUS_OK)
+            return code;
+        slot->deadline_ns = (asked_ms + timeout_ms) * NS_PER_MS;
+        call_ms = monotonic_ms() - asked_ms;
+    }
+    return WALRUS_OK;
+}
+
 static void start_attempt(struct worker *worker, struct worker_slot *slot)
 {
+    struct walrus_error error = {0};
+
     slot->attempt++;
     if (cli_stop_signal() != 0) {
         explain(slot, "the worker was stopped");
@@ -307,6 +333,13 @@ static void start_attempt(struct worker *worker, struct worker_slot *slot)
     }
     if (slot->attempt > 1 && job_source_has_lost(slot->origin.source, sequence_of(slot))) {
         finish_as_lost(slot);
+        return;
+    }
+    enum walrus_code code = secure_time(worker, slot, &error);
+    if (code != WALRUS_OK) {
+        finish_as_lost(slot);
+        if (code != WALRUS_E_RANGE)
+            (void)snprintf(slot->why, sizeof(slot->why), "too little of its time is left: %.200s", error.message);
         return;
     }
     int failure = prepare_attempt(worker, slot);
@@ -359,6 +392,7 @@ bool worker_start(struct worker *worker, const struct job_origin *origin, struct
     slot->origin = *origin;
     slot->deliveries = job_source_deliveries(origin->source, sequence_of(slot));
     slot->timeout_ns = (uint64_t)origin->source->rules.job_timeout_ms * NS_PER_MS;
+    slot->deadline_ns = origin->source->deadline_ns;
     slot->pause_ns = worker->backoff_ns;
     slot->attempt = 0;
     slot->cut_off = slot->was_taken_away = slot->stops_worker = false;

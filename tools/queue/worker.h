@@ -32,6 +32,7 @@ struct worker_slot {
     struct walrus_entries entries; /* has one entry */
     uint32_t deliveries;
     uint64_t timeout_ns;
+    uint64_t deadline_ns; /* the log lets us hold the job at least until then; 0: no limit */
     uint64_t attempt;
     uint64_t pause_ns;    /* before the next retry */
     uint64_t retry_at_ns; /* SLOT_PAUSED */

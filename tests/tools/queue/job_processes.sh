@@ -95,6 +95,30 @@ wait $worker
 expect "after a move back" "0 hang " "$? $(<ran) $(<mnt/.peek/again)"
 command_has_ended || fail "the first run goes on"
 
+# ---- A command that starts late gets a later deadline, or does not start if its job is lost. Here each worker has taken
+# its job again, and waits for the earlier run.
+is_held() { [ -n "$("$WALRUS" job ls --json --state held "$1")" ]; }
+rm go
+workers=()
+for topic in late lost; do
+    echo job >>mnt/$topic
+    "$WALRUS" consume -j 2 --job-timeout 1h --kill-after 10m $topic 2>/dev/null --exec "topic=$topic"'
+        [ ! -e go ] || exec "$WALRUS" job ls --json --state held $topic >second-$topic
+        trap "" TERM; touch first-$topic; until [ -e go ]; do sleep 0.1; done' &
+    workers+=($!)
+    eventually test -e first-$topic
+    "$WALRUS" cursor set $topic 0 >/dev/null
+    eventually is_held $topic
+done
+taken=$(date +%s)
+sleep 5 # more than a worker lets pass without asking for time
+"$WALRUS" job cancel lost 0 >/dev/null 2>&1
+touch go
+wait "${workers[@]}"
+seconds=$(($(jq '.due_ns / 1e9 | floor' second-late) - taken))
+((seconds > 3600 + 600 + 10 + 3)) || fail "the deadline comes $seconds seconds after the take"
+[ ! -e second-lost ] || fail "the command of a lost job was started"
+
 # ---- A free slot gets new jobs, and a job for an earlier topic overtakes the others.
 touch mnt/urgent
 start_hanging usual "$WALRUS" consume -j 2 --follow urgent
