@@ -104,13 +104,20 @@ static enum walrus_code take_locked(struct consumer *consumer, const struct cons
     return code;
 }
 
-static void note_job(struct consumer *consumer, uint64_t sequence, uint32_t job_timeout_ms)
+static uint64_t deadline_after(uint32_t timeout_ms)
 {
+    return timeout_ms > 0 ? monotonic_ms() + timeout_ms : 0;
+}
+
+static void note_job(struct consumer *consumer, uint64_t sequence, const struct walrus_queue_settings *settings)
+{
+    const struct held_terms terms = {.deadline_ms = deadline_after(settings->job_timeout_ms),
+                                     .max_deliveries = settings->max_deliveries};
     /* A consumer can take an entry again that it lost to the job timeout. */
     if (sequence >= consumer->taken_end || !sequence_runs_contain(&consumer->unsettled, sequence))
         sequence_runs_add(&consumer->unsettled, (struct sequence_run){sequence, 1});
     note_taken(consumer, sequence + 1);
-    consumer->deadline_ms = job_timeout_ms > 0 ? monotonic_ms() + job_timeout_ms : 0;
+    consumer_note_terms(consumer, (struct sequence_run){sequence, 1}, terms, settings->dead_letter);
 }
 
 enum walrus_code consumer_take(struct consumer *consumer, const struct consumer_rules *rules,
@@ -126,8 +133,8 @@ enum walrus_code consumer_take(struct consumer *consumer, const struct consumer_
         code = take_locked(consumer, rules, entries, tally, error);
     consumer_unlock(consumer);
     if (code == WALRUS_OK && entries->count > 0) {
-        note_job(consumer, entries->items[0].sequence, rules->settings.job_timeout_ms);
-        consumer_note_limit(consumer, rules->settings.max_deliveries, rules->settings.dead_letter);
+        note_job(consumer, entries->items[0].sequence, &rules->settings);
+        terms_table_prune(&consumer->terms, consumer->cursor);
     }
     return code;
 }
@@ -155,10 +162,8 @@ bool consumer_take_at_hand(struct consumer *consumer, struct walrus_entries *ent
     bool has_taken = service_cursor_take(consumer->cursor, &one, WALRUS_AT_HAND, 0, entries, NULL) == WALRUS_OK &&
                      entries->count > 0;
     consumer_unlock(consumer);
-    if (has_taken) {
-        note_job(consumer, entries->items[0].sequence, 0);
-        consumer_note_limit(consumer, 0, NULL);
-    }
+    if (has_taken)
+        note_job(consumer, entries->items[0].sequence, &settings);
     return has_taken;
 }
 
@@ -300,21 +305,13 @@ enum walrus_code consumer_settle_one(struct consumer *consumer, uint64_t sequenc
 
 /* ---- deadlines --------------------------------------------------------------------------------------------------- */
 
-static enum walrus_code claim_run(struct consumer *consumer, struct sequence_run run, struct walrus_error *error)
-{
-    uint64_t now_ms = monotonic_ms();
-    uint64_t left_ms = consumer->deadline_ms > now_ms ? consumer->deadline_ms - now_ms : 1;
-    uint32_t timeout_ms = consumer->deadline_ms > 0 ? (uint32_t)left_ms : consumer->lease_ms;
-    return consumer_claim(consumer, run, timeout_ms, error);
-}
-
 static enum walrus_code reclaim_run(struct consumer *consumer, const struct change *change, struct sequence_run run,
                                     struct walrus_error *error)
 {
     (void)change;
     enum walrus_code code = reserve_run(consumer, error);
     if (code == WALRUS_OK)
-        code = claim_run(consumer, run, error);
+        code = consumer_claim(consumer, run, error);
     if (code == WALRUS_OK && consumer->style == CONSUMER_HOLDS)
         sequence_runs_add(&consumer->unsettled, run);
     note_taken(consumer, run.first + run.count);
@@ -331,10 +328,26 @@ enum walrus_code consumer_reclaim(struct consumer *consumer, struct sequence_run
     return code;
 }
 
+/* Each entry keeps its limit. */
+static void note_extended(struct consumer *consumer, struct sequence_run run, struct held_terms timeout)
+{
+    while (run.count > 0) {
+        struct held_terms before;
+        struct sequence_run piece = terms_table_find(&consumer->terms, run, &before);
+        timeout.max_deliveries = before.max_deliveries;
+        consumer_note_terms(consumer, piece, timeout, consumer->dead_letter);
+        run.first += piece.count;
+        run.count -= piece.count;
+    }
+}
+
 static enum walrus_code extend_run(struct consumer *consumer, const struct change *change, struct sequence_run run,
                                    struct walrus_error *error)
 {
-    return service_cursor_extend(consumer->cursor, run.first, run.count, change->timeout_ms, error);
+    enum walrus_code code = service_cursor_extend(consumer->cursor, run.first, run.count, change->timeout_ms, error);
+    if (code == WALRUS_OK)
+        note_extended(consumer, run, (struct held_terms){.deadline_ms = deadline_after(change->timeout_ms)});
+    return code;
 }
 
 enum walrus_code consumer_extend(struct consumer *consumer, uint32_t timeout_ms, struct consumer_tally *tally,
@@ -350,10 +363,8 @@ enum walrus_code consumer_extend(struct consumer *consumer, uint32_t timeout_ms,
         code = change_run(consumer, &extend, &run, error);
     }
     consumer_unlock(consumer);
-    if (code == WALRUS_OK) {
-        consumer->deadline_ms = timeout_ms > 0 ? monotonic_ms() + timeout_ms : 0;
+    if (code == WALRUS_OK)
         tally->lost += consumer->lost_count;
-    }
     return code;
 }
 
@@ -398,8 +409,10 @@ static enum walrus_code read_by_taking_locked(struct consumer *consumer, struct 
     enum walrus_code code =
         service_cursor_take(consumer->cursor, &limits, flags & ~(unsigned)WALRUS_KEEP, 0, entries, error);
     for (size_t i = 0; code == WALRUS_OK && i < entries->count; i++) {
-        sequence_runs_add(&consumer->unsettled, (struct sequence_run){entries->items[i].sequence, 1});
-        note_taken(consumer, entries->items[i].sequence + 1);
+        const struct sequence_run run = {entries->items[i].sequence, 1};
+        sequence_runs_add(&consumer->unsettled, run);
+        terms_table_set(&consumer->terms, run, (struct held_terms){0});
+        note_taken(consumer, run.first + 1);
     }
     return code;
 }
@@ -418,24 +431,51 @@ enum walrus_code consumer_read(struct consumer *consumer, const struct walrus_re
     return code;
 }
 
+static struct held_terms terms_of(const struct consumer *consumer, uint32_t timeout_ms, uint32_t max_deliveries)
+{
+    struct held_terms terms = {.max_deliveries = max_deliveries};
+    if (consumer->style == CONSUMER_REMOTE)
+        terms.lease_ms = timeout_ms;
+    else
+        terms.deadline_ms = deadline_after(timeout_ms);
+    return terms;
+}
+
+static void note_submitted_take(struct consumer *consumer, const struct mutation *take)
+{
+    const struct walrus_entries *entries = take->result.entries;
+    struct held_terms terms = terms_of(consumer, take->lease_ms, take->max_deliveries);
+    const char *dead_letter = take->other_name;
+    struct walrus_queue_settings group;
+    if (entries == NULL || entries->count == 0)
+        return;
+    if (take->kind == MUTATION_TAKE_JOBS && !take->has_queue &&
+        service_group_get_queue_with(consumer->service, consumer->group, &group, READ_NO_WAIT, NULL) == WALRUS_OK) {
+        terms = terms_of(consumer, group.job_timeout_ms, group.max_deliveries);
+        dead_letter = group.dead_letter;
+    }
+    for (size_t i = 0; i < entries->count; i++)
+        consumer_note_terms(consumer, (struct sequence_run){entries->items[i].sequence, 1}, terms, dead_letter);
+    note_taken(consumer, entries->items[entries->count - 1].sequence + 1);
+    terms_table_prune(&consumer->terms, consumer->cursor);
+}
+
 /* Keeps the consumer's notes in step with a mutation that has succeeded. */
 static void note_submitted(struct consumer *consumer, const struct mutation *mutation)
 {
-    const struct walrus_entries *entries = mutation->result.entries;
+    const struct sequence_run run = {mutation->sequence, mutation->count};
     switch (mutation->kind) {
     case MUTATION_CURSOR_TAKE:
     case MUTATION_TAKE_JOBS:
-        consumer->lease_ms = mutation->lease_ms;
-        consumer->lease_is_groups = mutation->kind == MUTATION_TAKE_JOBS && !mutation->has_queue;
-        consumer_note_limit(consumer, mutation->max_deliveries, mutation->other_name);
-        if (entries != NULL && entries->count > 0)
-            note_taken(consumer, entries->items[entries->count - 1].sequence + 1);
+        note_submitted_take(consumer, mutation);
         break;
     case MUTATION_EXTEND:
-        consumer->lease_ms = mutation->lease_ms;
-        consumer->lease_is_groups = false;
+        note_extended(consumer, run, terms_of(consumer, mutation->lease_ms, 0));
         break;
     case MUTATION_CLAIM:
+        consumer_note_terms(consumer, run, terms_of(consumer, mutation->lease_ms, mutation->max_deliveries),
+                            mutation->other_name);
+        terms_table_prune(&consumer->terms, consumer->cursor);
         note_taken(consumer, mutation->sequence + mutation->count);
         break;
     case MUTATION_ACKNOWLEDGE:
@@ -444,7 +484,7 @@ static void note_submitted(struct consumer *consumer, const struct mutation *mut
     case MUTATION_DELAY:
     case MUTATION_SNOOZE:
     case MUTATION_RELEASE:
-        sequence_runs_remove(&consumer->unsettled, (struct sequence_run){mutation->sequence, mutation->count});
+        sequence_runs_remove(&consumer->unsettled, run);
         break;
     case MUTATION_DEAD_LETTER:
         sequence_runs_remove(&consumer->unsettled, (struct sequence_run){mutation->sequence, 1});

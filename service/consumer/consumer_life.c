@@ -221,6 +221,7 @@ enum walrus_code consumer_open(const struct consumer_config *config, struct cons
     made->style = config->style;
     made->worker = config->worker;
     made->unsettled.share = config->share;
+    made->terms.share = config->share;
     memcpy(made->names, topic, topic_bytes);
     made->group = memcpy(made->names + topic_bytes, group, group_bytes);
     enum walrus_code code =
@@ -359,6 +360,7 @@ enum walrus_code consumer_close(struct consumer *consumer, struct walrus_error *
     }
     leave_share(consumer->shared);
     sequence_runs_free(&consumer->unsettled);
+    terms_table_free(&consumer->terms);
     free(consumer->last_queue);
     free(consumer->dead_letter);
     free(consumer);

@@ -16,6 +16,7 @@
 #include <string.h>
 
 #include "service/base/buffer.h"
+#include "service/base/clock.h"
 #include "service/core/backend.h"
 #include "service/core/handover.h"
 
@@ -26,25 +27,35 @@ static const char *run_record_of(const struct consumer *consumer)
 
 /* ---- saving ------------------------------------------------------------------------------------------------------ */
 
-void consumer_note_limit(struct consumer *consumer, uint32_t max_deliveries, const char *dead_letter)
+void consumer_note_terms(struct consumer *consumer, struct sequence_run run, struct held_terms terms,
+                         const char *dead_letter)
 {
-    consumer->max_deliveries = 0;
-    if (max_deliveries == 0 || dead_letter == NULL)
-        return;
-    if (consumer->dead_letter == NULL || strcmp(consumer->dead_letter, dead_letter) != 0) {
+    if (dead_letter == NULL)
+        terms.max_deliveries = 0;
+    if (terms.max_deliveries > 0 &&
+        (consumer->dead_letter == NULL || strcmp(consumer->dead_letter, dead_letter) != 0)) {
         free(consumer->dead_letter);
         consumer->dead_letter = strdup(dead_letter);
     }
-    if (consumer->dead_letter != NULL)
-        consumer->max_deliveries = max_deliveries;
+    terms_table_set(&consumer->terms, run, terms);
+    consumer->last_terms = terms;
 }
 
-static void save_limit(struct handover *state, uint32_t max_deliveries, const char *dead_letter)
+static void save_limit(const struct consumer *consumer, struct handover *state, uint32_t max_deliveries)
 {
-    if (max_deliveries == 0 || handover_is_brief(state))
+    if (max_deliveries == 0 || consumer->dead_letter == NULL || handover_is_brief(state))
         return;
     handover_put_number(state, "max_deliveries", max_deliveries);
-    handover_put_text(state, "dead_letter", dead_letter);
+    handover_put_text(state, "dead_letter", consumer->dead_letter);
+}
+
+static void save_terms(const struct consumer *consumer, struct handover *state, struct held_terms terms)
+{
+    if (consumer->style == CONSUMER_REMOTE)
+        handover_put_number(state, "lease_ms", terms.lease_ms);
+    else
+        handover_put_number(state, "held_deadline_ms", terms.deadline_ms);
+    save_limit(consumer, state, terms.max_deliveries);
 }
 
 static void save_pieces(struct consumer *consumer, struct handover *state)
@@ -61,10 +72,7 @@ static void save_pieces(struct consumer *consumer, struct handover *state)
 
 static void save_remote(const struct consumer *consumer, struct handover *state)
 {
-    struct walrus_queue_settings queue = {.job_timeout_ms = consumer->lease_ms};
     struct buffer unconfirmed = {0};
-    if (consumer->lease_is_groups)
-        (void)service_group_get_queue(consumer->service, consumer->group, &queue, NULL);
     handover_put_text(state, "topic", consumer_topic_name(consumer));
     handover_put_number(state, "topic_id", consumer->shared->key.topic_id);
     handover_put_text(state, "group", consumer->group);
@@ -72,11 +80,7 @@ static void save_remote(const struct consumer *consumer, struct handover *state)
     handover_put_number(state, "consistency_mode", consumer->consistency.mode);
     handover_put_number(state, "consistency_entries", consumer->consistency.interval_entries);
     handover_put_number(state, "taken_end", consumer->taken_end);
-    handover_put_number(state, "lease_ms", queue.job_timeout_ms);
-    if (consumer->lease_is_groups)
-        save_limit(state, queue.max_deliveries, queue.dead_letter);
-    else
-        save_limit(state, consumer->max_deliveries, consumer->dead_letter);
+    save_terms(consumer, state, consumer->last_terms);
     for (size_t i = 0; i < consumer->unsettled.count; i++) {
         const struct sequence_run *run = &consumer->unsettled.items[i];
         for (uint64_t sequence = run->first; sequence - run->first < run->count; sequence++)
@@ -89,6 +93,21 @@ static void save_remote(const struct consumer *consumer, struct handover *state)
     buffer_free(&unconfirmed);
 }
 
+static void save_run(const struct consumer *consumer, struct handover *state, struct walrus_run run)
+{
+    while (run.first < run.end) {
+        struct held_terms terms;
+        struct sequence_run piece =
+            terms_table_find(&consumer->terms, (struct sequence_run){run.first, run.end - run.first}, &terms);
+        handover_begin(state, run_record_of(consumer));
+        handover_put_number(state, "first", piece.first);
+        handover_put_number(state, "count", piece.count);
+        handover_put_number(state, "has_terms", 1);
+        save_terms(consumer, state, terms);
+        run.first += piece.count;
+    }
+}
+
 /* Asks the log what the handle holds, and returns the number of entries. */
 static uint64_t save_held(const struct consumer *consumer, struct handover *state)
 {
@@ -97,9 +116,7 @@ static uint64_t save_held(const struct consumer *consumer, struct handover *stat
     while (service_cursor_find_run(consumer->cursor, WALRUS_RUN_HELD, run.end, &run, NULL) == WALRUS_OK &&
            run.first < run.end) {
         count += run.end - run.first;
-        handover_begin(state, run_record_of(consumer));
-        handover_put_number(state, "first", run.first);
-        handover_put_number(state, "count", run.end - run.first);
+        save_run(consumer, state, run);
     }
     return count;
 }
@@ -109,8 +126,7 @@ static void save_holding(const struct consumer *consumer, struct handover *state
     uint64_t believed = consumer->lost_count;
     for (size_t i = 0; i < consumer->unsettled.count; i++)
         believed += consumer->unsettled.items[i].count;
-    handover_put_number(state, "held_deadline_ms", consumer->deadline_ms);
-    save_limit(state, consumer->max_deliveries, consumer->dead_letter);
+    save_terms(consumer, state, consumer->last_terms);
     uint64_t held = handover_is_brief(state) ? 0 : save_held(consumer, state); /* a crash gives all entries back */
     if (held < believed) {
         handover_begin(state, run_record_of(consumer));
@@ -141,16 +157,26 @@ void consumer_save(struct consumer *consumer, struct handover *state)
 
 /* ---- restoring --------------------------------------------------------------------------------------------------- */
 
-enum walrus_code consumer_claim(struct consumer *consumer, struct sequence_run run, uint32_t timeout_ms,
-                                struct walrus_error *error)
+static uint32_t timeout_of(struct held_terms terms)
 {
-    if (consumer->max_deliveries > 0) {
+    uint64_t now_ms = monotonic_ms();
+    if (terms.deadline_ms == 0)
+        return terms.lease_ms;
+    return terms.deadline_ms > now_ms ? (uint32_t)(terms.deadline_ms - now_ms) : 1;
+}
+
+enum walrus_code consumer_claim(struct consumer *consumer, struct sequence_run run, struct walrus_error *error)
+{
+    struct held_terms terms;
+    (void)terms_table_find(&consumer->terms, run, &terms);
+    uint32_t timeout_ms = timeout_of(terms);
+    if (terms.max_deliveries > 0 && consumer->dead_letter != NULL) {
         struct mutation claim = {.kind = MUTATION_CLAIM,
                                  .sequence = run.first,
                                  .count = run.count,
                                  .has_queue = true,
                                  .lease_ms = timeout_ms,
-                                 .max_deliveries = consumer->max_deliveries,
+                                 .max_deliveries = terms.max_deliveries,
                                  .other_name = consumer->dead_letter};
         enum walrus_code code = service_submit_held(consumer->cursor, &claim, error);
         /* The worker must keep its job even if a server is too old for the limit, or refuses its dead-letter topic. */
@@ -186,6 +212,14 @@ static enum walrus_code restore_pieces(struct consumer *consumer, const struct h
     return code == WALRUS_E_RANGE ? WALRUS_OK : code; /* a trimmed entry needs no acknowledgement */
 }
 
+static void restore_terms(struct consumer *consumer, struct sequence_run run, const struct handover_record *record)
+{
+    const struct held_terms terms = {.deadline_ms = handover_number(record, "held_deadline_ms"),
+                                     .lease_ms = (uint32_t)handover_number(record, "lease_ms"),
+                                     .max_deliveries = (uint32_t)handover_number(record, "max_deliveries")};
+    consumer_note_terms(consumer, run, terms, handover_text(record, "dead_letter"));
+}
+
 static enum walrus_code restore_held(struct consumer *consumer, const struct handover_record **record,
                                      struct walrus_error *error)
 {
@@ -199,19 +233,18 @@ static enum walrus_code restore_held(struct consumer *consumer, const struct han
         memcpy(&run.first, unconfirmed + i * sizeof run.first, sizeof run.first);
         sequence_runs_add(&consumer->unsettled, run);
     }
-    consumer->deadline_ms = handover_number(*record, "held_deadline_ms");
-    consumer->lease_ms = (uint32_t)handover_number(*record, "lease_ms"); /* a client's lease starts again */
     consumer->lost_count = handover_number(*record, "held_lost_some");
-    consumer_note_limit(consumer, (uint32_t)handover_number(*record, "max_deliveries"),
-                        handover_text(*record, "dead_letter"));
+    const struct handover_record *own = *record;
     enum walrus_code code = WALRUS_OK;
     const struct handover_record *saved;
     while (code == WALRUS_OK && (saved = handover_following(*record, run_record_of(consumer))) != NULL) {
         *record = saved;
         consumer->lost_count += handover_number(saved, "lost");
-        code = consumer_reclaim(
-            consumer, (struct sequence_run){handover_number(saved, "first"), handover_number(saved, "count")}, error);
+        const struct sequence_run run = {handover_number(saved, "first"), handover_number(saved, "count")};
+        restore_terms(consumer, run, handover_number(saved, "has_terms") != 0 ? saved : own);
+        code = consumer_reclaim(consumer, run, error);
     }
+    restore_terms(consumer, (struct sequence_run){0}, own);
     return code;
 }
 

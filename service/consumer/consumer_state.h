@@ -11,6 +11,7 @@
 #include <uthash.h>
 
 #include "service/consumer/consumer.h"
+#include "service/consumer/held_terms.h"
 #include "service/consumer/sequence_runs.h"
 
 /* The number of replies that may be on their way at a time. */
@@ -81,11 +82,9 @@ struct consumer {
     struct sequence_runs unsettled; /* from consumer_take(), or the last read of a CONSUMER_REMOTE */
     uint64_t taken_end;             /* it never held an entry from this sequence on */
     uint64_t lost_count;            /* of unsettled entries that were lost before a restart */
-    uint64_t deadline_ms;           /* of the last consumer_take(), on the monotonic clock; 0: none */
-    uint32_t lease_ms;              /* of the last take that was submitted */
-    bool lease_is_groups;           /* that take used the group's job timeout instead */
-    uint32_t max_deliveries;        /* of the last take with settings of its own; 0: no limit */
-    char *dead_letter;              /* of that limit */
+    struct terms_table terms;
+    struct held_terms last_terms; /* for a successor that knows only one set of terms */
+    char *dead_letter;            /* of the last take with a delivery limit */
 
     /* guessed_rules.c */
     struct walrus_queue_settings *last_queue; /* the group's settings at the last take; or NULL */
@@ -129,14 +128,17 @@ void consumer_begin_part_locked(struct consumer *consumer, struct consumer_part 
 /* Lets the next thread that locks acknowledge the consumer's part, if it has one, once `last_answer` has arrived. */
 void consumer_end_part(struct consumer *consumer, struct consumer_answer last_answer);
 
-/* Remembers the delivery limit of a take, for a restart. Without memory it remembers none. */
-void consumer_note_limit(struct consumer *consumer, uint32_t max_deliveries, const char *dead_letter);
+/* Remembers the terms of a take, for a restart. Without `dead_letter`, or memory for it, it remembers no limit. */
+void consumer_note_terms(struct consumer *consumer, struct sequence_run run, struct held_terms terms,
+                         const char *dead_letter);
 
-/* Claims a run under that limit, so that the log still moves a job whose last delivery times out. */
-enum walrus_code consumer_claim(struct consumer *consumer, struct sequence_run run, uint32_t timeout_ms,
-                                struct walrus_error *error);
+/* Claims a run under its terms, so that the log still moves a job whose last delivery times out. */
+enum walrus_code consumer_claim(struct consumer *consumer, struct sequence_run run, struct walrus_error *error);
 
-/* Holds again what is still available of a saved run. Adds it to `unsettled`, and the rest to `lost_count`. */
+/*
+ * Holds again what is still available of a saved run, whose terms were noted. Adds it to `unsettled`, and the rest to
+ * `lost_count`.
+ */
 enum walrus_code consumer_reclaim(struct consumer *consumer, struct sequence_run run, struct walrus_error *error);
 
 #endif

@@ -6,6 +6,7 @@ service_sources += files(
   'consumer_send.c',
   'cursor_move.c',
   'guessed_rules.c',
+  'held_terms.c',
   'partitions.c',
   'partitions_remove.c',
   'sequence_runs.c',

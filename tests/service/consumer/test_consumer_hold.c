@@ -2,7 +2,9 @@
 #include "service/consumer/consumer_rig.h"
 
 #include <errno.h>
+#include <string.h>
 
+#include "service/base/clock.h"
 #include "service/consumer/sequence_runs.h"
 #include "service/core/mutation.h"
 #include "support/random.h"
@@ -267,11 +269,11 @@ static void a_restart_keeps_the_terms_of_a_client(void **state)
     struct consumer *client = NULL;
     config.consistency = &(struct walrus_consistency){.mode = WALRUS_AT_LEAST_ONCE, .interval_entries = 3};
     OK(consumer_open(&config, &client, NULL));
-    OK(set_group_queue(rig_log, NULL, &(struct walrus_queue_settings){.job_timeout_ms = HOUR_MS}, NULL));
+    OK(set_group_queue(rig_log, NULL, &(struct walrus_queue_settings){.job_timeout_ms = 100}, NULL));
     OK(consumer_submit(client, &take, NULL));
-    OK(set_group_queue(rig_log, NULL, &(struct walrus_queue_settings){.job_timeout_ms = 1}, NULL));
+    OK(set_group_queue(rig_log, NULL, &(struct walrus_queue_settings){0}, NULL));
     client = rig_restart(client, CONSUMER_REMOTE, NULL);
-    await_in_flight(0); /* the group's job timeout has started again */
+    await_in_flight(0); /* the job timeout of the take has started again */
     assert_int_equal(read_many(client), 0);
     assert_int_equal(read_many(client), 1);
     assert_int_equal(rig_entries.count, 3);
@@ -285,6 +287,99 @@ static struct random_source seeded(void)
     uint64_t seed = test_seed();
     print_message("WALRUS_TEST_SEED=%llu\n", (unsigned long long)seed);
     return (struct random_source){.state = seed};
+}
+
+static uint64_t take_with(struct consumer *consumer, enum consumer_style style, uint32_t hours, uint32_t limit)
+{
+    const struct consumer_rules rules = {.settings = {hours * HOUR_MS, limit, "dead"}};
+    struct mutation take = {.kind = MUTATION_TAKE_JOBS,
+                            .limits.max_entries = 1,
+                            .has_queue = true,
+                            .lease_ms = hours * HOUR_MS,
+                            .max_deliveries = limit,
+                            .other_name = "dead",
+                            .result.entries = &rig_entries};
+    if (style == CONSUMER_REMOTE)
+        OK(consumer_submit(consumer, &take, NULL));
+    else
+        OK(consumer_take(consumer, &rules, &rig_entries, &(struct consumer_tally){0}, NULL));
+    return rig_first();
+}
+
+static void note_hours(const struct service_job *job, void *context)
+{
+    const uint64_t hour_ns = HOUR_MS * UINT64_C(1000000);
+    int *hours = context;
+    hours[job->sequence] = job->due_ns == 0 ? 0 : (int)((job->due_ns + hour_ns / 2 - realtime_ns()) / hour_ns);
+}
+
+/* `hours` has the timeout of each job, or -1 if it is not held. */
+static void check_timeouts(const int hours[RIG_ENTRIES])
+{
+    int found[RIG_ENTRIES];
+    struct service_job_page page = {.states = WALRUS_JOB_HELD, .visit = note_hours, .context = found};
+    memset(found, -1, sizeof found);
+    while (page.from != WALRUS_NO_JOB)
+        OK(service_jobs_list(rig_topic, NULL, &page, NULL));
+    assert_memory_equal(found, hours, sizeof found);
+}
+
+static void keep_timeouts_through_restarts(enum consumer_style style)
+{
+    struct random_source source = seeded();
+    struct consumer *consumer = rig_open(style);
+    int hours[RIG_ENTRIES];
+    memset(hours, -1, sizeof hours);
+    for (unsigned step = 1; step <= 2000; step++) {
+        uint64_t sequence = random_next(&source) % RIG_ENTRIES;
+        uint32_t timeout = (uint32_t)(random_next(&source) % 3);
+        uint64_t action = random_next(&source) % 4;
+        struct mutation extend = {.kind = MUTATION_EXTEND, .sequence = sequence, .lease_ms = timeout * HOUR_MS};
+        if (action == 0 && hours[sequence] >= 0) {
+            submit(consumer, MUTATION_RELEASE, sequence, 1);
+            hours[sequence] = -1;
+        } else if (action == 1 && hours[sequence] >= 0) {
+            for (; sequence < RIG_ENTRIES && hours[sequence] >= 0 && extend.count < 3; extend.count++)
+                hours[sequence++] = (int)timeout;
+            OK(consumer_submit(consumer, &extend, NULL));
+        } else if ((sequence = take_with(consumer, style, timeout, 0)) != NONE) {
+            hours[sequence] = (int)timeout;
+        }
+        if (step % 100 == 0) {
+            consumer = rig_restart(consumer, style, NULL);
+            check_timeouts(hours);
+        }
+    }
+    OK(consumer_close(consumer, NULL));
+}
+
+static void a_restart_keeps_the_timeout_of_each_job(void **state)
+{
+    (void)state;
+    keep_timeouts_through_restarts(CONSUMER_REMOTE);
+    keep_timeouts_through_restarts(CONSUMER_HOLDS);
+}
+
+/* Many jobs pass meanwhile, so that the consumer drops its notes on them. */
+static void a_restart_keeps_the_limit_of_each_job(void **state)
+{
+    (void)state;
+    struct consumer *client = rig_open(CONSUMER_REMOTE);
+    struct mutation extend = {.kind = MUTATION_EXTEND, .count = 3, .lease_ms = HOUR_MS};
+    for (uint32_t sequence = 0; sequence < 3; sequence++)
+        assert_int_equal(take_with(client, CONSUMER_REMOTE, 1, sequence), sequence);
+    OK(consumer_submit(client, &extend, NULL));
+    for (uint32_t i = 0; i < 1000; i++) {
+        OK(service_append(rig_topic, "x", 1, 0, NULL, NULL));
+        submit(client, MUTATION_ACKNOWLEDGE, take_with(client, CONSUMER_REMOTE, 1 + i % 2, 5), 1);
+    }
+    client = rig_restart(client, CONSUMER_REMOTE, NULL);
+    extend.lease_ms = 1;
+    OK(consumer_submit(client, &extend, NULL));
+    assert_true(COMES_TRUE(rig_report().queue.dead_letters == 1));
+    assert_int_equal(take_with(client, CONSUMER_REMOTE, 0, 0), 0);
+    assert_int_equal(take_with(client, CONSUMER_REMOTE, 0, 0), 2);
+    OK(consumer_close(client, NULL));
 }
 
 static void peeking_shows_what_comes_next(void **state)
@@ -384,6 +479,8 @@ int main(void)
         RIG_TEST(a_restart_keeps_held_entries_and_reports_lost_ones),
         RIG_TEST(a_restart_keeps_deadlines),
         RIG_TEST(a_restart_keeps_the_terms_of_a_client),
+        RIG_TEST(a_restart_keeps_the_timeout_of_each_job),
+        RIG_TEST(a_restart_keeps_the_limit_of_each_job),
         RIG_TEST(peeking_shows_what_comes_next),
         cmocka_unit_test(runs_are_a_set),
         cmocka_unit_test(runs_count_against_their_share),
