@@ -26,6 +26,8 @@
 #define LOOK_MIN_NS (SECOND_NS / 10)  /* between two looks at a topic for the sake of time */
 #define SLEEP_MAX_NS (10 * SECOND_NS) /* with dates ahead: the clock may be set */
 #define MOVES_MAX 1024u               /* heads that move together, and share the syncs that it takes */
+#define TURN_NS (SECOND_NS / 10)      /* for topics between two runs of a busy timer */
+#define NO_YIELD UINT64_MAX
 
 #define PUNCH_BYTES_MAX ((uint64_t)64 << 20) /* appends to a file wait while a hole is punched in it */
 #define TWIN_PUNCH_BYTES_MAX ((uint64_t)4 << 20) /* packing is to go unnoticed */
@@ -232,8 +234,21 @@ static void finish(struct janitor *janitor, struct walrus_topic *topic, bool fai
     topic_release(topic);
 }
 
-/* Looks at some of the queued topics and moves their heads together. False: none was queued. */
-static bool look_at_topics(struct janitor *janitor, uint64_t now_ns, uint64_t horizon_ns)
+static bool must_yield(struct janitor *janitor, uint64_t yield_from_ns)
+{
+    if (yield_from_ns == NO_YIELD)
+        return false;
+    pthread_mutex_lock(&janitor->worker.lock);
+    uint64_t due_ns = max_u64(janitor->timer_at_ns, yield_from_ns);
+    pthread_mutex_unlock(&janitor->worker.lock);
+    return due_ns <= clock_monotonic_ns();
+}
+
+/*
+ * Looks at some of the queued topics and moves their heads together. False: none was queued. A search for dead letters
+ * can take long, so from the monotonic time `yield_from_ns` on, the other topics stay queued when the timer is due.
+ */
+static bool look_at_topics(struct janitor *janitor, uint64_t now_ns, uint64_t horizon_ns, uint64_t yield_from_ns)
 {
     struct head_move *moves = malloc(MOVES_MAX * sizeof(*moves));
     size_t count = 0;
@@ -254,6 +269,8 @@ static bool look_at_topics(struct janitor *janitor, uint64_t now_ns, uint64_t ho
             count++;
         else
             finish(janitor, topic, moves[count].code != WALRUS_OK);
+        if (must_yield(janitor, yield_from_ns))
+            break;
     }
     head_move_up(janitor->log, moves, count);
     for (size_t i = 0; i < count; i++) {
@@ -304,7 +321,7 @@ static void look_at_queued(struct janitor *janitor, uint64_t now_ns, uint64_t ho
     pthread_mutex_lock(&names->lock);
     uint64_t rounds = (names->topic_count + names->unlinked_count) / MOVES_MAX + 2;
     pthread_mutex_unlock(&names->lock);
-    while (rounds-- > 0 && look_at_topics(janitor, now_ns, horizon_ns))
+    while (rounds-- > 0 && look_at_topics(janitor, now_ns, horizon_ns, NO_YIELD))
         ;
 }
 
@@ -407,7 +424,7 @@ void janitor_look(struct janitor *janitor, uint64_t now_ns)
     queue_due_locked(janitor, now_ns);
     pthread_mutex_unlock(&janitor->worker.lock);
     uint64_t kept = log_undo_bytes(janitor->log);
-    while (look_at_topics(janitor, now_ns, 0))
+    while (look_at_topics(janitor, now_ns, 0, NO_YIELD))
         ;
     release_undo(janitor, now_ns, wanted_by_disk(janitor->log, kept), true);
     pthread_mutex_unlock(&janitor->round_lock);
@@ -455,11 +472,11 @@ static void wait_for_work_locked(struct janitor *janitor)
 }
 
 /* False: something is to be tried again. */
-static bool work(struct janitor *janitor)
+static bool work(struct janitor *janitor, uint64_t yield_from_ns)
 {
     uint64_t kept = log_undo_bytes(janitor->log);
     queue_all_if_due(janitor);
-    (void)look_at_topics(janitor, clock_realtime_ns(), 0);
+    (void)look_at_topics(janitor, clock_realtime_ns(), 0, yield_from_ns);
     release_undo(janitor, clock_realtime_ns(), wanted_by_disk(janitor->log, kept), false);
     give_back_idle_space(janitor);
     return clear(janitor);
@@ -485,11 +502,11 @@ static void rest_locked(struct janitor *janitor)
 }
 
 /* False: something is to be tried again. *freed_much: see may_rest(). */
-static bool go_round(struct janitor *janitor, bool *freed_much)
+static bool go_round(struct janitor *janitor, uint64_t yield_from_ns, bool *freed_much)
 {
     uint64_t before = atomic_load(&janitor->log->freed_bytes);
     pthread_mutex_lock(&janitor->round_lock);
-    bool all = janitor->paused || work(janitor);
+    bool all = janitor->paused || work(janitor, yield_from_ns);
     pthread_mutex_unlock(&janitor->round_lock);
     *freed_much = atomic_load(&janitor->log->freed_bytes) - before >= REST_AFTER_BYTES;
     return all;
@@ -506,7 +523,8 @@ static void *run(void *argument)
             break;
         pthread_mutex_unlock(&janitor->worker.lock);
         bool all = overdue_run_timer(janitor->log);
-        all = go_round(janitor, &freed_much) && all;
+        /* A timer that has failed is due again at once, and may need the space that the round frees. */
+        all = go_round(janitor, all ? clock_monotonic_ns() + TURN_NS : NO_YIELD, &freed_much) && all;
         bool rests = freed_much && may_rest(janitor->log);
         was_busy = was_busy || freed_much;
         pthread_mutex_lock(&janitor->worker.lock);
@@ -518,7 +536,7 @@ static void *run(void *argument)
     pthread_mutex_unlock(&janitor->worker.lock);
     /* What was consumed during a rest must not stay on the disk until the next open. */
     if (was_busy)
-        (void)go_round(janitor, &freed_much);
+        (void)go_round(janitor, NO_YIELD, &freed_much);
     return NULL;
 }
 

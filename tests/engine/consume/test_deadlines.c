@@ -241,6 +241,43 @@ static void a_point_waits_for_a_round_of_moves(void **state)
     close_jobs(temp, jobs);
 }
 
+static bool waits_for_retention(struct walrus_topic *topic)
+{
+    pthread_mutex_lock(&topic->log->janitor.worker.lock);
+    bool is_queued = topic->janitor.queued;
+    pthread_mutex_unlock(&topic->log->janitor.worker.lock);
+    return is_queued;
+}
+
+/* A look at a topic lasts for as long as the test holds its trim_lock, as if it searched a large backlog. */
+static void the_timer_runs_between_slow_looks_at_topics(void **state)
+{
+    struct temp_log *temp = *state;
+    struct jobs jobs = open_jobs(temp, 1);
+    struct walrus_topic *slow[2] = {NULL, NULL};
+    take_job(jobs.cursor, &once, 0, 1);
+    for (size_t i = 0; i < 2; i++)
+        OK(walrus_topic_open(temp->log, i == 0 ? "first" : "second", WALRUS_CREATE, NULL, &slow[i], &failure));
+    EVENTUALLY(other_threads_sleep());
+    walrus_log_pause_retention(temp->log, true);
+    for (size_t i = 0; i < 2; i++) {
+        pthread_mutex_lock(&slow[i]->trim_lock);
+        janitor_note_topic(&temp->log->janitor, slow[i]);
+    }
+    walrus_log_pause_retention(temp->log, false);
+    EVENTUALLY(!waits_for_retention(slow[0]));
+    time_out(jobs, 0);
+    usleep(150000); /* longer than the turn that topics get */
+    pthread_mutex_unlock(&slow[0]->trim_lock);
+    EVENTUALLY(!waits_for_retention(slow[1]));
+    uint64_t letters = queue_of(jobs.topic).dead_letters;
+    pthread_mutex_unlock(&slow[1]->trim_lock);
+    assert_int_equal(letters, 1);
+    for (size_t i = 0; i < 2; i++)
+        walrus_topic_close(slow[i]);
+    close_jobs(temp, jobs);
+}
+
 /* ---- clocks ---- */
 
 /* The clocks cannot be moved, so this moves what the log knows of them. */
@@ -349,6 +386,7 @@ int main(void)
                                        LOG_TEST(a_refused_move_is_left_to_the_next_take),
                                        LOG_TEST(a_move_is_repeated_when_there_is_space),
                                        LOG_TEST(a_point_waits_for_a_round_of_moves),
+                                       LOG_TEST(the_timer_runs_between_slow_looks_at_topics),
                                        LOG_TEST(a_sleep_ends_a_delay_but_no_timeout),
                                        LOG_TEST(a_sleep_counts_without_a_handle),
                                        LOG_TEST(a_waiter_is_woken_after_a_sleep_without_polling),
