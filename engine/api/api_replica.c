@@ -13,6 +13,7 @@
 #include "format/record_header.h"
 #include "store/consume/consumer_snapshot.h"
 #include "store/consume/letter_readers.h"
+#include "store/consume/outage.h"
 #include "store/retain/group_use.h"
 #include "store/retain/retention.h"
 #include "store/retain/undo.h"
@@ -124,6 +125,18 @@ void walrus_replica_keep_dead_letters_private(struct walrus_log *log)
 enum walrus_code walrus_replica_step_back(struct walrus_log *log, uint64_t step_ns, struct walrus_error *error)
 {
     return consumer_snapshot_step_back(log, step_ns, error);
+}
+
+enum walrus_code walrus_replica_note_outage(struct walrus_log *log, uint64_t from_ns, uint64_t to_ns,
+                                            struct walrus_error *error)
+{
+    if (!log->is_replica)
+        return error_set(error, WALRUS_E_INVALID, 0, "only a replica has outages");
+    if (from_ns > to_ns)
+        return error_set(error, WALRUS_E_INVALID, 0, "the outage ends before it begins");
+    if (!outage_extend_jobs(log, from_ns, to_ns))
+        return error_system(error, -ENOMEM, "extend the timeouts of jobs");
+    return WALRUS_OK;
 }
 
 void walrus_replica_label_dead_letters(struct walrus_log *log)

@@ -163,6 +163,17 @@ void walrus_replica_keep_dead_letters_private(struct walrus_log *log);
 /* Tells the replica that the stamps go back by `step_ns`, so that leases and job timeouts keep their length. */
 enum walrus_code walrus_replica_step_back(struct walrus_log *log, uint64_t step_ns, struct walrus_error *error);
 
+/* How long the holder of a job has for its answer after an outage, at most. */
+#define WALRUS_OUTAGE_GRACE_MS 10000U
+
+/*
+ * Tells a replica that answers may have been held up between two stamps. A job whose timeout had not passed at
+ * `from_ns` gets that time back, but no more than takes it to WALRUS_OUTAGE_GRACE_MS after `to_ns`. Delays and plain
+ * leases stay as they are. All replicas must call this before the same change, whose stamp is `to_ns`.
+ */
+enum walrus_code walrus_replica_note_outage(struct walrus_log *log, uint64_t from_ns, uint64_t to_ns,
+                                            struct walrus_error *error);
+
 struct walrus_merge {
     struct walrus_slice state; /* the manifest whose names, cursors and entries the result has */
     /*

@@ -19,6 +19,7 @@ store_sources += files(
   'letter_readers.c',
   'offset_notes.c',
   'offsets.c',
+  'outage.c',
   'overdue.c',
   'queue_load.c',
   'queue_state.c',

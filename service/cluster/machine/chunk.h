@@ -16,6 +16,7 @@
 #include "service/base/level.h"
 
 #define CHUNK_VERSION 1
+#define CHUNK_VERSION_RESUMING 2 /* the same layout; it needs level 5 */
 #define CHUNK_HEADER_BYTES 56
 #define CHUNK_PAYLOAD_MAX ((size_t)256 << 10)
 #define CHUNK_BYTES_MAX (CHUNK_HEADER_BYTES + CHUNK_PAYLOAD_MAX)
@@ -55,6 +56,7 @@ struct chunk {
     uint64_t serial;  /* from 1 within the session */
     uint64_t leader;  /* set by the leader that proposes the chunk */
     uint64_t time_ns; /* likewise */
+    bool resumes;     /* likewise: commands may have waited for a leader since the previous chunk */
     struct walrus_slice payload;
 };
 
@@ -66,6 +68,9 @@ void chunk_finish(uint8_t *bytes, const struct origin *origin, uint64_t serial, 
 
 /* For the leader, before it proposes the chunk. */
 void chunk_stamp(uint8_t *bytes, uint64_t leader, uint64_t time_ns);
+
+/* Sets `resumes` in a chunk that has been stamped. */
+void chunk_mark_resuming(uint8_t *bytes);
 
 /* False for bytes that are malformed or of another version. */
 bool chunk_decode(const uint8_t *bytes, size_t size, struct chunk *chunk);

@@ -682,7 +682,11 @@ enum walrus_code machine_apply(struct machine *machine, uint64_t index, const ui
     INVARIANT(machine->service->log != NULL);
     if (machine->level >= LEVEL_2)
         machine->input_sum = crc64_sum(machine->input_sum, bytes, size);
+    const uint64_t previous_ns = machine->time_ns;
     enum walrus_code code = set_time(machine, chunk.time_ns, error);
+    /* Before the commands, because each call on a cursor first ends the jobs that have timed out. */
+    if (code == WALRUS_OK && chunk.resumes && machine->time_ns > previous_ns)
+        code = walrus_replica_note_outage(machine->service->log, previous_ns, machine->time_ns, error);
     if (code == WALRUS_OK)
         code = admit(machine, &chunk, &session, error);
     const struct step step = {machine, &chunk, index, now_ms, .result.error = error};

@@ -3,6 +3,8 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+#include <walrus/walrus_replica.h>
+
 #include "service/cluster/replica/clocks.h"
 #include "service/cluster/replica/health.h"
 #include "service/cluster/raft/laggards.h"
@@ -123,6 +125,14 @@ static int apply_at_once(struct raft_node *node, struct raft_apply *request, con
     return status;
 }
 
+/* Whether the next chunk ends a time without a leader. After the grace, an answer that had waited would have come. */
+static bool ends_outage(const struct raft_node *node)
+{
+    const struct leadership *leadership = &node->leadership;
+    return !leadership->has_proposed && node->replica->machine.level >= LEVEL_5 &&
+           monotonic_ms() < leadership->resumed_ms + WALRUS_OUTAGE_GRACE_MS;
+}
+
 static void propose(struct raft_node *node, const struct buffer *chunk)
 {
     /* An entry that no node can decode would stop them all. */
@@ -137,8 +147,11 @@ static void propose(struct raft_node *node, const struct buffer *chunk)
     if (request != NULL && buffer.base != NULL) {
         memcpy(buffer.base, chunk->bytes, chunk->length);
         chunk_stamp(buffer.base, node->raft.id, stamp_ns);
+        if (ends_outage(node))
+            chunk_mark_resuming(buffer.base);
         status = apply_at_once(node, request, &buffer);
     }
+    node->leadership.has_proposed |= status == 0;
     if (status == 0)
         return;
     if (request == NULL || status == RAFT_NOTLEADER || status == RAFT_NOSPACE)
@@ -153,6 +166,8 @@ static void propose_all(struct raft_node *node, uint64_t now_ms)
     struct leadership *leadership = &node->leadership;
     if (clocks_next_stamp(node->replica) == 0 || raft_hooks_congested(node))
         return;
+    if (leadership->resumed_ms == 0)
+        leadership->resumed_ms = now_ms;
     while (replica_next_chunk(node->replica, &leadership->chunk))
         propose(node, &leadership->chunk);
     while (outbox_next(node->replica->outbox, leadership->term, now_ms, &leadership->chunk))
@@ -461,6 +476,8 @@ static void begin_term(struct raft_node *node, uint64_t term, uint64_t now_ms)
     leadership->forgetful = 0;
     memset(leadership->laggards, 0, sizeof leadership->laggards);
     leadership->settle_at_ms = 0;
+    leadership->resumed_ms = 0;
+    leadership->has_proposed = false;
     pthread_mutex_lock(&node->replica->mutex);
     node->replica->leader_requests = (struct leader_requests){0};
     pthread_mutex_unlock(&node->replica->mutex);

@@ -74,6 +74,8 @@ struct leadership {
     uint64_t since_ms;
     uint64_t settle_at_ms;   /* when to try an entry of this term next */
     uint64_t proposed_ms;    /* of the last chunk */
+    uint64_t resumed_ms;     /* when it could first propose a chunk in this term; 0: not yet */
+    bool has_proposed;       /* in this term */
     uint64_t announce_at_ms; /* when followers must hear of the commit of `announce_index`; 0: they need not */
     uint64_t announce_index;
     uint64_t forgetful; /* a follower that lacks entries which it has acknowledged */

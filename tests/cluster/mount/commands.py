@@ -3,6 +3,7 @@
 import contextlib
 import signal
 import subprocess
+import time
 import unittest
 
 from support.checks import PATIENCE_SECONDS, wait_until
@@ -10,6 +11,8 @@ from support.nodes import Cluster
 from support.programs import WALRUS, is_running, run, run_tests
 
 JOB = 'echo $$ >>"$WALRUS_ENTRY_KEY.$(cat)"; exec sleep 600'
+TIMEOUT_SECONDS = 15
+GRACE_SECONDS = 10  # from the job timeout to the log's deadline
 
 
 class Commands(unittest.TestCase):
@@ -70,6 +73,31 @@ class Commands(unittest.TestCase):
                 for node in one, three:
                     node.process.send_signal(signal.SIGCONT)
         two.walrus("cluster", "verify")
+
+    def test_an_outage_beyond_the_deadline_costs_no_job_that_has_succeeded(self):
+        one, two, three = self.cluster.found()
+        two.lead()
+        one.walrus("produce", "jobs", input="job\n")
+        started, gate = self.cluster.root / "started", self.cluster.root / "gate"
+        command = (WALRUS, "-D", two.data, "consume", "--follow", "-n1", "--job-timeout", f"{TIMEOUT_SECONDS}s",
+                   "--kill-after", "100ms", "--max-deliveries", "1", "--dead-letter", "dead",
+                   "--exec", "touch started; until [ -e gate ]; do sleep 0.05; done", "jobs")
+        worker = subprocess.Popen([str(word) for word in command], cwd=self.cluster.root)
+        self.cluster.callback(worker.wait, PATIENCE_SECONDS)
+        self.cluster.callback(worker.kill)
+        wait_until(started.exists, "the job runs")
+        past_deadline = time.monotonic() + TIMEOUT_SECONDS + GRACE_SECONDS + 1
+        for node in one, three:
+            node.kill()
+        time.sleep(2)  # a leader that is left alone for so long has stepped down, and stamps no answer
+        gate.touch()
+        time.sleep(max(0, past_deadline - time.monotonic()))
+        for node in one, three:
+            node.start()
+        self.assertEqual(worker.wait(PATIENCE_SECONDS), 0)
+        two.walrus("cluster", "verify")
+        self.assertEqual(two.walrus("job", "ls", "--json", "jobs"), "")
+        self.assertNotEqual(two.attempt("topic", "info", "dead").returncode, 0)
 
 
 if __name__ == "__main__":

@@ -215,7 +215,10 @@ static void compare_replicas(struct temp_log *temp, bool schedules, bool moves_o
     }
     for (unsigned step = 0; step < STEPS; step++) {
         uint64_t call = random_next(&random);
+        uint64_t previous_ns = stamp.time_ns;
         stamp.time_ns += random_next(&random) % (2 * MS);
+        for (size_t i = 0; moves_overdue && step % 5 == 0 && i < 2; i++)
+            OK(walrus_replica_note_outage(replicas[i].log, previous_ns, stamp.time_ns, &failure));
         struct result results[2] = {apply(&replicas[0], call), apply(&replicas[1], call)};
         assert_memory_equal(&results[0], &results[1], sizeof(results[0]));
         for (size_t i = 0; moves_overdue && step % 8 == 0 && i < 2; i++)
@@ -368,6 +371,49 @@ static void only_a_stamp_ends_a_job(void **state)
     walrus_stamp_use(NULL);
 }
 
+/* Takes a job at 1000 ms. Returns the next deadline after the outage, in ms. */
+static uint64_t deadline_after_outage(struct replica *replica, uint32_t timeout_ms, uint64_t from_ms, uint64_t to_ms)
+{
+    take_job(replica->handles[0], &(struct walrus_queue_settings){.job_timeout_ms = timeout_ms}, 0, 1);
+    OK(walrus_replica_note_outage(replica->log, from_ms * MS, to_ms * MS, &failure));
+    uint64_t deadline_ns = walrus_consumers_next_deadline(replica->log);
+    OK(walrus_cursor_release(replica->handles[0], 0, 1, &failure));
+    return deadline_ns / MS;
+}
+
+static void an_outage_extends_only_the_timeouts_that_it_endangers(void **state)
+{
+    struct temp_log *temp = *state;
+    struct replica replica = {.options = temp->options, .disk = memory_disk_create(), .moves_overdue = true};
+    struct walrus_stamp stamp = {.time_ns = 1000 * MS};
+    struct jobs plain = open_jobs(temp, 0);
+    FAILS(WALRUS_E_INVALID, walrus_replica_note_outage(temp->log, 1, 2, &failure));
+    close_jobs(temp, plain);
+    walrus_stamp_use(&stamp);
+    open_replica(&replica);
+    FAILS(WALRUS_E_INVALID, walrus_replica_note_outage(replica.log, 2, 1, &failure));
+    append_keyed(replica.topic, 10, 2);
+    assert_int_equal(deadline_after_outage(&replica, 500, 1200, 1230), 1530);
+    assert_int_equal(deadline_after_outage(&replica, 500, 1499, 60000), 60001);
+    assert_int_equal(deadline_after_outage(&replica, 500, 1500, 60000), 1500);
+    assert_int_equal(deadline_after_outage(&replica, 30000, 1200, 60000), 60000 + WALRUS_OUTAGE_GRACE_MS);
+    assert_int_equal(deadline_after_outage(&replica, 90000, 1200, 60000), 91000);
+    take_job(replica.handles[0], NULL, 0, 1);
+    OK(walrus_cursor_delay(replica.handles[0], 0, 1, 50, NULL, NULL, &failure));
+    take_job(replica.handles[0], &(struct walrus_queue_settings){20, 1, "dead"}, 1, 1);
+    OK(walrus_replica_note_outage(replica.log, 1000 * MS, 9000 * MS, &failure));
+    assert_int_equal(walrus_consumers_next_deadline(replica.log), 1050 * MS);
+    restore_from_snapshot(&replica);
+    stamp.time_ns = 9019 * MS;
+    OK(walrus_consumers_expire(replica.log, &failure));
+    assert_int_equal(queue_of(replica.topic).in_flight, 1);
+    stamp.time_ns = 9020 * MS;
+    OK(walrus_consumers_expire(replica.log, &failure));
+    assert_int_equal(queue_of(replica.topic).dead_letters, 1);
+    close_replica(&replica);
+    walrus_stamp_use(NULL);
+}
+
 /* The other replicas hand out all five entries, and move the dead letter. */
 static void delays_follow_the_stamps(void **state)
 {
@@ -465,6 +511,7 @@ int main(void)
                                        LOG_TEST(a_replica_moves_the_job_of_a_closed_handle_after_ten_minutes),
                                        LOG_TEST(overdue_jobs_arrive_in_the_order_of_their_topics),
                                        LOG_TEST(only_a_stamp_ends_a_job),
+                                       LOG_TEST(an_outage_extends_only_the_timeouts_that_it_endangers),
                                        LOG_TEST(delays_follow_the_stamps),
                                        LOG_TEST(a_clock_that_was_ahead_lengthens_no_stored_delay),
                                        LOG_TEST(a_local_failure_is_never_hidden)};

@@ -65,7 +65,7 @@ static void an_entry_that_the_state_includes_changes_nothing(void **state)
 
 static void a_node_skips_nothing_that_it_does_not_understand(void **state)
 {
-    const uint8_t other_version[CHUNK_HEADER_BYTES] = {CHUNK_VERSION + 1};
+    const uint8_t other_version[CHUNK_HEADER_BYTES] = {CHUNK_VERSION_RESUMING + 1};
     const uint64_t applied_index = machine->applied_index;
     (void)state;
     FAILS(WALRUS_E_VERSION, machine_apply(machine, ++rig.index, other_version, sizeof other_version, 0, &error));
