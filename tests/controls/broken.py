@@ -199,8 +199,8 @@ BROKEN = [
     {
         "name": "what is not consumed yet goes",
         "file": "engine/store/retain/retention.c",
-        "old": "min_u64(consumed, hold)",
-        "new": "min_u64(consumed + 6, hold)",
+        "old": "keep_by_sequence_locked(topic, consumed))",
+        "new": "keep_by_sequence_locked(topic, min_u64(consumed + 6, hold)))",
         "noticed_by": ["reference_bugs.a_restart_after_reclaiming_skips_nothing", "reference_bugs.peeks_free_nothing"],
     },
     # ---- the journal ----
