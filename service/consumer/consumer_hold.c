@@ -447,10 +447,12 @@ static void note_submitted_take(struct consumer *consumer, const struct mutation
     struct held_terms terms = terms_of(consumer, take->lease_ms, take->max_deliveries);
     const char *dead_letter = take->other_name;
     struct walrus_queue_settings group;
+    /* With the cursor, a remote log answers from the take's reply. */
+    struct query query = {QUERY_GROUP_QUEUE, .cursor = consumer->cursor, .name = consumer->group, .row = &group};
     if (entries == NULL || entries->count == 0)
         return;
     if (take->kind == MUTATION_TAKE_JOBS && !take->has_queue &&
-        service_group_get_queue_with(consumer->service, consumer->group, &group, READ_NO_WAIT, NULL) == WALRUS_OK) {
+        service_query(consumer->cursor->service, &query, READ_NO_WAIT, &(struct walrus_error){0}) == WALRUS_OK) {
         terms = terms_of(consumer, group.job_timeout_ms, group.max_deliveries);
         dead_letter = group.dead_letter;
     }
