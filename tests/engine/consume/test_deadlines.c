@@ -259,12 +259,10 @@ static void the_timer_runs_between_slow_looks_at_topics(void **state)
     for (size_t i = 0; i < 2; i++)
         OK(walrus_topic_open(temp->log, i == 0 ? "first" : "second", WALRUS_CREATE, NULL, &slow[i], &failure));
     EVENTUALLY(other_threads_sleep());
-    walrus_log_pause_retention(temp->log, true);
     for (size_t i = 0; i < 2; i++) {
         pthread_mutex_lock(&slow[i]->trim_lock);
         janitor_note_topic(&temp->log->janitor, slow[i]);
     }
-    walrus_log_pause_retention(temp->log, false);
     EVENTUALLY(!waits_for_retention(slow[0]));
     time_out(jobs, 0);
     usleep(150000); /* longer than the turn that topics get */

@@ -3,7 +3,7 @@ tool_tests += {
   'consume': [files('consume.sh'), 'programs'],
   'groups': [files('groups.sh'), 'programs'],
   'job input': [files('job_input.sh'), 'programs'],
-  'parallel jobs': [files('parallel_jobs.sh'), 'programs'],
+  'parallel jobs': [files('parallel_jobs.sh'), ['programs', 'threads']],
   'worker faults': [files('worker_faults.sh'), 'programs'],
   'workers': [files('workers.sh'), 'programs'],
 }
