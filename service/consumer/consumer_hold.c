@@ -446,7 +446,7 @@ static void note_submitted_take(struct consumer *consumer, const struct mutation
     const struct walrus_entries *entries = take->result.entries;
     struct held_terms terms = terms_of(consumer, take->lease_ms, take->max_deliveries);
     const char *dead_letter = take->other_name;
-    struct walrus_queue_settings group;
+    struct walrus_queue_settings group = {0};
     /* With the cursor, a remote log answers from the take's reply. */
     struct query query = {QUERY_GROUP_QUEUE, .cursor = consumer->cursor, .name = consumer->group, .row = &group};
     if (entries == NULL || entries->count == 0)
