@@ -3,7 +3,7 @@
 
 #include "base/bytes.h"
 #include "base/clock.h"
-#include "store/retain/packer.h"
+#include "store/pack/packer.h"
 #include "store/state/log_state.h"
 #include "store/topic/log_settings.h"
 

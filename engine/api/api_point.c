@@ -22,7 +22,7 @@
 #include "store/consume/cursor_table.h"
 #include "store/files/rollback.h"
 #include "store/log/log.h"
-#include "store/retain/packer.h"
+#include "store/pack/packer.h"
 #include "store/write/producers.h"
 
 #define CAPTURE_ATTEMPTS 20

@@ -6,7 +6,7 @@
 #include "format/pack_frame.h"
 #include "format/record_header.h"
 #include "service/cluster/replica/saver.h"
-#include "store/block/pack_builder.h"
+#include "store/pack/pack_builder.h"
 #include "store/state/log_state.h"
 #include "tests/simulation/drills.h"
 #include "tests/simulation/kernel.h"

@@ -18,7 +18,7 @@ import sys
 FOLDERS = {
     "engine": ["include/walrus", "base", "format", "io", "store/files", "store/block", "store/state", "store/topic",
                "store/read", "store/claims", "store/queue", "store/write", "store/consume", "store/jobs",
-               "store/retain", "store/log",
+               "store/retain", "store/pack", "store/log",
                "store/check", "store/backup", "api"],
     "service": ["base", "host", "rules", "core", "parse", "net", "consumer", "released", "request", "report", "jobs",
                 "control", "mounted", "remote/protocol", "remote/gateway", "remote/client", "remote/router",

@@ -18,7 +18,7 @@
 #include "base/random.h"
 #include "format/block_header.h"
 #include "store/backup/merge_state.h"
-#include "store/block/pack_builder.h"
+#include "store/pack/pack_builder.h"
 #include "store/files/rollback.h"
 
 #define PIECE_BYTES ((size_t)1 << 20)

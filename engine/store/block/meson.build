@@ -5,7 +5,6 @@ store_sources += files(
   'block_scan.c',
   'frame_cache.c',
   'gaps.c',
-  'pack_builder.c',
   'pack_view.c',
   'prewrite.c',
   'scan_window.c',

@@ -25,7 +25,7 @@
 #include "store/log/history.h"
 #include "store/log/recovery.h"
 #include "store/read/plain_entries.h"
-#include "store/retain/packer.h"
+#include "store/pack/packer.h"
 #include "store/topic/sync.h"
 #include "store/topic/watch.h"
 #include "store/write/producers.h"

@@ -1,5 +1,5 @@
 /*
- * recovery_packs.c - what a crash leaves of the switch from a plain block to its pack (retain/pack_round.h).
+ * recovery_packs.c - what a crash leaves of the switch from a plain block to its pack (pack/pack_round.h).
  *
  * Blocks and packs of one topic with the same index and salt are twins, and only one of them counts. The others are
  * freed once the open has made that one durable, unless it is damaged and a repair may need them. The remains of packs

@@ -1,4 +1,4 @@
-/* packer_queue.h - the topics that the packer has to look at. The packer itself is in retain/packer.h. */
+/* packer_queue.h - the topics that the packer has to look at. The packer itself is in pack/packer.h. */
 #ifndef WALRUS_STORE_PACKER_QUEUE_H
 #define WALRUS_STORE_PACKER_QUEUE_H
 

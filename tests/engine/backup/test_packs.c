@@ -5,7 +5,7 @@
 
 #include "backing_up.h"
 #include "packed.h"
-#include "store/block/pack_builder.h"
+#include "store/pack/pack_builder.h"
 #include "store/files/rollback.h"
 #include "store/files/segment_set.h"
 

@@ -1,7 +1,6 @@
 on_backends += {
   'letter_hold': [files('test_letter_hold.c'), ['unit', 'threads']],
   'linger': [files('test_linger.c'), ['unit', 'threads']],
-  'packs': [files('test_packs.c', 'packs_faults.c', 'packs_pace.c', 'packs_readers.c'), ['unit', 'threads']],
   'partition_hold': [files('test_partition_hold.c'), ['unit', 'threads']],
   'retention': [files('test_retention.c'), ['unit', 'threads']],
   'retention_age': [files('test_retention_age.c'), ['unit', 'threads']],

@@ -9,7 +9,7 @@
 
 #include "base/clock.h"
 #include "store/retain/janitor.h"
-#include "store/retain/packer.h"
+#include "store/pack/packer.h"
 #include "store/state/log_state.h"
 
 #define DAY_MINUTES (24U * 60)

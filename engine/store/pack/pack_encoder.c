@@ -1,4 +1,4 @@
-#include "store/retain/pack_encoder.h"
+#include "store/pack/pack_encoder.h"
 
 #include <stdlib.h>
 

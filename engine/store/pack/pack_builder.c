@@ -1,4 +1,4 @@
-#include "store/block/pack_builder.h"
+#include "store/pack/pack_builder.h"
 
 #include <errno.h>
 #include <stdlib.h>

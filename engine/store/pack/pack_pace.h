@@ -9,7 +9,7 @@
 
 #include <stdint.h>
 
-#include "store/block/pack_builder.h"
+#include "store/pack/pack_builder.h"
 
 struct walrus_log;
 

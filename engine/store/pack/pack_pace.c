@@ -1,4 +1,4 @@
-#include "store/retain/pack_pace.h"
+#include "store/pack/pack_pace.h"
 
 #include <time.h>
 

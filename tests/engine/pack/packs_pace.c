@@ -7,7 +7,7 @@
 #include <walrus/walrus_consume.h>
 
 #include "format/pack_frame.h"
-#include "store/retain/pack_pace.h"
+#include "store/pack/pack_pace.h"
 #include "store/topic/topic.h"
 
 #define FRAME_BYTES 100000U

@@ -7,7 +7,7 @@
 #ifndef WALRUS_STORE_PACK_ENCODER_H
 #define WALRUS_STORE_PACK_ENCODER_H
 
-#include "store/block/pack_builder.h"
+#include "store/pack/pack_builder.h"
 
 struct pack_encoder;
 

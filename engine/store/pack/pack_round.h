@@ -13,7 +13,7 @@
 #ifndef WALRUS_STORE_PACK_ROUND_H
 #define WALRUS_STORE_PACK_ROUND_H
 
-#include "store/retain/pack_pace.h"
+#include "store/pack/pack_pace.h"
 #include "store/state/log_state.h"
 
 struct pack_switch;

@@ -1,4 +1,4 @@
-#include "store/retain/packer.h"
+#include "store/pack/packer.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -7,8 +7,8 @@
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "store/retain/janitor.h"
-#include "store/retain/pack_encoder.h"
-#include "store/retain/pack_round.h"
+#include "store/pack/pack_encoder.h"
+#include "store/pack/pack_round.h"
 #include "store/topic/sync.h"
 #include "store/topic/topic_table.h"
 

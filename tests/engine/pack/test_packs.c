@@ -3,7 +3,7 @@
 
 #include <pthread.h>
 
-#include "store/retain/packer.h"
+#include "store/pack/packer.h"
 #include "store/topic/topic.h"
 #include "support/block_sum.h"
 

@@ -1,4 +1,4 @@
-#include "store/retain/pack_round.h"
+#include "store/pack/pack_round.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -7,7 +7,7 @@
 #include "base/array.h"
 #include "base/bytes.h"
 #include "store/files/sabotage.h"
-#include "store/retain/pack_encoder.h"
+#include "store/pack/pack_encoder.h"
 #include "store/topic/sync.h"
 
 #define ROUND_BYTES ((uint64_t)64 << 20)

@@ -1,0 +1,7 @@
+store_sources += files(
+  'pack_builder.c',
+  'pack_encoder.c',
+  'pack_pace.c',
+  'pack_round.c',
+  'packer.c',
+)
