@@ -34,7 +34,7 @@ subdir('store/pack')
 subdir('store/log')
 subdir('store/check')
 subdir('store/backup')
-store = static_library('walrus-store', store_sources,
+store = static_library('walrus-store', store_sources, c_args: get_option('assertions') ? ['-DWALRUS_ASSERTIONS'] : [],
   include_directories: [engine_private, engine_public], gnu_symbol_visibility: 'hidden', dependencies: [threads], link_with: [format, io])
 api_sources = files(
   'api/api_append.c',

@@ -1,11 +1,11 @@
 #include "store/pack/pack_round.h"
 
-#include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
 
 #include "base/array.h"
 #include "base/bytes.h"
+#include "store/files/must.h"
 #include "store/files/sabotage.h"
 #include "store/pack/pack_encoder.h"
 #include "store/topic/sync.h"
@@ -153,7 +153,7 @@ static enum walrus_code write_body(struct pack_round *round, struct pack_switch 
 enum walrus_code pack_round_add(struct pack_round *round, struct walrus_topic *topic, struct block *block,
                                 uint64_t end_sequence, struct walrus_error *error)
 {
-    assert(!block->pack && catalog_has(&round->log->catalog, FORMAT_PACKS));
+    MUST(!block->pack && catalog_has(&round->log->catalog, FORMAT_PACKS));
     round->is_short_of_space = usable_bytes(round->log) < SHORT_OF_SPACE_BYTES;
     /*
      * The list and the caller have a reference each. So does a replica's image, which is replaced after packing. Any

@@ -1,9 +1,9 @@
 #include "store/topic/block_list.h"
 
-#include <assert.h>
 #include <stdlib.h>
 
 #include "base/array.h"
+#include "store/files/must.h"
 #include "store/state/log_state.h"
 
 void topic_block_release(struct walrus_topic *topic, struct block *block)
@@ -85,7 +85,7 @@ static struct block **find_locked(struct walrus_topic *topic, const struct block
 
 bool topic_replace_block(struct walrus_topic *topic, struct block *plain, struct block *pack)
 {
-    assert(pack->index == plain->index && pack->seed == plain->seed && pack->first_sequence == plain->first_sequence);
+    MUST(pack->index == plain->index && pack->seed == plain->seed && pack->first_sequence == plain->first_sequence);
     pthread_mutex_lock(&topic->lock);
     /* Undo has counted the size of an unlinked topic. */
     struct block **item = atomic_load(&topic->deleted) ? NULL : find_locked(topic, plain);

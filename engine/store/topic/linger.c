@@ -1,11 +1,11 @@
 #include "store/topic/linger.h"
 
-#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/bytes.h"
 #include "base/clock.h"
+#include "store/files/must.h"
 #include "store/state/log_state.h"
 #include "store/topic/block_list.h"
 
@@ -77,7 +77,7 @@ struct block *linger_take_locked(struct walrus_topic *topic, struct block *freed
     if (!is_held_locked(linger, cause) || !topic_blocks_reserve(blocks, count))
         return drop_all_locked(topic, freed);
     if (linger->freed_ns == 0) {
-        assert(blocks->count == 0);
+        MUST(blocks->count == 0);
         linger->first_sequence = topic->first.sequence;
         linger->first_offset = topic->first.offset;
     }
