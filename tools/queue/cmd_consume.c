@@ -134,7 +134,7 @@ static error_t parse(int key, char *argument, struct argp_state *state)
         consume->worker.command.script = argument;
         return 0;
     case 'j':
-        consume->worker.slot_count = parse_jobs(argument, state);
+        consume->worker.job_count = parse_jobs(argument, state);
         consume->has_worker_option = true;
         return 0;
     case KEY_STDIN:
@@ -243,7 +243,7 @@ static int run(struct consume *consume, struct cli *cli, int argc, char **argv)
     consume->cli = cli;
     consume->printing.count = UINT64_MAX;
     consume->group = "default";
-    consume->worker.slot_count = 1;
+    consume->worker.job_count = 1;
     consume->worker.backoff_ns = BACKOFF_DEFAULT_NS;
     consume->worker.limits.kill_after_ns = KILL_AFTER_DEFAULT_NS;
     consume->typed = calloc((size_t)argc, sizeof(*argv));

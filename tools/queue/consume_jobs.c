@@ -3,6 +3,7 @@
 #include <stdio.h>
 
 #include "service/base/clock.h"
+#include "service/base/invariant.h"
 
 bool consume_jobs_have_room(const struct consume *consume)
 {
@@ -66,20 +67,57 @@ static enum walrus_code settle(struct consume *consume, struct worker_slot *slot
     return code;
 }
 
-static enum walrus_code settle_all(struct consume *consume, struct walrus_error *error)
+/* ---- cursors after an outage ---- */
+
+static bool has_jobs_of(const struct worker *worker, const struct consumer *consumer)
+{
+    for (const struct worker_slot *slot = worker->slots; slot < worker->slots + worker->slot_count; slot++) {
+        if (slot->state != SLOT_FREE && slot->origin.consumer == consumer)
+            return true;
+    }
+    return false;
+}
+
+/* A close that fails has no job to lose, and the cluster gives back what the cursor still holds. */
+static void close_retired(struct consume *consume)
+{
+    for (unsigned i = consume->retired_count; i-- > 0;) {
+        if (has_jobs_of(&consume->worker, consume->retired[i]))
+            continue;
+        (void)consumer_close(consume->retired[i], &(struct walrus_error){0});
+        consume->retired[i] = consume->retired[--consume->retired_count];
+    }
+}
+
+void consume_jobs_retire_cursor(struct consume *consume)
+{
+    if (consume->lane->consumer == NULL)
+        return;
+    INVARIANT(consume->retired_count <= consume->worker.busy_count);
+    consume->retired[consume->retired_count++] = consume->lane->consumer;
+    consume->lane->consumer = NULL;
+    close_retired(consume);
+}
+
+/* ---- starting and waiting ---- */
+
+static enum walrus_code settle_done(struct consume *consume, bool with_successes, struct walrus_error *error)
 {
     const struct worker *worker = &consume->worker;
     enum walrus_code first_failure = WALRUS_OK;
     struct walrus_error own;
 
     for (struct worker_slot *slot = worker->slots; slot < worker->slots + worker->slot_count; slot++) {
-        enum walrus_code code = slot->state == SLOT_DONE ? settle(consume, slot, &own) : WALRUS_OK;
+        if (slot->state != SLOT_DONE || (slot->outcome == CONSUMER_ACKNOWLEDGE && !with_successes))
+            continue;
+        enum walrus_code code = settle(consume, slot, &own);
 
         if (code != WALRUS_OK && first_failure == WALRUS_OK) {
             first_failure = code;
             *error = own;
         }
     }
+    close_retired(consume);
     return first_failure;
 }
 
@@ -93,11 +131,19 @@ enum walrus_code consume_jobs_start(struct consume *consume, struct walrus_error
 
     if (worker_start(&consume->worker, &origin, &consume->entries))
         consume_count_entry(consume);
-    return settle_all(consume, error);
+    return settle_done(consume, false, error);
 }
 
 enum walrus_code consume_jobs_wait(struct consume *consume, int ms, struct walrus_error *error)
 {
+    if (worker_count_successes(&consume->worker) > 0)
+        return settle_done(consume, true, error);
+    /*
+     * An acknowledgement waits for a sync. So if more jobs may be waiting, they start first and run meanwhile. That is
+     * not done with several topics: a success holds back the next job of its key, and a later topic would get the slot.
+     */
+    bool takes_first = consume->topic_count == 1 && !worker_has_room(&consume->worker);
+
     worker_wait(&consume->worker, ms);
-    return settle_all(consume, error);
+    return settle_done(consume, !takes_first, error);
 }

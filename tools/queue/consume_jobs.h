@@ -10,7 +10,16 @@ bool consume_jobs_have_room(const struct consume *consume);
 /* Starts the job for the entry that the lane has just taken. */
 enum walrus_code consume_jobs_start(struct consume *consume, struct walrus_error *error);
 
-/* Waits up to `ms` for a job to end, and settles all that have. Reports the first failure. */
+/*
+ * Waits up to `ms` for a job to end, and settles those that have. It may leave successes to the next call, which then
+ * does not wait. Reports the first failure.
+ */
 enum walrus_code consume_jobs_wait(struct consume *consume, int ms, struct walrus_error *error);
+
+/*
+ * Call it after an outage while jobs run. The lane needs a new cursor, because the cluster may have closed its old one,
+ * or may still apply a take that has timed out. The old one is closed when its last job is settled.
+ */
+void consume_jobs_retire_cursor(struct consume *consume);
 
 #endif

@@ -16,6 +16,7 @@
 
 /* In place of an exit code: with --follow, close the log and look again. Others could not append meanwhile. */
 #define ALONE (-1)
+#define DRAINED (-2) /* likewise: nothing is left to take or to wait for */
 
 static struct consume_topic *topics_end(const struct consume *consume)
 {
@@ -349,39 +350,56 @@ static enum walrus_code refresh_topics(struct consume *consume, struct walrus_er
     return WALRUS_OK;
 }
 
+/* The running jobs need the log to stay open, and the free slots must not wait for them. */
+static int outlast_outage(struct consume *consume)
+{
+    struct walrus_error error = {0};
+
+    consume_jobs_retire_cursor(consume);
+    enum walrus_code code = consume_jobs_wait(consume, CONSUME_ALONE_POLL_MS, &error);
+    consume->round++;
+    if (code == WALRUS_OK || consume_is_outage(consume, &error))
+        return CLI_OK;
+    return cli_fail(consume->cli, &error, NULL);
+}
+
+static int take_or_wait(struct consume *consume, bool awaits_delayed)
+{
+    struct walrus_error error = {0};
+    bool has_room = consume_jobs_have_room(consume);
+    uint32_t index = 0;
+
+    if (has_room && refresh_topics(consume, &error) != WALRUS_OK)
+        return fail(consume, &error);
+    struct consume_topic *topic = has_room ? choose_lane(consume, &index) : NULL;
+    if (topic != NULL) {
+        int status = enter_lane(consume, topic, index);
+
+        if (status != CLI_OK)
+            return status;
+        return take_turn(consume, &error) == WALRUS_OK ? CLI_OK : fail(consume, &error);
+    }
+    if (consume->worker.busy_count > 0)
+        return wait_for_jobs(consume, &error) == WALRUS_OK ? CLI_OK : fail(consume, &error);
+    return consume->follow || awaits_delayed ? wait_for_more(consume) : DRAINED;
+}
+
 /* Returns CLI_OK when there is nothing more to take. Jobs may still be running. */
 static int take_all(struct consume *consume)
 {
-    struct walrus_error error = {0};
     uint64_t round = 0;
     bool awaits_delayed = false; /* an entry may have been due only after its lane was found empty */
+    int status = CLI_OK;
 
-    while (consume->printing.count > 0 && std_out.error == 0 && cli_stop_signal() == 0) {
-        uint32_t index = 0;
-
+    while (status == CLI_OK && consume->printing.count > 0 && std_out.error == 0 && cli_stop_signal() == 0) {
         if (round != consume->round)
             awaits_delayed = awaits_delayed_jobs(consume);
         round = consume->round;
-        bool has_room = consume_jobs_have_room(consume);
-        if (has_room && refresh_topics(consume, &error) != WALRUS_OK)
-            return fail(consume, &error);
-        struct consume_topic *topic = has_room ? choose_lane(consume, &index) : NULL;
-        enum walrus_code code = WALRUS_OK;
-        int status = CLI_OK;
-        if (topic != NULL) {
-            status = enter_lane(consume, topic, index);
-            code = status == CLI_OK ? take_turn(consume, &error) : WALRUS_OK;
-        } else if (consume->worker.busy_count > 0) {
-            code = wait_for_jobs(consume, &error);
-        } else if (consume->follow || awaits_delayed) {
-            status = wait_for_more(consume);
-        } else {
-            break;
-        }
-        if (code != WALRUS_OK || status != CLI_OK)
-            return code != WALRUS_OK ? fail(consume, &error) : status;
+        status = take_or_wait(consume, awaits_delayed);
+        if (status == ALONE && consume->worker.busy_count > 0)
+            status = outlast_outage(consume);
     }
-    return CLI_OK;
+    return status == DRAINED ? CLI_OK : status;
 }
 
 static int consume_all(struct consume *consume)

@@ -70,6 +70,11 @@ static __attribute__((noinline)) _Noreturn void become_leader(const struct job *
     struct job_record *record = job->record;
 
     record->leader = getpid();
+    /* From here on the guard can end the job. Until here, the worker may have been frozen. */
+    if (job->ends_by_ns > 0 && monotonic_ns() >= job->ends_by_ns - job->limits.kill_after_ns) {
+        record->start_failure = JOB_TOO_LATE;
+        _exit(127);
+    }
     if ((!record->identity.own_session || setsid() >= 0) && dup2(job->input.fd, STDIN_FILENO) >= 0 &&
         (job->input.anchor < 0 || fcntl(job->input.anchor, F_SETFD, 0) == 0)) {
         reset_signals(&job->blocked_signals);

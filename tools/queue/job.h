@@ -17,8 +17,10 @@ struct job_limits {
     int daemon_fd;          /* the job is killed when this connection ends; -1: there is no daemon */
 };
 
+#define JOB_TOO_LATE (-1) /* no time was left before `ends_by_ns` */
+
 struct job_result {
-    int start_failure; /* an errno if the command was not executed */
+    int start_failure; /* an errno or JOB_TOO_LATE if the command was not executed */
     int wait_status;   /* of the leader */
     bool was_ended;    /* the leader did not exit by itself */
     bool timed_out;

@@ -20,10 +20,15 @@
 #define NS_PER_MS 1000000U
 #define HOLD_CHECK_NS 250000000U        /* between two questions to the log whether a running job is still ours */
 #define HOLD_CHECK_PER_JOB_NS 10000000U /* the same for each job, if there are many */
+#define SPARE_SLOTS_MAX 8U
 #define ARGUMENT_BYTES_MAX 131071U      /* the kernel's limit, with pages of 4 KiB */
 
 int worker_open(struct worker *worker)
 {
+    /* A single job is settled before the next is taken, so that a kill repeats no other. */
+    unsigned spare_count = worker->job_count > 1 ? MIN(worker->job_count, SPARE_SLOTS_MAX) : 0;
+
+    worker->slot_count = MIN(worker->job_count + spare_count, WORKER_JOBS_MAX);
     worker->ended_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
     if (worker->ended_fd < 0)
         return errno;
@@ -67,10 +72,23 @@ void worker_leave_log(struct worker *worker)
     job_guard_stop(&worker->guard);
 }
 
-/* A guard that was killed can be replaced only between jobs. */
+unsigned worker_count_successes(const struct worker *worker)
+{
+    unsigned count = 0;
+
+    for (const struct worker_slot *slot = worker->slots; slot < worker->slots + worker->slot_count; slot++)
+        count += slot->state == SLOT_DONE && slot->outcome == CONSUMER_ACKNOWLEDGE;
+    return count;
+}
+
 bool worker_has_room(const struct worker *worker)
 {
-    return worker->busy_count == 0 || (worker->busy_count < worker->slot_count && worker->guard.pid > 0);
+    if (worker->busy_count == 0)
+        return true;
+    /* A guard that was killed can be replaced only between jobs. */
+    if (worker->busy_count == worker->slot_count || worker->guard.pid <= 0)
+        return false;
+    return worker->busy_count - worker_count_successes(worker) < worker->job_count;
 }
 
 void worker_select(const struct worker_slot *slot)
@@ -210,6 +228,9 @@ static void judge_attempt(const struct worker *worker, struct worker_slot *slot)
     if (result->start_failure == E2BIG && job_command_takes_argument(&worker->command)) {
         explain(slot, "the job is too long for the command's arguments");
         finish_as_failed(slot);
+    } else if (result->start_failure == JOB_TOO_LATE) {
+        finish_as_lost(slot);
+        explain(slot, "its time had passed before the command could start");
     } else if (result->start_failure != 0) {
         finish_without_start(worker, slot, result->start_failure);
     } else if (job->is_lost) {
@@ -359,10 +380,10 @@ static void end_command(struct worker_slot *slot)
 }
 
 /* After a move of the cursor, the worker can take a job that it is still running. That run is void, and ends first. */
-static bool drop_earlier_run(struct worker *worker, const struct consumer *consumer, uint64_t sequence)
+static bool drop_earlier_run(struct worker *worker, const struct service_topic *topic, uint64_t sequence)
 {
     for (struct worker_slot *slot = worker->slots; slot < worker->slots + worker->slot_count; slot++) {
-        if (slot->state == SLOT_FREE || slot->origin.consumer != consumer || sequence_of(slot) != sequence)
+        if (slot->state == SLOT_FREE || slot->origin.topic != topic || sequence_of(slot) != sequence)
             continue;
         if (slot->state == SLOT_RUNNING)
             end_command(slot);
@@ -381,7 +402,7 @@ bool worker_start(struct worker *worker, const struct job_origin *origin, struct
     struct worker_slot *slot = worker->slots;
 
     INVARIANT(worker->busy_count < worker->slot_count);
-    bool has_dropped = drop_earlier_run(worker, origin->consumer, entries->items[0].sequence);
+    bool has_dropped = drop_earlier_run(worker, origin->topic, entries->items[0].sequence);
     while (slot->state != SLOT_FREE)
         slot++;
     const struct walrus_entries spare = slot->entries;

@@ -54,13 +54,14 @@ struct worker_slot {
 struct worker {
     const struct cli *cli;
     struct job_command command;
-    unsigned slot_count;
+    unsigned job_count;  /* that may run side by side */
     uint64_t retries;    /* after the first attempt */
     uint64_t backoff_ns; /* before the first retry; it doubles for each further one, up to a minute */
     enum job_input_kind input_kind;
     struct job_limits limits;
 
     struct worker_slot *slots;
+    unsigned slot_count; /* the slots beyond job_count are for successes that wait to be settled */
     unsigned busy_count; /* slots that are not free */
     int ended_fd;        /* the runners' eventfd */
     struct job_guard guard;
@@ -72,9 +73,12 @@ void worker_close(struct worker *worker);
 
 bool worker_has_room(const struct worker *worker);
 
+/* The slots that are done, and whose job is to be acknowledged. */
+unsigned worker_count_successes(const struct worker *worker);
+
 /*
  * Starts the job for the entry that was just taken, and leaves other `entries` in their place. The command reads the
- * entry, as the printer prints it, from its standard input. The worker must have room, and no slot may be done.
+ * entry, as the printer prints it, from its standard input. The worker must have room.
  * Returns true if it has ended an earlier run of the same job, whose slot is then free without being settled.
  */
 bool worker_start(struct worker *worker, const struct job_origin *origin, struct walrus_entries *entries);

@@ -25,6 +25,16 @@ start_hanging() { # TOPIC COMMAND...: sets worker
 has_run() { [ "$(xargs <ran)" = "$1" ]; }
 command_has_ended() { process_has_exited "$(<hanging)"; }
 
+# ---- With -j, a success is acknowledged while the jobs that started after it still run.
+seq 3 >>mnt/wide
+"$WALRUS" consume -j 2 wide --exec 'read -r n; until [ $n = 1 ] || [ -e end-wide ]; do sleep 0.02; done' &
+worker=$!
+holds_the_later_jobs() { [ "$("$WALRUS" job ls --json --state held wide | jq .sequence | xargs)" = "1 2" ]; }
+eventually holds_the_later_jobs
+touch end-wide
+wait $worker
+expect "the exit code" 0 $?
+
 # ---- A cancel or a move of the cursor ends the command. The worker goes on, and the job counts for -n.
 for steer in 'job cancel t 0' 'cursor set t end'; do
     start_hanging t "$WALRUS" consume --follow -n 2

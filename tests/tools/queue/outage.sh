@@ -30,16 +30,22 @@ eventually append slow 2 4
 for topic in idle busy late; do eventually append $topic 1 1; done
 follow idle --exec cat
 follow busy --exec 'cat; until [ -e go ]; do sleep 0.02; done'
+# `wide` has a job that runs on after the outage, and takes its third job during it.
+eventually append wide 1 3
+# shellcheck disable=SC2016 # the job expands its own command
+follow wide -j 2 --exec 'read -r n; echo $n; until [ -e "go$n" ] || [ $n -gt 2 ]; do sleep 0.02; done'
+has_sorted() { [ "$(sort -n "$1.out" | xargs)" = "$2" ]; }
+eventually has_sorted wide "1 2"
 eventually has idle 1
 eventually has busy 1
 
 freeze "${pids[1]}"
 freeze "${pids[2]}"
-touch go
+touch go go2
 cat <&5 >slow.out &
 exec 5<&-
 follow late
-for topic in slow busy late; do eventually grep -q 'waiting for a majority' $topic.said; done
+for topic in slow busy late wide; do eventually grep -q 'waiting for a majority' $topic.said; done
 kill -CONT "${pids[1]}" "${pids[2]}"
 
 eventually has slow "1 2 3 4"
@@ -47,6 +53,11 @@ for topic in idle busy late; do
     eventually append $topic 2 2
     eventually has $topic "$(xargs <c/mnt1/$topic)"
 done
+eventually append wide 4 4
+eventually grep -qx 4 wide.out
+touch go1
+has_all() { has_sorted wide "$(sort -n c/mnt1/wide | xargs)"; }
+eventually has_all
 is_settled() { "$WALRUS" stat --json | jq -se 'all(.[] | select(.topic); .lag == 0)'; }
 eventually is_settled
 kill "${consumers[@]}" || fail "a consumer has exited: $(cat ./*.said)"

@@ -91,6 +91,12 @@ for command in '' '-- cat'; do
     expect 0 "$WALRUS" consume -f '%t\n' high middle low $command
     [ "$(cut -d/ -f1 out | xargs)" = "high high middle middle middle low low" ] || fail "order: $(xargs <out)"
 done
+# The next job of a key comes before a later topic, also when all slots were taken.
+printf 'k:%s\n' 1 2 3 | expect 0 "$WALRUS" produce --key-separator : first
+add second 3
+begin
+expect 0 timeout 60 "$WALRUS" consume -g sorted -j 2 first second --exec '
+    case $WALRUS_ENTRY_KEY$(cat) in k3) touch go ;; k?) ;; *) '"$await_go"' ;; esac'
 add low 1
 expect 69 "$WALRUS" consume high low -- false
 err_has "low: entry 4 was given back"

@@ -20,9 +20,10 @@
 
 #include "service/base/signals.h"
 #include "tests/support/comes_true.h"
-#include "tools/queue/job_guard.h"
+#include "tools/queue/job.h"
 
 #define MARK "1-2"
+#define KILL_AFTER_NS UINT64_C(60000000000)
 
 enum { GUARD, JOB, BYSTANDER, PROCESS_COUNT };
 
@@ -152,12 +153,37 @@ static void an_unknown_process_gets_no_signal(void **state)
     assert_int_equal(ending_signal(other), SIGTERM);
 }
 
+static struct job_result run_with_end(uint64_t ends_by_ns)
+{
+    struct job_record record = {0};
+    struct job job = {.arguments = (char *[]){"true", NULL},
+                      .variables = (char *[]){NULL},
+                      .limits = {.timeout_ns = UINT64_MAX, .kill_after_ns = KILL_AFTER_NS, .daemon_fd = -1},
+                      .ends_by_ns = ends_by_ns,
+                      .record = &record,
+                      .wake_fd = -1};
+
+    assert_int_equal(job_input_open(&job.input, JOB_INPUT_PIPE, &(struct buffer){0}), 0);
+    job_identify(&job);
+    job_run(&job);
+    return job.result;
+}
+
+/* As after a freeze of the worker, which the guard cannot see before the job has a process. */
+static void a_job_whose_time_has_passed_does_not_start(void **state)
+{
+    (void)state;
+    assert_int_equal(run_with_end(UINT64_MAX).wait_status, 0);
+    assert_int_equal(run_with_end(KILL_AFTER_NS + 1).start_failure, JOB_TOO_LATE);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_guard_ends_only_the_job),
         cmocka_unit_test(a_job_that_cannot_exit_holds_up_no_other),
         cmocka_unit_test(an_overdue_job_that_cannot_exit_holds_up_no_other),
+        cmocka_unit_test(a_job_whose_time_has_passed_does_not_start),
         cmocka_unit_test(an_unknown_process_gets_no_signal),
     };
     int status;
