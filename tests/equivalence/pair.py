@@ -288,6 +288,10 @@ class Pair:
         if step.call == "open" and step.arguments[1] == "work" and (first := results[1]) == "ENOTDIR":
             self.accept("late directory")
             self.soon(lambda: repeat(1))
+        if step.kind == "rename" and self.tested.shards and results[0] == "exit 77":
+            if placement.is_impossible(self, step, results[1]):
+                self.accept("two reasons")
+                results[1] = results[0]
         if step.call == "get" and results[1] == "ESTALE" and file.view == "follow" and file.has_moved and \
                 self.name_of(file) is None:
             self.accept("deleted topic")

@@ -38,6 +38,15 @@ def shards_of_units(pair):
     return {unit_of(pair, topic): shard for topic, shard in sharded.places(status).items()}
 
 
+def is_impossible(pair, step, result):
+    """Whether the names of a rename explain its result, whoever asks."""
+    old, new = names_in(step)
+    if result == "exit 66":
+        return os.path.isdir(f"{pair.reference.mount}/{old}")
+    is_partition = "/" in unit_of(pair, old)
+    return result == "exit 64" and (is_partition or os.path.lexists(f"{pair.reference.mount}/{new}"))
+
+
 def is_refused(pair, step, result, remark):
     """Fails if the refusal has no reason.
 

@@ -429,6 +429,18 @@ class ThreeNodes(Case):
         writer.stdout.readline()
         return writer
 
+    def append_once_served(self, path, line):
+        """After 15 seconds without a node that serves a shard, calls fail with EIO and change nothing."""
+        def appends():
+            try:
+                return os.write(self.open(path, APPEND), line)
+            except OSError as error:
+                if error.errno != errno.EIO:
+                    raise
+                return False
+
+        wait_until(appends, "a node serves the topic")
+
     def check_given_up_nodes(self, remote, used, unused):
         """The mount writes to `used` after the recovery, and first opens `unused` while only the given-up nodes run."""
         survivor, *lost = self.nodes
@@ -441,7 +453,7 @@ class ThreeNodes(Case):
         survivor.stop()
         self.cluster.start_all(lost)
         wait_until(lambda: lost[0].attempt("topic", "create", "doomed").returncode == 0, "they have a majority")
-        writing = self.pool.submit(lambda: os.write(self.open(remote.mount / unused, APPEND), b"2\n"))
+        writing = self.pool.submit(self.append_once_served, remote.mount / unused, b"2\n")
         wait_until(lambda: writing.done() or "before a recovery" in remote.messages(), "the mount meets them")
         for node in lost:
             node.kill()
