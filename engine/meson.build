@@ -34,7 +34,9 @@ subdir('store/pack')
 subdir('store/log')
 subdir('store/check')
 subdir('store/backup')
-store = static_library('walrus-store', store_sources, c_args: get_option('assertions') ? ['-DWALRUS_ASSERTIONS'] : [],
+# The tests' sabotaged copy of the store has no assertions, because it must show that a loss is found without them.
+assertions = get_option('assertions') ? ['-DWALRUS_ASSERTIONS'] : []
+store = static_library('walrus-store', store_sources, c_args: assertions,
   include_directories: [engine_private, engine_public], gnu_symbol_visibility: 'hidden', dependencies: [threads], link_with: [format, io])
 api_sources = files(
   'api/api_append.c',
@@ -63,7 +65,7 @@ api_sources = files(
 )
 
 # For the daemon, the command line and the tests, which reach below the API.
-walrus_whole = static_library('walrus-whole', api_sources,
+walrus_whole = static_library('walrus-whole', api_sources, c_args: assertions,
   include_directories: [engine_private, engine_public], dependencies: [threads, uring, isal, zstd],
   link_whole: [base, format, io, store])
 walrus_dep = declare_dependency(link_with: walrus_whole, include_directories: engine_public,

@@ -199,6 +199,16 @@ static enum walrus_code inherit_consistency(struct consume *consume, struct serv
     return code == WALRUS_E_NOT_FOUND || code == WALRUS_E_INVALID ? WALRUS_OK : code;
 }
 
+static int fail_open(struct consume *consume, const struct walrus_error *error)
+{
+    /* The topic's handle is older than the outage, and its name may stand for a new topic by now. */
+    bool may_be_stale = error->code == WALRUS_E_DELETED && consume->has_outlasted;
+
+    if ((error_is_outage(error) || may_be_stale) && consume_is_outage(consume, error))
+        return ALONE;
+    return cli_fail_group(consume->cli, error);
+}
+
 static int open_cursor(struct consume *consume, const struct topic_part *part)
 {
     struct service *log = part->log;
@@ -218,8 +228,7 @@ static int open_cursor(struct consume *consume, const struct topic_part *part)
         return fail(consume, &error);
     consume->lane->printer = topic_part_printer(part, consume->cli, consume->printing.format, info.settings.framing);
     if (consumer_open(&config, &consume->lane->consumer, &error) != WALRUS_OK)
-        return error_is_outage(&error) && consume_is_outage(consume, &error) ? ALONE
-                                                                             : cli_fail_group(consume->cli, &error);
+        return fail_open(consume, &error);
     if (consume->lane->topic_id != info.id)
         consume->lane->has_position = false;
     consume->lane->topic_id = info.id;
@@ -355,6 +364,7 @@ static int outlast_outage(struct consume *consume)
 {
     struct walrus_error error = {0};
 
+    consume->has_outlasted = true;
     consume_jobs_retire_cursor(consume);
     enum walrus_code code = consume_jobs_wait(consume, CONSUME_ALONE_POLL_MS, &error);
     consume->round++;
@@ -470,6 +480,7 @@ static int consume_topics(struct consume *consume)
 {
     int status = CLI_OK;
 
+    consume->has_outlasted = false;
     consume->on_cluster = outlasts_outages(consume) && cli_log_is_replica(consume->cli, consume->look.log);
     consume->acknowledges = consume->on_cluster || cli_log_is_on_network(consume->cli);
     /* All topics first, so that a mistyped name leaves no cursor on the others. */

@@ -57,6 +57,7 @@ struct consume {
     bool on_cluster;              /* with --follow --served, a cluster node serves the log */
     bool acknowledges;            /* takes each batch, and acknowledges it once it is written */
     bool in_outage;               /* the user knows that it has no majority */
+    bool has_outlasted;           /* the topics have stayed open through an outage, because jobs ran */
     bool lacks_reports;           /* the server does not report on topics, or not to this user */
     struct consume_topic *topics; /* an earlier one has priority */
     unsigned topic_count;

@@ -12,6 +12,7 @@ import select
 import signal
 import subprocess
 import sys
+import time
 import unittest
 import unittest.mock
 
@@ -429,19 +430,19 @@ class ThreeNodes(Case):
         writer.stdout.readline()
         return writer
 
-    def append_once_served(self, path, line):
-        """After 15 seconds without a node that serves a shard, calls fail with EIO and change nothing."""
+    def append_once_served(self, path, line, may_fail_from):
+        """From that time on, a shard without a node may fail with EIO, which changes nothing."""
         def appends():
             try:
                 return os.write(self.open(path, APPEND), line)
             except OSError as error:
-                if error.errno != errno.EIO:
+                if error.errno != errno.EIO or time.monotonic() < may_fail_from:
                     raise
                 return False
 
         wait_until(appends, "a node serves the topic")
 
-    def check_given_up_nodes(self, remote, used, unused):
+    def check_given_up_nodes(self, remote, used, unused, waits_seconds=float("inf")):
         """The mount writes to `used` after the recovery, and first opens `unused` while only the given-up nodes run."""
         survivor, *lost = self.nodes
         writer = self.open(remote.mount / used, APPEND | os.O_CREAT)
@@ -450,10 +451,11 @@ class ThreeNodes(Case):
             node.kill()
         insist(survivor, "cluster", "recover", "--yes")
         os.write(writer, b"\n")
+        may_fail_from = time.monotonic() + waits_seconds
         survivor.stop()
         self.cluster.start_all(lost)
         wait_until(lambda: lost[0].attempt("topic", "create", "doomed").returncode == 0, "they have a majority")
-        writing = self.pool.submit(self.append_once_served, remote.mount / unused, b"2\n")
+        writing = self.pool.submit(self.append_once_served, remote.mount / unused, b"2\n", may_fail_from)
         wait_until(lambda: writing.done() or "before a recovery" in remote.messages(), "the mount meets them")
         for node in lost:
             node.kill()
@@ -468,7 +470,7 @@ class RecoveredShards(ThreeNodes):
         convert(self.cluster, 2)
         names = name_on_each_shard(self.nodes[0], "s")
         remote = RemoteMount(self.cluster, url_of(*(node.port for node in self.nodes)))
-        self.check_given_up_nodes(remote, names[1], names[2])
+        self.check_given_up_nodes(remote, names[1], names[2], waits_seconds=15)
 
 
 class Failover(ThreeNodes):

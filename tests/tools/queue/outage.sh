@@ -58,6 +58,17 @@ eventually grep -qx 4 wide.out
 touch go1
 has_all() { has_sorted wide "$(sort -n c/mnt1/wide | xargs)"; }
 eventually has_all
+
+# A topic is deleted and made anew while one of its jobs runs.
+eventually append anew 1 1
+# shellcheck disable=SC2016
+follow anew -j 2 --exec 'read -r n; echo $n; until [ -e go-anew ]; do sleep 0.02; done'
+eventually has anew 1
+"$WALRUS" topic rm anew || fail "the topic was not deleted"
+eventually append anew 2 2
+touch go-anew
+eventually has anew "1 2"
+
 is_settled() { "$WALRUS" stat --json | jq -se 'all(.[] | select(.topic); .lag == 0)'; }
 eventually is_settled
 kill "${consumers[@]}" || fail "a consumer has exited: $(cat ./*.said)"
