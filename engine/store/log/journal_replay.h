@@ -13,6 +13,9 @@
  * Writes all of it, durably, and then empties the journal, durably; a damaged one is put aside, and an empty one takes
  * its place. For who has the log's lock, before he changes anything: what changes later must not be overwritten by
  * another replay. *damage as in journal_contents; *there: there was one.
+ *
+ * It fails if any range finds no room, and the journal stays. A repair needs that: it may yet rebuild the header of the
+ * block that the range is in.
  */
 enum walrus_code journal_replay(struct io *io, struct journal_damage *damage, bool *there, struct walrus_error *error);
 
@@ -28,7 +31,10 @@ struct replayed_pages {
     size_t capacity;
 };
 
-/* The same, and adds to `pages`. Those that turn out to be in no block belong to one that was freed. */
+/*
+ * The same for an open, which leaves out a range that finds no room if it is in no block (block_spans.h). It adds to
+ * `pages`. Those that turn out to be in no block belong to one that was freed.
+ */
 enum walrus_code journal_replay_noting(struct io *io, struct journal_damage *damage, bool *there,
                                        struct replayed_pages *pages, struct walrus_error *error);
 

@@ -1,4 +1,5 @@
 store_sources += files(
+  'block_spans.c',
   'clean_mark.c',
   'file_records.c',
   'history.c',

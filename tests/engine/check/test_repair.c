@@ -471,14 +471,51 @@ static void append_kept_and_die(struct temp_log *temp, void *context)
     }
 }
 
+static enum walrus_code repair_with_room(struct temp_log *temp, uint64_t bytes)
+{
+    struct io *io = memory_disk_open(temp->disk);
+    temp_limit_disk(temp, memory_disk_used_bytes(temp->disk) + bytes);
+    enum walrus_code code = repair_on(io, 0, NULL, NULL, NULL, &failure);
+    temp_limit_disk(temp, 0);
+    io->ops->destroy(io);
+    return code;
+}
+
 /* The file is missing, cut off behind its first block's header, or another one stands over it. */
+static void lose_file(struct temp_log *temp, unsigned way)
+{
+    uint8_t other[8192] = {0};
+    if (way == 0) {
+        file_remove(temp, SEGMENT);
+    } else if (way == 1) {
+        file_truncate(temp, SEGMENT, 4200);
+    } else {
+        file_read(temp, "catalog", other, min_u64(file_size(temp, "catalog"), sizeof(other)), 0);
+        file_put(temp, SEGMENT, other, sizeof(other));
+    }
+}
+
+static void assert_kept(struct temp_log *temp, unsigned way)
+{
+    struct walrus_topic *topics[KEPT_TOPICS];
+    bool there[1 + KEPT_ROUNDS];
+    open_kept(temp, topics);
+    for (unsigned i = 0; i < KEPT_TOPICS; i++) {
+        read_keyed(topics[i], there, sizeof(there));
+        for (unsigned round = 2; round < sizeof(there); round++)
+            if (!there[round])
+                fail_msg("way %u round %u topic %u", way, round, i);
+        walrus_topic_close(topics[i]);
+    }
+    temp_log_close(temp);
+}
+
+/* Also if the first repair finds the disk full, wherever that is. */
 static void what_the_journal_has_of_a_lost_file_comes_back(void **state)
 {
     struct temp_log *temp = *state;
     struct walrus_topic *topics[KEPT_TOPICS];
     struct image image;
-    uint8_t other[8192] = {0};
-    bool there[1 + KEPT_ROUNDS];
     open_kept(temp, topics);
     append_to_each(topics);
     for (unsigned i = 0; i < KEPT_TOPICS; i++)
@@ -488,24 +525,18 @@ static void what_the_journal_has_of_a_lost_file_comes_back(void **state)
     image_take(temp, &image);
     for (unsigned way = 0; way < 3; way++) {
         image_put(temp, &image);
-        if (way == 0) {
-            file_remove(temp, SEGMENT);
-        } else if (way == 1) {
-            file_truncate(temp, SEGMENT, 4200);
-        } else {
-            file_read(temp, "catalog", other, min_u64(file_size(temp, "catalog"), sizeof(other)), 0);
-            file_put(temp, SEGMENT, other, sizeof(other));
-        }
+        lose_file(temp, way);
         assert_true(repair_log(temp) > 0);
-        open_kept(temp, topics);
-        for (unsigned i = 0; i < KEPT_TOPICS; i++) {
-            read_keyed(topics[i], there, sizeof(there));
-            for (unsigned round = 2; round < sizeof(there); round++)
-                if (!there[round])
-                    fail_msg("way %u round %u topic %u", way, round, i);
-            walrus_topic_close(topics[i]);
+        assert_kept(temp, way);
+        enum walrus_code code = WALRUS_E_NO_SPACE;
+        for (uint64_t room = 0; code == WALRUS_E_NO_SPACE; room += BLOCK_ALIGNMENT) {
+            image_put(temp, &image);
+            lose_file(temp, way);
+            code = repair_with_room(temp, room);
+            (void)repair_log(temp);
+            assert_kept(temp, way);
         }
-        temp_log_close(temp);
+        assert_int_equal(code, WALRUS_OK);
     }
     image_free(&image);
 }

@@ -7,6 +7,7 @@
 #include <pthread.h>
 
 #include "base/bytes.h"
+#include "format/block_header.h"
 #include "format/file_header.h"
 #include "format/journal_frame.h"
 #include "format/record_header.h"
@@ -14,6 +15,8 @@
 #define TOPICS 4u
 #define ROUNDS 10u
 #define LENGTH 100u
+#define LONG_LENGTH 760u /* a block's header and five such records fill a page exactly */
+#define LONG_ROUNDS 11u
 #define JOURNAL "journal"
 #define SEGMENT "segment-0000000000000001"
 #define FRAME_BYTES (32 + TOPICS * (16 + 32 + LENGTH))
@@ -47,18 +50,23 @@ static void close_topics(struct temp_log *temp, struct walrus_topic *topics[TOPI
 }
 
 /* An entry for each topic, and one sync for all. */
-static void append_round(struct walrus_topic *topics[TOPICS])
+static void append_round_of(struct walrus_topic *topics[TOPICS], size_t length)
 {
     struct walrus_pending pending[TOPICS];
-    uint8_t data[LENGTH];
+    uint8_t data[LONG_LENGTH];
     for (unsigned i = 0; i < TOPICS; i++) {
         struct walrus_receipt receipt;
-        struct walrus_slice slice = {data, LENGTH};
-        payload_fill(data, LENGTH, key_of(i, info_of(topics[i]).next_sequence));
+        struct walrus_slice slice = {data, length};
+        payload_fill(data, length, key_of(i, info_of(topics[i]).next_sequence));
         OK(walrus_append_start(topics[i], &slice, 1, 0, &pending[i], &receipt, &failure));
     }
     for (unsigned i = 0; i < TOPICS; i++)
         OK(walrus_append_complete(topics[i], &pending[i], &failure));
+}
+
+static void append_round(struct walrus_topic *topics[TOPICS])
+{
+    append_round_of(topics, LENGTH);
 }
 
 /* The first round makes the topics' blocks, for which the file itself is synced; the others go to the journal. */
@@ -422,6 +430,84 @@ static void an_error_of_the_replay_costs_nothing(void **state)
     image_free(&image);
 }
 
+/*
+ * The last entries of each topic stand in the second page of a block. With a context, a record spans both pages, and
+ * the first topic is deleted.
+ */
+static void append_long_rounds(struct temp_log *temp, void *context)
+{
+    struct walrus_topic *topics[TOPICS];
+    temp_log_close(temp);
+    open_topics(temp, topics);
+    for (unsigned i = 0; i < LONG_ROUNDS; i++)
+        append_round_of(topics, context ? LONG_LENGTH - 100 : LONG_LENGTH);
+    if (!context)
+        return;
+    uint64_t before = file_disk_bytes(temp, SEGMENT);
+    walrus_topic_close(topics[0]);
+    REQUIRE(walrus_topic_delete(temp->log, topic_names[0], &failure) == WALRUS_OK);
+    run_janitor(temp);
+    REQUIRE(file_disk_bytes(temp, SEGMENT) < before);
+}
+
+static void punch(const struct temp_log *temp, uint64_t offset, uint64_t bytes)
+{
+    struct io *io = memory_disk_open(temp->disk);
+    struct io_file *file = NULL;
+    assert_int_equal(io->ops->open(io, SEGMENT, 0, &file), 0);
+    assert_int_equal(file->ops->punch(file, offset, bytes), 0);
+    assert_int_equal(file->ops->sync(file), 0);
+    file->ops->close(file);
+    io->ops->destroy(io);
+}
+
+/* After a power cut, a copy has a hole where the original had reserved space. */
+static void a_full_disk_does_not_cost_what_belongs_into_a_hole(void **state)
+{
+    struct temp_log *temp = *state;
+    uint8_t last[LONG_LENGTH];
+    NEEDS_FAULTS(temp);
+    set_options(temp, 60 << 10);
+    payload_fill(last, sizeof(last), key_of(0, LONG_ROUNDS - 1));
+    for (unsigned damages_header = 0; damages_header < 2; damages_header++) {
+        struct walrus_log *log = NULL;
+        in_child(temp, append_long_rounds, NULL);
+        uint64_t page = file_find(temp, SEGMENT, last, sizeof(last)) / BLOCK_ALIGNMENT * BLOCK_ALIGNMENT;
+        assert_int_equal(file_find(temp, SEGMENT, last, sizeof(last)) - page, 2 * RECORD_HEADER_BYTES + LONG_LENGTH);
+        punch(temp, page, BLOCK_ALIGNMENT);
+        if (damages_header)
+            file_flip(temp, SEGMENT, page - BLOCK_ALIGNMENT + 40, 0);
+        temp_limit_disk(temp, memory_disk_used_bytes(temp->disk));
+        FAILS(WALRUS_E_NO_SPACE, temp_log_try_open(temp, &log, &failure));
+        temp_limit_disk(temp, 0);
+        assert_rounds(temp, LONG_ROUNDS);
+        temp_log_erase(temp);
+    }
+}
+
+static void freed_blocks_need_no_room(void **state)
+{
+    struct temp_log *temp = *state;
+    bool deletes = true;
+    NEEDS_FAULTS(temp);
+    set_options(temp, 60 << 10);
+    for (unsigned pages = 0; pages < 4; pages++) {
+        in_child(temp, append_long_rounds, &deletes);
+        assert_true(journal_holds_something(temp));
+        temp_limit_disk(temp, memory_disk_used_bytes(temp->disk) + pages * BLOCK_ALIGNMENT);
+        temp_log_open(temp);
+        assert_false(journal_holds_something(temp));
+        temp_limit_disk(temp, 0);
+        for (unsigned i = 1; i < TOPICS; i++) {
+            struct walrus_topic *topic = open_topic(temp, topic_names[i], WALRUS_FRAMING_WRITE, WALRUS_SYNC_INHERIT);
+            assert_topic(topic, i, LONG_ROUNDS);
+            walrus_topic_close(topic);
+        }
+        temp_log_close(temp);
+        temp_log_erase(temp);
+    }
+}
+
 /* The next open finds there what it holds all the same. */
 static void one_that_cannot_be_emptied_stays(void **state)
 {
@@ -547,6 +633,8 @@ int main(void)
         LOG_TEST(who_has_no_use_for_it_has_none),
         LOG_TEST(without_room_for_it_appends_go_on),
         LOG_TEST(an_error_of_the_replay_costs_nothing),
+        LOG_TEST(a_full_disk_does_not_cost_what_belongs_into_a_hole),
+        LOG_TEST(freed_blocks_need_no_room),
         LOG_TEST(one_that_cannot_be_emptied_stays),
         LOG_TEST(what_does_not_fit_goes_its_own_way),
         LOG_TEST(threads_share_it),
