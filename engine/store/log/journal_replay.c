@@ -12,6 +12,7 @@
 #include "store/files/journal.h"
 #include "store/files/sabotage.h"
 #include "store/files/segment_set.h"
+#include "store/log/block_spans.h"
 
 /* ---- on disk ---- */
 
@@ -20,6 +21,7 @@ struct home {
     uint64_t segment_id;
     struct io_file *file; /* NULL: it is gone, or another one */
     uint64_t size;
+    struct block_spans blocks; /* loaded only on a full disk */
 };
 
 struct replay {
@@ -27,7 +29,7 @@ struct replay {
     const struct journal_contents *contents;
     struct home *homes;
     size_t home_count;
-    struct replayed_pages *pages; /* may be NULL */
+    struct replayed_pages *pages; /* NULL: for a repair */
 };
 
 static int open_home(const struct replay *replay, struct home *home)
@@ -84,7 +86,6 @@ static int note_zero_pages(struct replayed_pages *pages, struct io_file *file, c
 static int put_range(struct replay *replay, const struct kept_range *range)
 {
     struct home *home;
-    uint64_t data;
     int rc = find_home(replay, range->segment_id, &home);
     if (rc < 0 || !home->file)
         return rc;
@@ -94,11 +95,15 @@ static int put_range(struct replay *replay, const struct kept_range *range)
     if (replay->pages && (rc = note_zero_pages(replay->pages, home->file, range)) < 0)
         return rc;
     rc = io_full_write_bytes(home->file, range->bytes, range->length, range->offset);
-    /* Only a block that was freed has no space. So a full disk can be opened. */
-    if (io_lacks_room(rc) && (home->file->ops->next_data(home->file, range->offset, &data) == -ENXIO ||
-                              data >= range->offset + range->length))
-        rc = 0;
-    return rc;
+    if (!io_lacks_room(rc) || !replay->pages)
+        return rc;
+    /* A freed block needs no room, so that a full disk can be opened. */
+    int load_rc = 0;
+    if (!home->blocks.is_loaded)
+        load_rc = block_spans_load(&home->blocks, home->file, replay->contents->log_id, home->segment_id);
+    if (load_rc < 0)
+        return load_rc;
+    return block_spans_contain(&home->blocks, range->offset) ? rc : 0;
 }
 
 static int put_all(struct io *io, const struct journal_contents *contents, struct replayed_pages *pages)
@@ -113,6 +118,7 @@ static int put_all(struct io *io, const struct journal_contents *contents, struc
             rc = file->ops->sync(file);
         if (file)
             file->ops->close(file);
+        free(replay.homes[i].blocks.items);
     }
     free(replay.homes);
     return rc;
