@@ -9,6 +9,7 @@
 #include "base/error.h"
 #include "base/random.h"
 #include "store/backup/merge_state.h"
+#include "store/files/must.h"
 #include "store/files/rollback.h"
 
 /* For the small files and their copies. */
@@ -179,8 +180,10 @@ static enum walrus_code make_room(struct merge *merge)
                          "the copy needs %" PRIu64 " bytes, but only %" PRIu64 " are free", needed, free_bytes);
     for (size_t i = 0; i < merge->own.count; i++) {
         struct io_file *file = own[i].kept ? NULL : merge_own_file(merge, own[i].segment);
-        if (file)
-            (void)file->ops->punch(file, own[i].segment_offset, own[i].length);
+        if (!file)
+            continue;
+        MUST(own[i].segment_offset >= SEGMENT_FIRST_BLOCK && own[i].length <= own[i].bytes);
+        (void)file->ops->punch(file, own[i].segment_offset, own[i].length);
     }
     return WALRUS_OK;
 }

@@ -8,6 +8,7 @@
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "base/error.h"
+#include "store/files/must.h"
 #include "format/cursor_slot.h"
 #include "format/file_header.h"
 #include "format/mark_record.h"
@@ -253,6 +254,8 @@ static uint8_t *gather_records(struct repair *repair, const uint8_t *old, uint64
 static int install(struct io *io, const uint8_t *bytes, size_t size)
 {
     struct io_file *file = NULL;
+    struct file_header header;
+    MUST(size >= FILE_HEADER_BYTES && file_header_decode(bytes, FILE_CATALOG, &header) == FILE_HEADER_OK);
     int rc = io->ops->unlink(io, CATALOG_NEW_NAME);
     rc = rc == -ENOENT ? 0 : rc;
     if (rc == 0)

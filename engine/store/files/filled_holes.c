@@ -5,6 +5,7 @@
 #include "base/array.h"
 #include "base/bytes.h"
 #include "format/block_header.h"
+#include "store/files/must.h"
 
 #define PIECE_BYTES_MAX ((uint64_t)1 << 20)
 /* A file system counts its own map of a file as part of the file. */
@@ -14,6 +15,7 @@
 #define REMAINS_BYTES_MAX ((uint64_t)8 << 20)
 
 struct search {
+    const struct segment *segment;
     struct io_file *file;
     uint8_t *piece;
     uint64_t piece_bytes; /* starts small, so that a file system without holes costs only one page */
@@ -50,9 +52,12 @@ bool filled_holes_has_no_block_at(const struct segment *segment, uint64_t offset
     return offset >= max_u64(found->end, SEGMENT_FIRST_BLOCK);
 }
 
-static int punch(struct io_file *file, uint64_t from, uint64_t end)
+static int punch(const struct search *search, uint64_t from, uint64_t end)
 {
-    return from < end ? file->ops->unreserve(file, from, end - from) : 0;
+    if (from >= end)
+        return 0;
+    MUST(filled_holes_has_no_block_at(search->segment, from) && filled_holes_has_no_block_at(search->segment, end - 1));
+    return search->file->ops->unreserve(search->file, from, end - from);
 }
 
 /*
@@ -66,11 +71,11 @@ static int free_piece(struct search *search, uint64_t at, uint64_t bytes, uint64
     for (uint64_t page = 0; rc == 0 && page < bytes; page += BLOCK_ALIGNMENT) {
         if (bytes_are_zero(search->piece + page, BLOCK_ALIGNMENT))
             continue;
-        rc = punch(search->file, *zeros_from, at + page);
+        rc = punch(search, *zeros_from, at + page);
         *zeros_from = at + page + BLOCK_ALIGNMENT;
         search->remains_bytes += BLOCK_ALIGNMENT;
     }
-    return rc == 0 ? punch(search->file, *zeros_from, at + bytes) : rc;
+    return rc == 0 ? punch(search, *zeros_from, at + bytes) : rc;
 }
 
 static int free_hole(struct search *search, struct segment_range hole)
@@ -106,7 +111,8 @@ static bool takes_too_much(const struct segment *segment)
 static int free_file(struct segment *segment)
 {
     const struct found_space *found = &segment->found;
-    struct search search = {.file = segment->file, .piece = malloc(PIECE_BYTES_MAX), .piece_bytes = BLOCK_ALIGNMENT};
+    struct search search = {
+        .segment = segment, .file = segment->file, .piece = malloc(PIECE_BYTES_MAX), .piece_bytes = BLOCK_ALIGNMENT};
     uint64_t size = 0;
     int rc = search.piece ? segment->file->ops->size(segment->file, &size) : -ENOMEM;
 

@@ -7,7 +7,10 @@
 
 #include "base/array.h"
 #include "base/error.h"
+#include "store/files/must.h"
 #include "store/files/segment_set.h"
+
+#define SEGMENT_DIGITS 16U /* at the end of the name of an incoming file */
 
 const char *const rollback_small_files[] = {"catalog", "cursors", "queue.state", HISTORY_NAME, ".notes", NULL};
 
@@ -86,6 +89,7 @@ enum walrus_code rollback_decide(struct io *io, struct walrus_slice manifest, st
 static int clear(struct io_file *file, uint64_t from, uint64_t to)
 {
     uint64_t data = from;
+    MUST(FILE_HEADER_BYTES <= from && from <= to);
     int rc = from < to ? file->ops->next_data(file, from, &data) : -ENXIO;
     if (rc == 0 && data < to)
         rc = file->ops->punch(file, data, to - data);
@@ -96,10 +100,12 @@ static int cut_to_ranges(struct io_file *file, const struct manifest_segment *se
                          const struct manifest_range *ranges, size_t count)
 {
     uint64_t size = 0, end = FILE_HEADER_BYTES;
+    uint64_t kept_end = count > 0 ? ranges[count - 1].offset + ranges[count - 1].length : 0;
     int rc = file->ops->size(file, &size);
     /* The truncation below would extend the file with zeros, and so hide that entries are missing. */
-    if (rc == 0 && count > 0 && size < ranges[count - 1].offset + ranges[count - 1].length)
+    if (rc == 0 && size < kept_end)
         return -ENODATA;
+    MUST(kept_end <= segment->size);
     if (rc == 0)
         rc = io_full_write_bytes(file, segment->header, FILE_HEADER_BYTES, 0);
     if (rc == 0)
@@ -146,15 +152,23 @@ struct sweep {
     bool failed;
 };
 
-static void note_unwanted(const char *name, void *context)
+/* Incoming files of other points are unwanted, and so are the segment files that the manifest lacks. */
+static bool is_unwanted(const struct sweep *sweep, const char *name)
 {
-    struct sweep *sweep = context;
     char kept[INCOMING_NAME_BYTES];
     uint64_t id = 0;
     rollback_incoming_name(sweep->point_id, 0, kept);
-    bool incoming = strncmp(name, INCOMING_PREFIX, strlen(INCOMING_PREFIX)) == 0 && strlen(name) == strlen(kept);
-    if (incoming ? strncmp(name, kept, strlen(kept) - 16) == 0
-                 : !sweep->manifest || !segment_name_parse(name, &id) || manifest_find_segment(sweep->manifest, id))
+    if (strncmp(name, INCOMING_PREFIX, strlen(INCOMING_PREFIX)) == 0 && strlen(name) == strlen(kept))
+        return strncmp(name, kept, strlen(kept) - SEGMENT_DIGITS) != 0;
+    if (!sweep->manifest || !segment_name_parse(name, &id))
+        return false;
+    return !manifest_find_segment(sweep->manifest, id);
+}
+
+static void note_unwanted(const char *name, void *context)
+{
+    struct sweep *sweep = context;
+    if (!is_unwanted(sweep, name))
         return;
     if (!ARRAY_RESERVE(&sweep->names, &sweep->capacity, sweep->count + 1)) {
         sweep->failed = true;

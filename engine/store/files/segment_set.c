@@ -12,6 +12,7 @@
 #include "base/error.h"
 #include "format/block_header.h"
 #include "format/file_header.h"
+#include "store/files/must.h"
 
 #define RESERVE_AHEAD_MAX ((uint64_t)64 << 20)
 #define IDLE_NS UINT64_C(10000000000)
@@ -136,8 +137,9 @@ static bool is_spent_locked(const struct segment_set *set, const struct segment 
         if (set->active[lane] == segment)
             return false;
     }
-    return segment->live_blocks == 0 && (segment->used_end > SEGMENT_FIRST_BLOCK || segment->off_record) &&
-           !segment->removing && !segment->holds_damage;
+    if (segment->live_blocks > 0 || segment->removing || segment->holds_damage)
+        return false;
+    return segment->used_end > SEGMENT_FIRST_BLOCK || segment->off_record;
 }
 
 static void tell_if_spent_locked(struct segment_set *set, struct segment *segment)
@@ -202,11 +204,18 @@ static enum walrus_code create_locked(struct segment_set *set, bool for_packs, u
     return WALRUS_OK;
 }
 
+/* For assertions: whether the file's header and all its blocks fit before `place`. */
+static bool has_blocks_before_locked(const struct segment *segment, uint64_t place)
+{
+    return place >= segment->used_end && place >= SEGMENT_FIRST_BLOCK + segment->live_bytes;
+}
+
 /* What a crash left beyond the last block (data whose block header was lost) must not shine through the blocks to come.
  */
 static int clear_end_locked(struct segment *segment)
 {
     uint64_t size = 0;
+    MUST(!segment->closed && has_blocks_before_locked(segment, segment->used_end));
     int rc = segment->file->ops->size(segment->file, &size);
     if (rc == 0 && size > segment->used_end)
         rc = segment->file->ops->punch(segment->file, segment->used_end, size - segment->used_end);
@@ -332,9 +341,11 @@ void segment_unreserve_locked(struct segment_set *set, struct segment *segment)
     uint64_t size = 0;
     bool reserved = segment->reserved_end > segment->used_end;
     bool leftovers = segment_has_leftovers(segment);
-    if (segment->holds_damage || (!reserved && !leftovers) || segment->file->ops->size(segment->file, &size) < 0 ||
-        size <= segment->used_end)
+    if (segment->holds_damage || (!reserved && !leftovers))
         return;
+    if (segment->file->ops->size(segment->file, &size) < 0 || size <= segment->used_end)
+        return;
+    MUST(has_blocks_before_locked(segment, segment->used_end));
     /* Without holes the space stays reserved, and reserving it again would write all its zeros again. */
     if (segment->file->ops->unreserve(segment->file, segment->used_end, size - segment->used_end) == -EOPNOTSUPP)
         return;
@@ -366,6 +377,9 @@ enum walrus_code segment_set_allocate(struct segment_set *set, unsigned lane, ui
     if (code == WALRUS_E_NO_SPACE && give_reserved_back_locked(set))
         code = find_room_locked(set, lane, bytes, spare_bytes, may_wait, &chosen, error);
     if (code == WALRUS_OK) {
+        /* The block gets zeros that are reserved, in a file of its kind. */
+        MUST(chosen->used_end + bytes <= chosen->reserved_end && !chosen->unclean_end && !chosen->closed);
+        MUST(bytes % BLOCK_ALIGNMENT == 0 && chosen->holds_packs == (lane == SEGMENT_LANE_PACKS));
         *segment = chosen;
         *segment_offset = chosen->used_end;
         chosen->used_end += bytes;
@@ -384,6 +398,19 @@ enum walrus_code segment_set_allocate(struct segment_set *set, unsigned lane, ui
     return code;
 }
 
+/* For assertions: whether the range can be that many of the file's live blocks. */
+static bool can_be_live(struct segment_set *set, const struct segment *segment, uint64_t segment_offset, uint64_t bytes,
+                        uint64_t block_count)
+{
+    if (segment_offset < SEGMENT_FIRST_BLOCK || segment_offset % BLOCK_ALIGNMENT != 0 || bytes % BLOCK_ALIGNMENT != 0)
+        return false;
+    pthread_mutex_lock(&set->lock);
+    bool is_used = segment_offset + bytes <= segment->used_end;
+    bool is_counted = block_count <= segment->live_blocks && bytes <= segment->live_bytes;
+    pthread_mutex_unlock(&set->lock);
+    return is_used && is_counted;
+}
+
 bool segment_set_release(struct segment_set *set, struct segment *segment, uint64_t segment_offset, uint64_t bytes)
 {
     return segment_set_release_run(set, segment, segment_offset, bytes, 1);
@@ -394,6 +421,7 @@ bool segment_set_release_run(struct segment_set *set, struct segment *segment, u
 {
     if (atomic_load(&set->keeps_blocks))
         return false;
+    MUST(can_be_live(set, segment, segment_offset, bytes, block_count));
     int rc = segment->file->ops->punch(segment->file, segment_offset, bytes);
     if (rc < 0)
         return false;
@@ -417,6 +445,7 @@ void segment_set_try_punching(struct segment_set *set, struct segment *segment)
     pthread_mutex_lock(&set->lock);
     if (!set->has_tried_punching && file->ops->size(file, &size) == 0) {
         uint64_t end = round_up(max_u64(size, max_u64(segment->used_end, segment->reserved_end)), BLOCK_ALIGNMENT);
+        MUST(has_blocks_before_locked(segment, end));
         if (file->ops->unreserve(file, end, BLOCK_ALIGNMENT) == -EOPNOTSUPP)
             atomic_store(&set->cannot_punch, true);
         set->has_tried_punching = true;
@@ -452,6 +481,7 @@ static int remove_file(struct segment_set *set, uint64_t id, bool *off_record)
 
 static void drop_locked(struct segment_set *set, struct segment *segment)
 {
+    MUST(segment->live_blocks == 0 && segment->off_record); /* it took no block while the lock was free */
     if (segment->reserved_end > segment->used_end)
         atomic_fetch_sub(&set->reserved_bytes, segment->reserved_end - segment->used_end);
     size_t i = 0;

@@ -81,9 +81,9 @@ static void describe_locked(const struct walrus_topic *topic, struct mark_topic 
     while (!topic->writer.tail && last > 0 &&
            topic->blocks.items[last - 1]->first_sequence >= topic->writer.next_sequence)
         last--;
-    const struct block *block = topic->writer.tail ? topic->writer.tail
-                                : last > 0         ? topic->blocks.items[last - 1]
-                                                   : NULL;
+    const struct block *block = topic->writer.tail;
+    if (!block && last > 0)
+        block = topic->blocks.items[last - 1];
     record->tail_open = topic->writer.tail != NULL;
     if (block) {
         record->end_block_index = block->index;
@@ -301,11 +301,13 @@ bool clean_mark_put_back(struct walrus_log *log, struct io_file *file)
 {
     const struct mark_state *state = &log->mark.state;
     log->mark.state.clean = true;
-    if (state->mark_id == 0 || atomic_load(&log->syncs.broken) != 0 || segment_set_changes(&log->segments) != 0 ||
-        atomic_load(&log->catalog.sync.written) != 0)
+    if (state->mark_id == 0 || atomic_load(&log->syncs.broken) != 0)
         return false;
-    return (file ? clean_mark_write_state(file, log->log_id, state)
-                 : clean_mark_set_state(log->io, log->log_id, state)) == 0;
+    if (segment_set_changes(&log->segments) != 0 || atomic_load(&log->catalog.sync.written) != 0)
+        return false; /* the mark is out of date */
+    if (file)
+        return clean_mark_write_state(file, log->log_id, state) == 0;
+    return clean_mark_set_state(log->io, log->log_id, state) == 0;
 }
 
 int clean_mark_write_state(struct io_file *file, uint64_t log_id, const struct mark_state *state)

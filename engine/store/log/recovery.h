@@ -385,6 +385,8 @@ int recovery_block_is_there(struct recovery *recovery, const struct found_block 
 
 /* Gives the block's space back, unless it is only the clean mark that says it is this block's. False: not now. */
 bool recovery_release_block(struct recovery *recovery, const struct found_block *block);
+/* For assertions: whether the open may write, and no block that counts has a byte in this range of the file. */
+bool recovery_may_clear(const struct recovery *recovery, const struct segment *segment, uint64_t from, uint64_t to);
 
 void recovery_init_windows(struct recovery *recovery);
 void recovery_free_windows(struct recovery *recovery);

@@ -13,6 +13,7 @@
 #include "base/error.h"
 #include "format/record_header.h"
 #include "store/block/block_scan.h"
+#include "store/files/must.h"
 
 static struct block *make_block(struct walrus_log *log, const struct found_block *found)
 {
@@ -103,17 +104,40 @@ int recovery_block_is_there(struct recovery *recovery, const struct found_block 
     return failed < 0 ? failed : state == BLOCK_THERE;
 }
 
-bool recovery_release_block(struct recovery *recovery, const struct found_block *block)
+bool recovery_may_clear(const struct recovery *recovery, const struct segment *segment, uint64_t from, uint64_t to)
+{
+    if (recovery->read_only || from < SEGMENT_FIRST_BLOCK)
+        return false;
+    for (const struct found_node *node = recovery->nodes.first; node; node = node->next) {
+        for (size_t i = 0; !node->deleted && i < node->block_count; i++) {
+            const struct found_block *block = &node->blocks[i];
+            uint64_t end = block->segment_offset + block->disk_bytes;
+            if (block->segment == segment && block->segment_offset < to && from < end)
+                return false;
+        }
+    }
+    return true;
+}
+
+/* A block that only the mark names may be freed already, perhaps in part. Any other bytes there are not its own. */
+static bool owns_its_place(struct recovery *recovery, const struct found_block *block)
 {
     uint8_t bytes[BLOCK_HEADER_FIXED];
+    if (!block->marked || recovery_block_is_there(recovery, block) > 0)
+        return true;
+    if (io_read_padded(block->segment->file, bytes, sizeof(bytes), block->segment_offset) < 0)
+        return false;
+    return bytes_are_zero(bytes, sizeof(bytes));
+}
+
+bool recovery_release_block(struct recovery *recovery, const struct found_block *block)
+{
     if (block->lost)
         return true;
-    if (block->marked && recovery_block_is_there(recovery, block) <= 0) {
-        /* Freed already, perhaps not wholly; or the file is not what it was, and not ours to clear. */
-        if (io_read_padded(block->segment->file, bytes, sizeof(bytes), block->segment_offset) < 0 ||
-            !bytes_are_zero(bytes, sizeof(bytes)))
-            return false;
-    }
+    if (!owns_its_place(recovery, block))
+        return false;
+    uint64_t end = block->segment_offset + block->disk_bytes;
+    MUST(recovery_may_clear(recovery, block->segment, block->segment_offset, end));
     return segment_set_release(&recovery->log->segments, block->segment, block->segment_offset, block->disk_bytes);
 }
 
@@ -134,8 +158,10 @@ static int judge_marked_tail(struct recovery *recovery, struct found_node *node,
     if (said && size < said->record.size && size < block->segment_offset + block->bytes)
         return TAIL_CLOSED; /* the file was cut off, which is known by now */
     rc = recovery_block_is_there(recovery, block);
-    if (rc != 0)
-        return rc < 0 ? rc : TAIL_OPEN;
+    if (rc < 0)
+        return rc;
+    if (rc > 0)
+        return TAIL_OPEN;
     if (node->end.at.sequence <= node->begin.sequence)
         return TAIL_CLOSED; /* all that was in it was trimmed, and its place cleared */
     node->topic->damages++;
@@ -159,8 +185,10 @@ static int judge_tail(struct recovery *recovery, struct found_node *node)
     struct block_scan scan;
     recovery_scan(recovery, &scan, block);
     int zero = node->end.clear_behind ? 1 : block_scan_is_zero(&scan, end->place);
-    if (zero <= 0)
-        return zero < 0 ? zero : TAIL_TORN;
+    if (zero < 0)
+        return zero;
+    if (zero == 0)
+        return TAIL_TORN;
     if (block->had_twin)
         return TAIL_CLOSED;
     return block->marked ? judge_marked_tail(recovery, node, block) : TAIL_OPEN;

@@ -32,6 +32,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "store/block/block_scan.h"
+#include "store/files/must.h"
 #include "store/files/sabotage.h"
 
 static enum walrus_code no_memory(struct walrus_error *error)
@@ -490,6 +491,7 @@ static enum walrus_code blot(const struct found_node *node, const struct found_b
         return WALRUS_OK; /* there is no record */
     if (block->is_pack)
         return WALRUS_OK; /* all its batches were durable, and its records have no place in the file */
+    MUST(place >= block->first_place && node->cut_sequence != UINT64_MAX);
     int rc = io_full_write_bytes(block->segment->file, nothing, sizeof(nothing), at);
     if (rc < 0)
         return error_system(error, rc, "drop a batch of '%s': write segment %" PRIu64 " at %" PRIu64, node->record.name,
@@ -503,6 +505,13 @@ static int holds(struct block_scan *scan, uint64_t place, struct record_header *
 {
     int rc = block_scan_header(scan, place, header);
     return rc > 0 ? block_scan_payload(scan, place, header) : rc;
+}
+
+static bool is_before_mark(const struct record_place *at, const struct found_part *part)
+{
+    if (at->block != part->block)
+        return at->block < part->block;
+    return at->place < part->place;
 }
 
 /*
@@ -519,7 +528,7 @@ static enum walrus_code blot_first_damaged(struct recovery *recovery, const stru
     struct block_scan scan;
     recovery_forget_windows(recovery);
     recovery_scan(recovery, &scan, &node->blocks[at.block]);
-    while (!end || at.block < end->block || (at.block == end->block && at.place < end->place)) {
+    while (!end || is_before_mark(&at, end)) {
         struct record_header header;
         if (at.block + 1 < node->block_count && node->blocks[at.block + 1].first_sequence == at.sequence) {
             at.place = node->blocks[++at.block].first_place;

@@ -10,6 +10,7 @@
 #include <stdlib.h>
 
 #include "base/bytes.h"
+#include "store/files/must.h"
 
 /* ---- which blocks count ---- */
 
@@ -63,6 +64,7 @@ static enum walrus_code drop_cleared_blocks(struct walk *walk, struct walrus_err
         if (!unsure || recovery_look_at_block(walk->recovery, block, &failed) != BLOCK_GONE) {
             node->blocks[kept++] = *block;
         } else if (failed == 0) {
+            MUST(block->segment->live_blocks > 0);
             block->segment->live_blocks--;
             /* A cut may have kept the rest of it. Without memory to note that, it stays until the file goes. */
             if (block->is_pack)
@@ -110,7 +112,8 @@ static void find_begin(const struct recovery *recovery, struct found_node *node)
 {
     const struct found_cursor *head = recovery_cursor_of(node, CURSOR_GROUP_RETAINED);
     const struct mark_topic *mark = node->marked ? &node->marked->record : NULL;
-    node->begin = (struct topic_begin){.lost = node->trimmed && !head && !(mark && recovery->mark.clean)};
+    bool is_stored = head || (mark && recovery->mark.clean);
+    node->begin = (struct topic_begin){.lost = node->trimmed && !is_stored};
     if (head) {
         node->begin.sequence = head->record.sequence;
         node->begin.offset = head->record.offset;
@@ -135,8 +138,9 @@ static bool begin_is_unsure(const struct found_node *node)
  */
 static bool may_have_been_cleared(const struct recovery *recovery, const struct found_node *node)
 {
-    return node->marked && !recovery->mark.clean &&
-           (begin_is_unsure(node) || node->begin.sequence >= node->marked->record.end_sequence);
+    if (!node->marked || recovery->mark.clean)
+        return false;
+    return begin_is_unsure(node) || node->begin.sequence >= node->marked->record.end_sequence;
 }
 
 /* The topic was trimmed, and nothing says any more how far: it begins with what there is. */
@@ -187,8 +191,9 @@ static bool begin_at_mark(struct walk *walk)
     const struct mark_topic *mark = &walk->node->marked->record;
     for (size_t i = walk->node->block_count; i-- > 0;) {
         const struct found_block *block = walk_block(walk, i);
-        if (block->index != mark->end_block_index || mark->end_place < block->first_place ||
-            mark->end_place > block->bytes || mark->end_sequence < block->first_sequence)
+        if (block->index != mark->end_block_index || mark->end_sequence < block->first_sequence)
+            continue;
+        if (mark->end_place < block->first_place || mark->end_place > block->bytes)
             continue;
         walk_enter_block(walk, i);
         walk->at.place = mark->end_place;

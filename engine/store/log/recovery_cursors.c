@@ -15,6 +15,14 @@
 #include "store/consume/queue_load.h"
 #include "store/log/recovery.h"
 
+/* A topic's head only moves forward, but a group's cursor can be moved back. */
+static bool is_later(const struct cursor_record *record, const struct cursor_record *other)
+{
+    if (record->group_id == CURSOR_GROUP_RETAINED)
+        return record->sequence >= other->sequence;
+    return record->time_ns >= other->time_ns;
+}
+
 static bool add(struct found_node *node, const struct found_cursor *cursor)
 {
     if (node->cursor_count == node->cursor_capacity) {
@@ -36,8 +44,7 @@ static bool add(struct found_node *node, const struct found_cursor *cursor)
          other > node->cursors && other[-1].record.group_id == added->record.group_id;) {
         if ((--other)->obsolete)
             continue;
-        bool later = added->record.group_id == CURSOR_GROUP_RETAINED ? added->record.sequence >= other->record.sequence
-                                                                     : added->record.time_ns >= other->record.time_ns;
+        bool later = is_later(&added->record, &other->record);
         other->obsolete = later;
         added->obsolete = !later;
     }

@@ -14,6 +14,7 @@
 #include "base/error.h"
 #include "store/block/pack_view.h"
 #include "store/files/filled_holes.h"
+#include "store/files/must.h"
 #include "store/files/sabotage.h"
 #include "store/log/recovery.h"
 
@@ -170,29 +171,45 @@ static bool was_repaired(const struct found_node *node, uint64_t first_sequence,
     return gaps_at(&node->gaps, first_sequence) || (later && later->first_sequence <= end_sequence);
 }
 
+/* As is_whole(), but a block that cannot be read counts as damaged. */
+static int is_usable(struct recovery *recovery, const struct found_block *block, uint64_t end_sequence)
+{
+    int rc = is_whole(recovery, block, end_sequence);
+    return rc == -EIO ? 0 : rc;
+}
+
+/* A plain block is never given up for an unfinished pack, because it may have taken more entries since. */
+static int choose_beside_plain(struct recovery *recovery, const struct found_block *twins, uint64_t end_sequence,
+                               bool *lacks_entries)
+{
+    int chosen = choose_plain_twin(recovery, twins);
+    if (chosen < 0)
+        return chosen;
+    int rc = is_usable(recovery, &twins[chosen], end_sequence);
+    if (rc < 0)
+        return rc;
+    *lacks_entries = rc == 0;
+    return chosen;
+}
+
 /*
  * Returns the number of the twin that counts, or a negated errno. That is the best one, unless it is damaged and
- * another is whole. A plain block is never given up for an unfinished pack, because it may have taken more entries
- * since. *lacks_entries: the chosen twin is not whole, and another one may have what it lacks.
+ * another is whole. *lacks_entries: the chosen twin is not whole, and another one may have what it lacks.
  */
 static int choose_twin(struct recovery *recovery, const struct found_block *twins, size_t count, uint64_t end_sequence,
                        bool *lacks_entries)
 {
-    if (!twins[0].is_pack) {
-        int chosen = choose_plain_twin(recovery, twins);
-        int whole = chosen < 0 ? chosen : is_whole(recovery, &twins[chosen], end_sequence);
-        *lacks_entries = whole <= 0;
-        return chosen < 0 || (whole < 0 && whole != -EIO) ? whole : chosen;
-    }
+    if (!twins[0].is_pack)
+        return choose_beside_plain(recovery, twins, end_sequence, lacks_entries);
     int rc = has_rival(recovery, twins, count);
     if (rc <= 0)
-        return rc;
+        return rc; /* without a rival, the best twin need not be read */
     for (size_t i = 0; i < count; i++) {
-        rc = is_whole(recovery, &twins[i], end_sequence);
+        rc = is_usable(recovery, &twins[i], end_sequence);
+        if (rc < 0)
+            return rc;
         if (rc > 0)
             return (int)i;
-        if (rc < 0 && rc != -EIO)
-            return rc;
     }
     *lacks_entries = true;
     return 0;
@@ -209,6 +226,32 @@ static bool set_twin_aside(struct recovery *recovery, const struct found_block *
     return true;
 }
 
+/* Sets all twins aside but one, and returns its number or a negated errno. `next` is the block after them, or NULL. */
+static int keep_one_twin(struct recovery *recovery, const struct found_node *node, const struct found_block *twins,
+                         size_t count, const struct found_block *next)
+{
+    if (count == 1)
+        return 0;
+    struct twin_need need = {.end_sequence = end_of_twins(recovery, node, twins, count, next)};
+    bool lacks_entries = false;
+    int chosen = choose_twin(recovery, twins, count, need.end_sequence, &lacks_entries);
+    if (chosen < 0)
+        return chosen;
+    MUST((size_t)chosen < count && (!twins[chosen].lost || twins[0].lost));
+    if (lacks_entries && !was_repaired(node, twins[0].first_sequence, need.end_sequence))
+        need.node = node;
+    for (size_t i = 0; i < count; i++) {
+        if (i != (size_t)chosen && !set_twin_aside(recovery, &twins[i], need))
+            return -ENOMEM;
+    }
+    return chosen;
+}
+
+static bool are_twins(const struct found_block *x, const struct found_block *y)
+{
+    return x->index == y->index && x->seed == y->seed;
+}
+
 static int resolve_twins(struct recovery *recovery, struct found_node *node)
 {
     struct found_block *blocks = node->blocks;
@@ -216,24 +259,14 @@ static int resolve_twins(struct recovery *recovery, struct found_node *node)
     qsort(blocks, node->block_count, sizeof(*blocks), best_twin_first);
     for (size_t first = 0, end; first < node->block_count; first = end) {
         end = first + 1;
-        while (end < node->block_count && blocks[end].index == blocks[first].index &&
-               blocks[end].seed == blocks[first].seed)
+        while (end < node->block_count && are_twins(&blocks[first], &blocks[end]))
             end++;
-        size_t count = end - first;
         const struct found_block *next = end < node->block_count ? &blocks[end] : NULL;
-        uint64_t end_sequence = count > 1 ? end_of_twins(recovery, node, blocks + first, count, next) : 0;
-        bool lacks_entries = false;
-        int chosen = count > 1 ? choose_twin(recovery, blocks + first, count, end_sequence, &lacks_entries) : 0;
+        int chosen = keep_one_twin(recovery, node, blocks + first, end - first, next);
         if (chosen < 0)
             return chosen;
-        bool are_needed = lacks_entries && !was_repaired(node, blocks[first].first_sequence, end_sequence);
-        const struct twin_need need = {are_needed ? node : NULL, end_sequence};
-        for (size_t i = 0; i < count; i++) {
-            if (i != (size_t)chosen && !set_twin_aside(recovery, &blocks[first + i], need))
-                return -ENOMEM;
-        }
         blocks[kept] = blocks[first + (size_t)chosen];
-        blocks[kept++].had_twin = count > 1;
+        blocks[kept++].had_twin = end - first > 1;
     }
     node->block_count = kept;
     return 0;
@@ -287,11 +320,12 @@ static void leave_remains(const struct pack_remains *remains)
 
 /* Remains after a file's last block have closed the file. It counts as used then, so that it goes with its last block.
  */
-static void free_remains(struct walrus_log *log, const struct pack_remains *remains)
+static void free_remains(struct recovery *recovery, const struct pack_remains *remains)
 {
     struct segment *segment = remains->segment;
     if (!segment->file)
         return;
+    MUST(recovery_may_clear(recovery, segment, remains->from, remains->to));
     if (segment->file->ops->punch(segment->file, remains->from, remains->to - remains->from) < 0) {
         leave_remains(remains);
         return;
@@ -299,7 +333,7 @@ static void free_remains(struct walrus_log *log, const struct pack_remains *rema
     sync_point_note_write(&segment->sync);
     if (segment->closed && segment->live_blocks == 0) {
         segment->used_end = segment->reserved_end = max_u64(segment->used_end, SEGMENT_FIRST_BLOCK + BLOCK_ALIGNMENT);
-        janitor_note_files(&log->janitor);
+        janitor_note_files(&recovery->log->janitor);
     }
 }
 
@@ -310,8 +344,13 @@ static void free_replayed(struct recovery *recovery)
         const struct replayed_page *page = &recovery->replayed.items[i];
         struct segment *segment = segment_set_find(&recovery->log->segments, page->segment_id);
         if (segment && filled_holes_has_no_block_at(segment, page->offset))
-            free_remains(recovery->log, &(struct pack_remains){segment, page->offset, page->offset + BLOCK_ALIGNMENT});
+            free_remains(recovery, &(struct pack_remains){segment, page->offset, page->offset + BLOCK_ALIGNMENT});
     }
+}
+
+static bool is_needed(const struct twin_need *need)
+{
+    return need->node && need->node->begin.sequence < need->end_sequence;
 }
 
 void recovery_free_twins(struct recovery *recovery)
@@ -320,8 +359,7 @@ void recovery_free_twins(struct recovery *recovery)
     if (SABOTAGED(twins_kept))
         return;
     for (size_t i = 0; i < packs->twin_count; i++) {
-        const struct twin_need *need = &packs->needs[i];
-        if (!need->node || need->end_sequence <= need->node->begin.sequence)
+        if (!is_needed(&packs->needs[i]))
             (void)recovery_release_block(recovery, &packs->twins[i]);
     }
     bool has_damage = recovery->log->findings.damages > 0; /* the remains may be all that is left of some entries */
@@ -329,7 +367,7 @@ void recovery_free_twins(struct recovery *recovery)
         if (has_damage)
             leave_remains(&packs->remains[i]);
         else
-            free_remains(recovery->log, &packs->remains[i]);
+            free_remains(recovery, &packs->remains[i]);
     }
     if (!has_damage)
         free_replayed(recovery);

@@ -164,9 +164,12 @@ static int keep_part(struct walk *walk, const uint8_t bytes[SHARED_COMMIT_BYTES]
  */
 static bool mark_holds(const struct walk *walk, const struct batch_commit *commit)
 {
-    bool exact = commit->first_sequence == walk->batch_begin.sequence && !walk->batch_damaged;
-    return !walk->in_batch || (commit->first_sequence + commit->entry_count == walk->at.sequence &&
-                               (!exact || commit->headers_crc == walk->batch_headers_crc));
+    if (!walk->in_batch)
+        return true;
+    if (commit->first_sequence + commit->entry_count != walk->at.sequence)
+        return false;
+    bool has_seen_all = commit->first_sequence == walk->batch_begin.sequence && !walk->batch_damaged;
+    return !has_seen_all || commit->headers_crc == walk->batch_headers_crc;
 }
 
 /* As take_record(); *holds: what waits for a mark counts. */
@@ -305,9 +308,11 @@ static bool pass_lost_mark(struct walk *walk)
 {
     const struct marked_topic *marked = walk->node->marked;
     const struct found_block *block = walk_block(walk, walk->at.block);
-    if (!marked || !marked->record.tail_open || marked->record.end_block_index != block->index ||
-        marked->record.end_place > block->bytes || marked->record.end_sequence != walk->at.sequence ||
-        marked->record.end_place <= walk->at.place)
+    if (!marked || !marked->record.tail_open)
+        return false;
+    if (marked->record.end_block_index != block->index || marked->record.end_sequence != walk->at.sequence)
+        return false;
+    if (marked->record.end_place <= walk->at.place || marked->record.end_place > block->bytes)
         return false;
     if (!gaps_at(&walk->node->gaps, walk->at.sequence))
         note_damage(walk, walk->at.sequence);
@@ -331,8 +336,10 @@ static int meet_gap(struct walk *walk, uint64_t claimed)
     }
     int rc = limit == UINT64_MAX ? block_scan_is_zero(&walk->scan, walk->at.place) : 0;
     walk->node->end.clear_behind = rc > 0;
-    if (rc != 0)
-        return rc < 0 ? rc : pass_lost_mark(walk); /* nothing follows, and so nothing tells of a horizon */
+    if (rc < 0)
+        return rc;
+    if (rc > 0)
+        return pass_lost_mark(walk); /* nothing follows, and so nothing tells of a horizon */
     const struct expected_record expected = expected_here(walk); /* what is on record may move the walk on */
     /* What is broken may have begun before the topic does. */
     const struct entry_gap *gap = gaps_at(&walk->node->gaps, max_u64(walk->at.sequence, walk->node->begin.sequence));
@@ -430,14 +437,20 @@ static enum walrus_code walk_records(struct walk *walk, bool *empty, struct walr
         struct record_header header;
         uint64_t claimed;
         int rc = valid_here(walk, &header, &claimed);
-        if (rc > 0 && header.kind == RECORD_ENTRY && walk->at.sequence >= limit_of(walk))
-            rc = 0; /* superseded by the next block */
-        if (rc >= 0 && walk->at.sequence >= walk->node->cut_sequence && (rc == 0 || header.kind == RECORD_ENTRY)) {
+        if (rc < 0)
+            return walk_read_error(walk, rc, error);
+        bool is_mark = rc > 0 && header.kind != RECORD_ENTRY;
+        if (!is_mark && walk->at.sequence >= limit_of(walk))
+            rc = 0; /* an entry here is superseded by the next block */
+        if (!is_mark && walk->at.sequence >= walk->node->cut_sequence) {
             walk->in_batch = false; /* what is before was complete, or the batch that begins here would not follow */
             rc = rc == 0 ? meet_lost_mark_at_cut(walk) : 0;
             return rc < 0 ? walk_read_error(walk, rc, error) : WALRUS_OK;
         }
-        rc = rc > 0 ? take_record(walk, &header) : rc == 0 ? meet_gap(walk, claimed) : rc;
+        if (rc > 0)
+            rc = take_record(walk, &header);
+        else
+            rc = meet_gap(walk, claimed);
         if (rc < 0)
             return walk_read_error(walk, rc, error);
         if (rc == 0)

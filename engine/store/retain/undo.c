@@ -7,6 +7,7 @@
 #include "base/array.h"
 #include "base/bytes.h"
 #include "base/clock.h"
+#include "store/files/must.h"
 #include "store/topic/retention_notes.h"
 #include "store/topic/topic_table.h"
 
@@ -25,6 +26,7 @@ bool undo_applies_locked(const struct walrus_topic *topic)
 
 void undo_mark_locked(struct walrus_topic *topic, size_t count, uint64_t now_ns)
 {
+    MUST(count <= topic->blocks.count);
     while (topic->undo.block_count > count)
         (void)retention_unmark_locked(topic, topic->blocks.items[topic->undo.block_count - 1]);
     for (size_t i = topic->undo.block_count; i < count; i++) {
@@ -44,10 +46,15 @@ size_t undo_expired_locked(const struct walrus_topic *topic, uint64_t horizon_ns
     if (topic->log->is_replica)
         most -= most / 4;
     size_t count = 0;
-    while (
-        count < topic->undo.block_count &&
-        (topic->blocks.items[count]->consumed_ns <= max_u64(horizon_ns, UNDO_EXPIRED_NS) || (most > 0 && used > most)))
-        used -= topic->blocks.items[count++]->disk_bytes;
+    for (; count < topic->undo.block_count; count++) {
+        const struct block *block = topic->blocks.items[count];
+        bool has_expired = block->consumed_ns <= max_u64(horizon_ns, UNDO_EXPIRED_NS);
+        bool is_over_limit = most > 0 && used > most;
+        if (!has_expired && !is_over_limit)
+            break;
+        MUST(block->consumed_ns != 0); /* only undo keeps it */
+        used -= block->disk_bytes;
+    }
     return count;
 }
 

@@ -8,7 +8,9 @@
 
 void topic_block_release(struct walrus_topic *topic, struct block *block)
 {
-    if (atomic_fetch_sub(&block->references, 1) == 1)
+    uint32_t references = atomic_fetch_sub(&block->references, 1);
+    MUST(references > 0);
+    if (references == 1)
         janitor_take_block(&topic->log->janitor, block);
 }
 
@@ -86,10 +88,13 @@ static struct block **find_locked(struct walrus_topic *topic, const struct block
 bool topic_replace_block(struct walrus_topic *topic, struct block *plain, struct block *pack)
 {
     MUST(pack->index == plain->index && pack->seed == plain->seed && pack->first_sequence == plain->first_sequence);
+    MUST(pack->first_offset == plain->first_offset && pack->previous_index == plain->previous_index);
+    MUST(pack->pack && !plain->pack && pack->disk_bytes < plain->disk_bytes);
     pthread_mutex_lock(&topic->lock);
     /* Undo has counted the size of an unlinked topic. */
     struct block **item = atomic_load(&topic->deleted) ? NULL : find_locked(topic, plain);
     if (item) {
+        MUST(!plain->is_twin && atomic_load(&plain->references) >= 2); /* the list's and the caller's */
         topic_count_block_locked(topic, pack, true);
         topic_count_block_locked(topic, plain, false);
         pack->newest_ns = plain->newest_ns;
