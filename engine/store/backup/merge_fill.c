@@ -421,8 +421,11 @@ static enum walrus_code fill_hole(struct filler *filler, const struct merge_hole
         sequence = until;
     }
     (void)gaps_pass(&hole->topic->gaps, &sequence, &offset);
-    if (sequence < hole->until || !model)
+    if (sequence < hole->until)
         return donor_lacks(filler, NULL, sequence);
+    /* A topic that has lost all its blocks needs none, because the record of the repair says where it ends. */
+    if (!model)
+        return gaps_at(&hole->topic->gaps, hole->until) ? WALRUS_OK : donor_lacks(filler, NULL, sequence);
     if (!filler->has_block)
         code = begin_block(filler, model->framing, hole->until, offset, time_before(blocks, hole));
     return code == WALRUS_OK ? end_block(filler, true) : code;
