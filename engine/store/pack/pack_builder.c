@@ -8,12 +8,16 @@
 
 #include "base/array.h"
 #include "base/bytes.h"
+#include "base/random.h"
 #include "format/pack_index.h"
 #include "store/block/block_scan.h"
+#include "store/files/must.h"
 
 /* Frames beyond these bytes are not kept, but encoded again when they are written. So memory stays bounded. */
 #define KEPT_BYTES_MAX ((size_t)8 << 20)
 #define SAMPLE_BYTES (64U << 10)
+#define SPOT_COUNT 16U
+#define SPOT_BYTES (4U << 10)
 /* An entry leaves this much of its frame to the marks after it, so that the next frame starts with an entry. */
 #define MARK_ROOM_BYTES 128U
 
@@ -29,6 +33,7 @@ struct pack_builder {
     size_t kept_bytes;
     size_t kept_capacity;
     uint32_t kept_count;
+    uint64_t sound_end; /* the sequence after the verified entries */
     uint8_t plain[FRAME_PLAIN_MAX];
     uint8_t decoded[FRAME_PLAIN_MAX];
     uint8_t stored[FRAME_STORED_MAX];
@@ -143,7 +148,30 @@ static int encode_frame(struct pack_builder *builder, struct pack_frame *frame, 
     return rc < 0 ? rc : frame_encode(builder->coder, &builder->origin, frame, builder->plain, level, builder->stored);
 }
 
-/* Judges a large block by its first entries, so that data which does not shrink costs little. */
+/*
+ * Judges a block by one spot in each of its sixteenths. The spots lie at uneven distances, because entries that are all
+ * alike could otherwise show the same part each time.
+ */
+static int try_spots(struct pack_builder *builder)
+{
+    uint64_t used_bytes = builder->source.used_bytes;
+    uint64_t part_bytes = used_bytes / SPOT_COUNT;
+    uint64_t expected = 0;
+    for (uint64_t i = 0; i < SPOT_COUNT; i++) {
+        uint64_t place = i * part_bytes + random_mix(i + 1) % (part_bytes - SPOT_BYTES);
+        struct pack_frame spot = {.place = (uint32_t)place, .plain_bytes = SPOT_BYTES};
+        int rc = encode_frame(builder, &spot, PACK_LEVEL_FAST);
+        if (rc < 0)
+            return rc;
+        expected += part_bytes * spot.stored_bytes / SPOT_BYTES;
+    }
+    /* The estimate can be wrong by one part, and a needless attempt costs less than a block that stays plain. */
+    expected -= min_u64(expected, part_bytes);
+    return saves_enough(expected, builder->header.block_bytes) ? PACK_READY : PACK_SAVES_LITTLE;
+}
+
+/* Judges a large block by samples, so that data which does not shrink costs little. Its first entries mostly suffice.
+ */
 static int try_sample(struct pack_builder *builder)
 {
     struct cutter cutter;
@@ -160,7 +188,7 @@ static int try_sample(struct pack_builder *builder)
     if (rc < 0)
         return rc;
     uint64_t expected = builder->source.used_bytes * cutter.frame.stored_bytes / cutter.frame.plain_bytes;
-    return saves_enough(expected, builder->header.block_bytes) ? PACK_READY : PACK_SAVES_LITTLE;
+    return saves_enough(expected, builder->header.block_bytes) ? PACK_READY : try_spots(builder);
 }
 
 /* The plain block will be freed, so no fault of the encoder, or of the memory, may go unnoticed. */
@@ -243,6 +271,7 @@ static int encode_frames(struct pack_builder *builder)
         if (builder->source.after_frame)
             builder->source.after_frame(builder->source.context, &progress);
     }
+    builder->sound_end = builder->header.first_sequence + cutter.next.index;
     if (rc == 0 && cutter.next.index == cutter.entry_count)
         rc = ends_soundly(&cutter);
     if (rc < 0)
@@ -257,6 +286,7 @@ int pack_builder_encode(struct pack_builder *builder, const struct pack_source *
     builder->source = *source;
     builder->kept_bytes = 0;
     builder->kept_count = 0;
+    builder->sound_end = 0;
     scan_window_forget(&builder->window);
     int rc = io_read_padded(source->file, bytes, sizeof(bytes), source->segment_offset);
     if (rc < 0)
@@ -275,6 +305,11 @@ const struct block_header *pack_builder_header(const struct pack_builder *builde
     return &builder->header;
 }
 
+uint64_t pack_builder_sound_end(const struct pack_builder *builder)
+{
+    return builder->sound_end;
+}
+
 /* ---- writing ---- */
 
 static int write_frames(struct pack_builder *builder, struct io_file *file, uint64_t offset)
@@ -291,12 +326,14 @@ static int write_frames(struct pack_builder *builder, struct io_file *file, uint
             rc = io_full_write_bytes(file, builder->stored, again.stored_bytes, offset);
         offset += again.stored_bytes;
     }
+    MUST(rc < 0 || offset <= builder->header.segment_offset + builder->header.block_bytes);
     return rc;
 }
 
 int pack_builder_write(struct pack_builder *builder, struct io_file *file, uint64_t segment_id, uint64_t segment_offset)
 {
     struct block_header *header = &builder->header;
+    MUST(block_header_is_pack(header) && builder->sound_end == builder->source.end_sequence);
     uint32_t header_bytes = block_header_bytes(header->name_bytes);
     uint32_t index_bytes = pack_index_bytes(header->pack.frame_count);
     uint32_t trailer_bytes = pack_trailer_bytes(header_bytes, header->pack.frame_count);

@@ -55,6 +55,9 @@ int pack_builder_encode(struct pack_builder *builder, const struct pack_source *
 /* After PACK_READY. block_bytes is the space that the pack needs. Its place is set by pack_builder_write(). */
 const struct block_header *pack_builder_header(const struct pack_builder *builder);
 
+/* After any other result: the first entry that was not verified, or 0 if that is the block's first one. */
+uint64_t pack_builder_sound_end(const struct pack_builder *builder);
+
 /* After PACK_READY: writes all but the header, into space that is zero. Returns 0 or a negated errno. */
 int pack_builder_write(struct pack_builder *builder, struct io_file *file, uint64_t segment_id,
                        uint64_t segment_offset);
