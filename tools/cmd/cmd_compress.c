@@ -25,6 +25,7 @@ struct compress {
     uint64_t done_bytes;
     uint64_t saved_bytes;
     uint64_t entry_bytes; /* the size of the topics as files */
+    bool has_damage;
 };
 
 static error_t parse(int key, char *argument, struct argp_state *state) /* NOLINT(readability-non-const-parameter) */
@@ -112,8 +113,12 @@ static enum walrus_code pack_all(struct compress *compress, struct service *log,
 static int add_topic(const char *name, struct topic_report *report, void *context)
 {
     struct compress *compress = context;
-    (void)name;
     compress->entry_bytes += report->info.next_offset - report->info.first_offset;
+    if (report->info.damages > 0) {
+        cli_note(compress->cli, "'%s' is damaged, and damaged blocks are not packed (run `walrus check` for details)",
+                 name);
+        compress->has_damage = true;
+    }
     return 0;
 }
 
@@ -126,10 +131,14 @@ static void print_space(const struct compress *compress, const struct walrus_spa
                bytes_text((double)compress->entry_bytes, texts[1]));
     uint64_t explained = space->packed_bytes + space->waiting_bytes;
     uint64_t plain = space->disk_bytes > explained ? space->disk_bytes - explained : 0;
-    if (plain >= NOTABLE_BYTES && plain >= space->disk_bytes / 10)
-        out_printf(&std_out,
-                   "%s bytes stay uncompressed; the usual causes are small topics and data that does not shrink\n",
-                   bytes_text((double)plain, texts[0]));
+    if (plain < NOTABLE_BYTES || plain < space->disk_bytes / 10)
+        return;
+    out_printf(&std_out, "%s bytes stay uncompressed", bytes_text((double)plain, texts[0]));
+    /* A block is tried only once, so the damage that an earlier process has met is not known here. */
+    if (!compress->has_damage)
+        out_text(&std_out, "; the usual causes are small topics and data that does not shrink, and `walrus check` "
+                           "finds any other");
+    out_text(&std_out, "\n");
 }
 
 static void print_summary(const struct compress *compress, bool is_on, const struct walrus_space *space)

@@ -412,6 +412,8 @@ static void a_damaged_block_stays_plain(void **state)
         file_flip(temp, place.file, place.offset + (first == 0 ? 1000 : in_mark), 0);
         pack_all(temp);
         assert_null(block_of(topic, first + 1).pack);
+        assert_int_equal(info_of(topic).damages, 1); /* the wrong mark costs no entry */
+        assert_int_equal(info_of(topic).last_error, WALRUS_E_DAMAGED);
     }
     assert_int_equal(compression_of(temp).space.waiting_bytes, 0);
     close_compressed(temp, topic);

@@ -2,6 +2,7 @@ tool_tests += {
   'check': [files('check.sh'), 'programs'],
   'tail': [files('tail.sh'), 'programs'],
   'repair': [files('repair.sh'), 'programs'],
+  'damaged packs': [files('damaged_packs.sh'), 'programs'],
   'watch': [files('watch.sh'), 'programs'],
   'completion': [files('completion.sh'), 'plain'],
 }
