@@ -24,15 +24,13 @@ threads_of() {
 }
 
 # are_asleep PID...: there was an instant at which no thread of these processes and their children had work.
-# Each thread is asleep in two passes, and has not run between them. The encoder of packs does not count, because it
-# runs only on an idle processor.
+# Each thread is asleep in two passes, and has not run between them.
 are_asleep() {
     local threads
     threads=$(threads_of "$@")
     # shellcheck disable=SC2086
-    awk '/^Name:/ { counts = $2 != "walrus-encoder" }
-        counts && /^State:/ && $2 != "S" && $2 != "Z" { exit 1 }
-        counts && /^voluntary_ctxt_switches:/ {
+    awk '/^State:/ && $2 != "S" && $2 != "Z" { exit 1 }
+        /^voluntary_ctxt_switches:/ {
             if (FILENAME in switches && switches[FILENAME] != $2) exit 1
             switches[FILENAME] = $2
         }' $threads $threads </dev/null && [ "$threads" = "$(threads_of "$@")" ]

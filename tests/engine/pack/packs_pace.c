@@ -1,8 +1,11 @@
-/* packs_pace.c - when the encoder rests. */
+/* packs_pace.c - when the packer rests, and that it keeps its priority. */
 #include "packs.h"
 
-#include <dlfcn.h>
+#include <dirent.h>
 #include <pthread.h>
+#include <sched.h>
+#include <sys/resource.h>
+#include <sys/syscall.h>
 
 #include <walrus/walrus_consume.h>
 
@@ -10,6 +13,7 @@
 #include "store/pack/pack_pace.h"
 #include "store/topic/topic.h"
 
+#define MS_NS UINT64_C(1000000)
 #define FRAME_BYTES 100000U
 #define FRAMES_MAX 16U
 #define BURST_BYTES (UINT64_C(1) << 30)
@@ -17,15 +21,22 @@
 static _Atomic unsigned rests;
 /* At the next rest, this log counts a burst of appends, and its round is cut short. */
 static _Atomic(struct walrus_log *) log_to_interrupt;
-static atomic_bool keeps_priority; /* while the tests of this file run */
+static atomic_bool skips_rests;
 
-/* Replaces the C library's. At the lowest priority, the encoder could miss any deadline on a busy machine. */
-int pthread_setschedparam(pthread_t thread, int policy, /* NOLINT(readability-inconsistent-*) */
-                          const struct sched_param *parameters)
+/* What the packer learns about its waits for a processor. */
+enum load { LOAD_REAL, LOAD_NONE, LOAD_BUSY };
+static _Atomic(enum load) load;
+
+/* Replaces the C library's, so that the machine's load adds no rests. The packer judges no time in which it slept. */
+int getrusage(__rusage_who_t who, struct rusage *usage) /* NOLINT(readability-inconsistent-*) */
 {
-    int (*real)(pthread_t, int, const struct sched_param *);
-    *(void **)&real = dlsym(RTLD_NEXT, "pthread_setschedparam");
-    return keeps_priority ? 0 : real(thread, policy, parameters);
+    static _Atomic long sleeps;
+    int rc = (int)syscall(SYS_getrusage, who, usage);
+    if (load == LOAD_NONE)
+        usage->ru_nvcsw = ++sleeps;
+    if (load == LOAD_BUSY)
+        usage->ru_nvcsw = 0;
+    return rc;
 }
 
 /* Replaces the C library's, so that a test can count rests without a clock. */
@@ -37,6 +48,8 @@ int nanosleep(const struct timespec *duration, struct timespec *left) /* NOLINT(
         atomic_fetch_add(&log->packer.stops, 1);
     }
     rests++;
+    if (skips_rests)
+        return 0;
     return clock_nanosleep(CLOCK_MONOTONIC, 0, duration, left) == 0 ? 0 : -1;
 }
 
@@ -47,7 +60,7 @@ static uint64_t rest_ns(struct pack_pace *pace, uint32_t stream_bytes)
         pace, &(struct pack_progress){.plain_bytes = 9 * stream_bytes, .entry_count = 1, .stream_bytes = stream_bytes});
 }
 
-static void the_encoder_rests_only_while_the_log_is_in_use(void **state)
+static void the_packer_rests_only_while_the_log_is_in_use(void **state)
 {
     struct temp_log *temp = *state;
     NEEDS_FAULTS(temp);
@@ -73,7 +86,7 @@ static void the_encoder_rests_only_while_the_log_is_in_use(void **state)
     close_compressed(temp, topic);
 }
 
-static void the_encoder_rests_only_while_it_is_ahead_of_the_writers(void **state)
+static void the_packer_rests_only_while_it_is_ahead_of_the_writers(void **state)
 {
     struct temp_log *temp = *state;
     NEEDS_FAULTS(temp);
@@ -94,6 +107,69 @@ static void the_encoder_rests_only_while_it_is_ahead_of_the_writers(void **state
     /* A lead is not saved up, and short entries count with their headers. */
     append_texts(topic, 1, 2000);
     assert_int_equal(rest_ns(&pace, FRAME_BYTES), 0);
+    close_compressed(temp, topic);
+}
+
+static uint64_t yield_ms(struct pack_pace *pace, uint64_t worked_ms, uint64_t waited_ms, uint64_t sleep_count)
+{
+    const struct pack_clocks now = {.now_ns = pace->clocks.now_ns + (worked_ms + waited_ms) * MS_NS,
+                                    .cpu_ns = pace->clocks.cpu_ns + worked_ms * MS_NS,
+                                    .sleep_count = pace->clocks.sleep_count + sleep_count};
+    return pack_pace_yield_ns(pace, &now) / MS_NS;
+}
+
+/* The rests that follow 1,000 ms of work, in frames of 5 ms. Every fourth frame has to wait. */
+static uint64_t rests_ms(struct pack_pace *pace, uint64_t waited_ms, uint64_t sleep_count)
+{
+    uint64_t sum_ms = 0;
+    for (unsigned frame = 0; frame < 200; frame++)
+        sum_ms += yield_ms(pace, 5, frame % 4 == 0 ? waited_ms : 0, sleep_count);
+    return sum_ms;
+}
+
+static void the_packer_leaves_a_busy_processor_to_others(void **state)
+{
+    struct pack_pace pace = {0};
+    (void)state;
+    assert_int_equal(rests_ms(&pace, 0, 0), 0);
+    assert_int_equal(rests_ms(&pace, 5, 0), 0);  /* a writer that needs a fifth of the processor */
+    assert_int_equal(rests_ms(&pace, 20, 1), 0); /* the packer has waited for the disk */
+    assert_true(rests_ms(&pace, 20, 0) > 10000);
+    assert_in_range(yield_ms(&pace, 5, 60000, 0), 100, 1000); /* the process was stopped */
+
+    /* Once the processor is free again, a short burst of other work costs little. */
+    assert_int_equal(rests_ms(&pace, 0, 0), 0);
+    assert_in_range(yield_ms(&pace, 5, 20, 0), 1, 40);
+}
+
+/* The number of naps after a frame for which the packer had to wait for a minute. */
+static unsigned naps_on_a_busy_processor(struct walrus_log *log)
+{
+    struct pack_pace pace;
+    load = LOAD_BUSY;
+    skips_rests = true;
+    rests = 0;
+    pack_pace_begin(&pace, log);
+    pace.clocks.now_ns -= 60000 * MS_NS;
+    pack_pace_after_frame(&pace, &(struct pack_progress){.plain_bytes = FRAME_BYTES});
+    skips_rests = false;
+    load = LOAD_NONE;
+    return rests;
+}
+
+static void a_backlog_does_not_end_that_rest_but_a_stop_does(void **state)
+{
+    struct temp_log *temp = *state;
+    NEEDS_FAULTS(temp);
+    struct walrus_topic *topic = open_without_threads(temp);
+    assert_true(naps_on_a_busy_processor(temp->log) > 1);
+
+    atomic_fetch_add(&temp->log->waiting_bytes, 2 * BURST_BYTES);
+    assert_true(naps_on_a_busy_processor(temp->log) > 1);
+    atomic_fetch_sub(&temp->log->waiting_bytes, 2 * BURST_BYTES);
+
+    log_to_interrupt = temp->log;
+    assert_int_equal(naps_on_a_busy_processor(temp->log), 1);
     close_compressed(temp, topic);
 }
 
@@ -191,6 +267,39 @@ static void only_the_thread_rests(void **state)
     close_compressed(temp, topic);
 }
 
+static void assert_priority_is_own(pid_t thread)
+{
+    enum { IO_PRIORITY_OF_THREAD = 1 };
+    assert_int_equal(sched_getscheduler(thread), sched_getscheduler(0));
+    assert_int_equal(getpriority(PRIO_PROCESS, (id_t)thread), getpriority(PRIO_PROCESS, 0));
+    assert_int_equal(syscall(SYS_ioprio_get, IO_PRIORITY_OF_THREAD, thread),
+                     syscall(SYS_ioprio_get, IO_PRIORITY_OF_THREAD, 0));
+}
+
+/* A starved thread would keep its locks, such as the one that a read takes on XFS, and a close would wait for it. */
+static void no_thread_has_a_lower_priority(void **state)
+{
+    struct temp_log *temp = *state;
+    struct walrus_topic *topic = open_compressed(temp);
+    append_texts(topic, TEXT_BYTES, 2000);
+    walrus_compression_set_delay(temp->log, 0);
+    EVENTUALLY(compression_of(temp).space.packed_bytes > 0);
+    DIR *threads = opendir("/proc/self/task");
+    REQUIRE(threads);
+    for (const struct dirent *entry; (entry = readdir(threads));) {
+        char name[32] = "";
+        char path[300];
+        (void)snprintf(path, sizeof(path), "/proc/self/task/%s/comm", entry->d_name);
+        FILE *file = fopen(path, "re");
+        if (file && fgets(name, sizeof(name), file) && strncmp(name, "walrus-", strlen("walrus-")) == 0)
+            assert_priority_is_own((pid_t)strtol(entry->d_name, NULL, 10));
+        if (file)
+            (void)fclose(file);
+    }
+    closedir(threads);
+    close_compressed(temp, topic);
+}
+
 static _Atomic(struct walrus_log *) log_in_use;
 
 /* The packer writes a pack after each block, so the first frame of the next block finds the log in use. */
@@ -246,14 +355,17 @@ static void a_burst_counts_for_as_long_as_one_round_follows_another(void **state
 int run_pace_tests(void)
 {
     const struct CMUnitTest tests[] = {
-        LOG_TEST(the_encoder_rests_only_while_the_log_is_in_use),
-        LOG_TEST(the_encoder_rests_only_while_it_is_ahead_of_the_writers),
+        LOG_TEST(the_packer_rests_only_while_the_log_is_in_use),
+        LOG_TEST(the_packer_rests_only_while_it_is_ahead_of_the_writers),
+        cmocka_unit_test(the_packer_leaves_a_busy_processor_to_others),
+        LOG_TEST(a_backlog_does_not_end_that_rest_but_a_stop_does),
+        LOG_TEST(no_thread_has_a_lower_priority),
         LOG_TEST(a_frame_reports_the_entries_that_begin_in_it),
         LOG_TEST(only_the_thread_rests),
         LOG_TEST(a_burst_counts_for_as_long_as_one_round_follows_another),
     };
-    keeps_priority = true;
+    load = LOAD_NONE;
     int failures = cmocka_run_group_tests_name("pace", tests, NULL, NULL);
-    keeps_priority = false;
+    load = LOAD_REAL;
     return failures;
 }
