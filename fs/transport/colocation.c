@@ -7,9 +7,11 @@
 #include <string.h>
 #include <sys/resource.h>
 #include <sys/stat.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 #include <linux/fuse.h>
+#include <linux/ioprio.h>
 #include <utlist.h>
 
 #include "service/base/clock.h"
@@ -32,6 +34,25 @@ static bool set_policy(pid_t thread_id, int policy)
     return sched_setscheduler(thread_id, policy, &(struct sched_param){0}) == 0;
 }
 
+/*
+ * A thread without an I/O priority of its own gets one from its policy, and with SCHED_IDLE that is the idle class. A
+ * busy disk can put off such a request for seconds, and the end of the lease would not speed it up. So the calling
+ * thread makes its present I/O priority its own.
+ */
+static void keep_io_priority(int nice)
+{
+    long priority = syscall(SYS_ioprio_get, IOPRIO_WHO_PROCESS, 0);
+    if (priority < 0) {
+        return;
+    }
+    if (IOPRIO_PRIO_CLASS(priority) == IOPRIO_CLASS_NONE) {
+        priority = IOPRIO_PRIO_VALUE(IOPRIO_CLASS_BE, (nice + 20) / 5); /* as in ioprio_set(2) */
+    }
+    if (IOPRIO_PRIO_CLASS(priority) == IOPRIO_CLASS_BE) {
+        (void)syscall(SYS_ioprio_set, IOPRIO_WHO_PROCESS, 0, priority);
+    }
+}
+
 /* Empty if it cannot be read. */
 static void read_text(const char *path, char *text, size_t size)
 {
@@ -41,16 +62,6 @@ static void read_text(const char *path, char *text, size_t size)
     if (fd >= 0) {
         close(fd);
     }
-}
-
-/* The engine's thread that compresses has chosen the idle policy, and must keep it. */
-static bool is_encoder(pid_t process, pid_t thread_id)
-{
-    char path[64];
-    char name[32];
-    snprintf(path, sizeof path, "/proc/%d/task/%d/comm", (int)process, (int)thread_id);
-    read_text(path, name, sizeof name);
-    return strcmp(name, "walrus-encoder\n") == 0;
 }
 
 /* Without opendir(): a server that starves may hold the lock of malloc(). */
@@ -67,7 +78,7 @@ static void each_idle_thread(pid_t process, void (*visit)(pid_t thread_id, void 
         for (const char *at = entries; at < entries + length;) {
             const struct dirent64 *entry = (const void *)at;
             pid_t thread_id = (pid_t)strtol(entry->d_name, NULL, 10);
-            if (thread_id > 0 && sched_getscheduler(thread_id) == SCHED_IDLE && !is_encoder(process, thread_id)) {
+            if (thread_id > 0 && sched_getscheduler(thread_id) == SCHED_IDLE) {
                 visit(thread_id, context);
             }
             at += entry->d_reclen;
@@ -328,6 +339,7 @@ void colocation_note(struct colocation *colocation, struct colocation_server *se
         return;
     }
     if (!colocation->stopping && pthread_getcpuclockid(pthread_self(), &server->cpu_clock) == 0) {
+        keep_io_priority(colocation->nice);
         server->thread_id = gettid();
         server->cpu = -1;
         server->looks = 0;

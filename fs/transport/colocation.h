@@ -8,7 +8,8 @@
  *
  * With that policy it would starve beside other work, so it is only lent: a thread of normal priority looks every few
  * milliseconds, and ends the lease when the server has had less than a quarter of a CPU, other callers have come, or
- * no CPU is idle any more. After leases that were in vain the next one is put off, for up to a second.
+ * no CPU is idle any more. After leases that were in vain the next one is put off, for up to a second. The thread
+ * keeps its I/O priority throughout.
  *
  * The way back from SCHED_IDLE takes CAP_SYS_NICE or an RLIMIT_NICE of 20. The daemon has given up the first, so it
  * asks the mounter (mounter.h). Whether that works is tried at the start; if not, nothing is ever lent.

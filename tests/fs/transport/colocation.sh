@@ -36,9 +36,8 @@ daemon, topic, patience = sys.argv[1:]
 def idle_threads():
     def is_idle(thread):
         try:
-            with open(f'/proc/{daemon}/task/{thread}/comm') as name:  # the thread that compresses is always idle
-                return os.sched_getscheduler(int(thread)) == os.SCHED_IDLE and name.read() != 'walrus-encoder\n'
-        except (ProcessLookupError, FileNotFoundError):
+            return os.sched_getscheduler(int(thread)) == os.SCHED_IDLE
+        except ProcessLookupError:
             return False
     return sum(map(is_idle, os.listdir(f'/proc/{daemon}/task')))
 

@@ -9,6 +9,8 @@
 
 #include <cmocka.h>
 #include <linux/fuse.h>
+#include <linux/ioprio.h>
+#include <sys/syscall.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/mman.h>
@@ -288,34 +290,29 @@ static void without_a_way_back_nothing_is_lent(void **state)
     assert_int_equal(server.not_before_ns, 0);
 }
 
-static pid_t encoder_id;
-
-/* Waits once until its id is known, and once for the end of the test. */
-static void *stay_idle(void *barrier)
+static long io_priority(void)
 {
-    encoder_id = gettid();
-    pthread_barrier_wait(barrier);
-    pthread_barrier_wait(barrier);
-    return NULL;
+    return syscall(SYS_ioprio_get, IOPRIO_WHO_PROCESS, 0);
 }
 
-static void the_thread_that_compresses_keeps_its_policy(void **state)
+/* Without a class of its own, a thread at SCHED_IDLE has the idle class. */
+static void a_lease_does_not_lower_the_io_priority(void **state)
 {
-    pthread_barrier_t end;
-    pthread_t encoder;
     (void)state;
+    assert_int_equal(syscall(SYS_ioprio_set, IOPRIO_WHO_PROCESS, 0, 0), 0);
     start();
-    pthread_barrier_init(&end, NULL, 2);
-    assert_int_equal(pthread_create(&encoder, NULL, stay_idle, &end), 0);
-    pthread_barrier_wait(&end);
-    assert_int_equal(pthread_setname_np(encoder, "walrus-encoder"), 0);
-    assert_int_equal(pthread_setschedparam(encoder, SCHED_IDLE, &(struct sched_param){0}), 0);
-    colocation_restore(getpid());
-    int policy = sched_getscheduler(encoder_id);
-    pthread_barrier_wait(&end);
-    pthread_join(encoder, NULL);
-    pthread_barrier_destroy(&end);
-    assert_int_equal(policy, SCHED_IDLE);
+    get_lease();
+    assert_int_equal(IOPRIO_PRIO_CLASS(io_priority()), IOPRIO_CLASS_BE);
+}
+
+static void an_io_priority_that_was_given_stays(void **state)
+{
+    const long given = IOPRIO_PRIO_VALUE(IOPRIO_CLASS_BE, 7);
+    (void)state;
+    assert_int_equal(syscall(SYS_ioprio_set, IOPRIO_WHO_PROCESS, 0, given), 0);
+    start();
+    get_lease();
+    assert_int_equal(io_priority(), given);
 }
 
 int main(void)
@@ -331,7 +328,8 @@ int main(void)
                                         tear_down),
         cmocka_unit_test_setup_teardown(a_server_that_was_given_another_priority_gets_none, prepare, tear_down),
         cmocka_unit_test_setup_teardown(a_way_back_that_fails_is_noticed, prepare, tear_down),
-        cmocka_unit_test_setup_teardown(the_thread_that_compresses_keeps_its_policy, prepare, tear_down),
+        cmocka_unit_test_setup_teardown(a_lease_does_not_lower_the_io_priority, prepare, tear_down),
+        cmocka_unit_test_setup_teardown(an_io_priority_that_was_given_stays, prepare, tear_down),
         cmocka_unit_test_setup_teardown(the_end_takes_it_back, prepare, tear_down),
         cmocka_unit_test_setup_teardown(none_begins_once_the_restorer_is_gone, prepare, tear_down),
     };
