@@ -113,12 +113,35 @@ static void without_fallocate_space_is_reserved_by_writing(void **state)
     io->ops->destroy(io);
 }
 
+/* Each reserved byte is written there, so a block must not reserve for those to come. */
+static void without_fallocate_a_small_append_writes_little(void **state)
+{
+    struct temp_log *temp = *state;
+    if (deny_syscall(SYS_fallocate, EOPNOTSUPP) < 0)
+        SKIP("no seccomp filter");
+    temp->options.retention.mode = WALRUS_RETAIN_ALL;
+    temp->options.sync.mode = WALRUS_SYNC_EACH; /* so the topics share a file */
+    for (unsigned i = 0; i < 3; i++) {
+        char name[] = {(char)('a' + i), '\0'};
+        temp_log_open(temp);
+        struct walrus_topic *topic = line_topic(temp, name);
+        uint64_t before = i > 0 ? file_size(temp, "segment-0000000000000001") : 0;
+        append_keyed(topic, i == 0 ? DISK_BYTES : 1, 1);
+        assert_int_equal(log_info_of(temp).reserved_bytes, 0);
+        if (i > 0)
+            assert_in_range(file_size(temp, "segment-0000000000000001") - before, 1, 65536);
+        walrus_topic_close(topic);
+        temp_log_close(temp);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         LOG_TEST(files_grow_as_far_as_they_may),
         LOG_TEST(without_holes_deleting_makes_room),
         LOG_TEST(without_fallocate_space_is_reserved_by_writing),
+        LOG_TEST(without_fallocate_a_small_append_writes_little),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
