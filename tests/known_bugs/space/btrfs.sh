@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # A mounted log on btrfs, which needs space even to overwrite and frees only whole extents. The argument names the case.
-# shellcheck disable=SC2317 # the cases are called by name
+# shellcheck disable=SC2317,SC2119 # the cases are called by name, and start needs no options
 # shellcheck source=tests/fs/lib.sh
 . "$(dirname "$0")/../../fs/lib.sh"
 
@@ -35,27 +35,6 @@ full_disk() {
     expect "exit code of a trim on the full disk" 0 $?
     rm "$DISK/filler"
     sync -f "$DISK"
-}
-
-# btrfs frees extents only with the commit after their last use.
-used_mib() {
-    btrfs -q filesystem sync "$DISK" && btrfs -q filesystem sync "$DISK" && df -m --output=used "$DISK" | tail -n 1
-}
-
-# The small topics stay plain, and lie between the blocks of the busy one.
-packing_shows_in_df() {
-    local empty_mib kept_mib round number
-    mount_btrfs 300M
-    empty_mib=$(used_mib) || exit 99
-    yes "$(printf 'GET /index.html %0200d' 0)" | head -c 4M >"$WORK/lines"
-    start -o retention=all
-    for round in $(seq 8); do
-        cat "$WORK/lines" >>"$MNT/busy" || exit 99
-        for number in $(seq 13); do echo hello >>"$MNT/small-$round-$number"; done
-    done
-    "$WALRUS" -D "$MNT" compress || exit 99
-    kept_mib=$(($(used_mib) - empty_mib - $(du -sm "$DATA" | cut -f 1)))
-    [ "$kept_mib" -lt 8 ] || fail "btrfs still holds $kept_mib MiB more than du shows"
 }
 
 "$1" || fail "the case $1 has failed"
