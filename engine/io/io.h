@@ -62,6 +62,8 @@ struct io_ops {
     /* Reserves space so that later writes cannot run out of it; the range reads as zeros until written; extends the
      * size. */
     int (*allocate)(struct io_file *file, uint64_t offset, uint64_t length);
+    /* Whether it pays to allocate more than is needed (reserve_ahead.h). NULL: it always does. */
+    bool (*should_reserve_ahead)(struct io_file *file);
     /* Gives space back; reads as zeros. IO_KEEPS_SPACE: only that, since the file system frees nothing but whole files.
      */
     int (*punch)(struct io_file *file, uint64_t offset, uint64_t length);

@@ -27,6 +27,7 @@
 #include "io/cache_id.h"
 #include "io/hard_links.h"
 #include "io/own_space.h"
+#include "io/reserve_ahead.h"
 #include "io/zero_fill.h"
 
 #define LARGEST_FOLIO_BYTES ((uint64_t)2 << 20)
@@ -223,6 +224,11 @@ static int fd_allocate(struct io_file *file, uint64_t offset, uint64_t length)
         return errno == EOPNOTSUPP ? zero_fill(fd_of(file), offset, length) : -errno;
     }
     return 0;
+}
+
+static bool fd_should_reserve_ahead(struct io_file *file)
+{
+    return !is_parents(file) && reserve_ahead_pays(fd_of(file));
 }
 
 static int fd_unreserve(struct io_file *file, uint64_t offset, uint64_t length)
@@ -606,6 +612,7 @@ const struct io_ops io_fd_ops = {
     .write_back = fd_write_back,
     .sync = fd_sync,
     .allocate = fd_allocate,
+    .should_reserve_ahead = fd_should_reserve_ahead,
     .punch = fd_punch,
     .unreserve = fd_unreserve,
     .next_data = fd_next_data,

@@ -269,6 +269,12 @@ static int overlay_allocate(struct io_file *file, uint64_t offset, uint64_t leng
     return rc < 0 ? rc : resize(file_of(file), max_u64(file_of(file)->size, offset + length));
 }
 
+static bool overlay_should_reserve_ahead(struct io_file *file)
+{
+    struct io_file *real = real_file(file);
+    return real && (!real->ops->should_reserve_ahead || real->ops->should_reserve_ahead(real));
+}
+
 static int overlay_next_data(struct io_file *base, uint64_t offset, uint64_t *data)
 {
     const struct overlay_file *file = file_of(base);
@@ -571,6 +577,7 @@ static const struct io_ops overlay_ops = {
     .write_back = overlay_write_back,
     .sync = overlay_sync,
     .allocate = overlay_allocate,
+    .should_reserve_ahead = overlay_should_reserve_ahead,
     .punch = overlay_punch,
     .unreserve = overlay_unreserve,
     .next_data = overlay_next_data,

@@ -276,15 +276,24 @@ static enum walrus_code choose_locked(struct segment_set *set, unsigned lane, ui
     return code;
 }
 
-/* Reserves a little more than asked for, in proportion to what is there: fewer calls, and small logs stay small. */
+/* How much more to reserve than was asked for. It grows with the file: fewer calls, and small logs stay small. */
+static uint64_t ahead_bytes_locked(struct segment_set *set, const struct segment *segment)
+{
+    struct io_file *file = segment->file;
+    if (segment->holds_packs) /* no append waits for these */
+        return 0;
+    if (!set->has_asked_about_ahead && file->ops->should_reserve_ahead && !file->ops->should_reserve_ahead(file))
+        set->reserve_ahead_bytes = 0;
+    set->has_asked_about_ahead = true;
+    return round_up(min_u64(segment->used_end / 4, set->reserve_ahead_bytes), BLOCK_ALIGNMENT);
+}
+
 static int reserve_locked(struct segment_set *set, struct segment *segment, uint64_t bytes, uint64_t spare_bytes)
 {
     uint64_t end = segment->used_end + bytes;
     if (end <= segment->reserved_end)
         return 0;
-    uint64_t ahead = round_up(min_u64(segment->used_end / 4, set->reserve_ahead_bytes), BLOCK_ALIGNMENT);
-    if (segment->holds_packs) /* no append waits for these */
-        ahead = 0;
+    uint64_t ahead = ahead_bytes_locked(set, segment);
     uint64_t from = max_u64(segment->reserved_end, segment->used_end);
     int rc = check_spare(set, end + ahead - from, spare_bytes);
     if (rc == 0)

@@ -99,6 +99,7 @@ struct segment_set {
     uint64_t next_id;
     uint64_t created; /* files, since the open */
     bool has_tried_punching;
+    bool has_asked_about_ahead;
     struct segment *active[SEGMENT_LANES];
 };
 

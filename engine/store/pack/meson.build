@@ -1,7 +1,6 @@
 store_sources += files(
   'pack_builder.c',
   'pack_damage.c',
-  'pack_encoder.c',
   'pack_pace.c',
   'pack_round.c',
   'packer.c',

@@ -7,13 +7,12 @@
 #include "base/bytes.h"
 #include "store/files/must.h"
 #include "store/files/sabotage.h"
-#include "store/pack/pack_encoder.h"
+#include "store/pack/pack_damage.h"
 #include "store/topic/sync.h"
 
 #define ROUND_BYTES ((uint64_t)64 << 20)
 #define BRIEF_ROUND_BYTES ((uint64_t)4 << 20)
 #define ROUND_BLOCKS 1024U
-#define FAST_ABOVE_BYTES ((uint64_t)1 << 30) /* while this much waits, the thread trades size for speed */
 /* With less free space than this, each pack frees its block before the next one is written. */
 #define SHORT_OF_SPACE_BYTES ((uint64_t)256 << 20)
 
@@ -83,8 +82,8 @@ static enum walrus_code make_durable(struct walrus_topic *topic, uint64_t end_se
 static int encode(struct pack_round *round, const struct block *block, uint64_t end_sequence)
 {
     struct packer *packer = &round->log->packer;
-    bool hurries = pack_round_is_in_background(round) && atomic_load(&round->log->waiting_bytes) > FAST_ABOVE_BYTES;
-    bool may_rest = pack_round_is_in_background(round) && !hurries && !round->is_short_of_space;
+    bool hurries = pack_round_is_in_background(round) && pack_pace_is_behind(round->log);
+    bool may_rest = pack_round_is_in_background(round) && !round->is_short_of_space;
     const struct pack_source source = {.file = block->segment->file,
                                        .segment_offset = block->segment_offset,
                                        .seed = block->seed,
@@ -96,9 +95,9 @@ static int encode(struct pack_round *round, const struct block *block, uint64_t 
                                        .context = round->pace};
     if (round->pace && !may_rest) /* work without rests leaves no debt */
         pack_pace_begin(round->pace, round->log);
-    if (!packer->encoder)
-        packer->encoder = pack_encoder_create();
-    return packer->encoder ? pack_encoder_run(packer->encoder, &source, pack_round_is_in_background(round)) : -ENOMEM;
+    if (!packer->builder)
+        packer->builder = pack_builder_create();
+    return packer->builder ? pack_builder_encode(packer->builder, &source) : -ENOMEM;
 }
 
 /* The pack of `plain`, without its place. */
@@ -128,7 +127,7 @@ static void withdraw(struct walrus_topic *topic, struct block *pack)
 static enum walrus_code write_body(struct pack_round *round, struct pack_switch *made, struct walrus_error *error)
 {
     struct walrus_log *log = round->log;
-    struct pack_builder *builder = pack_encoder_builder(log->packer.encoder);
+    struct pack_builder *builder = log->packer.builder;
     struct block fields = describe_pack(made->plain, pack_builder_header(builder));
     enum walrus_code code =
         segment_set_allocate(&log->segments, SEGMENT_LANE_PACKS, fields.disk_bytes, log->options.free_bytes_min, true,
@@ -173,7 +172,8 @@ enum walrus_code pack_round_add(struct pack_round *round, struct walrus_topic *t
         return error_set(error, WALRUS_E_WOULD_BLOCK, 0, "the round was cut short");
     if (outcome == -ENOMEM)
         return error_system(error, outcome, "pack a block");
-    /* A block that cannot be read is left to the readers and to a check, which report that. */
+    if (outcome == PACK_UNSOUND || outcome < 0)
+        pack_damage_report(topic, block, round->log->packer.builder);
     if (outcome != PACK_READY) {
         topic_leave_plain(topic, block, outcome > 0);
         round->done_bytes += block->disk_bytes;

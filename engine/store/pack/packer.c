@@ -7,7 +7,6 @@
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "store/retain/janitor.h"
-#include "store/pack/pack_encoder.h"
 #include "store/pack/pack_round.h"
 #include "store/topic/sync.h"
 #include "store/topic/topic_table.h"
@@ -198,10 +197,10 @@ static bool look_at_topic(struct pack_round *round, struct walrus_topic *topic, 
     return false;
 }
 
-static void free_encoder(struct packer *packer)
+static void free_builder(struct packer *packer)
 {
-    pack_encoder_destroy(packer->encoder);
-    packer->encoder = NULL;
+    pack_builder_destroy(packer->builder);
+    packer->builder = NULL;
 }
 
 /* Needs round_lock. Returns whether the round was full or cut short, so that the next one should follow at once. */
@@ -225,11 +224,11 @@ static bool go_round(struct packer *packer, uint64_t now_ns, struct pack_pace *p
     if (round.is_short_of_space)
         janitor_clear(&packer->log->janitor);
     if (round.done_bytes == 0)
-        free_encoder(packer);
+        free_builder(packer);
     return has_more && !has_failed;
 }
 
-/* Takes round_lock without waiting for the rest of a round that runs at the lowest priority. */
+/* Takes round_lock without waiting for the rest of a round that takes its time. */
 static void lock_ahead_of_thread(struct packer *packer)
 {
     atomic_fetch_add(&packer->stops, 1);
@@ -315,7 +314,7 @@ static enum walrus_code step_in_topics(struct packer *packer, const struct waiti
     packing->saved_bytes += round.saved_bytes;
     packing->complete = code == WALRUS_OK && is_done;
     if (packing->complete || code != WALRUS_OK)
-        free_encoder(packer);
+        free_builder(packer);
     pthread_mutex_unlock(&packer->round_lock);
     return code;
 }
@@ -423,7 +422,7 @@ void packer_stop(struct packer *packer)
 
 void packer_fini(struct packer *packer)
 {
-    pack_encoder_destroy(packer->encoder);
+    pack_builder_destroy(packer->builder);
     pthread_mutex_destroy(&packer->round_lock);
     worker_thread_fini(&packer->worker);
 }

@@ -11,7 +11,7 @@
 #include "base/thread.h"
 #include "store/state/topic_state.h"
 
-struct pack_encoder;
+struct pack_builder;
 
 struct packer {
     struct walrus_log *log;
@@ -20,7 +20,7 @@ struct packer {
     _Atomic uint64_t delay_ns;
     _Atomic unsigned stops;       /* callers that wait for the thread to cut its round short */
     pthread_mutex_t round_lock;   /* held over a round, by the thread or by a caller */
-    struct pack_encoder *encoder; /* round_lock; NULL while there is nothing to pack */
+    struct pack_builder *builder; /* round_lock; NULL while there is nothing to pack */
     struct worker_thread worker;
     /* its lock */
     bool started;
