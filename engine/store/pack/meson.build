@@ -1,4 +1,5 @@
 store_sources += files(
+  'last_block.c',
   'pack_builder.c',
   'pack_encoder.c',
   'pack_pace.c',

@@ -6,18 +6,24 @@
 #include "base/array.h"
 #include "base/bytes.h"
 #include "base/clock.h"
-#include "store/retain/janitor.h"
+#include "store/files/must.h"
+#include "store/pack/last_block.h"
 #include "store/pack/pack_encoder.h"
 #include "store/pack/pack_round.h"
+#include "store/retain/janitor.h"
 #include "store/topic/sync.h"
 #include "store/topic/topic_table.h"
 
 #define MS_NS UINT64_C(1000000)
-#define IDLE_DELAYS 6U /* a last block is sealed after so many times the delay */
 #define TICK_MIN_NS (10 * MS_NS)
 #define TICK_MAX_NS (1000 * MS_NS)
 #define RETRY_TICKS 10U
 #define SLEEP_MAX_NS (60000 * MS_NS) /* with dates ahead: the clock may be set */
+#define BACKLOG_BYTES_MAX ((uint64_t)1 << 30)
+
+#define AGAIN_AT_ONCE UINT64_C(0)   /* the round has ended before a block that is due */
+#define AGAIN_WITH_BLOCK UINT64_MAX /* nothing waits, so only a new block needs a look */
+#define ALL_IS_DUE UINT64_MAX       /* in place of the time of a look */
 
 /* Rounds are at least this far apart unless they are full, so that each has several blocks to share its syncs. */
 static uint64_t tick_ns(const struct packer *packer)
@@ -30,28 +36,19 @@ static uint64_t tick_ns(const struct packer *packer)
 /* One look at a topic. */
 struct look {
     struct walrus_topic *topic;
-    uint64_t now_ns;       /* UINT64_MAX: every block is due */
+    uint64_t now_ns;       /* or ALL_IS_DUE */
     uint64_t end_sequence; /* blocks that begin here or later are left alone */
     uint64_t next_index;   /* the blocks before this one have been dealt with */
-    uint64_t again_ns;     /* when the topic needs another look; UINT64_MAX: when it gets a block */
+    uint64_t again_ns;     /* when the topic needs another look: a time, or one of the AGAIN_ values */
     bool has_later_block;  /* end_sequence has kept the look from a block that waits */
 };
-
-/* When the topic's last block is due. A fixed time would cut a trickle of entries into packs of one entry each. */
-static uint64_t last_block_due_locked(const struct walrus_topic *topic, uint64_t delay_ns)
-{
-    const struct topic_blocks *blocks = &topic->blocks;
-    uint64_t since_ns = blocks->items[blocks->count - min_u64(blocks->count, 2)]->created_ns;
-    uint64_t newest_ns = max_u64(topic->visible.time_ns, since_ns);
-    return delay_ns == 0 ? 0 : newest_ns + max_u64(IDLE_DELAYS * delay_ns, newest_ns - since_ns);
-}
 
 static uint64_t due_locked(const struct look *look, size_t i)
 {
     struct walrus_topic *topic = look->topic;
     const struct packer *packer = &topic->log->packer;
     uint64_t delay_ns = atomic_load(&packer->delay_ns);
-    if (look->now_ns == UINT64_MAX)
+    if (look->now_ns == ALL_IS_DUE)
         return 0;
     if (i + 1 < topic->blocks.count) {
         uint64_t finished_ns = topic->blocks.items[i + 1]->created_ns;
@@ -61,8 +58,10 @@ static uint64_t due_locked(const struct look *look, size_t i)
     /* The times of entries are old while a replica catches up, so the topic must also have stood still for a tick. */
     bool has_grown = topic->visible.sequence != max_u64(topic->packing.seen_sequence, topic->recovered_sequence);
     topic->packing.seen_sequence = topic->visible.sequence;
-    uint64_t still_ns = has_grown && delay_ns > 0 ? look->now_ns + tick_ns(packer) : 0;
-    return max_u64(last_block_due_locked(topic, delay_ns), still_ns);
+    uint64_t due_ns = last_block_due_ns_locked(topic, delay_ns);
+    if (due_ns == 0 || !has_grown)
+        return due_ns;
+    return max_u64(due_ns, look->now_ns + tick_ns(packer));
 }
 
 /* The next block that is due, with a reference. NULL: there is none, and look->again_ns says when there will be. */
@@ -78,7 +77,7 @@ static struct block *next_due(struct look *look)
     i = max_u64(i, topic_blocks_from_index(blocks, look->next_index));
     while (i < blocks->count && !block_waits_for_packing(blocks->items[i]))
         i++;
-    look->again_ns = UINT64_MAX;
+    look->again_ns = AGAIN_WITH_BLOCK;
     bool waits = i < blocks->count && !atomic_load(&topic->deleted);
     look->has_later_block = waits && blocks->items[i]->first_sequence >= look->end_sequence;
     if (waits && !look->has_later_block) {
@@ -104,6 +103,7 @@ static bool seal(struct walrus_topic *topic, struct block *block, uint64_t *end_
     *end_sequence =
         next < topic->blocks.count ? topic->blocks.items[next]->first_sequence : topic->writer.next_sequence;
     if (topic->writer.tail == block && *end_sequence > block->first_sequence) {
+        MUST(next == topic->blocks.count);
         atomic_store(&block->closed, true);
         topic->writer.tail = NULL;
     }
@@ -136,7 +136,7 @@ static enum walrus_code pack_block(struct pack_round *round, struct walrus_topic
     return pack_round_add(round, topic, block, end_sequence, error);
 }
 
-/* Adds the topic's due blocks to the round. If the round fills first, look->again_ns is 0. */
+/* Adds the topic's due blocks to the round. If the round has to end first, look->again_ns is AGAIN_AT_ONCE. */
 static enum walrus_code pack_topic(struct pack_round *round, struct look *look, struct walrus_error *error)
 {
     enum walrus_code code = WALRUS_OK;
@@ -144,13 +144,13 @@ static enum walrus_code pack_topic(struct pack_round *round, struct look *look, 
         struct block *block = next_due(look);
         if (!block)
             break;
-        look->again_ns = 0;
+        look->again_ns = AGAIN_AT_ONCE;
         look->next_index = block->index + 1;
-        bool is_full = pack_round_is_full(round);
-        if (!is_full)
+        bool must_end = pack_round_is_full(round) || !packer_is_on(&round->log->packer);
+        if (!must_end)
             code = pack_block(round, look->topic, block, error);
         topic_block_release(look->topic, block);
-        if (is_full)
+        if (must_end)
             break;
     }
     return code;
@@ -183,7 +183,7 @@ static bool look_at_topic(struct pack_round *round, struct walrus_topic *topic, 
     look.end_sequence = topic->visible.sequence + 1; /* a writer that is faster must not keep the round to itself */
     pthread_mutex_unlock(&topic->lock);
     enum walrus_code code = pack_topic(round, &look, NULL);
-    if (is_cut_short(round) || (code == WALRUS_OK && look.again_ns == 0)) {
+    if (is_cut_short(round) || (code == WALRUS_OK && look.again_ns == AGAIN_AT_ONCE)) {
         packer_note_topic(packer, topic);
         return true;
     }
@@ -193,7 +193,7 @@ static bool look_at_topic(struct pack_round *round, struct walrus_topic *topic, 
         look.again_ns = retry_ns;
     else if (look.next_index > 0 || look.has_later_block)
         look.again_ns = min_u64(look.again_ns, retry_ns);
-    if (look.again_ns != UINT64_MAX)
+    if (look.again_ns != AGAIN_WITH_BLOCK)
         packer_note_date(packer, topic, look.again_ns);
     return false;
 }
@@ -202,6 +202,29 @@ static void free_encoder(struct packer *packer)
 {
     pack_encoder_destroy(packer->encoder);
     packer->encoder = NULL;
+}
+
+static enum walrus_code add_finished_bytes(struct walrus_topic *topic, void *context, struct walrus_error *error)
+{
+    uint64_t *sum = context;
+    (void)error;
+    pthread_mutex_lock(&topic->lock);
+    if (topic->packing.waiting_bytes > 0 && !atomic_load(&topic->deleted)) {
+        const struct block *last = topic->blocks.items[topic->blocks.count - 1];
+        *sum += topic->packing.waiting_bytes - (block_waits_for_packing(last) ? last->disk_bytes : 0);
+    }
+    pthread_mutex_unlock(&topic->lock);
+    return WALRUS_OK;
+}
+
+/* Last blocks are no backlog, because they wait for their writers. Many quiet topics can have gigabytes of them. */
+static bool is_far_behind(struct packer *packer)
+{
+    uint64_t finished_bytes = 0;
+    if (atomic_load(&packer->log->waiting_bytes) <= packer->backlog_bytes_max)
+        return false;
+    (void)topic_table_each(&packer->log->names, add_finished_bytes, &finished_bytes, NULL);
+    return finished_bytes > packer->backlog_bytes_max;
 }
 
 /* Needs round_lock. Returns whether the round was full or cut short, so that the next one should follow at once. */
@@ -213,6 +236,7 @@ static bool go_round(struct packer *packer, uint64_t now_ns, struct pack_pace *p
     packer_queue_due_locked(packer, now_ns);
     size_t count = packer->due_count;
     pthread_mutex_unlock(&packer->worker.lock);
+    packer->is_far_behind = count > 0 && is_far_behind(packer);
     /* A topic that is noted again goes to the end of the list, so no round meets it twice. */
     for (; count > 0 && !has_more; count--) {
         struct walrus_topic *topic = next_topic(packer);
@@ -287,9 +311,9 @@ static enum walrus_code step_in_topic(struct pack_round *round, struct walrus_to
         packing->topic_id = topic->id;
         packing->end_sequence = view.end_sequence;
     }
-    struct look look = {.topic = topic, .now_ns = UINT64_MAX, .end_sequence = packing->end_sequence};
+    struct look look = {.topic = topic, .now_ns = ALL_IS_DUE, .end_sequence = packing->end_sequence};
     enum walrus_code code = pack_topic(round, &look, &own);
-    *is_done = code == WALRUS_OK && look.again_ns == UINT64_MAX;
+    *is_done = code == WALRUS_OK && look.again_ns == AGAIN_WITH_BLOCK;
     /* The sync lets the append that was under way end. The packs of this round may make room for the next one. */
     if (code == WALRUS_E_WOULD_BLOCK)
         return topic_sync_all(topic, error);
@@ -390,8 +414,10 @@ static void *run(void *argument)
 
 void packer_init(struct packer *packer, struct walrus_log *log)
 {
-    *packer = (struct packer){
-        .log = log, .run = log->io->no_threads ? NULL : run, .delay_ns = WALRUS_COMPRESSION_DELAY_MS_DEFAULT * MS_NS};
+    *packer = (struct packer){.log = log,
+                              .run = log->io->no_threads ? NULL : run,
+                              .delay_ns = WALRUS_COMPRESSION_DELAY_MS_DEFAULT * MS_NS,
+                              .backlog_bytes_max = BACKLOG_BYTES_MAX};
     pthread_mutex_init(&packer->round_lock, NULL);
     worker_thread_init(&packer->worker, "walrus-packer");
 }

@@ -3,11 +3,13 @@
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "store/consume/group_cursor.h"
+#include "store/files/must.h"
 #include "store/state/log_state.h"
 #include "store/read/seek.h"
 #include "store/retain/letter_hold.h"
 #include "store/retain/partition_hold.h"
 #include "store/retain/undo.h"
+#include "store/topic/topic_table.h"
 
 #define MS_NS UINT64_C(1000000)
 
@@ -57,8 +59,19 @@ static uint64_t due_by_age_locked(const struct walrus_topic *topic, uint64_t lim
 {
     if (topic->blocks.count > 1)
         return earliest_ns(topic, 0, limit_ms);
-    const struct block *tail = topic->blocks.items[0];
-    return end_of_life_ns(atomic_load(&tail->closed) ? newest_ns_locked(topic) : tail->created_ns, limit_ms);
+    return end_of_life_ns(newest_ns_locked(topic), limit_ms);
+}
+
+/* When the oldest retained entry of a block may have outlived the limit by more than its grace. */
+static uint64_t overdue_ns_locked(const struct walrus_topic *topic, size_t block, uint64_t limit_ms)
+{
+    uint64_t oldest_ns = max_u64(topic->blocks.items[block]->created_ns, topic->age_cut.time_ns);
+    return end_of_life_ns(min_u64(oldest_ns, INT64_MAX) + retention_grace_ns(limit_ms), limit_ms);
+}
+
+static bool expires_by_age_locked(const struct walrus_topic *topic, struct walrus_retention retention)
+{
+    return retention.mode == WALRUS_RETAIN_AGE && !atomic_load(&topic->deleted) && !topic->log->catalog_damaged;
 }
 
 /*
@@ -95,24 +108,17 @@ static enum walrus_code end_with_empty_block(struct walrus_topic *topic, struct 
     return code;
 }
 
-/*
- * What was appended within one lifetime shares a block: a tail block that is older takes no more entries, so that what
- * is in it does not wait for what comes later, and when all of them are too old it is not the tail block any more.
- */
+/* A tail block whose entries have all expired gets a successor, so that it can go. */
 static enum walrus_code age_tail(struct walrus_topic *topic, uint64_t now_ns, struct walrus_error *error)
 {
     pthread_mutex_lock(&topic->lock);
     struct walrus_retention retention = retention_in_force_locked(topic);
-    bool old = retention.mode == WALRUS_RETAIN_AGE && retention_has_filled_tail_locked(topic) &&
-               !atomic_load(&topic->deleted) && !topic->log->catalog_damaged;
-    if (old) {
-        struct block *tail = topic->blocks.items[topic->blocks.count - 1];
-        if (end_of_life_ns(tail->created_ns, retention.limit) < now_ns)
-            atomic_store(&tail->closed, true);
-        old = end_of_life_ns(newest_ns_locked(topic), retention.limit) < now_ns && !atomic_load(&topic->refuses);
-    }
+    bool has_expired = expires_by_age_locked(topic, retention) && retention_has_filled_tail_locked(topic) &&
+                       end_of_life_ns(newest_ns_locked(topic), retention.limit) < now_ns;
     pthread_mutex_unlock(&topic->lock);
-    return old ? end_with_empty_block(topic, error) : WALRUS_OK;
+    if (!has_expired || atomic_load(&topic->refuses))
+        return WALRUS_OK;
+    return end_with_empty_block(topic, error);
 }
 
 /* ---- consumed, bytes ---- */
@@ -300,6 +306,64 @@ static size_t find_keep_locked(struct walrus_topic *topic, uint64_t now_ns, uint
     }
 }
 
+/* Finds the entries that are older than the limit. Gives the lock up meanwhile. */
+static void find_age_cut_locked(struct walrus_topic *topic, uint64_t limit_ms, uint64_t now_ns)
+{
+    uint64_t time_ns = now_ns - limit_ms * MS_NS;
+    struct walrus_position position;
+    pthread_mutex_unlock(&topic->lock);
+    if (topic_seek_time(topic, time_ns, &position, NULL) != WALRUS_OK)
+        position = (struct walrus_position){0}; /* they wait for the next search, or for their whole block */
+    pthread_mutex_lock(&topic->lock);
+    topic->age_cut = (struct topic_age_cut){time_ns, position.sequence, position.offset};
+}
+
+static bool needs_age_cut_locked(const struct walrus_topic *topic, size_t keep, uint64_t now_ns)
+{
+    struct walrus_retention retention = retention_in_force_locked(topic);
+    if (!expires_by_age_locked(topic, retention) || topic->blocks.count == 0)
+        return false;
+    return topic->blocks.items[keep]->first_sequence < topic->visible.sequence &&
+           overdue_ns_locked(topic, keep, retention.limit) < now_ns;
+}
+
+/* The rule or the clock may have changed since the search. */
+static bool may_use_age_cut_locked(const struct walrus_topic *topic, uint64_t now_ns)
+{
+    struct walrus_retention retention = retention_in_force_locked(topic);
+    if (!expires_by_age_locked(topic, retention) || end_of_life_ns(topic->age_cut.time_ns, retention.limit) > now_ns)
+        return false;
+    return topic->age_cut.sequence > topic->first.sequence && topic->age_cut.sequence <= limit_locked(topic);
+}
+
+/* Where the topic is to begin. `moves` is false if nothing goes. */
+struct new_head {
+    bool moves;
+    uint64_t sequence;
+    uint64_t offset;
+};
+
+static struct new_head head_at_block_locked(const struct walrus_topic *topic, size_t keep)
+{
+    if (keep == 0)
+        return (struct new_head){0};
+    return (struct new_head){true, topic->blocks.items[keep]->first_sequence, topic->blocks.items[keep]->first_offset};
+}
+
+/* Gives the lock up while it reads a block. */
+static struct new_head find_head_locked(struct walrus_topic *topic, uint64_t now_ns, uint64_t horizon_ns, uint64_t hold)
+{
+    size_t keep = find_keep_locked(topic, now_ns, horizon_ns, hold);
+    if (needs_age_cut_locked(topic, keep, now_ns)) {
+        find_age_cut_locked(topic, retention_in_force_locked(topic).limit, now_ns);
+        keep = find_keep_locked(topic, now_ns, horizon_ns, hold);
+    }
+    struct new_head head = head_at_block_locked(topic, keep);
+    if (topic->age_cut.sequence > head.sequence && may_use_age_cut_locked(topic, now_ns))
+        return (struct new_head){true, topic->age_cut.sequence, topic->age_cut.offset};
+    return head;
+}
+
 /* A replica frees only blocks whose entries a trim has already removed. */
 static size_t replica_keep_locked(struct walrus_topic *topic, uint64_t hold)
 {
@@ -319,27 +383,25 @@ bool retention_decide(struct walrus_topic *topic, uint64_t now_ns, uint64_t hori
     pthread_mutex_unlock(&topic->lock);
     move->code = age_tail(topic, now_ns, &move->error);
     pthread_mutex_lock(&topic->lock);
-    size_t keep =
-        topic->log->is_replica ? replica_keep_locked(topic, hold) : find_keep_locked(topic, now_ns, horizon_ns, hold);
-    if (keep > 0) {
-        const struct block *first = topic->blocks.items[keep];
-        *move = (struct head_move){.topic = topic, .sequence = first->first_sequence, .offset = first->first_offset};
-        topic->first.planned = first->first_sequence;
+    struct new_head head = topic->log->is_replica ? head_at_block_locked(topic, replica_keep_locked(topic, hold))
+                                                  : find_head_locked(topic, now_ns, horizon_ns, hold);
+    if (head.moves) {
+        MUST(head.sequence <= topic->visible.sequence && !topic->log->catalog_damaged);
+        *move = (struct head_move){.topic = topic, .sequence = head.sequence, .offset = head.offset};
+        topic->first.planned = head.sequence;
     }
     pthread_mutex_unlock(&topic->lock);
-    return keep > 0;
+    return head.moves;
 }
 
 /* The first entry that stays at `now_ns`, of a topic that ends at `end` with an entry of `newest_ns`. */
-static uint64_t first_kept_locked(struct walrus_topic *topic, uint64_t now_ns, uint64_t horizon_ns, uint64_t hold,
-                                  uint64_t end, uint64_t newest_ns)
+static uint64_t first_kept_locked(const struct walrus_topic *topic, struct new_head head, uint64_t now_ns, uint64_t end,
+                                  uint64_t newest_ns)
 {
-    size_t keep = find_keep_locked(topic, now_ns, horizon_ns, hold);
     struct walrus_retention retention = retention_in_force_locked(topic);
-    if (retention.mode == WALRUS_RETAIN_AGE && !atomic_load(&topic->deleted) && !topic->log->catalog_damaged &&
-        end_of_life_ns(newest_ns, retention.limit) < now_ns)
+    if (expires_by_age_locked(topic, retention) && end_of_life_ns(newest_ns, retention.limit) < now_ns)
         return min_u64(end, limit_locked(topic));
-    return keep > 0 ? min_u64(end, topic->blocks.items[keep]->first_sequence) : 0;
+    return min_u64(end, head.sequence);
 }
 
 /*
@@ -356,19 +418,42 @@ static uint64_t first_kept_by_sighting_locked(struct walrus_topic *topic, uint64
     if (seen.sequence <= topic->first.sequence)
         return 0;
     uint64_t topic_ns = seen.newest_ns + (monotonic_ns - seen.monotonic_ns);
-    return first_kept_locked(topic, topic_ns, horizon_ns, hold, seen.sequence, seen.newest_ns);
+    struct new_head head = head_at_block_locked(topic, find_keep_locked(topic, topic_ns, horizon_ns, hold));
+    return first_kept_locked(topic, head, topic_ns, seen.sequence, seen.newest_ns);
 }
 
 uint64_t retention_first_kept(struct walrus_topic *topic, uint64_t now_ns, uint64_t horizon_ns)
 {
     uint64_t hold = partition_hold(topic);
     pthread_mutex_lock(&topic->lock);
-    uint64_t sequence =
-        first_kept_locked(topic, now_ns, horizon_ns, hold, topic->visible.sequence, topic->visible.time_ns);
+    uint64_t end = topic->visible.sequence, newest_ns = topic->visible.time_ns;
+    uint64_t sequence = first_kept_locked(topic, find_head_locked(topic, now_ns, horizon_ns, hold), now_ns, end, newest_ns);
     if (retention_in_force_locked(topic).mode == WALRUS_RETAIN_AGE)
         sequence = max_u64(sequence, first_kept_by_sighting_locked(topic, now_ns, horizon_ns, hold));
     pthread_mutex_unlock(&topic->lock);
     return sequence;
+}
+
+static enum walrus_code measure_topic(struct walrus_topic *topic, void *context, struct walrus_error *error)
+{
+    (void)context;
+    (void)error;
+    if (topic->retention.mode != WALRUS_RETAIN_INHERIT || atomic_load(&topic->deleted))
+        return WALRUS_OK;
+    uint64_t now_ns = clock_realtime_ns();
+    uint64_t sequence = retention_first_kept(topic, now_ns, undo_horizon_by_time(topic->log, now_ns));
+    if (sequence <= topic->first.sequence)
+        return WALRUS_OK;
+    struct walrus_position position;
+    topic->expired_by_open.entry_count = sequence - topic->first.sequence;
+    if (topic_seek_sequence(topic, sequence, &position, NULL) == WALRUS_OK)
+        topic->expired_by_open.stream_bytes = position.offset - topic->first.offset;
+    return WALRUS_OK;
+}
+
+void retention_measure_open(struct walrus_log *log)
+{
+    (void)topic_table_each(&log->names, measure_topic, NULL, NULL);
 }
 
 /* When undo is next due for the topic. */
@@ -395,8 +480,12 @@ void retention_done(struct walrus_topic *topic, bool failed, uint64_t *look_ns)
     uint64_t size_limit = size_limit_locked(topic, retention);
     if (may_go && !stuck && !topic->log->is_replica && size_limit < UINT64_MAX - topic->blocks.items[1]->first_offset)
         full_offset = topic->blocks.items[1]->first_offset + size_limit;
-    if (frees && !stuck && retention.mode == WALRUS_RETAIN_AGE && (may_go || filled))
-        *look_ns = by_the_clock_locked(topic, due_by_age_locked(topic, retention.limit));
+    if (!stuck && expires_by_age_locked(topic, retention) && (may_go || filled)) {
+        uint64_t due_ns = due_by_age_locked(topic, retention.limit);
+        if (!topic->log->is_replica)
+            due_ns = min_u64(due_ns, overdue_ns_locked(topic, 0, retention.limit));
+        *look_ns = by_the_clock_locked(topic, due_ns);
+    }
     if (!topic->log->is_replica)
         *look_ns = min_u64(*look_ns, due_by_undo_locked(topic));
     else if (may_go && *look_ns != UINT64_MAX) /* nothing can go before a trim, so there is no hurry */

@@ -2,8 +2,9 @@
  * retention.h - which blocks of a topic no policy keeps, and when somebody should look.
  *
  * Only whole blocks go, the oldest first, never the tail block and never what readers do not see yet. By age all goes
- * in time: a tail block begun a lifetime ago takes no more entries, and one whose newest entry is that old gets
- * an empty block behind it, which is the tail block then.
+ * in time. A block takes entries only for retention_grace_ns(), and a tail block whose newest entry has expired gets an
+ * empty block after it. A block that was filled under another rule can span more time, so there the head moves within
+ * the block, once in each such period.
  *
  * What may have made a block free notes the topic with the janitor, which looks (retention_decide) and moves the head
  * up (head.h):
@@ -29,6 +30,9 @@ bool retention_decide(struct walrus_topic *topic, uint64_t now_ns, uint64_t hori
 
 /* The sequence at which retention and undo would have the topic begin. Frees nothing. */
 uint64_t retention_first_kept(struct walrus_topic *topic, uint64_t now_ns, uint64_t horizon_ns);
+
+/* Sets expired_by_open in the topics that follow the log's retention. Call it before the janitor starts. */
+void retention_measure_open(struct walrus_log *log);
 
 /* Brings the marks of undo up to date. Blocks that are newly found consumed count as consumed at `since_ns`. */
 void retention_account(struct walrus_topic *topic, uint64_t since_ns);

@@ -21,6 +21,8 @@ struct packer {
     _Atomic unsigned stops;       /* callers that wait for the thread to cut its round short */
     pthread_mutex_t round_lock;   /* held over a round, by the thread or by a caller */
     struct pack_encoder *encoder; /* round_lock; NULL while there is nothing to pack */
+    uint64_t backlog_bytes_max;   /* with more in finished blocks, the thread trades size for speed */
+    bool is_far_behind;           /* round_lock; that was so when the round began */
     struct worker_thread worker;
     /* its lock */
     bool started;

@@ -155,6 +155,19 @@ struct topic_sighting {
     uint64_t monotonic_ns;
 };
 
+/* The last search for expired entries within a block: those before `sequence` are older than `time_ns`. */
+struct topic_age_cut {
+    uint64_t time_ns;
+    uint64_t sequence;
+    uint64_t offset;
+};
+
+/* What the retention that the open has set frees at once. Fixed after the open. */
+struct topic_expired {
+    uint64_t entry_count;
+    uint64_t stream_bytes;
+};
+
 /* What is known of the topic's dead letters (retain/letter_hold.h). */
 struct topic_letters {
     atomic_bool was_appended; /* one was, since the log was opened; set before that append */
@@ -186,6 +199,9 @@ struct walrus_topic {
     _Atomic(struct watch_list *) watches; /* NULL until somebody watches; set under the lock (watch.h) */
     _Atomic uint64_t sync;                /* topic_own_sync(); changed under the names lock */
 
+    _Atomic uint64_t block_span_ns; /* under an age limit, a block takes entries for only so long; else 0 */
+    struct topic_expired expired_by_open;
+
     /* names lock of the log */
     struct walrus_attributes attributes;
     struct walrus_retention retention; /* may be INHERIT; changed under `lock` too, so that either will do to look */
@@ -210,6 +226,7 @@ struct walrus_topic {
     uint64_t slow_from_ns;          /* the topic's time when it began to go slowly (topic_now_locked()), */
     _Atomic uint64_t slow_since_ns; /* and the monotonic clock's; 0: it does not. Read anywhere */
     struct topic_sighting sighting;
+    struct topic_age_cut age_cut;
     _Atomic uint64_t durable_sequence; /* changed under the lock, read anywhere; entries below survive power loss */
     uint64_t blotted_from;             /* entries from here on were overwritten after a failed sync; UINT64_MAX: none */
     uint64_t damages;                  /* that recovery met */

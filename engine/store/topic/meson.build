@@ -1,5 +1,6 @@
 store_sources += files(
   'block_list.c',
+  'block_size.c',
   'linger.c',
   'log_settings.c',
   'retention_notes.c',

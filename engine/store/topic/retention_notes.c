@@ -1,6 +1,14 @@
 #include "store/topic/retention_notes.h"
 
+#include "base/bytes.h"
 #include "store/state/log_state.h"
+
+#define GRACE_NS_PER_MS (UINT64_C(1000000) / 5)
+
+uint64_t retention_grace_ns(uint64_t limit_ms)
+{
+    return min_u64(limit_ms, INT64_MAX / GRACE_NS_PER_MS) * GRACE_NS_PER_MS;
+}
 
 struct walrus_retention retention_in_force_locked(const struct walrus_topic *topic)
 {
@@ -15,13 +23,15 @@ bool retention_has_filled_tail_locked(const struct walrus_topic *topic)
 
 void retention_note_growth_locked(struct walrus_topic *topic)
 {
+    const struct walrus_retention retention = retention_in_force_locked(topic);
+    const enum walrus_retention_mode mode = retention.mode;
+    atomic_store(&topic->block_span_ns, mode == WALRUS_RETAIN_AGE ? retention_grace_ns(retention.limit) : 0);
     if (topic->undo.block_count > 0 || topic->undo.since_ns != 0) {
         janitor_note_topic(&topic->log->janitor, topic);
         return;
     }
     if (topic->blocks.count <= 1 && !retention_has_filled_tail_locked(topic))
         return;
-    enum walrus_retention_mode mode = retention_in_force_locked(topic).mode;
     if (mode == WALRUS_RETAIN_AGE || (topic->blocks.count > 1 && mode != WALRUS_RETAIN_ALL))
         janitor_note_topic(&topic->log->janitor, topic);
 }

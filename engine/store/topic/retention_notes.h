@@ -4,6 +4,12 @@
 
 #include "store/state/topic_state.h"
 
+/*
+ * How long an entry may outlive an age limit, because it waits for the newer entries of its block. A fifth leaves time
+ * for the janitor, or a cluster's leader, to free it within the promised quarter.
+ */
+uint64_t retention_grace_ns(uint64_t limit_ms);
+
 /* The topic's retention, or else the log's. Needs the topic's lock. */
 struct walrus_retention retention_in_force_locked(const struct walrus_topic *topic);
 

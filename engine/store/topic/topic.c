@@ -9,21 +9,19 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/random.h"
+#include "base/stamp.h"
 #include "format/record_header.h"
+#include "store/files/must.h"
 #include "store/state/log_state.h"
+#include "store/topic/block_size.h"
 #include "store/topic/linger.h"
 #include "store/topic/retention_notes.h"
 #include "store/topic/topic_faults.h"
 
 #define FIRST_BLOCK_BYTES 4096u
-#define BLOCK_GROWTH 4u
 #define BATCH_BLOCK_MAX ((uint64_t)64 << 20)
 /* Of a topic whose space is limited: what is freed is whole blocks, and the last one stays. */
 #define LIMITED_BLOCKS_MIN 8u
-/* A last block is not packed while it is being filled, so a compressed topic that grows slowly gets smaller ones. */
-#define SLOW_FILL_NS (60 * UINT64_C(1000000000))
-#define SLOW_BLOCK_BYTES ((uint64_t)1 << 20)
-#define AFTER_PAUSE_BLOCK_BYTES ((uint64_t)64 << 10) /* follows a last block that was packed */
 
 struct topic_name *topic_name_create(const char *text)
 {
@@ -131,41 +129,57 @@ void topic_release(struct walrus_topic *topic)
 }
 
 /* Small for small topics, growing with them; exactly as large as needed for what is larger than growth allows. */
-static uint64_t block_size(const struct walrus_topic *topic, uint64_t need, uint64_t want, uint64_t previous_bytes)
+static uint64_t block_size(const struct walrus_topic *topic, uint64_t need, uint64_t want, uint64_t grown)
 {
     uint64_t most = topic->log->options.block_bytes_max;
     if (topic->log->options.topic_bytes_max > 0)
         most = min_u64(most, topic->log->options.topic_bytes_max / LIMITED_BLOCKS_MIN);
-    uint64_t grown = previous_bytes == 0 ? FIRST_BLOCK_BYTES : min_u64(previous_bytes, most) * BLOCK_GROWTH;
-    uint64_t size = min_u64(grown, max_u64(most, FIRST_BLOCK_BYTES));
+    uint64_t size = max_u64(min_u64(grown, most), FIRST_BLOCK_BYTES);
     size = max_u64(size, min_u64(want, BATCH_BLOCK_MAX));
     return round_up(max_u64(size, need), BLOCK_ALIGNMENT);
+}
+
+/* Under an age limit, an entry of `now_ns` would keep the block's older entries for too long. */
+static bool is_too_old(const struct walrus_topic *topic, const struct block *block, uint64_t now_ns)
+{
+    uint64_t span_ns = atomic_load_explicit(&topic->block_span_ns, memory_order_relaxed);
+    return span_ns != 0 && now_ns > block->created_ns && now_ns - block->created_ns > span_ns;
+}
+
+static bool tail_takes_at(const struct walrus_topic *topic, uint64_t need, uint64_t now_ns)
+{
+    const struct block *tail = topic->writer.tail;
+    if (!tail || atomic_load_explicit(&tail->closed, memory_order_relaxed))
+        return false;
+    if (topic->writer.tail_place + need + BLOCK_RESERVE_BYTES > tail->bytes)
+        return false;
+    return !is_too_old(topic, tail, now_ns) || tail->first_sequence == topic->writer.next_sequence;
+}
+
+bool topic_tail_takes(const struct walrus_topic *topic, uint64_t need)
+{
+    return tail_takes_at(topic, need, topic->writer.append_ns);
 }
 
 /* What a new block takes over from the one it follows. */
 struct predecessor {
     bool exists;
     uint64_t index;
-    uint64_t bytes; /* that the next one grows from: it is as large as this one needed, if it took no more before it was
-                       full */
+    uint64_t grown_bytes; /* the size of the new block, before any limit */
 };
 
-/* The last block that stays when one from `sequence` on is put behind it. */
-static struct predecessor block_before(struct walrus_topic *topic, uint64_t sequence)
+/* `last` is the block that the new one follows. NULL: the last one that stays when one from `sequence` on is added. */
+static struct predecessor block_before(struct walrus_topic *topic, const struct block *last, uint64_t sequence)
 {
     struct predecessor before = {0};
     pthread_mutex_lock(&topic->lock);
-    size_t i = topic->blocks.count;
-    while (i > 0 && topic->blocks.items[i - 1]->first_sequence >= sequence)
-        i--;
-    if (i > 0) {
-        const struct block *last = topic->blocks.items[i - 1];
-        uint64_t needed = atomic_load(&last->end_place) / BLOCK_GROWTH;
-        before = (struct predecessor){true, last->index, atomic_load(&last->closed) ? needed : last->bytes};
-        if (last->pack)
-            before.bytes = min_u64(before.bytes, AFTER_PAUSE_BLOCK_BYTES / BLOCK_GROWTH);
-        else if (packer_is_on(&topic->log->packer) && topic->writer.append_ns > last->created_ns + SLOW_FILL_NS)
-            before.bytes = min_u64(before.bytes, SLOW_BLOCK_BYTES / BLOCK_GROWTH);
+    for (size_t i = topic->blocks.count; !last && i > 0; i--) {
+        if (topic->blocks.items[i - 1]->first_sequence < sequence)
+            last = topic->blocks.items[i - 1];
+    }
+    if (last) {
+        bool is_full = !atomic_load(&last->closed) && !is_too_old(topic, last, topic->writer.append_ns);
+        before = (struct predecessor){true, last->index, block_size_after_locked(topic, last, is_full)};
     }
     pthread_mutex_unlock(&topic->lock);
     return before;
@@ -206,7 +220,8 @@ enum walrus_code topic_check_quota(struct walrus_topic *topic, uint64_t need, ui
     enum walrus_code code = WALRUS_OK;
     uint64_t overhead = block_header_bytes(strlen(topic->name)) + BLOCK_RESERVE_BYTES;
     pthread_mutex_lock(&topic->append_lock);
-    *block_bytes = topic_tail_takes(topic, need) ? 0 : round_up(need + overhead, BLOCK_ALIGNMENT);
+    uint64_t now_ns = max_u64(topic->writer.append_ns, stamp_time_ns());
+    *block_bytes = tail_takes_at(topic, need, now_ns) ? 0 : round_up(need + overhead, BLOCK_ALIGNMENT);
     uint64_t room = topic->log->options.topic_bytes_max > 0 ? room_for_append(topic, false) : UINT64_MAX;
     if (*block_bytes > room)
         code = over_quota(topic, *block_bytes, room, error);
@@ -297,9 +312,8 @@ enum walrus_code topic_block_create(struct walrus_topic *topic, uint64_t need, u
     struct block *made = calloc(1, sizeof(*made));
     if (!made)
         return error_set(error, WALRUS_E_NO_MEMORY, 0, "block: out of memory");
-    struct predecessor before =
-        previous ? (struct predecessor){true, previous->index, previous->bytes} : block_before(topic, sequence);
-    made->bytes = block_size(topic, need + overhead, want + overhead, before.bytes);
+    struct predecessor before = block_before(topic, previous, sequence);
+    made->bytes = block_size(topic, need + overhead, want + overhead, before.grown_bytes);
     /* An empty block is made so that others can go: no limit is in its way. */
     bool limited = need > 0 && !log->is_replica;
     enum walrus_code code = WALRUS_OK;
@@ -338,6 +352,8 @@ void topic_block_discard(struct walrus_topic *topic, struct block *block)
 void topic_block_withdraw(struct walrus_topic *topic, struct block *block)
 {
     struct segment *segment = block->segment;
+    MUST(block != topic->writer.tail && atomic_load(&block->references) == 1);
+    MUST(block->first_sequence >= topic->writer.next_sequence);
     int rc = segment->file->ops->punch(segment->file, block->segment_offset, block->bytes);
     if (rc >= 0)
         rc = sync_point_wait(&segment->sync, sync_point_note_write(&segment->sync));
@@ -345,13 +361,6 @@ void topic_block_withdraw(struct walrus_topic *topic, struct block *block)
     if (rc < 0)
         topic->writer.tail = NULL;
     topic_block_discard(topic, block);
-}
-
-bool topic_tail_takes(const struct walrus_topic *topic, uint64_t need)
-{
-    const struct block *tail = topic->writer.tail;
-    return tail && !atomic_load_explicit(&tail->closed, memory_order_relaxed) &&
-           topic->writer.tail_place + need + BLOCK_RESERVE_BYTES <= tail->bytes;
 }
 
 static bool reserve_dirty_locked(struct walrus_topic *topic, size_t more)
@@ -400,6 +409,7 @@ enum walrus_code topic_block_attach(struct walrus_topic *topic, struct block *bl
     }
     while (superseded_count < 8 && supersedes_last_locked(topic, block->first_sequence)) {
         struct block *last = topic->blocks.items[--topic->blocks.count];
+        MUST(last->index < block->index);
         topic_count_block_locked(topic, last, false);
         (void)retention_unmark_locked(topic, last);
         superseded[superseded_count++] = last;
@@ -420,6 +430,7 @@ void topic_begin_at(struct walrus_topic *topic, uint64_t sequence, uint64_t offs
     struct block *gone = NULL, **next = &gone;
     size_t count = 0;
     pthread_mutex_lock(&topic->lock);
+    MUST(sequence >= topic->first.sequence && sequence <= topic->visible.sequence);
     while (count + 1 < topic->blocks.count && topic->blocks.items[count + 1]->first_sequence <= sequence) {
         struct block *block = topic->blocks.items[count++];
         topic_count_block_locked(topic, block, false);

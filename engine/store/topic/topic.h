@@ -86,7 +86,8 @@ enum walrus_code topic_block_create(struct walrus_topic *topic, uint64_t need, u
 enum walrus_code topic_check_quota(struct walrus_topic *topic, uint64_t need, uint64_t *block_bytes,
                                    struct walrus_error *error);
 
-/* Whether the tail block takes a record, or records, of `need` bytes. Needs append_lock. */
+/* Whether the tail block takes records of `need` bytes, of the append that topic_tick() was called for. Needs
+ * append_lock. */
 bool topic_tail_takes(const struct walrus_topic *topic, uint64_t need);
 
 /* Puts a block at the end of the list; blocks that it supersedes (nothing visible in them) leave it and are freed. */

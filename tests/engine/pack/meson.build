@@ -1,3 +1,6 @@
 on_backends += {
   'packs': [files('test_packs.c', 'packs_faults.c', 'packs_pace.c', 'packs_readers.c'), ['unit', 'threads']],
 }
+test('quiet topics on memory', executable('test_quiet_topics', 'test_quiet_topics.c', include_directories: test_includes,
+  link_with: temp_log, link_args: '-Wl,--wrap=clock_gettime', dependencies: [walrus_dep, cmocka]),
+  env: many_opens + {'WALRUS_TEST_BACKEND': 'memory'}, suite: ['unit', 'on-memory'], timeout: 180)

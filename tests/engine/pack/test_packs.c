@@ -183,9 +183,9 @@ static void a_trickle_is_not_cut_into_small_packs(void **state)
         append_texts(topic, TEXT_BYTES, 1);
     }
     look_at(temp, start_ns + 7 * HOUR_NS);
-    look_at(temp, start_ns + 8 * HOUR_NS - SECOND_NS);
+    look_at(temp, start_ns + 12 * HOUR_NS - SECOND_NS);
     assert_false(is_sealed(topic, 33));
-    look_at(temp, start_ns + 8 * HOUR_NS + SECOND_NS);
+    look_at(temp, start_ns + 12 * HOUR_NS + SECOND_NS);
     assert_non_null(block_of(topic, 33).pack);
     close_compressed(temp, topic);
 }

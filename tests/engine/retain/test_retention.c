@@ -231,7 +231,7 @@ static void what_is_old_goes(void **state)
     /* Of a block that spans the limit, the newest entry decides: also after a restart, when nobody remembers it. */
     set_retention(topic, WALRUS_RETAIN_ALL, 0);
     append_keyed(topic, ENTRY_BYTES, 2); /* in a block with the next one */
-    topic->writer.append_ns += 50 * MINUTE_NS;
+    topic->writer.append_ns += 10 * MINUTE_NS;
     append_keyed(topic, ENTRY_BYTES, 1);
     uint64_t written_ns = info_of(topic).appended_ns;
     append_keyed(topic, ENTRY_BYTES, 1); /* the block behind it */

@@ -158,7 +158,7 @@ static void a_group_is_told(void **state)
 
 /* ---- slow ---- */
 
-/* An entry every so many minutes, in blocks that never fill: none is there for longer than two lifetimes. */
+/* An entry every so many minutes, in blocks that never fill: none is there for longer than 1.25 lifetimes. */
 static void no_later_entry_keeps_an_old_one(void **state)
 {
     struct temp_log *temp = *state;
@@ -177,8 +177,8 @@ static void no_later_entry_keeps_an_old_one(void **state)
                 janitor_look(&temp->log->janitor, now_ns);
                 uint64_t first = info_of(topic).first_sequence;
                 assert_true(first == 0 || times[first - 1] + 60 * MINUTE_NS < now_ns);
-                assert_true(first == count || times[first] + 125 * MINUTE_NS > now_ns);
-                assert_true(info_of(topic).block_count <= 4);
+                assert_true(first == count || times[first] + 75 * MINUTE_NS > now_ns);
+                assert_true(info_of(topic).block_count <= 8);
                 assert_true(info_of(topic).block_bytes <= 64 << 10);
             }
             topic->writer.append_ns += steps[s] * MINUTE_NS;

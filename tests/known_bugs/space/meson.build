@@ -8,16 +8,6 @@ foreach each : [
     'a restart on a full disk repeats acknowledged jobs':
       ['a_restart_on_a_full_disk_repeats_no_acknowledged_job', 'was acknowledged, and is delivered again'],
   }],
-  ['quiet_topics', 'memory', ['clock_gettime'], {
-    'a line every ten minutes takes too much disk': ['a_line_every_ten_minutes_stays_small', 'the topic is too large'],
-    'a line each minute takes too much disk': ['a_line_each_minute_stays_small', 'the topic is too large'],
-    'rare writes of several lines take too much disk': ['thirty_lines_in_each_write_stay_small', 'the topic is too large'],
-    'lines from a periodic command take too much disk':
-      ['a_command_every_few_minutes_keeps_its_topic_small', 'the topic is too large'],
-    'an idle slow topic stays plain': ['a_slow_topic_is_packed_after_an_idle_day', 'the topic is too large'],
-    'an age limit keeps the lines of a quiet topic too long':
-      ['an_age_limit_is_exceeded_by_at_most_a_quarter', 'a limit of 60 minutes keeps a line'],
-  }],
   ['packing_costs', 'fd-no-uring', ['pread64', 'ZSTD_compressCCtx'], {
     'appends on XFS wait for a starved packer': ['no_thread_reads_a_file_at_the_lowest_priority', 'has read a file at SCHED_IDLE'],
     'a stop waits for a starved packer': ['a_close_waits_for_no_starved_thread', 'the close has waited for a thread'],
@@ -41,8 +31,6 @@ endforeach
 foreach name, bug : {
   'backup --plain refuses a repaired log': ['plain_backup_after_a_repair', 'backup --plain refuses the repaired log'],
   'compress blames damage on small topics': ['compress_meets_damage', 'compress does not mention the damage'],
-  'an age in months is refused': ['age_in_words', 'age:6months is refused'],
-  'an age of 6m frees the history in silence': ['age_that_frees_entries', 'frees a day-old history in silence'],
 }
   known_bugs += {name: {'command': [bash.full_path(), files('commands.sh'), bug[0]], 'shows': bug[1], 'depends': walrus_tool}}
 endforeach
