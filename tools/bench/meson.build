@@ -44,6 +44,7 @@ bench_sources = files(
   'space/space_kafka.c',
   'space/space_load.c',
   'space/space_logs.c',
+  'space/space_quiet.c',
   'space/space_reads.c',
   'space/space_sizes.c',
 )
@@ -54,8 +55,9 @@ bench_sources += files('cluster/cmd_bench_cluster.c', 'cluster/nats_replicas.c',
 subdir('kafka')
 
 # commands.c here takes the place of walrus's table, so the linker leaves walrus's other commands in the archive.
+# The wrapper is the simulated clock of space/space_quiet.c.
 walrus_bench = executable('walrus-bench', tool_main, bench_sources, c_args: program_places, dependencies: [tool_dep, uring, isal],
-  install: true, install_dir: private_dir)
+  link_args: '-Wl,--wrap=clock_gettime', install: true, install_dir: private_dir)
 
 # For `walrus bench mount`: what our transports cost by themselves, and the least that any FUSE server costs.
 bench_mounts = []

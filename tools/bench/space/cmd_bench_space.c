@@ -20,7 +20,7 @@ static const struct row {
     {"bulk", space_row_bulk},     {"kafka", space_row_kafka},     {"lines", space_row_lines},
     {"topics", space_row_topics}, {"appends", space_row_appends}, {"jobs", space_row_jobs},
     {"cat", space_row_cat},       {"random", space_row_random},   {"memory", space_row_memory},
-    {"steady", space_row_steady},
+    {"steady", space_row_steady}, {"quiet", space_row_quiet},
 };
 
 #define ROW_COUNT (sizeof(rows) / sizeof(rows[0]))
@@ -46,8 +46,8 @@ static void check_arguments(const struct cli *cli, struct argp_state *state)
             row++;
         if (row == ROW_COUNT)
             argp_error(state,
-                       "unknown row '%s'; the rows are bulk, kafka, lines, topics, appends, jobs, cat, random, memory "
-                       "and steady",
+                       "unknown row '%s'; the rows are bulk, kafka, lines, topics, appends, jobs, cat, random, memory, "
+                       "steady and quiet",
                        cli->arguments[i]);
     }
 }
@@ -125,7 +125,7 @@ static int run_bench_space(struct cli *cli, int argc, char **argv)
         .repeats = 1,
         .topic_count = 1000,
         .steady_rate = 50 * (uint64_t)SPACE_MB,
-        .duration_ns = 4000000000,
+        .duration_ns = (uint64_t)SPACE_DURATION_NS_DEFAULT,
     };
 
     space.bench.cli = cli;
@@ -150,9 +150,9 @@ static int run_bench_space(struct cli *cli, int argc, char **argv)
 static const struct argp_option bench_space_options[] = {
     {"repeat", KEY_REPEAT, "N", 0, "use the file N times over, 1 to 10000 (default 1)", 0},
     {"duration", KEY_DURATION, "TIME", 0,
-     "length of a run of appends or jobs; the rows cat, random, memory and steady grow with it (default 4s)", 0},
+     "length of a run of appends or jobs; the rows cat, random, memory, steady and quiet grow with it (default 4s)", 0},
     {"runs", KEY_RUNS, "N", 0, "runs of each side of appends, jobs and cat, 1 to 101 (default 3)", 0},
-    {"topics", KEY_TOPICS, "N", 0, "topics of the rows topics and memory, 1 to 1000000 (default 1000)", 0},
+    {"topics", KEY_TOPICS, "N", 0, "topics of the rows topics, memory and quiet, 1 to 1000000 (default 1000)", 0},
     {"rate", KEY_RATE, "MB", 0, "megabytes per second of the row steady, 1 to 100000 (default 50)", 0},
     BENCH_TOUCH_OPTION,
     BENCH_DIR_OPTION,
@@ -181,6 +181,8 @@ const struct command cmd_bench_space = {
            "steady: a writer and the packer share one core for five durations, with a delay of one duration. Packing "
            "keeps up if the input that is not yet packed stays near the delay. The row then offers four times the "
            "rate.\n\n"
+           "quiet: topics that get few lines, for weeks of a simulated clock and without walrus compress. The result is "
+           "the disk space on the worst day, against an allowance of 1.5 times gzip -6 plus 128 KiB for each topic.\n\n"
            "--json: one object per result: what, value, unit, detail.",
     .options = bench_space_options,
     .run = run_bench_space,

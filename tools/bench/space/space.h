@@ -8,6 +8,7 @@
 
 #define SPACE_TOPIC "lines"
 #define SPACE_MB 1e6
+#define SPACE_DURATION_NS_DEFAULT 4e9
 
 struct space {
     struct bench bench;
@@ -55,12 +56,19 @@ double space_seconds(const struct space *space);
 void space_report_runs(struct space *space, const char *what, const double *values, const char *unit,
                        const char *detail);
 
+/* ---- space_sizes.c ---- */
+
+/* As du counts. */
+int space_measure_directory(struct space *space, const char *path, uint64_t *bytes);
+int space_measure_gzip(struct space *space, const char *input_path, uint64_t *bytes);
+
 /* ---- the rows; each runs between servers_begin() and servers_end() ---- */
 
 int space_row_bulk(struct space *space);
 int space_row_kafka(struct space *space);
 int space_row_lines(struct space *space);
 int space_row_topics(struct space *space);
+int space_row_quiet(struct space *space);
 int space_row_memory(struct space *space);
 int space_row_cat(struct space *space);
 int space_row_random(struct space *space);

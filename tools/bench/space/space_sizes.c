@@ -25,31 +25,35 @@ static int count_file(const char *path, const struct stat *attributes, int kind,
     return 0;
 }
 
-/* Closes the log, and measures it as du does. */
+int space_measure_directory(struct space *space, const char *path, uint64_t *bytes)
+{
+    counted_bytes = 0;
+    if (nftw(path, count_file, 16, FTW_PHYS) != 0)
+        return cli_error(space->bench.cli, CLI_IO, "cannot measure %s: %s", path, strerror(errno));
+    *bytes = counted_bytes;
+    return CLI_OK;
+}
+
 static int close_and_measure(struct space *space, struct server *server, uint64_t *bytes)
 {
     int status = space_stop(space, server);
 
-    counted_bytes = 0;
-    if (status == CLI_OK && nftw(server->dir, count_file, 16, FTW_PHYS) != 0)
-        status = cli_error(space->bench.cli, CLI_IO, "cannot measure %s: %s", server->dir, strerror(errno));
-    *bytes = counted_bytes;
-    return status;
+    return status == CLI_OK ? space_measure_directory(space, server->dir, bytes) : status;
 }
 
-static int measure_gzip(struct space *space)
+int space_measure_gzip(struct space *space, const char *input_path, uint64_t *bytes)
 {
     char path[sizeof(space->servers.dir) + sizeof("/input.gz")];
     struct stat attributes;
 
     (void)snprintf(path, sizeof(path), "%s/input.gz", space->servers.dir);
     int status =
-        clients_run(&space->bench, "gzip -6 <\"$1\" >\"$2\"", (const char *[4]){space->input_path, path}, NULL);
+        clients_run(&space->bench, "gzip -6 <\"$1\" >\"$2\"", (const char *[4]){input_path, path}, NULL);
     if (status != CLI_OK)
         return status;
     if (stat(path, &attributes) != 0)
         return cli_error(space->bench.cli, CLI_IO, "cannot measure %s: %s", path, strerror(errno));
-    space->gzip_bytes = (uint64_t)attributes.st_size;
+    *bytes = (uint64_t)attributes.st_size;
     return CLI_OK;
 }
 
@@ -66,7 +70,7 @@ static int report_size(struct space *space, struct server *server, const char *w
     if (status == CLI_OK)
         status = close_and_measure(space, server, &bytes);
     if (status == CLI_OK && space->gzip_bytes == 0)
-        status = measure_gzip(space);
+        status = space_measure_gzip(space, space->input_path, &space->gzip_bytes);
     if (status != CLI_OK)
         return status;
     double lines = (double)(space->repeats * space->line_count);
