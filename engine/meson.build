@@ -58,6 +58,7 @@ api_sources = files(
   'api/api_read.c',
   'api/api_replica.c',
   'api/api_replica_check.c',
+  'api/api_retention.c',
   'api/api_undo.c',
   'api/api_watch.c',
 )
@@ -102,6 +103,7 @@ public_headers = files(
   'include/walrus/walrus_metadata.h',
   'include/walrus/walrus_repair.h',
   'include/walrus/walrus_replica.h',
+  'include/walrus/walrus_retention.h',
   'include/walrus/walrus_shard.h',
   'include/walrus/walrus_undo.h',
 )

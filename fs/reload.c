@@ -9,6 +9,7 @@
 #include "fs/process/command_line.h"
 #include "fs/process/own_paths.h"
 #include "service/base/say.h"
+#include "service/core/retention_change.h"
 #include "service/core/service.h"
 
 /* Lists of names, for the report. */
@@ -59,9 +60,14 @@ static void take_for_log(struct service *log, struct walrus_options *options, co
     } else if (synced) {
         report("cannot change sync: %s", error.message);
     }
+    struct retention_change freed = {0};
+    if (retains) {
+        retention_change_of_log(&freed, log, &fresh->retention);
+    }
     if (retains && service_log_configure(log, NULL, &fresh->retention, &error) == WALRUS_OK) {
         options->retention = fresh->retention;
         add(changes->taken, "retention");
+        retention_change_report(&freed, NULL);
     } else if (retains) {
         report("cannot change retention: %s", error.message);
     }

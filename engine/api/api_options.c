@@ -48,6 +48,20 @@ static const char *duration_advice(enum value_verdict verdict)
     }
 }
 
+static const char *age_advice(enum value_verdict verdict)
+{
+    switch (verdict) {
+    case VALUE_NO_UNIT:
+        return "add a unit: ms, s, m, h, d, weeks, months or years";
+    case VALUE_AMBIGUOUS:
+        return "'M' could mean minutes or months; write the unit as a word";
+    case VALUE_INVALID:
+        return "expected a duration such as 30s, 1.5h, 7d, 6months or 1year";
+    default:
+        return duration_advice(verdict);
+    }
+}
+
 enum walrus_code walrus_size_parse(const char *text, uint64_t *bytes, struct walrus_error *error)
 {
     enum value_verdict verdict = value_size(value_text_of(text), bytes);
@@ -131,7 +145,7 @@ static bool read_limit_by_unit(struct value_text value, struct walrus_retention 
     const uint64_t least_bytes = 1 << 20;
     uint64_t age_ms = 0;
     uint64_t bytes = 0;
-    enum value_verdict as_age = value_duration(value, 0, VALUE_MS_NS, &age_ms);
+    enum value_verdict as_age = value_age_ms(value, &age_ms);
     enum value_verdict as_size = value_size(value, &bytes);
     if (as_age == VALUE_OK && as_size == VALUE_INVALID && age_ms >= least_age_ms) {
         *retention = (struct walrus_retention){.mode = WALRUS_RETAIN_AGE, .limit = age_ms};
@@ -172,12 +186,12 @@ enum walrus_code walrus_retention_parse(const char *text, struct walrus_retentio
         verdict = value_size(value, &parsed.limit);
     } else if (value_text_skip(&value, "age")) {
         parsed.mode = WALRUS_RETAIN_AGE;
-        verdict = value_duration(value, 0, VALUE_MS_NS, &parsed.limit);
+        verdict = value_age_ms(value, &parsed.limit);
     } else if (!value_text_is(value, "consumed") && !read_limit_by_unit(value, &parsed)) {
         return invalid("retention", text, "expected default, consumed, all, bytes:SIZE or age:TIME", error);
     }
     if (verdict != VALUE_OK)
-        return invalid("retention", text, (parsed.mode == WALRUS_RETAIN_AGE ? duration_advice : size_advice)(verdict),
+        return invalid("retention", text, (parsed.mode == WALRUS_RETAIN_AGE ? age_advice : size_advice)(verdict),
                        error);
     if (parsed.limit == 0 && (parsed.mode == WALRUS_RETAIN_BYTES || parsed.mode == WALRUS_RETAIN_AGE))
         return invalid("retention", text, "the limit must be more than 0; 'all' keeps everything", error);

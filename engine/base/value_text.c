@@ -33,6 +33,12 @@ static const struct unit time_units[] = {
     {NULL, 0},
 };
 
+static const struct unit calendar_units[] = {
+    {"mo|month|months", VALUE_SECOND_NS * 86400 * 31},
+    {"y|yr|yrs|year|years", VALUE_SECOND_NS * 86400 * 366},
+    {NULL, 0},
+};
+
 static bool is_space(char c)
 {
     return c == ' ' || (c >= '\t' && c <= '\r');
@@ -167,8 +173,8 @@ enum value_verdict value_size(struct value_text text, uint64_t *bytes)
     return rounded(number * (long double)factor, bytes);
 }
 
-enum value_verdict value_duration(struct value_text text, uint64_t bare_unit_ns, uint64_t result_unit_ns,
-                                  uint64_t *duration)
+static enum value_verdict read_duration(struct value_text text, uint64_t bare_unit_ns, uint64_t result_unit_ns,
+                                        bool has_calendar, uint64_t *duration)
 {
     long double total = 0;
     bool first = true;
@@ -185,6 +191,8 @@ enum value_verdict value_duration(struct value_text text, uint64_t bare_unit_ns,
             return VALUE_AMBIGUOUS;
         bool bare = first && name.length == 0 && text.length == 0;
         uint64_t factor = bare ? bare_unit_ns : factor_of(name, time_units);
+        if (factor == 0 && has_calendar)
+            factor = factor_of(name, calendar_units);
         if (factor == 0 && !bare)
             return VALUE_INVALID;
         if (factor == 0 && number > 0)
@@ -193,4 +201,15 @@ enum value_verdict value_duration(struct value_text text, uint64_t bare_unit_ns,
         first = false;
     } while (text.length > 0);
     return rounded(total, duration);
+}
+
+enum value_verdict value_duration(struct value_text text, uint64_t bare_unit_ns, uint64_t result_unit_ns,
+                                  uint64_t *duration)
+{
+    return read_duration(text, bare_unit_ns, result_unit_ns, false, duration);
+}
+
+enum value_verdict value_age_ms(struct value_text text, uint64_t *age_ms)
+{
+    return read_duration(text, 0, VALUE_MS_NS, true, age_ms);
 }

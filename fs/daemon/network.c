@@ -19,6 +19,7 @@
 #include "service/cluster/machine/segments.h"
 #include "service/cluster/node/cluster_node.h"
 #include "service/cluster/node/shard_metrics.h"
+#include "service/core/retention_change.h"
 #include "service/net/listener.h"
 
 /* A daemon serves one log, so it has one of these. */
@@ -187,6 +188,16 @@ static enum walrus_code open_service(struct server *server, struct service **ser
     return cluster_node_open(cluster, &gateway, service, &network.node, error);
 }
 
+static enum walrus_code set_retention(struct service *service, const struct walrus_retention *retention)
+{
+    struct retention_change freed = {0};
+    retention_change_of_log(&freed, service, retention);
+    enum walrus_code code = service_log_configure(service, NULL, retention, NULL);
+    if (code == WALRUS_OK || code == WALRUS_E_TIMED_OUT) /* the change may have been made all the same */
+        retention_change_report(&freed, NULL);
+    return code;
+}
+
 /* The replicated log stores retention, undo and compression, so these options take effect once there is a majority. */
 static void *configure_log(void *argument)
 {
@@ -197,8 +208,7 @@ static void *configure_log(void *argument)
         cluster_node_view(network.node, &view);
         if (view.leader == 0 || view.stale)
             continue;
-        if (retention->mode != WALRUS_RETAIN_INHERIT &&
-            service_log_configure(server->service, NULL, retention, NULL) == WALRUS_E_TIMED_OUT)
+        if (retention->mode != WALRUS_RETAIN_INHERIT && set_retention(server->service, retention) == WALRUS_E_TIMED_OUT)
             continue;
         (void)reload_undo(server->service, server->options);
         (void)reload_compression(server->service, server->options);

@@ -24,6 +24,7 @@
 #include "service/base/clock.h"
 #include "service/base/say.h"
 #include "service/core/backup.h"
+#include "service/core/retention_change.h"
 
 struct daemon {
     struct server server;
@@ -316,6 +317,9 @@ static int open_log(struct daemon *daemon)
         report_note("created a new log in %s; key= selects a separate log, and %s already holds another one", path,
                     options->data_dir);
     }
+    struct retention_change freed = {0};
+    retention_change_of_open(&freed, server->service, &options->log.retention);
+    retention_change_report(&freed, NULL);
     server->log_read_only = service_log_info(server->service, &info, NULL) == WALRUS_OK && info.read_only;
     service_pause_retention(server->service, options->read_only);
     server->started_ns = realtime_ns();

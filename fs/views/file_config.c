@@ -1,7 +1,7 @@
 /*
  * file_config.c - .config: the settings of a topic (topic_config.h), to be read and written. One write(2) is one
  * change, all of it or nothing, and carries its errno; it is durable when it returns. The reason of a refusal is in
- * .walrus/errors.
+ * .walrus/errors, and so is a note if a new retention frees entries at once.
  */
 #include <errno.h>
 
@@ -11,6 +11,7 @@
 #include "fs/transport/request.h"
 #include "fs/views/kinds.h"
 #include "service/base/buffer.h"
+#include "service/core/retention_change.h"
 #include "service/parse/topic_config.h"
 
 static int fill_config(struct request *request, const struct open_file *file, struct buffer *text)
@@ -47,9 +48,17 @@ static int change(struct request *request, const struct open_file *file)
         fs_note_refusal(request, error.system_errno, error.message);
         return error.system_errno;
     }
+    struct retention_change freed = {0};
+    if ((which & RULE_BIT(TOPIC_RULE_RETENTION)) != 0) {
+        retention_change_of_topic(&freed, fs->log, file->topic, &rules.retention);
+    }
     if (service_topic_set_rules(file->topic, &rules, which, &error) != WALRUS_OK) {
         fs_note_error(fs, error.system_errno, error.message);
         return error.system_errno;
+    }
+    if (retention_change_text(&freed, reason)) {
+        fs_note_refusal(request, ENODATA, reason);
+        retention_change_report(&freed, service_topic_name(file->topic));
     }
     return service_topic_sync(file->topic, &error) == WALRUS_OK ? 0 : fs_errno(fs, &error);
 }

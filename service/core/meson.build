@@ -12,6 +12,7 @@ service_sources += files(
   'operation.c',
   'points.c',
   'request.c',
+  'retention_change.c',
   'rows.c',
   'service_broker.c',
   'service_change.c',

@@ -12,6 +12,7 @@
 #include "service/mounted/mounted.h"
 #include "service/parse/words.h"
 #include "service/base/escape.h"
+#include "service/core/retention_change.h"
 #include "tools/cli/cli.h"
 #include "tools/cli/location.h"
 #include "tools/cli/log_notes.h"
@@ -370,6 +371,17 @@ static void pack_what_is_due(struct service *log)
         service_compress_due(log, waiting_bytes > writer.waiting_bytes ? waiting_bytes - writer.waiting_bytes : 0);
 }
 
+/* WALRUS_QUIET does not hide this note, because entries are lost. */
+static void note_retention(const struct cli *cli, const struct walrus_options *options, struct service *log)
+{
+    struct retention_change freed = {0};
+    char text[RETENTION_CHANGE_TEXT_BYTES];
+
+    retention_change_of_open(&freed, log, &options->retention);
+    if (retention_change_text(&freed, text))
+        cli_note(cli, "WALRUS_RETENTION: %s", text);
+}
+
 /* holder: as cli_try_log(); NULL: waits a while if another process has it, and says so. */
 static int open_log(const struct cli *cli, bool create, pid_t *holder, struct service **log)
 {
@@ -387,6 +399,7 @@ static int open_log(const struct cli *cli, bool create, pid_t *holder, struct se
     if (cli_connect(&options, false, log, &error) == WALRUS_OK) {
         if (!options.quiet && !service_is_remote(*log))
             note_opened(cli, &options, *log, is_new, is_second);
+        note_retention(cli, &options, *log);
         writer.is_open = create && !service_is_remote(*log);
         writer.waiting_bytes = writer.is_open ? bytes_to_pack(*log) : 0;
         return CLI_OK;

@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include "service/base/clock.h"
+#include "service/core/retention_change.h"
 #include "service/report/holds.h"
 #include "tools/cmd/commands.h"
 #include "tools/report/look.h"
@@ -361,12 +362,14 @@ static void print_unused_groups(struct service *log, const struct snapshot *snap
 /* ---- once, and again and again ------------------------------------------------------------------------------------
  */
 
-/* `WALRUS_RETENTION=RULE walrus stat` sets the retention of a log that is not mounted. It frees nothing. */
-static enum walrus_code store_named_retention(struct service *log, struct walrus_error *error)
+/* `WALRUS_RETENTION=RULE walrus stat` sets the retention of a log that is not mounted. The next writer frees by it. */
+static enum walrus_code store_named_retention(const struct cli *cli, struct service *log, struct walrus_error *error)
 {
     struct walrus_options named;
     struct walrus_log_info info;
     struct walrus_undo_info undo;
+    struct retention_change freed = {0};
+    char text[RETENTION_CHANGE_TEXT_BYTES];
     enum walrus_code code = walrus_options_init(&named, error);
 
     if (code != WALRUS_OK || named.retention.mode == WALRUS_RETAIN_INHERIT || service_is_remote(log) ||
@@ -382,7 +385,11 @@ static enum walrus_code store_named_retention(struct service *log, struct walrus
     if (info.retention.mode == named.retention.mode && info.retention.limit == named.retention.limit)
         return WALRUS_OK;
     service_pause_retention(log, true);
-    return service_log_configure(log, NULL, &named.retention, error);
+    retention_change_of_log(&freed, log, &named.retention);
+    code = service_log_configure(log, NULL, &named.retention, error);
+    if (code == WALRUS_OK && retention_change_text(&freed, text))
+        cli_note(cli, "WALRUS_RETENTION: %s", text);
+    return code;
 }
 
 static int stat_once(struct service *log, void *args)
@@ -391,7 +398,8 @@ static int stat_once(struct service *log, void *args)
     struct walrus_error error = {0};
     int status = CLI_OK;
 
-    if (store_named_retention(log, &error) == WALRUS_OK && snapshot_take(log, &stat->now, &error) == WALRUS_OK)
+    if (store_named_retention(stat->cli, log, &error) == WALRUS_OK &&
+        snapshot_take(log, &stat->now, &error) == WALRUS_OK)
         print_all(stat);
     else
         status = cli_fail(stat->cli, &error, NULL);

@@ -3,6 +3,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "service/core/retention_change.h"
 #include "service/parse/topic_config.h"
 #include "tools/cmd/commands.h"
 #include "tools/cli/output.h"
@@ -16,6 +17,7 @@ struct config {
     unsigned which;
     bool has_shown;
     struct topic_rules shown; /* of the first partition */
+    struct retention_change freed; /* in the partitions that were changed */
 };
 
 /* name=value, as in .config of a mount. */
@@ -121,20 +123,31 @@ static int configure(const struct topic_part *part, void *args)
         if (status != CLI_OK)
             return status;
     }
-    if (topic_config_resolve(part->log, &config->rules, &error) != WALRUS_OK ||
-        service_topic_set_rules(topic, &config->rules, config->which, &error) != WALRUS_OK ||
-        service_topic_sync(topic, &error) != WALRUS_OK)
+    if (topic_config_resolve(part->log, &config->rules, &error) != WALRUS_OK)
         return cli_fail(config->cli, &error, NULL);
-    return CLI_OK;
+    struct retention_change freed = config->freed;
+
+    if ((config->which & RULE_BIT(TOPIC_RULE_RETENTION)) != 0)
+        retention_change_of_topic(&freed, part->log, topic, &config->rules.retention);
+    if (service_topic_set_rules(topic, &config->rules, config->which, &error) != WALRUS_OK)
+        return cli_fail(config->cli, &error, NULL);
+    config->freed = freed;
+    return service_topic_sync(topic, &error) == WALRUS_OK ? CLI_OK : cli_fail(config->cli, &error, NULL);
 }
 
 static int run_topic_config(struct cli *cli, int argc, char **argv)
 {
     struct config config = {.cli = cli};
+    char text[RETENTION_CHANGE_TEXT_BYTES];
 
     cli_parse(cli, argc, argv, &config);
     cli->only_reads = config.which == 0;
-    return cli_on_topic(cli, cli->arguments[0], configure, &config);
+    int status = cli_on_topic(cli, cli->arguments[0], configure, &config);
+
+    config.freed.topic_count = 1; /* partitions are one topic */
+    if (retention_change_text(&config.freed, text))
+        cli_note(cli, "%s", text);
+    return status;
 }
 
 const struct command cmd_topic_config = {
@@ -148,6 +161,7 @@ const struct command cmd_topic_config = {
            "\v`sync=each` is the same as "
            "`--sync=each`.\n`unfinished=drop` drops a last line that has no newline, such as that of a killed writer. "
            "`unfinished=append`, the default, makes it an entry.\n"
+           "If a new retention frees entries at once, a note on standard error says how many.\n"
            "--json prints one object if nothing is changed: topic, sync, sync_inherited, retention, "
            "retention_inherited, framing, unfinished.",
     .rules = &topic_rule_table,

@@ -230,14 +230,19 @@ static void settle_retention(struct recovery *recovery)
         *in_force = *stored;
 }
 
+static bool has_new_retention(const struct recovery *recovery)
+{
+    const struct walrus_retention *stored = &recovery->stored_retention, *in_force = &recovery->log->options.retention;
+    return stored->mode != in_force->mode || stored->limit != in_force->limit;
+}
+
 /* Before anything is freed by it: whoever opens the log next and says nothing must not free more. */
 static enum walrus_code store_retention(struct recovery *recovery, struct walrus_error *error)
 {
     struct walrus_log *log = recovery->log;
-    const struct walrus_retention *stored = &recovery->stored_retention, *in_force = &log->options.retention;
-    if (stored->mode == in_force->mode && stored->limit == in_force->limit)
+    if (!has_new_retention(recovery))
         return WALRUS_OK;
-    struct catalog_record record = log_settings_record(in_force);
+    struct catalog_record record = log_settings_record(&log->options.retention);
     uint64_t ticket;
     enum walrus_code code = catalog_append(&log->catalog, &record, &ticket, error);
     if (code == WALRUS_OK)
@@ -455,6 +460,8 @@ enum walrus_code recovery_run(struct walrus_log *log, struct walrus_error *error
     }
     if (code == WALRUS_OK && !rewrite)
         code = store_retention(&recovery, error);
+    if (code == WALRUS_OK && has_new_retention(&recovery) && !log->is_replica)
+        retention_measure_open(log);
     log->mark.state = recovery.mark.state;
     if (!recovery.mark.clean || rewrite)
         log->mark.state.mark_id = 0;

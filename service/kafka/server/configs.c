@@ -7,6 +7,7 @@
 
 #include "service/base/say.h"
 #include "service/core/broker.h"
+#include "service/core/retention_change.h"
 
 #define RULE_NAME "walrus.retention" /* a config of our own, which can only be read */
 #define CHANGE_ATTEMPTS 50           /* each one that fails means that another change has succeeded */
@@ -300,6 +301,12 @@ static enum walrus_code apply_plan(struct kafka_request *request, struct service
                                    struct walrus_error *error)
 {
     unsigned which = plan->configs.changed;
+    const struct own_retention retention = {.is_own = plan->settings.retention.mode != WALRUS_RETAIN_INHERIT,
+                                            .rule = plan->settings.retention,
+                                            .size_limit = plan->extras.retention_bytes};
+    struct retention_change freed = {0};
+    if ((which & WALRUS_SET_RETENTION) != 0)
+        retention_change_of_topic(&freed, request->site->service, topic, &retention);
     enum walrus_code code = service_topic_configure_with_extras(topic, &plan->settings, &plan->extras,
                                                                 which | WALRUS_SET_ANNOTATION, error);
     /* Before level 3, a cluster goes on accepting what version 0.2.2 did, unless that would drop a limit. */
@@ -309,6 +316,8 @@ static enum walrus_code apply_plan(struct kafka_request *request, struct service
             kafka_log_unstored(request, service_topic_name(topic));
         code = service_topic_configure(topic, &plan->settings, which, error);
     }
+    if (code == WALRUS_OK)
+        retention_change_report(&freed, service_topic_name(topic));
     /* A crash must not bring back a rule that deletes more. A replicated change is durable already. */
     return code == WALRUS_OK && !request->site->is_cluster ? service_topic_sync(topic, error) : code;
 }

@@ -48,6 +48,12 @@ static void retentions_are_parsed(void **state)
     parse("age:5m", WALRUS_RETAIN_AGE, 300000);
     parse("age:2h", WALRUS_RETAIN_AGE, 7200000);
     parse("age:7d", WALRUS_RETAIN_AGE, 604800000);
+    parse("age:2weeks", WALRUS_RETAIN_AGE, UINT64_C(14) * 86400000);
+    parse("age:6months", WALRUS_RETAIN_AGE, UINT64_C(186) * 86400000);
+    parse("age:6mo", WALRUS_RETAIN_AGE, UINT64_C(186) * 86400000);
+    parse("3 Months", WALRUS_RETAIN_AGE, UINT64_C(93) * 86400000);
+    parse("1year", WALRUS_RETAIN_AGE, UINT64_C(366) * 86400000);
+    parse("age:1y 1month", WALRUS_RETAIN_AGE, UINT64_C(397) * 86400000);
     static const char *const wrong[] = {"",
                                         "inherit",
                                         "bytes",
@@ -66,7 +72,8 @@ static void retentions_are_parsed(void **state)
                                         "5000k",
                                         "0days",
                                         "0G",
-                                        "3 months",
+                                        "3 moons",
+                                        "age:1months2",
                                         "age:0s",
                                         "age:1ms2",
                                         "bytes:18446744073709551616",

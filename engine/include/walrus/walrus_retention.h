@@ -1,0 +1,26 @@
+/* walrus_retention.h - what a retention that was given to walrus_open() frees. */
+#ifndef WALRUS_RETENTION_H
+#define WALRUS_RETENTION_H
+
+#include <walrus/walrus.h>
+
+#ifdef __cplusplus
+extern "C" {
+#endif
+
+struct walrus_retention_effect {
+    uint64_t topic_count; /* the topics that lose entries */
+    uint64_t entry_count;
+    uint64_t stream_bytes;
+};
+
+/*
+ * If walrus_open() has replaced the log's stored retention by that of its options, returns what the new one frees at
+ * once, so that a program can tell its user. Otherwise, and for a replica, all counts are 0. Waits for no I/O.
+ */
+void walrus_retention_effect_of_open(struct walrus_log *log, struct walrus_retention_effect *effect);
+
+#ifdef __cplusplus
+}
+#endif
+#endif

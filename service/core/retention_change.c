@@ -1,0 +1,282 @@
+#include "service/core/retention_change.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include <walrus/walrus_retention.h>
+
+#include "service/base/buffer.h"
+#include "service/base/clock.h"
+#include "service/base/say.h"
+#include "service/core/backend.h"
+
+#define MS_NS UINT64_C(1000000)
+#define PART_BYTES 64U
+
+/* ---- measuring ---- */
+
+/* Where a topic will begin. */
+struct new_start {
+    struct walrus_position position;
+    bool is_upper_bound;
+};
+
+static uint64_t age_limit_ms(const struct own_retention *retention)
+{
+    return retention->rule.mode == WALRUS_RETAIN_AGE ? retention->rule.limit : UINT64_MAX;
+}
+
+static uint64_t size_limit(const struct own_retention *retention)
+{
+    if (retention->rule.mode == WALRUS_RETAIN_BYTES)
+        return retention->rule.limit;
+    return retention->size_limit != 0 ? retention->size_limit : UINT64_MAX;
+}
+
+static bool may_free_more(const struct own_retention *before, const struct own_retention *after)
+{
+    if (after->rule.mode == WALRUS_RETAIN_CONSUMED)
+        return before->rule.mode != WALRUS_RETAIN_CONSUMED;
+    return age_limit_ms(after) < age_limit_ms(before) || size_limit(after) < size_limit(before);
+}
+
+/* The default retention is `consumed` without undo. With undo it frees nothing at once, and stays as it is here. */
+static struct own_retention settle_default(struct walrus_retention rule, const struct walrus_undo_info *undo)
+{
+    bool has_undo = undo->settings.time_ms > 0 && undo->settings.bytes > 0;
+    if (rule.mode == WALRUS_RETAIN_DEFAULT && !has_undo)
+        rule.mode = WALRUS_RETAIN_CONSUMED;
+    return (struct own_retention){.rule = rule};
+}
+
+static bool get_rule_of_log(struct service *log, struct own_retention *rule, struct walrus_undo_info *undo)
+{
+    struct walrus_log_info info;
+    if (service_log_info(log, &info, NULL) != WALRUS_OK || service_undo_info(log, undo, NULL) != WALRUS_OK)
+        return false;
+    if (undo->default_retention)
+        info.retention.mode = WALRUS_RETAIN_DEFAULT;
+    *rule = settle_default(info.retention, undo);
+    return true;
+}
+
+/* For a caller who may not seek, or a damaged block. */
+static struct new_start start_at_end(const struct walrus_topic_info *info)
+{
+    return (struct new_start){{.sequence = info->next_sequence, .offset = info->next_offset}, true};
+}
+
+static struct new_start start_by_age(struct service_topic *topic, const struct walrus_topic_info *info,
+                                     uint64_t limit_ms)
+{
+    struct new_start start = {0};
+    uint64_t now_ns = realtime_ns();
+    if (limit_ms >= now_ns / MS_NS)
+        return start;
+    uint64_t oldest_ns = now_ns - limit_ms * MS_NS;
+    if (service_seek_time(topic, oldest_ns, &start.position, NULL) != WALRUS_OK && info->created_ns < oldest_ns)
+        return start_at_end(info);
+    return start;
+}
+
+static struct new_start start_by_size(struct service_topic *topic, const struct walrus_topic_info *info, uint64_t limit)
+{
+    struct new_start start = {.is_upper_bound = true};
+    if (info->block_count <= 1 || info->next_offset - info->first_offset <= limit)
+        return start;
+    if (service_seek_offset(topic, info->next_offset - limit, &start.position, NULL) != WALRUS_OK)
+        return start_at_end(info);
+    return start;
+}
+
+static int note_cursor(const struct service_cursor_report *report, void *context)
+{
+    uint64_t *lowest = context;
+    if (report->cursor.sequence < *lowest)
+        *lowest = report->cursor.sequence;
+    return 0;
+}
+
+static struct new_start start_by_cursors(struct service_topic *topic, const struct walrus_topic_info *info)
+{
+    struct new_start start = {.is_upper_bound = true};
+    uint64_t lowest = UINT64_MAX;
+    if (info->block_count <= 1 || service_topic_cursor_reports(topic, note_cursor, &lowest, NULL) != WALRUS_OK)
+        return start;
+    if (lowest == UINT64_MAX || lowest <= info->first_sequence)
+        return start;
+    if (service_seek_sequence(topic, lowest, &start.position, NULL) != WALRUS_OK)
+        return start_at_end(info);
+    return start;
+}
+
+static struct new_start find_start(struct service_topic *topic, const struct walrus_topic_info *info,
+                                   const struct own_retention *retention)
+{
+    if (retention->rule.mode == WALRUS_RETAIN_CONSUMED)
+        return start_by_cursors(topic, info);
+    if (retention->rule.mode == WALRUS_RETAIN_BYTES)
+        return start_by_size(topic, info, retention->rule.limit);
+    if (retention->rule.mode != WALRUS_RETAIN_AGE)
+        return (struct new_start){0};
+    struct new_start by_age = start_by_age(topic, info, retention->rule.limit);
+    if (retention->size_limit == 0)
+        return by_age;
+    struct new_start by_size = start_by_size(topic, info, retention->size_limit);
+    return by_size.position.sequence > by_age.position.sequence ? by_size : by_age;
+}
+
+static void add_topic(struct retention_change *change, struct service_topic *topic,
+                      const struct walrus_topic_info *info)
+{
+    struct new_start start = find_start(topic, info, &change->rule);
+    if (start.position.sequence <= info->first_sequence)
+        return;
+    change->topic_count++;
+    change->entry_count += start.position.sequence - info->first_sequence;
+    change->stream_bytes += start.position.offset - info->first_offset;
+    change->is_upper_bound = change->is_upper_bound || start.is_upper_bound;
+}
+
+void retention_change_of_topic(struct retention_change *change, struct service *log, struct service_topic *topic,
+                               const struct own_retention *wanted)
+{
+    struct walrus_topic_info info;
+    struct walrus_undo_info undo;
+    struct topic_rules present;
+    if (service_topic_info(topic, &info, NULL) != WALRUS_OK ||
+        service_topic_get_rules(topic, &info, &present, NULL) != WALRUS_OK)
+        return;
+    struct own_retention before = present.retention;
+    struct own_retention after = *wanted;
+    if (!before.is_own) /* a caller who may not ask the log still has the rule that the topic has reported */
+        (void)get_rule_of_log(log, &before, &undo);
+    if (!after.is_own && !get_rule_of_log(log, &after, &undo))
+        return;
+    if (!may_free_more(&before, &after))
+        return;
+    change->rule = after;
+    add_topic(change, topic, &info);
+}
+
+static int collect_name(const struct walrus_node *node, void *names)
+{
+    buffer_append(names, node->name, strlen(node->name) + 1);
+    return 0;
+}
+
+static void add_if_following(struct retention_change *change, struct service *log, const char *name)
+{
+    struct service_topic *topic = NULL;
+    struct walrus_topic_info info;
+    if (service_topic_open(log, name, 0, NULL, &topic, NULL) != WALRUS_OK)
+        return;
+    if (service_topic_info(topic, &info, NULL) == WALRUS_OK && info.retention_inherited)
+        add_topic(change, topic, &info);
+    service_topic_close(topic);
+}
+
+void retention_change_of_log(struct retention_change *change, struct service *log,
+                             const struct walrus_retention *wanted)
+{
+    struct own_retention before;
+    struct walrus_undo_info undo;
+    struct buffer names = {0};
+    if (!get_rule_of_log(log, &before, &undo))
+        return;
+    change->rule = settle_default(*wanted, &undo);
+    if (!may_free_more(&before, &change->rule))
+        return;
+    (void)service_list_topics(log, collect_name, &names, NULL);
+    for (size_t at = 0; at < names.length; at += strlen(names.chars + at) + 1)
+        add_if_following(change, log, names.chars + at);
+    buffer_free(&names);
+}
+
+void retention_change_of_open(struct retention_change *change, struct service *log,
+                              const struct walrus_retention *named)
+{
+    struct walrus_retention_effect effect;
+    if (named->mode == WALRUS_RETAIN_INHERIT || !log->backend->applies_inline)
+        return;
+    walrus_retention_effect_of_open(log->log, &effect);
+    change->rule = (struct own_retention){.rule = *named};
+    change->topic_count += effect.topic_count;
+    change->entry_count += effect.entry_count;
+    change->stream_bytes += effect.stream_bytes;
+}
+
+/* ---- telling ---- */
+
+struct unit {
+    uint64_t factor;
+    const char *one;
+    const char *many;
+};
+
+static const struct unit times[] = {{86400000, "day", "days"},
+                                    {3600000, "hour", "hours"},
+                                    {60000, "minute", "minutes"},
+                                    {1000, "second", "seconds"},
+                                    {1, "millisecond", "milliseconds"}};
+static const struct unit sizes[] = {{UINT64_C(1) << 40, "TiB", "TiB"},
+                                    {1U << 30, "GiB", "GiB"},
+                                    {1U << 20, "MiB", "MiB"},
+                                    {1U << 10, "KiB", "KiB"},
+                                    {1, "byte", "bytes"}};
+static const struct unit entries[] = {{1, "entry", "entries"}};
+
+/* In the largest unit that is exact. The last of the units has the factor 1. */
+static const char *in_words(uint64_t amount, const struct unit *unit, char text[PART_BYTES])
+{
+    while (amount % unit->factor != 0)
+        unit++;
+    amount /= unit->factor;
+    (void)snprintf(text, PART_BYTES, "%" PRIu64 " %s", amount, amount == 1 ? unit->one : unit->many);
+    return text;
+}
+
+static void describe_rule(const struct own_retention *retention, char *text, size_t size)
+{
+    const struct walrus_retention *rule = &retention->rule;
+    char age[PART_BYTES];
+    char bytes[PART_BYTES];
+    if (rule->mode == WALRUS_RETAIN_BYTES)
+        (void)snprintf(text, size, "the newest %s", in_words(rule->limit, sizes, bytes));
+    else if (rule->mode != WALRUS_RETAIN_AGE)
+        (void)snprintf(text, size, "only entries that are not consumed");
+    else if (retention->size_limit == 0)
+        (void)snprintf(text, size, "entries for %s", in_words(rule->limit, times, age));
+    else
+        (void)snprintf(text, size, "entries for %s, and at most the newest %s", in_words(rule->limit, times, age),
+                       in_words(retention->size_limit, sizes, bytes));
+}
+
+bool retention_change_text(const struct retention_change *change, char text[RETENTION_CHANGE_TEXT_BYTES])
+{
+    char rule[3 * PART_BYTES];
+    char count[PART_BYTES];
+    char topics[PART_BYTES] = "";
+    if (change->entry_count == 0)
+        return false;
+    describe_rule(&change->rule, rule, sizeof rule);
+    if (change->topic_count > 1)
+        (void)snprintf(topics, sizeof topics, " in %" PRIu64 " topics", change->topic_count);
+    int length = snprintf(text, RETENTION_CHANGE_TEXT_BYTES,
+                          "the new retention keeps %s, so it frees %s%s (%" PRIu64 " bytes)%s", rule,
+                          change->is_upper_bound ? "up to " : "", in_words(change->entry_count, entries, count),
+                          change->stream_bytes, topics);
+    return length > 0;
+}
+
+void retention_change_report(const struct retention_change *change, const char *topic)
+{
+    char text[RETENTION_CHANGE_TEXT_BYTES];
+    if (!retention_change_text(change, text))
+        return;
+    if (topic != NULL)
+        report_note("topic '%s': %s", topic, text);
+    else
+        report_note("%s", text);
+}

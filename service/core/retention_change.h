@@ -1,0 +1,40 @@
+/*
+ * retention_change.h - what a new retention frees at once, as a sentence for the user who sets it.
+ *
+ * The measuring calls only read, through any back end, and must come before the change. They never stand in its way:
+ * a topic that cannot be measured is left out.
+ */
+#ifndef WALRUS_SERVICE_RETENTION_CHANGE_H
+#define WALRUS_SERVICE_RETENTION_CHANGE_H
+
+#include "service/core/service.h"
+
+#define RETENTION_CHANGE_TEXT_BYTES 256U
+
+/* Zero-initialize it. Each call adds to the counts. */
+struct retention_change {
+    struct own_retention rule; /* the one that will be in force */
+    uint64_t topic_count;
+    uint64_t entry_count;
+    uint64_t stream_bytes;
+    bool is_upper_bound; /* only whole blocks go, or something else may hold entries back */
+};
+
+void retention_change_of_topic(struct retention_change *change, struct service *log, struct service_topic *topic,
+                               const struct own_retention *wanted);
+
+/* Measures all topics that follow the log's retention. */
+void retention_change_of_log(struct retention_change *change, struct service *log,
+                             const struct walrus_retention *wanted);
+
+/* The change that the options of a local log have made when it was opened. */
+void retention_change_of_open(struct retention_change *change, struct service *log,
+                              const struct walrus_retention *named);
+
+/* Returns false if the change frees nothing. */
+bool retention_change_text(const struct retention_change *change, char text[RETENTION_CHANGE_TEXT_BYTES]);
+
+/* Writes that text to the daemon's log. `topic` is NULL for the log's own retention. */
+void retention_change_report(const struct retention_change *change, const char *topic);
+
+#endif
