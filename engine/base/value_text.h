@@ -41,7 +41,7 @@ enum value_verdict value_size(struct value_text text, uint64_t *bytes);
 enum value_verdict value_duration(struct value_text text, uint64_t bare_unit_ns, uint64_t result_unit_ns,
                                   uint64_t *duration);
 
-/* A duration in ms that needs a unit, and may be in months or years. They count as 31 and 366 days, so none is short. */
+/* A duration in ms that needs a unit, and may be in months or years. They count as 31 and 366 days. */
 enum value_verdict value_age_ms(struct value_text text, uint64_t *age_ms);
 
 #endif

@@ -6,9 +6,9 @@
 #define GROWTH 4U
 #define SECOND_NS UINT64_C(1000000000)
 #define FILL_SECONDS 60U
-#define QUIET_BYTES_MIN ((uint64_t)96 << 10)
+#define QUIET_BYTES_MIN ((uint64_t)88 << 10)
 #define QUIET_BYTES_MAX ((uint64_t)1 << 20)
-#define QUIET_SHARE 8U /* the quiet size grows by this fraction of the topic's disk space */
+#define QUIET_SHARE 12U /* the quiet size grows by this fraction of the topic's disk space */
 #define AFTER_PACK_BYTES_MAX ((uint64_t)64 << 10)
 
 uint64_t block_size_quiet_locked(const struct walrus_topic *topic)

@@ -1,5 +1,6 @@
 #!/bin/bash
 # Wherever a new retention frees entries at once, a note says how it was read and how much goes. No other change has one.
+# shellcheck disable=SC2317 # says() calls the commands that it is given
 # shellcheck source=tests/fs/lib.sh
 . "$(dirname "$0")/../../fs/lib.sh"
 : "${WALRUS:=walrus}"

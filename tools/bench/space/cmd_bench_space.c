@@ -181,8 +181,8 @@ const struct command cmd_bench_space = {
            "steady: a writer and the packer share one core for five durations, with a delay of one duration. Packing "
            "keeps up if the input that is not yet packed stays near the delay. The row then offers four times the "
            "rate.\n\n"
-           "quiet: topics that get few lines, for weeks of a simulated clock and without walrus compress. The result is "
-           "the disk space on the worst day, against an allowance of 1.5 times gzip -6 plus 128 KiB for each topic.\n\n"
+           "quiet: topics that get few lines, for weeks of a simulated clock and without walrus compress. The result "
+           "is the disk space on the worst day, against an allowance of 1.5 times gzip -6 plus 128 KiB a topic.\n\n"
            "--json: one object per result: what, value, unit, detail.",
     .options = bench_space_options,
     .run = run_bench_space,

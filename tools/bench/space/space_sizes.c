@@ -47,8 +47,7 @@ int space_measure_gzip(struct space *space, const char *input_path, uint64_t *by
     struct stat attributes;
 
     (void)snprintf(path, sizeof(path), "%s/input.gz", space->servers.dir);
-    int status =
-        clients_run(&space->bench, "gzip -6 <\"$1\" >\"$2\"", (const char *[4]){input_path, path}, NULL);
+    int status = clients_run(&space->bench, "gzip -6 <\"$1\" >\"$2\"", (const char *[4]){input_path, path}, NULL);
     if (status != CLI_OK)
         return status;
     if (stat(path, &attributes) != 0)
