@@ -12,6 +12,7 @@
 #include "service/core/backend.h"
 
 #define MS_NS UINT64_C(1000000)
+#define DAY_MS UINT64_C(86400000)
 #define PART_BYTES 64U
 
 /* ---- measuring ---- */
@@ -131,6 +132,7 @@ static void add_topic(struct retention_change *change, struct service_topic *top
                       const struct walrus_topic_info *info)
 {
     struct new_start start = find_start(topic, info, &change->rule);
+    change->held_count += info->next_sequence - info->first_sequence;
     if (start.position.sequence <= info->first_sequence)
         return;
     change->topic_count++;
@@ -215,7 +217,7 @@ struct unit {
     const char *many;
 };
 
-static const struct unit times[] = {{86400000, "day", "days"},
+static const struct unit times[] = {{DAY_MS, "day", "days"},
                                     {3600000, "hour", "hours"},
                                     {60000, "minute", "minutes"},
                                     {1000, "second", "seconds"},
@@ -267,6 +269,18 @@ bool retention_change_text(const struct retention_change *change, char text[RETE
                           "the new retention keeps %s, so it frees %s%s (%" PRIu64 " bytes)%s", rule,
                           change->is_upper_bound ? "up to " : "", in_words(change->entry_count, entries, count),
                           change->stream_bytes, topics);
+    return length > 0;
+}
+
+bool retention_change_warning(const struct retention_change *change, char text[RETENTION_CHANGE_TEXT_BYTES])
+{
+    char age[PART_BYTES];
+    char count[PART_BYTES];
+    if (change->held_count == 0 || age_limit_ms(&change->rule) >= DAY_MS)
+        return false;
+    int length = snprintf(text, RETENTION_CHANGE_TEXT_BYTES,
+                          "the new retention keeps entries for %s, so it will soon free the topic's %s",
+                          in_words(change->rule.rule.limit, times, age), in_words(change->held_count, entries, count));
     return length > 0;
 }
 

@@ -18,6 +18,7 @@ struct retention_change {
     uint64_t entry_count;
     uint64_t stream_bytes;
     bool is_upper_bound; /* only whole blocks go, or something else may hold entries back */
+    uint64_t held_count; /* all entries of the topics that were measured */
 };
 
 void retention_change_of_topic(struct retention_change *change, struct service *log, struct service_topic *topic,
@@ -34,7 +35,10 @@ void retention_change_of_open(struct retention_change *change, struct service *l
 /* Returns false if the change frees nothing. */
 bool retention_change_text(const struct retention_change *change, char text[RETENTION_CHANGE_TEXT_BYTES]);
 
-/* Writes that text to the daemon's log. `topic` is NULL for the log's own retention. */
+/* For a change that frees nothing yet. Returns false unless an age limit of less than a day soon frees all entries. */
+bool retention_change_warning(const struct retention_change *change, char text[RETENTION_CHANGE_TEXT_BYTES]);
+
+/* Writes retention_change_text() to the daemon's log. `topic` is NULL for the log's own retention. */
 void retention_change_report(const struct retention_change *change, const char *topic);
 
 #endif

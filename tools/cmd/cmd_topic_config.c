@@ -145,7 +145,8 @@ static int run_topic_config(struct cli *cli, int argc, char **argv)
     int status = cli_on_topic(cli, cli->arguments[0], configure, &config);
 
     config.freed.topic_count = 1; /* partitions are one topic */
-    if (retention_change_text(&config.freed, text))
+    if (retention_change_text(&config.freed, text) ||
+        (isatty(STDERR_FILENO) && retention_change_warning(&config.freed, text)))
         cli_note(cli, "%s", text);
     return status;
 }

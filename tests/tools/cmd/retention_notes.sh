@@ -1,5 +1,5 @@
 #!/bin/bash
-# Wherever a new retention frees entries at once, a note says how it was read and how much goes. No other change has one.
+# Wherever a new retention frees entries at once, a note says how it was read and how much goes. Scripts get no other note.
 # shellcheck disable=SC2317 # says() calls the commands that it is given
 # shellcheck source=tests/fs/lib.sh
 . "$(dirname "$0")/../../fs/lib.sh"
@@ -59,6 +59,13 @@ stat_quietly() { walrus stat >/dev/null; }
 check_topic_config alone
 start
 check_topic_config served
+
+fill young script
+says "nothing goes yet" "" walrus topic config script retention=age:60m
+if command -v script >/dev/null || leave_out "a terminal needs script"; then
+    script -qec "'$WALRUS' -D '$DATA' topic config young retention=age:61m" /dev/null </dev/null >"$WORK/out"
+    grep -q "for 61 minutes, so it will soon free the topic's 1000 entries" "$WORK/out" || fail "no note on a terminal"
+fi
 
 fill file
 echo retention=age:1ms >"$MNT/.config/file"
