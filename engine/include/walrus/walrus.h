@@ -91,8 +91,8 @@ enum walrus_retention_mode {
     WALRUS_RETAIN_CONSUMED,
     WALRUS_RETAIN_ALL,         /* only walrus_topic_trim() frees entries */
     WALRUS_RETAIN_BYTES,       /* at least the newest `limit` bytes of the stream are kept */
-    /* each entry is kept for at least `limit` ms, and freed within twice that plus a few seconds. Nothing is freed
-     * while the log is closed */
+    /* each entry is kept for at least `limit` ms, and freed within a quarter more, or a few seconds. Nothing is
+     * freed while the log is closed */
     WALRUS_RETAIN_AGE,
     WALRUS_RETAIN_DEFAULT      /* only to set a log's retention: back to that of a new log, which is reported as
                                   WALRUS_RETAIN_CONSUMED but keeps consumed entries for undo (walrus_undo.h) */
@@ -208,7 +208,10 @@ enum walrus_code walrus_sync_policy_parse(const char *text, struct walrus_sync_p
 enum walrus_code walrus_consistency_parse(const char *text, struct walrus_consistency *consistency,
                                           struct walrus_error *error);
 
-/* Parses a retention: "default", "consumed", "all", "bytes:SIZE" or "age:TIME" (with a unit). 0 is invalid. */
+/*
+ * Parses a retention: "default", "consumed", "all", "bytes:SIZE" or "age:TIME" (with a unit). 0 is invalid. TIME may
+ * also be in months of 31 days, or years of 366.
+ */
 enum walrus_code walrus_retention_parse(const char *text, struct walrus_retention *retention,
                                         struct walrus_error *error);
 

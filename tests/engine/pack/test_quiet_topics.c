@@ -207,6 +207,7 @@ static void a_topic_goes_from_quiet_to_busy_and_back(void **state)
             pass_minutes(temp, 0);
             seconds_ahead += 59;
         }
+        assert_small(topic, round);
     }
     write_for_days(temp, topic, 1, 1, 1);
     close_quiet(temp, topic);
