@@ -13,7 +13,9 @@
 #define ROUND_BYTES ((uint64_t)64 << 20)
 #define BRIEF_ROUND_BYTES ((uint64_t)4 << 20)
 #define ROUND_BLOCKS 1024U
-#define FAST_ABOVE_BYTES ((uint64_t)1 << 30) /* while this much waits, the thread trades size for speed */
+/* The small blocks of quiet topics make poorer packs, and at their size a higher level costs little. */
+#define SMALL_BLOCK_BYTES ((uint64_t)192 << 10)
+#define SMALL_BLOCK_LEVEL 9
 /* With less free space than this, each pack frees its block before the next one is written. */
 #define SHORT_OF_SPACE_BYTES ((uint64_t)256 << 20)
 
@@ -80,17 +82,24 @@ static enum walrus_code make_durable(struct walrus_topic *topic, uint64_t end_se
     return is_durable || SABOTAGED(pack_before_data) ? WALRUS_OK : topic_sync_all(topic, error);
 }
 
+static int level_for(const struct block *block, bool hurries)
+{
+    if (hurries)
+        return PACK_LEVEL_FAST;
+    return block->bytes <= SMALL_BLOCK_BYTES ? SMALL_BLOCK_LEVEL : PACK_LEVEL;
+}
+
 static int encode(struct pack_round *round, const struct block *block, uint64_t end_sequence)
 {
     struct packer *packer = &round->log->packer;
-    bool hurries = pack_round_is_in_background(round) && atomic_load(&round->log->waiting_bytes) > FAST_ABOVE_BYTES;
+    bool hurries = pack_round_is_in_background(round) && packer->is_far_behind;
     bool may_rest = pack_round_is_in_background(round) && !hurries && !round->is_short_of_space;
     const struct pack_source source = {.file = block->segment->file,
                                        .segment_offset = block->segment_offset,
                                        .seed = block->seed,
                                        .end_sequence = end_sequence,
                                        .used_bytes = atomic_load(&block->end_place),
-                                       .level = hurries ? PACK_LEVEL_FAST : PACK_LEVEL,
+                                       .level = level_for(block, hurries),
                                        .stops = pack_round_is_in_background(round) ? &packer->stops : NULL,
                                        .after_frame = may_rest ? pack_pace_after_frame : NULL,
                                        .context = round->pace};
