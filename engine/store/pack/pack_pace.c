@@ -15,7 +15,6 @@
  * are no measure of that: they grow by whole blocks, and retention hides their growth.
  */
 #define LEAD_FACTOR 2U
-#define BEHIND_BYTES ((uint64_t)1 << 30)
 /* The packer judges its waits over this long, which is several time slices. */
 #define WINDOW_NS UINT64_C(20000000)
 /* Beside one busy thread, the packer waits as long as it runs. With this factor it takes 3 % of their processor. */
@@ -57,16 +56,11 @@ void pack_pace_begin(struct pack_pace *pace, struct walrus_log *log)
     read_counters(pace);
 }
 
-bool pack_pace_is_behind(const struct walrus_log *log)
-{
-    return atomic_load(&log->waiting_bytes) > BEHIND_BYTES;
-}
-
 uint64_t pack_pace_rest_ns(struct pack_pace *pace, const struct pack_progress *frame)
 {
     const struct pack_pace before = *pace;
     read_counters(pace);
-    if (pack_pace_is_behind(pace->log)) {
+    if (pace->log->packer.is_far_behind) {
         pace->owed_bytes = 0; /* work without rests leaves no debt */
         return 0;
     }

@@ -41,9 +41,6 @@ struct pack_pace {
 /* Call it in the thread that will rest. */
 void pack_pace_begin(struct pack_pace *pace, struct walrus_log *log);
 
-/* Whether so much waits that the packer trades size for speed, and rests only to free a busy processor. */
-bool pack_pace_is_behind(const struct walrus_log *log);
-
 /* Counts a frame that has been encoded, and returns how long to rest for the log's users. */
 uint64_t pack_pace_rest_ns(struct pack_pace *pace, const struct pack_progress *frame);
 

@@ -4,3 +4,6 @@ on_backends += {
 on_memory += {
   'samples': files('test_samples.c'),
 }
+test('quiet topics on memory', executable('test_quiet_topics', 'test_quiet_topics.c', include_directories: test_includes,
+  link_with: temp_log, link_args: '-Wl,--wrap=clock_gettime', dependencies: [walrus_dep, cmocka]),
+  env: many_opens + {'WALRUS_TEST_BACKEND': 'memory'}, suite: ['unit', 'on-memory'], timeout: 180)

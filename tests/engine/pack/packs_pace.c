@@ -164,9 +164,9 @@ static void a_backlog_does_not_end_that_rest_but_a_stop_does(void **state)
     struct walrus_topic *topic = open_without_threads(temp);
     assert_true(naps_on_a_busy_processor(temp->log) > 1);
 
-    atomic_fetch_add(&temp->log->waiting_bytes, 2 * BURST_BYTES);
+    temp->log->packer.is_far_behind = true;
     assert_true(naps_on_a_busy_processor(temp->log) > 1);
-    atomic_fetch_sub(&temp->log->waiting_bytes, 2 * BURST_BYTES);
+    temp->log->packer.is_far_behind = false;
 
     log_to_interrupt = temp->log;
     assert_int_equal(naps_on_a_busy_processor(temp->log), 1);

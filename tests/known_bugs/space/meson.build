@@ -8,16 +8,6 @@ foreach each : [
     'a restart on a full disk repeats acknowledged jobs':
       ['a_restart_on_a_full_disk_repeats_no_acknowledged_job', 'was acknowledged, and is delivered again'],
   }],
-  ['quiet_topics', 'memory', ['clock_gettime'], {
-    'a line every ten minutes takes too much disk': ['a_line_every_ten_minutes_stays_small', 'the topic is too large'],
-    'a line each minute takes too much disk': ['a_line_each_minute_stays_small', 'the topic is too large'],
-    'rare writes of several lines take too much disk': ['thirty_lines_in_each_write_stay_small', 'the topic is too large'],
-    'lines from a periodic command take too much disk':
-      ['a_command_every_few_minutes_keeps_its_topic_small', 'the topic is too large'],
-    'an idle slow topic stays plain': ['a_slow_topic_is_packed_after_an_idle_day', 'the topic is too large'],
-    'an age limit keeps the lines of a quiet topic too long':
-      ['an_age_limit_is_exceeded_by_at_most_a_quarter', 'a limit of 60 minutes keeps a line'],
-  }],
   ['packing_costs', 'fd-no-uring', [], {
     'topics that are read side by side are decoded again and again':
       ['topics_that_are_read_side_by_side_are_decoded_at_most_twice', 'side by side decodes more than twice'],
@@ -32,13 +22,6 @@ foreach each : [
   foreach name, bug : each[3]
     known_bugs += {name: {'command': [program, bug[0]], 'shows': bug[1], 'env': {'WALRUS_TEST_BACKEND': each[1]}}}
   endforeach
-endforeach
-
-foreach name, bug : {
-  'an age in months is refused': ['age_in_words', 'age:6months is refused'],
-  'an age of 6m frees the history in silence': ['age_that_frees_entries', 'frees a day-old history in silence'],
-}
-  known_bugs += {name: {'command': [bash.full_path(), files('commands.sh'), bug[0]], 'shows': bug[1], 'depends': walrus_tool}}
 endforeach
 
 foreach name, bug : {
