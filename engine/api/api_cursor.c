@@ -225,6 +225,13 @@ static enum walrus_code resolve_settings(const struct walrus_cursor *cursor,
     return log_check_writable(topic->log, error);
 }
 
+static bool is_groups_target(const struct walrus_cursor *cursor, const char *dead_letter)
+{
+    struct walrus_queue_settings of_group;
+    group_queue_settings(log_groups(cursor->shared->topic->log), cursor->shared->group, &of_group);
+    return strcmp(of_group.dead_letter, dead_letter) == 0;
+}
+
 /* Whether this log has the topic, or may create it without asking the logs that share its names. */
 static bool is_at_home(struct walrus_log *log, const char *name)
 {
@@ -329,6 +336,8 @@ enum walrus_code walrus_cursor_take_jobs(struct walrus_cursor *cursor, const str
     struct walrus_error own;
     terms.lease_ms = settings->job_timeout_ms;
     terms.dead_letter = settings->dead_letter;
+    terms.is_groups_target =
+        terms.max_deliveries > 0 && (settings == &stored || is_groups_target(cursor, settings->dead_letter));
     terms.stops_before_last = (flags & WALRUS_BEFORE_LAST) != 0;
     api_prepare_timer(topic->log);
     PROBE3(read_begin, topic->id, topic->name, PROBE_READ_TAKE);
@@ -528,7 +537,8 @@ enum walrus_code walrus_cursor_claim_jobs(struct walrus_cursor *cursor, uint64_t
         return code;
     const struct take_terms terms = {.lease_ms = settings->job_timeout_ms,
                                      .max_deliveries = log_moves_overdue_jobs(topic->log) ? max_deliveries : 0,
-                                     .dead_letter = settings->dead_letter};
+                                     .dead_letter = settings->dead_letter,
+                                     .is_groups_target = is_groups_target(cursor, settings->dead_letter)};
     api_prepare_timer(topic->log);
     return topic_note_fault(topic, cursor_claim(cursor, sequence, count, &terms, &own), &own, error);
 }

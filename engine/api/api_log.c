@@ -13,6 +13,7 @@
 #include <sys/stat.h>
 
 #include "api/api_check.h"
+#include "api/api_consume.h"
 #include "base/bytes.h"
 #include "base/error.h"
 #include "format/block_header.h"
@@ -22,6 +23,7 @@
 #include "store/files/file_names.h"
 #include "store/files/rollback.h"
 #include "store/check/inspect.h"
+#include "store/consume/overdue.h"
 #include "store/log/log.h"
 #include "store/check/repair.h"
 
@@ -181,6 +183,10 @@ static enum walrus_code open_checked(const struct walrus_options *options, bool 
         code = open_until_changed(options, is_replica, log, error);
     else if (code == WALRUS_OK)
         code = (may_fall_back ? open_as_possible : open_log)(options, is_replica, log, error);
+    if (code == WALRUS_OK && !is_replica) {
+        api_prepare_timer(*log);
+        overdue_resume(*log);
+    }
     return prefix_log("open", options->data_dir, options->instance_key, code, error);
 }
 

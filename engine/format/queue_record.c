@@ -20,6 +20,8 @@ enum {
 
 /* The stored kind of a QUEUE_DELIVERIES with is_rescheduled. */
 #define KIND_RESCHEDULED 6U
+/* In place of the time of a delay's record. */
+#define MARK_LAST 1U
 
 static uint32_t checksum(const uint8_t bytes[QUEUE_RECORD_BYTES], uint64_t log_id)
 {
@@ -52,7 +54,8 @@ void queue_record_encode(const struct queue_record *record, uint64_t log_id, uin
         store_le64(bytes + AT_A, record->range.first);
         store_le64(bytes + AT_B, record->range.end);
         store_le64(bytes + AT_C, record->range.due_ns);
-        store_le64(bytes + AT_D, record->range.written_ns);
+        bool is_last = record->range.is_last && record->range.due_ns == 0;
+        store_le64(bytes + AT_D, is_last ? MARK_LAST : record->range.written_ns);
     }
     store_le32(bytes + AT_CRC, checksum(bytes, log_id));
 }
@@ -81,7 +84,8 @@ bool queue_record_decode(const uint8_t bytes[QUEUE_RECORD_BYTES], uint64_t log_i
     record->range.end = b;
     record->range.deliveries = small;
     record->range.due_ns = c;
-    record->range.written_ns = load_le64(bytes + AT_D);
+    record->range.is_last = kind == QUEUE_DELIVERIES && c == 0 && load_le64(bytes + AT_D) == MARK_LAST;
+    record->range.written_ns = record->range.is_last ? 0 : load_le64(bytes + AT_D);
     record->range.is_rescheduled = is_rescheduled;
     return a < b && c <= INT64_MAX;
 }

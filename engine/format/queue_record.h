@@ -48,6 +48,7 @@ struct queue_record {
             uint64_t due_ns;     /* since the epoch; 0: not delayed */
             uint64_t written_ns; /* of a delay: the time of the record */
             bool is_rescheduled; /* of QUEUE_DELIVERIES: the entries' own due times no longer count */
+            bool is_last; /* without a delay: their last delivery has begun, bound for the group's dead-letter topic */
         } range;
         struct queue_totals totals;
         struct queue_move move;

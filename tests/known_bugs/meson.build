@@ -12,7 +12,6 @@ if get_option('mount') and get_option('tools') and have_cluster and have_kafka
   known_bug_environment = {'WALRUS': walrus_tool.full_path(), 'WALRUSFS': walrusfs.full_path(), 'WALRUS_CLI': walrus_cli.full_path()}
   subdir('cluster')
   subdir('commands')
-  subdir('jobs')
   subdir('space')
   if get_option('b_sanitize') == 'none'
     known_bugs += {'a kill during a page fault hangs a mount without revive': {

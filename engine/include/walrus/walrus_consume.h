@@ -301,7 +301,9 @@ uint32_t walrus_backoff_delay_ms(uint32_t backoff_ms, uint32_t deliveries, uint6
  * An entry whose last delivery ends by its job timeout is overdue. A thread of the log then moves it without waiting
  * for a take; see walrus_consumers_expire(). If the handle is closed first, the entry can be taken or claimed at once,
  * and is overdue at that timeout, or after ten minutes at most. If the handles of a cursor name different dead-letter
- * topics, the entry goes to that of the latest last delivery.
+ * topics, the entry goes to that of the latest last delivery. If that is the group's dead-letter topic, this outlasts
+ * a close or a crash of the log. The entry is then overdue one job timeout of the group after the next open, but after
+ * 10 seconds at least and ten minutes at most.
  */
 enum walrus_code walrus_cursor_take_jobs(struct walrus_cursor *cursor, const struct walrus_read_limits *limits,
                                          unsigned flags, const struct walrus_queue_settings *settings,

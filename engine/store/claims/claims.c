@@ -113,11 +113,14 @@ bool claims_apply(struct claims *claims, const struct queue_record *record)
     outstanding_set_rescheduled(&claims->outstanding, first, end, record->range.is_rescheduled);
     outstanding_set_deliveries(&claims->outstanding, first, end, record->range.deliveries);
     uint64_t due_ns = record->range.due_ns != 0 ? record->range.due_ns : NO_LEASE;
-    if (due_ns == NO_LEASE && claims->outstanding.delayed_entries == 0)
+    struct claim_terms terms = {.lease_end_ns = due_ns};
+    if (record->range.is_last)
+        terms = (struct claim_terms){.lease_end_ns = NO_LEASE, .taken_ns = NO_LEASE, .is_last = true};
+    else if (due_ns == NO_LEASE && claims->outstanding.delayed_entries == 0 && claims->outstanding.last_entries == 0)
         return true;
     if (!outstanding_cut(&claims->outstanding, first, end)) /* the new count may have joined neighbors */
         return false;
-    outstanding_pass(&claims->outstanding, first, end, &(struct claim_terms){.lease_end_ns = due_ns});
+    outstanding_pass(&claims->outstanding, first, end, &terms);
     return true;
 }
 
@@ -158,6 +161,7 @@ void claims_list_deliveries(const struct claims *claims, uint64_t first, uint64_
                                       .range = {max_u64(range->first, first), min_u64(range->end, end),
                                                 deliveries_changed(range->deliveries, change), due_time(range, clock)}};
         record.range.is_rescheduled = range->is_rescheduled;
+        record.range.is_last = claims->stores_last && range->is_last && change == 0;
         if (range->deliveries > 0 || change != 0 || record.range.due_ns != 0 || range->is_rescheduled)
             queue_records_add(records, &record);
         first = range->end;

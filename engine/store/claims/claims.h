@@ -20,6 +20,7 @@
 struct claims {
     struct walrus_position position;
     struct outstanding outstanding;
+    bool stores_last; /* records mark the last deliveries, because these go to the group's dead-letter topic */
 };
 
 /* Records that are being collected, without their keys. Zero-initialize it. */
@@ -55,7 +56,10 @@ uint64_t claims_overtake(struct claims *claims, struct walrus_position begin, bo
 uint64_t claims_count_unfinished(const struct claims *claims, const struct gap_list *gaps, uint64_t first,
                                  uint64_t end);
 
-/* Applies a record with a range, to claims whose times count from the epoch. False when out of memory. */
+/*
+ * Applies a record with a range, to claims whose times count from the epoch. A last delivery is orphaned, but never
+ * overdue. False when out of memory.
+ */
 bool claims_apply(struct claims *claims, const struct queue_record *record);
 
 /* Adds a QUEUE_DONE for each finished run in first .. end - 1. */

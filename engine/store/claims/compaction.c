@@ -94,7 +94,8 @@ static bool replace(struct outstanding *set, uint64_t first, uint64_t end, const
                                             .deliveries = record->range.deliveries,
                                             .lease_end_ns = is_delayed ? record->range.due_ns : NO_LEASE,
                                             .available = !is_delayed,
-                                            .is_rescheduled = record->range.is_rescheduled};
+                                            .is_rescheduled = record->range.is_rescheduled,
+                                            .is_last = record->range.is_last};
     if (!outstanding_cut(set, first, end))
         return false;
     outstanding_remove(set, first, end);
@@ -122,7 +123,7 @@ bool compaction_add_deliveries(struct compaction *compaction, const struct queue
 int compaction_list(const struct compaction *compaction, int (*write)(struct queue_records *records, void *context),
                     void *context)
 {
-    const struct claims counted = {.outstanding.root = compaction->counted.root};
+    const struct claims counted = {.outstanding.root = compaction->counted.root, .stores_last = true};
     const struct outstanding_range *range = outstanding_first(&compaction->counted);
     struct queue_records records = {0};
     int rc = 0;

@@ -78,14 +78,14 @@ static enum walrus_code deliver_locked(struct walrus_cursor *handle, const struc
     uint64_t repeated = run->again ? outstanding_delivered(&cursor->claims.outstanding, first, end) : 0;
     bool is_last = is_last_delivery_locked(cursor, run, terms);
     bool is_marked = is_last && log_moves_overdue_jobs(cursor->topic->log);
-    if (is_marked && !overdue_set_target_locked(cursor, terms->dead_letter))
+    if (is_marked && !overdue_set_target_locked(cursor, terms->dead_letter, terms->is_groups_target))
         return group_cursor_no_memory(cursor->topic, error);
     enum walrus_code code = WALRUS_OK;
     cursor->queue.redeliveries += repeated;
     cursor->queue.totals_changed |= repeated > 0;
     cursor->queue.claims_changed = true;
     if (terms->as_jobs || backoff_ms != 0)
-        code = queue_state_save_deliveries_locked(cursor, first, end, 1, error);
+        code = queue_state_save_deliveries_locked(cursor, first, end, 1, is_marked, error);
     struct claim_terms claim = claim_of(handle, terms->lease_ms, terms->as_jobs, 1);
     claim.backoff_ms = is_last ? 0 : backoff_ms; /* after its last delivery an entry only moves, so it need not wait */
     claim.is_last = is_marked;
@@ -280,10 +280,13 @@ static enum walrus_code claim_locked(struct walrus_cursor *handle, uint64_t firs
         return code;
     if (!claims_extend(claims, end) || !claims_drop_gaps(claims, &cursor->topic->gaps) ||
         (has_last_locked(cursor, first, end, terms->max_deliveries) &&
-         !overdue_set_target_locked(cursor, terms->dead_letter)) ||
+         !overdue_set_target_locked(cursor, terms->dead_letter, terms->is_groups_target)) ||
         !outstanding_cut(&claims->outstanding, first, end))
         return group_cursor_no_memory(cursor->topic, error);
+    /* The close must store the marks as they are now. */
+    cursor->queue.claims_changed |= claims->outstanding.last_entries > 0;
     hold_claimed_locked(handle, first, end, terms);
+    cursor->queue.claims_changed |= claims->outstanding.last_entries > 0;
     cursor_worker_note_leases(cursor);
     return WALRUS_OK;
 }
@@ -499,7 +502,7 @@ enum walrus_code cursor_give_back(struct walrus_cursor *handle, uint64_t sequenc
         struct claim_terms back = {.lease_end_ns = NO_LEASE, .deliveries = counted ? 0 : -1};
         /* If this fails, a crash leaves the counts one too high. */
         if (!counted && cursor->checkpoint.stream)
-            (void)queue_state_save_deliveries_locked(cursor, sequence, sequence + count, -1, NULL);
+            (void)queue_state_save_deliveries_locked(cursor, sequence, sequence + count, -1, false, NULL);
         if (may_delay)
             delay_run_locked(cursor, sequence, sequence + count, terms);
         else

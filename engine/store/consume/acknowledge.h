@@ -19,6 +19,7 @@ struct take_terms {
     bool as_jobs;            /* the end of the lease takes the entries away, and the counts are written */
     uint32_t max_deliveries; /* 0: no limit; only with as_jobs */
     const char *dead_letter; /* with a limit */
+    bool is_groups_target;   /* that is also the group's dead-letter topic */
     bool stops_before_last;  /* WALRUS_BEFORE_LAST */
 };
 

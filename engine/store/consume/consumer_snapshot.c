@@ -336,7 +336,7 @@ static enum walrus_code get_cursor_locked(struct reader reader, const uint64_t w
                          "restore group '%s' on '%s': it stands at %" PRIu64 ", but the topic ends at %" PRIu64,
                          cursor->group->name, cursor->topic->name, words[POSITION], view.end_sequence);
     (void)get_words(&reader, &claims.outstanding.keyed_end, (words[RANGES] & HAS_KEYED_END) != 0);
-    if ((words[RANGES] & HAS_TARGET) != 0 && !overdue_set_target_locked(cursor, get_name(&reader)))
+    if ((words[RANGES] & HAS_TARGET) != 0 && !overdue_set_target_locked(cursor, get_name(&reader), false))
         return no_memory(error);
     group_cursor_follow_clock_locked(cursor); /* an earlier jump or sleep must not shorten the new delays */
     for (uint64_t i = 0; i < RANGE_COUNT(words[RANGES]); i++) {

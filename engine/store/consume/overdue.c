@@ -6,13 +6,18 @@
 
 #include "base/bytes.h"
 #include "base/clock.h"
+#include "store/claims/backoff.h"
+#include "store/consume/cursor_list.h"
 #include "store/state/log_state.h"
 
 /* The worker may be alive, and claim its job again once its mount or its node has restarted. */
 #define ORPHAN_WAIT_NS UINT64_C(600000000000)
+/* A restart opens the log, and then claims the jobs. Their timeouts may have been longer than the group's. */
+#define OPEN_WAIT_MIN_NS UINT64_C(10000000000)
 
-bool overdue_set_target_locked(struct group_cursor *cursor, const char *dead_letter)
+bool overdue_set_target_locked(struct group_cursor *cursor, const char *dead_letter, bool is_groups_target)
 {
+    cursor->claims.stores_last = is_groups_target && !cursor->topic->log->is_replica;
     if (cursor->queue.letter_target && strcmp(cursor->queue.letter_target, dead_letter) == 0)
         return true;
     char *copy = strdup(dead_letter);
@@ -38,6 +43,57 @@ void overdue_orphan_locked(struct walrus_cursor *handle)
             outstanding_pass(set, range->first, range->end, &orphaned);
     }
     group_cursor_note_overdue_locked(cursor);
+}
+
+static void pass_marked_locked(struct group_cursor *cursor, const struct claim_terms *terms)
+{
+    struct outstanding *set = &cursor->claims.outstanding;
+    const struct outstanding_range *range = NULL;
+    for (uint64_t at = 0; set->last_entries > 0 && (range = outstanding_from(set, at));) {
+        at = range->end;
+        if (range->is_last)
+            outstanding_pass(set, range->first, at, terms);
+    }
+}
+
+void overdue_drop_marks_locked(struct group_cursor *cursor)
+{
+    pass_marked_locked(cursor, &CLAIM_NONE);
+}
+
+static uint64_t wait_after_open_ns(uint32_t job_timeout_ms)
+{
+    if (job_timeout_ms == 0)
+        return ORPHAN_WAIT_NS;
+    return min_u64(max_u64(job_timeout_ms * NS_PER_MS, OPEN_WAIT_MIN_NS), ORPHAN_WAIT_NS);
+}
+
+static void resume_locked(struct group_cursor *cursor, const struct walrus_queue_settings *of_group)
+{
+    if (of_group->dead_letter[0] == '\0' || !overdue_set_target_locked(cursor, of_group->dead_letter, true)) {
+        overdue_drop_marks_locked(cursor);
+        return;
+    }
+    uint64_t from_ns = group_cursor_clock_ns(cursor->topic->log) + wait_after_open_ns(of_group->job_timeout_ms);
+    pass_marked_locked(cursor, &(struct claim_terms){.lease_end_ns = NO_LEASE, .taken_ns = from_ns, .is_last = true});
+    group_cursor_note_overdue_locked(cursor);
+}
+
+void overdue_resume(struct walrus_log *log)
+{
+    struct cursor_list list;
+    if (!cursor_list_fill(log, NULL, &list))
+        return;
+    for (size_t i = 0; i < list.count; i++) {
+        struct group_cursor *cursor = list.items[i];
+        struct walrus_queue_settings of_group;
+        group_queue_settings(log_groups(log), cursor->group, &of_group);
+        pthread_mutex_lock(&cursor->lock);
+        if (cursor->claims.outstanding.last_entries > 0)
+            resume_locked(cursor, &of_group);
+        group_cursor_unlock(cursor);
+    }
+    cursor_list_free(&list);
 }
 
 bool overdue_is_noted(const struct group_cursor *cursor)

@@ -8,8 +8,9 @@
  * makes that call, because a move may wait for the thread that ends leases. On a replica the caller makes it under a
  * stamp.
  *
- * The mark is only in memory and in exported state. A job that has lost it, or whose move was refused, is moved or
- * reported by the next take.
+ * A replica has the mark in its exported state. Other logs store it with the count of deliveries, but have no place for
+ * a name there. So they store it only if the job is bound for the group's own dead-letter topic. A job that has lost
+ * its mark, or whose move was refused, is moved or reported by the next take.
  */
 #ifndef WALRUS_STORE_OVERDUE_H
 #define WALRUS_STORE_OVERDUE_H
@@ -17,10 +18,16 @@
 #include "store/consume/group_cursor.h"
 
 /* Call it before a delivery is marked. False when out of memory. Needs the lock. */
-bool overdue_set_target_locked(struct group_cursor *cursor, const char *dead_letter);
+bool overdue_set_target_locked(struct group_cursor *cursor, const char *dead_letter, bool is_groups_target);
 
 /* For the close of a handle: gives back its jobs that are in their last delivery. Needs the lock. */
 void overdue_orphan_locked(struct walrus_cursor *handle);
+
+/* After an open: gives the last deliveries that were on record their deadlines. */
+void overdue_resume(struct walrus_log *log);
+
+/* Leaves all last deliveries of a cursor without handles to the next take. Needs the lock, except during the open. */
+void overdue_drop_marks_locked(struct group_cursor *cursor);
 
 /* Whether the cursor may have orphaned jobs. Takes no lock. */
 bool overdue_is_noted(const struct group_cursor *cursor);

@@ -7,6 +7,7 @@
 #include "store/claims/backoff.h"
 #include "store/consume/dead_letter.h"
 #include "store/consume/group_cursor.h"
+#include "store/consume/overdue.h"
 #include "store/queue/queue_open.h"
 #include "store/state/log_state.h"
 
@@ -55,7 +56,7 @@ static uint64_t due_after_load(const struct outstanding_range *range, const void
     const struct schedule *schedule = context;
     if (outstanding_is_delayed(range))
         return group_cursor_local_time(range->lease_end_ns, schedule->clock_offset_ns);
-    if (schedule->backoff_ms == 0 || range->deliveries == 0)
+    if (schedule->backoff_ms == 0 || range->deliveries == 0 || range->is_last)
         return NO_LEASE;
     if (schedule->max_deliveries > 0 && range->deliveries >= schedule->max_deliveries)
         return NO_LEASE;
@@ -78,7 +79,9 @@ static void schedule_delays(struct group_cursor *cursor, bool crashed)
                                       crashed && !log->is_replica ? atomic_load(&cursor->group->backoff_ms) : 0,
                                       delivery_limit(cursor)};
     outstanding_reschedule(&cursor->claims.outstanding, due_after_load, &schedule);
-    if (!log->is_replica)
+    if (log->is_replica) /* its files may come from another kind of log */
+        overdue_drop_marks_locked(cursor);
+    else
         outstanding_mark_later(&cursor->claims.outstanding);
     cursor->queue.claims_changed |= schedule.backoff_ms != 0;
 }

@@ -14,7 +14,7 @@ static int apply_all(struct queue_records *records, void *claims)
 
 static void assert_same_entry(const struct claims claims[2], uint64_t sequence)
 {
-    uint64_t states[2][3] = {{0}};
+    uint64_t states[2][4] = {{0}};
     for (size_t i = 0; i < 2; i++) {
         const struct outstanding_range *range = outstanding_from(&claims[i].outstanding, sequence);
         if (range == NULL || range->first > sequence) {
@@ -22,6 +22,7 @@ static void assert_same_entry(const struct claims claims[2], uint64_t sequence)
         } else {
             states[i][1] = range->deliveries;
             states[i][2] = outstanding_is_delayed(range) ? range->lease_end_ns : 0;
+            states[i][3] = range->is_last;
         }
     }
     assert_memory_equal(states[0], states[1], sizeof states[0]);
@@ -41,6 +42,8 @@ static void compare(uint64_t *random, size_t count)
             records[i].kind = QUEUE_DELIVERIES;
             records[i].range.deliveries = (uint32_t)(random_next(random) % 3);
             records[i].range.due_ns = random_next(random) % 3;
+            records[i].range.is_last =
+                records[i].range.deliveries > 0 && records[i].range.due_ns == 0 && random_next(random) % 2 == 0;
         }
         assert_true(claims_apply(&claims[0], &records[i]));
     }

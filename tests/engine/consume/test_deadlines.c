@@ -2,14 +2,16 @@
 #include "scheduling.h"
 
 #include <sys/timerfd.h>
-#include <unistd.h>
 
 #include <walrus/walrus_backup.h>
 
+#include "api/api_consume.h"
 #include "base/clock.h"
 #include "store/consume/cursor_worker.h"
+#include "store/consume/overdue.h"
 
 #define HOUR_MS 3600000U
+#define TURN_NS (100 * MS_NS) /* that the janitor gives to topics */
 
 static const struct walrus_queue_settings twice = {
     .job_timeout_ms = HOUR_MS, .max_deliveries = 2, .dead_letter = "dead"};
@@ -151,6 +153,118 @@ static void a_closed_handle_leaves_its_deadline(void **state)
     close_jobs(temp, jobs);
 }
 
+/* ---- the next open ---- */
+
+/* On the simulated disk, every other round is a power cut. Its open lacks the last step of walrus_open(). */
+static struct jobs open_again(struct temp_log *temp, struct jobs jobs, unsigned round)
+{
+    if (temp->disk && round % 2 == 1) {
+        jobs = cut_power(temp, jobs, round);
+    } else {
+        close_jobs(temp, jobs);
+        jobs = open_jobs(temp, 0);
+    }
+    if (temp->disk) {
+        api_prepare_timer(temp->log);
+        overdue_resume(temp->log);
+    }
+    return jobs;
+}
+
+static void shorten_wait(struct outstanding_range *range, void *context)
+{
+    (void)context;
+    if (range->is_last && range->taken_ns != NO_LEASE)
+        range->taken_ns = 0;
+}
+
+static uint64_t letters_after_the_wait(struct temp_log *temp, struct jobs jobs)
+{
+    struct group_cursor *cursor = jobs.cursor->shared;
+    pthread_mutex_lock(&cursor->lock);
+    outstanding_each(&cursor->claims.outstanding, shorten_wait, NULL);
+    pthread_mutex_unlock(&cursor->lock);
+    return letters_by_now(temp, jobs);
+}
+
+static void a_last_delivery_outlasts_the_log(void **state)
+{
+    static const struct walrus_queue_settings thrice = {.max_deliveries = 3, .dead_letter = "dead"};
+    struct temp_log *temp = *state;
+    for (unsigned round = 0; round < 4; round++) {
+        struct jobs jobs = open_jobs(temp, 5);
+        OK(walrus_group_set_queue(temp->log, NULL, &once, &failure));
+        OK(walrus_group_set_backoff(temp->log, NULL, round < 2 ? 0 : 1, &failure));
+        OK(walrus_sync(temp->log, &failure));
+        take_job(jobs.cursor, &thrice, 0, 1); /* the worker's own limit counts */
+        take_job(jobs.cursor, NULL, 1, 1);
+        take_job(jobs.cursor, &once, 2, 1);
+        take_job(jobs.cursor, NULL, 3, 1);
+        OK(walrus_cursor_release(jobs.cursor, 3, 1, &failure));
+        take_job(jobs.cursor, &thrice, 3, 1);
+        jobs = open_again(temp, open_again(temp, jobs, round), round);
+        assert_int_equal(letters_by_now(temp, jobs), 0);
+        assert_int_equal(letters_after_the_wait(temp, jobs), 2);
+        OK(walrus_cursor_claim(jobs.cursor, 0, 1, 0, &failure));
+        OK(walrus_cursor_claim(jobs.cursor, 3, 2, 0, &failure));
+        close_jobs(temp, jobs);
+        temp_log_erase(temp);
+    }
+}
+
+static void the_wait_after_an_open_follows_the_group(void **state)
+{
+    static const uint32_t waits_ms[][2] = {{0, 600000}, {1, 10000}, {60000, 60000}, {HOUR_MS, 600000}};
+    struct temp_log *temp = *state;
+    struct jobs jobs = open_jobs(temp, 1);
+    OK(walrus_group_set_queue(temp->log, NULL, &once, &failure));
+    take_job(jobs.cursor, NULL, 0, 1);
+    for (size_t i = 0; i < sizeof waits_ms / sizeof *waits_ms; i++) {
+        OK(walrus_group_set_queue(temp->log, NULL, &(struct walrus_queue_settings){waits_ms[i][0], 1, "dead"}, NULL));
+        const uint64_t wait_ns = waits_ms[i][1] * MS_NS;
+        const uint64_t before_ns = clock_realtime_ns() - 1000 * MS_NS;
+        jobs = open_again(temp, jobs, 0);
+        assert_in_range(walrus_consumers_next_deadline(temp->log), before_ns + wait_ns,
+                        clock_realtime_ns() + 1000 * MS_NS + wait_ns);
+    }
+    close_jobs(temp, jobs);
+}
+
+static void an_open_moves_no_job_to_a_topic_that_was_not_meant(void **state)
+{
+    struct temp_log *temp = *state;
+    struct jobs jobs = open_jobs(temp, 2);
+    OK(walrus_group_set_queue(temp->log, NULL, &once, &failure));
+    OK(walrus_sync(temp->log, &failure));
+    take_job(jobs.cursor, &(struct walrus_queue_settings){.max_deliveries = 1, .dead_letter = "own"}, 0, 1);
+    jobs = open_again(temp, jobs, 1);
+    assert_int_equal(letters_after_the_wait(temp, jobs), 0);
+    OK(walrus_cursor_claim_jobs(jobs.cursor, 0, 1, NULL, &failure));
+    OK(walrus_group_set_queue(temp->log, NULL, &no_settings, &failure));
+    jobs = open_again(temp, jobs, 0);
+    assert_int_equal(walrus_consumers_next_deadline(temp->log), UINT64_MAX);
+    assert_int_equal(letters_after_the_wait(temp, jobs), 0);
+    close_jobs(temp, jobs);
+}
+
+static void a_claim_after_an_open_decides_the_mark(void **state)
+{
+    struct temp_log *temp = *state;
+    struct jobs jobs = open_jobs(temp, 2);
+    OK(walrus_group_set_queue(temp->log, NULL, &once, &failure));
+    take_job(jobs.cursor, NULL, 0, 1);
+    jobs = open_again(temp, jobs, 0);
+    OK(walrus_cursor_claim(jobs.cursor, 0, 1, 0, &failure));
+    jobs = open_again(temp, jobs, 0);
+    assert_int_equal(letters_after_the_wait(temp, jobs), 0);
+    OK(walrus_cursor_claim_jobs(jobs.cursor, 0, 1, NULL, &failure));
+    jobs = open_again(temp, jobs, 0);
+    assert_int_equal(letters_after_the_wait(temp, jobs), 1);
+    close_jobs(temp, jobs);
+}
+
+/* ---- the timer ---- */
+
 struct timer {
     struct walrus_log *log;
     _Atomic uint64_t moved, refusals, failures;
@@ -206,7 +320,7 @@ static void a_move_is_repeated_when_there_is_space(void **state)
 
 struct slow_timer {
     struct walrus_log *log;
-    atomic_bool has_begun, has_ended;
+    atomic_bool has_begun, is_awaited, has_ended;
 };
 
 static void linger(const struct walrus_overdue_report *report, void *context)
@@ -214,7 +328,7 @@ static void linger(const struct walrus_overdue_report *report, void *context)
     struct slow_timer *timer = context;
     (void)report;
     timer->has_begun = true;
-    usleep(100000);
+    EVENTUALLY(timer->is_awaited && other_threads_sleep());
     timer->has_ended = true;
 }
 
@@ -235,6 +349,7 @@ static void a_point_waits_for_a_round_of_moves(void **state)
     take_job(jobs.cursor, &once, 0, 1);
     time_out(jobs, 0);
     EVENTUALLY(timer.has_begun);
+    timer.is_awaited = true;
     OK(walrus_point_create(temp->log, &point, &failure));
     assert_true(timer.has_ended);
     walrus_point_release(point);
@@ -264,8 +379,9 @@ static void the_timer_runs_between_slow_looks_at_topics(void **state)
         janitor_note_topic(&temp->log->janitor, slow[i]);
     }
     EVENTUALLY(!waits_for_retention(slow[0]));
+    const uint64_t turn_end_ns = clock_monotonic_ns() + TURN_NS;
     time_out(jobs, 0);
-    usleep(150000); /* longer than the turn that topics get */
+    EVENTUALLY(clock_monotonic_ns() > turn_end_ns);
     pthread_mutex_unlock(&slow[0]->trim_lock);
     EVENTUALLY(!waits_for_retention(slow[1]));
     uint64_t letters = queue_of(jobs.topic).dead_letters;
@@ -381,6 +497,10 @@ int main(void)
                                        LOG_TEST(a_take_can_stop_before_the_last_delivery),
                                        LOG_TEST(a_pause_holds_the_move_back_but_a_close_does_not),
                                        LOG_TEST(a_closed_handle_leaves_its_deadline),
+                                       LOG_TEST(a_last_delivery_outlasts_the_log),
+                                       LOG_TEST(the_wait_after_an_open_follows_the_group),
+                                       LOG_TEST(an_open_moves_no_job_to_a_topic_that_was_not_meant),
+                                       LOG_TEST(a_claim_after_an_open_decides_the_mark),
                                        LOG_TEST(a_refused_move_is_left_to_the_next_take),
                                        LOG_TEST(a_move_is_repeated_when_there_is_space),
                                        LOG_TEST(a_point_waits_for_a_round_of_moves),

@@ -147,6 +147,30 @@ hanging_job_outlasts_a_restart() {
     "$WALRUS" umount mnt || fail "umount"
 }
 
+# The second job is within its worker's own limit. The third shows that the timer has passed it.
+last_delivery_outlasts_the_daemon() {
+    start
+    walrus group create crashed --job-timeout 1h --max-deliveries 1 --dead-letter buried
+    printf '%s\n' first second third >>mnt/cut
+    mkfifo answers
+    exec 5<>mnt/.work/@crashed/cut 6<>mnt/.work/@crashed/cut 7<>answers
+    read -r _ <&5
+    walrus consume -g crashed --ack=manual --max-deliveries 2 --dead-letter buried cut <&7 >taken 2>&1 5>&- 6>&- &
+    local worker=$!
+    eventually grep -qx second taken
+    read -r _ <&6
+    walrus group config crashed --job-timeout 1s
+    crash
+    exec 5>&- 6>&-
+    echo nack >&7
+    wait "$worker"
+    exec 7>&-
+    unmount
+    start
+    eventually grep -qsx third mnt/buried
+    expect "the letters" "first third" "$(xargs <mnt/buried)"
+}
+
 setup
 cd "$WORK" || exit 99
 if [ -n "${SLEPT_LIBRARY-}" ]; then
@@ -166,5 +190,6 @@ frozen_worker_has_a_deadline
 if [ -z "${WALRUS_TEST_REMOTE-}" ]; then
     stop
     hanging_job_outlasts_a_restart
+    last_delivery_outlasts_the_daemon
 fi
 finish
