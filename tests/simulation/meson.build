@@ -60,6 +60,7 @@ simulation_sources = files(
   'situations/lost_shards.c',
   'situations/members.c',
   'situations/messages.c',
+  'situations/outages.c',
   'situations/placement.c',
   'situations/reads.c',
   'situations/recovery.c',

@@ -5,6 +5,7 @@
 
 #include <walrus/walrus_replica.h>
 
+#include "service/cluster/replica/applier.h"
 #include "service/cluster/replica/clocks.h"
 #include "service/cluster/replica/health.h"
 #include "service/cluster/raft/laggards.h"
@@ -16,6 +17,7 @@
 /* Busy topics must not cause a storm of elections. */
 #define ROTATION_INTERVAL_MS 300
 #define PROMOTION_LAG_ENTRIES 64
+#define LEVEL_LOOK_MS 2       /* between two turns while a leader awaits the level */
 #define CATCH_UP_ELECTIONS 10 /* timeouts for which a leader waits for a word from a member that is behind */
 
 /* ---- states ---- */
@@ -125,12 +127,24 @@ static int apply_at_once(struct raft_node *node, struct raft_apply *request, con
     return status;
 }
 
-/* Whether the next chunk ends a time without a leader. After the grace, an answer that had waited would have come. */
-static bool ends_outage(const struct raft_node *node)
+bool leader_ends_outage(const struct leadership *leadership, uint64_t level, uint64_t now_ms)
 {
-    const struct leadership *leadership = &node->leadership;
-    return !leadership->has_proposed && node->replica->machine.level >= LEVEL_5 &&
-           monotonic_ms() < leadership->resumed_ms + WALRUS_OUTAGE_GRACE_MS;
+    /* After the grace, an answer that had waited would have come. */
+    return !leadership->has_proposed && level >= LEVEL_5 && now_ms < leadership->resumed_ms + WALRUS_OUTAGE_GRACE_MS;
+}
+
+bool leader_awaits_level(const struct leadership *leadership, uint64_t level, bool has_backlog, uint64_t now_ms)
+{
+    if (level >= LEVEL_5 || leadership->has_proposed || now_ms >= leadership->since_ms + LEVEL_WAIT_MS)
+        return false;
+    return leadership->state == LEADER_SETTLING || has_backlog;
+}
+
+static bool awaits_level(const struct raft_node *node, uint64_t now_ms)
+{
+    /* In this order, because the applier raises the level before its backlog shrinks. */
+    bool has_backlog = applier_backlog_bytes(node->replica->applier) > 0;
+    return leader_awaits_level(&node->leadership, node->replica->machine.level, has_backlog, now_ms);
 }
 
 static void propose(struct raft_node *node, const struct buffer *chunk)
@@ -147,7 +161,7 @@ static void propose(struct raft_node *node, const struct buffer *chunk)
     if (request != NULL && buffer.base != NULL) {
         memcpy(buffer.base, chunk->bytes, chunk->length);
         chunk_stamp(buffer.base, node->raft.id, stamp_ns);
-        if (ends_outage(node))
+        if (leader_ends_outage(&node->leadership, node->replica->machine.level, monotonic_ms()))
             chunk_mark_resuming(buffer.base);
         status = apply_at_once(node, request, &buffer);
     }
@@ -501,9 +515,13 @@ static uint64_t lead(struct raft_node *node, uint64_t now_ms)
         leadership->settle_at_ms = now_ms + node->raft.election_timeout;
         submit_barrier(node);
     }
-    propose_all(node, now_ms);
+    bool awaits = awaits_level(node, now_ms);
+    if (!awaits)
+        propose_all(node, now_ms);
     change_members(node);
     announce_commit(node, index_before, now_ms);
+    if (awaits)
+        return LEVEL_LOOK_MS;
     return leadership->announce_at_ms != 0 ? leadership->announce_at_ms - now_ms : UINT64_MAX;
 }
 

@@ -213,6 +213,7 @@ static const char *run_all(void)
         situations_of_reads();
         situations_of_upkeep();
         situations_of_clocks();
+        situations_of_outages();
         situations_of_takeover();
         situations_of_sessions();
         situations_of_steward();

@@ -53,6 +53,7 @@ void situations_of_members(void);
 void situations_of_reads(void);
 void situations_of_upkeep(void);
 void situations_of_clocks(void);
+void situations_of_outages(void);
 void situations_of_takeover(void);
 void situations_of_sessions(void);
 void situations_of_steward(void);
