@@ -21,11 +21,19 @@
 
 /* ---- taking ------------------------------------------------------------------------------------------------------ */
 
+static enum walrus_code fail_to_hold(struct walrus_error *error)
+{
+    return service_fail(error, WALRUS_E_NO_MEMORY, ENOMEM, "cannot hold another unacknowledged entry: " BUDGET_REFUSAL);
+}
+
 static enum walrus_code reserve_run(struct consumer *consumer, struct walrus_error *error)
 {
-    if (sequence_runs_reserve(&consumer->unsettled, 1))
-        return WALRUS_OK;
-    return service_fail(error, WALRUS_E_NO_MEMORY, ENOMEM, "cannot hold another unacknowledged entry: " BUDGET_REFUSAL);
+    return sequence_runs_reserve(&consumer->unsettled, 1) ? WALRUS_OK : fail_to_hold(error);
+}
+
+static enum walrus_code reserve_terms(struct consumer *consumer, struct walrus_error *error)
+{
+    return terms_table_make_room(&consumer->terms, consumer->cursor) ? WALRUS_OK : fail_to_hold(error);
 }
 
 static void note_taken(struct consumer *consumer, uint64_t end)
@@ -106,7 +114,7 @@ static enum walrus_code take_locked(struct consumer *consumer, const struct cons
 
 static uint64_t deadline_after(uint32_t timeout_ms)
 {
-    return timeout_ms > 0 ? monotonic_ms() + timeout_ms : 0;
+    return timeout_ms > 0 ? held_deadline_ms(monotonic_ms(), timeout_ms) : 0;
 }
 
 static void note_job(struct consumer *consumer, uint64_t sequence, const struct walrus_queue_settings *settings)
@@ -127,6 +135,8 @@ enum walrus_code consumer_take(struct consumer *consumer, const struct consumer_
     assert(consumer->style == CONSUMER_HOLDS);
     entries->count = 0;
     enum walrus_code code = reserve_run(consumer, error);
+    if (code == WALRUS_OK)
+        code = reserve_terms(consumer, error);
     if (code != WALRUS_OK || (code = consumer_await(consumer, error)) != WALRUS_OK)
         return code;
     if (!consumer_is_blocked_locked(consumer))
@@ -513,6 +523,8 @@ enum walrus_code consumer_submit(struct consumer *consumer, struct mutation *mut
     if (kind == MUTATION_CURSOR_READ)
         return consumer_read(consumer, &mutation->limits, mutation->flags, mutation->result.entries, error);
     enum walrus_code code = reserve_run(consumer, error);
+    if (code == WALRUS_OK && (kind == MUTATION_CURSOR_TAKE || kind == MUTATION_TAKE_JOBS || kind == MUTATION_CLAIM))
+        code = reserve_terms(consumer, error);
     consumer_lock(consumer);
     if (code == WALRUS_OK &&
         (kind == MUTATION_CURSOR_TAKE || kind == MUTATION_TAKE_JOBS || kind == MUTATION_CURSOR_SKIP))

@@ -14,6 +14,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
+
+#include <walrus/walrus_replica.h>
 
 #include "service/base/buffer.h"
 #include "service/base/clock.h"
@@ -157,19 +160,28 @@ void consumer_save(struct consumer *consumer, struct handover *state)
 
 /* ---- restoring --------------------------------------------------------------------------------------------------- */
 
-static uint32_t timeout_of(struct held_terms terms)
+static uint32_t noted_timeout_ms(struct held_terms terms)
 {
     uint64_t now_ms = monotonic_ms();
     if (terms.deadline_ms == 0)
         return terms.lease_ms;
-    return terms.deadline_ms > now_ms ? (uint32_t)(terms.deadline_ms - now_ms) : 1;
+    return terms.deadline_ms > now_ms ? (uint32_t)MIN(terms.deadline_ms - now_ms, UINT32_MAX) : 1;
+}
+
+/* A cluster extends timeouts after an outage, and tells no consumer. But no extension reaches beyond the grace. */
+static uint32_t timeout_of(const struct consumer *consumer, struct held_terms terms)
+{
+    uint32_t timeout_ms = noted_timeout_ms(terms);
+    if (timeout_ms == 0 || !service_lookups_wait(consumer->service))
+        return timeout_ms;
+    return MAX(timeout_ms, WALRUS_OUTAGE_GRACE_MS);
 }
 
 enum walrus_code consumer_claim(struct consumer *consumer, struct sequence_run run, struct walrus_error *error)
 {
     struct held_terms terms;
     (void)terms_table_find(&consumer->terms, run, &terms);
-    uint32_t timeout_ms = timeout_of(terms);
+    uint32_t timeout_ms = timeout_of(consumer, terms);
     if (terms.max_deliveries > 0 && consumer->dead_letter != NULL) {
         struct mutation claim = {.kind = MUTATION_CLAIM,
                                  .sequence = run.first,

@@ -3,13 +3,21 @@
 #include <string.h>
 #include <sys/param.h>
 
-#define SPARE_ROWS 256U /* so that pruning is rare */
+#define SPARE_ROWS 256U    /* so that pruning is rare */
+#define ROWS_PER_CHANGE 2U /* a run inside a row splits it */
+#define STEPS_PER_TIMEOUT 32U
 
 struct terms_row {
     uint64_t first;
     uint64_t end;
     struct held_terms terms;
 };
+
+uint64_t held_deadline_ms(uint64_t now_ms, uint32_t timeout_ms)
+{
+    uint64_t step_ms = MAX(timeout_ms / STEPS_PER_TIMEOUT, 1);
+    return timeout_ms > 0 ? roundup(now_ms + timeout_ms, step_ms) : 0;
+}
 
 static bool are_equal(struct held_terms one, struct held_terms other)
 {
@@ -31,11 +39,11 @@ static size_t row_from(const struct terms_table *table, uint64_t sequence)
     return low;
 }
 
-static bool reserve(struct terms_table *table, size_t count)
+static bool reserve(struct terms_table *table, size_t count, bool exceeds_share)
 {
     size_t needed = count * sizeof *table->rows;
     return needed <= table->capacity_bytes ||
-           budget_grow(table->share, &table->memory, &table->capacity_bytes, needed + needed / 2, false);
+           budget_grow(table->share, &table->memory, &table->capacity_bytes, needed + needed / 2, exceeds_share);
 }
 
 void terms_table_set(struct terms_table *table, struct sequence_run run, struct held_terms terms)
@@ -62,10 +70,8 @@ void terms_table_set(struct terms_table *table, struct sequence_run run, struct 
     if (from < to && table->rows[to - 1].end > row.end)
         pieces[count++] = (struct terms_row){row.end, table->rows[to - 1].end, table->rows[to - 1].terms};
     size_t new_count = table->count - (to - from) + count;
-    if (!reserve(table, new_count)) {
-        terms_table_free(table);
+    if (!reserve(table, new_count, true))
         return;
-    }
     memmove(table->rows + from + count, table->rows + to, (table->count - to) * sizeof row);
     memcpy(table->rows + from, pieces, count * sizeof row);
     table->count = new_count;
@@ -81,15 +87,17 @@ struct sequence_run terms_table_find(const struct terms_table *table, struct seq
     if (row->first > run.first)
         return (struct sequence_run){run.first, MIN(run.count, row->first - run.first)};
     *terms = row->terms;
+    /* An extension gives neighbors the same terms, and does not join their rows. */
+    while (row + 1 < table->rows + table->count && row->end - run.first < run.count && row[1].first == row->end &&
+           are_equal(row[1].terms, *terms))
+        row++;
     return (struct sequence_run){run.first, MIN(run.count, row->end - run.first)};
 }
 
-void terms_table_prune(struct terms_table *table, struct service_cursor *cursor)
+static void prune(struct terms_table *table, struct service_cursor *cursor)
 {
     struct walrus_run held = {0};
     size_t kept = 0;
-    if (table->count < 2 * table->pruned_count + SPARE_ROWS)
-        return;
     for (size_t i = 0; i < table->count; i++) {
         const struct terms_row row = table->rows[i];
         enum walrus_code code = WALRUS_OK;
@@ -102,6 +110,21 @@ void terms_table_prune(struct terms_table *table, struct service_cursor *cursor)
             table->rows[kept++] = row;
     }
     table->count = table->pruned_count = kept;
+}
+
+void terms_table_prune(struct terms_table *table, struct service_cursor *cursor)
+{
+    if (table->count >= 2 * table->pruned_count + SPARE_ROWS)
+        prune(table, cursor);
+}
+
+bool terms_table_make_room(struct terms_table *table, struct service_cursor *cursor)
+{
+    /* Most takes have no terms, and need no table. */
+    if (table->count == 0 || reserve(table, table->count + ROWS_PER_CHANGE, false))
+        return true;
+    prune(table, cursor);
+    return table->count == 0 || reserve(table, table->count + ROWS_PER_CHANGE, false);
 }
 
 void terms_table_free(struct terms_table *table)

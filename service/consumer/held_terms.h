@@ -30,7 +30,16 @@ struct terms_table {
     struct budget_share *share; /* pays for the memory; NULL: no limit */
 };
 
-/* Without memory, the table forgets all terms. That takes no job from its worker. */
+/*
+ * The deadline to note for a timeout that begins at `now_ms`; 0 for none. It is up to 1/32 of the timeout late, so that
+ * jobs which were taken one after the other share a row, and a restart claims them together.
+ */
+uint64_t held_deadline_ms(uint64_t now_ms, uint32_t timeout_ms);
+
+/* Call it before a take. False: the share has no room for the terms of more entries. */
+bool terms_table_make_room(struct terms_table *table, struct service_cursor *cursor);
+
+/* The log has made the change already, so this may exceed the share. Without any memory, the table stays as it is. */
 void terms_table_set(struct terms_table *table, struct sequence_run run, struct held_terms terms);
 
 /* Gives the terms of the first entry of `run`. Returns the start of `run` that has those terms. */

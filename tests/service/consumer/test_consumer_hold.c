@@ -6,6 +6,7 @@
 
 #include "service/base/clock.h"
 #include "service/consumer/sequence_runs.h"
+#include "service/core/handover.h"
 #include "service/core/mutation.h"
 #include "support/random.h"
 #include "tests/service/sample_settings.h"
@@ -382,6 +383,69 @@ static void a_restart_keeps_the_limit_of_each_job(void **state)
     OK(consumer_close(client, NULL));
 }
 
+static unsigned count_saved_runs(struct consumer *consumer)
+{
+    struct handover *saved = handover_create();
+    unsigned count = 0;
+    handover_begin(saved, "consumer");
+    consumer_save(consumer, saved);
+    assert_int_equal(handover_seal(saved), 0);
+    const struct handover_record *record = handover_first(saved, "consumer");
+    while ((record = handover_following(record, "held_run")) != NULL)
+        count++;
+    handover_free(saved);
+    return count;
+}
+
+/* On a cluster, each saved run costs a commit. */
+static void a_restart_claims_neighbors_together(void **state)
+{
+    (void)state;
+    struct consumer *consumer = rig_open(CONSUMER_HOLDS);
+    for (uint64_t sequence = 0; sequence < 20; sequence++) {
+        const uint64_t taken_ms = monotonic_ms();
+        assert_int_equal(take_timed(consumer, 10 * HOUR_MS), sequence);
+        assert_true(COMES_TRUE(monotonic_ms() > taken_ms));
+    }
+    assert_in_range(count_saved_runs(consumer), 1, 2);
+    for (uint32_t sequence = 20; sequence < 30; sequence++)
+        assert_int_equal(take_timed(consumer, sequence * HOUR_MS), sequence);
+    OK(consumer_extend(consumer, HOUR_MS, &(struct consumer_tally){0}, NULL));
+    assert_int_equal(count_saved_runs(consumer), 1);
+    OK(consumer_close(consumer, NULL));
+}
+
+static void a_full_share_refuses_a_take_and_keeps_the_timeouts(void **state)
+{
+    (void)state;
+    static const _Atomic uint64_t batch_bytes_max = 1;
+    struct budget budget;
+    struct budget_share share;
+    struct consumer_config config = rig_config(CONSUMER_HOLDS);
+    struct consumer *consumer = NULL;
+    enum walrus_code code = WALRUS_OK;
+    int hours[RIG_ENTRIES];
+    memset(hours, -1, sizeof hours);
+    budget_init(&budget, &batch_bytes_max);
+    assert_true(budget_join(&budget, 1000, &share));
+    config.share = &share;
+    OK(consumer_open(&config, &consumer, NULL));
+    hours[take_timed(consumer, HOUR_MS)] = 1;
+    for (size_t bytes = (size_t)1 << 30; bytes > 0;)
+        bytes /= budget_take(&share, bytes) ? 1 : 2;
+    for (int sequence = 1; code == WALRUS_OK && sequence < RIG_ENTRIES; sequence++) {
+        const struct consumer_rules rules = {.settings.job_timeout_ms = (uint32_t)(1 + sequence % 2) * HOUR_MS};
+        code = consumer_take(consumer, &rules, &rig_entries, &(struct consumer_tally){0}, NULL);
+        hours[sequence] = code == WALRUS_OK ? 1 + sequence % 2 : -1;
+    }
+    consumer = rig_restart(consumer, CONSUMER_HOLDS, NULL);
+    check_timeouts(hours);
+    assert_int_equal(code, WALRUS_E_NO_MEMORY);
+    OK(consumer_close(consumer, NULL));
+    budget_leave(&share);
+    budget_fini(&budget);
+}
+
 static void peeking_shows_what_comes_next(void **state)
 {
     (void)state;
@@ -481,6 +545,8 @@ int main(void)
         RIG_TEST(a_restart_keeps_the_terms_of_a_client),
         RIG_TEST(a_restart_keeps_the_timeout_of_each_job),
         RIG_TEST(a_restart_keeps_the_limit_of_each_job),
+        RIG_TEST(a_restart_claims_neighbors_together),
+        RIG_TEST(a_full_share_refuses_a_take_and_keeps_the_timeouts),
         RIG_TEST(peeking_shows_what_comes_next),
         cmocka_unit_test(runs_are_a_set),
         cmocka_unit_test(runs_count_against_their_share),

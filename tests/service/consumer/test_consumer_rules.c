@@ -1,6 +1,9 @@
 /* When a consumer takes with the rules of its last take, and when it reads them first. */
 #include "service/consumer/consumer_rig.h"
 
+#include <walrus/walrus_replica.h>
+
+#include "service/base/clock.h"
 #include "service/consumer/guessed_rules.h"
 #include "tests/service/sample_settings.h"
 
@@ -77,9 +80,39 @@ static void a_dead_letter_needs_rules_that_were_read(void **state)
     OK(consumer_close(worker, NULL));
 }
 
+static void note_due(const struct service_job *job, void *due_ns)
+{
+    ((uint64_t *)due_ns)[job->sequence] = job->due_ns;
+}
+
+/* Nothing tells the consumer of the extension, as after an outage. */
+static void a_restart_keeps_what_an_outage_may_have_added(void **state)
+{
+    static const uint32_t timeouts_ms[] = {WALRUS_OUTAGE_GRACE_MS / 2, HOUR_MS, 0};
+    const uint64_t grace_ns = WALRUS_OUTAGE_GRACE_MS * UINT64_C(1000000);
+    struct consumer *worker = rig_open(CONSUMER_HOLDS);
+    uint64_t due_ns[3] = {0};
+    struct service_job_page page = {.states = WALRUS_JOB_HELD, .visit = note_due, .context = due_ns};
+    (void)state;
+    for (size_t i = 0; i < 3; i++) {
+        const struct consumer_rules rules = {.settings.job_timeout_ms = timeouts_ms[i]};
+        OK(consumer_take(worker, &rules, &rig_entries, &(struct consumer_tally){0}, NULL));
+        if (i == 0)
+            OK(service_cursor_extend(consumer_cursor(worker), 0, 1, WALRUS_OUTAGE_GRACE_MS, NULL));
+    }
+    const uint64_t before_ns = realtime_ns();
+    worker = rig_restart(worker, CONSUMER_HOLDS, NULL);
+    OK(service_jobs_list(rig_topic, NULL, &page, NULL));
+    assert_in_range(due_ns[0], before_ns + grace_ns - grace_ns / 100, realtime_ns() + grace_ns + grace_ns / 100);
+    assert_true(due_ns[1] > before_ns + 100 * grace_ns);
+    assert_int_equal(due_ns[2], 0);
+    OK(consumer_close(worker, NULL));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {RIG_TEST(rules_are_read_only_at_first_and_after_a_change),
-                                       RIG_TEST(a_dead_letter_needs_rules_that_were_read)};
+                                       RIG_TEST(a_dead_letter_needs_rules_that_were_read),
+                                       RIG_TEST(a_restart_keeps_what_an_outage_may_have_added)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
