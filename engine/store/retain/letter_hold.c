@@ -10,12 +10,15 @@
 #define READ_BYTES (256U << 10)
 /* Other topics wait for retention meanwhile. */
 #define SEARCH_BYTES_MAX (UINT64_C(256) << 20)
+/* With more unreadable blocks in a row, the disk has failed as a whole. */
+#define BAD_BLOCKS_MAX 4U
 
 struct search {
     struct walrus_position position; /* of the next entry to read, or of the letter */
     uint64_t end;
     uint64_t bytes;
     bool is_found;
+    bool goes_singly; /* after an I/O error, to come as close to it as possible */
 };
 
 /* That cursor holds back the letters that wait. */
@@ -50,9 +53,48 @@ uint64_t letter_hold_checked_end_locked(const struct walrus_topic *topic)
     return checked_end >= end_of_letters(topic) || has_default_cursor_locked(topic) ? UINT64_MAX : checked_end;
 }
 
+/* UINT64_MAX if the entry is in the last block. */
+static uint64_t start_of_next_block(struct walrus_topic *topic, uint64_t sequence)
+{
+    uint64_t start = UINT64_MAX;
+    pthread_mutex_lock(&topic->lock);
+    for (size_t i = topic->blocks.count; i > 0 && topic->blocks.items[i - 1]->first_sequence > sequence; i--)
+        start = topic->blocks.items[i - 1]->first_sequence;
+    pthread_mutex_unlock(&topic->lock);
+    return start;
+}
+
+/*
+ * A bad sector must not keep an ordinary topic for good. But the disk may recover, so the rest of the block is passed
+ * only if the next entry that can be read is no letter.
+ */
+static enum walrus_code pass_unreadable(struct walrus_topic *topic, struct search *search,
+                                        struct walrus_entries *entries)
+{
+    const struct walrus_read_limits one = {.max_entries = 1};
+    struct walrus_error error;
+    enum walrus_code code = WALRUS_E_IO;
+    uint64_t start = search->position.sequence;
+    for (unsigned i = 0; code == WALRUS_E_IO && i < BAD_BLOCKS_MAX; i++) {
+        start = start_of_next_block(topic, start);
+        if (start == UINT64_MAX)
+            return WALRUS_E_IO;
+        code = topic_read_entries(topic, &(struct walrus_position){.sequence = start}, &one, entries, &error);
+    }
+    if (code != WALRUS_OK || entries->count == 0 || metadata_is_dead_letter(metadata_before(entries->items[0].data)))
+        return WALRUS_E_IO;
+    /* The disk works now, so this shows whether the fault has a place. */
+    struct walrus_position again = search->position;
+    if (topic_read_entries(topic, &again, &one, entries, &error) == WALRUS_E_IO) {
+        search->position = (struct walrus_position){.sequence = start};
+        search->goes_singly = false;
+    }
+    return WALRUS_OK;
+}
+
 static enum walrus_code read_on(struct walrus_topic *topic, struct search *search, struct walrus_entries *entries)
 {
-    const uint64_t left = search->end - search->position.sequence;
+    const uint64_t left = search->goes_singly ? 1 : search->end - search->position.sequence;
     const struct walrus_read_limits limits = {.max_bytes = READ_BYTES,
                                               .max_entries = (size_t)min_u64(left, WALRUS_BATCH_ENTRIES_MAX)};
     struct walrus_error error;
@@ -62,6 +104,12 @@ static enum walrus_code read_on(struct walrus_topic *topic, struct search *searc
     /* A damaged letter cannot be redriven. But a replica gets a sound copy from another one. */
     if (code == WALRUS_E_DAMAGED && !topic->log->is_replica)
         return topic_skip_damage(topic, &search->position, &skipped, &error);
+    if (code == WALRUS_E_IO && !topic->log->is_replica) {
+        if (search->goes_singly)
+            return pass_unreadable(topic, search, entries);
+        search->goes_singly = true;
+        return WALRUS_OK;
+    }
     for (size_t i = 0; code == WALRUS_OK && !search->is_found && i < entries->count; i++) {
         search->is_found = metadata_is_dead_letter(metadata_before(entries->items[i].data));
         if (search->is_found)

@@ -1,6 +1,8 @@
 /* test_letter_hold.c - a dead letter is not consumed until the group "default" has finished it. */
 #include "undoing.h"
 
+#include <limits.h>
+
 #include <walrus/walrus_jobs.h>
 #include <walrus/walrus_metadata.h>
 #include <walrus/walrus_replica.h>
@@ -164,6 +166,83 @@ static void damage_neither_holds_entries_nor_hides_a_letter(void **state)
     temp_log_close(temp);
 }
 
+static struct {
+    struct io_ops ops;
+    ssize_t (*read)(struct io_file *file, void *buffer, size_t size, uint64_t offset);
+    _Atomic uint64_t first, end; /* of the bytes that cannot be read */
+    _Atomic unsigned failures_left;
+} bad_disk;
+
+static ssize_t read_bad_disk(struct io_file *file, void *buffer, size_t size, uint64_t offset)
+{
+    if (offset >= bad_disk.end || offset + size <= bad_disk.first || bad_disk.failures_left == 0)
+        return bad_disk.read(file, buffer, size, offset);
+    bad_disk.failures_left--;
+    return -EIO;
+}
+
+/* Returns what retention keeps while reads of the entries `first` to `last` fail, `failures` times. */
+static uint64_t first_with_bad_disk(struct temp_log *temp, struct walrus_topic *topic, uint64_t first, uint64_t last,
+                                    unsigned failures)
+{
+    struct io_file *file = topic->blocks.items[0]->segment->file;
+    const struct block *from = topic->blocks.items[first / BLOCK_ENTRIES];
+    const struct block *to = topic->blocks.items[last / BLOCK_ENTRIES];
+    const struct io_ops *file_ops = file->ops;
+    const struct io_ops *log_ops = temp->log->io->ops;
+    EVENTUALLY(other_threads_sleep());
+    bad_disk.ops = *file_ops;
+    bad_disk.ops.read = read_bad_disk;
+    bad_disk.ops.submit = io_submit_in_turn;
+    bad_disk.read = file_ops->read;
+    bad_disk.first = from->segment_offset;
+    bad_disk.end = to->segment_offset + to->bytes;
+    bad_disk.failures_left = failures;
+    pthread_mutex_lock(&temp->log->janitor.round_lock);
+    file->ops = temp->log->io->ops = &bad_disk.ops;
+    pthread_mutex_unlock(&temp->log->janitor.round_lock);
+    alert_reads_all(topic);
+    uint64_t kept = first_after_undo(temp, topic);
+    EVENTUALLY(other_threads_sleep());
+    pthread_mutex_lock(&temp->log->janitor.round_lock);
+    file->ops = file_ops;
+    temp->log->io->ops = log_ops;
+    pthread_mutex_unlock(&temp->log->janitor.round_lock);
+    return kept;
+}
+
+static void an_unreadable_block_is_kept_only_if_it_may_hold_letters(void **state)
+{
+    static const struct {
+        const char *blocks; /* of letters, or of plain entries */
+        uint64_t first_bad, last_bad;
+        unsigned failures;
+        uint64_t kept;
+    } cases[] = {
+        {"ppppL", 3, 3, UINT_MAX, 12}, {"ppppL", 0, 6, UINT_MAX, 12}, {"LLLLL", 0, 0, UINT_MAX, 0},
+        {"pLLLL", 3, 3, UINT_MAX, 3},  {"pLppL", 3, 14, UINT_MAX, 3}, {"pLppL", 3, 3, 1, 3},
+        {"Lpppp", 0, 0, 1, 0},         {"Lpppp", 0, 0, 2, 0},
+    };
+    NEEDS_FAULTS((struct temp_log *)*state);
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        struct temp_log *temp = undo_log(state, 0);
+        struct walrus_topic *topic = line_topic(temp, "failed");
+        for (size_t entry = 0; entry < strlen(cases[i].blocks) * BLOCK_ENTRIES; entry++) {
+            if (cases[i].blocks[entry / BLOCK_ENTRIES] == 'L')
+                add_letter(temp, topic, BY_APPEND);
+            else
+                append_keyed(topic, ENTRY_BYTES, 1);
+        }
+        OK(walrus_group_create(temp->log, "alert", NULL, &failure));
+        print_message("case %zu\n", i);
+        assert_int_equal(first_with_bad_disk(temp, topic, cases[i].first_bad, cases[i].last_bad, cases[i].failures),
+                         cases[i].kept);
+        walrus_topic_close(topic);
+        temp_log_close(temp);
+        temp_log_erase(temp);
+    }
+}
+
 static int note_trim(const struct walrus_expiry *expiry, void *sequence)
 {
     if (strcmp(expiry->topic, "failed") == 0)
@@ -269,6 +348,7 @@ int main(void)
         LOG_TEST(undo_does_not_count_on_a_topic_of_letters),
         LOG_TEST(new_entries_without_letters_go_unread),
         LOG_TEST(damage_neither_holds_entries_nor_hides_a_letter),
+        LOG_TEST(an_unreadable_block_is_kept_only_if_it_may_hold_letters),
         LOG_TEST(a_replica_proposes_no_trim_of_a_letter),
         LOG_TEST(retention_frees_all_but_the_letters_that_wait),
     };
