@@ -397,6 +397,12 @@ enum walrus_code names_unlink_topic(struct walrus_log *log, const char *name, bo
     return remove_node(log, name, true, kept, error);
 }
 
+uint64_t names_rename_time_locked(const struct walrus_topic *topic)
+{
+    /* Lookups show a rename only by a time after the creation, so that must hold with any clock. */
+    return max_u64(stamp_time_ns(), max_u64(topic->named_ns, topic->created_ns + 1));
+}
+
 /* Gives the topic the node's name, which is free. Takes over the node, and on success `copy`. */
 static enum walrus_code relink_locked(struct table_node *node, struct topic_name *copy, uint64_t *ticket,
                                       struct walrus_error *error)
@@ -417,6 +423,8 @@ static enum walrus_code relink_locked(struct table_node *node, struct topic_name
     }
     struct catalog_record record = {.type = CATALOG_TOPIC_RESTORED, .node_id = topic->id, .time_ns = stamp_time_ns()};
     snprintf(record.name, sizeof(record.name), "%s", node->name);
+    if (strcmp(node->name, topic->name) != 0 && log_moves_overdue_jobs(log))
+        record.named_ns = names_rename_time_locked(topic);
     code = catalog_append(&log->catalog, &record, ticket, error);
     if (code != WALRUS_OK) {
         topic_acquire(topic); /* the list keeps its reference */
@@ -426,6 +434,7 @@ static enum walrus_code relink_locked(struct table_node *node, struct topic_name
     parent->changed_ns = max_u64(parent->changed_ns, record.time_ns);
     unlinked_remove_locked(topic);
     topic_rename(topic, copy);
+    topic->named_ns = max_u64(topic->named_ns, record.named_ns);
     topic_raise_catalog_ticket(topic, *ticket);
     topic_set_deleted(topic, false);
     retention_note_settings(topic);

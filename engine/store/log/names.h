@@ -15,6 +15,9 @@ enum walrus_code names_create_parents_locked(struct walrus_log *log, const char 
 /* Writes the records of the namespaces above the node that the catalog lacks. */
 void names_record_parents_locked(struct walrus_log *log, const struct table_node *node);
 
+/* The time to note for a topic that gets another name now. */
+uint64_t names_rename_time_locked(const struct walrus_topic *topic);
+
 /* A namespace with these attributes is no easier to enter than the path to the node is now. */
 struct walrus_attributes names_path_attributes_locked(struct topic_table *table, const struct table_node *node);
 

@@ -12,7 +12,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/bytes.h"
 #include "base/error.h"
 #include "base/stamp.h"
 #include "store/log/names.h"
@@ -95,9 +94,7 @@ static enum walrus_code prepare_locked(struct walrus_log *log, struct rename *re
         code = names_create_parents_locked(log, new_name, &attributes, &rename->parent, error);
     if (code != WALRUS_OK)
         return code;
-    /* Lookups show the rename only by a time after the creation, so that must hold with any clock. */
-    const struct walrus_topic *topic = rename->from->topic;
-    rename->named_ns = max_u64(stamp_time_ns(), max_u64(topic->named_ns, topic->created_ns + 1));
+    rename->named_ns = names_rename_time_locked(rename->from->topic);
     rename->name = topic_name_create(new_name);
     rename->to = rename->name ? table_reserve(&log->names, new_name) : NULL;
     return rename->to ? WALRUS_OK : error_set(error, WALRUS_E_NO_MEMORY, 0, "out of memory");

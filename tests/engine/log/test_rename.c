@@ -159,6 +159,35 @@ static void the_topic_remembers_when_it_got_its_name(void **state)
     temp_log_close(temp);
 }
 
+static bool looks_renamed_after_restore(struct temp_log *temp, const char *name, const char *new_name)
+{
+    struct walrus_node node;
+    walrus_topic_close(line_topic(temp, name));
+    assert_true(unlink_topic(temp, name));
+    OK(walrus_topic_restore(temp->log, name, 0, new_name, &failure));
+    OK(walrus_lookup(temp->log, new_name, &node, &failure));
+    return node.changed_ns > node.created_ns;
+}
+
+static void a_restore_under_another_name_is_a_rename(void **state)
+{
+    struct temp_log *temp = undo_log(state, 1 << 20);
+    assert_false(looks_renamed_after_restore(temp, "same", "same"));
+    assert_true(looks_renamed_after_restore(temp, "a", "b"));
+    const uint64_t renamed_ns = changed_ns_of(temp->log, "b");
+    reopen(temp);
+    assert_int_equal(changed_ns_of(temp->log, "b"), renamed_ns);
+    temp_log_close(temp);
+    if (temp->disk)
+        OK(log_open_replica_on(memory_disk_open(temp->disk), &temp->options, &temp->log, &failure));
+    else
+        OK(walrus_open_replica(&temp->options, &temp->log, &failure));
+    assert_false(looks_renamed_after_restore(temp, "c", "d")); /* as the replicas of 0.2.4 */
+    walrus_replica_move_overdue_jobs(temp->log);
+    assert_true(looks_renamed_after_restore(temp, "e", "f"));
+    temp_log_close(temp);
+}
+
 static void each_refusal_has_its_reason_and_writes_nothing(void **state)
 {
     static const struct {
@@ -462,6 +491,7 @@ int main(void)
         LOG_TEST(a_power_cut_that_keeps_the_new_name_keeps_its_namespace),
         LOG_TEST(both_namespaces_show_the_change),
         LOG_TEST(the_topic_remembers_when_it_got_its_name),
+        LOG_TEST(a_restore_under_another_name_is_a_rename),
         LOG_TEST(each_refusal_has_its_reason_and_writes_nothing),
         LOG_TEST(a_topic_that_a_reserved_group_consumes_keeps_its_name),
         LOG_TEST(unlinked_topics_keep_their_names),

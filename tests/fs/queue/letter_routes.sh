@@ -117,6 +117,16 @@ mv "$MNT/first" "$MNT/second" && touch "$MNT/first"
 expect "after a rename and a split" 66 "$(redrive --all rotated)"
 said "'first' may have been renamed to 'second/0'"
 
+# ---- So do letters from before a restore under another name.
+stop
+start -o undo=1h
+echo lost >>"$MNT/removed"
+fail_jobs removed undone
+rm "$MNT/removed" && touch "$MNT/removed"
+"$WALRUS" topic restore --as found removed >/dev/null
+expect "after a restore" 66 "$(redrive --all undone)"
+said "'removed' may have been renamed to 'found'"
+
 # ---- A message counts one delivery.
 "$WALRUS" group create once --max-deliveries 1 --dead-letter tired
 echo job >>"$MNT/single"
