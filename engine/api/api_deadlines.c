@@ -1,5 +1,6 @@
 /* api_deadlines.c - ends the leases that are due, and moves the jobs that are overdue (store/consume/overdue.h). */
 #include <walrus/walrus.h>
+#include <walrus/walrus_replica.h>
 
 #include <errno.h>
 
@@ -19,31 +20,10 @@ struct reporter {
     void *context;
 };
 
-/* Whether every replica has had this failure, because it follows from the names and settings of the log. */
-static bool is_refusal(enum walrus_code code)
-{
-    switch (code) {
-    case WALRUS_E_INVALID:
-    case WALRUS_E_BUSY:
-    case WALRUS_E_NOT_FOUND:
-    case WALRUS_E_EXISTS:
-    case WALRUS_E_NOT_TOPIC:
-    case WALRUS_E_NOT_NAMESPACE:
-    case WALRUS_E_TOO_MANY:
-    case WALRUS_E_TOO_LARGE:
-    case WALRUS_E_NAME_TOO_LONG:
-    case WALRUS_E_RANGE:
-    case WALRUS_E_DELETED:
-        return true;
-    default:
-        return false;
-    }
-}
-
 static bool must_be_repeated(const struct walrus_log *log, enum walrus_code code)
 {
     if (log->is_replica) /* the other replicas may have moved the job */
-        return !is_refusal(code);
+        return !walrus_code_is_refusal(code);
     return (code == WALRUS_E_NO_SPACE || code == WALRUS_E_NO_MEMORY) && !atomic_load(&log->syncs.any_failed);
 }
 

@@ -127,6 +127,27 @@ enum walrus_code walrus_replica_step_back(struct walrus_log *log, uint64_t step_
     return consumer_snapshot_step_back(log, step_ns, error);
 }
 
+bool walrus_code_is_refusal(enum walrus_code code)
+{
+    switch (code) {
+    case WALRUS_E_INVALID:
+    case WALRUS_E_BUSY:
+    case WALRUS_E_NOT_FOUND:
+    case WALRUS_E_EXISTS:
+    case WALRUS_E_NOT_TOPIC:
+    case WALRUS_E_NOT_NAMESPACE:
+    case WALRUS_E_NOT_EMPTY:
+    case WALRUS_E_TOO_MANY:
+    case WALRUS_E_TOO_LARGE:
+    case WALRUS_E_NAME_TOO_LONG:
+    case WALRUS_E_RANGE:
+    case WALRUS_E_DELETED:
+        return true;
+    default:
+        return false;
+    }
+}
+
 enum walrus_code walrus_replica_note_outage(struct walrus_log *log, uint64_t from_ns, uint64_t to_ns,
                                             struct walrus_error *error)
 {

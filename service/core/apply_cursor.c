@@ -75,9 +75,9 @@ static enum walrus_code redrive_chosen(const struct mutation *mutation, struct w
     if (runs == NULL)
         return service_fail_memory(mutation->result.error, mutation_name(mutation->kind));
     for (uint64_t i = 0; i < mutation->count; i++) {
-        if (mutation->choice[i] != CHOSEN)
+        if (mutation->choice[i] != CHOICE_GOES)
             continue;
-        if (i == 0 || mutation->choice[i - 1] != CHOSEN)
+        if (i == 0 || mutation->choice[i - 1] != CHOICE_GOES)
             runs[count++].first = mutation->sequence + i;
         runs[count - 1].end = mutation->sequence + i + 1;
     }

@@ -99,7 +99,7 @@ struct dead_letters {
 };
 
 /* The characters of mutation.choice, and how many it can have. */
-enum { CHOSEN = '1', NOT_CHOSEN = '0', CHOICE_LENGTH_MAX = 16384 };
+enum { CHOICE_GOES = '1', CHOICE_STAYS = '0', CHOICE_LENGTH_MAX = 16384 };
 
 /* Where the outcome goes. Each pointer may be NULL, as all are where the submitter is on another node. */
 struct mutation_result {
@@ -160,7 +160,7 @@ struct mutation {
     bool has_detail;
     const char *detail; /* for the dead letters that the mutation makes */
     bool has_choice;
-    const char *choice; /* of a redrive: a character for each of the `count` entries; only those with CHOSEN go back */
+    const char *choice; /* of a redrive: a character for each of the `count` entries; see CHOICE_GOES */
 
     /* The rest is not encoded: it has a meaning only in the submitter's process. */
     struct service_cursor *cursor;  /* the handle of `holder`, which saves looking it up */

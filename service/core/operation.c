@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include <walrus/walrus_metadata.h>
+#include <walrus/walrus_replica.h>
 
 _Static_assert(READ_OPERATION(QUERY_KIND_END) <= READ_OPERATIONS_END && MUTATION_TOPIC_RENAME == READ_OPERATIONS_END,
                "the reads lie between the two ranges of changes");
@@ -511,22 +512,5 @@ void mutation_resolve(struct mutation *mutation, uint64_t time_ns)
 
 bool mutation_failed_locally(enum walrus_code code)
 {
-    switch (code) {
-    case WALRUS_OK:
-    case WALRUS_E_INVALID:
-    case WALRUS_E_BUSY:
-    case WALRUS_E_NOT_FOUND:
-    case WALRUS_E_EXISTS:
-    case WALRUS_E_NOT_TOPIC:
-    case WALRUS_E_NOT_NAMESPACE:
-    case WALRUS_E_NOT_EMPTY:
-    case WALRUS_E_TOO_MANY:
-    case WALRUS_E_TOO_LARGE:
-    case WALRUS_E_NAME_TOO_LONG:
-    case WALRUS_E_RANGE:
-    case WALRUS_E_DELETED:
-        return false;
-    default:
-        return true;
-    }
+    return code != WALRUS_OK && !walrus_code_is_refusal(code);
 }

@@ -92,10 +92,10 @@ static enum walrus_code check_no_kafka_members(struct service *log, const char *
 static bool next_run(const struct batch *batch, uint64_t most, struct walrus_run *run)
 {
     size_t at = run->end > batch->first ? run->end - batch->first : 0;
-    while (at < batch->choice.length && batch->choice.chars[at] != CHOSEN)
+    while (at < batch->choice.length && batch->choice.chars[at] != CHOICE_GOES)
         at++;
     run->first = run->end = batch->first + at;
-    for (; at < batch->choice.length && batch->choice.chars[at] == CHOSEN && run->end - run->first < most; at++)
+    for (; at < batch->choice.length && batch->choice.chars[at] == CHOICE_GOES && run->end - run->first < most; at++)
         run->end++;
     return run->first < run->end;
 }
@@ -223,8 +223,8 @@ static bool add_to_batch(struct batch *batch, const struct service_job *letter)
     char *added = buffer_extend(&batch->choice, skipped + 1);
     if (added == NULL)
         return false;
-    memset(added, NOT_CHOSEN, skipped);
-    added[skipped] = CHOSEN;
+    memset(added, CHOICE_STAYS, skipped);
+    added[skipped] = CHOICE_GOES;
     batch->count++;
     batch->bytes += letter->length;
     return true;

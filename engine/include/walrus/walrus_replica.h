@@ -30,6 +30,12 @@ struct walrus_stamp {
 const struct walrus_stamp *walrus_stamp_use(const struct walrus_stamp *stamp);
 
 /*
+ * Whether a change that has failed with `code` was refused by every replica alike. After any other failure, such as one
+ * of the disk or the memory, this replica may differ from the others. False for WALRUS_OK.
+ */
+bool walrus_code_is_refusal(enum walrus_code code);
+
+/*
  * Opens a log like walrus_open(), as a replica. The log then removes no entry or topic by itself, whatever retention
  * and undo say, and does not enforce topics_max, topic_bytes_max or free_bytes_min. With undo on, walrus_topic_unlink()
  * always keeps the topic. WALRUS_E_NO_SPACE then means that this replica's disk is full. Appends wait for no
@@ -72,7 +78,8 @@ void walrus_replica_steer_jobs(struct walrus_log *log);
 
 /*
  * Makes walrus_consumers_expire() move overdue jobs on a replica, as on other logs, and allows WALRUS_BEFORE_LAST.
- * Version 0.2.4 differs, so all replicas must call this at the same change, and again after each open.
+ * A topic that is restored under another name then counts as renamed, which a redrive needs to know. Version 0.2.4
+ * differs, so all replicas must call this at the same change, and again after each open.
  */
 void walrus_replica_move_overdue_jobs(struct walrus_log *log);
 
