@@ -1,5 +1,6 @@
 #include "store/block/frame_cache.h"
 
+#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -9,10 +10,16 @@
 
 #include "base/bytes.h"
 
+/* The reader of an unfinished frame counts as gone once so much has been added since its last read. */
+#define ABANDONED_BYTES (2 * FRAME_CACHE_BYTES_MAX)
+#define SPARES_MAX FRAME_AHEAD_JOBS /* all jobs may be collected at once */
+
 struct cached_part {
     struct frame_key key;
     UT_hash_handle hh;
     struct cached_part *prev, *next;
+    struct part_list *list; /* NULL unless the part can be found */
+    uint64_t used_at;       /* the cache's added_bytes */
     unsigned references; /* the cache has one while the part can be found */
     size_t capacity;
     _Alignas(max_align_t) uint8_t bytes[];
@@ -23,27 +30,70 @@ void frame_cache_init(struct frame_cache *cache)
     *cache = (struct frame_cache){0};
     pthread_mutex_init(&cache->lock, NULL);
     pthread_cond_init(&cache->decoder_returned, NULL);
-    worker_thread_init(&cache->ahead.worker, "walrus-unpack");
-    pthread_cond_init(&cache->ahead.done, NULL);
+    frame_ahead_init(&cache->ahead);
 }
 
 static void release_locked(struct frame_cache *cache, struct cached_part *part)
 {
     if (--part->references > 0)
         return;
-    if (part->capacity == FRAME_PLAIN_MAX && !cache->spare)
-        cache->spare = part;
-    else
+    if (part->capacity != FRAME_PLAIN_MAX || cache->spare_count == SPARES_MAX) {
         free(part);
+        return;
+    }
+    part->next = cache->spares;
+    cache->spares = part;
+    cache->spare_count++;
 }
 
-static void evict_oldest_locked(struct frame_cache *cache)
+static size_t charge_of(const struct cached_part *part)
 {
-    struct cached_part *part = cache->by_use;
-    DL_DELETE(cache->by_use, part);
-    HASH_DELETE(hh, cache->by_key, part);
-    cache->bytes -= sizeof(*part) + part->capacity;
+    return sizeof(*part) + part->capacity;
+}
+
+static void unlist_locked(struct cached_part *part)
+{
+    DL_DELETE(part->list->parts, part);
+    part->list->bytes -= charge_of(part);
+    part->list = NULL;
+}
+
+/* Makes the part the most recently used one of the list. */
+static void move_locked(struct frame_cache *cache, struct cached_part *part, struct part_list *list)
+{
+    if (part->list)
+        unlist_locked(part);
+    DL_APPEND(list->parts, part);
+    list->bytes += charge_of(part);
+    part->list = list;
+    part->used_at = cache->added_bytes;
+}
+
+static void evict_locked(struct frame_cache *cache, struct cached_part *part)
+{
+    unlist_locked(part);
+    if (cache->by_key) /* always, but the static analyzer cannot know */
+        HASH_DELETE(hh, cache->by_key, part);
     release_locked(cache, part);
+}
+
+/* Returns NULL if the cache may keep all of its parts. */
+static struct cached_part *next_victim_locked(const struct frame_cache *cache)
+{
+    struct cached_part *unfinished = cache->unfinished.parts;
+    if (cache->unfinished.bytes > FRAME_UNFINISHED_BYTES)
+        return unfinished;
+    if (unfinished && cache->added_bytes - unfinished->used_at > ABANDONED_BYTES)
+        return unfinished;
+    if (cache->others.bytes > min_u64(FRAME_CACHE_BYTES, FRAME_CACHE_BYTES_MAX - cache->unfinished.bytes))
+        return cache->others.parts;
+    return NULL;
+}
+
+static void shrink_locked(struct frame_cache *cache)
+{
+    for (struct cached_part *part = next_victim_locked(cache); part; part = next_victim_locked(cache))
+        evict_locked(cache, part);
 }
 
 static void destroy_decoder(struct frame_decoder *decoder)
@@ -55,13 +105,18 @@ static void destroy_decoder(struct frame_decoder *decoder)
 
 void frame_cache_fini(struct frame_cache *cache)
 {
-    worker_thread_end(&cache->ahead.worker);
-    worker_thread_fini(&cache->ahead.worker);
-    pthread_cond_destroy(&cache->ahead.done);
-    destroy_decoder(cache->ahead.decoder);
-    while (cache->by_use && cache->by_key)
-        evict_oldest_locked(cache);
-    free(cache->spare);
+    frame_ahead_fini(&cache->ahead);
+    for (size_t i = 0; i < FRAME_AHEAD_JOBS; i++)
+        free(cache->job_parts[i]);
+    while (cache->unfinished.parts)
+        evict_locked(cache, cache->unfinished.parts);
+    while (cache->others.parts)
+        evict_locked(cache, cache->others.parts);
+    while (cache->spares) {
+        struct cached_part *part = cache->spares;
+        cache->spares = part->next;
+        free(part);
+    }
     while (cache->idle_decoders) {
         struct frame_decoder *decoder = cache->idle_decoders;
         cache->idle_decoders = decoder->next_idle;
@@ -71,53 +126,115 @@ void frame_cache_fini(struct frame_cache *cache)
     pthread_mutex_destroy(&cache->lock);
 }
 
-struct cached_part *frame_cache_find(struct frame_cache *cache, const struct frame_key *key)
+static struct cached_part *find_locked(struct frame_cache *cache, const struct frame_key *key)
 {
     struct cached_part *part = NULL;
-    pthread_mutex_lock(&cache->lock);
     HASH_FIND(hh, cache->by_key, key, sizeof(*key), part);
-    if (part) {
-        part->references++;
-        DL_DELETE(cache->by_use, part);
-        DL_APPEND(cache->by_use, part);
-    }
-    pthread_mutex_unlock(&cache->lock);
     return part;
 }
 
-struct cached_part *frame_cache_allocate(struct frame_cache *cache, size_t size)
+/* The cache gets a reference of its own, unless it has such a part already or is out of memory. */
+static void add_locked(struct frame_cache *cache, struct cached_part *part)
 {
-    struct cached_part *part = NULL;
-    bool is_whole_frame = size > FRAME_PLAIN_MAX / 2 && size <= FRAME_PLAIN_MAX;
-    size_t capacity = is_whole_frame ? FRAME_PLAIN_MAX : size;
-    if (is_whole_frame) {
-        pthread_mutex_lock(&cache->lock);
-        part = cache->spare;
-        cache->spare = NULL;
-        pthread_mutex_unlock(&cache->lock);
-    }
-    if (!part)
-        part = malloc(sizeof(*part) + capacity);
+    if (find_locked(cache, &part->key))
+        return;
+    HASH_ADD(hh, cache->by_key, key, sizeof(part->key), part);
+    if (!part->hh.tbl)
+        return;
+    part->references++;
+    cache->added_bytes += charge_of(part);
+    move_locked(cache, part, &cache->others);
+    shrink_locked(cache);
+}
+
+static struct cached_part *allocate(size_t capacity)
+{
+    struct cached_part *part = malloc(sizeof(*part) + capacity);
     if (part)
         *part = (struct cached_part){.references = 1, .capacity = capacity};
     return part;
 }
 
+/* Takes a part for which frame_decode_stream() has returned `result`. Returns the part to keep, or NULL. */
+static struct cached_part *accept_stream_locked(struct frame_cache *cache, struct cached_part *part, int result)
+{
+    const struct frame_key key = part->key;
+    const struct frame_stream *stream = cached_part_bytes(part);
+    if (stream->size > 0) {
+        atomic_fetch_add(&cache->decoded_frames, 1);
+        return part;
+    }
+    release_locked(cache, part);
+    if (result < 0)
+        return NULL;
+    /* A small part remembers that the frame has no stream. */
+    part = allocate(sizeof(*stream));
+    if (!part)
+        return NULL;
+    part->key = key;
+    memset(part->bytes, 0, sizeof(*stream));
+    return part;
+}
+
+/* Adds the streams that have been decoded ahead, and frees their jobs. */
+static void collect_jobs_locked(struct frame_cache *cache)
+{
+    for (size_t i = 0; i < FRAME_AHEAD_JOBS; i++) {
+        struct frame_job *job = &cache->ahead.jobs[i];
+        if (atomic_load(&job->state) != FRAME_JOB_DONE)
+            continue;
+        struct cached_part *part = accept_stream_locked(cache, cache->job_parts[i], job->result);
+        cache->job_parts[i] = NULL;
+        atomic_store(&job->state, FRAME_JOB_IDLE);
+        if (part) {
+            add_locked(cache, part);
+            release_locked(cache, part);
+        }
+    }
+}
+
+struct cached_part *frame_cache_find(struct frame_cache *cache, const struct frame_key *key)
+{
+    pthread_mutex_lock(&cache->lock);
+    struct cached_part *part = find_locked(cache, key);
+    if (!part) {
+        collect_jobs_locked(cache);
+        part = find_locked(cache, key);
+    }
+    if (part) {
+        part->references++;
+        move_locked(cache, part, part->list);
+    }
+    pthread_mutex_unlock(&cache->lock);
+    return part;
+}
+
+static struct cached_part *allocate_locked(struct frame_cache *cache, size_t size)
+{
+    if (size <= FRAME_PLAIN_MAX / 2 || size > FRAME_PLAIN_MAX)
+        return allocate(size);
+    struct cached_part *part = cache->spares;
+    if (!part)
+        return allocate(FRAME_PLAIN_MAX);
+    cache->spares = part->next;
+    cache->spare_count--;
+    *part = (struct cached_part){.references = 1, .capacity = FRAME_PLAIN_MAX};
+    return part;
+}
+
+struct cached_part *frame_cache_allocate(struct frame_cache *cache, size_t size)
+{
+    pthread_mutex_lock(&cache->lock);
+    struct cached_part *part = allocate_locked(cache, size);
+    pthread_mutex_unlock(&cache->lock);
+    return part;
+}
+
 void frame_cache_add(struct frame_cache *cache, const struct frame_key *key, struct cached_part *part)
 {
-    struct cached_part *same = NULL;
     pthread_mutex_lock(&cache->lock);
-    HASH_FIND(hh, cache->by_key, key, sizeof(*key), same);
     part->key = *key;
-    if (!same)
-        HASH_ADD(hh, cache->by_key, key, sizeof(*key), part);
-    if (part->hh.tbl) {
-        part->references++;
-        DL_APPEND(cache->by_use, part);
-        cache->bytes += sizeof(*part) + part->capacity;
-    }
-    while (cache->bytes > FRAME_CACHE_BYTES && cache->by_use && cache->by_key)
-        evict_oldest_locked(cache);
+    add_locked(cache, part);
     pthread_mutex_unlock(&cache->lock);
 }
 
@@ -125,6 +242,29 @@ void frame_cache_release(struct frame_cache *cache, struct cached_part *part)
 {
     pthread_mutex_lock(&cache->lock);
     release_locked(cache, part);
+    pthread_mutex_unlock(&cache->lock);
+}
+
+void frame_cache_release_frame(struct frame_cache *cache, struct cached_part *part, bool is_finished)
+{
+    struct part_list *list = is_finished ? &cache->others : &cache->unfinished;
+    pthread_mutex_lock(&cache->lock);
+    if (part->list && part->list != list) {
+        move_locked(cache, part, list);
+        shrink_locked(cache);
+    }
+    release_locked(cache, part);
+    pthread_mutex_unlock(&cache->lock);
+}
+
+void frame_cache_finish(struct frame_cache *cache, const struct frame_key *key)
+{
+    pthread_mutex_lock(&cache->lock);
+    struct cached_part *part = find_locked(cache, key);
+    if (part && part->list == &cache->unfinished) {
+        move_locked(cache, part, &cache->others);
+        shrink_locked(cache);
+    }
     pthread_mutex_unlock(&cache->lock);
 }
 
@@ -173,97 +313,102 @@ void frame_cache_give_decoder(struct frame_cache *cache, struct frame_decoder *d
     pthread_mutex_unlock(&cache->lock);
 }
 
+static size_t stream_capacity(const struct pack_frame *frame)
+{
+    return min_u64(sizeof(struct frame_stream) + frame->plain_bytes, FRAME_PLAIN_MAX);
+}
+
 struct cached_part *frame_cache_decode_stream(struct frame_cache *cache, struct frame_decoder *decoder,
                                               const struct frame_origin *origin, const struct pack_frame *frame)
 {
-    const size_t capacity = min_u64(sizeof(struct frame_stream) + frame->plain_bytes, FRAME_PLAIN_MAX);
+    const size_t capacity = stream_capacity(frame);
     struct cached_part *part = frame_cache_allocate(cache, capacity);
     if (!part)
         return NULL;
-    struct frame_stream *stream = cached_part_bytes(part);
-    int rc = frame_decode_stream(decoder->coder, origin, frame, decoder->stored, stream, capacity);
-    if (stream->size > 0) {
-        atomic_fetch_add(&cache->decoded_frames, 1);
-        return part;
-    }
-    /* A small part remembers that the frame has no stream. */
-    frame_cache_release(cache, part);
-    part = rc == 0 ? frame_cache_allocate(cache, sizeof(*stream)) : NULL;
-    if (part)
-        memset(part->bytes, 0, sizeof(*stream));
+    int rc = frame_decode_stream(decoder->coder, origin, frame, decoder->stored, cached_part_bytes(part), capacity);
+    pthread_mutex_lock(&cache->lock);
+    part = accept_stream_locked(cache, part, rc);
+    pthread_mutex_unlock(&cache->lock);
     return part;
 }
 
 /* ---- decoding ahead ---- */
 
-static void *run_ahead(void *argument)
+unsigned frame_cache_ahead_depth(struct frame_cache *cache, const struct frame_run *frame)
 {
-    struct frame_cache *cache = argument;
-    struct frame_ahead *ahead = &cache->ahead;
-    pthread_mutex_lock(&ahead->worker.lock);
-    while (!ahead->worker.ending) {
-        if (ahead->state != FRAME_AHEAD_ASKED) {
-            worker_thread_sleep_locked(&ahead->worker, UINT64_MAX);
-            continue;
-        }
-        ahead->state = FRAME_AHEAD_UNDER_WAY;
-        pthread_mutex_unlock(&ahead->worker.lock);
-        struct cached_part *part = frame_cache_decode_stream(cache, ahead->decoder, &ahead->origin, &ahead->frame);
-        if (part) {
-            frame_cache_add(cache, &ahead->key, part);
-            frame_cache_release(cache, part);
-        }
-        pthread_mutex_lock(&ahead->worker.lock);
-        ahead->state = FRAME_AHEAD_IDLE;
-        pthread_cond_broadcast(&ahead->done);
+    pthread_mutex_lock(&cache->lock);
+    unsigned depth = frame_ahead_depth(&cache->ahead, frame);
+    pthread_mutex_unlock(&cache->lock);
+    return depth;
+}
+
+static struct frame_job *find_job_locked(struct frame_cache *cache, const struct frame_key *key)
+{
+    for (size_t i = 0; i < FRAME_AHEAD_JOBS; i++) {
+        if (cache->job_parts[i] && memcmp(&cache->job_parts[i]->key, key, sizeof(*key)) == 0)
+            return &cache->ahead.jobs[i];
     }
-    pthread_mutex_unlock(&ahead->worker.lock);
     return NULL;
 }
 
-uint8_t *frame_ahead_reserve(struct frame_cache *cache)
+/* Returns the number of a free job for the stream, -EEXIST or -EBUSY. */
+static int choose_job_locked(struct frame_cache *cache, const struct frame_key *key)
 {
-    struct frame_ahead *ahead = &cache->ahead;
-    uint8_t *stored = NULL;
-    pthread_mutex_lock(&ahead->worker.lock);
-    if (!ahead->decoder)
-        ahead->decoder = create_decoder();
-    if (ahead->state == FRAME_AHEAD_IDLE && ahead->decoder &&
-        worker_thread_ready_locked(&ahead->worker, run_ahead, cache)) {
-        ahead->state = FRAME_AHEAD_RESERVED;
-        stored = ahead->decoder->stored;
+    collect_jobs_locked(cache);
+    if (find_locked(cache, key) || find_job_locked(cache, key))
+        return -EEXIST;
+    for (int i = 0; i < (int)FRAME_AHEAD_JOBS; i++) {
+        if (!cache->job_parts[i])
+            return i;
     }
-    pthread_mutex_unlock(&ahead->worker.lock);
-    return stored;
+    return -EBUSY;
 }
 
-void frame_ahead_ask(struct frame_cache *cache, const struct frame_key *key, const struct frame_origin *origin,
-                     const struct pack_frame *frame)
+int frame_cache_reserve_job(struct frame_cache *cache, const struct frame_key *key, const struct frame_origin *origin,
+                            const struct pack_frame *frame, struct frame_job **job)
 {
-    struct frame_ahead *ahead = &cache->ahead;
-    pthread_mutex_lock(&ahead->worker.lock);
-    ahead->key = *key;
-    ahead->origin = *origin;
-    ahead->frame = *frame;
-    ahead->state = FRAME_AHEAD_ASKED;
-    pthread_mutex_unlock(&ahead->worker.lock);
-    pthread_cond_signal(&ahead->worker.wake);
+    const size_t capacity = stream_capacity(frame);
+    pthread_mutex_lock(&cache->lock);
+    const int number = choose_job_locked(cache, key);
+    struct cached_part *part = number >= 0 ? allocate_locked(cache, capacity) : NULL;
+    if (part) {
+        part->key = *key;
+        cache->job_parts[number] = part;
+    }
+    pthread_mutex_unlock(&cache->lock);
+    if (number < 0)
+        return number;
+    if (!part)
+        return -ENOMEM;
+    *job = &cache->ahead.jobs[number];
+    if (!frame_ahead_prepare(&cache->ahead, *job)) {
+        frame_cache_cancel_job(cache, *job);
+        return -ENOMEM;
+    }
+    (*job)->origin = *origin;
+    (*job)->frame = *frame;
+    (*job)->stream = cached_part_bytes(part);
+    (*job)->capacity = capacity;
+    return 0;
 }
 
-void frame_ahead_cancel(struct frame_cache *cache)
+void frame_cache_cancel_job(struct frame_cache *cache, struct frame_job *job)
 {
-    pthread_mutex_lock(&cache->ahead.worker.lock);
-    cache->ahead.state = FRAME_AHEAD_IDLE;
-    pthread_mutex_unlock(&cache->ahead.worker.lock);
+    struct cached_part **part = &cache->job_parts[job - cache->ahead.jobs];
+    pthread_mutex_lock(&cache->lock);
+    release_locked(cache, *part);
+    *part = NULL;
+    pthread_mutex_unlock(&cache->lock);
 }
 
-void frame_ahead_settle(struct frame_cache *cache, const struct frame_key *key)
+void frame_cache_catch_up(struct frame_cache *cache, struct frame_decoder *decoder, const struct frame_key *key)
 {
-    struct frame_ahead *ahead = &cache->ahead;
-    pthread_mutex_lock(&ahead->worker.lock);
-    while (ahead->state == FRAME_AHEAD_UNDER_WAY && memcmp(&ahead->key, key, sizeof(*key)) == 0)
-        pthread_cond_wait(&ahead->done, &ahead->worker.lock);
-    if (ahead->state == FRAME_AHEAD_ASKED && memcmp(&ahead->key, key, sizeof(*key)) == 0)
-        ahead->state = FRAME_AHEAD_IDLE;
-    pthread_mutex_unlock(&ahead->worker.lock);
+    pthread_mutex_lock(&cache->lock);
+    struct frame_job *job = find_job_locked(cache, key);
+    pthread_mutex_unlock(&cache->lock);
+    /* The job may have passed to another stream meanwhile. Running it is then of use to that stream's reader. */
+    if (!job || frame_job_try(job, decoder->coder))
+        return;
+    if (atomic_load(&job->state) == FRAME_JOB_DECODING)
+        (void)frame_ahead_run_next(&cache->ahead, decoder->coder);
 }

@@ -2,8 +2,12 @@
  * frame_cache.h - decoded frames and indexes of packs, which all readers of a log share. It also keeps the
  * checksums of long entries (read/long_entry.h).
  *
- * The cache bounds the memory that reading takes, whatever the number of topics and readers: it keeps at most
- * FRAME_CACHE_BYTES, and lets only a few threads decode at once. Its locks are leaves, and are never held over I/O.
+ * The cache bounds the memory that reading takes, whatever the number of topics and readers, and lets only a few
+ * threads decode at once. Its lock is a leaf, and is never held over I/O.
+ *
+ * A frame is *unfinished* while a reader has stopped in its middle. Such frames have a budget of their own, because a
+ * reader that loses its frame decodes it again for each small piece. A lone reader thus needs FRAME_CACHE_BYTES, and
+ * only many readers make the cache grow to FRAME_CACHE_BYTES_MAX.
  */
 #ifndef WALRUS_STORE_FRAME_CACHE_H
 #define WALRUS_STORE_FRAME_CACHE_H
@@ -13,10 +17,12 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "base/thread.h"
 #include "format/pack_frame.h"
+#include "store/block/frame_ahead.h"
 
 #define FRAME_CACHE_BYTES ((size_t)16 << 20)
+#define FRAME_UNFINISHED_BYTES ((size_t)33 << 20) /* a whole frame for each of 64 readers */
+#define FRAME_CACHE_BYTES_MAX ((size_t)40 << 20)
 #define FRAME_DECODERS_MAX 4U
 
 /* A place in a segment file is used only once, so a key never comes to mean other bytes. */
@@ -39,21 +45,9 @@ struct frame_decoder {
     uint8_t stored[FRAME_STORED_MAX];
 };
 
-enum frame_ahead_state { FRAME_AHEAD_IDLE, FRAME_AHEAD_RESERVED, FRAME_AHEAD_ASKED, FRAME_AHEAD_UNDER_WAY };
-
-/*
- * A thread that decodes the stream which a sequential reader needs next. The reader brings the stored bytes, so the
- * thread does no I/O and holds no block.
- */
-struct frame_ahead {
-    struct worker_thread worker;
-    pthread_cond_t done;
-    /* worker.lock; until the state is FRAME_AHEAD_IDLE again, only the reader and then the thread use the decoder */
-    enum frame_ahead_state state;
-    struct frame_key key;
-    struct frame_origin origin;
-    struct pack_frame frame;
-    struct frame_decoder *decoder;
+struct part_list {
+    struct cached_part *parts; /* the least recently used comes first */
+    size_t bytes;
 };
 
 struct frame_cache {
@@ -63,9 +57,12 @@ struct frame_cache {
     pthread_cond_t decoder_returned;
     /* lock */
     struct cached_part *by_key;
-    struct cached_part *by_use; /* the least recently used comes first */
-    size_t bytes;
-    struct cached_part *spare; /* the memory of a whole frame, kept to save page faults */
+    struct part_list unfinished;
+    struct part_list others;
+    uint64_t added_bytes;                            /* since the open; the clock by which parts grow old */
+    struct cached_part *job_parts[FRAME_AHEAD_JOBS]; /* what each job of `ahead` fills; NULL: the job is free */
+    struct cached_part *spares; /* the memory of whole frames, kept to save page faults */
+    unsigned spare_count;
     struct frame_decoder *idle_decoders;
     unsigned busy_decoders;
 };
@@ -80,6 +77,10 @@ struct cached_part *frame_cache_allocate(struct frame_cache *cache, size_t size)
 /* Lets others find a filled part. The caller keeps its reference. */
 void frame_cache_add(struct frame_cache *cache, const struct frame_key *key, struct cached_part *part);
 void frame_cache_release(struct frame_cache *cache, struct cached_part *part);
+/* Releases a frame after a read, and notes whether that reader is finished with it. */
+void frame_cache_release_frame(struct frame_cache *cache, struct cached_part *part, bool is_finished);
+/* Notes that a reader has gone on to the next frame. */
+void frame_cache_finish(struct frame_cache *cache, const struct frame_key *key);
 void *cached_part_bytes(struct cached_part *part);
 
 /* Waits while FRAME_DECODERS_MAX are in use. NULL when out of memory. */
@@ -90,13 +91,22 @@ void frame_cache_give_decoder(struct frame_cache *cache, struct frame_decoder *d
 struct cached_part *frame_cache_decode_stream(struct frame_cache *cache, struct frame_decoder *decoder,
                                               const struct frame_origin *origin, const struct pack_frame *frame);
 
-/* Returns the buffer for the stored bytes of a frame, or NULL if the thread is busy or cannot be started. */
-uint8_t *frame_ahead_reserve(struct frame_cache *cache);
-/* One of these two must follow. After the first, the thread adds the frame's stream to the cache. */
-void frame_ahead_ask(struct frame_cache *cache, const struct frame_key *key, const struct frame_origin *origin,
-                     const struct pack_frame *frame);
-void frame_ahead_cancel(struct frame_cache *cache);
-/* For a reader that needs the part now: waits if the thread is decoding it, and withdraws it if that has not begun. */
-void frame_ahead_settle(struct frame_cache *cache, const struct frame_key *key);
+/* frame_ahead_depth(), for any thread. */
+unsigned frame_cache_ahead_depth(struct frame_cache *cache, const struct frame_run *frame);
+
+/*
+ * Reserves a job that decodes a stream ahead. The caller reads the frame into job->stored, and then calls
+ * frame_ahead_ask() or frame_cache_cancel_job(). Returns 0, -EEXIST if the stream is decoded or queued already, -EBUSY
+ * or -ENOMEM.
+ */
+int frame_cache_reserve_job(struct frame_cache *cache, const struct frame_key *key, const struct frame_origin *origin,
+                            const struct pack_frame *frame, struct frame_job **job);
+void frame_cache_cancel_job(struct frame_cache *cache, struct frame_job *job);
+
+/*
+ * For a reader that needs the stream now: runs the stream's job, if it has one. If another thread is running that job,
+ * the reader runs the next one instead of waiting. The stream may still be missing afterwards.
+ */
+void frame_cache_catch_up(struct frame_cache *cache, struct frame_decoder *decoder, const struct frame_key *key);
 
 #endif

@@ -3,6 +3,7 @@ store_sources += files(
   'block_narrow.c',
   'block_runs.c',
   'block_scan.c',
+  'frame_ahead.c',
   'frame_cache.c',
   'gaps.c',
   'pack_view.c',

@@ -7,9 +7,20 @@
 #include "base/bytes.h"
 #include "format/record_header.h"
 
+/* A reader of records takes more bytes than it uses. After a smaller piece, it may come back for the end many times. */
+#define FINISHING_BYTES_MIN (64U << 10)
+
 static struct frame_key key_of(const struct pack_view *view, uint32_t part)
 {
     return (struct frame_key){view->place.segment_id, view->place.segment_offset, view->place.seed, part};
+}
+
+/* Reads from the pack. Without `may_wait`, any failure is -EAGAIN. */
+static int read_stored(const struct pack_place *place, void *buffer, size_t size, uint64_t position, bool may_wait)
+{
+    if (may_wait)
+        return io_read_padded(place->file, buffer, size, place->segment_offset + position);
+    return io_read_cached(place->file, buffer, size, place->segment_offset + position) == 0 ? 0 : -EAGAIN;
 }
 
 /* ---- the header and the index ---- */
@@ -21,15 +32,14 @@ static bool is_header_of(const struct pack_place *place, const struct block_head
 }
 
 /* 1: found; 0: neither copy is valid; below 0: negated errno. */
-static int read_header(const struct pack_place *place, struct block_header *header)
+static int read_header(const struct pack_place *place, bool may_wait, struct block_header *header)
 {
     uint8_t front[BLOCK_HEADER_MAX];
     uint8_t last_page[BLOCK_ALIGNMENT];
-    int front_rc = io_read_padded(place->file, front, sizeof(front), place->segment_offset);
+    int front_rc = read_stored(place, front, sizeof(front), 0, may_wait);
     if (front_rc == 0 && block_header_decode(front, sizeof(front), header) && is_header_of(place, header))
         return 1;
-    int rc = io_read_padded(place->file, last_page, sizeof(last_page),
-                            place->segment_offset + place->disk_bytes - sizeof(last_page));
+    int rc = read_stored(place, last_page, sizeof(last_page), place->disk_bytes - sizeof(last_page), may_wait);
     if (rc == 0 && pack_trailer_decode(last_page, header) && is_header_of(place, header))
         return 1;
     if (front_rc < 0)
@@ -38,7 +48,8 @@ static int read_header(const struct pack_place *place, struct block_header *head
 }
 
 /* As read_header(). */
-static int read_index(const struct pack_place *place, const struct block_header *header, struct pack_frame *frames)
+static int read_index(const struct pack_place *place, const struct block_header *header, bool may_wait,
+                      struct pack_frame *frames)
 {
     uint32_t header_bytes = block_header_bytes(header->name_bytes);
     uint32_t size = pack_index_bytes(header->pack.frame_count);
@@ -51,7 +62,7 @@ static int read_index(const struct pack_place *place, const struct block_header 
     const uint64_t positions[] = {header_bytes, place->disk_bytes - trailer_bytes};
     int result = 0;
     for (size_t i = 0; i < 2 && result != 1; i++) {
-        int rc = io_read_padded(place->file, bytes, size, place->segment_offset + positions[i]);
+        int rc = read_stored(place, bytes, size, positions[i], may_wait);
         if (rc < 0)
             result = rc;
         else if (pack_index_decode(header, bytes, frames))
@@ -61,10 +72,10 @@ static int read_index(const struct pack_place *place, const struct block_header 
     return result;
 }
 
-static int load_contents(struct pack_view *view, struct cached_part **part)
+static int load_contents(struct pack_view *view, bool may_wait, struct cached_part **part)
 {
     struct block_header header;
-    int found = read_header(&view->place, &header);
+    int found = read_header(&view->place, may_wait, &header);
     if (found < 0)
         return found;
     uint32_t count = found ? header.pack.frame_count : 0;
@@ -74,7 +85,7 @@ static int load_contents(struct pack_view *view, struct cached_part **part)
     struct pack_contents *contents = cached_part_bytes(*part);
     *contents = (struct pack_contents){0};
     if (found)
-        found = read_index(&view->place, &header, contents->frames);
+        found = read_index(&view->place, &header, may_wait, contents->frames);
     if (found < 0) {
         frame_cache_release(view->cache, *part);
         return found;
@@ -92,7 +103,7 @@ int pack_view_index(struct pack_view *view, bool may_wait, struct cached_part **
     *part = frame_cache_find(view->cache, &key);
     if (*part)
         return 0;
-    int rc = may_wait ? load_contents(view, part) : -EAGAIN;
+    int rc = load_contents(view, may_wait, part);
     if (rc == 0)
         frame_cache_add(view->cache, &key, *part);
     return rc;
@@ -114,8 +125,7 @@ static int decode(struct pack_view *view, struct frame_decoder *decoder, const s
 {
     const struct pack_frame *frame = &contents->frames[number];
     size_t wrong_byte;
-    int rc = io_read_padded(view->place.file, decoder->stored, frame->stored_bytes,
-                            view->place.segment_offset + frame->position);
+    int rc = read_stored(&view->place, decoder->stored, frame->stored_bytes, frame->position, true);
     if (rc < 0)
         return rc;
     *part = frame_cache_allocate(view->cache, frame->plain_bytes);
@@ -136,15 +146,14 @@ static int decode_stream(struct pack_view *view, struct frame_decoder *decoder, 
                          uint32_t number, struct cached_part **part)
 {
     const struct pack_frame *frame = &contents->frames[number];
-    int rc = io_read_padded(view->place.file, decoder->stored, frame->stored_bytes,
-                            view->place.segment_offset + frame->position);
+    int rc = read_stored(&view->place, decoder->stored, frame->stored_bytes, frame->position, true);
     if (rc < 0)
         return rc;
     *part = frame_cache_decode_stream(view->cache, decoder, &contents->origin, frame);
     return *part ? 0 : -ENOMEM;
 }
 
-/* As pack_view_index(). `name` is the number of a frame, with FRAME_KEY_STREAM for its stream. */
+/* As pack_view_stream(). `name` is the number of a frame, with FRAME_KEY_STREAM for its stream. */
 static int find_frame(struct pack_view *view, const struct pack_contents *contents, uint32_t name, bool may_wait,
                       struct cached_part **part)
 {
@@ -154,13 +163,12 @@ static int find_frame(struct pack_view *view, const struct pack_contents *conten
         return 0;
     if (!may_wait)
         return -EAGAIN;
-    if (name & FRAME_KEY_STREAM)
-        frame_ahead_settle(view->cache, &key);
     struct frame_decoder *decoder = frame_cache_take_decoder(view->cache);
     if (!decoder)
         return -ENOMEM;
     int rc = 0;
-    *part = frame_cache_find(view->cache, &key); /* another thread may have decoded it during the waits */
+    frame_cache_catch_up(view->cache, decoder, &key);
+    *part = frame_cache_find(view->cache, &key); /* any thread may have decoded it meanwhile */
     if (!*part) {
         if (name & FRAME_KEY_STREAM)
             rc = decode_stream(view, decoder, contents, name & ~FRAME_KEY_STREAM, part);
@@ -179,32 +187,27 @@ int pack_view_stream(struct pack_view *view, const struct pack_contents *content
     return find_frame(view, contents, number | FRAME_KEY_STREAM, may_wait, part);
 }
 
-void pack_view_decode_ahead(struct pack_view *view, const struct pack_contents *contents, uint32_t number,
+bool pack_view_decode_ahead(struct pack_view *view, const struct pack_contents *contents, uint32_t number,
                             bool may_wait)
 {
     const struct frame_key key = key_of(view, number | FRAME_KEY_STREAM);
     const struct pack_frame *frame = &contents->frames[number];
-    const uint64_t offset = view->place.segment_offset + frame->position;
-    struct cached_part *part = frame_cache_find(view->cache, &key);
-    if (part) {
-        frame_cache_release(view->cache, part);
-        return;
+    struct frame_job *job = NULL;
+    int rc = frame_cache_reserve_job(view->cache, &key, &contents->origin, frame, &job);
+    if (rc < 0)
+        return rc == -EEXIST;
+    if (read_stored(&view->place, job->stored, frame->stored_bytes, frame->position, may_wait) < 0) {
+        frame_cache_cancel_job(view->cache, job);
+        return false;
     }
-    uint8_t *stored = frame_ahead_reserve(view->cache);
-    if (!stored)
-        return;
-    int rc = may_wait ? io_read_padded(view->place.file, stored, frame->stored_bytes, offset)
-                      : io_read_cached(view->place.file, stored, frame->stored_bytes, offset);
-    if (rc == 0)
-        frame_ahead_ask(view->cache, &key, &contents->origin, frame);
-    else
-        frame_ahead_cancel(view->cache);
+    frame_ahead_ask(&view->cache->ahead, job);
+    return true;
 }
 
 int pack_view_is_whole(struct pack_view *view)
 {
     struct cached_part *index;
-    int rc = load_contents(view, &index);
+    int rc = load_contents(view, true, &index);
     if (rc < 0)
         return rc;
     const struct pack_contents *contents = cached_part_bytes(index);
@@ -240,6 +243,37 @@ static uint32_t frame_at(const struct pack_contents *contents, uint64_t place)
     return low;
 }
 
+size_t pack_view_clip(struct pack_view *view, uint64_t place, size_t size)
+{
+    struct cached_part *index = NULL;
+    if (pack_view_index(view, false, &index) < 0)
+        return size;
+    const struct pack_contents *contents = cached_part_bytes(index);
+    const uint32_t next = frame_at(contents, place) + 1;
+    if (next < contents->frame_count && contents->frames[next].starts_entry)
+        size = (size_t)min_u64(size, contents->frames[next].place - place);
+    frame_cache_release(view->cache, index);
+    return size;
+}
+
+static void finish_frame_before(struct pack_view *view, uint32_t number)
+{
+    if (number == 0)
+        return;
+    const struct frame_key key = key_of(view, number - 1);
+    frame_cache_finish(view->cache, &key);
+}
+
+void pack_view_finish(struct pack_view *view)
+{
+    struct cached_part *index = NULL;
+    if (pack_view_index(view, false, &index) < 0)
+        return;
+    const struct pack_contents *contents = cached_part_bytes(index);
+    finish_frame_before(view, contents->frame_count);
+    frame_cache_release(view->cache, index);
+}
+
 /* Copies up to the end of a frame, or of the zeros around the frames. Returns the size or a negated errno. */
 static ssize_t read_piece(struct pack_view *view, const struct pack_contents *contents, uint8_t *buffer, size_t size,
                           uint64_t place, bool may_wait)
@@ -255,13 +289,16 @@ static ssize_t read_piece(struct pack_view *view, const struct pack_contents *co
         memset(buffer, 0, size);
         return (ssize_t)size;
     }
+    if (place == frame->place)
+        finish_frame_before(view, number);
     struct cached_part *part;
     int rc = find_frame(view, contents, number, may_wait, &part);
     if (rc < 0)
         return rc;
-    size = (size_t)min_u64(size, frame->place + frame->plain_bytes - place);
+    const uint64_t rest = frame->place + frame->plain_bytes - place;
+    size = (size_t)min_u64(size, rest);
     memcpy(buffer, (const uint8_t *)cached_part_bytes(part) + (place - frame->place), size);
-    frame_cache_release(view->cache, part);
+    frame_cache_release_frame(view->cache, part, size == rest && size >= FINISHING_BYTES_MIN);
     return (ssize_t)size;
 }
 

@@ -47,17 +47,22 @@ struct pack_contents {
  */
 int pack_view_contents(struct pack_view *view, struct cached_part **part, const struct pack_contents **contents);
 
-/* The same for a caller that takes the contents from the part. Without `may_wait`, -EAGAIN unless the cache has them.
- */
+/* The same for a caller that takes the contents from the part. Without `may_wait`, -EAGAIN if that needs the disk. */
 int pack_view_index(struct pack_view *view, bool may_wait, struct cached_part **part);
 
-/* As pack_view_index(), for the struct frame_stream of a frame. */
+/* The same for the struct frame_stream of a frame. Without `may_wait`, -EAGAIN unless it is decoded already. */
 int pack_view_stream(struct pack_view *view, const struct pack_contents *contents, uint32_t number, bool may_wait,
                      struct cached_part **part);
 
-/* Has another thread put the stream of a frame into the cache, if that thread is free. */
-void pack_view_decode_ahead(struct pack_view *view, const struct pack_contents *contents, uint32_t number,
+/* Has another thread decode the stream of a frame, unless the cache has it. Returns false if it cannot. */
+bool pack_view_decode_ahead(struct pack_view *view, const struct pack_contents *contents, uint32_t number,
                             bool may_wait);
+
+/* Shortens a read of records at `place` so that it needs only one frame, unless that would cut a record. */
+size_t pack_view_clip(struct pack_view *view, uint64_t place, size_t size);
+
+/* Tells the cache that a reader of records has passed the pack's last entry. */
+void pack_view_finish(struct pack_view *view);
 
 /* Decodes every frame from the file. 1: none is bad; 0: one is; below 0: negated errno. */
 int pack_view_is_whole(struct pack_view *view);

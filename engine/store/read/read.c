@@ -8,6 +8,7 @@
 #include "base/bytes.h"
 #include "base/checksum.h"
 #include "base/error.h"
+#include "store/block/pack_view.h"
 #include "store/read/block_walk.h"
 #include "store/state/log_state.h"
 #include "store/files/sabotage.h"
@@ -75,6 +76,12 @@ void read_leave(struct walrus_topic *topic, struct entry_place *at)
     if (at->block)
         topic_block_release(topic, at->block);
     at->block = NULL;
+}
+
+void read_note_progress(const struct entry_place *at, const struct topic_view *view, uint64_t sequence)
+{
+    if (at->block && at->block->pack && sequence >= min_u64(at->block_end, view->end_sequence))
+        pack_view_finish(at->block->pack);
 }
 
 static enum walrus_code out_of_range(struct walrus_topic *topic, uint64_t sequence, const struct topic_view *view,
@@ -344,7 +351,10 @@ static enum walrus_code read_chunk(struct reading *reading, struct walrus_error 
     for (;;) {
         struct block *block = reading->at.block;
         uint64_t place = reading->at.place;
-        size_t size = (size_t)min_u64(max_u64(wanted_bytes(reading), at_least), left_in_block(&reading->at));
+        size_t wanted = (size_t)wanted_bytes(reading);
+        if (block->pack)
+            wanted = pack_view_clip(block->pack, place, wanted);
+        size_t size = (size_t)min_u64(max_u64(wanted, at_least), left_in_block(&reading->at));
         size_t buffer_offset = reading->entries->buffer_used;
         if (size < RECORD_HEADER_BYTES || size < at_least) {
             reading->full = reading->entries->count > 0;
@@ -433,6 +443,7 @@ static enum walrus_code read_entries(struct walrus_topic *topic, struct walrus_p
         }
         if (code == WALRUS_OK)
             code = read_more(&reading, error);
+        read_note_progress(&reading.at, &reading.view, reading.sequence);
     }
     if (code == WALRUS_OK || entries->count > 0) {
         /* What was read before the failure is good; the next call begins with the failure. */

@@ -32,6 +32,9 @@ enum walrus_code read_locate(struct walrus_topic *topic, const struct walrus_pos
  * nothing. */
 bool read_locate_known(struct walrus_topic *topic, const struct walrus_position *position, struct entry_place *at);
 
+/* The reader's next entry is `sequence`. If that is after its pack, the cache need not keep the pack's last frame. */
+void read_note_progress(const struct entry_place *at, const struct topic_view *view, uint64_t sequence);
+
 /* Lets go of the block. */
 void read_leave(struct walrus_topic *topic, struct entry_place *at);
 

@@ -7,8 +7,6 @@
 #include "store/block/pack_view.h"
 #include "store/state/log_state.h"
 
-#define SEQUENTIAL_BYTES_MIN (16U << 10) /* a smaller read may only finish an entry that a random read has cut */
-
 /* What is left of one call. */
 struct packed_read {
     struct walrus_topic *topic;
@@ -17,7 +15,6 @@ struct packed_read {
     uint8_t *out;
     size_t left;
     bool may_wait;
-    bool decodes_ahead;
 };
 
 /* The part of one frame that a read takes. */
@@ -84,6 +81,55 @@ static struct walrus_position position_after(const struct piece *piece)
     return position;
 }
 
+/* ---- decoding ahead ---- */
+
+/* The frames that come after one that has been read, in the order of the stream. */
+struct frames_ahead {
+    uint64_t sequence; /* an entry of the block to continue in */
+    uint32_t skipped;  /* frames to pass over from the start of that block */
+    unsigned wanted;
+};
+
+/* Returns false if decoding ahead cannot go on after this pack. */
+static bool decode_ahead_in(struct pack_view *pack, struct frames_ahead *frames, bool may_wait)
+{
+    struct cached_part *index = NULL;
+    if (pack_view_index(pack, may_wait, &index) < 0)
+        return false;
+    const struct pack_contents *contents = cached_part_bytes(index);
+    bool goes_on = contents->frame_count > 0;
+    for (uint32_t i = frames->skipped; goes_on && i < contents->frame_count && frames->wanted > 0; i++) {
+        goes_on = pack_view_decode_ahead(pack, contents, i, may_wait);
+        frames->wanted--;
+    }
+    frames->skipped -= (uint32_t)min_u64(frames->skipped, contents->frame_count);
+    frame_cache_release(pack->cache, index);
+    return goes_on;
+}
+
+/* The reader has reached the end of the frame with this number. */
+static void decode_ahead(const struct packed_read *read, const struct piece *piece, uint32_t number)
+{
+    struct walrus_log *log = read->topic->log;
+    if (log->io->no_threads || log->births != lock_file_births) /* a forked child gets no thread */
+        return;
+    const struct frame_run run = {read->topic, read->offset - piece->end, read->offset};
+    /* The reader needs the very next frame at once, so it is too late to ask for that one. */
+    struct frames_ahead frames = {.sequence = piece->block->first_sequence + piece->frame->index,
+                                  .skipped = number + 2,
+                                  .wanted = frame_cache_ahead_depth(&log->frames, &run)};
+    bool goes_on = true;
+    while (goes_on && frames.wanted > 0 && frames.sequence != UINT64_MAX) {
+        struct block *block = NULL;
+        if (!topic_find_block(read->topic, frames.sequence, &block, &frames.sequence))
+            return;
+        goes_on = block->pack && decode_ahead_in(block->pack, &frames, read->may_wait);
+        topic_block_release(read->topic, block);
+    }
+}
+
+/* ---- reading ---- */
+
 /* Returns whether it has read something. */
 static bool read_frame(struct packed_read *read, const struct block *block, const struct pack_contents *contents)
 {
@@ -94,20 +140,22 @@ static bool read_frame(struct packed_read *read, const struct block *block, cons
         return false;
     piece.stream = cached_part_bytes(part);
     const uint64_t start = read->offset - block->first_offset - piece.frame->stream_offset;
-    const bool is_readable = start < piece.stream->size && belongs_to_topic(read->topic, &piece);
-    if (is_readable) {
-        const size_t size = min_u64(piece.stream->size - start, read->left);
-        if (read->decodes_ahead && start == 0 && number + 1 < contents->frame_count)
-            pack_view_decode_ahead(block->pack, contents, number + 1, read->may_wait);
-        memcpy(read->out, piece.stream->bytes + start, size);
-        piece.end = (uint32_t)(start + size);
-        *read->position = position_after(&piece);
-        read->offset += size;
-        read->out += size;
-        read->left -= size;
+    if (start >= piece.stream->size || !belongs_to_topic(read->topic, &piece)) {
+        frame_cache_release(block->pack->cache, part);
+        return false;
     }
-    frame_cache_release(block->pack->cache, part);
-    return is_readable;
+    const size_t size = min_u64(piece.stream->size - start, read->left);
+    memcpy(read->out, piece.stream->bytes + start, size);
+    piece.end = (uint32_t)(start + size);
+    *read->position = position_after(&piece);
+    read->offset += size;
+    read->out += size;
+    read->left -= size;
+    const bool is_finished = piece.end == piece.stream->size;
+    if (is_finished)
+        decode_ahead(read, &piece, number);
+    frame_cache_release_frame(block->pack->cache, part, is_finished);
+    return true;
 }
 
 /* Reads from the one frame that has the offset. Returns whether it has read something. */
@@ -132,17 +180,8 @@ size_t read_packed_stream(struct walrus_topic *topic, struct walrus_position *po
 {
     if (topic->delimiter_bytes == 0 || !catalog_has(&topic->log->catalog, FORMAT_PACKS))
         return 0;
-    /* A forked child would wait forever for a frame that its parent's thread was decoding. */
-    if (topic->log->births != lock_file_births)
-        return 0;
-    const bool is_sequential = offset > 0 && position->hint_offset == offset && size >= SEQUENTIAL_BYTES_MIN;
-    struct packed_read read = {.topic = topic,
-                               .position = position,
-                               .offset = offset,
-                               .out = buffer,
-                               .left = size,
-                               .may_wait = may_wait,
-                               .decodes_ahead = is_sequential && !topic->log->io->no_threads};
+    struct packed_read read = {
+        .topic = topic, .position = position, .offset = offset, .out = buffer, .left = size, .may_wait = may_wait};
     while (read.left > 0 && read_piece(&read))
         continue;
     return size - read.left;

@@ -15,6 +15,7 @@
 #include "base/error.h"
 #include "format/record_run.h"
 #include "store/block/block_scan.h"
+#include "store/block/pack_view.h"
 #include "store/state/log_state.h"
 #include "store/read/long_entry.h"
 #include "store/read/read.h"
@@ -182,6 +183,8 @@ static enum walrus_code stream_chunk(struct streaming *streaming, struct walrus_
     if (streaming->offset - position->offset > wanted)
         wanted = min_u64(wanted, HEADER_CHUNK_BYTES); /* the chunk would end before the offset anyway */
     size_t size = (size_t)min_u64(wanted, end > streaming->at.place ? end - streaming->at.place : 0);
+    if (block->pack)
+        size = pack_view_clip(block->pack, streaming->at.place, size);
     int rc = read_bytes(streaming, streaming->chunk, size, streaming->at.place);
     if (rc < 0)
         return failed(streaming, streaming->at.place, rc, error);
@@ -346,6 +349,7 @@ enum walrus_code topic_read_stream(struct walrus_topic *topic, struct walrus_pos
         }
         if (code == WALRUS_OK)
             code = stream_chunk(&streaming, error);
+        read_note_progress(&streaming.at, &streaming.view, position->sequence);
     }
     log_give_buffer(topic->log, streaming.chunk);
 

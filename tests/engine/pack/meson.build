@@ -1,3 +1,7 @@
 on_backends += {
   'packs': [files('test_packs.c', 'packs_faults.c', 'packs_pace.c', 'packs_readers.c'), ['unit', 'threads']],
 }
+
+test('decoding', executable('test_decoding', 'test_decoding.c', include_directories: test_includes, link_with: temp_log,
+  link_args: '-Wl,--wrap=ZSTD_decompressDCtx', dependencies: [walrus_dep, cmocka]), env: {'WALRUS_TEST_BACKEND': 'fd'},
+  suite: ['unit', 'threads', 'on-fd'], timeout: 300)

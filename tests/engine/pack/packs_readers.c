@@ -1,8 +1,6 @@
 /* packs_readers.c - every kind of reader gets the same from packs as from plain blocks. */
 #include "packs.h"
 
-#include <sys/wait.h>
-
 #include <walrus/walrus_broker.h>
 #include <walrus/walrus_metadata.h>
 
@@ -307,69 +305,6 @@ static void a_read_of_the_stream_leaves_the_same_position(void **state)
     close_compressed(temp, topic);
 }
 
-static void a_sequential_reader_has_the_next_frame_decoded(void **state)
-{
-    static uint8_t bytes[600000];
-    struct temp_log *temp = *state;
-    struct walrus_position position;
-    struct block *block = NULL;
-    struct cached_part *index = NULL;
-    const struct pack_contents *contents = NULL;
-    uint64_t block_end = 0;
-    size_t got = 0;
-    NEEDS_FILES(temp, "it needs the log's threads");
-    temp->options.block_bytes_max = 4U << 20;
-    struct walrus_topic *topic = open_compressed(temp);
-    append_texts(topic, 900, 9000);
-    pack_all(temp);
-    assert_true(topic_find_block(topic, 6000, &block, &block_end));
-    assert_int_equal(pack_view_contents(block->pack, &index, &contents), 0);
-    assert_true(contents->frame_count > 2);
-    const uint64_t offset = block->first_offset;
-    const size_t first_frame_bytes = contents->frames[1].stream_offset;
-    frame_cache_release(&temp->log->frames, index);
-    topic_block_release(topic, block);
-
-    position = (struct walrus_position){0};
-    OK(walrus_read_stream(topic, &position, offset, bytes, 1, &got, &failure));
-    assert_int_equal(compression_of(temp).decoded_frames, 1);
-    OK(walrus_read_stream(topic, &position, offset + 1, bytes, first_frame_bytes, &got, &failure));
-    EVENTUALLY(compression_of(temp).decoded_frames == 3);
-    close_compressed(temp, topic);
-}
-
-static void a_forked_child_does_not_wait_for_its_parents_thread(void **state)
-{
-    struct temp_log *temp = *state;
-    NEEDS_FILES(temp, "it needs the log's lock");
-    struct walrus_topic *topic = open_compressed(temp);
-    append_texts(topic, TEXT_BYTES, 200);
-    pack_all(temp);
-    close_compressed(temp, topic);
-    temp->options.access = WALRUS_READ_ONLY; /* so that no real thread has a lock at the fork */
-    temp_log_open(temp);
-    OK(walrus_topic_open(temp->log, "t", 0, NULL, &topic, &failure));
-    const struct block block = block_of(topic, 100);
-    assert_non_null(block.pack);
-    struct frame_ahead *ahead = &temp->log->frames.ahead;
-    ahead->key = (struct frame_key){block.segment->id, block.segment_offset, block.pack->place.seed, FRAME_KEY_STREAM};
-    ahead->state = FRAME_AHEAD_UNDER_WAY;
-
-    int status = 0;
-    pid_t child = fork();
-    assert_true(child >= 0);
-    if (child == 0) {
-        char text[TEXT_BYTES];
-        size_t got = 0;
-        enum walrus_code code = walrus_read_stream(topic, &(struct walrus_position){0},
-                                                   100 * (uint64_t)(TEXT_BYTES + 1), text, sizeof(text), &got, NULL);
-        _exit(code == WALRUS_OK && got == sizeof(text) && text_is(text, got, 100) ? 0 : 1);
-    }
-    assert_int_equal(waitpid(child, &status, 0), child);
-    assert_int_equal(status, 0);
-    close_compressed(temp, topic);
-}
-
 static struct walrus_numbered_batch produce(struct walrus_topic *topic, uint32_t number, uint64_t *sequence)
 {
     char text[3000];
@@ -419,8 +354,6 @@ int run_reader_tests(void)
         LOG_TEST(a_pack_may_be_larger_than_its_builder),
         LOG_TEST(a_small_read_decodes_at_most_two_frames),
         LOG_TEST(a_read_of_the_stream_leaves_the_same_position),
-        LOG_TEST(a_sequential_reader_has_the_next_frame_decoded),
-        LOG_TEST(a_forked_child_does_not_wait_for_its_parents_thread),
         LOG_TEST(producers_are_replayed_from_packs),
     };
     return cmocka_run_group_tests_name("readers", tests, NULL, NULL);

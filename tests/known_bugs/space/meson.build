@@ -22,8 +22,6 @@ foreach each : [
     'appends on XFS wait for a starved packer': ['no_thread_reads_a_file_at_the_lowest_priority', 'has read a file at SCHED_IDLE'],
     'a stop waits for a starved packer': ['a_close_waits_for_no_starved_thread', 'the close has waited for a thread'],
     'text after noise stays plain': ['text_after_noise_is_packed', 'the text stays plain'],
-    'topics that are read side by side are decoded again and again':
-      ['topics_that_are_read_side_by_side_are_decoded_at_most_twice', 'side by side decodes more than twice'],
     'one line writes megabytes without fallocate': ['a_line_writes_little_without_fallocate', 'one line has written'],
   }],
 ]

@@ -1,0 +1,455 @@
+/* test_decoding.c - how often the frames of packs are decoded, by which thread, and in how much memory. */
+#include "temp_log.h"
+
+#include <inttypes.h>
+#include <zstd.h>
+
+#include <walrus/walrus_compress.h>
+
+#include "base/bytes.h"
+#include "store/block/pack_view.h"
+#include "store/state/log_state.h"
+#include "store/topic/topic.h"
+
+#define LINE_BYTES 1000U /* in the stream */
+#define BATCH_LINES 100U
+#define TOPICS 64U
+#define SMALL_BYTES 4096U
+#define LARGE_BYTES (1U << 20)
+#define LONG_TOPIC_LINES 12000U
+
+/* ---- the thread that decodes ahead ---- */
+
+static atomic_bool starves_thread;
+static atomic_bool is_thread_starved;
+
+static bool is_unpack_thread(void)
+{
+    char name[16];
+    return pthread_getname_np(pthread_self(), name, sizeof(name)) == 0 && strcmp(name, "walrus-unpack") == 0;
+}
+
+/* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp): the linker chooses these names */
+size_t __real_ZSTD_decompressDCtx(ZSTD_DCtx *context, void *to, size_t room, const void *from, size_t size);
+size_t __wrap_ZSTD_decompressDCtx(ZSTD_DCtx *context, void *to, size_t room, const void *from, size_t size);
+
+size_t __wrap_ZSTD_decompressDCtx(ZSTD_DCtx *context, void *to, size_t room, const void *from, size_t size)
+{
+    if (starves_thread && is_unpack_thread()) {
+        is_thread_starved = true;
+        REQUIRE(COMES_TRUE(!starves_thread));
+        is_thread_starved = false;
+    }
+    return __real_ZSTD_decompressDCtx(context, to, room, from, size);
+}
+/* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
+
+static bool has_thread(const struct temp_log *temp)
+{
+    return temp->log->frames.ahead.worker.running;
+}
+
+static unsigned jobs_in_state(const struct temp_log *temp, enum frame_job_state state)
+{
+    unsigned count = 0;
+    for (size_t i = 0; i < FRAME_AHEAD_JOBS; i++)
+        count += temp->log->frames.ahead.jobs[i].state == state;
+    return count;
+}
+
+static void let_thread_finish(const struct temp_log *temp)
+{
+    EVENTUALLY(jobs_in_state(temp, FRAME_JOB_ASKED) == 0 && jobs_in_state(temp, FRAME_JOB_DECODING) == 0);
+}
+
+/* ---- logs ---- */
+
+static void fill_line(char line[LINE_BYTES], unsigned topic, uint64_t sequence)
+{
+    memset(line, 'a' + (int)(sequence % 26), LINE_BYTES);
+    line[snprintf(line, LINE_BYTES, "%u %" PRIu64, topic, sequence)] = ' ';
+    line[LINE_BYTES - 1] = '\n';
+}
+
+static struct walrus_topic *open_numbered(struct temp_log *temp, unsigned number, enum walrus_framing framing)
+{
+    char name[16];
+    (void)snprintf(name, sizeof(name), "host%u", number);
+    return open_topic(temp, name, framing, WALRUS_SYNC_INHERIT);
+}
+
+/* Leaves a closed log of packed topics, which have the same stream with either framing. */
+static void make_log(struct temp_log *temp, unsigned topics, unsigned lines, enum walrus_framing framing,
+                     uint32_t block_bytes)
+{
+    static char text[BATCH_LINES][LINE_BYTES];
+    struct walrus_slice slices[BATCH_LINES];
+    struct walrus_packing packing = {0};
+    temp->options.block_bytes_max = block_bytes;
+    temp_log_open(temp);
+    walrus_compression_set_delay(temp->log, UINT64_MAX);
+    OK(walrus_compression_set(temp->log, true, &failure));
+    for (unsigned number = 0; number < topics; number++) {
+        struct walrus_topic *topic = open_numbered(temp, number, framing);
+        for (unsigned first = 0; first < lines; first += BATCH_LINES) {
+            for (unsigned i = 0; i < BATCH_LINES; i++) {
+                fill_line(text[i], number, first + i);
+                slices[i] = (struct walrus_slice){text[i], LINE_BYTES - (framing == WALRUS_FRAMING_LINE)};
+            }
+            OK(walrus_append_batch(topic, slices, BATCH_LINES, 0, NULL, &failure));
+        }
+        walrus_topic_close(topic);
+    }
+    while (!packing.complete)
+        OK(walrus_compress_step(temp->log, NULL, &packing, &failure));
+    temp_log_close(temp);
+}
+
+/* Opens the log with nothing decoded, as on a machine with this many CPUs. */
+static void open_log(struct temp_log *temp, int cpus)
+{
+    temp->options.access = WALRUS_READ_ONLY; /* so that no other thread has a lock at a fork */
+    temp_log_open(temp);
+    cpu_set_t *set = &temp->log->frames.ahead.worker.cpus;
+    if (CPU_COUNT(set) > cpus && cpus == 1)
+        CPU_ZERO(set);
+    for (int cpu = 0; CPU_COUNT(set) < cpus; cpu++)
+        CPU_SET(cpu, set);
+}
+
+static uint64_t decoded_frames(struct temp_log *temp)
+{
+    struct walrus_compression_info info;
+    walrus_compression_info(temp->log, &info);
+    return info.decoded_frames;
+}
+
+static size_t cached_bytes(const struct temp_log *temp)
+{
+    return temp->log->frames.unfinished.bytes + temp->log->frames.others.bytes;
+}
+
+/* ---- readers ---- */
+
+struct reader {
+    struct walrus_topic *topic;
+    unsigned number;
+    struct walrus_position position;
+    uint64_t offset;
+    unsigned blocked_reads; /* that a mount would hand to a worker */
+};
+
+static struct reader open_reader(struct temp_log *temp, unsigned number)
+{
+    struct reader reader = {.number = number};
+    char name[16];
+    (void)snprintf(name, sizeof(name), "host%u", number);
+    OK(walrus_topic_open(temp->log, name, 0, NULL, &reader.topic, &failure));
+    return reader;
+}
+
+static void require_stream(const struct reader *reader, const void *bytes, size_t size)
+{
+    char line[LINE_BYTES];
+    for (size_t done = 0; done < size;) {
+        const size_t skip = (reader->offset + done) % LINE_BYTES;
+        const size_t part = min_u64(LINE_BYTES - skip, size - done);
+        fill_line(line, reader->number, (reader->offset + done) / LINE_BYTES);
+        REQUIRE(memcmp((const char *)bytes + done, line + skip, part) == 0);
+        done += part;
+    }
+}
+
+/* Reads as a mount does: first without waiting, and then also the rest of an entry that the read has cut. */
+static enum walrus_code try_bytes(struct reader *reader, size_t size, size_t *got)
+{
+    static char bytes[LARGE_BYTES];
+    struct walrus_position *position = &reader->position;
+    enum walrus_code code = walrus_read_stream_cached(reader->topic, position, reader->offset, bytes, size, got, NULL);
+    if (code == WALRUS_E_WOULD_BLOCK) {
+        reader->blocked_reads++;
+        code = walrus_read_stream(reader->topic, position, reader->offset, bytes, size, got, NULL);
+    }
+    if (code != WALRUS_OK)
+        return code;
+    require_stream(reader, bytes, *got);
+    reader->offset += *got;
+    struct walrus_position copy = *position;
+    size_t rest = (LINE_BYTES - reader->offset % LINE_BYTES) % LINE_BYTES;
+    return walrus_read_stream(reader->topic, &copy, reader->offset, bytes, rest, &rest, NULL);
+}
+
+/* These two return false at the end of the topic. */
+static bool read_bytes(struct reader *reader, size_t size)
+{
+    size_t got = 0;
+    REQUIRE(try_bytes(reader, size, &got) == WALRUS_OK);
+    return got > 0;
+}
+
+static bool read_entries(struct reader *reader, size_t size)
+{
+    struct walrus_entries entries = {0};
+    OK(walrus_read_entries(reader->topic, &reader->position, &(struct walrus_read_limits){.max_bytes = size}, &entries,
+                           &failure));
+    const size_t count = entries.count;
+    for (size_t i = 0; i < count; i++, reader->offset += LINE_BYTES)
+        require_stream(reader, entries.items[i].data, LINE_BYTES - 1);
+    walrus_entries_free(&entries);
+    return count > 0;
+}
+
+static void read_to_end(struct reader *reader)
+{
+    while (read_bytes(reader, 100000))
+        continue;
+    REQUIRE(reader->offset == (uint64_t)LONG_TOPIC_LINES * LINE_BYTES);
+}
+
+static void close_log(struct temp_log *temp, struct reader *reader)
+{
+    walrus_topic_close(reader->topic);
+    temp_log_close(temp);
+}
+
+/* ---- many readers ---- */
+
+struct way {
+    bool (*read)(struct reader *reader, size_t size);
+    size_t size;
+};
+
+/* Opens the log and reads all topics, `together` at a time. Fails as soon as it has decoded more than `most` frames. */
+static uint64_t frames_for_reading(struct temp_log *temp, const struct way *way, unsigned together, uint64_t most)
+{
+    struct reader readers[TOPICS];
+    open_log(temp, 2);
+    for (unsigned i = 0; i < TOPICS; i++)
+        readers[i] = open_reader(temp, i);
+    for (unsigned first = 0; first < TOPICS; first += together) {
+        for (bool has_read = true; has_read;) {
+            for (unsigned i = first; i < first + together; i++)
+                has_read = way->read(&readers[i], way->size);
+            assert_in_range(decoded_frames(temp), 1, most);
+            assert_in_range(cached_bytes(temp), 1, FRAME_CACHE_BYTES_MAX);
+        }
+    }
+    const uint64_t count = decoded_frames(temp);
+    if (together == 1)
+        assert_in_range(cached_bytes(temp), 1, FRAME_CACHE_BYTES);
+    for (unsigned i = 0; i < TOPICS; i++)
+        walrus_topic_close(readers[i].topic);
+    temp_log_close(temp);
+    return count;
+}
+
+static void compare_with_one_by_one(struct temp_log *temp, const struct way *way)
+{
+    const uint64_t one_by_one = frames_for_reading(temp, way, 1, UINT64_MAX);
+    const uint64_t side_by_side = frames_for_reading(temp, way, TOPICS, 2 * one_by_one);
+    print_message("pieces of %zu bytes: %" PRIu64 " frames against %" PRIu64 "\n", way->size, side_by_side, one_by_one);
+}
+
+/* The topics are alike, so all readers reach the end of a frame in the same turn. That is the worst case. */
+static void lines_side_by_side_are_decoded_at_most_twice(void **state)
+{
+    make_log(*state, TOPICS, 1500, WALRUS_FRAMING_LINE, 2U << 20);
+    compare_with_one_by_one(*state, &(struct way){read_bytes, SMALL_BYTES});
+    compare_with_one_by_one(*state, &(struct way){read_bytes, LARGE_BYTES});
+    compare_with_one_by_one(*state, &(struct way){read_entries, 1});
+}
+
+/* Each pack has only one frame here. */
+static void records_side_by_side_are_decoded_at_most_twice(void **state)
+{
+    make_log(*state, TOPICS, 1200, WALRUS_FRAMING_WRITE, FRAME_PLAIN_MAX);
+    compare_with_one_by_one(*state, &(struct way){read_entries, SMALL_BYTES});
+    compare_with_one_by_one(*state, &(struct way){read_bytes, SMALL_BYTES});
+}
+
+static void frames_of_readers_that_have_left_give_way(void **state)
+{
+    struct temp_log *temp = *state;
+    make_log(temp, 2, 2 * LONG_TOPIC_LINES, WALRUS_FRAMING_LINE, 2U << 20);
+    open_log(temp, 2);
+    struct reader reader = open_reader(temp, 0);
+    for (unsigned line = 100; line < 2 * LONG_TOPIC_LINES; line += 700) {
+        reader.offset = (uint64_t)line * LINE_BYTES;
+        assert_true(read_bytes(&reader, 1));
+    }
+    assert_true(temp->log->frames.unfinished.bytes > FRAME_CACHE_BYTES / 2);
+    walrus_topic_close(reader.topic);
+    reader = open_reader(temp, 1);
+    for (unsigned pass = 0; pass < 4; pass++) {
+        for (reader.offset = 0; read_bytes(&reader, 100000);)
+            continue;
+    }
+    assert_in_range(cached_bytes(temp), 1, FRAME_CACHE_BYTES);
+    close_log(temp, &reader);
+}
+
+/* ---- decoding ahead ---- */
+
+static uint64_t frames_without_thread(struct temp_log *temp)
+{
+    open_log(temp, 1);
+    struct reader reader = open_reader(temp, 0);
+    read_to_end(&reader);
+    assert_false(has_thread(temp));
+    const uint64_t count = decoded_frames(temp);
+    close_log(temp, &reader);
+    return count;
+}
+
+static void a_sequential_reader_finds_the_frames_of_all_packs_decoded(void **state)
+{
+    struct temp_log *temp = *state;
+    make_log(temp, 1, LONG_TOPIC_LINES, WALRUS_FRAMING_LINE, 2U << 20);
+    const uint64_t frames = frames_without_thread(temp);
+    open_log(temp, 2);
+    struct reader reader = open_reader(temp, 0);
+    while (reader.offset < 2 * (uint64_t)LARGE_BYTES) {
+        assert_true(read_bytes(&reader, SMALL_BYTES));
+        let_thread_finish(temp);
+    }
+    assert_true(has_thread(temp));
+    reader.blocked_reads = 0;
+    while (read_bytes(&reader, 100000))
+        let_thread_finish(temp);
+    assert_int_equal(reader.offset, LONG_TOPIC_LINES * LINE_BYTES);
+    assert_int_equal(decoded_frames(temp), frames);
+    char byte = 0;
+    const struct io_file *file = reader.topic->blocks.items[0]->segment->file;
+    if (io_read_cached((struct io_file *)file, &byte, 1, 0) == 0) /* some file systems cannot read without waiting */
+        assert_int_equal(reader.blocked_reads, 0);
+    close_log(temp, &reader);
+}
+
+static void other_readers_start_no_thread(void **state)
+{
+    struct temp_log *temp = *state;
+    const uint64_t end = (uint64_t)LONG_TOPIC_LINES * LINE_BYTES;
+    uint64_t random = random_seed("offsets");
+    make_log(temp, 1, LONG_TOPIC_LINES, WALRUS_FRAMING_LINE, 2U << 20);
+    open_log(temp, 2);
+    struct reader reader = open_reader(temp, 0);
+    while (reader.offset < 300000) /* as head */
+        assert_true(read_bytes(&reader, SMALL_BYTES));
+    for (uint64_t offset = end - 8192; offset > 2 * (uint64_t)LARGE_BYTES; offset -= 8192) { /* as tail and tac */
+        reader.offset = offset;
+        assert_true(read_bytes(&reader, 8192));
+    }
+    /* Chance must not make two reads follow each other. */
+    for (uint64_t part = 10; part > 1; part--) {
+        reader.offset = part * LARGE_BYTES + random_next(&random) % LARGE_BYTES;
+        assert_true(read_bytes(&reader, SMALL_BYTES));
+    }
+    assert_false(has_thread(temp));
+    close_log(temp, &reader);
+}
+
+/* Returns with the thread stuck in the middle of a frame that the reader has not reached. */
+static void starve_thread(struct temp_log *temp, struct reader *reader)
+{
+    starves_thread = true;
+    while (!has_thread(temp))
+        assert_true(read_bytes(reader, SMALL_BYTES));
+    EVENTUALLY(is_thread_starved);
+}
+
+static void no_reader_waits_for_a_starved_thread(void **state)
+{
+    struct temp_log *temp = *state;
+    make_log(temp, 1, LONG_TOPIC_LINES, WALRUS_FRAMING_LINE, 2U << 20);
+    const uint64_t frames = frames_without_thread(temp);
+    open_log(temp, 2);
+    struct reader reader = open_reader(temp, 0);
+    starve_thread(temp, &reader);
+    read_to_end(&reader);
+    assert_true(is_thread_starved);
+    assert_int_equal(decoded_frames(temp), frames);
+    starves_thread = false;
+    close_log(temp, &reader);
+}
+
+static void a_forked_child_reads_without_the_thread(void **state)
+{
+    struct temp_log *temp = *state;
+    int status = 0;
+    make_log(temp, 1, LONG_TOPIC_LINES, WALRUS_FRAMING_LINE, 2U << 20);
+    open_log(temp, 2);
+    struct reader reader = open_reader(temp, 0);
+    for (unsigned forks = 0; forks < 2; forks++) {
+        if (forks == 1)
+            starve_thread(temp, &reader);
+        const pid_t child = fork();
+        assert_true(child >= 0);
+        if (child == 0) {
+            read_to_end(&reader);
+            _exit(has_thread(temp) == (forks == 1) ? 0 : 1);
+        }
+        assert_int_equal(waitpid(child, &status, 0), child);
+        assert_int_equal(status, 0);
+    }
+    starves_thread = false;
+    close_log(temp, &reader);
+}
+
+/* Flips bits in the second frame of the pack that has the line. Returns that frame's offset in the stream. */
+static uint64_t damage_frame(struct temp_log *temp, uint64_t line, unsigned bits)
+{
+    struct block *block = NULL;
+    struct cached_part *index = NULL;
+    const struct pack_contents *contents = NULL;
+    uint64_t block_end = 0;
+    char name[SEGMENT_NAME_BYTES];
+    open_log(temp, 2);
+    struct reader reader = open_reader(temp, 0);
+    assert_true(topic_find_block(reader.topic, line, &block, &block_end));
+    assert_int_equal(pack_view_contents(block->pack, &index, &contents), 0);
+    assert_true(contents->frame_count > 2);
+    const struct pack_frame *frame = &contents->frames[1];
+    const uint64_t offset = block->first_offset + frame->stream_offset;
+    segment_name(block->segment->id, name);
+    for (unsigned i = 0; i < bits; i++)
+        file_flip(temp, name, block->segment_offset + frame->position + frame->stored_bytes / 2 + i, 3);
+    frame_cache_release(&temp->log->frames, index);
+    topic_block_release(reader.topic, block);
+    close_log(temp, &reader);
+    return offset;
+}
+
+static void a_frame_that_is_decoded_ahead_is_verified(void **state)
+{
+    struct temp_log *temp = *state;
+    size_t got = 1;
+    enum walrus_code code = WALRUS_OK;
+    make_log(temp, 1, LONG_TOPIC_LINES, WALRUS_FRAMING_LINE, 2U << 20);
+    (void)damage_frame(temp, 5000, 1); /* one bit is corrected */
+    const uint64_t bad_offset = damage_frame(temp, 9000, 20);
+    open_log(temp, 2);
+    struct reader reader = open_reader(temp, 0);
+    while (code == WALRUS_OK && got > 0) {
+        code = try_bytes(&reader, 100000, &got);
+        let_thread_finish(temp);
+    }
+    assert_true(has_thread(temp));
+    assert_int_equal(code, WALRUS_E_DAMAGED);
+    assert_int_equal(reader.offset, bad_offset);
+    close_log(temp, &reader);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        LOG_TEST(lines_side_by_side_are_decoded_at_most_twice),
+        LOG_TEST(records_side_by_side_are_decoded_at_most_twice),
+        LOG_TEST(frames_of_readers_that_have_left_give_way),
+        LOG_TEST(a_sequential_reader_finds_the_frames_of_all_packs_decoded),
+        LOG_TEST(other_readers_start_no_thread),
+        LOG_TEST(no_reader_waits_for_a_starved_thread),
+        LOG_TEST(a_forked_child_reads_without_the_thread),
+        LOG_TEST(a_frame_that_is_decoded_ahead_is_verified),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
