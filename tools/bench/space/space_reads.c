@@ -1,4 +1,6 @@
 /* space_reads.c - the rows that read packs. Each read finds the files in the page cache, and no frame decoded. */
+#include "tools/bench/space/space_reads.h"
+
 #include <inttypes.h>
 #include <sys/resource.h>
 #include <time.h>
@@ -7,13 +9,25 @@
 
 #include "service/base/clock.h"
 #include "tools/bench/cluster/clients.h"
-#include "tools/bench/space/space.h"
+#include "tools/bench/compare/wire.h"
 
 #define CAT_BYTES_PER_S 128e6 /* enough that starting a program counts little */
 #define RANDOM_READS_PER_S 500
 #define RANDOM_READ_BYTES 4096U
+#define READERS 64U
+#define READER_BYTES_MIN 32e3 /* enough for a pack */
+#define READER_BYTES_PER_S 500e3
+#define READER_PIECE_BYTES 4096U
 
-enum { PLAIN, PACKED, ZCAT, SIDE_COUNT };
+/* The first two sides are mounts. */
+enum { PLAIN, PACKED, COMPRESSED_FILE, SIDE_COUNT };
+
+/* In these scripts, $1 is the side's mount and $2 its directory. */
+#define CAT_TOPIC "exec cat \"$1/" SPACE_TOPIC "\" >/dev/null"
+#define CAT_FILE "exec gzip -dc \"$2/all\" >/dev/null"
+#define GREP "grep -c 'Connection reset by peer'"
+#define GREP_TOPIC GREP " \"$1/" SPACE_TOPIC "\" || [ $? = 1 ]"
+#define GREP_FILE "zstd -dc <\"$2/all\" | " GREP " || [ $? = 1 ]"
 
 struct cat_times {
     double elapsed_s[BENCH_RUNS_MAX];
@@ -43,19 +57,17 @@ static double cpu_seconds(const struct server *server)
            (double)(ended.ru_utime.tv_usec + ended.ru_stime.tv_usec) / 1e6 + (double)daemon.tv_nsec / 1e9;
 }
 
-static int time_side(struct space *space, unsigned side, struct cat_times *times, unsigned run)
+static int time_side(struct space *space, unsigned side, const char *script, struct cat_times *times, unsigned run)
 {
     struct server *server = &space->servers.list[side];
-    const char *script =
-        side == ZCAT ? "exec gzip -dc \"$2/all.gz\" >/dev/null" : "exec cat \"$1/" SPACE_TOPIC "\" >/dev/null";
-    int status = side == ZCAT ? CLI_OK : space_mount(space, server, side == PACKED);
+    int status = side == COMPRESSED_FILE ? CLI_OK : space_mount(space, server, side == PACKED);
     double before_s = cpu_seconds(server);
 
     if (status == CLI_OK)
         status =
             clients_run(&space->bench, script, (const char *[4]){server->mount, server->dir}, &times->elapsed_s[run]);
     times->cpu_s[run] = cpu_seconds(server) - before_s;
-    return status == CLI_OK && side != ZCAT ? space_stop(space, server) : status;
+    return status == CLI_OK && side != COMPRESSED_FILE ? space_stop(space, server) : status;
 }
 
 static void report_cat(struct space *space, const char *what, const char *unit, const struct cat_times *packed,
@@ -75,49 +87,79 @@ static void report_cat(struct space *space, const char *what, const char *unit, 
     space_report_runs(space, what, ratios, unit, detail);
 }
 
-/* A gzip file may have several members, so the input is compressed only once. */
-static int make_gzip_file(struct space *space, uint64_t members)
+/* A file of gzip or zstd may have several members, so the input is compressed only once. */
+static int make_compressed_file(struct space *space, const char *compressor, uint64_t members)
 {
     char count[24];
 
     (void)snprintf(count, sizeof(count), "%" PRIu64, members);
-    return clients_run(&space->bench,
-                       "gzip -6 <\"$1\" >\"$2/one.gz\"; cd \"$2\"; yes one.gz | head -n \"$3\" | xargs cat >all.gz",
-                       (const char *[4]){space->input_path, space->servers.list[ZCAT].dir, count}, NULL);
+    return clients_run(
+        &space->bench, "$4 <\"$1\" >\"$2/one\"; cd \"$2\"; yes one | head -n \"$3\" | xargs cat >all",
+        (const char *[4]){space->input_path, space->servers.list[COMPRESSED_FILE].dir, count, compressor}, NULL);
 }
 
-int space_row_cat(struct space *space)
+/* A program that reads a whole topic, and the same work on a compressed file. */
+struct contest {
+    const char *compressor;
+    const char *topic_script;
+    const char *file_script;
+    const char *against_file; /* the names of the two results */
+    const char *against_unpacked;
+    const char *file_unit;
+};
+
+static int run_contest(struct space *space, const struct contest *contest)
 {
+    const char *scripts[SIDE_COUNT] = {contest->topic_script, contest->topic_script, contest->file_script};
     struct cat_times times[SIDE_COUNT] = {0};
     uint64_t members = space_copies_for(space, CAT_BYTES_PER_S * space_seconds(space)) / space->repeats;
     uint64_t copies = members * space->repeats;
-    int status = make_gzip_file(space, members);
+    int status = make_compressed_file(space, contest->compressor, members);
 
     for (unsigned side = PLAIN; status == CLI_OK && side <= PACKED; side++)
         status = make_log(space, &space->servers.list[side], side == PACKED, copies);
     for (unsigned run = 0; run < space->options.runs; run++) {
         for (unsigned side = 0; status == CLI_OK && side < SIDE_COUNT; side++)
-            status = time_side(space, side, &times[side], run);
+            status = time_side(space, side, scripts[side], &times[side], run);
     }
     if (status != CLI_OK)
         return status;
     double megabytes = (double)(copies * space->text_bytes) / SPACE_MB;
-    report_cat(space, "cat against zcat", "x zcat", &times[PACKED], &times[ZCAT], megabytes);
-    report_cat(space, "cat against unpacked", "x unpacked", &times[PACKED], &times[PLAIN], megabytes);
+    report_cat(space, contest->against_file, contest->file_unit, &times[PACKED], &times[COMPRESSED_FILE], megabytes);
+    report_cat(space, contest->against_unpacked, "x unpacked", &times[PACKED], &times[PLAIN], megabytes);
     return CLI_OK;
 }
 
-/* Opens the log for one read, so that every frame which the read needs is counted. */
-static int read_once(struct space *space, const char *dir, uint64_t offset, uint64_t *frames)
+int space_row_cat(struct space *space)
+{
+    return run_contest(space, &(struct contest){.compressor = "gzip -6",
+                                                .topic_script = CAT_TOPIC,
+                                                .file_script = CAT_FILE,
+                                                .against_file = "cat against zcat",
+                                                .against_unpacked = "cat against unpacked",
+                                                .file_unit = "x zcat"});
+}
+
+int space_row_grep(struct space *space)
+{
+    char path[PATH_MAX];
+
+    if (!wire_find_program("zstd", path, sizeof(path))) {
+        cli_note(space->bench.cli, "skipping the row grep, which needs zstd (apt-get install zstd)");
+        return CLI_OK;
+    }
+    return run_contest(space, &(struct contest){.compressor = "zstd -3",
+                                                .topic_script = GREP_TOPIC,
+                                                .file_script = GREP_FILE,
+                                                .against_file = "grep against zstdcat",
+                                                .against_unpacked = "grep against unpacked",
+                                                .file_unit = "x zstdcat | grep"});
+}
+
+static int open_to_read(struct space *space, const char *dir, struct walrus_log **log)
 {
     struct walrus_options options;
     struct walrus_error error = {0};
-    struct walrus_compression_info before;
-    struct walrus_compression_info after;
-    struct walrus_log *log = NULL;
-    struct walrus_topic *topic = NULL;
-    char bytes[RANDOM_READ_BYTES];
-    size_t got = 0;
     int status = cli_options(space->bench.cli, &options);
 
     if (status != CLI_OK)
@@ -125,8 +167,23 @@ static int read_once(struct space *space, const char *dir, uint64_t offset, uint
     options.data_dir = dir;
     options.instance_key = NULL;
     options.access = WALRUS_READ_ONLY;
-    if (walrus_open(&options, &log, &error) != WALRUS_OK)
-        return cli_fail(space->bench.cli, &error, NULL);
+    return walrus_open(&options, log, &error) == WALRUS_OK ? CLI_OK : cli_fail(space->bench.cli, &error, NULL);
+}
+
+/* Opens the log for one read, so that every frame which the read needs is counted. */
+static int read_once(struct space *space, const char *dir, uint64_t offset, uint64_t *frames)
+{
+    struct walrus_error error = {0};
+    struct walrus_compression_info before;
+    struct walrus_compression_info after;
+    struct walrus_log *log = NULL;
+    struct walrus_topic *topic = NULL;
+    char bytes[RANDOM_READ_BYTES];
+    size_t got = 0;
+    int status = open_to_read(space, dir, &log);
+
+    if (status != CLI_OK)
+        return status;
     enum walrus_code code = walrus_topic_open(log, SPACE_TOPIC, 0, NULL, &topic, &error);
     walrus_compression_info(log, &before);
     if (code == WALRUS_OK)
@@ -163,4 +220,114 @@ int space_row_random(struct space *space)
     (void)snprintf(detail, sizeof(detail), "%.2f on average in %u reads", (double)sum / reads, reads);
     bench_report_figure(&space->bench, "random read of 4 KiB", (double)most, "frames at most", detail);
     return CLI_OK;
+}
+
+/* ---- many readers ---- */
+
+struct reader {
+    struct walrus_topic *topic;
+    struct walrus_position position;
+    uint64_t offset;
+};
+
+/* The readers take turns, a piece each, until all are at their ends. */
+static enum walrus_code read_in_turns(struct reader *readers, unsigned count, struct walrus_error *error)
+{
+    char piece[READER_PIECE_BYTES];
+
+    for (bool has_read = true; has_read;) {
+        has_read = false;
+        for (struct reader *reader = readers; reader < readers + count; reader++) {
+            size_t got = 0;
+            enum walrus_code code =
+                walrus_read_stream(reader->topic, &reader->position, reader->offset, piece, sizeof(piece), &got, error);
+
+            if (code != WALRUS_OK)
+                return code;
+            reader->offset += got;
+            has_read = has_read || got > 0;
+        }
+    }
+    return WALRUS_OK;
+}
+
+/* Opens the log, and counts the frames that it decodes to read all topics, `together` at a time. */
+static int count_frames(struct space *space, const char *dir, unsigned together, uint64_t *frames)
+{
+    struct reader readers[READERS] = {0};
+    struct walrus_error error = {0};
+    struct walrus_compression_info info;
+    struct walrus_log *log = NULL;
+    enum walrus_code code = WALRUS_OK;
+    char name[32];
+    int status = open_to_read(space, dir, &log);
+
+    if (status != CLI_OK)
+        return status;
+    for (unsigned i = 0; code == WALRUS_OK && i < READERS; i++) {
+        (void)snprintf(name, sizeof(name), "topic-%u", i);
+        code = walrus_topic_open(log, name, 0, NULL, &readers[i].topic, &error);
+    }
+    for (unsigned i = 0; code == WALRUS_OK && i < READERS; i += together)
+        code = read_in_turns(readers + i, together, &error);
+    walrus_compression_info(log, &info);
+    *frames = info.decoded_frames;
+    for (unsigned i = 0; i < READERS; i++)
+        walrus_topic_close(readers[i].topic);
+    (void)walrus_close(log, NULL);
+    return code == WALRUS_OK ? CLI_OK : cli_fail(space->bench.cli, &error, NULL);
+}
+
+static int make_topics(struct space *space, struct server *server)
+{
+    const double bytes_each = READER_BYTES_MIN + READER_BYTES_PER_S * space_seconds(space);
+    const uint64_t lines_each = (uint64_t)(bytes_each / (double)space->text_bytes * (double)space->line_count) + 1;
+    char path[sizeof(server->mount) + 32];
+    size_t place = 0;
+    int status = space_mount(space, server, true);
+
+    for (unsigned i = 0; status == CLI_OK && i < READERS; i++) {
+        (void)snprintf(path, sizeof(path), "%s/topic-%u", server->mount, i);
+        status = space_write_lines(space, path, &place, lines_each, true);
+    }
+    if (status == CLI_OK)
+        status = space_compress(space, server);
+    return status == CLI_OK ? space_stop(space, server) : status;
+}
+
+static int report_memory_of_paste(struct space *space, struct server *server)
+{
+    char detail[96];
+    int status = space_mount(space, server, true);
+
+    if (status != CLI_OK)
+        return status;
+    const double before_mib = (double)server_statistic(server, "status", "VmRSS:") / 1024;
+    status = clients_run(&space->bench, "exec paste \"$1\"/topic-* >/dev/null", (const char *[4]){server->mount}, NULL);
+    if (status != CLI_OK)
+        return status;
+    const double peak_mib = (double)server_statistic(server, "status", "VmHWM:") / 1024;
+    (void)snprintf(detail, sizeof(detail), "a peak of %.1f MiB against %.1f before paste", peak_mib, before_mib);
+    bench_report_figure(&space->bench, "64 readers, memory", peak_mib - before_mib, "MiB more", detail);
+    return space_stop(space, server);
+}
+
+int space_row_readers(struct space *space)
+{
+    struct server *server = &space->servers.list[0];
+    uint64_t one_by_one = 0;
+    uint64_t side_by_side = 0;
+    char detail[96];
+    int status = make_topics(space, server);
+
+    if (status == CLI_OK)
+        status = count_frames(space, server->dir, 1, &one_by_one);
+    if (status == CLI_OK)
+        status = count_frames(space, server->dir, READERS, &side_by_side);
+    if (status != CLI_OK)
+        return status;
+    (void)snprintf(detail, sizeof(detail), "%" PRIu64 " frames against %" PRIu64, side_by_side, one_by_one);
+    bench_report_figure(&space->bench, "64 readers, decoded",
+                        one_by_one > 0 ? (double)side_by_side / (double)one_by_one : 1, "x one by one", detail);
+    return report_memory_of_paste(space, server);
 }
