@@ -20,7 +20,7 @@ struct cached_part {
     struct cached_part *prev, *next;
     struct part_list *list; /* NULL unless the part can be found */
     uint64_t used_at;       /* the cache's added_bytes */
-    unsigned references; /* the cache has one while the part can be found */
+    unsigned references;    /* the cache has one while the part can be found */
     size_t capacity;
     _Alignas(max_align_t) uint8_t bytes[];
 };
@@ -51,49 +51,55 @@ static size_t charge_of(const struct cached_part *part)
     return sizeof(*part) + part->capacity;
 }
 
-static void unlist_locked(struct cached_part *part)
+static void unlist_locked(struct part_list *list, struct cached_part *part)
 {
-    DL_DELETE(part->list->parts, part);
-    part->list->bytes -= charge_of(part);
+    DL_DELETE(list->parts, part);
+    list->bytes -= charge_of(part);
     part->list = NULL;
 }
 
 /* Makes the part the most recently used one of the list. */
-static void move_locked(struct frame_cache *cache, struct cached_part *part, struct part_list *list)
+static void enlist_locked(struct frame_cache *cache, struct cached_part *part, struct part_list *list)
 {
-    if (part->list)
-        unlist_locked(part);
     DL_APPEND(list->parts, part);
     list->bytes += charge_of(part);
     part->list = list;
     part->used_at = cache->added_bytes;
 }
 
-static void evict_locked(struct frame_cache *cache, struct cached_part *part)
+static void move_locked(struct frame_cache *cache, struct cached_part *part, struct part_list *list)
 {
-    unlist_locked(part);
-    if (cache->by_key) /* always, but the static analyzer cannot know */
-        HASH_DELETE(hh, cache->by_key, part);
-    release_locked(cache, part);
+    unlist_locked(part->list, part);
+    enlist_locked(cache, part, list);
 }
 
-/* Returns NULL if the cache may keep all of its parts. */
-static struct cached_part *next_victim_locked(const struct frame_cache *cache)
+/* Returns false if the list is empty. */
+static bool evict_oldest_locked(struct frame_cache *cache, struct part_list *list)
 {
-    struct cached_part *unfinished = cache->unfinished.parts;
-    if (cache->unfinished.bytes > FRAME_UNFINISHED_BYTES)
-        return unfinished;
-    if (unfinished && cache->added_bytes - unfinished->used_at > ABANDONED_BYTES)
-        return unfinished;
-    if (cache->others.bytes > min_u64(FRAME_CACHE_BYTES, FRAME_CACHE_BYTES_MAX - cache->unfinished.bytes))
-        return cache->others.parts;
-    return NULL;
+    struct cached_part *part = list->parts;
+    if (!part || !cache->by_key)
+        return false;
+    unlist_locked(list, part);
+    HASH_DELETE(hh, cache->by_key, part);
+    release_locked(cache, part);
+    return true;
+}
+
+static bool has_abandoned_frame_locked(const struct frame_cache *cache)
+{
+    const struct cached_part *oldest = cache->unfinished.parts;
+    return oldest && cache->added_bytes - oldest->used_at > ABANDONED_BYTES;
 }
 
 static void shrink_locked(struct frame_cache *cache)
 {
-    for (struct cached_part *part = next_victim_locked(cache); part; part = next_victim_locked(cache))
-        evict_locked(cache, part);
+    while (cache->unfinished.bytes > FRAME_UNFINISHED_BYTES || has_abandoned_frame_locked(cache)) {
+        if (!evict_oldest_locked(cache, &cache->unfinished))
+            return;
+    }
+    const size_t most = min_u64(FRAME_CACHE_BYTES, FRAME_CACHE_BYTES_MAX - cache->unfinished.bytes);
+    while (cache->others.bytes > most && evict_oldest_locked(cache, &cache->others))
+        continue;
 }
 
 static void destroy_decoder(struct frame_decoder *decoder)
@@ -108,10 +114,8 @@ void frame_cache_fini(struct frame_cache *cache)
     frame_ahead_fini(&cache->ahead);
     for (size_t i = 0; i < FRAME_AHEAD_JOBS; i++)
         free(cache->job_parts[i]);
-    while (cache->unfinished.parts)
-        evict_locked(cache, cache->unfinished.parts);
-    while (cache->others.parts)
-        evict_locked(cache, cache->others.parts);
+    while (evict_oldest_locked(cache, &cache->unfinished) || evict_oldest_locked(cache, &cache->others))
+        continue;
     while (cache->spares) {
         struct cached_part *part = cache->spares;
         cache->spares = part->next;
@@ -143,7 +147,7 @@ static void add_locked(struct frame_cache *cache, struct cached_part *part)
         return;
     part->references++;
     cache->added_bytes += charge_of(part);
-    move_locked(cache, part, &cache->others);
+    enlist_locked(cache, part, &cache->others);
     shrink_locked(cache);
 }
 
@@ -285,11 +289,11 @@ static struct frame_decoder *create_decoder(void)
     return NULL;
 }
 
-struct frame_decoder *frame_cache_take_decoder(struct frame_cache *cache)
+/* Returns NULL if all decoders are busy, or when out of memory. */
+static struct frame_decoder *try_decoder_locked(struct frame_cache *cache)
 {
-    pthread_mutex_lock(&cache->lock);
-    while (cache->busy_decoders == FRAME_DECODERS_MAX)
-        pthread_cond_wait(&cache->decoder_returned, &cache->lock);
+    if (cache->busy_decoders == FRAME_DECODERS_MAX)
+        return NULL;
     struct frame_decoder *decoder = cache->idle_decoders;
     if (decoder)
         cache->idle_decoders = decoder->next_idle;
@@ -297,7 +301,16 @@ struct frame_decoder *frame_cache_take_decoder(struct frame_cache *cache)
         decoder = create_decoder();
     if (decoder)
         cache->busy_decoders++;
-    else
+    return decoder;
+}
+
+struct frame_decoder *frame_cache_take_decoder(struct frame_cache *cache)
+{
+    pthread_mutex_lock(&cache->lock);
+    while (cache->busy_decoders == FRAME_DECODERS_MAX)
+        pthread_cond_wait(&cache->decoder_returned, &cache->lock);
+    struct frame_decoder *decoder = try_decoder_locked(cache);
+    if (!decoder)
         pthread_cond_signal(&cache->decoder_returned); /* the next waiter may have more luck */
     pthread_mutex_unlock(&cache->lock);
     return decoder;
@@ -401,14 +414,16 @@ void frame_cache_cancel_job(struct frame_cache *cache, struct frame_job *job)
     pthread_mutex_unlock(&cache->lock);
 }
 
-void frame_cache_catch_up(struct frame_cache *cache, struct frame_decoder *decoder, const struct frame_key *key)
+void frame_cache_catch_up(struct frame_cache *cache, const struct frame_key *key)
 {
     pthread_mutex_lock(&cache->lock);
     struct frame_job *job = find_job_locked(cache, key);
+    struct frame_decoder *decoder = job ? try_decoder_locked(cache) : NULL;
     pthread_mutex_unlock(&cache->lock);
-    /* The job may have passed to another stream meanwhile. Running it is then of use to that stream's reader. */
-    if (!job || frame_job_try(job, decoder->coder))
+    if (!decoder)
         return;
-    if (atomic_load(&job->state) == FRAME_JOB_DECODING)
+    /* The job may have passed to another stream meanwhile. Running it is then of use to that stream's reader. */
+    if (!frame_job_try(job, decoder->coder) && atomic_load(&job->state) == FRAME_JOB_DECODING)
         (void)frame_ahead_run_next(&cache->ahead, decoder->coder);
+    frame_cache_give_decoder(cache, decoder);
 }

@@ -61,7 +61,7 @@ struct frame_cache {
     struct part_list others;
     uint64_t added_bytes;                            /* since the open; the clock by which parts grow old */
     struct cached_part *job_parts[FRAME_AHEAD_JOBS]; /* what each job of `ahead` fills; NULL: the job is free */
-    struct cached_part *spares; /* the memory of whole frames, kept to save page faults */
+    struct cached_part *spares;                      /* the memory of whole frames, kept to save page faults */
     unsigned spare_count;
     struct frame_decoder *idle_decoders;
     unsigned busy_decoders;
@@ -105,8 +105,8 @@ void frame_cache_cancel_job(struct frame_cache *cache, struct frame_job *job);
 
 /*
  * For a reader that needs the stream now: runs the stream's job, if it has one. If another thread is running that job,
- * the reader runs the next one instead of waiting. The stream may still be missing afterwards.
+ * the reader runs the next one instead. It never waits, so the stream may still be missing afterwards.
  */
-void frame_cache_catch_up(struct frame_cache *cache, struct frame_decoder *decoder, const struct frame_key *key);
+void frame_cache_catch_up(struct frame_cache *cache, const struct frame_key *key);
 
 #endif

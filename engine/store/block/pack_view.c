@@ -159,6 +159,10 @@ static int find_frame(struct pack_view *view, const struct pack_contents *conten
 {
     const struct frame_key key = key_of(view, name);
     *part = frame_cache_find(view->cache, &key);
+    if (!*part && (name & FRAME_KEY_STREAM)) {
+        frame_cache_catch_up(view->cache, &key);
+        *part = frame_cache_find(view->cache, &key);
+    }
     if (*part)
         return 0;
     if (!may_wait)
@@ -167,8 +171,7 @@ static int find_frame(struct pack_view *view, const struct pack_contents *conten
     if (!decoder)
         return -ENOMEM;
     int rc = 0;
-    frame_cache_catch_up(view->cache, decoder, &key);
-    *part = frame_cache_find(view->cache, &key); /* any thread may have decoded it meanwhile */
+    *part = frame_cache_find(view->cache, &key); /* another thread may have decoded it during the wait */
     if (!*part) {
         if (name & FRAME_KEY_STREAM)
             rc = decode_stream(view, decoder, contents, name & ~FRAME_KEY_STREAM, part);

@@ -50,7 +50,7 @@ int pack_view_contents(struct pack_view *view, struct cached_part **part, const 
 /* The same for a caller that takes the contents from the part. Without `may_wait`, -EAGAIN if that needs the disk. */
 int pack_view_index(struct pack_view *view, bool may_wait, struct cached_part **part);
 
-/* The same for the struct frame_stream of a frame. Without `may_wait`, -EAGAIN unless it is decoded already. */
+/* The same for the struct frame_stream of a frame. Without `may_wait`, -EAGAIN unless it is decoded or queued. */
 int pack_view_stream(struct pack_view *view, const struct pack_contents *contents, uint32_t number, bool may_wait,
                      struct cached_part **part);
 

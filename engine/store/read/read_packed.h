@@ -7,7 +7,8 @@
 /*
  * Copies up to `size` bytes from `offset` on, which must all be readable, and moves the position as
  * topic_read_stream() does. Returns their number. It stops before anything unusual, such as a plain block, damage or an
- * error, and without `may_wait` before a frame that is not decoded yet. The caller reads the rest from the records.
+ * error, and without `may_wait` before a frame that is not decoded or queued. The caller reads the rest from the
+ * records.
  */
 size_t read_packed_stream(struct walrus_topic *topic, struct walrus_position *position, uint64_t offset, void *buffer,
                           size_t size, bool may_wait);

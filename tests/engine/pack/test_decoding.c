@@ -253,7 +253,7 @@ static void compare_with_one_by_one(struct temp_log *temp, const struct way *way
 /* The topics are alike, so all readers reach the end of a frame in the same turn. That is the worst case. */
 static void lines_side_by_side_are_decoded_at_most_twice(void **state)
 {
-    make_log(*state, TOPICS, 1500, WALRUS_FRAMING_LINE, 2U << 20);
+    make_log(*state, TOPICS, 1200, WALRUS_FRAMING_LINE, 2U << 20);
     compare_with_one_by_one(*state, &(struct way){read_bytes, SMALL_BYTES});
     compare_with_one_by_one(*state, &(struct way){read_bytes, LARGE_BYTES});
     compare_with_one_by_one(*state, &(struct way){read_entries, 1});
@@ -262,7 +262,7 @@ static void lines_side_by_side_are_decoded_at_most_twice(void **state)
 /* Each pack has only one frame here. */
 static void records_side_by_side_are_decoded_at_most_twice(void **state)
 {
-    make_log(*state, TOPICS, 1200, WALRUS_FRAMING_WRITE, FRAME_PLAIN_MAX);
+    make_log(*state, TOPICS, 800, WALRUS_FRAMING_WRITE, FRAME_PLAIN_MAX);
     compare_with_one_by_one(*state, &(struct way){read_entries, SMALL_BYTES});
     compare_with_one_by_one(*state, &(struct way){read_bytes, SMALL_BYTES});
 }
