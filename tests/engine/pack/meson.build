@@ -7,3 +7,7 @@ on_memory += {
 test('quiet topics on memory', executable('test_quiet_topics', 'test_quiet_topics.c', include_directories: test_includes,
   link_with: temp_log, link_args: '-Wl,--wrap=clock_gettime', dependencies: [walrus_dep, cmocka]),
   env: many_opens + {'WALRUS_TEST_BACKEND': 'memory'}, suite: ['unit', 'on-memory'], timeout: 180)
+
+test('decoding', executable('test_decoding', 'test_decoding.c', include_directories: test_includes, link_with: temp_log,
+  link_args: '-Wl,--wrap=ZSTD_decompressDCtx', dependencies: [walrus_dep, cmocka]), env: {'WALRUS_TEST_BACKEND': 'fd'},
+  suite: ['unit', 'threads', 'on-fd'], timeout: 300)

@@ -8,10 +8,6 @@ foreach each : [
     'a restart on a full disk repeats acknowledged jobs':
       ['a_restart_on_a_full_disk_repeats_no_acknowledged_job', 'was acknowledged, and is delivered again'],
   }],
-  ['packing_costs', 'fd-no-uring', [], {
-    'topics that are read side by side are decoded again and again':
-      ['topics_that_are_read_side_by_side_are_decoded_at_most_twice', 'side by side decodes more than twice'],
-  }],
 ]
   wraps = []
   foreach name : each[2]
