@@ -3,6 +3,7 @@
 
 #include "tools/bench/kafka/librdkafka.h"
 #include "tools/bench/space/space.h"
+#include "tools/bench/space/space_reads.h"
 #include "tools/cli/bench_program.h"
 #include "tools/cli/programs.h"
 
@@ -20,7 +21,8 @@ static const struct row {
     {"bulk", space_row_bulk},     {"kafka", space_row_kafka},     {"lines", space_row_lines},
     {"topics", space_row_topics}, {"appends", space_row_appends}, {"jobs", space_row_jobs},
     {"cat", space_row_cat},       {"random", space_row_random},   {"memory", space_row_memory},
-    {"steady", space_row_steady}, {"quiet", space_row_quiet},
+    {"steady", space_row_steady}, {"quiet", space_row_quiet},     {"grep", space_row_grep},
+    {"readers", space_row_readers},
 };
 
 #define ROW_COUNT (sizeof(rows) / sizeof(rows[0]))
@@ -47,7 +49,7 @@ static void check_arguments(const struct cli *cli, struct argp_state *state)
         if (row == ROW_COUNT)
             argp_error(state,
                        "unknown row '%s'; the rows are bulk, kafka, lines, topics, appends, jobs, cat, random, memory, "
-                       "steady and quiet",
+                       "steady, quiet, grep and readers",
                        cli->arguments[i]);
     }
 }
@@ -150,8 +152,8 @@ static int run_bench_space(struct cli *cli, int argc, char **argv)
 static const struct argp_option bench_space_options[] = {
     {"repeat", KEY_REPEAT, "N", 0, "use the file N times over, 1 to 10000 (default 1)", 0},
     {"duration", KEY_DURATION, "TIME", 0,
-     "length of a run of appends or jobs; the rows cat, random, memory, steady and quiet grow with it (default 4s)", 0},
-    {"runs", KEY_RUNS, "N", 0, "runs of each side of appends, jobs and cat, 1 to 101 (default 3)", 0},
+     "length of a run of appends or jobs; the rows that read, memory, steady and quiet grow with it (default 4s)", 0},
+    {"runs", KEY_RUNS, "N", 0, "runs of each side of appends, jobs, cat and grep, 1 to 101 (default 3)", 0},
     {"topics", KEY_TOPICS, "N", 0, "topics of the rows topics, memory and quiet, 1 to 1000000 (default 1000)", 0},
     {"rate", KEY_RATE, "MB", 0, "megabytes per second of the row steady, 1 to 100000 (default 50)", 0},
     BENCH_TOUCH_OPTION,
@@ -175,6 +177,9 @@ const struct command cmd_bench_space = {
            "appends, jobs: the rate and the 99th percentile of the latency of one thread that uses the library, while "
            "the log packs a backlog, against the same log without compression.\n\n"
            "cat: cat of a packed topic on a new mount, against zcat and against an unpacked topic.\n\n"
+           "grep: the same for grep, against zstdcat | grep. It is skipped if zstd is not installed.\n\n"
+           "readers: the frames that are decoded when 64 topics are read side by side in pieces of 4 KiB, against one "
+           "topic after the other, and the memory that a daemon needs for that.\n\n"
            "random: the frames that one read of 4 KiB decodes.\n\n"
            "memory: how much compression adds to the peak of a daemon's resident memory, with 4 topics and with "
            "many.\n\n"
