@@ -25,6 +25,8 @@ static struct consume_topic *topics_end(const struct consume *consume)
 
 static int fail(struct consume *consume, const struct walrus_error *error)
 {
+    if (error->code == WALRUS_E_DELETED && consume->has_retired && consume->lane->consumer == NULL)
+        consume->must_reopen = true;
     return consume_is_outage(consume, error) ? ALONE : cli_fail(consume->cli, error, NULL);
 }
 
@@ -201,10 +203,10 @@ static enum walrus_code inherit_consistency(struct consume *consume, struct serv
 
 static int fail_open(struct consume *consume, const struct walrus_error *error)
 {
-    /* The topic's handle is older than the outage, and its name may stand for a new topic by now. */
-    bool may_be_stale = error->code == WALRUS_E_DELETED && consume->has_outlasted;
-
-    if ((error_is_outage(error) || may_be_stale) && consume_is_outage(consume, error))
+    /* The topic has stayed open since its cursor failed, so its name may stand for a new topic by now. */
+    if (error->code == WALRUS_E_DELETED && consume->has_retired)
+        return fail(consume, error);
+    if (error_is_outage(error) && consume_is_outage(consume, error))
         return ALONE;
     return cli_fail_group(consume->cli, error);
 }
@@ -364,7 +366,7 @@ static int outlast_outage(struct consume *consume)
 {
     struct walrus_error error = {0};
 
-    consume->has_outlasted = true;
+    consume->has_retired = true;
     consume_jobs_retire_cursor(consume);
     enum walrus_code code = consume_jobs_wait(consume, CONSUME_ALONE_POLL_MS, &error);
     consume->round++;
@@ -406,7 +408,7 @@ static int take_all(struct consume *consume)
             awaits_delayed = awaits_delayed_jobs(consume);
         round = consume->round;
         status = take_or_wait(consume, awaits_delayed);
-        if (status == ALONE && consume->worker.busy_count > 0)
+        if (status == ALONE && consume->worker.busy_count > 0 && !consume->must_reopen)
             status = outlast_outage(consume);
     }
     return status == DRAINED ? CLI_OK : status;
@@ -480,7 +482,7 @@ static int consume_topics(struct consume *consume)
 {
     int status = CLI_OK;
 
-    consume->has_outlasted = false;
+    consume->has_retired = consume->must_reopen = false;
     consume->on_cluster = outlasts_outages(consume) && cli_log_is_replica(consume->cli, consume->look.log);
     consume->acknowledges = consume->on_cluster || cli_log_is_on_network(consume->cli);
     /* All topics first, so that a mistyped name leaves no cursor on the others. */

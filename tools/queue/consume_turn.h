@@ -57,7 +57,8 @@ struct consume {
     bool on_cluster;              /* with --follow --served, a cluster node serves the log */
     bool acknowledges;            /* takes each batch, and acknowledges it once it is written */
     bool in_outage;               /* the user knows that it has no majority */
-    bool has_outlasted;           /* the topics have stayed open through an outage, because jobs ran */
+    bool has_retired;             /* a cursor has failed while jobs ran, and the topics have stayed open */
+    bool must_reopen;             /* one of them was deleted, so no job starts until they are opened again */
     bool lacks_reports;           /* the server does not report on topics, or not to this user */
     struct consume_topic *topics; /* an earlier one has priority */
     unsigned topic_count;
