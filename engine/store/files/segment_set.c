@@ -30,6 +30,7 @@ void segment_set_init(struct segment_set *set, struct io *io, uint64_t segment_b
     set->journal = journal;
     set->next_id = 1;
     pthread_mutex_init(&set->lock, NULL);
+    pthread_cond_init(&set->creation_ended, NULL);
 }
 
 static void free_segment(struct segment *segment)
@@ -51,6 +52,7 @@ void segment_set_fini(struct segment_set *set)
         free_segment(segment);
     }
     free(set->segments);
+    pthread_cond_destroy(&set->creation_ended);
     pthread_mutex_destroy(&set->lock);
 }
 
@@ -148,6 +150,21 @@ static void tell_if_spent_locked(struct segment_set *set, struct segment *segmen
         set->files.emptied(set->files.context);
 }
 
+/* Syncs a new file and its name. The lock is free meanwhile, so that lanes which have room go on. */
+static int sync_new_file_locked(struct segment_set *set, struct io_file *file)
+{
+    MUST(!set->is_creating);
+    set->is_creating = true;
+    pthread_mutex_unlock(&set->lock);
+    int rc = sync_figures_note_error(set->figures, file->ops->sync(file));
+    if (rc == 0)
+        rc = sync_figures_note_error(set->figures, set->io->ops->sync_directory(set->io));
+    pthread_mutex_lock(&set->lock);
+    set->is_creating = false;
+    pthread_cond_broadcast(&set->creation_ended);
+    return rc;
+}
+
 /* The file and its name are durable before any block is in it: no entry can outlive the way to it. */
 static enum walrus_code create_locked(struct segment_set *set, bool for_packs, uint64_t spare_bytes,
                                       struct segment **segment, struct walrus_error *error)
@@ -175,9 +192,7 @@ static enum walrus_code create_locked(struct segment_set *set, bool for_packs, u
     if (rc == 0)
         rc = io_full_write_bytes(file, header, sizeof(header), 0);
     if (rc == 0)
-        rc = sync_figures_note_error(set->figures, file->ops->sync(file));
-    if (rc == 0)
-        rc = sync_figures_note_error(set->figures, set->io->ops->sync_directory(set->io));
+        rc = sync_new_file_locked(set, file);
     enum walrus_code code = rc < 0 ? error_system(error, rc, "create %s", name) : WALRUS_OK;
     struct segment *made = NULL;
     if (code == WALRUS_OK && !(made = segment_set_adopt(set, id, file)))
@@ -240,16 +255,30 @@ static bool has_room_locked(const struct segment_set *set, struct segment *segme
     return true;
 }
 
+/*
+ * Whether the lane's segment has room. If not, it first waits for a file that is being made. So files join the set in
+ * the order of their numbers, and a lane gets only one at a time.
+ */
+static bool await_room_locked(struct segment_set *set, unsigned lane, uint64_t bytes)
+{
+    while (!set->active[lane] || !has_room_locked(set, set->active[lane], bytes)) {
+        if (!set->is_creating)
+            return false;
+        pthread_cond_wait(&set->creation_ended, &set->lock);
+    }
+    return true;
+}
+
 /* Finds the lane's segment, or another that no lane uses, or makes one. */
 static enum walrus_code choose_locked(struct segment_set *set, unsigned lane, uint64_t bytes, uint64_t spare_bytes,
                                       struct segment **segment, struct walrus_error *error)
 {
-    struct segment *old = set->active[lane];
-    bool for_packs = lane == SEGMENT_LANE_PACKS;
-    if (old && has_room_locked(set, old, bytes)) {
-        *segment = old;
+    if (await_room_locked(set, lane, bytes)) {
+        *segment = set->active[lane];
         return WALRUS_OK;
     }
+    struct segment *old = set->active[lane];
+    bool for_packs = lane == SEGMENT_LANE_PACKS;
     set->active[lane] = NULL;
     for (size_t i = set->count; i-- > 0;) {
         struct segment *candidate = set->segments[i];
@@ -377,11 +406,11 @@ enum walrus_code segment_set_allocate(struct segment_set *set, unsigned lane, ui
                                       struct walrus_error *error)
 {
     struct segment *chosen = NULL;
-    /* Whoever makes a file holds the lock meanwhile. */
+    /* Whoever holds the lock may be waiting for the disk. */
     if (may_wait)
         pthread_mutex_lock(&set->lock);
     else if (pthread_mutex_trylock(&set->lock) != 0)
-        return error_set(error, WALRUS_E_WOULD_BLOCK, 0, "another thread is creating a segment file");
+        return error_set(error, WALRUS_E_WOULD_BLOCK, 0, "another thread is changing the segment files");
     enum walrus_code code = find_room_locked(set, lane, bytes, spare_bytes, may_wait, &chosen, error);
     if (code == WALRUS_E_NO_SPACE && give_reserved_back_locked(set))
         code = find_room_locked(set, lane, bytes, spare_bytes, may_wait, &chosen, error);

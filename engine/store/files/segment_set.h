@@ -90,14 +90,16 @@ struct segment_set {
     _Atomic bool keeps_blocks;    /* no block is cleared any more: see walrus_point_preserve() */
     _Atomic bool cannot_punch;    /* the file system keeps the space of a block that is cleared */
     pthread_mutex_t lock;
+    pthread_cond_t creation_ended;
     /* lock */
     struct segment **segments;       /* by growing id */
     struct segment *removed;         /* file and name gone; the structs stay, since syncs may still point to them */
-    _Atomic size_t count;            /* may be read without the lock, which is held while a file is made */
+    _Atomic size_t count;            /* may be read without the lock, which is held while space is reserved */
     _Atomic uint64_t reserved_bytes; /* for blocks to come, in all files; likewise */
     size_t capacity;
     uint64_t next_id;
     uint64_t created; /* files, since the open */
+    bool is_creating; /* a file is being made, without the lock; until then no lane gets another file */
     bool has_tried_punching;
     bool has_asked_about_ahead;
     struct segment *active[SEGMENT_LANES];

@@ -2,6 +2,8 @@
  */
 #include "packs.h"
 
+#include <pthread.h>
+
 #include "format/pack_index.h"
 #include "store/block/pack_view.h"
 #include "store/topic/topic.h"
@@ -436,6 +438,78 @@ static void a_block_that_could_not_be_read_is_packed_after_the_next_open(void **
     close_compressed(temp, topic);
 }
 
+/* ---- a slow disk ---- */
+
+/* A thread that asks for the space of a block. */
+struct asker {
+    struct segment_set *set;
+    unsigned lane;
+    pthread_t thread;
+    struct segment *segment;
+    uint64_t offset;
+    enum walrus_code code;
+    atomic_bool is_done;
+};
+
+struct askers {
+    struct asker with_file;
+    struct asker without_file;
+    atomic_bool have_started;
+    bool has_passed; /* the one with a file was done before the sync */
+};
+
+static void *ask(void *argument)
+{
+    struct asker *asker = argument;
+    asker->code =
+        segment_set_allocate(asker->set, asker->lane, BLOCK_ALIGNMENT, 0, true, &asker->segment, &asker->offset, NULL);
+    asker->is_done = true;
+    return NULL;
+}
+
+static void ask_during_sync(struct memory_disk *disk, enum memory_disk_kind kind, void *context)
+{
+    struct askers *askers = context;
+    (void)disk;
+    if (kind != MEMORY_DISK_SYNC_DIRECTORY || atomic_exchange(&askers->have_started, true))
+        return;
+    REQUIRE(pthread_create(&askers->without_file.thread, NULL, ask, &askers->without_file) == 0);
+    REQUIRE(pthread_create(&askers->with_file.thread, NULL, ask, &askers->with_file) == 0);
+    askers->has_passed = COMES_TRUE(askers->with_file.is_done);
+}
+
+static void end_asking(struct asker *asker)
+{
+    assert_int_equal(pthread_join(asker->thread, NULL), 0);
+    assert_int_equal(asker->code, WALRUS_OK);
+    assert_true(segment_set_release(asker->set, asker->segment, asker->offset, BLOCK_ALIGNMENT));
+}
+
+static void a_lane_with_room_does_not_wait_for_the_file_of_the_packs(void **state)
+{
+    struct temp_log *temp = *state;
+    NEEDS_FAULTS(temp);
+    struct walrus_topic *topic = open_without_threads(temp);
+    struct segment_set *set = &temp->log->segments;
+    append_texts(topic, TEXT_BYTES, ENTRIES);
+    unsigned lane = 0;
+    while (set->active[lane] != block_of(topic, LAST).segment)
+        lane++;
+    struct askers askers = {.with_file = {.set = set, .lane = lane},
+                            .without_file = {.set = set, .lane = (lane + 1) % SEGMENT_PLAIN_LANES}};
+    memory_disk_knobs(temp->disk)->on_operation = ask_during_sync;
+    memory_disk_knobs(temp->disk)->on_operation_context = &askers;
+    pack_all(temp);
+    assert_true(askers.have_started);
+    end_asking(&askers.with_file);
+    end_asking(&askers.without_file);
+    memory_disk_knobs(temp->disk)->on_operation = NULL;
+    assert_true(askers.has_passed);
+    assert_true(askers.without_file.segment->id > block_of(topic, LAST).segment->id);
+    assert_text(topic, ENTRIES);
+    close_without_waste(temp, topic);
+}
+
 int run_fault_tests(void)
 {
     const struct CMUnitTest tests[] = {
@@ -450,6 +524,7 @@ int run_fault_tests(void)
         LOG_TEST(a_bad_frame_costs_its_entries_and_gives_no_wrong_bytes),
         LOG_TEST(a_damaged_block_stays_plain),
         LOG_TEST(a_block_that_could_not_be_read_is_packed_after_the_next_open),
+        LOG_TEST(a_lane_with_room_does_not_wait_for_the_file_of_the_packs),
     };
     return cmocka_run_group_tests_name("faults", tests, NULL, NULL);
 }
