@@ -93,11 +93,22 @@ uint64_t pack_pace_yield_ns(struct pack_pace *pace, const struct pack_clocks *no
     return min_u64(min_u64(waited_ns, YIELD_MAX_NS) * pace->yield_factor, YIELD_MAX_NS);
 }
 
+/* Whether a large backlog takes more space than the disk has left. Packing then comes before the speed of others. */
+static bool backlog_fills_disk(const struct walrus_log *log)
+{
+    uint64_t free_bytes = 0;
+    if (!log->packer.is_far_behind || log->io->ops->free_bytes(log->io, &free_bytes) < 0)
+        return false;
+    return free_bytes - min_u64(free_bytes, log->options.free_bytes_min) < atomic_load(&log->waiting_bytes);
+}
+
 void pack_pace_after_frame(void *context, const struct pack_progress *frame)
 {
     struct pack_pace *pace = context;
     const struct pack_clocks now = read_clocks();
     uint64_t left_ns = max_u64(pack_pace_rest_ns(pace, frame), pack_pace_yield_ns(pace, &now));
+    if (left_ns > 0 && backlog_fills_disk(pace->log))
+        return;
     while (left_ns > 0 && atomic_load(&pace->log->packer.stops) == 0) {
         uint64_t nap_ns = min_u64(left_ns, NAP_NS);
         (void)nanosleep(&(struct timespec){.tv_nsec = (long)nap_ns}, NULL);

@@ -4,7 +4,8 @@
  * The packer has the normal priority. At a lower one, a busy machine could stop it for seconds while it holds a lock of
  * the file system or of malloc(), and a close could not end it. So it gives way by itself, where it holds no such lock:
  *
- * - If it has to wait for a processor, it rests, and the rests grow for as long as the processor stays busy.
+ * - If it has to wait for a processor, it rests, and the rests grow for as long as the processor stays busy. They
+ *   end when the backlog is larger than the free space, because a machine may be busy for ever.
  * - While the log is in use, it rests after each frame, unless it would fall behind the writers. Under a quota, or on a
  *   core that two threads share, it slows appends and jobs although it never waits.
  */

@@ -173,6 +173,22 @@ static void a_backlog_does_not_end_that_rest_but_a_stop_does(void **state)
     close_compressed(temp, topic);
 }
 
+static void a_backlog_that_fills_the_disk_ends_that_rest(void **state)
+{
+    struct temp_log *temp = *state;
+    NEEDS_FAULTS(temp);
+    struct walrus_topic *topic = open_without_threads(temp);
+    append_texts(topic, TEXT_BYTES, 2000);
+    uint64_t waiting_bytes = compression_of(temp).space.waiting_bytes;
+    temp->log->packer.is_far_behind = true;
+    temp_limit_disk(temp, memory_disk_used_bytes(temp->disk) + 2 * waiting_bytes);
+    assert_true(naps_on_a_busy_processor(temp->log) > 1);
+    temp_limit_disk(temp, memory_disk_used_bytes(temp->disk) + waiting_bytes / 2);
+    assert_int_equal(naps_on_a_busy_processor(temp->log), 0);
+    temp_limit_disk(temp, 0);
+    close_compressed(temp, topic);
+}
+
 struct frames {
     struct pack_progress items[FRAMES_MAX];
     size_t count;
@@ -359,6 +375,7 @@ int run_pace_tests(void)
         LOG_TEST(the_packer_rests_only_while_it_is_ahead_of_the_writers),
         cmocka_unit_test(the_packer_leaves_a_busy_processor_to_others),
         LOG_TEST(a_backlog_does_not_end_that_rest_but_a_stop_does),
+        LOG_TEST(a_backlog_that_fills_the_disk_ends_that_rest),
         LOG_TEST(no_thread_has_a_lower_priority),
         LOG_TEST(a_frame_reports_the_entries_that_begin_in_it),
         LOG_TEST(only_the_thread_rests),
