@@ -421,6 +421,26 @@ static void a_damaged_block_stays_plain(void **state)
     close_compressed(temp, topic);
 }
 
+static void damage_is_reported_wherever_it_is_in_the_block(void **state)
+{
+    struct temp_log *temp = *state;
+    NEEDS_FAULTS(temp);
+    struct walrus_topic *topic = open_without_threads(temp);
+    for (uint64_t i = 0; i < 3; i++) {
+        append_texts(topic, TEXT_BYTES, ENTRIES);
+        uint64_t last = i * ENTRIES + LAST;
+        const struct block block = block_of(topic, last);
+        const struct place place = place_of(topic, last);
+        const uint64_t spots[] = {block_header_bytes(1) + TEXT_BYTES / 2, block.end_place / 2,
+                                  block.end_place - TEXT_BYTES / 2};
+        assert_true(last - block.first_sequence >= 4);
+        file_flip(temp, place.file, place.offset + spots[i], 0);
+        pack_all(temp);
+        assert_int_equal(info_of(topic).damages, i + 1);
+    }
+    close_compressed(temp, topic);
+}
+
 static void a_block_that_could_not_be_read_is_packed_after_the_next_open(void **state)
 {
     struct temp_log *temp = *state;
@@ -505,7 +525,7 @@ static void a_lane_with_room_does_not_wait_for_the_file_of_the_packs(void **stat
     end_asking(&askers.without_file);
     memory_disk_knobs(temp->disk)->on_operation = NULL;
     assert_true(askers.has_passed);
-    assert_true(askers.without_file.segment->id > block_of(topic, LAST).segment->id);
+    assert_true(set->active[askers.without_file.lane]->id > set->active[SEGMENT_LANE_PACKS]->id);
     assert_text(topic, ENTRIES);
     close_without_waste(temp, topic);
 }
@@ -523,6 +543,7 @@ int run_fault_tests(void)
         LOG_TEST(one_wrong_bit_costs_no_entry),
         LOG_TEST(a_bad_frame_costs_its_entries_and_gives_no_wrong_bytes),
         LOG_TEST(a_damaged_block_stays_plain),
+        LOG_TEST(damage_is_reported_wherever_it_is_in_the_block),
         LOG_TEST(a_block_that_could_not_be_read_is_packed_after_the_next_open),
         LOG_TEST(a_lane_with_room_does_not_wait_for_the_file_of_the_packs),
     };
