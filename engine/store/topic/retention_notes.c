@@ -4,10 +4,11 @@
 #include "store/state/log_state.h"
 
 #define GRACE_NS_PER_MS (UINT64_C(1000000) / 5)
+#define GRACE_MIN_NS UINT64_C(100000000) /* the janitor looks no more often */
 
 uint64_t retention_grace_ns(uint64_t limit_ms)
 {
-    return min_u64(limit_ms, INT64_MAX / GRACE_NS_PER_MS) * GRACE_NS_PER_MS;
+    return max_u64(min_u64(limit_ms, INT64_MAX / GRACE_NS_PER_MS) * GRACE_NS_PER_MS, GRACE_MIN_NS);
 }
 
 struct walrus_retention retention_in_force_locked(const struct walrus_topic *topic)

@@ -6,7 +6,8 @@
 
 /*
  * How long an entry may outlive an age limit, because it waits for the newer entries of its block. A fifth leaves time
- * for the janitor, or a cluster's leader, to free it within the promised quarter.
+ * for the janitor, or a cluster's leader, to free it within the promised quarter. A tiny limit gets more, or else each
+ * append would need a new block.
  */
 uint64_t retention_grace_ns(uint64_t limit_ms);
 

@@ -16,10 +16,11 @@
 
 #define KIB UINT64_C(1024)
 #define DAY_MINUTES (24U * 60)
+#define MS_NS UINT64_C(1000000)
 #define MINUTE_MS UINT64_C(60000)
 #define LINE_BYTES_MAX 256U
 #define LINES_MAX 1000U
-#define GZIP_PERCENT 10U /* of the lines of append_visits(), as of a real access log */
+#define GZIP_PERCENT 10U /* of a real access log; the lines of append_visits() shrink to 9 */
 
 static time_t seconds_ahead;
 
@@ -100,14 +101,19 @@ static struct walrus_space space_of(struct walrus_topic *topic)
 }
 
 /* A topic may take one and a half times what gzip needs, and 128 KiB. */
-static void assert_small(struct walrus_topic *topic, unsigned day)
+static void assert_small_but_for(struct walrus_topic *topic, unsigned day, uint64_t excused_bytes)
 {
     uint64_t text_bytes = info_of(topic).next_offset;
-    uint64_t disk_bytes = space_of(topic).disk_bytes;
+    uint64_t disk_bytes = space_of(topic).disk_bytes - excused_bytes;
     uint64_t allowed_bytes = text_bytes * GZIP_PERCENT / 100 * 3 / 2 + 128 * KIB;
     if (disk_bytes > allowed_bytes)
         fail_msg("the topic is too large on day %u: %" PRIu64 " KiB for %" PRIu64 " KiB of text; allowed are %" PRIu64,
                  day, disk_bytes / KIB, text_bytes / KIB, allowed_bytes / KIB);
+}
+
+static void assert_small(struct walrus_topic *topic, unsigned day)
+{
+    assert_small_but_for(topic, day, 0);
 }
 
 static void write_for_days(struct temp_log *temp, struct walrus_topic *topic, unsigned days, size_t lines,
@@ -164,8 +170,9 @@ static void a_command_every_few_minutes_keeps_its_topic_small(void **state)
         uint64_t block_count = info_of(topic).block_count;
         append_visits(topic, LINES);
         (void)walrus_compress_due(temp->log);
-        if (info_of(topic).block_count == block_count) /* else a full block waits for the next command */
-            assert_small(topic, 0);
+        /* A block that this command has filled waits for the next one. */
+        bool has_filled = block_count > 0 && info_of(topic).block_count > block_count;
+        assert_small_but_for(topic, 0, has_filled ? topic->blocks.items[block_count - 1]->disk_bytes : 0);
         close_quiet(temp, topic);
         seconds_ahead += (time_t)EVERY_MINUTES * 60;
     }
@@ -324,6 +331,83 @@ static void a_limit_that_was_raised_frees_nothing_by_an_earlier_search(void **st
     close_quiet(temp, topic);
 }
 
+static void a_tiny_age_limit_makes_no_block_for_each_append(void **state)
+{
+    struct temp_log *temp = *state;
+    temp->options.retention = (struct walrus_retention){WALRUS_RETAIN_AGE, 1};
+    struct walrus_topic *topic = open_quiet(temp);
+    append_visits(topic, 1);
+    uint64_t first_ns = info_of(topic).appended_ns;
+    for (unsigned i = 0; i < 50; i++) {
+        topic->writer.append_ns += MS_NS;
+        append_visits(topic, 1);
+    }
+    uint64_t tenths_of_a_second = (info_of(topic).appended_ns - first_ns) / (100 * MS_NS);
+    assert_in_range(info_of(topic).block_count, 1, 3 + tenths_of_a_second);
+    close_quiet(temp, topic);
+}
+
+#define WRITES_MAX 1000U
+
+/* The topic's end after each write. All entries of a write have one time. */
+struct writes {
+    struct walrus_topic_info ends[WRITES_MAX];
+    size_t count;
+};
+
+/* Sets a limit, and compares what is left with the times of the writes. */
+static void check_new_limit(struct temp_log *temp, struct walrus_topic *topic, const struct writes *writes,
+                            uint64_t minutes)
+{
+    uint64_t limit_ns = minutes * MINUTE_MS * MS_NS;
+    uint64_t first_before = info_of(topic).first_sequence;
+    uint64_t before_ns = clock_realtime_ns();
+    set_retention(temp, WALRUS_RETAIN_AGE, minutes);
+    work(temp);
+    struct walrus_topic_info info = info_of(topic);
+    size_t gone = 0;
+    while (gone < writes->count && writes->ends[gone].next_sequence <= info.first_sequence)
+        gone++;
+    if (gone < writes->count)
+        assert_true(writes->ends[gone].appended_ns + (limit_ns / 4 * 5) > before_ns);
+    if (info.first_sequence == first_before)
+        return;
+    /* A write can begin in one block and end in the next. */
+    bool is_whole = gone > 0 && writes->ends[gone - 1].next_sequence == info.first_sequence;
+    const struct walrus_topic_info *newest_gone = &writes->ends[is_whole ? gone - 1 : gone];
+    assert_true(newest_gone->appended_ns + limit_ns < clock_realtime_ns());
+    if (is_whole)
+        assert_int_equal(info.first_offset, newest_gone->next_offset);
+}
+
+/* The blocks are filled without a limit, so each new limit falls into the middle of one, plain or packed. */
+static void a_cut_within_a_block_frees_only_what_has_expired(void **state)
+{
+    static struct writes writes;
+    struct temp_log *temp = *state;
+    uint64_t seed = random_seed("cuts");
+    struct walrus_topic *topic = open_quiet(temp);
+    while (writes.count < WRITES_MAX) {
+        append_visits(topic, 1 + (random_next(&seed) % 8));
+        writes.ends[writes.count++] = info_of(topic);
+        seconds_ahead += (time_t)(random_next(&seed) % 120);
+        if (random_next(&seed) % 15 != 0)
+            continue;
+        if (random_next(&seed) % 3 == 0)
+            OK(walrus_compress_step(temp->log, topic, &(struct walrus_packing){0}, &failure));
+        check_new_limit(temp, topic, &writes, 1 + (random_next(&seed) % 100));
+        set_retention(temp, WALRUS_RETAIN_ALL, 0);
+        uint64_t first = info_of(topic).first_sequence;
+        if (random_next(&seed) % 3 == 0) {
+            close_quiet(temp, topic);
+            topic = open_quiet(temp);
+        }
+        work(temp);
+        assert_int_equal(info_of(topic).first_sequence, first);
+    }
+    close_quiet(temp, topic);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -340,6 +424,8 @@ int main(void)
         LOG_TEST(commands_keep_to_an_age_limit),
         LOG_TEST(a_new_age_limit_holds_for_old_blocks),
         LOG_TEST(a_limit_that_was_raised_frees_nothing_by_an_earlier_search),
+        LOG_TEST(a_tiny_age_limit_makes_no_block_for_each_append),
+        LOG_TEST(a_cut_within_a_block_frees_only_what_has_expired),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
