@@ -8,6 +8,7 @@
 #include "fs/views/file_text.h"
 #include "fs/views/file_topic.h"
 #include "fs/state/fs_state.h"
+#include "fs/state/refusal.h"
 #include "fs/transport/request.h"
 #include "fs/views/kinds.h"
 #include "service/base/buffer.h"
@@ -57,7 +58,7 @@ static int change(struct request *request, const struct open_file *file)
         return error.system_errno;
     }
     if (retention_change_text(&freed, reason)) {
-        fs_note_refusal(request, ENODATA, reason);
+        (void)refusal(request, NULL, ENODATA, "%s", reason); /* so that .stat does not show it as an error */
         retention_change_report(&freed, service_topic_name(file->topic));
     }
     return service_topic_sync(file->topic, &error) == WALRUS_OK ? 0 : fs_errno(fs, &error);

@@ -17,8 +17,10 @@ struct retention_change {
     uint64_t topic_count;
     uint64_t entry_count;
     uint64_t stream_bytes;
-    bool is_upper_bound; /* only whole blocks go, or something else may hold entries back */
-    uint64_t held_count; /* all entries of the topics that were measured */
+    double disk_bytes;     /* an estimate */
+    uint64_t spared_bytes; /* the room that undo has for them; nothing goes at once if disk_bytes is less */
+    bool is_upper_bound;   /* only whole blocks go, or something else may hold entries back */
+    uint64_t held_count;   /* all entries of the topics that were measured */
 };
 
 void retention_change_of_topic(struct retention_change *change, struct service *log, struct service_topic *topic,

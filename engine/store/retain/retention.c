@@ -434,14 +434,27 @@ uint64_t retention_first_kept(struct walrus_topic *topic, uint64_t now_ns, uint6
     return sequence;
 }
 
+/* The moment at which an open is measured. */
+struct measuring {
+    uint64_t now_ns;
+    uint64_t horizon_ns;
+};
+
+static enum walrus_code account_topic(struct walrus_topic *topic, void *context, struct walrus_error *error)
+{
+    const struct measuring *measuring = context;
+    (void)error;
+    retention_account(topic, measuring->now_ns);
+    return WALRUS_OK;
+}
+
 static enum walrus_code measure_topic(struct walrus_topic *topic, void *context, struct walrus_error *error)
 {
-    (void)context;
+    const struct measuring *measuring = context;
     (void)error;
     if (topic->retention.mode != WALRUS_RETAIN_INHERIT || atomic_load(&topic->deleted))
         return WALRUS_OK;
-    uint64_t now_ns = clock_realtime_ns();
-    uint64_t sequence = retention_first_kept(topic, now_ns, undo_horizon_by_time(topic->log, now_ns));
+    uint64_t sequence = retention_first_kept(topic, measuring->now_ns, measuring->horizon_ns);
     if (sequence <= topic->first.sequence)
         return WALRUS_OK;
     struct walrus_position position;
@@ -453,7 +466,11 @@ static enum walrus_code measure_topic(struct walrus_topic *topic, void *context,
 
 void retention_measure_open(struct walrus_log *log)
 {
-    (void)topic_table_each(&log->names, measure_topic, NULL, NULL);
+    struct measuring measuring = {.now_ns = clock_realtime_ns()};
+    (void)topic_table_each(&log->names, account_topic, &measuring, NULL);
+    measuring.horizon_ns =
+        max_u64(undo_horizon_by_time(log, measuring.now_ns), undo_horizon_by_bytes(log, undo_excess_bytes(log, 0)));
+    (void)topic_table_each(&log->names, measure_topic, &measuring, NULL);
 }
 
 /* When undo is next due for the topic. */

@@ -59,6 +59,18 @@ class Admission(Case):
         writer.session = reader.session
         self.assertIn(b"may not use this session", writer.refusal(server))
 
+    def test_an_admin_who_may_not_read_is_told_the_most_that_a_retention_frees(self):
+        server = self.single()
+        writer = self.client(server, "writer", "write")
+        writer.append(writer.create("t"), b"x", b"y")
+        self.credential("keeper", "admin")
+        command = [WALRUS, "-D", f"walrus://127.0.0.1:{server.port}", "--credential", f"{self.work}/keeper.credential",
+                   "topic", "config", "t"]
+        notes = [subprocess.run([*command, f"retention=age:{age}"], capture_output=True, text=True, check=True).stderr
+                 for age in ("1d", "1ms")]
+        self.assertEqual(notes[0], "")
+        self.assertIn("for 1 millisecond, so it frees up to 2 entries (4 bytes)", notes[1])
+
     def test_a_uid(self):
         server = self.single()
         root, user = self.client(server), self.client(server, "user", "read,write,admin", "--uid=1234")
