@@ -1,10 +1,10 @@
 /*
  * retention.h - which blocks of a topic no policy keeps, and when somebody should look.
  *
- * Only whole blocks go, the oldest first, never the tail block and never what readers do not see yet. By age all goes
- * in time. A block takes entries only for retention_grace_ns(), and a tail block whose newest entry has expired gets an
- * empty block after it. A block that was filled under another rule can span more time, so there the head moves within
- * the block, once in each such period.
+ * Whole blocks go, the oldest first, but never the tail block and never what readers do not see yet. An age limit frees
+ * everything in time. A block then takes entries only for retention_grace_ns(), and a tail block whose newest entry has
+ * expired gets an empty block after it. A block that was filled under another rule can span more time. Only there does
+ * the head move within a block, once in each such period.
  *
  * What may have made a block free notes the topic with the janitor, which looks (retention_decide) and moves the head
  * up (head.h):
