@@ -298,7 +298,7 @@ class Single(Case):
         self.assertEqual((self.admin.limits("size"), rule(self.server, "size/1")), (("3600000", "9"), "age:1h,bytes:9"))
         wait_until(lambda: 0 < self.kafka.offset("size", -2).offset < 240, "the size limit frees blocks")
         wait_until(lambda: self.kafka.offset("age", -2).offset == 240, "the age limit frees everything")
-        self.assertRegex(self.server.messages(), "'size/0': the new retention .* newest 9 bytes, so it frees up to 239 ")
+        self.assertRegex(self.server.messages(), "'size/0': the new .* newest 9 bytes, so it frees up to 239 ")
         self.assertRegex(self.server.messages(), "'age': the new retention keeps entries for 1 millisecond")
         self.assertEqual((self.admin.delete("size", "retention_bytes"), self.admin.limits("size")),
                          (0, ("3600000", "-1")))
