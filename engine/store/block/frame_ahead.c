@@ -94,21 +94,6 @@ bool frame_ahead_run_next(struct frame_ahead *ahead, struct frame_coder *coder)
 
 /* ---- the thread ---- */
 
-/*
- * The scheduler often wakes a thread on the CPU of its waker, and then keeps it there. On the reader's CPU this thread
- * would gain nothing. So it moves away once, and is then free to run anywhere again.
- */
-static void leave_cpu(int cpu)
-{
-    cpu_set_t allowed;
-    if (cpu < 0 || sched_getcpu() != cpu || sched_getaffinity(0, sizeof(allowed), &allowed) != 0)
-        return;
-    cpu_set_t others = allowed;
-    CPU_CLR(cpu, &others);
-    if (CPU_COUNT(&others) > 0 && sched_setaffinity(0, sizeof(others), &others) == 0)
-        (void)sched_setaffinity(0, sizeof(allowed), &allowed);
-}
-
 static void *run(void *argument)
 {
     struct frame_ahead *ahead = argument;
@@ -116,12 +101,8 @@ static void *run(void *argument)
         const uint32_t seen = wait_word_read(&ahead->asked);
         if (atomic_load(&ahead->is_ending))
             return NULL;
-        if (!oldest_job(ahead)) {
+        if (!frame_ahead_run_next(ahead, ahead->coder))
             wait_word_sleep(&ahead->asked, seen);
-            continue;
-        }
-        leave_cpu(atomic_load(&ahead->reader_cpu));
-        (void)frame_ahead_run_next(ahead, ahead->coder);
     }
 }
 
@@ -139,7 +120,6 @@ bool frame_ahead_prepare(struct frame_ahead *ahead, struct frame_job *job)
 
 void frame_ahead_ask(struct frame_ahead *ahead, struct frame_job *job)
 {
-    atomic_store(&ahead->reader_cpu, sched_getcpu());
     atomic_store(&job->turn, atomic_fetch_add(&ahead->next_turn, 1));
     atomic_store(&job->state, FRAME_JOB_ASKED);
     wait_word_wake_all(&ahead->asked);

@@ -17,6 +17,10 @@
 #define FRAME_AHEAD_JOBS 8U
 #define FRAME_AHEAD_RUNS 3U
 
+/*
+ * The cache's lock guards the step from DONE to IDLE, and the reservation of an idle job. The reader that has reserved
+ * a job makes it ASKED. Any thread may claim it with the step to DECODING, and only that thread makes it DONE.
+ */
 enum frame_job_state { FRAME_JOB_IDLE, FRAME_JOB_ASKED, FRAME_JOB_DECODING, FRAME_JOB_DONE };
 
 /* One call of frame_decode_stream(). */
@@ -44,7 +48,6 @@ struct frame_ahead {
     struct frame_coder *coder; /* the thread's */
     struct wait_word asked;
     atomic_bool is_ending;
-    _Atomic int reader_cpu;
     _Atomic uint64_t next_turn;
     struct frame_job jobs[FRAME_AHEAD_JOBS];
     struct frame_run runs[FRAME_AHEAD_RUNS]; /* the latest comes first */
