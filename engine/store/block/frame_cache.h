@@ -6,8 +6,8 @@
  * threads decode at once. Its lock is a leaf, and is never held over I/O.
  *
  * A frame is *unfinished* while a reader has stopped in its middle. Such frames have a budget of their own, because a
- * reader that loses its frame decodes it again for each small piece. A lone reader thus needs FRAME_CACHE_BYTES, and
- * only many readers make the cache grow to FRAME_CACHE_BYTES_MAX.
+ * reader that loses its frame decodes it again for each small piece. One sequential reader thus needs
+ * FRAME_CACHE_BYTES. Only reads at many places make the cache grow to FRAME_CACHE_BYTES_MAX.
  */
 #ifndef WALRUS_STORE_FRAME_CACHE_H
 #define WALRUS_STORE_FRAME_CACHE_H
