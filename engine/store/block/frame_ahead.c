@@ -37,6 +37,11 @@ static unsigned find_run(const struct frame_ahead *ahead, const void *topic, uin
     return FRAME_AHEAD_RUNS;
 }
 
+static unsigned depth_of(const struct frame_run *run, unsigned readers)
+{
+    return (unsigned)min_u64((run->end_offset - run->start_offset) / FRAME_PLAIN_MAX, DEPTH_MAX / readers);
+}
+
 /*
  * The depth grows with the length of the run, so less is decoded in vain than the reader has read. Many readers that
  * take turns push each other's runs out of the table, and so nothing is decoded ahead that the cache could not keep.
@@ -45,18 +50,19 @@ unsigned frame_ahead_depth(struct frame_ahead *ahead, const struct frame_run *fr
 {
     if (CPU_COUNT(&ahead->worker.cpus) == 1)
         return 0;
-    /* A mount reads the rest of an entry that a read has cut, and so may reach the same end twice. */
-    if (find_run(ahead, frame->topic, frame->end_offset) < FRAME_AHEAD_RUNS)
-        return 0;
+    /* A mount repeats a read that could not wait. Perhaps only this second attempt can fetch the next frames. */
+    unsigned rank = find_run(ahead, frame->topic, frame->end_offset);
+    if (rank < FRAME_AHEAD_RUNS)
+        return depth_of(&ahead->runs[rank], FRAME_AHEAD_RUNS);
     struct frame_run run = *frame;
-    unsigned rank = find_run(ahead, frame->topic, frame->start_offset);
+    rank = find_run(ahead, frame->topic, frame->start_offset);
     if (rank < FRAME_AHEAD_RUNS)
         run.start_offset = ahead->runs[rank].start_offset;
     else
         rank = FRAME_AHEAD_RUNS - 1;
     memmove(&ahead->runs[1], &ahead->runs[0], rank * sizeof(run));
     ahead->runs[0] = run;
-    return (unsigned)min_u64((run.end_offset - run.start_offset) / FRAME_PLAIN_MAX, DEPTH_MAX / (rank + 1));
+    return depth_of(&run, rank + 1);
 }
 
 /* ---- jobs ---- */
