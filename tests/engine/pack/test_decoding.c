@@ -18,10 +18,12 @@
 #define LARGE_BYTES (1U << 20)
 #define LONG_TOPIC_LINES 12000U
 
-/* ---- the thread that decodes ahead ---- */
+/* ---- faults, and the thread that decodes ahead ---- */
 
 static atomic_bool starves_thread;
 static atomic_bool is_thread_starved;
+static atomic_bool is_nothing_cached;    /* as on a file system that cannot read without waiting */
+static atomic_long allocations_to_fault; /* the one that counts this down to 0 fails */
 
 static bool is_unpack_thread(void)
 {
@@ -32,6 +34,12 @@ static bool is_unpack_thread(void)
 /* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp): the linker chooses these names */
 size_t __real_ZSTD_decompressDCtx(ZSTD_DCtx *context, void *to, size_t room, const void *from, size_t size);
 size_t __wrap_ZSTD_decompressDCtx(ZSTD_DCtx *context, void *to, size_t room, const void *from, size_t size);
+int __real_io_read_cached(struct io_file *file, void *buffer, size_t size, uint64_t offset);
+int __wrap_io_read_cached(struct io_file *file, void *buffer, size_t size, uint64_t offset);
+void *__real_malloc(size_t size);
+void *__wrap_malloc(size_t size);
+void *__real_calloc(size_t count, size_t size);
+void *__wrap_calloc(size_t count, size_t size);
 
 size_t __wrap_ZSTD_decompressDCtx(ZSTD_DCtx *context, void *to, size_t room, const void *from, size_t size)
 {
@@ -41,6 +49,21 @@ size_t __wrap_ZSTD_decompressDCtx(ZSTD_DCtx *context, void *to, size_t room, con
         is_thread_starved = false;
     }
     return __real_ZSTD_decompressDCtx(context, to, room, from, size);
+}
+
+int __wrap_io_read_cached(struct io_file *file, void *buffer, size_t size, uint64_t offset)
+{
+    return is_nothing_cached ? -EAGAIN : __real_io_read_cached(file, buffer, size, offset);
+}
+
+void *__wrap_malloc(size_t size)
+{
+    return --allocations_to_fault == 0 ? NULL : __real_malloc(size);
+}
+
+void *__wrap_calloc(size_t count, size_t size)
+{
+    return --allocations_to_fault == 0 ? NULL : __real_calloc(count, size);
 }
 /* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 
@@ -60,6 +83,15 @@ static unsigned jobs_in_state(const struct temp_log *temp, enum frame_job_state 
 static void let_thread_finish(const struct temp_log *temp)
 {
     EVENTUALLY(jobs_in_state(temp, FRAME_JOB_ASKED) == 0 && jobs_in_state(temp, FRAME_JOB_DECODING) == 0);
+}
+
+/* A job that is reserved but never asked for would be lost for good. */
+static void assert_no_job_is_lost(const struct temp_log *temp)
+{
+    const struct frame_cache *cache = &temp->log->frames;
+    let_thread_finish(temp);
+    for (size_t i = 0; i < FRAME_AHEAD_JOBS; i++)
+        assert_int_equal(cache->job_parts[i] != NULL, cache->ahead.jobs[i].state == FRAME_JOB_DONE);
 }
 
 /* ---- logs ---- */
@@ -163,7 +195,7 @@ static void require_stream(const struct reader *reader, const void *bytes, size_
 /* Reads as a mount does: first without waiting, and then also the rest of an entry that the read has cut. */
 static enum walrus_code try_bytes(struct reader *reader, size_t size, size_t *got)
 {
-    static char bytes[LARGE_BYTES];
+    static _Thread_local char bytes[LARGE_BYTES];
     struct walrus_position *position = &reader->position;
     enum walrus_code code = walrus_read_stream_cached(reader->topic, position, reader->offset, bytes, size, got, NULL);
     if (code == WALRUS_E_WOULD_BLOCK) {
@@ -325,6 +357,22 @@ static void a_sequential_reader_finds_the_frames_of_all_packs_decoded(void **sta
     close_log(temp, &reader);
 }
 
+static void frames_are_decoded_ahead_without_the_page_cache(void **state)
+{
+    struct temp_log *temp = *state;
+    make_log(temp, 1, LONG_TOPIC_LINES, WALRUS_FRAMING_LINE, 16U << 20);
+    open_log(temp, 2);
+    struct reader reader = open_reader(temp, 0);
+    is_nothing_cached = true;
+    while (read_bytes(&reader, 100000))
+        let_thread_finish(temp);
+    is_nothing_cached = false;
+    assert_true(has_thread(temp));
+    assert_in_range(reader.blocked_reads, 1, decoded_frames(temp) * 2 / 3);
+    assert_no_job_is_lost(temp);
+    close_log(temp, &reader);
+}
+
 static void other_readers_start_no_thread(void **state)
 {
     struct temp_log *temp = *state;
@@ -370,6 +418,79 @@ static void no_reader_waits_for_a_starved_thread(void **state)
     assert_int_equal(decoded_frames(temp), frames);
     starves_thread = false;
     close_log(temp, &reader);
+}
+
+static void a_read_that_must_not_wait_runs_a_queued_job(void **state)
+{
+    struct temp_log *temp = *state;
+    char line[LINE_BYTES];
+    size_t got = 0;
+    make_log(temp, 1, LONG_TOPIC_LINES, WALRUS_FRAMING_LINE, 2U << 20);
+    open_log(temp, 2);
+    struct reader reader = open_reader(temp, 0);
+    starve_thread(temp, &reader);
+    for (; reader.offset < 4 * (uint64_t)LARGE_BYTES; reader.offset += got)
+        OK(walrus_read_stream(reader.topic, &reader.position, reader.offset, line, sizeof(line), &got, &failure));
+    const uint64_t before = decoded_frames(temp);
+    reader.offset += FRAME_PLAIN_MAX;
+    OK(walrus_read_stream_cached(reader.topic, &reader.position, reader.offset, line, 1, &got, &failure));
+    require_stream(&reader, line, 1);
+    assert_int_equal(decoded_frames(temp), before + 1);
+    starves_thread = false;
+    close_log(temp, &reader);
+}
+
+static void *read_twice(void *argument)
+{
+    struct reader *reader = argument;
+    read_to_end(reader);
+    reader->offset = 0;
+    read_to_end(reader);
+    return NULL;
+}
+
+/* There are more readers than decoders, and more frames than the cache keeps. */
+static void threads_share_the_jobs(void **state)
+{
+    enum { THREADS = FRAME_DECODERS_MAX + 1 };
+    struct temp_log *temp = *state;
+    struct reader readers[THREADS];
+    pthread_t threads[THREADS];
+    make_log(temp, 2, LONG_TOPIC_LINES, WALRUS_FRAMING_LINE, 2U << 20);
+    open_log(temp, 2);
+    for (unsigned i = 0; i < THREADS; i++) {
+        readers[i] = open_reader(temp, i % 2);
+        assert_int_equal(pthread_create(&threads[i], NULL, read_twice, &readers[i]), 0);
+    }
+    for (unsigned i = 0; i < THREADS; i++) {
+        pthread_join(threads[i], NULL);
+        walrus_topic_close(readers[i].topic);
+    }
+    assert_no_job_is_lost(temp);
+    temp_log_close(temp);
+}
+
+static void any_allocation_may_fail(void **state)
+{
+    struct temp_log *temp = *state;
+    make_log(temp, 1, 3000, WALRUS_FRAMING_LINE, 2U << 20);
+    for (long number = 1, left = 0; left <= 0; number++) {
+        size_t got = 1;
+        unsigned failures = 0;
+        open_log(temp, 2);
+        struct reader reader = open_reader(temp, 0);
+        allocations_to_fault = number;
+        while (got > 0) {
+            const enum walrus_code code = try_bytes(&reader, 100000, &got);
+            assert_true(code == WALRUS_OK || (code == WALRUS_E_NO_MEMORY && ++failures == 1));
+            let_thread_finish(temp);
+        }
+        left = atomic_exchange(&allocations_to_fault, 0);
+        assert_int_equal(reader.offset, 3000 * LINE_BYTES);
+        assert_true(has_thread(temp));
+        assert_no_job_is_lost(temp);
+        close_log(temp, &reader);
+    }
 }
 
 static void a_forked_child_reads_without_the_thread(void **state)
@@ -439,17 +560,25 @@ static void a_frame_that_is_decoded_ahead_is_verified(void **state)
     close_log(temp, &reader);
 }
 
-int main(void)
+/* With an argument, it runs only the long test. */
+int main(int argc, char **argv)
 {
+    (void)argv;
+    const struct CMUnitTest long_tests[] = {LOG_TEST(lines_side_by_side_are_decoded_at_most_twice)};
     const struct CMUnitTest tests[] = {
-        LOG_TEST(lines_side_by_side_are_decoded_at_most_twice),
         LOG_TEST(records_side_by_side_are_decoded_at_most_twice),
         LOG_TEST(frames_of_readers_that_have_left_give_way),
         LOG_TEST(a_sequential_reader_finds_the_frames_of_all_packs_decoded),
+        LOG_TEST(frames_are_decoded_ahead_without_the_page_cache),
         LOG_TEST(other_readers_start_no_thread),
         LOG_TEST(no_reader_waits_for_a_starved_thread),
+        LOG_TEST(a_read_that_must_not_wait_runs_a_queued_job),
+        LOG_TEST(threads_share_the_jobs),
+        LOG_TEST(any_allocation_may_fail),
         LOG_TEST(a_forked_child_reads_without_the_thread),
         LOG_TEST(a_frame_that_is_decoded_ahead_is_verified),
     };
+    if (argc > 1)
+        return cmocka_run_group_tests(long_tests, NULL, NULL);
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
