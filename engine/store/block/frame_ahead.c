@@ -37,6 +37,11 @@ static unsigned find_run(const struct frame_ahead *ahead, const void *topic, uin
     return FRAME_AHEAD_RUNS;
 }
 
+static unsigned depth_of(const struct frame_run *run, unsigned readers)
+{
+    return (unsigned)min_u64((run->end_offset - run->start_offset) / FRAME_PLAIN_MAX, DEPTH_MAX / readers);
+}
+
 /*
  * The depth grows with the length of the run, so less is decoded in vain than the reader has read. Many readers that
  * take turns push each other's runs out of the table, and so nothing is decoded ahead that the cache could not keep.
@@ -45,18 +50,19 @@ unsigned frame_ahead_depth(struct frame_ahead *ahead, const struct frame_run *fr
 {
     if (CPU_COUNT(&ahead->worker.cpus) == 1)
         return 0;
-    /* A mount reads the rest of an entry that a read has cut, and so may reach the same end twice. */
-    if (find_run(ahead, frame->topic, frame->end_offset) < FRAME_AHEAD_RUNS)
-        return 0;
+    /* A mount repeats a read that could not wait. Perhaps only this second attempt can fetch the next frames. */
+    unsigned rank = find_run(ahead, frame->topic, frame->end_offset);
+    if (rank < FRAME_AHEAD_RUNS)
+        return depth_of(&ahead->runs[rank], FRAME_AHEAD_RUNS);
     struct frame_run run = *frame;
-    unsigned rank = find_run(ahead, frame->topic, frame->start_offset);
+    rank = find_run(ahead, frame->topic, frame->start_offset);
     if (rank < FRAME_AHEAD_RUNS)
         run.start_offset = ahead->runs[rank].start_offset;
     else
         rank = FRAME_AHEAD_RUNS - 1;
     memmove(&ahead->runs[1], &ahead->runs[0], rank * sizeof(run));
     ahead->runs[0] = run;
-    return (unsigned)min_u64((run.end_offset - run.start_offset) / FRAME_PLAIN_MAX, DEPTH_MAX / (rank + 1));
+    return depth_of(&run, rank + 1);
 }
 
 /* ---- jobs ---- */
@@ -94,21 +100,6 @@ bool frame_ahead_run_next(struct frame_ahead *ahead, struct frame_coder *coder)
 
 /* ---- the thread ---- */
 
-/*
- * The scheduler often wakes a thread on the CPU of its waker, and then keeps it there. On the reader's CPU this thread
- * would gain nothing. So it moves away once, and is then free to run anywhere again.
- */
-static void leave_cpu(int cpu)
-{
-    cpu_set_t allowed;
-    if (cpu < 0 || sched_getcpu() != cpu || sched_getaffinity(0, sizeof(allowed), &allowed) != 0)
-        return;
-    cpu_set_t others = allowed;
-    CPU_CLR(cpu, &others);
-    if (CPU_COUNT(&others) > 0 && sched_setaffinity(0, sizeof(others), &others) == 0)
-        (void)sched_setaffinity(0, sizeof(allowed), &allowed);
-}
-
 static void *run(void *argument)
 {
     struct frame_ahead *ahead = argument;
@@ -116,12 +107,8 @@ static void *run(void *argument)
         const uint32_t seen = wait_word_read(&ahead->asked);
         if (atomic_load(&ahead->is_ending))
             return NULL;
-        if (!oldest_job(ahead)) {
+        if (!frame_ahead_run_next(ahead, ahead->coder))
             wait_word_sleep(&ahead->asked, seen);
-            continue;
-        }
-        leave_cpu(atomic_load(&ahead->reader_cpu));
-        (void)frame_ahead_run_next(ahead, ahead->coder);
     }
 }
 
@@ -139,7 +126,6 @@ bool frame_ahead_prepare(struct frame_ahead *ahead, struct frame_job *job)
 
 void frame_ahead_ask(struct frame_ahead *ahead, struct frame_job *job)
 {
-    atomic_store(&ahead->reader_cpu, sched_getcpu());
     atomic_store(&job->turn, atomic_fetch_add(&ahead->next_turn, 1));
     atomic_store(&job->state, FRAME_JOB_ASKED);
     wait_word_wake_all(&ahead->asked);
