@@ -32,8 +32,8 @@ enum walrus_code walrus_compression_set(struct walrus_log *log, bool is_on, stru
 /*
  * Sets how long a finished block stays plain, so that readers who keep up never meet a pack. A topic's last block is
  * packed once the topic has been idle six times as long. A block with little in it may wait longer, so that a trickle
- * of entries is not cut into tiny packs. Apart from that, with 0 every block is packed as soon as no append is under
- * way. walrus_compress_step() packs such a block too. The delay is not stored.
+ * of entries is not cut into tiny packs. With 0, every block is packed as soon as no append is under way, however
+ * small it is. The delay is not stored.
  */
 void walrus_compression_set_delay(struct walrus_log *log, uint64_t delay_ms);
 

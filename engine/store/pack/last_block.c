@@ -40,13 +40,14 @@ static uint64_t due_by_idleness_ns(const struct walrus_topic *topic, const struc
     if (atomic_load(&last->end_place) >= block_size_quiet_locked(topic))
         pause_ns = 0;
     else if (has_few_small_blocks(topic))
-        pause_ns = min_u64(pause_ns, delay_ns == 0 ? 0 : LONG_PAUSE_NS);
-    pause_ns = max_u64(pause_ns, IDLE_DELAYS * delay_ns);
-    return pause_ns == 0 ? 0 : later_by(newest_ns, pause_ns);
+        pause_ns = min_u64(pause_ns, LONG_PAUSE_NS);
+    return later_by(newest_ns, max_u64(pause_ns, IDLE_DELAYS * delay_ns));
 }
 
 uint64_t last_block_due_ns_locked(const struct walrus_topic *topic, uint64_t delay_ns)
 {
+    if (delay_ns == 0)
+        return 0;
     const struct block *last = topic->blocks.items[topic->blocks.count - 1];
     uint64_t idle_ns = due_by_idleness_ns(topic, last, delay_ns);
     if (last->bytes <= OVERSIZED_FACTOR * block_size_quiet_locked(topic))

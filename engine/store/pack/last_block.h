@@ -8,7 +8,8 @@
  *   - sooner, if the block has enough for a good pack, or if the topic has hardly any small blocks yet;
  *   - by its age, if it was made for a busy topic that has since become quiet.
  *
- * The rules use only what the log stores, so they hold for a log that is opened for each append.
+ * With a delay of 0 it is due at once, because callers wait for that. The rules use only what the log stores, so they
+ * hold for a log that is opened for each append.
  */
 #ifndef WALRUS_STORE_LAST_BLOCK_H
 #define WALRUS_STORE_LAST_BLOCK_H

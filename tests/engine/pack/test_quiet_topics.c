@@ -130,7 +130,7 @@ static void write_for_days(struct temp_log *temp, struct walrus_topic *topic, un
 
 static void stays_small(struct temp_log *temp, unsigned days, size_t lines, unsigned every_minutes)
 {
-    static const uint64_t delays_ms[] = {0, 1, WALRUS_COMPRESSION_DELAY_MS_DEFAULT, MINUTE_MS / 2};
+    static const uint64_t delays_ms[] = {1, WALRUS_COMPRESSION_DELAY_MS_DEFAULT, MINUTE_MS / 2};
     for (size_t i = 0; i < sizeof(delays_ms) / sizeof(delays_ms[0]); i++) {
         struct walrus_topic *topic = open_quiet(temp);
         walrus_compression_set_delay(temp->log, delays_ms[i]);
@@ -138,6 +138,20 @@ static void stays_small(struct temp_log *temp, unsigned days, size_t lines, unsi
         close_quiet(temp, topic);
         temp_log_erase(temp);
     }
+}
+
+static void a_delay_of_0_packs_every_append(void **state)
+{
+    struct temp_log *temp = *state;
+    struct walrus_topic *topic = open_quiet(temp);
+    walrus_compression_set_delay(temp->log, 0);
+    for (unsigned i = 0; i < 10; i++) {
+        append_visits(topic, 100);
+        work(temp);
+        assert_int_equal(space_of(topic).waiting_bytes, 0);
+        seconds_ahead++;
+    }
+    close_quiet(temp, topic);
 }
 
 static void a_line_every_ten_minutes_stays_small(void **state)
@@ -411,6 +425,7 @@ static void a_cut_within_a_block_frees_only_what_has_expired(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        LOG_TEST(a_delay_of_0_packs_every_append),
         LOG_TEST(a_line_every_ten_minutes_stays_small),
         LOG_TEST(a_line_each_minute_stays_small),
         LOG_TEST(thirty_lines_in_each_write_stay_small),
