@@ -62,12 +62,12 @@ struct consume {
     bool lacks_reports;           /* the server does not report on topics, or not to this user */
     struct consume_topic *topics; /* an earlier one has priority */
     unsigned topic_count;
-    struct consume_topic *topic; /* whose turn it is */
-    struct consume_lane *lane;   /* likewise */
+    struct consume_topic *topic;                   /* whose turn it is */
+    struct consume_lane *lane;                     /* likewise */
     struct consumer *retired[WORKER_JOBS_MAX + 1]; /* cursors that no lane has any more, but a job still uses */
     unsigned retired_count;
-    uint64_t round;              /* goes up with each batch, each job that ends, and each wait */
-    int status;                  /* the exit code, if an entry has made the command stop */
+    uint64_t round; /* goes up with each batch, each job that ends, and each wait */
+    int status;     /* the exit code, if an entry has made the command stop */
     struct walrus_entries entries;
     struct ack_input input;
     uint64_t due_ns; /* on a log without a daemon: when a delayed entry may be due, on the monotonic clock; 0: never */

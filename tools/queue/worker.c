@@ -21,7 +21,7 @@
 #define HOLD_CHECK_NS 250000000U        /* between two questions to the log whether a running job is still ours */
 #define HOLD_CHECK_PER_JOB_NS 10000000U /* the same for each job, if there are many */
 #define SPARE_SLOTS_MAX 8U
-#define ARGUMENT_BYTES_MAX 131071U      /* the kernel's limit, with pages of 4 KiB */
+#define ARGUMENT_BYTES_MAX 131071U /* the kernel's limit, with pages of 4 KiB */
 
 int worker_open(struct worker *worker)
 {
