@@ -3,7 +3,6 @@
 #include <walrus/walrus_replica.h>
 
 #include <errno.h>
-#include <stdlib.h>
 
 #include "api/api_consume.h"
 #include "api/api_room.h"
@@ -16,16 +15,9 @@
 #include "store/state/log_state.h"
 #include "store/topic/topic_faults.h"
 
-struct outcome {
-    char dead_letter[WALRUS_NAME_MAX + 1];
-    uint64_t moved;
-    bool is_refused;
-    struct walrus_error error;
-};
-
-struct moves {
-    struct cursor_list list;
-    struct outcome *outcomes; /* one for each cursor; NULL: the round has no list */
+struct reporter {
+    void (*visit)(const struct walrus_overdue_report *report, void *context);
+    void *context;
 };
 
 static bool must_be_repeated(const struct walrus_log *log, enum walrus_code code)
@@ -56,88 +48,64 @@ static enum walrus_code move_to(struct group_cursor *cursor, const char *dead_le
 }
 
 /* Fails only if the move must be repeated. */
-static enum walrus_code move_jobs_of(struct group_cursor *cursor, struct outcome *outcome, struct walrus_error *error)
+static enum walrus_code move_jobs_of(struct group_cursor *cursor, struct reporter reporter, struct walrus_error *error)
 {
     struct walrus_topic *topic = cursor->topic;
-    struct walrus_error *own = &outcome->error;
-    if (!overdue_find(cursor, outcome->dead_letter))
+    char dead_letter[WALRUS_NAME_MAX + 1];
+    struct walrus_error own;
+    if (!overdue_find(cursor, dead_letter))
         return WALRUS_OK;
     /* Since the take, the topic may have been deleted, or renamed to its dead-letter topic. */
-    if (atomic_load(&topic->deleted) || strcmp(outcome->dead_letter, topic->name) == 0) {
+    if (atomic_load(&topic->deleted) || strcmp(dead_letter, topic->name) == 0) {
         overdue_give_up(cursor);
         return WALRUS_OK;
     }
-    enum walrus_code code =
-        topic_note_fault(topic, move_to(cursor, outcome->dead_letter, &outcome->moved, own), own, NULL);
+    struct walrus_overdue_report report = {
+        .topic = topic->name, .group = cursor->group->name, .dead_letter = dead_letter};
+    pthread_mutex_lock(&topic->log->timer.move_lock);
+    enum walrus_code code = topic_note_fault(topic, move_to(cursor, dead_letter, &report.moved, &own), &own, NULL);
+    pthread_mutex_unlock(&topic->log->timer.move_lock);
     if (code != WALRUS_OK && !must_be_repeated(topic->log, code)) {
         overdue_give_up(cursor);
-        outcome->is_refused = true;
+        report.refusal = &own;
         code = WALRUS_OK;
     }
-    return error_pass(error, code, own);
-}
-
-static bool begin_round(struct walrus_log *log, struct moves *round)
-{
-    if (!cursor_list_fill(log, overdue_is_noted, &round->list))
-        return false;
-    round->outcomes = calloc(round->list.count + 1, sizeof(*round->outcomes));
-    if (!round->outcomes)
-        cursor_list_free(&round->list);
-    return round->outcomes != NULL;
+    if (reporter.visit && (report.moved > 0 || report.refusal))
+        reporter.visit(&report, reporter.context);
+    return error_pass(error, code, &own);
 }
 
 /* Cursors can share a dead-letter topic, so all replicas must take them in one order, and pass over none. */
-static enum walrus_code move_overdue_jobs(struct walrus_log *log, struct moves *round, struct walrus_error *error)
+static enum walrus_code move_overdue_jobs(struct walrus_log *log, struct reporter reporter, struct walrus_error *error)
 {
+    struct cursor_list list;
     enum walrus_code failure = WALRUS_OK;
-    if (!begin_round(log, round))
+    if (!cursor_list_fill(log, overdue_is_noted, &list))
         return error_system(error, -ENOMEM, "move jobs to their dead-letter topics");
-    for (size_t i = 0; i < round->list.count && (failure == WALRUS_OK || !log->is_replica); i++) {
-        enum walrus_code code = move_jobs_of(round->list.items[i], &round->outcomes[i], error);
-        overdue_note_again(round->list.items[i]);
+    for (size_t i = 0; i < list.count && (failure == WALRUS_OK || !log->is_replica); i++) {
+        enum walrus_code code = move_jobs_of(list.items[i], reporter, error);
+        overdue_note_again(list.items[i]);
         if (code != WALRUS_OK)
             failure = code;
     }
+    cursor_list_free(&list);
     return failure;
-}
-
-/* It runs without round_lock, because the visitor may wait for a thread that captures a point. */
-static void end_round(struct moves *round, void (*visit)(const struct walrus_overdue_report *report, void *context),
-                      void *context)
-{
-    if (!round->outcomes)
-        return;
-    for (size_t i = 0; visit && i < round->list.count; i++) {
-        const struct outcome *outcome = &round->outcomes[i];
-        const struct walrus_overdue_report report = {.topic = round->list.items[i]->topic->name,
-                                                     .group = round->list.items[i]->group->name,
-                                                     .dead_letter = outcome->dead_letter,
-                                                     .moved = outcome->moved,
-                                                     .refusal = outcome->is_refused ? &outcome->error : NULL};
-        if (report.moved > 0 || report.refusal)
-            visit(&report, context);
-    }
-    free(round->outcomes);
-    cursor_list_free(&round->list);
 }
 
 enum walrus_code walrus_consumers_expire_with(struct walrus_log *log,
                                               void (*visit)(const struct walrus_overdue_report *report, void *context),
                                               void *context, struct walrus_error *error)
 {
-    struct moves round = {0};
     enum walrus_code code = log_check_writable(log, error);
     if (code != WALRUS_OK)
         return code;
     cursor_worker_expire(log);
     pthread_mutex_lock(&log->timer.round_lock);
     if (atomic_exchange(&log->timer.due_ns, UINT64_MAX) != UINT64_MAX)
-        code = move_overdue_jobs(log, &round, error);
+        code = move_overdue_jobs(log, (struct reporter){visit, context}, error);
     if (code != WALRUS_OK)
         log_note_overdue(log, 0);
     pthread_mutex_unlock(&log->timer.round_lock);
-    end_round(&round, visit, context);
     return code;
 }
 

@@ -260,9 +260,9 @@ static enum walrus_code capture_locked(struct walrus_log *log, struct walrus_poi
 /* The caller has stopped its own threads, but cannot stop the log's moves of overdue jobs. */
 static enum walrus_code capture_point(struct walrus_log *log, struct walrus_point **point, struct walrus_error *error)
 {
-    pthread_mutex_lock(&log->timer.round_lock);
+    pthread_mutex_lock(&log->timer.move_lock);
     enum walrus_code code = capture_locked(log, point, error);
-    pthread_mutex_unlock(&log->timer.round_lock);
+    pthread_mutex_unlock(&log->timer.move_lock);
     return code;
 }
 

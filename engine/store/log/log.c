@@ -194,6 +194,7 @@ static void release_parts(struct walrus_log *log)
     janitor_fini(&log->janitor);
     pthread_mutex_destroy(&log->timer.call_lock);
     pthread_mutex_destroy(&log->timer.round_lock);
+    pthread_mutex_destroy(&log->timer.move_lock);
     marker_fini(&log->marker);
     if (log->catalog.file)
         catalog_close(&log->catalog);
@@ -330,6 +331,7 @@ static enum walrus_code open_on(struct io *io, const struct walrus_options *opti
     janitor_init(&made->janitor, made);
     pthread_mutex_init(&made->timer.call_lock, NULL);
     pthread_mutex_init(&made->timer.round_lock, NULL);
+    pthread_mutex_init(&made->timer.move_lock, NULL);
     packer_init(&made->packer, made);
     frame_cache_init(&made->frames);
     marker_init(&made->marker, made, write_mark, options->mark_bytes, io->no_threads);

@@ -98,7 +98,9 @@ struct log_timer {
     enum walrus_code (*expire)(void *context); /* of walrus_consumers_set_timer() */
     void *context;
     bool is_stopped;
-    pthread_mutex_t round_lock; /* excludes a round of moves; after `call_lock`, and before all other locks */
+    pthread_mutex_t round_lock; /* held over a round of moves and their reports; after `call_lock` */
+    /* Held over the moves of one cursor, but not over their report, whose reader may wait for a point's capture. */
+    pthread_mutex_t move_lock; /* after `round_lock`, and before all other locks */
 };
 
 /* How topics reach the parts of the store above them. Set when the log is opened. */
