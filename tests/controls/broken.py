@@ -107,8 +107,8 @@ BROKEN = [
     {
         "name": "no reserve at a block's end",
         "file": "engine/store/topic/topic.c",
-        "old": "topic->writer.tail_place + need + BLOCK_RESERVE_BYTES <= tail->bytes;",
-        "new": "topic->writer.tail_place + need <= tail->bytes;",
+        "old": "if (topic->writer.tail_place + need + BLOCK_RESERVE_BYTES > tail->bytes)",
+        "new": "if (topic->writer.tail_place + need > tail->bytes)",
         "noticed_by": ["append_read.blocks_are_filled_to_the_last_byte"],
     },
     {

@@ -320,38 +320,57 @@ static void a_move_is_repeated_when_there_is_space(void **state)
 
 struct slow_timer {
     struct walrus_log *log;
-    atomic_bool has_begun, is_awaited, has_ended;
+    atomic_bool has_begun, is_awaited, has_gone_on, is_captured;
 };
 
-static void linger(const struct walrus_overdue_report *report, void *context)
+static _Thread_local bool is_in_timer;
+
+static void linger_in_move(struct memory_disk *disk, enum memory_disk_kind kind, void *context)
+{
+    struct slow_timer *timer = context;
+    (void)disk;
+    (void)kind;
+    if (!is_in_timer || atomic_exchange(&timer->has_begun, true))
+        return;
+    EVENTUALLY(timer->is_awaited && other_threads_sleep());
+    timer->has_gone_on = true;
+}
+
+static void await_point(const struct walrus_overdue_report *report, void *context)
 {
     struct slow_timer *timer = context;
     (void)report;
-    timer->has_begun = true;
-    EVENTUALLY(timer->is_awaited && other_threads_sleep());
-    timer->has_ended = true;
+    EVENTUALLY(timer->is_captured);
 }
 
 static enum walrus_code on_slow_timer(void *context)
 {
     struct slow_timer *timer = context;
-    return walrus_consumers_expire_with(timer->log, linger, timer, NULL);
+    is_in_timer = true;
+    enum walrus_code code = walrus_consumers_expire_with(timer->log, await_point, timer, NULL);
+    is_in_timer = false;
+    return code;
 }
 
-/* A program can stop its own threads for a point, but not those of the log. */
-static void a_point_waits_for_a_round_of_moves(void **state)
+/* A program can stop its own threads for a point, but not those of the log. Its visitor may wait for the point. */
+static void a_point_waits_for_a_move_but_not_for_its_report(void **state)
 {
+    static struct slow_timer timer;
     struct temp_log *temp = *state;
-    struct jobs jobs = open_jobs(temp, 1);
-    struct slow_timer timer = {.log = temp->log};
     struct walrus_point *point = NULL;
+    memory_disk_knobs(temp->disk)->on_operation = linger_in_move;
+    memory_disk_knobs(temp->disk)->on_operation_context = &timer;
+    struct jobs jobs = open_jobs(temp, 1);
+    timer.log = temp->log;
     walrus_consumers_set_timer(temp->log, on_slow_timer, &timer);
     take_job(jobs.cursor, &once, 0, 1);
-    time_out(jobs, 0);
+    OK(walrus_cursor_extend(jobs.cursor, 0, 1, 1, &failure));
     EVENTUALLY(timer.has_begun);
     timer.is_awaited = true;
     OK(walrus_point_create(temp->log, &point, &failure));
-    assert_true(timer.has_ended);
+    timer.is_captured = true;
+    assert_true(timer.has_gone_on);
+    assert_int_equal(queue_of(jobs.topic).dead_letters, 1);
     walrus_point_release(point);
     close_jobs(temp, jobs);
 }
@@ -503,7 +522,7 @@ int main(void)
                                        LOG_TEST(a_claim_after_an_open_decides_the_mark),
                                        LOG_TEST(a_refused_move_is_left_to_the_next_take),
                                        LOG_TEST(a_move_is_repeated_when_there_is_space),
-                                       LOG_TEST(a_point_waits_for_a_round_of_moves),
+                                       LOG_TEST(a_point_waits_for_a_move_but_not_for_its_report),
                                        LOG_TEST(the_timer_runs_between_slow_looks_at_topics),
                                        LOG_TEST(a_sleep_ends_a_delay_but_no_timeout),
                                        LOG_TEST(a_sleep_counts_without_a_handle),
