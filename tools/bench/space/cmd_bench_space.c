@@ -18,10 +18,10 @@ static const struct row {
     const char *name;
     int (*run)(struct space *space);
 } rows[] = {
-    {"bulk", space_row_bulk},     {"kafka", space_row_kafka},     {"lines", space_row_lines},
-    {"topics", space_row_topics}, {"appends", space_row_appends}, {"jobs", space_row_jobs},
-    {"cat", space_row_cat},       {"random", space_row_random},   {"memory", space_row_memory},
-    {"steady", space_row_steady}, {"quiet", space_row_quiet},     {"grep", space_row_grep},
+    {"bulk", space_row_bulk},       {"kafka", space_row_kafka},     {"lines", space_row_lines},
+    {"topics", space_row_topics},   {"appends", space_row_appends}, {"jobs", space_row_jobs},
+    {"cat", space_row_cat},         {"random", space_row_random},   {"memory", space_row_memory},
+    {"steady", space_row_steady},   {"quiet", space_row_quiet},     {"grep", space_row_grep},
     {"readers", space_row_readers},
 };
 
