@@ -23,20 +23,26 @@ class Proxy(contextlib.AbstractContextManager):
         self.cut()
 
     def accept(self):
-        with contextlib.suppress(OSError):
-            while True:
+        while True:
+            try:
                 client = self.listener.accept()[0]
-                try:
-                    node = socket.create_connection(("127.0.0.1", self.target))
-                except OSError:
-                    client.close()
-                    continue
-                self.sockets += [client, node]
-                for source, sink in ((client, node), (node, client)):
-                    sink.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-                    parts = queue.SimpleQueue()
-                    threading.Thread(target=self.receive, args=(source, parts, source is node), daemon=True).start()
-                    threading.Thread(target=self.send, args=(sink, parts), daemon=True).start()
+            except OSError:  # the proxy has closed
+                return
+            self.carry(client)
+
+    def carry(self, client):
+        try:
+            node = socket.create_connection(("127.0.0.1", self.target))
+        except OSError:
+            client.close()
+            return
+        for each in (client, node):
+            each.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        self.sockets += [client, node]  # from here on, cut() may close them at any moment
+        for source, sink in ((client, node), (node, client)):
+            parts = queue.SimpleQueue()
+            threading.Thread(target=self.receive, args=(source, parts, source is node), daemon=True).start()
+            threading.Thread(target=self.send, args=(sink, parts), daemon=True).start()
 
     def receive(self, source, parts, is_reply):
         has_lost = False
