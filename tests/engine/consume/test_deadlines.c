@@ -320,7 +320,7 @@ static void a_move_is_repeated_when_there_is_space(void **state)
 
 struct slow_timer {
     struct walrus_log *log;
-    atomic_bool has_begun, is_awaited, has_gone_on, is_captured;
+    atomic_bool has_begun, is_awaited, is_captured, has_written_late;
 };
 
 static _Thread_local bool is_in_timer;
@@ -330,23 +330,26 @@ static void linger_in_move(struct memory_disk *disk, enum memory_disk_kind kind,
     struct slow_timer *timer = context;
     (void)disk;
     (void)kind;
-    if (!is_in_timer || atomic_exchange(&timer->has_begun, true))
+    if (!is_in_timer)
         return;
+    timer->has_begun = true;
     EVENTUALLY(timer->is_awaited && other_threads_sleep());
-    timer->has_gone_on = true;
+    if (timer->is_captured)
+        timer->has_written_late = true;
 }
 
 static void await_point(const struct walrus_overdue_report *report, void *context)
 {
     struct slow_timer *timer = context;
     (void)report;
+    is_in_timer = false;
     EVENTUALLY(timer->is_captured);
 }
 
 static enum walrus_code on_slow_timer(void *context)
 {
     struct slow_timer *timer = context;
-    is_in_timer = true;
+    is_in_timer = !timer->is_captured;
     enum walrus_code code = walrus_consumers_expire_with(timer->log, await_point, timer, NULL);
     is_in_timer = false;
     return code;
@@ -369,9 +372,10 @@ static void a_point_waits_for_a_move_but_not_for_its_report(void **state)
     timer.is_awaited = true;
     OK(walrus_point_create(temp->log, &point, &failure));
     timer.is_captured = true;
-    assert_true(timer.has_gone_on);
     assert_int_equal(queue_of(jobs.topic).dead_letters, 1);
     walrus_point_release(point);
+    walrus_consumers_set_timer(temp->log, NULL, NULL);
+    assert_false(timer.has_written_late);
     close_jobs(temp, jobs);
 }
 

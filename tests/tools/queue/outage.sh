@@ -69,6 +69,23 @@ eventually append anew 2 2
 touch go-anew
 eventually has anew "1 2"
 
+# The same beside an earlier topic whose jobs overlap: each queues the next, and waits a while for it to start.
+eventually append chain 1 1
+eventually append later 1 1
+# shellcheck disable=SC2016
+follow later -j 3 chain --exec 'read -r n
+    [ "$WALRUS_ENTRY_TOPIC" = chain ] || { echo $n; exit; }
+    touch link$n
+    sleep 0.1
+    [ ! -e end-chain ] || exit 0
+    echo $((n + 1)) | "$WALRUS" produce chain
+    for _ in $(seq 50); do [ -e link$((n + 1)) ] || sleep 0.02; done'
+eventually has later 1
+"$WALRUS" topic rm later || fail "the topic was not deleted"
+eventually append later 2 2
+eventually has later "1 2"
+touch end-chain
+
 is_settled() { "$WALRUS" stat --json | jq -se 'all(.[] | select(.topic); .lag == 0)'; }
 eventually is_settled
 kill "${consumers[@]}" || fail "a consumer has exited: $(cat ./*.said)"
