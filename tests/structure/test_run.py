@@ -46,6 +46,7 @@ class Run(unittest.TestCase):
         for name in ("run", "choose.py", "summary.py", "isolate", "support/known_bug"):
             shutil.copy(TESTS / name, cls.top / "tests" / name)
         (cls.top / "meson.build").write_text(PROJECT)
+        shutil.copy(TESTS.parent / "meson_options.txt", cls.top)
 
     def start(self, *arguments, **variables):
         inherited = {name: value for name, value in os.environ.items() if not name.startswith("WALRUS_")}
