@@ -66,11 +66,11 @@ select.select([daemon], [], [])' "$DAEMON" "$MNT" "${views[@]}"
 read -r -u "${churn[0]}" || fail "making and deleting topics"
 comes_to_rest "topics came and went"
 
-# The cache of decoded packs holds 16 MiB. Its five decoders and a spare frame take at most 1 MiB each.
+# The cache of decoded packs holds 16 MiB. Five decoders, and eight frames that are decoded ahead, take at most 1 MiB each.
 for i in 0 1 2 3; do
     cmp "$MNT/t$i" <(cat "$WORK/lines" "$WORK/lines") || fail "packed topic $i"
 done
-allowed=$((allowed + (16 + 6) * 1024))
+allowed=$((allowed + (16 + 5 + 8) * 1024))
 comes_to_rest "reading packs"
 
 # Programs such as mkfs.xfs stat every mount, and a request wakes the thread. So the mount is detached and held open.

@@ -189,6 +189,16 @@ class Client:
     def call(self, call, body=b""):
         return self.reply(self.send(call, body))
 
+    def insist(self, server, request):
+        """The reply to an operation. This client sends no pings, so a server may have closed its connection."""
+        def ask():
+            try:
+                return self.call(OPERATE, request)
+            except ConnectionError:
+                self.connect(server)
+                return None
+        return wait_until(ask, "the server answers")
+
     def numbered(self, kind, slot=0, **fields):
         self.count += 1
         return operation(64 * self.count + slot, kind, **fields)

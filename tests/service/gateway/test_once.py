@@ -331,9 +331,9 @@ class Single(Case):
         client.append(topic, bytes(20 << 20))
         cursor = client.cursor(topic)
         for slot in range(1, 14):  # 260 MiB of results
-            client.change("CURSOR_SET", cursor=cursor, start=0)
-            self.assertEqual(client.call(OPERATE, client.numbered("CURSOR_READ", slot, cursor=cursor, flags=0,
-                                                                  limits=ONE)).number(), 1)
+            self.assertEqual(client.insist(server, client.numbered("CURSOR_SET", cursor=cursor, start=0)).code, "OK")
+            read = client.numbered("CURSOR_READ", slot, cursor=cursor, flags=0, limits=ONE)
+            self.assertEqual(client.insist(server, read).number(), 1)
         living = self.client(server)
         take = dict(cursor=living.cursor(living.create("u")), flags=0, ms=0, limits=ONE)
         wait_until(lambda: living.attempt("CURSOR_TAKE", **take).code == "OK", "the silent client has made room")

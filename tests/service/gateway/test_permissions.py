@@ -5,7 +5,7 @@ import signal
 import struct
 import subprocess
 
-from remote_rig import WATCH, Case, Tls, numbers, row, text
+from remote_rig import WATCH, Case, Tls, numbers, operation, row, text
 from support.checks import PATIENCE_SECONDS, wait_until
 from support.programs import WALRUS, run_tests
 
@@ -143,7 +143,8 @@ class Cluster(Commands):
             return self.as_user(node, "consume", "-n1", "--exec=false", "--dead-letter", target, "work/jobs")
 
         wait_until(lambda: self.as_user(node, "topic", "create", "work/jobs").returncode == 0, "the topic exists")
-        self.assertEqual(root.read("LOOKUP", name="work").code, "NOT_FOUND", "it must not be on the first shard")
+        lookup = root.insist(node, operation(0, "LOOKUP", name="work"))
+        self.assertEqual(lookup.code, "NOT_FOUND", "it must not be on the first shard")
         self.succeed(self.as_user(node, "produce", "work/jobs", given="x\n"))
         for target in "system/t", "system/new":
             self.assertIn("permission denied", fail_job(target).stderr)
